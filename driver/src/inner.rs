@@ -295,12 +295,16 @@ impl Inner {
 
     /// Prepares the task to sleep until there is input or `task` is woken. Moves unneeded buffers of the core to
     /// `spares`.
-    pub(crate) fn settle(&mut self, task: &Waker, spares: Option<&mut SpareBlocks>) -> Settled {
+    pub(crate) fn settle(&mut self, now: Instant, task: &Waker, spares: Option<&mut SpareBlocks>) -> Settled {
         self.set_task(task);
         if let (Some(spares), Ok(core)) = (spares, self.core()) {
             core.reclaim_spare_blocks(spares);
         }
-        self.armed = if self.broken { None } else { self.core.poll_timeout() };
+        // A running timer is never postponed. Each short stream has a deadline that ends with it, and moving the timer
+        // back and forth for each costs more than one early wake-up: in tokio, a system call and a thread switch.
+        let running = self.armed.filter(|armed| now < *armed);
+        let needed = if self.broken { None } else { self.core.poll_timeout() };
+        self.armed = running.into_iter().chain(needed).min();
         Settled { deadline: self.armed, is_idle: self.core().is_ok_and(|core| core.is_idle()) }
     }
 

@@ -137,7 +137,7 @@ impl ConnectionTask {
                 inner.set_task(cx.waker());
                 return (Todo::Transmit, None);
             }
-            (Todo::Settled, Some(inner.settle(cx.waker(), spares)))
+            (Todo::Settled, Some(inner.settle(now, cx.waker(), spares)))
         });
         self.prepare_sleep(cx, settled);
         todo
@@ -311,7 +311,7 @@ impl ConnectionTask {
             }
             let has_output = inner.has_output();
             if !has_output && is_all {
-                return (Todo::Settled, Some(inner.settle(cx.waker(), (!is_busy).then_some(spares))));
+                return (Todo::Settled, Some(inner.settle(now, cx.waker(), (!is_busy).then_some(spares))));
             }
             inner.set_task(cx.waker());
             (if has_output { Todo::Transmit } else { Todo::Receive }, None)
