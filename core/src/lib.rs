@@ -131,6 +131,8 @@ pub mod signed_envelope;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod time;
+#[doc(hidden)]
+pub mod validation;
 pub mod varint;
 pub mod yamux;
 

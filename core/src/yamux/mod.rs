@@ -14,6 +14,8 @@ mod lifecycle;
 mod lingering;
 mod memory;
 mod owed;
+#[doc(hidden)]
+pub mod raw;
 mod receive;
 mod scheduler;
 mod session;
