@@ -1,4 +1,4 @@
-//! Requests of the node to its driver, and events for the application.
+//! Actions that the node asks its driver to perform, and events for the application.
 
 use alloc::{string::String, vec::Vec};
 use core::time::Duration;
@@ -14,8 +14,8 @@ use crate::{
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Action {
-    /// Resolve a `/dns..` address and pass the result to [`handle_resolved`](super::Node::handle_resolved). If there
-    /// is none, call [`handle_dial_failed`](super::Node::handle_dial_failed).
+    /// Resolve a `/dns..` address and pass the result to [`handle_resolved`](super::Node::handle_resolved). If
+    /// resolution fails, call [`handle_dial_failed`](super::Node::handle_dial_failed).
     Resolve {
         /// The attempt.
         id: AttemptId,
@@ -30,7 +30,7 @@ pub enum Action {
         /// The address to connect to.
         addr: Multiaddr,
     },
-    /// Abort an attempt. Later results of it are ignored.
+    /// Abort an attempt. The node ignores any later result for it.
     AbortDial {
         /// The attempt.
         id: AttemptId,
@@ -77,7 +77,8 @@ pub enum Event {
         /// The reason.
         reason: CloseReason,
     },
-    /// The handshake of a connection has failed for another reason than a [denial](Self::Denied) by this node.
+    /// A connection's handshake failed for a reason other than a [denial](Self::Denied) by this node.
+    ///
     /// [`Closed`](Self::Closed) follows. Emitted by drivers, not by the core.
     HandshakeFailed {
         /// The peer, if it was known.
@@ -91,7 +92,7 @@ pub enum Event {
         /// The reason.
         reason: CloseReason,
     },
-    /// This node has turned away an inbound connection, or the authenticated peer of any connection.
+    /// This node refused an inbound connection, or refused a peer after authenticating it.
     Denied {
         /// The peer, if it was known.
         peer: Option<PeerId>,
@@ -116,7 +117,7 @@ pub enum Event {
         peer: PeerId,
         /// The dial that failed.
         dial: DialId,
-        /// Successive failures so far: failed dials and connections that did not last.
+        /// Number of consecutive failures so far, counting failed dials and short-lived connections.
         failures: u32,
         /// When the next dial begins; `None` if none is scheduled.
         retry_at: Option<Instant>,
@@ -133,14 +134,15 @@ pub enum Event {
         /// The reason.
         error: BookError,
     },
-    /// A limit of the node has prevented something. Emitted once, and again only after usage has dropped below 80 % of
-    /// the limit.
+    /// A node-wide limit took effect. Not emitted again until usage has dropped below 80 % of the limit.
     LimitReached {
         /// The limit.
         name: LimitName,
     },
-    /// A component of the node has stopped working. Emitted once when that begins, not with each retry.
-    /// [`Recovered`](Self::Recovered) follows when it works again. Emitted by drivers, not by the core.
+    /// A component of the node stopped working.
+    ///
+    /// Emitted on the first failure, not on every retry. [`Recovered`](Self::Recovered) follows when the component
+    /// works again. Emitted by drivers, not by the core.
     Failing {
         /// The component.
         component: Component,
@@ -240,7 +242,7 @@ pub enum DialError {
         /// Time until the peer can be dialed again.
         left: Duration,
     },
-    /// The address book is full, and no peer in it can be forgotten.
+    /// The address book is full, and none of its peers can be evicted.
     #[error("the address book is full; remove a peer or raise the limit")]
     Full,
     /// The node is shutting down.

@@ -14,20 +14,20 @@ use crate::{
     link::{ConnectionMessage, ToConnection},
 };
 
-/// The slot of an inbound connection that is admitted to its handshake.
+/// The slot given to an inbound connection for its handshake.
 struct Place {
     prefix: Option<Prefix>,
     /// Whether it exceeds the limits on connections and uses the reserve.
     is_reserved: bool,
-    /// The silent connection that is closed to make room.
+    /// The pending connection to evict to make room.
     instead_of: Option<ConnectionId>,
 }
 
 impl Node {
-    /// Admits an accepted transport. Make a connection of it with the link.
+    /// Admits an accepted transport and returns the [`Link`] to create its connection with.
     ///
     /// # Errors
-    /// Returns the reason why the transport is not admitted: drop it. The node keeps no state for it.
+    /// Returns the reason for refusing the transport, which the caller must drop. The node keeps no state for it.
     pub fn handle_incoming(&mut self, now: Instant, endpoints: Endpoints) -> Result<Link, DenyReason> {
         self.handle_incoming_as(now, endpoints, |node| ConnectionId(node.new_id()))
     }

@@ -6,17 +6,18 @@ use super::{BookError, InvalidValues};
 
 /// The delays between failed dials of a peer.
 ///
-/// They double from `initial` up to `max`. Each is randomized, so that peers that lost the same listener do not all
-/// return at once. Durations are rounded down to whole nanoseconds and limited to 584 years.
+/// Delays double from `initial` up to `max`. Jitter keeps peers that lost the same listener from all reconnecting at
+/// once. Durations are rounded down to whole nanoseconds and limited to 584 years.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Backoff {
-    /// The delay after the first failure, before it is randomized. Default: 1 s.
+    /// Delay after the first failure, before jitter. A lower value reconnects sooner but dials more often. Default: 1
+    /// s.
     pub initial: Duration,
-    /// The longest delay. Default: 5 min.
+    /// Longest delay. A higher value dials unreachable peers less often but notices their return later. Default: 5 min.
     pub max: Duration,
-    /// Uptime of a connection after which failures are counted from the start again. A connection that fails earlier
-    /// adds to them. One that is closed gracefully is no failure, however short it was: the peer is dialed again after
-    /// `initial`. Default: 60 s.
+    /// Uptime after which a connection resets the peer's failure count. A connection that fails sooner adds to the
+    /// count, so a lower value redials unstable peers more often. A graceful close is not a failure unless the peer is
+    /// [transient](super::Intent::Transient): a persistent peer is redialed after `initial`. Default: 60 s.
     pub reset_after: Duration,
 }
 
@@ -36,7 +37,7 @@ impl Backoff {
         errors.into_result()
     }
 
-    /// The delay after `failures` earlier failures, randomized by the 64 bits of `random`.
+    /// Returns the delay after `failures` earlier failures, with jitter from the 64 bits of `random`.
     ///
     /// With d = min(`initial` x 2^`failures`, `max`), the delay is uniform in [d, 1.25 d], capped at `max`. If d is
     /// `max`, it is uniform in [0.75 d, d].
@@ -52,7 +53,7 @@ impl Backoff {
     }
 }
 
-/// Why the delays of a peer were not set. The state is unchanged.
+/// Why a peer's backoff could not be set. The state is unchanged.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SetBackoffError {

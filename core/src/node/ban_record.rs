@@ -75,7 +75,7 @@ pub struct Ban {
     pub reason: BanReason,
     /// When it ends; `None` if it is permanent.
     pub ends: Option<Instant>,
-    /// Number of automatic bans of the subject in succession, including this one.
+    /// Number of consecutive automatic bans of the subject, including this one.
     pub offences: u32,
 }
 
@@ -90,7 +90,7 @@ pub struct BanRecord {
     pub subject: BanSubject,
     /// The reason.
     pub reason: BanReason,
-    /// Number of automatic bans of the subject in succession.
+    /// Number of consecutive automatic bans of the subject.
     pub offences: u32,
     /// When the record was written.
     pub saved: WallTime,
@@ -102,14 +102,14 @@ pub struct BanRecord {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
 pub enum BanPhase {
-    /// It is permanent.
+    /// The ban is permanent.
     ForEver,
-    /// It is in force.
+    /// The ban is in force.
     Running {
-        /// The time left. A store of coarser resolution rounds down, or each restart would extend the ban.
+        /// The time left. A store with a coarser resolution must round down, or each restart would extend the ban.
         rest: Duration,
     },
-    /// It has expired, but its offences still count.
+    /// The ban has expired, but its offences still count.
     Over {
         /// How much longer they count.
         remembered: Duration,
@@ -117,8 +117,9 @@ pub enum BanPhase {
 }
 
 impl BanRecord {
-    /// When the ban ends by the wall clock that wrote the record, for humans. `None` if it is permanent or has
-    /// expired.
+    /// Returns when the ban ends according to the wall clock that wrote the record.
+    ///
+    /// Meant for display. Returns `None` if the ban is permanent or has expired.
     pub fn ends(&self) -> Option<WallTime> {
         match self.phase {
             BanPhase::Running { rest } => Some(self.saved.saturating_add(rest)),
@@ -126,7 +127,7 @@ impl BanRecord {
         }
     }
 
-    /// The record of the same ban after `passed`, saved at `saved`.
+    /// Returns a copy of the record that is aged by `passed` and timestamped `saved`.
     #[must_use]
     pub fn after(&self, passed: Duration, saved: WallTime) -> Self {
         let phase = match self.phase {

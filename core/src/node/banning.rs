@@ -1,4 +1,4 @@
-//! Who is kept out, by hand or for what it did.
+//! Enforces manual bans and bans for misbehaviour.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
@@ -9,8 +9,8 @@ use super::{
 };
 use crate::{Instant, Multiaddr, PeerId, connection::codes};
 
-/// Peers whose misbehaviour is remembered. Stops a crowd of identities from filling memory: one more takes the place of
-/// the peer that has behaved for the longest time.
+/// Maximum number of peers with a score. Stops a flood of identities from filling memory. At the limit, a new entry
+/// replaces the peer whose last offence is the oldest.
 pub(super) const MAX_SCORES: usize = 4096;
 
 /// The scores of peers that have misbehaved, connected or not.
@@ -21,7 +21,7 @@ pub(super) struct Scores {
 }
 
 impl Scores {
-    /// Adds the penalty; true if the peer is to be banned for it, and then nothing is held against it any more.
+    /// Adds a penalty. Returns true if the peer must be banned, in which case its score is cleared.
     fn penalise(&mut self, config: &ScoreConfig, now: Instant, peer: PeerId, misbehaviour: Misbehaviour) -> bool {
         let mut score = self.forget(&peer).unwrap_or_default();
         if score.penalise(config, now, misbehaviour) == Some(Threshold::Ban) {
@@ -58,22 +58,26 @@ impl Scores {
 }
 
 impl Node {
-    /// Bans a peer or a network for `length`, for ever if `None`. Its connections are closed, and neither side makes new
-    /// ones; efforts to reach a peer go on with its addresses outside of a banned network. A persistent peer is dialed
-    /// again when its ban is over, and its cooldown if it has one; behind the ban of a network, when its backoff ends.
+    /// Bans a peer or a network for `length`, or permanently if `None`.
+    ///
+    /// Closes the affected connections and refuses new ones in both directions. A peer with addresses outside a banned
+    /// network is still dialed at those.
+    ///
+    /// A banned persistent peer is redialed once its ban and any cooldown have ended. After a network's ban ends,
+    /// persistent peers in it are redialed when their backoff expires.
     ///
     /// # Errors
-    /// All places are taken by bans for ever. Nothing changes.
+    /// The ban list is full of permanent bans. The state is unchanged.
     pub fn ban(&mut self, now: Instant, subject: BanSubject, length: Option<Duration>) -> Result<(), BansFull> {
         self.advance(now);
         let banned = self.bans.ban(self.now, subject, BanReason::Manual, length);
         self.enforce(banned)
     }
 
-    /// Lifts a ban and forgives what led to it. False if there was none.
+    /// Lifts a ban and forgets the subject's offences. Returns false if no ban was in force.
     pub fn unban(&mut self, now: Instant, subject: BanSubject) -> bool {
         self.advance(now);
-        // One that is over already ends as any other, so that a persistent peer is dialed again.
+        // Let an expired ban end the normal way first, so that a persistent peer is redialed.
         self.expire_bans();
         let lifted = self.bans.unban(self.now, subject);
         if let Some(ban) = lifted {
@@ -82,12 +86,12 @@ impl Node {
         lifted.is_some()
     }
 
-    /// The bans that run now.
+    /// Iterates over the bans in force.
     pub fn bans(&self) -> impl Iterator<Item = Ban> {
         self.bans.iter(self.now)
     }
 
-    /// What is held against a peer now; see [`ScoreConfig`].
+    /// Returns a peer's current misbehaviour score; see [`ScoreConfig`].
     pub fn score(&self, peer: &PeerId) -> u32 {
         self.scores.value(&self.config.score, self.now, peer)
     }
@@ -105,8 +109,10 @@ impl Node {
         leading_ip(addr).is_some_and(|ip| self.bans.banned_addr(self.now, ip).is_some())
     }
 
-    /// Reports that a peer has broken a protocol of the application. Like misbehaviour that the node notices itself, it
-    /// adds to the peer's [score](Self::score), and can lead to a ban.
+    /// Reports that a peer has violated an application protocol.
+    ///
+    /// Like misbehaviour that the node detects itself, this adds to the peer's [score](Self::score) and can lead to a
+    /// ban.
     pub fn report(&mut self, now: Instant, peer: PeerId, misbehaviour: Misbehaviour) {
         self.advance(now);
         if let Some(banned) = self.misbehaved(peer, misbehaviour) {
@@ -116,14 +122,13 @@ impl Node {
         self.settle_peer(peer);
     }
 
-    /// A peer that has proved who it is did something wrong. If it is to be banned for it, the ban runs and is to be
-    /// [enforced](Self::enforce).
+    /// Penalises an authenticated peer. If that starts a ban, returns it for the caller to [enforce](Self::enforce).
     pub(super) fn misbehaved(&mut self, peer: PeerId, misbehaviour: Misbehaviour) -> Option<Result<Banned, BansFull>> {
         let is_enough = self.scores.penalise(&self.config.score, self.now, peer, misbehaviour);
         is_enough.then(|| self.bans.offence(self.now, peer.into(), BanReason::Score))
     }
 
-    /// Tells of a ban and ends what is not to be any more.
+    /// Reports a new ban and ends the connections and dials that it forbids.
     pub(super) fn enforce(&mut self, banned: Result<Banned, BansFull>) -> Result<(), BansFull> {
         if !banned.is_ok_and(|banned| banned.displaced.is_none()) {
             self.limit_reached(LimitName::Bans);
@@ -139,7 +144,7 @@ impl Node {
         }
     }
 
-    /// A persistent peer is dialed again.
+    /// Reports the end of a ban and redials the peer if it is persistent.
     fn unbanned(&mut self, ban: Ban) {
         self.tell(Event::Unbanned { ban });
         if let BanSubject::Peer(peer) = ban.subject {
@@ -157,7 +162,7 @@ impl Node {
                 if let Some(known) = self.peers.get_mut(&peer) {
                     known.intent = Intent::Dormant;
                 }
-                // Not expelled: the ban may end before a cooldown does, which lasts for both sides.
+                // `Expel` would also end a cooldown, which applies to both sides and may outlast the ban.
                 let _ = self.step(peer, Input::Disconnect);
                 self.settle_peer(peer);
             }

@@ -12,16 +12,17 @@ use crate::{Instant, PeerId};
 /// Duration of automatic bans and the maximum number of bans.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BanConfig {
-    /// Duration of the first automatic ban of a subject. Each further one lasts twice as long. Default: 10 min.
+    /// Duration of a subject's first automatic ban; each further ban lasts twice as long. A lower value lets offenders
+    /// return sooner. Default: 10 min.
     pub base: Duration,
-    /// Longest automatic ban. Default: 7 days.
+    /// Longest automatic ban. A lower value lets repeat offenders return sooner. Default: 7 days.
     pub max: Duration,
-    /// How long after the end of a ban another offence of the subject extends the next one. Zero makes all automatic
-    /// bans equally long. Default: 7 days.
+    /// How long offences are remembered after a ban ends. Another offence in that time leads to a longer ban. Zero
+    /// makes all automatic bans equally long. Default: 7 days.
     pub memory: Duration,
-    /// Maximum number of bans and remembered offences. Stops a peer that creates identities and has them banned from
-    /// filling memory. When full, a new ban replaces the offences that would be forgotten first, then the ban that
-    /// would end first, but never a permanent one. Default: 65,536.
+    /// Maximum number of bans and remembered offences. Stops an attacker from filling memory by getting many identities
+    /// banned. At the limit, a new ban replaces the offences that would be forgotten first, or else the ban that would
+    /// end first. Permanent bans are never replaced. Default: 65,536.
     pub max_entries: usize,
 }
 
@@ -48,8 +49,9 @@ impl BanConfig {
     }
 }
 
-/// No ban was added, because the list is full of permanent bans or, when only offences are restored, of any bans. The
-/// list is unchanged.
+/// The ban list is full of permanent bans. The list is unchanged.
+///
+/// Remembered offences that are being restored cannot replace a ban, so for them any full list of bans counts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the list of bans is full; lift one or raise the limit")]
 pub struct BansFull;
@@ -132,8 +134,8 @@ impl Bans {
         self.put(subject, Entry { reason, offences, phase })
     }
 
-    /// Bans `subject` for an offence, longer with each one in succession. An existing ban is unchanged, because
-    /// several connections can report the same offence.
+    /// Bans `subject` for an offence, doubling the duration for each consecutive one. An existing ban is unchanged,
+    /// because several connections can report the same offence.
     pub(super) fn offence(&mut self, now: Instant, subject: BanSubject, reason: BanReason) -> Result<Banned, BansFull> {
         let now = self.observe(now);
         if let Some(ban) = self.get(now, subject) {

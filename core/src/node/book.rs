@@ -21,18 +21,17 @@ pub use self::{
 use super::{Backoff, Intent, KnownPeer, WallTime, changes::Changed};
 use crate::{Instant, Multiaddr, PeerId};
 
-/// Peers, their addresses, and the metadata that the application keeps about them.
+/// Known peers with their addresses and the application's metadata.
 ///
-/// * The book never exceeds its [`BookLimits`]. To make room, it evicts the peer that was not seen for the longest
-///   time; among equals, the one with the smaller id. Peers for which the application has added an address or metadata
-///   are evicted last, or unknown peers that come and go would push them out. The addresses of one peer make room as
-///   described at [`add_addr`](Book::add_addr).
+/// * The book never exceeds its [`BookLimits`]. To make room, it evicts the least recently seen peer, or on a tie the
+///   one with the smaller id. Peers for which the application has added an address or metadata are evicted last, so
+///   that churn among other peers cannot push them out. [`add_addr`](Book::add_addr) describes how a peer's addresses
+///   are evicted.
 /// * A peer is never evicted while it is protected, persistent or pinned. Code that is connected to a peer or dials it
 ///   holds a pin. Pins are counted, and need no entry in the book.
 /// * A failed operation changes nothing. A `now` that runs backwards counts as the last one.
-/// * Every operation takes O(log n) in the number of peers, except [`snapshot`](Book::snapshot) and
-///   [`restore`](Book::restore). Adding data can evict several peers, whose earlier insertion pays for that, so there
-///   O(log n) is amortized.
+/// * Every operation except [`snapshot`](Book::snapshot) and [`restore`](Book::restore) takes O(log n) in the number of
+///   peers. Adding data can evict several peers, so its bound is amortized.
 #[derive(Clone, Debug)]
 pub struct Book {
     limits: BookLimits,
@@ -43,7 +42,7 @@ pub struct Book {
     pins: BTreeMap<PeerId, u32>,
     /// Exactly the peers that can be evicted, in order of eviction.
     evictable: BTreeSet<(Rank, PeerId)>,
-    /// Bytes that count for all peers; `kept_bytes` are those of peers that cannot be evicted.
+    /// Bytes charged for all peers. `kept_bytes` is the share of peers that cannot be evicted.
     bytes: usize,
     kept_bytes: usize,
     persistent: usize,
@@ -92,7 +91,7 @@ pub enum BookError {
     /// The metadata of the peer would exceed the limit on bytes.
     #[error("the metadata of the peer would have {bytes} bytes; at most {limit} are kept")]
     MetadataTooLong {
-        /// Total length of all keys and values, in bytes, if it were added.
+        /// Total length that the keys and values would have, in bytes.
         bytes: usize,
         /// [`BookLimits::max_metadata_bytes`].
         limit: usize,
@@ -111,9 +110,9 @@ pub enum BookError {
 /// The result of adding an address.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AddrAdded {
-    /// It was known already. It keeps the better provenance of both.
+    /// The address was already known. It keeps the more trusted of the two provenances.
     Known,
-    /// It is new.
+    /// The address is new.
     New {
         /// The address that was removed to make room.
         evicted: Option<Multiaddr>,
@@ -178,7 +177,7 @@ impl Book {
         self.pins.len()
     }
 
-    /// Bytes that count for all peers, at most [`BookLimits::max_bytes`].
+    /// Bytes charged for all peers, at most [`BookLimits::max_bytes`].
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -218,7 +217,7 @@ impl Book {
         self.peers.get(peer).map(|entry| entry.intent)
     }
 
-    /// Returns the peer's own delays between dials, if it has any. They are not stored.
+    /// Returns the peer's backoff override, if it has one. Overrides are not part of snapshots.
     pub fn backoff(&self, peer: &PeerId) -> Option<&Backoff> {
         self.peers.get(peer)?.backoff.as_deref()
     }
@@ -230,8 +229,8 @@ impl Book {
 
     /// Returns the addresses at which to dial a peer, best first.
     ///
-    /// The order is: reached most recently, better source, fewer failures, order in the user's list. At most
-    /// [`BookLimits::max_addrs`]; none if the peer is not known.
+    /// Addresses are ordered by most recent success, then most trusted source, then fewest failures, then position in
+    /// the user's list. There are at most [`BookLimits::max_addrs`], and none for an unknown peer.
     pub fn dial_addrs(&self, peer: &PeerId) -> impl Iterator<Item = &Multiaddr> {
         self.peers.get(peer).map(Entry::ranked).unwrap_or_default().into_iter().map(|address| &address.addr)
     }
@@ -289,15 +288,14 @@ impl Book {
         self.edit(peer, |entry| entry.intent = intent).ok_or(BookError::UnknownPeer)
     }
 
-    /// Sets a peer's own delays between dials; `None` removes them.
+    /// Overrides the backoff for one peer; `None` removes the override.
     pub fn set_backoff(&mut self, peer: &PeerId, backoff: Option<Backoff>) -> Result<(), BookError> {
         let known = self.peers.get_mut(peer).ok_or(BookError::UnknownPeer)?;
         known.backoff = backoff.map(Box::new);
         Ok(())
     }
 
-    /// Protects a peer from eviction, even before it is added, until [`unpin`](Book::unpin) was called as often as
-    /// this.
+    /// Protects a peer from eviction until a matching [`unpin`](Book::unpin). The peer need not be in the book yet.
     pub fn pin(&mut self, peer: PeerId) {
         self.change_pins(peer, |count| count.saturating_add(1));
     }
@@ -322,7 +320,7 @@ impl Book {
         Moment::at(self.now)
     }
 
-    /// Makes room for `bytes` more of a peer, and adds the peer if it is new.
+    /// Makes room for `bytes` more bytes in a peer's entry, and adds the peer if it is new.
     fn reserve(&mut self, peer: PeerId, bytes: usize) -> Result<(), BookError> {
         if self.contains(&peer) {
             return self.make_room(&peer, 0, bytes);

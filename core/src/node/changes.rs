@@ -1,4 +1,4 @@
-//! Changes since the last store, so that the cost of storing depends on what has changed, not on what is known.
+//! Incremental snapshots, so that the cost of saving depends on the number of changes, not on the size of the book.
 
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
@@ -6,11 +6,11 @@ use core::time::Duration;
 use super::{BanRecord, BanSubject, KnownPeer, Node, Snapshot, WallTime};
 use crate::{Instant, PeerId};
 
-/// Changes of a [`Snapshot`] since it was taken, or since the previous changes.
+/// Changes to a [`Snapshot`] since it was taken or last updated.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 #[non_exhaustive]
 pub struct Changes {
-    /// How much time has passed for the bans of the snapshot. Those in [`bans`](Self::bans) are up to date.
+    /// Time by which to age the snapshot's bans. Those in [`bans`](Self::bans) are already up to date.
     pub passed: Duration,
     /// When the changes were taken.
     pub saved: WallTime,
@@ -42,14 +42,14 @@ impl Snapshot {
 
 /// The keys of entries that have changed.
 ///
-/// | state | left for | when |
+/// | state | next state | when |
 /// |---|---|---|
 /// | `Unknown` | `Known`, not stored | all entries are taken |
 /// | `Known`, not stored | `Known` | they were stored |
-/// | `Known` | `Unknown` | more have changed than are kept |
+/// | `Known` | `Unknown` | more than `limit` keys have changed |
 #[derive(Clone, Debug)]
 pub(super) struct Changed<K> {
-    /// Maximum number of keys. Stops unknown peers that come and go from filling memory while nothing is stored.
+    /// Maximum number of keys. Stops peer churn from filling memory while nothing is being stored.
     limit: usize,
     state: State<K>,
 }
@@ -58,8 +58,8 @@ pub(super) struct Changed<K> {
 enum State<K> {
     /// Any entry may have changed.
     Unknown,
-    /// The changed keys, each with the round in which it last changed. They are all that has changed only if the
-    /// entries of an earlier round were stored.
+    /// The changed keys, each with the round in which it last changed. The set is complete only once an earlier round
+    /// has been stored.
     Known { round: u64, keys: BTreeMap<K, u64>, is_stored: bool },
 }
 
@@ -139,9 +139,9 @@ impl Node {
     /// Returns the changes since the last call of [`changes_stored`](Self::changes_stored). `wall` is the current
     /// time.
     ///
-    /// Returns `None` if anything may have changed: store a [`snapshot`](Self::snapshot) instead, taken now. That is
-    /// the case until a first snapshot was stored, unless the node was [restored](Self::restored) from one, and after
-    /// more changes than the limits on peers or bans.
+    /// Returns `None` if the changes are not known: take and store a full [`snapshot`](Self::snapshot) instead. This
+    /// happens until the first snapshot is stored, unless the node was [restored](Self::restored) from one. It also
+    /// happens when the number of changes exceeds the limit on peers or bans.
     pub fn changes(&mut self, now: Instant, wall: WallTime) -> Option<Changes> {
         let now = now.max(self.now);
         self.ban_age.taken = now;

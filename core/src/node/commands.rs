@@ -1,4 +1,4 @@
-//! Commands of the application to a node.
+//! Commands that the application gives to a node.
 
 use super::{
     Backoff, BookError, DialError, DialId, Intent, Node, Peer, Provenance, SetBackoffError,
@@ -12,12 +12,12 @@ use crate::{
 impl Node {
     /// Adds a peer to the book, or addresses to a known one, and sets the intent for it.
     ///
-    /// A persistent peer is dialed at once, and again whenever its connection is lost. If it waits for its next dial,
-    /// a new address starts that at once.
+    /// A persistent peer is dialed immediately, and again whenever its connection is lost. A new address cuts its
+    /// backoff short.
     ///
-    /// Addresses are dialed in the order of `addrs`, after those that were given earlier, until it is known where the
-    /// peer can be reached. [`Event::AddrRefused`](super::Event::AddrRefused) reports each address that is not added,
-    /// such as one that [cannot be dialed](Self::set_dialable).
+    /// Until dials show which addresses work, they are tried in the order of `addrs`, after any that were added
+    /// earlier. [`Event::AddrRefused`](super::Event::AddrRefused) reports each address that is not added, such as one
+    /// that [cannot be dialed](Self::set_dialable).
     ///
     /// # Errors
     /// An address ends in the id of another peer, the peer is banned or this node itself, there is no room, or the
@@ -47,11 +47,11 @@ impl Node {
         Ok(())
     }
 
-    /// Adds an address of a peer that was learned from a third party.
+    /// Adds one address for a peer, for example one learned from a third party.
     ///
-    /// A peer that becomes known this way is dormant, unless the address is [`Manual`](Provenance::Manual). Stops
-    /// peers from making this node dial others. An address that [cannot be dialed](Self::set_dialable) is left out; if
-    /// it is manual, [`Event::AddrRefused`](super::Event::AddrRefused) reports it.
+    /// A peer that becomes known this way is dormant, unless the address is [`Manual`](Provenance::Manual). This stops
+    /// peers from making the node dial others. An address that [cannot be dialed](Self::set_dialable) is dropped; if it
+    /// is manual, [`Event::AddrRefused`](super::Event::AddrRefused) reports that.
     ///
     /// # Errors
     /// See [`BookError`]. The state is unchanged.
@@ -71,7 +71,7 @@ impl Node {
         Ok(())
     }
 
-    /// Sets whether a peer is protected: it stays in the book, and its connections are not closed for the watermark.
+    /// Sets whether a peer is protected from eviction from the book and from connection trimming.
     ///
     /// # Errors
     /// The peer is not in the book. The state is unchanged.
@@ -92,9 +92,9 @@ impl Node {
         self.noted(noted)
     }
 
-    /// Sets a peer's own delays between dials; `None` restores those of [`Config::backoff`](super::Config::backoff).
+    /// Overrides the backoff for one peer; `None` restores [`Config::backoff`](super::Config::backoff).
     ///
-    /// They apply from the next failure on, as long as the peer is in the book. They are not part of a
+    /// The override takes effect at the next failure and lasts while the peer is in the book. It is not part of a
     /// [`snapshot`](Self::snapshot).
     ///
     /// # Errors
@@ -140,8 +140,7 @@ impl Node {
         self.command(now, id, Input::Cancel);
     }
 
-    /// Closes the connections to a peer gracefully and makes it dormant, so that the node does not dial it again by
-    /// itself.
+    /// Closes the connections to a peer gracefully and makes it dormant, so that it is not redialed.
     pub fn disconnect(&mut self, now: Instant, id: PeerId) {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.intent = Intent::Dormant;
@@ -203,7 +202,7 @@ impl Node {
         }
     }
 
-    /// Whether no connection exists and none is being made.
+    /// Whether the node has no connections and no dial attempts in progress.
     pub fn is_idle(&self) -> bool {
         self.connections.is_empty() && self.attempts.is_empty()
     }

@@ -4,7 +4,7 @@ use core::fmt;
 
 use crate::Multiaddr;
 
-/// A component that depends on the machine, named by [`Event::Failing`](super::Event::Failing).
+/// A component that depends on the operating system; see [`Event::Failing`](super::Event::Failing).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[non_exhaustive]
 pub enum Component {

@@ -11,7 +11,7 @@ use crate::{
     link::{ConnectionMessage, Mailbox, NodeMessage, Report, ToConnection, ToNode},
 };
 
-/// The node's state of a connection. Removed once the connection has closed.
+/// The node's record of a connection. Removed once the connection has closed.
 #[derive(Debug)]
 pub(super) struct Entry {
     /// The peer that a dialer expects. For a listener, known once the peer is authenticated.
@@ -24,7 +24,7 @@ pub(super) struct Entry {
     pub(super) prefix: Option<Prefix>,
     /// Whether it was accepted beyond the limits, in case its peer is persistent or protected.
     pub(super) is_reserved: bool,
-    /// Whether this node closed it before its peer was authenticated, to make room for another one.
+    /// Whether this node closed it during its handshake to make room for another one.
     pub(super) is_evicted: bool,
     /// Whether it counts for [`Config::max_per_peer`](super::Config::max_per_peer), until it has closed.
     pub(super) is_admitted: bool,
@@ -88,7 +88,8 @@ impl Entry {
         matches!(self.phase, Phase::Open { .. })
     }
 
-    /// Whether it counts for the watermarks. One that retires does, as long as its peer keeps a stream moving.
+    /// Whether it counts towards the watermarks. A retiring connection does, because its peer can keep it open with an
+    /// active stream.
     pub(super) fn counts_as_open(&self) -> bool {
         matches!(self.phase, Phase::Open { .. } | Phase::Retiring { .. })
     }
@@ -116,7 +117,7 @@ impl Entry {
 }
 
 impl Node {
-    /// Handles a message of a connection.
+    /// Handles a message from a connection.
     pub fn handle_connection(&mut self, now: Instant, from: ConnectionId, message: ToNode) {
         self.advance(now);
         if !self.connections.contains_key(&from) {
@@ -137,7 +138,7 @@ impl Node {
         }
     }
 
-    /// Handles the end of a connection's task that sent no last message.
+    /// Handles a connection whose task ended without sending its final message.
     pub fn handle_connection_lost(&mut self, now: Instant, id: ConnectionId) {
         self.advance(now);
         self.closed(id, CloseReason::Io, Loss::Failure);
@@ -218,8 +219,8 @@ impl Node {
         if let Some(attempt) = entry.attempt {
             self.attempt_failed(peer, attempt, DialFailure::Closed(reason.clone()));
         }
-        // Decided before other connections are closed, because they receive the reason. Until the peer is
-        // authenticated, any other party could have caused it.
+        // Score the peer before closing its other connections, whose close code depends on a ban. Errors before
+        // authentication do not count, because a third party could have caused them.
         let misbehaviour = Misbehaviour::of(&reason).filter(|_| entry.phase != Phase::Upgrading);
         let banned = misbehaviour.and_then(|misbehaviour| self.misbehaved(peer, misbehaviour));
         if has_failed_handshake(&reason) && !self.shutting_down {

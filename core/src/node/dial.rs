@@ -1,4 +1,6 @@
-//! One dial of a peer: its addresses are tried in succession, a short delay apart (RFC 8305, happy eyeballs).
+//! One dial of a peer: its addresses are tried in order, a short delay apart (RFC 8305, Happy Eyeballs).
+//!
+//! This file decides when a dial has failed. [`retry`](super::retry) decides whether another one follows.
 
 use alloc::{collections::VecDeque, vec::Vec};
 
@@ -7,9 +9,9 @@ use crate::{ConnectionId, Instant, Multiaddr, connection::CloseReason};
 
 /// The addresses of one dial and the progress of each.
 ///
-/// Addresses are queued in order of preference. The first starts at once. Each further one starts a stagger later, or
-/// as soon as the one before has failed. The addresses that a name resolves to take its place at the front. The dial
-/// has failed when no address is queued and no attempt is in progress.
+/// Addresses are queued in order of preference. The first starts immediately. Each further one starts after the stagger
+/// delay, or as soon as an attempt fails. The addresses that a name resolves to replace it at the front of the queue.
+/// The dial has failed when no address is queued and no attempt is in progress.
 #[derive(Debug)]
 pub(crate) struct Dial {
     pub(crate) id: DialId,

@@ -6,11 +6,11 @@ use super::{Event, Node, Provenance, book::AddrAdded, book::BookError};
 use crate::{Multiaddr, PeerId};
 
 impl Node {
-    /// Sets which addresses the driver can dial. Until then, all count as dialable.
+    /// Sets the filter for addresses that the driver can dial. By default, all addresses pass.
     ///
-    /// Peers report many addresses of transports that this node does not support. Those are not added, so that they
-    /// take no space from useful ones. For each that the user gives, [`Event::AddrRefused`] is emitted. Addresses that
-    /// are in the book already stay.
+    /// Peers announce many addresses for transports that this node does not support. These are dropped so that they do
+    /// not displace useful ones. If such an address comes from the user, the node emits [`Event::AddrRefused`].
+    /// Addresses already in the book are not affected.
     pub fn set_dialable(&mut self, is_dialable: fn(&Multiaddr) -> bool) {
         self.is_dialable = is_dialable;
     }

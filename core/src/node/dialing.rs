@@ -35,8 +35,9 @@ impl Node {
         self.feed();
     }
 
-    /// Handles a transport that was connected for an attempt. Make a connection of it with the link. With `None`, the
-    /// connection is no longer wanted: drop the transport.
+    /// Handles a transport that has connected, and returns the [`Link`] to create its connection with.
+    ///
+    /// Returns `None` if the connection is no longer wanted. The caller must then drop the transport.
     pub fn handle_dialed(&mut self, now: Instant, id: AttemptId, endpoints: Endpoints) -> Option<Link> {
         self.handle_dialed_as(now, id, endpoints, |node| ConnectionId(node.new_id()))
     }
@@ -129,7 +130,7 @@ impl Node {
         upgrading
     }
 
-    /// Starts the addresses that are due, as far as there are slots, or ends the dial if all have failed.
+    /// Starts the addresses that are due while slots are free, or ends the dial if all have failed.
     pub(super) fn go_on(&mut self, id: PeerId) {
         while self.begin_next(id, false) {}
         let failed = self.dial_of(&id).is_some_and(|dial| dial.has_failed());
@@ -204,7 +205,7 @@ impl Node {
         }
         let Some(candidate) = dial.take_next(now) else { return false };
         if self.is_banned_addr(&candidate.addr) {
-            // The ban is no evidence against the address.
+            // A ban says nothing about reachability, so the book records no failure.
             if let Some(dial) = self.dial_of(&id) {
                 dial.note_failure(candidate.addr, DialFailure::Denied(DenyReason::Banned));
             }

@@ -1,4 +1,4 @@
-//! Two connections to one peer: which one stays.
+//! Resolves duplicate connections to one peer.
 
 use core::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::{
     link::{ConnectionMessage, Query, ToConnection},
 };
 
-/// A peer to which there is more than one connection.
+/// A pending decision between duplicate connections.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Settling {
     pub(super) deadline: Instant,
@@ -18,33 +18,35 @@ pub(super) struct Settling {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Asked {
-    /// This node decides, but only once it knows whether the older connection is alive.
+    /// This node decides, once it knows whether the older connection is alive.
     Alive { old: ConnectionId, probe: u32 },
     /// The peer decides.
     Peer,
 }
 
-/// Least patience with a connection that is asked whether it is alive.
+/// Minimum time to wait for the answer to a liveness probe.
 pub(super) const MIN_PATIENCE: Duration = Duration::from_secs(1);
-/// The same in round trips.
+/// Number of round trips to wait for the answer to a liveness probe.
 const PATIENCE_RTTS: u32 = 4;
 
 impl Node {
-    /// The open connection to a peer that is to carry what is new: one that is ready if there is one, and of several the
-    /// one that will stay. Connections that are being closed are none.
+    /// Returns the connection on which to open new streams to a peer.
+    ///
+    /// Prefers a connection that is ready, and among duplicates the one that will be kept. Never returns a connection
+    /// that is closing.
     pub fn connection_to(&self, peer: &PeerId) -> Option<ConnectionId> {
         self.present(peer).into_iter().reduce(|old, new| {
             let is_ready = |id: ConnectionId| self.connection(&id).is_some_and(super::Entry::is_ready);
-            // The side that dialed both has given the old one up.
+            // A side that dialed twice has abandoned the older connection.
             if self.role(old) == self.role(new) && is_ready(old) == is_ready(new) { new } else { self.better(old, new) }
         })
     }
 
-    /// Looks whether there is one connection too many, and does what the side that this node is does about it.
+    /// Checks for duplicate connections to a peer and takes the next step towards resolving them.
     ///
-    /// Only the side with the larger peer id decides, so that the two never keep different ones. It keeps the newest if
-    /// both were dialed by the same side, which then has given the old one up, or if the old one is silent. Else it
-    /// keeps the one that is ready, else the one that it dialed itself.
+    /// Only the side with the larger peer id decides, so that both sides keep the same connection. It keeps the newest
+    /// if the old one does not answer a probe, or if one side dialed both and has therefore abandoned the old one.
+    /// Otherwise it prefers a connection that is ready, and then the one that it dialed itself.
     pub(super) fn settle_duplicates(&mut self, id: PeerId) {
         let Some((old, new)) = self.oldest_and_newest(&id) else {
             if let Some(peer) = self.peers.get_mut(&id) {
@@ -71,7 +73,7 @@ impl Node {
         }
     }
 
-    /// The old connection is silent, or the peer that should decide does not.
+    /// Decides after a timeout: either the probe went unanswered, or the peer did not decide.
     pub(super) fn expire_settling(&mut self, id: PeerId) {
         let Some(settling) = self.peers.get(&id).and_then(|peer| peer.settling) else { return };
         if settling.deadline > self.now {
@@ -83,7 +85,7 @@ impl Node {
         let Some((old, new)) = self.oldest_and_newest(&id) else { return };
         let kept = match settling.asked {
             Asked::Alive { .. } => new,
-            // What the peer would have kept, had it found the old one alive: it prefers its own.
+            // Keep the connection that the peer would have chosen if the old one had answered its probe.
             Asked::Peer if self.role(old) == self.role(new) => new,
             Asked::Peer => self.better(new, old),
         };
@@ -101,7 +103,7 @@ impl Node {
         self.set_settling(id, Settling { deadline, asked: Asked::Alive { old, probe } });
     }
 
-    /// The one that is ready if the other is not, else the one that the decider dialed.
+    /// Prefers the connection that is ready, and on a tie the one that the deciding side dialed.
     fn better(&self, old: ConnectionId, new: ConnectionId) -> ConnectionId {
         let is_ready = |id: ConnectionId| self.connection(&id).is_some_and(super::Entry::is_ready);
         let dialed_by_decider = |id: ConnectionId| {
@@ -117,7 +119,7 @@ impl Node {
         }
     }
 
-    /// Lets every open connection to a peer retire but one.
+    /// Retires every open connection to a peer except `kept`.
     fn keep_only(&mut self, id: PeerId, kept: ConnectionId) {
         for other in self.present(&id) {
             if other != kept {

@@ -1,7 +1,7 @@
 //! Makes room for new connections when the node is full.
 //!
-//! Silent connections give way to new ones, and unknown peers to peers that the application keeps. No other connection
-//! is closed.
+//! Connections that have not finished their handshake give way to new ones. Ordinary peers give way to *kept* peers,
+//! which are those that are persistent or protected. No other connection is evicted.
 
 use alloc::collections::BTreeMap;
 
@@ -9,13 +9,11 @@ use super::{LimitName, Node, Prefix, connections::Phase, leading_ip};
 use crate::{ConnectionId, Multiaddr, PeerId, Role};
 
 impl Node {
-    /// Selects the inbound connection that makes room within [`Config::max_pending_inbound`] for a new one from
-    /// `remote`.
+    /// Selects the connection to evict so that a new one from `remote` fits [`Config::max_pending_inbound`].
     ///
-    /// It is the oldest whose peer is not authenticated yet, or if there is none, the oldest of an unknown peer that is
-    /// authenticated and has not continued. Networks with more than their
-    /// [share](super::Config::max_pending_per_prefix) lose theirs first. A new connection from a network that has its
-    /// share replaces one of the same network, so that no network can push out the others.
+    /// Picks the oldest unauthenticated connection, or else the oldest that stalled after authenticating a peer that is
+    /// not kept. Networks above their [share](super::Config::max_pending_per_prefix) lose connections first. A network
+    /// that has used its share can replace only its own connections, so it cannot push out the others.
     ///
     /// [`Config::max_pending_inbound`]: super::Config::max_pending_inbound
     pub(super) fn silent_connection(&self, remote: &Multiaddr) -> Option<ConnectionId> {
@@ -54,10 +52,10 @@ impl Node {
             && inbound < self.config.max_inbound.saturating_add(reserve)
     }
 
-    /// Number of connections, and of inbound ones, that count for the reserve.
+    /// Returns the total and inbound connection counts that the reserve is checked against.
     ///
-    /// Those that this node is closing do not, up to the number of handshakes allowed at once: otherwise strangers could
-    /// hold the reserve by being denied again and again.
+    /// Up to `max_pending_inbound` closing connections are not counted. Otherwise an attacker could occupy the reserve
+    /// by being denied repeatedly.
     fn counted_for_reserve(&self) -> (usize, usize) {
         let leaving = || self.connections.values().filter(|entry| matches!(entry.phase, Phase::Leaving { .. }));
         let inbound = leaving().filter(|entry| entry.role == Role::Listener).count();
@@ -66,8 +64,7 @@ impl Node {
         (all, self.inbound.saturating_sub(excused(inbound)))
     }
 
-    /// Keeps a slot of the reserve free for the next connection, by closing the oldest silent one in it other than
-    /// `newest`.
+    /// Keeps one reserve slot free by evicting the reserve's oldest unauthenticated connection, except `newest`.
     pub(super) fn free_reserve(&mut self, newest: ConnectionId) {
         let is_reserved = |id: &ConnectionId| self.connection(id).is_some_and(|entry| entry.is_reserved);
         let oldest = self.silent().find(|id| *id != newest && is_reserved(id));
@@ -76,9 +73,8 @@ impl Node {
         }
     }
 
-    /// Whether a connection that this node has dialed can start its handshake. Beyond the limit, only one to a peer
-    /// that the application keeps can: another peer [makes room](Self::make_room_for) for it once the kept peer is
-    /// authenticated.
+    /// Whether an outbound connection can start its handshake. Above the limit, this is true only for a kept peer.
+    /// Another connection [makes room](Self::make_room_for) once that peer is authenticated.
     pub(super) fn has_place_for(&self, peer: &PeerId) -> bool {
         if self.is_kept(peer) {
             let reserve = self.config.reserved_connections;
@@ -128,8 +124,8 @@ impl Node {
         self.pending.iter().filter(is_silent).copied()
     }
 
-    /// Inbound connections of unknown peers that are admitted but not open, oldest first. A peer can delay the rest of
-    /// the handshake until its deadline.
+    /// Inbound connections that are admitted but not open and whose peer is not kept, oldest first. A peer can stall
+    /// the rest of the handshake until its deadline.
     fn unfinished(&self) -> impl Iterator<Item = ConnectionId> {
         let is_unfinished = move |id: &&ConnectionId| {
             let entry = self.connection(id).filter(|entry| entry.phase == Phase::Admitted);

@@ -1,7 +1,7 @@
-//! What a node is doing, for people who look into it.
+//! Views of a node's state, for debugging and monitoring.
 //!
-//! Everything here is owned and plain: what is handed out cannot change a node, and holds nothing that is secret. Times
-//! are told as how long ago or how far ahead.
+//! These types are plain owned data. They cannot change the node and contain no secrets. Times are relative to the
+//! node's current time.
 
 use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;
@@ -12,113 +12,114 @@ use crate::{
     connection::{ProtocolStats, Stats},
 };
 
-/// Everything that a node is doing.
+/// A view of a node's whole state, for debugging.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct DebugSnapshot {
-    /// Which peer the node is.
+    /// The node's own id.
     pub local: PeerId,
-    /// How much there is of everything.
+    /// The node's statistics.
     pub stats: NodeStats,
     /// The limits that are nearly used up.
     pub limits_near: Vec<LimitNear>,
-    /// The peers with a wish, an effort, a connection or a cooldown, ordered by id. Others are in the book only.
+    /// Peers that are persistent, connected, being dialed, or in backoff or cooldown, ordered by id. Other peers are
+    /// only in the address book.
     pub peers: Vec<PeerInfo>,
-    /// Connections of none of them: it is not known yet who is at the other end, or it was not let in.
+    /// Connections that belong to none of those peers, because the remote is not authenticated yet or was refused.
     pub others: Vec<ConnectionInfo>,
-    /// The bans that run.
+    /// The bans in force.
     pub bans: Vec<BanInfo>,
-    /// It wants no connections any more.
+    /// Whether the node is shutting down and refuses new connections.
     pub shutting_down: bool,
 }
 
-/// What a peer is to a node.
+/// A node's view of one peer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct PeerInfo {
-    /// Which.
+    /// The peer's id.
     pub peer: PeerId,
-    /// What it is now.
+    /// The peer's current state.
     pub state: PeerState,
-    /// What is wanted of it.
+    /// The application's intent for the peer.
     pub intent: Intent,
-    /// It is never evicted from the book, and its connections are not closed for others.
+    /// Whether the peer is protected from eviction from the book and from connection trimming.
     pub protected: bool,
-    /// Efforts that failed, and connections that did not last, one after the other.
+    /// Number of consecutive failures, counting failed dials and short-lived connections.
     pub failures: u32,
-    /// How long its backoff or cooldown lasts still; `None` if there is none.
+    /// Time until the backoff or cooldown ends; `None` if there is neither.
     pub retry_in: Option<Duration>,
     /// The addresses that are being tried.
     pub dialing: Vec<Multiaddr>,
-    /// What it did wrong lately; see [`ScoreConfig`](super::ScoreConfig).
+    /// The peer's misbehaviour score; see [`ScoreConfig`](super::ScoreConfig).
     pub score: u32,
-    /// It is banned, or not on the allow-list.
+    /// Whether the peer is banned or missing from the allow-list.
     pub banned: bool,
-    /// Its connections, in the order in which they were made.
+    /// The peer's connections, oldest first.
     pub connections: Vec<ConnectionInfo>,
 }
 
-/// One connection of a node.
+/// A node's view of one connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct ConnectionInfo {
-    /// Which.
+    /// The connection's id.
     pub id: ConnectionId,
-    /// Which end this node is.
+    /// Whether this node dialed or accepted the connection.
     pub role: Role,
-    /// This end.
+    /// The local address.
     pub local: Multiaddr,
-    /// The other end.
+    /// The remote address.
     pub remote: Multiaddr,
-    /// How far it has come.
+    /// The connection's current phase.
     pub phase: ConnectionPhase,
-    /// How long ago it opened; `None` if it never did.
+    /// Time since the connection opened; `None` if it has not opened.
     pub age: Option<Duration>,
-    /// The round trip time that it reported last.
+    /// The round-trip time in the connection's latest report.
     pub rtt: Option<Duration>,
-    /// What it counted when it reported last; nothing if it never did.
+    /// The statistics in the connection's latest report; all zero if there is none.
     pub stats: Stats,
-    /// What its streams have moved by protocol. It does not report that: who drives the node asks the connection.
+    /// Stream traffic by protocol. The node leaves this empty; the driver fills it in by querying the connection.
     pub protocols: Vec<ProtocolStats>,
 }
 
-/// How far a connection has come.
+/// A phase in the life of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
 #[non_exhaustive]
 pub enum ConnectionPhase {
-    /// The handshake is being made.
+    /// The handshake is in progress.
     Upgrading,
-    /// The peer was let in.
+    /// The peer was admitted.
     Admitted,
-    /// It is open, but the application's handshake is not done.
+    /// The connection is open, but the application handshake has not finished.
     Open,
-    /// The peer can be talked to.
+    /// The connection is ready for streams.
     Ready,
-    /// This node closes it.
+    /// This node is closing the connection.
     Closing,
 }
 
-/// A ban that runs.
+/// A ban in force.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct BanInfo {
-    /// Who is banned.
+    /// The banned peer or network.
     pub subject: BanSubject,
-    /// Why.
+    /// The reason.
     pub reason: BanReason,
-    /// How long it lasts still. `None` is for ever.
+    /// Time until the ban ends; `None` if it is permanent.
     pub left: Option<Duration>,
-    /// How many automatic bans the subject had in succession, this one included.
+    /// Number of consecutive automatic bans of the subject, including this one.
     pub offences: u32,
 }
 
 impl Node {
-    /// What a peer is to this node, as of the latest time that it was told; `None` if nothing is known about it.
+    /// Returns the node's view of a peer as of the latest `now`, or `None` if the peer is unknown.
     pub fn peer_info(&self, peer: &PeerId) -> Option<PeerInfo> {
         let (tracked, banned, score) = (self.peers.get(peer), self.is_banned(peer), self.score(peer));
         if tracked.is_none() && !self.book.contains(peer) && !banned && score == 0 {
@@ -141,8 +142,9 @@ impl Node {
         })
     }
 
-    /// Everything that this node is doing, as of the latest time that it was told. Takes time and memory for each peer
-    /// that it has something to do with, and for each connection and ban.
+    /// Returns a view of the node's whole state as of the latest `now`.
+    ///
+    /// Its cost in time and memory grows with the number of [tracked](Self::tracked) peers, connections and bans.
     pub fn debug_snapshot(&self) -> DebugSnapshot {
         let listed: BTreeSet<_> = self.peers.values().flat_map(|peer| &peer.connections).copied().collect();
         let others = self.connections.keys().filter(|id| !listed.contains(id));

@@ -1,15 +1,16 @@
-//! What the application wants with a peer.
+//! The application's intent for a peer.
 
-/// Whether a node dials a peer by itself, and for how long it tries.
+/// Whether a node dials a peer automatically, and how long it keeps trying.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
 #[non_exhaustive]
 pub enum Intent {
-    /// Dialed when it is wanted or lost, and given up after 10 attempts.
+    /// Dialed on request and redialed when the connection is lost. The node gives up after
+    /// [`Config::transient_attempts`](super::Config::transient_attempts) consecutive failures, 10 by default.
     #[default]
     Transient,
-    /// Dialed for ever. Never leaves the address book by itself.
+    /// Redialed indefinitely, and never evicted from the address book.
     Persistent,
-    /// Not dialed by itself; an inbound connection is welcome.
+    /// Never dialed automatically. Inbound connections are still accepted.
     Dormant,
 }

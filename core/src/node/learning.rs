@@ -1,4 +1,4 @@
-//! What the node learns from the peers' identify messages.
+//! Learns addresses from identify messages.
 
 use core::net::IpAddr;
 
@@ -9,11 +9,13 @@ use crate::{
 };
 
 impl Node {
-    /// Adds the addresses that the peer of a connection has announced to the address book. Signed addresses rank above
-    /// unsigned ones.
+    /// Adds the addresses that a connection's peer announced to the address book.
     ///
-    /// Leaves out addresses that reach less far than the peer's own, so that a stranger cannot make this node dial its
-    /// own machine or network. Does nothing unless new streams to the peer open on this connection: the peer may have
+    /// Signed addresses rank above unsigned ones. Only TCP addresses with a literal IP are used. Those with a narrower
+    /// scope than the connection's remote address are dropped, so that a peer cannot make this node dial into its own
+    /// machine or private network.
+    ///
+    /// Does nothing unless `connection` is the peer's [current one](Self::connection_to), because the peer may have
     /// been removed or banned since it was asked.
     pub fn identified(&mut self, now: Instant, connection: ConnectionId, received: &Received) {
         self.advance(now);
@@ -63,7 +65,8 @@ impl Scope {
     }
 }
 
-/// A stranger must not make this node dial its own machine or network.
+/// Whether `addr` has at least the scope of `remote`. Stops a peer from making this node dial into its own machine or
+/// private network.
 fn is_plausible(addr: &Multiaddr, remote: &Multiaddr) -> bool {
     Scope::of(addr).is_some_and(|claimed| Scope::of(remote).is_none_or(|seen| claimed >= seen))
 }

@@ -1,4 +1,4 @@
-//! Interprets the end of an open connection, and decides when the peer is dialed again.
+//! Classifies the end of an open connection.
 
 use core::time::Duration;
 
@@ -15,10 +15,10 @@ use crate::{
 /// How an open connection was lost.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Loss {
-    /// One end closed a healthy connection: it had opened, no rule was broken and nothing was left unfinished. Peers
-    /// close connections that are idle or too many.
+    /// One end closed a healthy connection without errors or unfinished work. Peers do this to idle or surplus
+    /// connections.
     Graceful,
-    /// The listener does not want this node. Its denial usually arrives after the connection has opened at this end.
+    /// The listener refused this node. The denial usually arrives after the connection has opened at this end.
     Denied,
     Failure,
 }
@@ -34,8 +34,8 @@ impl Loss {
     }
 }
 
-/// Whether the peer has closed because of an error of this node or a policy against it, and would do so again. Codes 1
-/// and 2 are errors of Yamux; those from 0x1000 on are defined by go-libp2p.
+/// Whether `code` reports an error or a policy decision that is likely to recur. Codes 1 and 2 are Yamux errors;
+/// go-libp2p defines the codes from 0x1000.
 fn is_complaint(code: u32) -> bool {
     const INTERNAL_ERROR: u32 = 2;
     const NEGOTIATION_FAILED: u32 = 0x1000;
@@ -46,9 +46,8 @@ fn is_complaint(code: u32) -> bool {
 }
 
 impl Node {
-    /// Handles the end of an open connection. If it was the last one of a peer that is to stay connected, the peer is
-    /// dialed again: after the initial delay if the loss was graceful, otherwise after a delay that grows with each
-    /// failure.
+    /// Handles the end of an open connection. If it was the peer's last one, a redial may follow: after the initial
+    /// delay if the loss does not count as a failure, otherwise after a delay that grows with each failure.
     pub(super) fn lost(&mut self, id: PeerId, entry: &Entry, loss: Loss) {
         let uptime = entry.since().map_or(Duration::ZERO, |since| self.now.saturating_duration_since(since));
         let presence = self.presence(&id);
@@ -60,7 +59,8 @@ impl Node {
             Presence::Present => false,
         };
         let backoff = self.book.backoff(&id).unwrap_or(&self.config.backoff);
-        // The attempts of a transient peer are limited: one that closes each connection at once must use them up.
+        // Graceful closes count against a transient peer, or one that closes every connection would be redialed
+        // forever.
         let is_excused = loss == Loss::Graceful && peer.intent != Intent::Transient;
         if uptime >= backoff.reset_after || (is_last && is_excused) {
             peer.failures = 0;

@@ -86,8 +86,10 @@ use prefix_count::PrefixCounts;
 use rate_limit::RateLimiter;
 use transition::{Cell, Effect, Effort, Input, Presence, Refusal};
 
-/// Maximum number of events queued for the application, besides the latest state of each peer, which is never lost.
-/// Beyond it, the oldest event is dropped and [counted](Node::lost_events).
+/// Maximum number of events queued for the application.
+///
+/// At the limit, the oldest event is dropped and [counted](Node::lost_events). The latest state of each peer is kept
+/// separately and is never lost.
 pub const MAX_EVENTS: usize = 4096;
 
 /// Identifies a dial of a peer.
@@ -107,10 +109,9 @@ pub struct Endpoints {
     pub remote: Multiaddr,
 }
 
-/// The state of a peer. Derived, never stored: see the table of [`Node`].
+/// The state of a peer, derived from its connections and its dial state; see [`Node`].
 ///
-/// If several apply, the first of these counts: established, connected, connecting, draining, and then the state of
-/// the dialing effort.
+/// If several states apply, the order of precedence is established, connected, connecting, draining, then the rest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
 #[non_exhaustive]
@@ -123,7 +124,7 @@ pub enum PeerState {
     Connected,
     /// A connection is open and ready for streams.
     Established,
-    /// The next dial waits for its delay.
+    /// The node is waiting before it dials again.
     Backoff,
     /// The application handshake has failed, and no connection is made until the cooldown ends.
     Cooldown,
@@ -131,7 +132,7 @@ pub enum PeerState {
     Draining,
 }
 
-/// The peers of a node, the efforts to dial them and the connections to them.
+/// The state machine that manages a node's peers, dials and connections.
 ///
 /// # Driving it
 ///
@@ -145,20 +146,20 @@ pub enum PeerState {
 /// * **Outputs**: after any of these, check [`poll_action`](Self::poll_action), [`poll_event`](Self::poll_event) and
 ///   [`poll_timeout`](Self::poll_timeout).
 ///
-/// Inputs that are late, repeated or about something that has ended change nothing.
+/// Late or repeated inputs, and inputs for an attempt or connection that has ended, are ignored.
 ///
-/// # A peer
+/// # Peer state
 ///
-/// The state of a peer has three parts: what the application wants ([`Intent`]), the progress of the effort to dial
-/// it, and its connections. [`PeerState`] is derived from them. A single function decides the effect of each input; a
-/// test enumerates its table.
+/// A peer's state has three parts: the application's [`Intent`], the dial state, and the connections. [`PeerState`] is
+/// derived from them. One function decides the effect of each input, and a test checks every cell of its table.
 ///
 #[doc = include_str!("transition.md")]
 ///
 /// # Two connections to one peer
 ///
-/// Both ends can dial at the same time. Only the end with the larger peer id decides which connection stays. The other
-/// closes the surplus one only after [`Config::settle_timeout`]. That connection is drained, never cut.
+/// Both ends can dial at the same time. The end with the larger peer id decides which connection to keep. The other end
+/// closes the duplicate only if no decision arrives within [`Config::settle_timeout`]. A duplicate is always drained,
+/// never aborted.
 #[derive(Debug)]
 pub struct Node {
     local: PeerId,
@@ -172,10 +173,10 @@ pub struct Node {
     peers: BTreeMap<PeerId, Peer>,
     /// Peers with a deadline.
     timers: BTreeSet<(Instant, PeerId)>,
-    /// Peers of which only a cooldown is known, at most [`Config::max_cooling`].
+    /// Peers that are tracked only for their cooldown, at most [`Config::max_cooling`].
     cooling: BTreeSet<(Instant, PeerId)>,
     attempts: BTreeMap<AttemptId, PeerId>,
-    /// Peers with an address that waits for a slot of [`Config::max_dials`] or for its turn, in order of arrival.
+    /// Peers waiting for a dial slot ([`Config::max_dials`]) or held back by pacing, in order of arrival.
     hungry: BTreeMap<u64, PeerId>,
     /// When the last address was dialed.
     last_begin: Option<Instant>,
@@ -294,8 +295,8 @@ impl Node {
     /// A counter that increases when the content of [`snapshot`](Self::snapshot) may have changed, apart from the
     /// passing of time.
     ///
-    /// Store a snapshot when it differs from its value at the last one. It never decreases within one node, and cannot
-    /// be compared between nodes.
+    /// Store a new snapshot when the value has changed since the last one. It never decreases, and values from
+    /// different nodes cannot be compared.
     pub fn revision(&self) -> u64 {
         self.book.revision().saturating_add(self.bans.revision())
     }
@@ -321,8 +322,9 @@ impl Node {
         None
     }
 
-    /// Returns the next event for the application. Changes of state come last, one for each peer, with its current
-    /// state.
+    /// Returns the next event for the application.
+    ///
+    /// State changes come after all other events and are coalesced: each peer gets one event with its current state.
     #[must_use]
     pub fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front().or_else(|| {
@@ -373,7 +375,7 @@ impl Node {
         self.trim();
     }
 
-    /// Without connections, drops the rate counters that no longer have an effect.
+    /// Drops rate-limit buckets that have refilled, if the node has no connections.
     fn forget_rates(&mut self) {
         if self.connections.is_empty() {
             self.connects.drop_full(self.now);
@@ -381,8 +383,9 @@ impl Node {
         }
     }
 
-    /// Iterates over the peers with an intent, a dial, a connection or a cooldown, with their states. Looks at all of
-    /// them.
+    /// Iterates over the tracked peers and their states, in linear time.
+    ///
+    /// A peer is tracked while it is persistent, connected, being dialed, or in backoff or cooldown.
     pub fn tracked(&self) -> impl Iterator<Item = (PeerId, PeerState)> {
         self.peers.iter().map(|(id, peer)| (*id, self.derive(peer)))
     }
@@ -467,14 +470,14 @@ impl Node {
         let random = self.random.next_u64();
         let Some(peer) = self.peers.get_mut(&id) else { return };
         let backoff = self.book.backoff(&id).unwrap_or(&self.config.backoff);
-        // The failure that led here is counted already.
+        // The current failure has already been counted.
         let earlier = if core::mem::take(&mut peer.was_denied) { u32::MAX } else { peer.failures.saturating_sub(1) };
         let delay = backoff.delay(earlier, random);
         let until = self.now.saturating_add(delay);
         peer.until = Some(until);
     }
 
-    /// Updates a peer after any change: its timer, its state for the application, and its removal.
+    /// Finishes any change to a peer: rearms its timer, queues a state event, and stops tracking it if it is idle.
     fn settle_peer(&mut self, id: PeerId) {
         let Some(peer) = self.peers.get(&id) else { return };
         let deadline = peer.poll_timeout(self.config.max_dials_per_peer).filter(|deadline| *deadline != Instant::NEVER);

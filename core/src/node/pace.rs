@@ -1,32 +1,32 @@
-//! How fast addresses are dialed one after the other.
+//! Paces dial attempts so that many peers do not reconnect at the same moment.
 
 use core::time::Duration;
 
 use super::Node;
 use crate::Instant;
 
-/// With fewer persistent peers nothing is spread: nobody waits for nothing, and no listener minds.
+/// Number of persistent peers at which pacing starts. Fewer cannot overload a listener, so a delay would be pointless.
 const MIN_CROWD: usize = 40;
 
 impl Node {
-    /// Another address may be begun now.
+    /// Whether another attempt can start now.
     pub(super) fn has_room_to_dial(&self) -> bool {
         self.attempts.len() < self.config.max_dials && self.turn().is_none_or(|turn| turn <= self.now)
     }
 
-    /// When somebody who waits has its turn. Places that others hold become free without a timer.
+    /// When pacing lets the next queued peer start. A peer that waits for a slot needs no timer.
     pub(super) fn next_turn(&self) -> Option<Instant> {
         let waits = !self.hungry.is_empty() && self.attempts.len() < self.config.max_dials;
         self.turn().filter(|turn| waits && *turn != Instant::NEVER)
     }
 
-    /// When the next address may be begun.
+    /// The earliest time at which pacing allows another attempt.
     fn turn(&self) -> Option<Instant> {
         Some(self.last_begin?.saturating_add(self.spacing()))
     }
 
-    /// The time from one address to the next. All persistent peers count, since all may be lost at once; it is no delay
-    /// for one that is lost alone.
+    /// The interval between attempts. All persistent peers count, because all may disconnect at once. A single
+    /// reconnect is not delayed.
     fn spacing(&self) -> Duration {
         let crowd = u32::try_from(self.book.persistent()).unwrap_or(u32::MAX);
         if self.book.persistent() < MIN_CROWD {

@@ -1,4 +1,4 @@
-//! What the node remembers of a peer that it has something to do with.
+//! The node's state for one tracked peer.
 
 use alloc::{boxed::Box, vec::Vec};
 
@@ -10,34 +10,35 @@ use super::{
 };
 use crate::{ConnectionId, Instant};
 
-/// A peer with a wish, an effort, a connection or a history of failures. Others are in the book only.
+/// A peer that is persistent, connected, being dialed, or in backoff or cooldown. Other peers are only in the book.
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) intent: Intent,
     pub(crate) effort: Effort,
-    /// Set while the effort is [`Effort::Dialing`]. Boxed, as that does not last.
+    /// Set during [`Effort::Dialing`]. Boxed, because a peer is rarely in that state.
     pub(crate) dial: Option<Box<Dial>>,
     /// When [`Effort::Waiting`] or [`Effort::Cooldown`] ends.
     pub(crate) until: Option<Instant>,
-    /// Efforts that failed, and connections that did not last, one after the other.
+    /// Number of consecutive failures, counting failed dials and short-lived connections.
     pub(crate) failures: u32,
-    /// The last effort was denied by the peer: the next delay is the longest.
+    /// Whether the peer denied the last dial, in which case the next delay is the maximum.
     pub(crate) was_denied: bool,
-    /// That its last good connection is gone was noted. It is not lost once more when those that were leaving end.
+    /// Whether the loss of the last usable connection was handled. Connections that finish draining later are not a
+    /// second loss.
     pub(crate) is_lost: bool,
-    /// No dial follows the [cooldown](Effort::Cooldown).
+    /// Whether the dial after the [cooldown](Effort::Cooldown) was cancelled.
     pub(crate) called_off: bool,
-    /// In the order in which they were made, at most [`Config::max_per_peer`](super::Config::max_per_peer) and those
-    /// that are being dialed or were not let in.
+    /// Oldest first. At most [`Config::max_per_peer`](super::Config::max_per_peer), plus outbound connections that are
+    /// still in their handshake or were refused.
     pub(crate) connections: Vec<ConnectionId>,
     pub(crate) settling: Option<Settling>,
-    /// What the application was last told.
+    /// The state last reported to the application.
     pub(crate) announced: PeerState,
-    /// The deadline under which the peer stands in the node's timers.
+    /// The peer's key in `Node::timers`.
     pub(crate) armed: Option<Instant>,
-    /// The end of the cooldown under which the peer stands among those of whom nothing else is known.
+    /// The peer's key in `Node::cooling`.
     pub(crate) cooling: Option<Instant>,
-    /// The place in the queue for dials, if the peer waits there.
+    /// The peer's key in `Node::dial_queue`.
     pub(crate) queued: Option<u64>,
 }
 
@@ -68,22 +69,22 @@ impl Peer {
         State { intent: self.intent, effort: self.effort, presence, may_retry }
     }
 
-    /// When something is to be done by itself, if at most `max_dials` addresses are dialed at once.
+    /// Returns the peer's next deadline, given that at most `max_dials` of its addresses are dialed at once.
     pub(crate) fn poll_timeout(&self, max_dials: usize) -> Option<Instant> {
-        // A peer that waits for a place to dial is served when one becomes free.
+        // A peer in the dial queue needs no timer: it starts when a slot becomes free.
         let room = |dial: &Dial| self.queued.is_none() && dial.attempts().len() < max_dials;
         let dial = self.dial.as_ref().and_then(|dial| dial.poll_timeout(room(dial)));
         let settling = self.settling.as_ref().map(|settling| settling.deadline);
         [self.until, dial, settling].into_iter().flatten().min()
     }
 
-    /// When the cooldown ends that is all there is to the peer.
+    /// Returns the end of the cooldown, if the peer is tracked for nothing else.
     pub(crate) fn cools_until(&self) -> Option<Instant> {
         let is_all = self.effort == Effort::Cooldown && self.intent == Intent::Dormant && self.connections.is_empty();
         self.until.filter(|_| is_all)
     }
 
-    /// Nothing is left that the book does not know.
+    /// Whether the node can stop tracking the peer, because the book has everything worth keeping.
     pub(crate) fn is_forgettable(&self) -> bool {
         self.intent != Intent::Persistent && self.effort == Effort::Idle && self.connections.is_empty()
     }

@@ -8,53 +8,53 @@ use core::{
 
 use crate::{Multiaddr, multiaddr::Protocol};
 
-/// Prefix lengths under which an address is counted, IPv4 and IPv6, finest first. Where too many networks of one size
-/// are told apart already, further ones share the place of a coarser one.
+/// The IPv4 and IPv6 prefix lengths by which addresses are counted, longest first. When the table for one length is
+/// full, further networks share an entry of the next shorter length.
 pub(super) const SIZES: [(u8, u8); 3] = [(32, 64), (24, 48), (16, 32)];
 
-/// An IP network: an address whose bits behind the first `len` are zero.
+/// An IP network: a prefix length and an address whose host bits are zero.
 ///
-/// IPv4-mapped IPv6 addresses (`::ffff:0:0/96`, RFC 4291 section 2.5.5.2) are IPv4 here, or whoever
-/// reaches us through a dual-stack socket would count twice. `Display` and `FromStr` use `10.0.0.0/8`
-/// and `2001:db8::/32`.
+/// IPv4-mapped IPv6 addresses (`::ffff:0:0/96`, RFC 4291 section 2.5.5.2) are treated as IPv4. Otherwise a host that
+/// connects through a dual-stack socket would count as two. `Display` and `FromStr` use CIDR notation, such as
+/// `10.0.0.0/8` and `2001:db8::/32`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Prefix {
     network: IpAddr,
     len: u8,
 }
 
-/// The address and the length, or the text, are not a network.
+/// Why a [`Prefix`] could not be created or parsed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum InvalidPrefix {
     /// The text before the slash is not an IP address.
     #[error("the network does not begin with an IP address")]
     Address,
-    /// There is no slash, or no decimal number without sign and leading zeros behind it.
+    /// The slash is missing, or is not followed by a decimal number without a sign or leading zeros.
     #[error("the network has no prefix length")]
     Length,
     /// The prefix is longer than an address of its family.
     #[error("the prefix length is more than {max}")]
     TooLong {
-        /// 32 or 128.
+        /// The maximum length: 32 or 128.
         max: u8,
     },
-    /// The address has bits behind the prefix: a typing error or one host of the network.
+    /// The address has host bits set, so it is either a typo or a single host of the network.
     #[error("the address has bits behind its prefix; the network is {network}")]
     HostBits {
-        /// The network without them.
+        /// The network with those bits cleared.
         network: Prefix,
     },
 }
 
 impl Prefix {
-    /// The network of the first `len` bits of `ip`; the other bits are cleared.
+    /// Creates the network of the first `len` bits of `ip`, clearing the other bits.
     pub fn new(ip: IpAddr, len: u8) -> Result<Self, InvalidPrefix> {
         let max = address_len(ip);
         if len > max {
             return Err(InvalidPrefix::TooLong { max });
         }
-        // A mapped address of which less than the mark is left is a network of IPv6.
+        // A prefix shorter than `::ffff:0:0/96` covers more than mapped addresses, so it stays IPv6.
         Ok(match (ip.to_canonical(), ip) {
             (IpAddr::V4(ip), IpAddr::V6(_)) if len >= MAPPED_LEN => {
                 Self::truncate(ip.into(), len.saturating_sub(MAPPED_LEN))
@@ -63,7 +63,7 @@ impl Prefix {
         })
     }
 
-    /// What one host holds at least: its address in IPv4, the /64 it may number freely in IPv6.
+    /// Returns the smallest network that one host controls: its IPv4 address or its IPv6 /64.
     pub fn host(ip: IpAddr) -> Self {
         match ip.to_canonical() {
             IpAddr::V4(ip) => Self::truncate(ip.into(), 32),
@@ -71,7 +71,7 @@ impl Prefix {
         }
     }
 
-    /// The network of the first `len` bits of `ip`, taken as it is; no longer than the address.
+    /// Keeps the first `len` bits of `ip` without unmapping it. `len` is capped at the length of the address.
     pub(super) fn truncate(ip: IpAddr, len: u8) -> Self {
         let len = len.min(address_len(ip));
         let network = match ip {
@@ -87,17 +87,17 @@ impl Prefix {
         Self { network, len }
     }
 
-    /// The network of one of the [`SIZES`] around this one.
+    /// Returns the enclosing network of one of the [`SIZES`].
     pub(super) fn of_size(self, (v4, v6): (u8, u8)) -> Self {
         self.coarser(if self.network.is_ipv4() { v4 } else { v6 })
     }
 
-    /// The first address.
+    /// Returns the first address of the network.
     pub fn network(&self) -> IpAddr {
         self.network
     }
 
-    /// How many bits all addresses have in common, at most 32 or 128.
+    /// Returns the prefix length in bits: at most 32 for IPv4 and 128 for IPv6.
     #[expect(clippy::len_without_is_empty, reason = "a length in bits; no network is empty")]
     pub fn len(&self) -> u8 {
         self.len
@@ -108,14 +108,14 @@ impl Prefix {
         Self::truncate(ip.to_canonical(), self.len) == *self
     }
 
-    /// The network of `len` bits around this one; this one itself if it is not longer than that.
+    /// Returns the enclosing network with prefix length `len`, or this one if its prefix is no longer.
     #[must_use]
     pub fn coarser(&self, len: u8) -> Self {
         Self::truncate(self.network, len.min(self.len))
     }
 }
 
-/// The address that `addr` begins with, if it begins with `ip4`, `ip6` or a zoned `ip6`.
+/// Returns the IP address at the start of `addr`, if it starts with `ip4`, `ip6` or a zoned `ip6`.
 pub fn leading_ip(addr: &Multiaddr) -> Option<IpAddr> {
     let mut protocols = addr.protocols();
     let first = match protocols.next()? {
@@ -148,8 +148,8 @@ impl FromStr for Prefix {
     }
 }
 
-// One number has one text: `FromStr` would also take a plus sign and leading zeros. A number past 255 is
-// longer than every address.
+// Accepts only the canonical form: `FromStr` would also accept a plus sign and leading zeros. Numbers above 255
+// saturate, as they are too long for any address.
 fn parse_len(text: &str) -> Option<u8> {
     match text.as_bytes() {
         [b'0'] => Some(0),

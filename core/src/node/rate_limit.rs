@@ -1,4 +1,4 @@
-//! How often one network, and all of them together, may ask something of us.
+//! Rate limits per network and across all networks.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::{net::IpAddr, time::Duration};
@@ -6,26 +6,29 @@ use core::{net::IpAddr, time::Duration};
 use super::{InvalidValue, InvalidValues, Prefix, Rate, prefix::SIZES, token_bucket::TokenBucket};
 use crate::Instant;
 
-/// Full buckets dropped in each check. One check adds one bucket, so two shrink a table that grew.
+/// Number of full buckets that each check drops. A check adds at most one, so dropping two shrinks the table.
 const DROPPED_EACH_CHECK: usize = 2;
 
-/// How often addresses may ask something of us: each network for itself and all together.
+/// Rate limits for inbound connections or handshakes, per network and overall.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RateLimits {
-    /// For each network: an IPv4 address or an IPv6 /64. Stops one host from taking everybody's share.
+    /// Rate for each network, meaning an IPv4 address or an IPv6 /64. Stops one host from using up the overall rate. A
+    /// low rate also refuses honest peers that share an address. Default: set by the constructor.
     pub prefix: Rate,
-    /// For all together. Stops a crowd of hosts from taking all of our processor.
+    /// Rate for all networks together. Stops a flood from many hosts from using up the CPU. A low rate slows down mass
+    /// reconnects. Default: set by the constructor.
     pub overall: Rate,
-    /// How many networks of each of three sizes are told apart, 4096 unless set. A flood from many
-    /// addresses cannot make the tables grow past it: further addresses share the bucket of their /24
-    /// (IPv6: /48), then of their /16 (/32), and then have none but the overall one, because refusing
-    /// them would let the flood lock everybody else out.
+    /// Maximum number of networks tracked for each of three prefix lengths. Stops a flood from many addresses from
+    /// filling memory. Further addresses share the bucket of their /24 (IPv6: /48), then of their /16 (/32). After that
+    /// only the overall rate applies, because refusing them would let the flood lock out all other peers. Default:
+    /// 4096.
     pub max_prefixes: usize,
 }
 
 impl RateLimits {
-    /// Defaults for inbound connects: 32 at once and four a second from one network, 512 at once and 500 a
-    /// second in all.
+    /// Returns the default limits for inbound connections.
+    ///
+    /// Each network gets 4 per second with a burst of 32. The overall rate is 500 per second with a burst of 512.
     pub const fn inbound_connects() -> Self {
         Self {
             prefix: Rate { burst: 32, interval: Duration::from_millis(250) },
@@ -34,8 +37,9 @@ impl RateLimits {
         }
     }
 
-    /// Defaults for handshakes, which cost us public-key operations: 16 at once and two a second from one
-    /// network, 256 at once and 250 a second in all.
+    /// Returns the default limits for handshakes, which cost public-key operations.
+    ///
+    /// Each network gets 2 per second with a burst of 16. The overall rate is 250 per second with a burst of 256.
     pub const fn handshakes() -> Self {
         Self {
             prefix: Rate { burst: 16, interval: Duration::from_millis(500) },
@@ -44,7 +48,7 @@ impl RateLimits {
         }
     }
 
-    /// Checks every value and reports all that are wrong at once.
+    /// Checks every value and reports all errors at once.
     pub fn validate(&self) -> Result<(), InvalidValues> {
         let mut errors = InvalidValues::default();
         self.prefix.validate_into(&mut errors, "prefix.burst", "prefix.interval");
@@ -54,23 +58,22 @@ impl RateLimits {
     }
 }
 
-/// Which limit an address ran into.
+/// The rate limit that an address exceeded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Limited {
-    /// That of its network.
+    /// The limit for its network.
     #[error("too many from {0} in a short time")]
     Prefix(Prefix),
-    /// That of all networks together.
+    /// The overall limit.
     #[error("too many from all networks together in a short time")]
     Overall,
 }
 
-/// Applies [`RateLimits`]. A check takes a token from the bucket of a network and one from the overall
-/// bucket, or, when refused, from neither.
+/// Applies [`RateLimits`]. A successful check takes one token from the network's bucket and one from the overall
+/// bucket. A failed check takes none.
 ///
-/// A bucket that is full again is as good as none, so only the others are kept. Each check costs
-/// O(log `max_prefixes`).
+/// A full bucket is equivalent to a new one, so it can be dropped. Each check costs O(log `max_prefixes`).
 #[derive(Debug)]
 pub(super) struct RateLimiter {
     limits: RateLimits,
@@ -85,7 +88,7 @@ impl RateLimiter {
         Self { limits, overall: TokenBucket::new(limits.overall), tables, latest: Instant::EPOCH }
     }
 
-    /// Counts `ip` if both limits allow it; else nothing is counted.
+    /// Takes tokens for `ip` if both limits allow it.
     pub(super) fn check(&mut self, now: Instant, ip: IpAddr) -> Result<(), Limited> {
         self.latest = self.latest.max(now);
         let now = self.latest;
@@ -104,7 +107,7 @@ impl RateLimiter {
         Ok(())
     }
 
-    /// Drops all buckets that are full again, when there is time. Costs O(log n) for each.
+    /// Drops all full buckets, at O(log n) each. Meant for idle periods.
     pub(super) fn drop_full(&mut self, now: Instant) {
         self.latest = self.latest.max(now);
         for table in &mut self.tables {
@@ -112,14 +115,14 @@ impl RateLimiter {
         }
     }
 
-    /// How many buckets of networks are kept.
+    /// Number of per-network buckets.
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
         self.tables.iter().fold(0, |sum, table| sum.saturating_add(table.full_at.len()))
     }
 }
 
-/// The finest network of `ip` that has a bucket or room for one.
+/// Returns the longest prefix of `ip` that has a bucket or room for one.
 fn bucket_of(tables: &mut [Buckets; SIZES.len()], ip: IpAddr, max: usize) -> Option<(Prefix, &mut Buckets)> {
     let host = Prefix::host(ip);
     tables.iter_mut().zip(SIZES).find_map(|(table, size)| {
@@ -128,7 +131,7 @@ fn bucket_of(tables: &mut [Buckets; SIZES.len()], ip: IpAddr, max: usize) -> Opt
     })
 }
 
-/// Buckets of networks of one size, by network and by the time at which they are full again.
+/// The buckets for one prefix length, indexed by network and by the time at which they are full again.
 #[derive(Debug, Default)]
 struct Buckets {
     full_at: BTreeMap<Prefix, Instant>,

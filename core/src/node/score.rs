@@ -1,4 +1,4 @@
-//! Recent misbehaviour of a peer, as one number.
+//! Scores that sum up a peer's recent misbehaviour.
 
 use core::{fmt, time::Duration};
 
@@ -17,22 +17,22 @@ pub const MAX_SCORE: u32 = 1000;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[non_exhaustive]
 pub enum Misbehaviour {
-    /// It broke a rule of the handshake or of the stream multiplexer.
+    /// The peer violated the handshake or multiplexer protocol.
     ProtocolViolation,
-    /// It claimed an identity but could not sign with its key.
+    /// The peer claimed an identity but could not sign with its key.
     BadSignature,
-    /// It exceeded a limit on traffic that costs processor time but makes no progress.
+    /// The peer exceeded a limit on traffic that costs CPU time but makes no progress.
     Flood,
-    /// The application rejected its handshake.
+    /// The application rejected the peer's handshake.
     HandshakeRejected,
-    /// It did not finish a handshake in time. A slow network looks the same, so the penalty is small.
+    /// The peer did not finish a handshake in time. A slow network looks the same, so the penalty is small.
     HandshakeTimeout,
-    /// It sent a message that its protocol does not allow.
+    /// The peer sent a message that the protocol does not allow.
     InvalidMessage,
 }
 
 impl Misbehaviour {
-    /// The number of points that it adds to a score.
+    /// Returns the number of points that this adds to a score.
     pub const fn penalty(self) -> u32 {
         match self {
             Self::BadSignature => 100,
@@ -45,12 +45,12 @@ impl Misbehaviour {
 
     /// Returns the misbehaviour that the end of a connection proves, if any.
     ///
-    /// Returns `None` if the network may be to blame: for a lost or stalled transport, and for a record that is not
-    /// authentic, which any party on the path can cause to have an honest peer banned. Also returns `None` if the
+    /// Returns `None` if the network may be to blame. That covers a lost or stalled transport, and a record that fails
+    /// authentication, which an on-path attacker could inject to get an honest peer banned. Also returns `None` if the
     /// remote merely has different software, keys or policies.
     ///
-    /// Misbehaviour before the peer was authenticated is evidence only against the address. Never charge it to the
-    /// peer that was expected there, or a party that spreads false addresses could have that peer banned.
+    /// Misbehaviour before authentication is evidence only against the address. Never charge it to the peer that was
+    /// expected there, or an attacker could get that peer banned by spreading false addresses.
     pub fn of(reason: &CloseReason) -> Option<Self> {
         match reason {
             CloseReason::UpgradeTimeout | CloseReason::HandshakeTimeout => Some(Self::HandshakeTimeout),
@@ -79,7 +79,7 @@ impl Misbehaviour {
 
 fn of_protocol_error(error: &ProtocolError) -> Option<Misbehaviour> {
     match error {
-        // The remote gave up, or considers itself the dialer after a simultaneous open of TCP.
+        // The remote gave up, or considers itself the dialer after a TCP simultaneous open.
         ProtocolError::Multistream(
             multistream::Error::UnexpectedEof
             | multistream::Error::UnexpectedMessage
@@ -134,11 +134,12 @@ impl fmt::Display for Misbehaviour {
 /// Decay and thresholds of scores.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ScoreConfig {
-    /// The time in which a score halves. Default: 10 min.
+    /// Time in which a score halves. A higher value lets occasional offences add up to a ban. Default: 10 min.
     pub half_life: Duration,
-    /// Score from which on a peer is served last and trimmed first. Default: 50.
+    /// Score at which a peer's connections are closed before those of other peers when the node needs room. A lower
+    /// value makes minor offences count. Default: 50.
     pub graylist: u32,
-    /// Score from which on a peer is banned, at most [`MAX_SCORE`]. Default: 100.
+    /// Score at which a peer is banned, at most [`MAX_SCORE`]. A higher value tolerates more offences. Default: 100.
     pub ban: u32,
 }
 
@@ -168,7 +169,7 @@ impl ScoreConfig {
     }
 }
 
-/// A score from which on a peer is treated differently.
+/// A score level at which the node treats a peer differently.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Threshold {
     /// See [`ScoreConfig::graylist`].

@@ -1,44 +1,44 @@
-//! What a node remembers, as plain data to store and to show.
+//! A node's persistent state, as plain data for storage and display.
 //!
-//! Everything here is owned: what is handed out cannot change a node. Times are told in wall time, the only
-//! one that means something after a restart. With the feature `serde` all of it can be written and read;
-//! peers, addresses and networks are text, metadata is base64url, and fields that are not known are ignored.
+//! These types are owned copies and cannot change the node. They use wall-clock time, because monotonic time means
+//! nothing after a restart. With the `serde` feature they can be serialized: peers, addresses and networks as strings,
+//! metadata as base64url. Unknown fields are ignored.
 
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 
 use super::{BanRecord, Intent, WallTime};
 use crate::{Multiaddr, PeerId};
 
-/// All that a node remembers. Whoever stores it adds a version.
+/// A node's persistent state. The storage layer must add its own format version.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Snapshot {
     /// The address book, ordered by peer id.
     pub peers: Vec<KnownPeer>,
-    /// Who is banned, and whose offences still count.
+    /// Bans in force, and expired bans whose offences still count.
     #[cfg_attr(feature = "serde", serde(default))]
     pub bans: Vec<BanRecord>,
 }
 
-/// One peer of the address book.
+/// A peer in the address book.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct KnownPeer {
-    /// Who it is.
+    /// The peer's id.
     pub peer: PeerId,
-    /// Where it may be, the best first: as they would be dialed.
+    /// The peer's addresses in dial order, best first.
     #[cfg_attr(feature = "serde", serde(default))]
     pub addrs: Vec<KnownAddr>,
-    /// What the application noted. No value is empty.
+    /// The application's metadata. Values are never empty.
     #[cfg_attr(feature = "serde", serde(default, with = "super::text::metadata"))]
     pub metadata: BTreeMap<String, Vec<u8>>,
-    /// It is never evicted to make room.
+    /// Whether the peer is protected from eviction.
     #[cfg_attr(feature = "serde", serde(default))]
     pub protected: bool,
-    /// What the application wants with it.
+    /// The application's intent for the peer.
     #[cfg_attr(feature = "serde", serde(default))]
     pub intent: Intent,
-    /// When it last gave a sign of life, or when it was added if it never did.
+    /// When the peer was last seen, or else when it was added. A node updates this when a connection opens.
     pub last_seen: WallTime,
 }
 
@@ -46,29 +46,29 @@ pub struct KnownPeer {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct KnownAddr {
-    /// The address, without `/p2p` of the peer at its end.
+    /// The address, without the peer's `/p2p` suffix.
     pub addr: Multiaddr,
-    /// Who told it.
+    /// The source of the address.
     pub provenance: Provenance,
-    /// When the peer was last reached there.
+    /// When the peer was last reached at this address.
     #[cfg_attr(feature = "serde", serde(default))]
     pub last_success: Option<WallTime>,
-    /// Dials that failed since the peer was last reached there.
+    /// Number of failed dials since the last success.
     #[cfg_attr(feature = "serde", serde(default))]
     pub failures: u32,
 }
 
-/// Who told an address, ordered from the least to the most trusted.
+/// The source of an address, ordered from least to most trusted.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
 #[non_exhaustive]
 pub enum Provenance {
-    /// The peer connected from there. Its port is rarely one that listens.
+    /// The source address of an inbound connection. The peer rarely listens on that port.
     Inbound,
-    /// The peer said so, in identify.
+    /// An unsigned identify message from the peer.
     Identify,
-    /// The peer signed it, in a peer record.
+    /// A peer record that the peer signed.
     PeerRecord,
-    /// The user said so.
+    /// The application or its user.
     Manual,
 }

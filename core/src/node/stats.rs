@@ -3,7 +3,7 @@
 use super::{Event, Node};
 use crate::{connection::DenyReason, link::Report};
 
-/// Current numbers, and counters since the node was created. Cheap to take.
+/// A node's current gauges and its cumulative counters. Cheap to collect.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
@@ -12,7 +12,7 @@ pub struct NodeStats {
     pub known_peers: usize,
     /// Persistent peers in the address book.
     pub persistent_peers: usize,
-    /// Peers with an intent, a dial, a connection or a cooldown, in the book or not.
+    /// [Tracked](Node::tracked) peers, whether or not they are in the book.
     pub tracked_peers: usize,
     /// Connections, including those being made or closed.
     pub connections: usize,
@@ -39,8 +39,8 @@ pub struct NodeStats {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct Counters {
-    /// Dials of a peer that began. Those that neither succeeded nor failed are in progress, were aborted, or ended
-    /// because the peer connected by itself.
+    /// Dials started. Those that neither succeeded nor failed are in progress, were aborted, or ended because the peer
+    /// connected first.
     pub dials_begun: u64,
     /// Dials that led to an open connection.
     pub dials_succeeded: u64,
@@ -54,7 +54,7 @@ pub struct Counters {
     pub connections_failed: u64,
     /// Connections that were closed because there were too many, or to make room for a persistent or protected peer.
     pub connections_trimmed: u64,
-    /// Inbound connections that were closed before their peer was authenticated, to make room for others.
+    /// Inbound connections that were closed during their handshake to make room for others.
     #[cfg_attr(feature = "serde", serde(default))]
     pub pending_evicted: u64,
     /// Bytes received on connections that have closed, including handshake and overhead.
@@ -71,7 +71,7 @@ pub struct Counters {
     pub refused: Refusals,
 }
 
-/// Transports and peers that were turned away, by [`DenyReason`].
+/// Numbers of refused transports and peers, by [`DenyReason`].
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]

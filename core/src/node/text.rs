@@ -10,7 +10,7 @@ use serde::{
 
 use crate::{Multiaddr, PeerId, ProtocolId, node::Prefix};
 
-/// Reads what is text in every format.
+/// Deserializes a type that is a string in every format.
 struct TextVisitor<T>(PhantomData<T>);
 
 impl<T: FromStr<Err: fmt::Display>> Visitor<'_> for TextVisitor<T> {
@@ -43,7 +43,7 @@ macro_rules! text_form {
 
 text_form!(PeerId, Multiaddr, Prefix, ProtocolId);
 
-/// Text to base64url: what an application notes may be any bytes.
+/// Serializes metadata values as base64url, because they can hold arbitrary bytes.
 pub(super) mod metadata {
     use alloc::{collections::BTreeMap, vec::Vec};
 

@@ -1,19 +1,19 @@
-//! How often something may happen.
+//! Token buckets.
 
 use core::time::Duration;
 
 use super::{InvalidValue, InvalidValues};
 use crate::Instant;
 
-/// Longest time in which a bucket fills: a limit that takes longer to forget is a ban.
+/// Longest time that an empty bucket can take to refill. A slower rate limit would amount to a ban.
 pub const MAX_FILL_TIME: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// A rate with a burst: `burst` tokens at first, and one more each `interval` up to `burst`.
+/// The rate of a token bucket, which starts with `burst` tokens and regains one every `interval`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Rate {
-    /// How many may come at once.
+    /// Capacity of the bucket: the number of events allowed at once.
     pub burst: u32,
-    /// The time in which one token comes back. `burst` of them are at most [`MAX_FILL_TIME`].
+    /// Time to regain one token. `burst` times `interval` must not exceed [`MAX_FILL_TIME`].
     pub interval: Duration,
 }
 
@@ -24,14 +24,13 @@ impl Rate {
         errors.not_more(interval, "MAX_FILL_TIME / burst", self.fill_time() <= MAX_FILL_TIME);
     }
 
-    /// Takes a token from a bucket that is full again at `full_at`; the new such time, or `None` if the
-    /// bucket is empty.
+    /// Takes a token from a bucket that will be full at `full_at`. Returns the new `full_at`, or `None` if the bucket
+    /// is empty.
     ///
-    /// That one instant is all there is to a bucket: each token taken moves it by one interval, so nothing
-    /// is rounded and nothing drifts.
+    /// That instant is the bucket's whole state. Each token moves it by one interval, so there is no rounding or drift.
     pub(super) fn take(self, full_at: Instant, now: Instant) -> Option<Instant> {
         let full_at = full_at.max(now).saturating_add(self.interval);
-        // Time saturates at its end, where all buckets would look full: refuse there instead.
+        // Once time saturates, every bucket would look full, so refuse instead.
         let has_token = full_at != Instant::NEVER && full_at.saturating_duration_since(now) <= self.fill_time();
         has_token.then_some(full_at)
     }
@@ -41,7 +40,7 @@ impl Rate {
     }
 }
 
-/// Tokens that are taken one by one and come back with time. Full at first.
+/// A token bucket that starts full.
 #[derive(Clone, Debug)]
 pub(super) struct TokenBucket {
     rate: Rate,
@@ -54,7 +53,7 @@ impl TokenBucket {
         Self { rate, full_at: Instant::EPOCH, latest: Instant::EPOCH }
     }
 
-    /// Takes a token if there is one; else nothing changes.
+    /// Takes a token. Returns false if the bucket is empty.
     pub(super) fn try_take(&mut self, now: Instant) -> bool {
         self.latest = self.latest.max(now);
         let taken = self.rate.take(self.full_at, self.latest);
@@ -62,7 +61,7 @@ impl TokenBucket {
         taken.is_some()
     }
 
-    /// Whether all tokens are back, so that the bucket is as good as a new one.
+    /// Whether the bucket is full, and therefore equivalent to a new one.
     #[cfg(test)]
     pub(super) fn is_full(&self, now: Instant) -> bool {
         self.full_at <= now.max(self.latest)

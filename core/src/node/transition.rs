@@ -1,77 +1,77 @@
-//! What becomes of the wish to reach a peer: one pure function from state and input to state and effects.
+//! A peer's dial state machine: one pure function from state and input to the next state and its effects.
 
 use super::Intent;
 
-/// Where the effort to reach a peer stands. The connections to it are counted apart, in [`Presence`].
+/// Whether a peer is being dialed. Its connections are tracked separately, in [`Presence`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Effort {
-    /// None is made.
+    /// No dial is in progress or scheduled.
     Idle,
-    /// The last one failed; the next one begins when the backoff ends.
+    /// The next dial starts when the backoff ends.
     Waiting,
     /// Addresses are being resolved, dialed or upgraded.
     Dialing,
-    /// The application's handshake failed: nothing in either direction until the cooldown ends.
+    /// The application handshake failed. No connection is made in either direction until the cooldown ends.
     Cooldown,
 }
 
-/// What connections there are to a peer, apart from those of an effort that is under way.
+/// A summary of the connections to a peer, excluding those still in their handshake.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Presence {
-    /// None that is open.
+    /// No connection is open.
     Absent,
-    /// At least one is open and not being drained.
+    /// At least one connection is open and not draining.
     Present,
-    /// All that are open are being drained.
+    /// All open connections are draining.
     Leaving,
 }
 
-/// What happens to a peer.
+/// A command or event that affects a peer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Input {
     /// The application wants a connection now.
     Connect,
-    /// The application wants the peer kept from now on: it has become persistent.
+    /// The peer has become persistent, or a persistent peer's ban has ended.
     Keep,
-    /// The application knows a new address of a peer that it wants.
+    /// The application added a new address for a persistent peer.
     NewAddr,
-    /// The application gives up the effort, but not the connections.
+    /// The application cancels dialing but keeps the connections.
     Cancel,
-    /// The application wants no connection: its wish is withdrawn. Or the peer is banned.
+    /// The application disconnects the peer, or the peer is banned.
     Disconnect,
-    /// The peer is forgotten, or everything ends.
+    /// The peer is removed, or the node shuts down.
     Expel,
     /// The timer of [`Effort::Waiting`] or [`Effort::Cooldown`] ran out.
     TimerExpired,
-    /// Every attempt of the effort has failed.
+    /// Every attempt of the dial has failed.
     DialFailed,
-    /// A connection has opened, whoever dialed it.
+    /// A connection has opened in either direction.
     Opened,
     /// The application's handshake failed on a connection.
     HandshakeFailed,
-    /// The last open connection is gone.
+    /// The last open connection has closed.
     Lost,
 }
 
-/// What the node does when it takes a step.
+/// A side effect of a transition, which the node applies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Effect {
     /// Begin to resolve and dial.
     Dial,
-    /// Give up the attempts that are under way, the connections that they make included.
+    /// Abort all attempts in progress and close their connections.
     AbortAttempts,
-    /// Begin no other attempt, and give up those without a transport. Connections that are being made go on: the peer
-    /// may have opened the same one already, and giving it up on both sides would leave none.
+    /// Start no more attempts, and abort those without a transport. Handshakes in progress continue: the peer may
+    /// already have opened that connection, and if each side aborted one, none would be left.
     EndDial,
     /// Arm the backoff timer.
     ArmBackoff,
     /// Arm the cooldown timer.
     ArmCooldown,
-    /// Disarm either.
+    /// Disarm the backoff or cooldown timer.
     DisarmTimer,
-    /// Let no dial follow the cooldown.
+    /// Cancel the dial that follows the cooldown.
     CallOff,
-    /// Let one follow again.
+    /// Reinstate the dial that follows the cooldown.
     CallOn,
     /// Drain every connection.
     Drain,
@@ -88,18 +88,18 @@ pub(crate) enum Refusal {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Cell {
     Next(Effort, &'static [Effect]),
-    /// Nothing changes: the input is late, or asks for what is so already.
+    /// Nothing changes, because the input is late or redundant.
     Ignored,
     Refused(Refusal),
 }
 
-/// What a peer's state is, for [`step`].
+/// The parts of a peer's state that [`step`] depends on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct State {
     pub(crate) intent: Intent,
     pub(crate) effort: Effort,
     pub(crate) presence: Presence,
-    /// A transient peer has attempts left, and nobody has called off what follows the cooldown.
+    /// Whether another dial follows a failure, as decided in [`retry`](super::retry).
     pub(crate) may_retry: bool,
 }
 
@@ -113,7 +113,7 @@ impl State {
     }
 }
 
-/// The table. A test enumerates it.
+/// Looks up a cell of the transition table. A test checks every cell.
 ///
 #[doc = include_str!("transition.md")]
 pub(crate) fn step(state: State, input: Input) -> Cell {

@@ -15,9 +15,9 @@ impl Node {
     /// Drains the most dispensable connections once more than
     /// [`Config::high_watermark`](super::Config::high_watermark) are open, until the low watermark is reached.
     ///
-    /// Connections to persistent and protected peers stay, and so do those within their grace period. Connections that
-    /// another one has replaced go first, then misbehaving peers, then the newest connections: a peer that floods the node with connections must not push out
-    /// established ones. A transient peer becomes dormant when it is drained, or it would be dialed again.
+    /// Connections to persistent and protected peers are exempt, as are those within their grace period. Replaced
+    /// duplicates go first, then misbehaving peers, then the newest connections, so that a flood cannot push out
+    /// established ones. A transient peer becomes dormant when it is drained, so that it is not redialed.
     ///
     /// If that is not enough, the next attempt follows when the next grace period ends. So all connections are checked
     /// at most once per grace period.
@@ -65,8 +65,7 @@ impl Node {
         self.open > self.config.high_watermark
     }
 
-    /// Drains a dispensable connection. If it was the last one of its peer, that becomes dormant, or it would be dialed
-    /// again.
+    /// Drains a dispensable connection. If it was the peer's last, the peer becomes dormant so that it is not redialed.
     pub(super) fn drain_stranger(&mut self, id: ConnectionId) {
         self.close_connection(id, codes::connection::RESOURCE_LIMIT);
         stats::increase(&mut self.counters.connections_trimmed);

@@ -22,8 +22,8 @@ impl Book {
         self.add_addr_behind(&[], peer, addr, provenance, now)
     }
 
-    /// [Adds](Self::add_addr) an address that follows those of `listed` in a list of the user. It is dialed after them
-    /// and displaces none of them. `listed` is without `peer` at its end.
+    /// [Adds](Self::add_addr) an address that comes after `listed` in the user's list. It is dialed after those
+    /// addresses and displaces none of them. The addresses in `listed` have no `/p2p` suffix.
     pub(in crate::node) fn add_addr_behind(
         &mut self,
         listed: &[Multiaddr],
@@ -76,7 +76,7 @@ impl Book {
         removed.unwrap_or(false)
     }
 
-    /// Records that the peer was reached at `addr`, and so was seen. For an unknown address, only the latter.
+    /// Records a successful dial of `addr`. Marks the peer as seen even if the address is unknown.
     pub fn dial_succeeded(&mut self, peer: &PeerId, addr: &Multiaddr, now: Instant) {
         let last_seen = self.tell(now);
         let addr = without_peer(addr, peer);
@@ -88,7 +88,7 @@ impl Book {
         });
     }
 
-    /// Records that the peer was not reached at `addr`. Ignored if the address is unknown.
+    /// Records a failed dial of `addr`. Ignored if the address is unknown.
     pub fn dial_failed(&mut self, peer: &PeerId, addr: &Multiaddr) {
         let Ok(addr) = without_peer(addr, peer) else { return };
         self.edit(peer, |entry| {

@@ -1,4 +1,4 @@
-//! The data of one peer.
+//! One peer's entry in the address book.
 
 use alloc::{boxed::Box, collections::BTreeMap, string::String, vec::Vec};
 use core::{
@@ -193,7 +193,7 @@ impl Entry {
     }
 }
 
-/// Bytes that count for a piece of metadata.
+/// Bytes charged for one metadata entry.
 pub(super) fn metadata_cost(key: &str, value: &[u8]) -> usize {
     METADATA_COST.saturating_add(key.len()).saturating_add(value.len())
 }

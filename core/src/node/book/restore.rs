@@ -9,16 +9,16 @@ use crate::{
     node::{Intent, Provenance, WallTime},
 };
 
-/// The result of restoring a book: what was used and what was left out.
+/// Counts of the entries that were restored into a book and of those that were dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Restored {
     /// Peers that were restored.
     pub peers: usize,
     /// Peers that did not fit the limits.
     pub peers_left_out: usize,
-    /// Addresses beyond the limit, of restored peers.
+    /// Addresses of restored peers that were dropped because of the limit.
     pub addrs_left_out: usize,
-    /// Pieces of metadata beyond the limits, of restored peers.
+    /// Metadata entries of restored peers that were dropped because of the limits.
     pub metadata_left_out: usize,
     /// Invalid entries: a duplicate peer or address, an address that belongs to another peer or consists only of a
     /// peer id, metadata without a value.
@@ -28,10 +28,14 @@ pub struct Restored {
 impl Book {
     /// Creates a book from the result of [`snapshot`](Book::snapshot), and reports what could not be used.
     ///
-    /// Times in the future count as now. If the limits are too small for everything, protected and persistent peers
-    /// take precedence, then those for which the application has added data, then those seen last, then those with the
-    /// smaller id. Of a peer, the addresses that would be dialed first and the smallest metadata keys take precedence.
-    /// No content of `peers` makes this fail. O(n log n).
+    /// Times in the future count as now. If not everything fits the limits, peers are kept in this order:
+    ///
+    /// 1. protected and persistent peers
+    /// 2. peers for which the application has added data
+    /// 3. the most recently seen peers, or on a tie those with the smaller id
+    ///
+    /// Each peer keeps the addresses that would be dialed first and the metadata keys that sort first. Never fails,
+    /// whatever `peers` contains. Takes O(n log n).
     pub fn restore(limits: BookLimits, peers: Vec<KnownPeer>, now: Instant, wall: WallTime) -> (Self, Restored) {
         let mut book = Self::new(limits);
         book.tell(now);
