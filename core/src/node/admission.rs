@@ -6,7 +6,7 @@ use super::{
     Endpoints, Event, LimitName, Node, Prefix,
     connections::{Entry, Phase},
     leading_ip, stats,
-    transition::Effort,
+    transition::DialState,
 };
 use crate::{
     ConnectionId, Instant, Link, Multiaddr, PeerId, Role,
@@ -15,12 +15,12 @@ use crate::{
 };
 
 /// The slot given to an inbound connection for its handshake.
-struct Place {
+struct Slot {
     prefix: Option<Prefix>,
     /// Whether it exceeds the limits on connections and uses the reserve.
     is_reserved: bool,
     /// The pending connection to evict to make room.
-    instead_of: Option<ConnectionId>,
+    evicts: Option<ConnectionId>,
 }
 
 impl Node {
@@ -40,21 +40,21 @@ impl Node {
         choose_id: impl FnOnce(&mut Self) -> ConnectionId,
     ) -> Result<Link, DenyReason> {
         self.advance(now);
-        let place = match self.admit_transport(&endpoints.remote) {
-            Ok(place) => place,
+        let slot = match self.admit_transport(&endpoints.remote) {
+            Ok(slot) => slot,
             Err(reason) => {
                 self.tell(Event::Denied { peer: None, remote: endpoints.remote, reason });
                 return Err(reason);
             }
         };
-        if let Some(silent) = place.instead_of {
-            self.evict_silent(silent);
+        if let Some(victim) = slot.evicts {
+            self.evict_pending(victim);
         }
         let id = choose_id(self);
         let seed = self.seeds.child("accepted");
         self.inbound = self.inbound.saturating_add(1);
         self.pending.insert(id);
-        let Place { prefix, is_reserved, .. } = place;
+        let Slot { prefix, is_reserved, .. } = slot;
         self.connections.insert(id, Box::new(Entry { prefix, is_reserved, ..Entry::accepted(endpoints) }));
         if is_reserved {
             self.free_reserve(id);
@@ -63,7 +63,7 @@ impl Node {
     }
 
     /// Checks whether an inbound transport from `remote` can be admitted.
-    fn admit_transport(&mut self, remote: &Multiaddr) -> Result<Place, DenyReason> {
+    fn admit_transport(&mut self, remote: &Multiaddr) -> Result<Slot, DenyReason> {
         if self.shutting_down {
             return Err(DenyReason::ShuttingDown);
         }
@@ -75,10 +75,10 @@ impl Node {
             self.limit_reached(name);
             return Err(DenyReason::Limit);
         }
-        let mut instead_of = None;
+        let mut evicts = None;
         if self.pending.len() >= self.config.max_pending_inbound {
             self.limit_reached(LimitName::PendingInbound);
-            instead_of = Some(self.silent_connection(remote).ok_or(DenyReason::Limit)?);
+            evicts = Some(self.pending_to_evict(remote).ok_or(DenyReason::Limit)?);
         }
         let mut prefix = None;
         if let Some(ip) = leading_ip(remote) {
@@ -86,7 +86,7 @@ impl Node {
             let (limit, max) = (self.config.max_per_prefix, self.config.max_prefixes);
             prefix = self.prefixes.try_add(ip, limit, max).map_err(|_| DenyReason::Limit)?;
         }
-        Ok(Place { prefix, is_reserved: full.is_some(), instead_of })
+        Ok(Slot { prefix, is_reserved: full.is_some(), evicts })
     }
 
     /// Decides whether a peer that was just authenticated is admitted.
@@ -104,7 +104,7 @@ impl Node {
         entry.outbox.put(ToConnection(ConnectionMessage::Admission(verdict)));
         entry.peer = Some(peer);
         let (role, remote) = (entry.role, entry.endpoints.remote.clone());
-        self.letters.insert(id);
+        self.pending_outboxes.insert(id);
         self.send_policy(id);
         match verdict {
             Ok(()) if role == Role::Dialer => {}
@@ -138,7 +138,7 @@ impl Node {
             Err(DenyReason::SelfDial)
         } else if self.is_banned(&peer) {
             Err(DenyReason::Banned)
-        } else if known.is_some_and(|peer| peer.effort == Effort::Cooldown) {
+        } else if known.is_some_and(|peer| peer.dial_state == DialState::Cooldown) {
             Err(DenyReason::Cooldown)
         } else if others >= self.config.max_per_peer {
             Err(DenyReason::Limit)
@@ -151,7 +151,7 @@ impl Node {
     }
 
     /// Closes an inbound connection that has not completed its handshake.
-    pub(super) fn evict_silent(&mut self, id: ConnectionId) {
+    pub(super) fn evict_pending(&mut self, id: ConnectionId) {
         self.close_connection(id, codes::connection::RESOURCE_LIMIT);
         let Some(entry) = self.connections.get_mut(&id) else { return };
         entry.is_evicted = true;

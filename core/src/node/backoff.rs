@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::{BookError, InvalidValues};
+use super::InvalidValues;
 
 /// The delays between failed dials of a peer.
 ///
@@ -51,18 +51,6 @@ impl Backoff {
         let offset = choices.saturating_mul(random.into()) >> 64;
         Duration::from_nanos(least.saturating_add(u64::try_from(offset).unwrap_or(u64::MAX)))
     }
-}
-
-/// Why a peer's backoff could not be set. The state is unchanged.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum SetBackoffError {
-    /// The delays are invalid.
-    #[error("invalid delays: {0}")]
-    Invalid(#[from] InvalidValues),
-    /// The peer is not in the book; add it first.
-    #[error(transparent)]
-    Book(#[from] BookError),
 }
 
 /// `base` x 2^`times`, but at most `max`.

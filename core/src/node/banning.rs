@@ -124,8 +124,8 @@ impl Node {
 
     /// Penalises an authenticated peer. If that starts a ban, returns it for the caller to [enforce](Self::enforce).
     pub(super) fn misbehaved(&mut self, peer: PeerId, misbehaviour: Misbehaviour) -> Option<Result<Banned, BansFull>> {
-        let is_enough = self.scores.penalise(&self.config.score, self.now, peer, misbehaviour);
-        is_enough.then(|| self.bans.offence(self.now, peer.into(), BanReason::Score))
+        let must_ban = self.scores.penalise(&self.config.score, self.now, peer, misbehaviour);
+        must_ban.then(|| self.bans.offence(self.now, peer.into(), BanReason::Score))
     }
 
     /// Reports a new ban and ends the connections and dials that it forbids.

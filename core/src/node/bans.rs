@@ -5,7 +5,7 @@ use core::{net::IpAddr, time::Duration};
 
 use super::{
     Ban, BanPhase, BanReason, BanRecord, BanSubject, InvalidValue, InvalidValues, Prefix, WallTime, backoff::doubled,
-    changes::Changed,
+    changed::Changed,
 };
 use crate::{Instant, PeerId};
 

@@ -18,7 +18,7 @@ pub use self::{
     limits::{ADDR_COST, BookLimits, METADATA_COST, PEER_COST},
     restore::Restored,
 };
-use super::{Backoff, Intent, KnownPeer, WallTime, changes::Changed};
+use super::{Backoff, Intent, KnownPeer, WallTime, changed::Changed};
 use crate::{Instant, Multiaddr, PeerId};
 
 /// Known peers with their addresses and the application's metadata.
@@ -124,7 +124,7 @@ type Rank = (bool, Moment);
 
 /// The contribution of an entry to the totals and the index of the book.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Standing {
+struct Accounting {
     cost: usize,
     /// Its rank for eviction, if it can be evicted.
     evictable: Option<Rank>,
@@ -237,7 +237,7 @@ impl Book {
 
     /// Adds a peer, which counts as seen now. A peer that is in the book already is unchanged.
     pub fn add_peer(&mut self, peer: PeerId, now: Instant) -> Result<(), BookError> {
-        self.tell(now);
+        self.advance(now);
         self.reserve(peer, 0)
     }
 
@@ -245,13 +245,13 @@ impl Book {
     pub fn remove(&mut self, peer: &PeerId) -> bool {
         let Some(entry) = self.peers.remove(peer) else { return false };
         self.revise(*peer);
-        self.unaccount(*peer, self.standing(peer, &entry));
+        self.unaccount(*peer, self.accounting(peer, &entry));
         true
     }
 
     /// Records that the peer was seen at `now`. Ignored if it is not in the book.
     pub fn seen(&mut self, peer: &PeerId, now: Instant) {
-        let last_seen = self.tell(now);
+        let last_seen = self.advance(now);
         self.edit(peer, |entry| entry.last_seen = last_seen);
     }
 
@@ -315,7 +315,7 @@ impl Book {
         Clocks { now: self.now.max(now), wall }
     }
 
-    fn tell(&mut self, now: Instant) -> Moment {
+    fn advance(&mut self, now: Instant) -> Moment {
         self.now = self.now.max(now);
         Moment::at(self.now)
     }
@@ -333,7 +333,7 @@ impl Book {
     /// Evicts peers other than `peer` until `peers` and `bytes` more fit. Evicts none if that is impossible.
     fn make_room(&mut self, peer: &PeerId, peers: usize, bytes: usize) -> Result<(), BookError> {
         let full = BookError::Full { peers: self.len() };
-        let own = self.peers.get(peer).map(|entry| self.standing(peer, entry));
+        let own = self.peers.get(peer).map(|entry| self.accounting(peer, entry));
         let own_bytes = own.filter(|own| own.evictable.is_some()).map_or(0, |own| own.cost);
         let kept_bytes = self.kept_bytes.saturating_add(own_bytes);
         let kept_peers = self.len().saturating_sub(self.evictable.len());
@@ -358,9 +358,9 @@ impl Book {
 
     /// Changes an entry. Every change goes through here, so that the index and the totals stay correct.
     fn edit<R>(&mut self, peer: &PeerId, change: impl FnOnce(&mut Entry) -> R) -> Option<R> {
-        let before = self.standing(peer, self.peers.get(peer)?);
+        let before = self.accounting(peer, self.peers.get(peer)?);
         let answer = change(self.peers.get_mut(peer)?);
-        let after = self.standing(peer, self.peers.get(peer)?);
+        let after = self.accounting(peer, self.peers.get(peer)?);
         if before != after {
             self.unaccount(*peer, before);
             self.account(*peer, after);
@@ -376,48 +376,48 @@ impl Book {
 
     fn insert(&mut self, peer: PeerId, entry: Entry) {
         self.revise(peer);
-        self.account(peer, self.standing(&peer, &entry));
+        self.account(peer, self.accounting(&peer, &entry));
         self.peers.insert(peer, entry);
     }
 
     fn change_pins(&mut self, peer: PeerId, change: impl FnOnce(u32) -> u32) {
-        let before = self.peers.get(&peer).map(|entry| self.standing(&peer, entry));
+        let before = self.peers.get(&peer).map(|entry| self.accounting(&peer, entry));
         match change(self.pins.get(&peer).copied().unwrap_or(0)) {
             0 => self.pins.remove(&peer),
             count => self.pins.insert(peer, count),
         };
-        let after = self.peers.get(&peer).map(|entry| self.standing(&peer, entry));
+        let after = self.peers.get(&peer).map(|entry| self.accounting(&peer, entry));
         if let (Some(before), Some(after)) = (before, after) {
             self.unaccount(peer, before);
             self.account(peer, after);
         }
     }
 
-    fn standing(&self, peer: &PeerId, entry: &Entry) -> Standing {
+    fn accounting(&self, peer: &PeerId, entry: &Entry) -> Accounting {
         let evictable = !entry.is_kept() && !self.pins.contains_key(peer);
         let is_persistent = entry.intent == Intent::Persistent;
-        let rank = (entry.is_chosen(), entry.last_seen);
+        let rank = (entry.has_user_data(), entry.last_seen);
         let is_kept = entry.is_kept();
-        Standing { cost: entry.cost(), evictable: evictable.then_some(rank), is_persistent, is_kept }
+        Accounting { cost: entry.cost(), evictable: evictable.then_some(rank), is_persistent, is_kept }
     }
 
-    fn account(&mut self, peer: PeerId, standing: Standing) {
-        self.bytes = self.bytes.saturating_add(standing.cost);
-        self.persistent = self.persistent.saturating_add(usize::from(standing.is_persistent));
-        self.kept = self.kept.saturating_add(usize::from(standing.is_kept));
-        match standing.evictable {
+    fn account(&mut self, peer: PeerId, accounting: Accounting) {
+        self.bytes = self.bytes.saturating_add(accounting.cost);
+        self.persistent = self.persistent.saturating_add(usize::from(accounting.is_persistent));
+        self.kept = self.kept.saturating_add(usize::from(accounting.is_kept));
+        match accounting.evictable {
             Some(rank) => _ = self.evictable.insert((rank, peer)),
-            None => self.kept_bytes = self.kept_bytes.saturating_add(standing.cost),
+            None => self.kept_bytes = self.kept_bytes.saturating_add(accounting.cost),
         }
     }
 
-    fn unaccount(&mut self, peer: PeerId, standing: Standing) {
-        self.bytes = self.bytes.saturating_sub(standing.cost);
-        self.persistent = self.persistent.saturating_sub(usize::from(standing.is_persistent));
-        self.kept = self.kept.saturating_sub(usize::from(standing.is_kept));
-        match standing.evictable {
+    fn unaccount(&mut self, peer: PeerId, accounting: Accounting) {
+        self.bytes = self.bytes.saturating_sub(accounting.cost);
+        self.persistent = self.persistent.saturating_sub(usize::from(accounting.is_persistent));
+        self.kept = self.kept.saturating_sub(usize::from(accounting.is_kept));
+        match accounting.evictable {
             Some(rank) => _ = self.evictable.remove(&(rank, peer)),
-            None => self.kept_bytes = self.kept_bytes.saturating_sub(standing.cost),
+            None => self.kept_bytes = self.kept_bytes.saturating_sub(accounting.cost),
         }
     }
 }

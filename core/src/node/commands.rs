@@ -1,13 +1,25 @@
 //! Commands that the application gives to a node.
 
 use super::{
-    Backoff, BookError, DialError, DialId, Intent, Node, Peer, Provenance, SetBackoffError,
-    transition::{Effort, Input, Presence, Refusal},
+    Backoff, BookError, DialError, DialId, Intent, InvalidValues, Node, Peer, Provenance,
+    transition::{Input, Refusal},
 };
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet,
     link::{ConnectionMessage, ToConnection},
 };
+
+/// Why a peer's backoff could not be set. The state is unchanged.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SetBackoffError {
+    /// The delays are invalid.
+    #[error("invalid delays: {0}")]
+    Invalid(#[from] InvalidValues),
+    /// The peer is not in the book; add it first.
+    #[error(transparent)]
+    Book(#[from] BookError),
+}
 
 impl Node {
     /// Adds a peer to the book, or addresses to a known one, and sets the intent for it.
@@ -43,7 +55,7 @@ impl Node {
             let _ = self.step(id, Input::Keep);
         }
         self.settle_peer(id);
-        self.trim_anew(id);
+        self.trim_again(id);
         Ok(())
     }
 
@@ -78,7 +90,7 @@ impl Node {
     pub fn protect(&mut self, now: Instant, id: PeerId, protected: bool) -> Result<(), BookError> {
         self.advance(now);
         self.book.set_protected(&id, protected)?;
-        self.trim_anew(id);
+        self.trim_again(id);
         Ok(())
     }
 
@@ -163,7 +175,7 @@ impl Node {
     pub fn shutdown(&mut self, now: Instant) {
         self.advance(now);
         self.shutting_down = true;
-        self.hungry.clear();
+        self.dial_queue.clear();
         let peers: alloc::vec::Vec<PeerId> = self.peers.keys().copied().collect();
         for id in peers {
             if let Some(peer) = self.peers.get_mut(&id) {
@@ -189,7 +201,7 @@ impl Node {
     pub(super) fn send_policy(&mut self, id: ConnectionId) {
         if let (Some(entry), Some(served)) = (self.connections.get_mut(&id), &self.served) {
             entry.outbox.put(ToConnection(ConnectionMessage::Policy(served.clone())));
-            self.letters.insert(id);
+            self.pending_outboxes.insert(id);
         }
     }
 
@@ -231,17 +243,5 @@ impl Node {
             self.book.pin(id);
             Peer::new(self.book.intent(&id).unwrap_or(Intent::Dormant))
         })
-    }
-
-    /// Makes a transient peer dormant once it has failed too often.
-    pub(super) fn end_wish_if_exhausted(&mut self, id: PeerId) {
-        let presence = self.presence(&id);
-        let attempts = self.config.transient_attempts;
-        if let Some(peer) = self.peers.get_mut(&id) {
-            let is_exhausted = peer.intent == Intent::Transient && peer.failures >= attempts;
-            if is_exhausted && peer.effort == Effort::Idle && presence == Presence::Absent {
-                peer.intent = Intent::Dormant;
-            }
-        }
     }
 }

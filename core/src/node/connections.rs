@@ -170,7 +170,7 @@ impl Node {
             known.is_lost = false;
         }
         let _ = self.step(peer, Input::Opened);
-        self.feed();
+        self.start_queued_dials();
         self.settle_duplicates(peer);
         self.settle_peer(peer);
         self.trim_opened(id);
@@ -188,8 +188,8 @@ impl Node {
     /// Handles the end of a connection. Happens exactly once, since it removes the entry.
     fn closed(&mut self, id: ConnectionId, reason: CloseReason, loss: Loss) {
         let Some(entry) = self.connections.remove(&id) else { return };
-        let told = if entry.is_evicted { CloseReason::Denied(DenyReason::Limit) } else { reason.clone() };
-        self.letters.remove(&id);
+        let reported = if entry.is_evicted { CloseReason::Denied(DenyReason::Limit) } else { reason.clone() };
+        self.pending_outboxes.remove(&id);
         if let Some(last) = &entry.report {
             self.counters.count_traffic(last);
         }
@@ -209,9 +209,9 @@ impl Node {
         let was_open = entry.since().is_some();
         #[cfg(septa_mutant = "closed-told-twice")]
         if let Phase::Retiring { .. } = entry.phase {
-            self.tell(Event::Closed { peer: entry.peer, connection: id, was_open, reason: told.clone() });
+            self.tell(Event::Closed { peer: entry.peer, connection: id, was_open, reason: reported.clone() });
         }
-        self.tell(Event::Closed { peer: entry.peer, connection: id, was_open, reason: told });
+        self.tell(Event::Closed { peer: entry.peer, connection: id, was_open, reason: reported });
         let Some(peer) = entry.peer else { return };
         if let Some(known) = self.peers.get_mut(&peer) {
             known.connections.retain(|other| *other != id);
@@ -224,10 +224,7 @@ impl Node {
         let misbehaviour = Misbehaviour::of(&reason).filter(|_| entry.phase != Phase::Upgrading);
         let banned = misbehaviour.and_then(|misbehaviour| self.misbehaved(peer, misbehaviour));
         if has_failed_handshake(&reason) && !self.shutting_down {
-            if let Some(known) = self.peers.get_mut(&peer) {
-                known.failures = known.failures.saturating_add(1);
-            }
-            let _ = self.step(peer, Input::HandshakeFailed);
+            self.handshake_failed(peer);
         }
         // Enforced only after the cooldown has begun, or the ban would forget the peer.
         if let Some(banned) = banned {
@@ -252,7 +249,7 @@ impl Node {
         }
         entry.phase = Phase::Leaving { since: entry.since() };
         entry.outbox.put(ToConnection(ConnectionMessage::Close { code }));
-        self.letters.insert(id);
+        self.pending_outboxes.insert(id);
         self.pending.remove(&id);
     }
 
@@ -262,7 +259,7 @@ impl Node {
         let Phase::Open { since, .. } = entry.phase else { return };
         entry.phase = Phase::Retiring { since };
         entry.outbox.put(ToConnection(ConnectionMessage::Retire { code }));
-        self.letters.insert(id);
+        self.pending_outboxes.insert(id);
     }
 
     /// Closes every connection to a peer.

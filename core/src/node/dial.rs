@@ -130,9 +130,9 @@ impl Dial {
 
     /// The time of the next timeout of an attempt, or of the next address if there is `room` for it.
     pub(crate) fn poll_timeout(&self, room: bool) -> Option<Instant> {
-        let patience = self.attempts.iter().map(|attempt| attempt.deadline).filter(|at| *at != Instant::NEVER).min();
+        let timeout = self.attempts.iter().map(|attempt| attempt.deadline).filter(|at| *at != Instant::NEVER).min();
         let next = (room && !self.waiting.is_empty()).then_some(self.next);
-        patience.into_iter().chain(next).min()
+        timeout.into_iter().chain(next).min()
     }
 
     /// Returns an attempt that has timed out. The caller must [end](Self::end) it.

@@ -22,7 +22,7 @@ impl Node {
         let mut listed: Vec<Multiaddr> = Vec::new();
         for addr in addrs {
             let added = if (self.is_dialable)(addr) {
-                let added = self.book.add_addr_behind(&listed, id, addr, Provenance::Manual, self.now);
+                let added = self.book.add_addr_after(&listed, id, addr, Provenance::Manual, self.now);
                 self.noted(added)
             } else {
                 Err(BookError::NoTransport { addr: addr.clone() })

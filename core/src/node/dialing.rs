@@ -3,11 +3,10 @@
 use alloc::{boxed::Box, vec::Vec};
 
 use super::{
-    Action, AttemptId, DialFailure, DialId, Endpoints, Event, LimitName, Node,
+    Action, AttemptId, DialFailure, DialId, Endpoints, LimitName, Node,
     connections::Entry,
     dial::{Attempt, Candidate, Dial, Step},
     stats,
-    transition::Input,
 };
 use crate::{
     ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId,
@@ -31,8 +30,8 @@ impl Node {
         {
             self.note_failure(peer, attempt.candidate, DialFailure::ResolveFailed);
         }
-        self.go_on(peer);
-        self.feed();
+        self.advance_dial(peer);
+        self.start_queued_dials();
     }
 
     /// Handles a transport that has connected, and returns the [`Link`] to create its connection with.
@@ -56,7 +55,7 @@ impl Node {
         // The network may have been banned in the meantime.
         let denied = match () {
             () if self.is_banned_addr(&endpoints.remote) => Some(DenyReason::Banned),
-            () if !self.has_place_for(&peer) => Some(DenyReason::Limit),
+            () if !self.has_slot_for(&peer) => Some(DenyReason::Limit),
             () => None,
         };
         if let Some(reason) = denied {
@@ -98,7 +97,7 @@ impl Node {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.dial = Some(Box::new(dial));
         }
-        self.go_on(id);
+        self.advance_dial(id);
     }
 
     /// Aborts every attempt of a dial.
@@ -126,12 +125,12 @@ impl Node {
                 Step::Resolving | Step::Connecting => self.actions.push_back(Action::AbortDial { id: attempt.id }),
             }
         }
-        self.feed();
+        self.start_queued_dials();
         upgrading
     }
 
     /// Starts the addresses that are due while slots are free, or ends the dial if all have failed.
-    pub(super) fn go_on(&mut self, id: PeerId) {
+    pub(super) fn advance_dial(&mut self, id: PeerId) {
         while self.begin_next(id, false) {}
         let failed = self.dial_of(&id).is_some_and(|dial| dial.has_failed());
         if failed {
@@ -146,7 +145,7 @@ impl Node {
             self.actions.push_back(Action::AbortDial { id: attempt });
             self.attempt_failed(id, attempt, DialFailure::TimedOut);
         }
-        self.go_on(id);
+        self.advance_dial(id);
     }
 
     /// Handles the failure of an attempt.
@@ -160,8 +159,8 @@ impl Node {
         if let Some(ended) = self.dial_of(&id).and_then(|dial| dial.end(attempt, now)) {
             self.note_failure(id, ended.candidate, why);
         }
-        self.go_on(id);
-        self.feed();
+        self.advance_dial(id);
+        self.start_queued_dials();
     }
 
     fn note_failure(&mut self, id: PeerId, candidate: Candidate, why: DialFailure) {
@@ -181,24 +180,10 @@ impl Node {
         }
     }
 
-    fn dial_failed(&mut self, id: PeerId) {
-        self.leave_queue(id);
-        let Some(peer) = self.peers.get_mut(&id) else { return };
-        let Some(dial) = peer.dial.take() else { return };
-        // Another dial soon would be denied again.
-        peer.was_denied = dial.was_denied();
-        peer.failures = peer.failures.saturating_add(1);
-        let _ = self.step(id, Input::DialFailed);
-        self.end_wish_if_exhausted(id);
-        let Some(peer) = self.peers.get(&id) else { return };
-        let (failures, retry_at) = (peer.failures, peer.until);
-        self.tell(Event::DialFailed { peer: id, dial: dial.id, failures, retry_at, attempts: dial.into_failed() });
-    }
-
     /// Starts the next address of a peer if it is due. `is_first`: the peer is the first in the queue.
     fn begin_next(&mut self, id: PeerId, is_first: bool) -> bool {
         let (now, config) = (self.now, self.config.clone());
-        let may_begin = self.has_room_to_dial() && (is_first || self.hungry.is_empty());
+        let may_begin = self.has_room_to_dial() && (is_first || self.dial_queue.is_empty());
         let Some(dial) = self.dial_of(&id) else { return false };
         if dial.attempts().len() >= config.max_dials_per_peer {
             return false;
@@ -235,7 +220,7 @@ impl Node {
             dial.begin(Attempt { id: attempt, candidate, step, deadline }, next);
         }
         self.attempts.insert(attempt, id);
-        self.last_begin = Some(now);
+        self.last_attempt = Some(now);
         self.actions.push_back(action);
         true
     }
@@ -246,27 +231,27 @@ impl Node {
             && peer.queued.is_none()
         {
             peer.queued = Some(place);
-            self.hungry.insert(place, id);
+            self.dial_queue.insert(place, id);
         }
     }
 
-    fn leave_queue(&mut self, id: PeerId) {
+    pub(super) fn leave_queue(&mut self, id: PeerId) {
         if let Some(place) = self.peers.get_mut(&id).and_then(|peer| peer.queued.take()) {
-            self.hungry.remove(&place);
+            self.dial_queue.remove(&place);
         }
     }
 
     /// Starts queued dials while there are free slots, the longest waiting first.
-    pub(super) fn feed(&mut self) {
+    pub(super) fn start_queued_dials(&mut self) {
         while !self.shutting_down
             && self.has_room_to_dial()
-            && let Some((_, id)) = self.hungry.pop_first()
+            && let Some((_, id)) = self.dial_queue.pop_first()
         {
             if let Some(peer) = self.peers.get_mut(&id) {
                 peer.queued = None;
             }
             self.begin_next(id, true);
-            self.go_on(id);
+            self.advance_dial(id);
         }
     }
 

@@ -27,7 +27,7 @@ enum Asked {
 /// Minimum time to wait for the answer to a liveness probe.
 pub(super) const MIN_PATIENCE: Duration = Duration::from_secs(1);
 /// Number of round trips to wait for the answer to a liveness probe.
-const PATIENCE_RTTS: u32 = 4;
+const PROBE_TIMEOUT_RTTS: u32 = 4;
 
 impl Node {
     /// Returns the connection on which to open new streams to a peer.
@@ -64,7 +64,7 @@ impl Node {
                     self.keep_only(id, kept);
                 }
             }
-            _ if decides => self.ask_whether_alive(id, old),
+            _ if decides => self.send_probe(id, old),
             Some(Asked::Peer) => {}
             _ => {
                 let deadline = self.now.saturating_add(self.config.settle_timeout);
@@ -92,14 +92,14 @@ impl Node {
         self.keep_only(id, kept);
     }
 
-    fn ask_whether_alive(&mut self, id: PeerId, old: ConnectionId) {
+    fn send_probe(&mut self, id: PeerId, old: ConnectionId) {
         let probe = self.new_id() as u32;
         let Some(entry) = self.connections.get_mut(&old) else { return };
         let rtt = entry.report.as_ref().and_then(|report| report.rtt).unwrap_or_default();
         entry.outbox.put(ToConnection(ConnectionMessage::Query(Query::Probe(probe))));
-        self.letters.insert(old);
-        let patience = rtt.saturating_mul(PATIENCE_RTTS).max(MIN_PATIENCE);
-        let deadline = self.now.saturating_add(patience);
+        self.pending_outboxes.insert(old);
+        let timeout = rtt.saturating_mul(PROBE_TIMEOUT_RTTS).max(MIN_PATIENCE);
+        let deadline = self.now.saturating_add(timeout);
         self.set_settling(id, Settling { deadline, asked: Asked::Alive { old, probe } });
     }
 

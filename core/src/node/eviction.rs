@@ -16,7 +16,7 @@ impl Node {
     /// that has used its share can replace only its own connections, so it cannot push out the others.
     ///
     /// [`Config::max_pending_inbound`]: super::Config::max_pending_inbound
-    pub(super) fn silent_connection(&self, remote: &Multiaddr) -> Option<ConnectionId> {
+    pub(super) fn pending_to_evict(&self, remote: &Multiaddr) -> Option<ConnectionId> {
         let mut held: BTreeMap<Prefix, usize> = BTreeMap::new();
         for network in self.pending.iter().filter_map(|id| self.network_of(*id)) {
             let count = held.entry(network).or_default();
@@ -69,13 +69,13 @@ impl Node {
         let is_reserved = |id: &ConnectionId| self.connection(id).is_some_and(|entry| entry.is_reserved);
         let oldest = self.silent().find(|id| *id != newest && is_reserved(id));
         if let Some(oldest) = oldest.filter(|_| !self.has_reserve()) {
-            self.evict_silent(oldest);
+            self.evict_pending(oldest);
         }
     }
 
     /// Whether an outbound connection can start its handshake. Above the limit, this is true only for a kept peer.
     /// Another connection [makes room](Self::make_room_for) once that peer is authenticated.
-    pub(super) fn has_place_for(&self, peer: &PeerId) -> bool {
+    pub(super) fn has_slot_for(&self, peer: &PeerId) -> bool {
         if self.is_kept(peer) {
             let reserve = self.config.reserved_connections;
             self.counted_for_reserve().0 < self.config.max_connections.saturating_add(reserve)
@@ -94,9 +94,9 @@ impl Node {
         if !is_full && !is_full_inbound {
             return true;
         }
-        let stranger = if self.is_kept(peer) { self.stranger(is_full_inbound) } else { None };
-        match stranger {
-            Some(stranger) => self.drain_stranger(stranger),
+        let victim = if self.is_kept(peer) { self.victim(is_full_inbound) } else { None };
+        match victim {
+            Some(victim) => self.trim_connection(victim),
             None => return false,
         }
         true
@@ -104,7 +104,7 @@ impl Node {
 
     /// Selects the most dispensable connection, in the order of [`trim`](Self::trim). Connections that another one has
     /// replaced come first, and those within their grace period last.
-    fn stranger(&self, must_be_inbound: bool) -> Option<ConnectionId> {
+    fn victim(&self, must_be_inbound: bool) -> Option<ConnectionId> {
         let candidates = self.connections.iter().filter(|(_, entry)| !must_be_inbound || entry.role == Role::Listener);
         let places = candidates.filter_map(|(id, entry)| {
             let (since, peer) = (entry.since()?, entry.peer?);

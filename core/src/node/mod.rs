@@ -11,6 +11,7 @@ mod ban_record;
 mod banning;
 mod bans;
 pub mod book;
+mod changed;
 mod changes;
 mod commands;
 mod component;
@@ -34,6 +35,7 @@ mod peer;
 mod prefix;
 mod prefix_count;
 mod rate_limit;
+mod retry;
 mod score;
 mod snapshot;
 mod stats;
@@ -54,11 +56,12 @@ use alloc::{
 };
 
 pub use action::{Action, DialError, DialFailure, Event, FailedAttempt};
-pub use backoff::{Backoff, SetBackoffError};
+pub use backoff::Backoff;
 pub use ban_record::{Ban, BanPhase, BanReason, BanRecord, BanSubject};
 pub use bans::{BanConfig, BansFull};
 pub use book::{Book, BookError, BookLimits, Restored};
 pub use changes::Changes;
+pub use commands::SetBackoffError;
 pub use component::Component;
 pub use config::Config;
 pub use event_kind::EventKind;
@@ -84,7 +87,7 @@ use connections::Entry;
 use peer::Peer;
 use prefix_count::PrefixCounts;
 use rate_limit::RateLimiter;
-use transition::{Cell, Effect, Effort, Input, Presence, Refusal};
+use transition::{Cell, DialState, Effect, Input, Presence, Refusal, State};
 
 /// Maximum number of events queued for the application.
 ///
@@ -177,9 +180,9 @@ pub struct Node {
     cooling: BTreeSet<(Instant, PeerId)>,
     attempts: BTreeMap<AttemptId, PeerId>,
     /// Peers waiting for a dial slot ([`Config::max_dials`]) or held back by pacing, in order of arrival.
-    hungry: BTreeMap<u64, PeerId>,
+    dial_queue: BTreeMap<u64, PeerId>,
     /// When the last address was dialed.
-    last_begin: Option<Instant>,
+    last_attempt: Option<Instant>,
     connections: BTreeMap<ConnectionId, Box<Entry>>,
     inbound: usize,
     /// Inbound connections that are neither open nor being closed, at most [`Config::max_pending_inbound`].
@@ -197,7 +200,7 @@ pub struct Node {
     handshakes: RateLimiter,
     actions: VecDeque<Action>,
     /// Connections with queued messages.
-    letters: BTreeSet<ConnectionId>,
+    pending_outboxes: BTreeSet<ConnectionId>,
     events: VecDeque<Event>,
     /// Peers whose state has changed since it was last reported to the application.
     changed: BTreeSet<PeerId>,
@@ -235,15 +238,15 @@ impl Node {
             timers: BTreeSet::new(),
             cooling: BTreeSet::new(),
             attempts: BTreeMap::new(),
-            hungry: BTreeMap::new(),
-            last_begin: None,
+            dial_queue: BTreeMap::new(),
+            last_attempt: None,
             connections: BTreeMap::new(),
             inbound: 0,
             pending: BTreeSet::new(),
             open: 0,
             trim_at: None,
             actions: VecDeque::new(),
-            letters: BTreeSet::new(),
+            pending_outboxes: BTreeSet::new(),
             events: VecDeque::new(),
             changed: BTreeSet::new(),
             counters: Counters::default(),
@@ -312,13 +315,13 @@ impl Node {
         if let Some(action) = self.actions.pop_front() {
             return Some(action);
         }
-        while let Some(to) = self.letters.first().copied() {
+        while let Some(to) = self.pending_outboxes.first().copied() {
             if let Some(message) = self.connections.get_mut(&to).and_then(|entry| entry.outbox.take()) {
                 return Some(Action::Send { to, message });
             }
-            self.letters.pop_first();
+            self.pending_outboxes.pop_first();
         }
-        self.give_back_room();
+        self.release_memory();
         None
     }
 
@@ -339,12 +342,12 @@ impl Node {
 
     /// Frees unused memory once no action is left. The queues of the application are freed in
     /// [`poll_event`](Self::poll_event).
-    fn give_back_room(&mut self) {
+    fn release_memory(&mut self) {
         self.actions.give_back_if_empty();
-        self.letters.give_back_if_empty();
+        self.pending_outboxes.give_back_if_empty();
         self.pending.give_back_if_empty();
         self.attempts.give_back_if_empty();
-        self.hungry.give_back_if_empty();
+        self.dial_queue.give_back_if_empty();
         self.timers.give_back_if_empty();
         self.cooling.give_back_if_empty();
     }
@@ -364,7 +367,7 @@ impl Node {
     /// Processes everything that is due at `now`. Early, late and repeated calls are harmless.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.advance(now);
-        self.feed();
+        self.start_queued_dials();
         self.expire_bans();
         self.forget_rates();
         while let Some((_, peer)) = self.timers.first().copied().filter(|(deadline, _)| *deadline <= self.now) {
@@ -420,13 +423,13 @@ impl Node {
     /// Looks up an input in the transition table and applies the result.
     fn step(&mut self, id: PeerId, input: Input) -> Result<(), Refusal> {
         let presence = self.presence(&id);
-        let attempts = self.config.transient_attempts;
         let Some(peer) = self.peers.get_mut(&id) else { return Ok(()) };
-        match transition::step(peer.state(presence, attempts), input) {
+        let state = State { dial_state: peer.dial_state, presence, retries: peer.retries(&self.config) };
+        match transition::step(state, input) {
             Cell::Ignored => Ok(()),
             Cell::Refused(refusal) => Err(refusal),
-            Cell::Next(effort, effects) => {
-                peer.effort = effort;
+            Cell::Next(dial_state, effects) => {
+                peer.dial_state = dial_state;
                 effects.iter().for_each(|effect| self.apply(id, *effect));
                 Ok(())
             }
@@ -441,10 +444,10 @@ impl Node {
             Effect::ArmBackoff => self.arm_backoff(id),
             Effect::ArmCooldown => {
                 self.set_until(id, self.now.saturating_add(self.config.cooldown));
-                self.set_called_off(id, false);
+                self.set_retry_cancelled(id, false);
             }
-            Effect::CallOff => self.set_called_off(id, true),
-            Effect::CallOn => self.set_called_off(id, false),
+            Effect::CancelRetry => self.set_retry_cancelled(id, true),
+            Effect::AllowRetry => self.set_retry_cancelled(id, false),
             Effect::DisarmTimer => {
                 if let Some(peer) = self.peers.get_mut(&id) {
                     peer.until = None;
@@ -460,21 +463,10 @@ impl Node {
         }
     }
 
-    fn set_called_off(&mut self, id: PeerId, called_off: bool) {
+    fn set_retry_cancelled(&mut self, id: PeerId, is_retry_cancelled: bool) {
         if let Some(peer) = self.peers.get_mut(&id) {
-            peer.called_off = called_off;
+            peer.is_retry_cancelled = is_retry_cancelled;
         }
-    }
-
-    fn arm_backoff(&mut self, id: PeerId) {
-        let random = self.random.next_u64();
-        let Some(peer) = self.peers.get_mut(&id) else { return };
-        let backoff = self.book.backoff(&id).unwrap_or(&self.config.backoff);
-        // The current failure has already been counted.
-        let earlier = if core::mem::take(&mut peer.was_denied) { u32::MAX } else { peer.failures.saturating_sub(1) };
-        let delay = backoff.delay(earlier, random);
-        let until = self.now.saturating_add(delay);
-        peer.until = Some(until);
     }
 
     /// Finishes any change to a peer: rearms its timer, queues a state event, and stops tracking it if it is idle.
@@ -536,15 +528,15 @@ impl Node {
 
     fn derive(&self, peer: &Peer) -> PeerState {
         let has = |wanted: fn(&Entry) -> bool| peer.connections.iter().filter_map(|id| self.connection(id)).any(wanted);
-        match peer.effort {
+        match peer.dial_state {
             _ if has(Entry::is_ready) => PeerState::Established,
             _ if has(Entry::is_present) => PeerState::Connected,
-            Effort::Dialing => PeerState::Connecting,
+            DialState::Dialing => PeerState::Connecting,
             _ if has(Entry::is_arriving) => PeerState::Connecting,
             _ if has(Entry::is_leaving) => PeerState::Draining,
-            Effort::Waiting => PeerState::Backoff,
-            Effort::Cooldown => PeerState::Cooldown,
-            Effort::Idle => PeerState::Disconnected,
+            DialState::Waiting => PeerState::Backoff,
+            DialState::Cooldown => PeerState::Cooldown,
+            DialState::Idle => PeerState::Disconnected,
         }
     }
 

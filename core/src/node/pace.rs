@@ -6,7 +6,7 @@ use super::Node;
 use crate::Instant;
 
 /// Number of persistent peers at which pacing starts. Fewer cannot overload a listener, so a delay would be pointless.
-const MIN_CROWD: usize = 40;
+const MIN_PACED_PEERS: usize = 40;
 
 impl Node {
     /// Whether another attempt can start now.
@@ -16,22 +16,22 @@ impl Node {
 
     /// When pacing lets the next queued peer start. A peer that waits for a slot needs no timer.
     pub(super) fn next_turn(&self) -> Option<Instant> {
-        let waits = !self.hungry.is_empty() && self.attempts.len() < self.config.max_dials;
+        let waits = !self.dial_queue.is_empty() && self.attempts.len() < self.config.max_dials;
         self.turn().filter(|turn| waits && *turn != Instant::NEVER)
     }
 
     /// The earliest time at which pacing allows another attempt.
     fn turn(&self) -> Option<Instant> {
-        Some(self.last_begin?.saturating_add(self.spacing()))
+        Some(self.last_attempt?.saturating_add(self.spacing()))
     }
 
     /// The interval between attempts. All persistent peers count, because all may disconnect at once. A single
     /// reconnect is not delayed.
     fn spacing(&self) -> Duration {
-        let crowd = u32::try_from(self.book.persistent()).unwrap_or(u32::MAX);
-        if self.book.persistent() < MIN_CROWD {
+        let peers = u32::try_from(self.book.persistent()).unwrap_or(u32::MAX);
+        if self.book.persistent() < MIN_PACED_PEERS {
             return Duration::ZERO;
         }
-        self.config.dial_spread.checked_div(crowd).unwrap_or_default()
+        self.config.dial_spread.checked_div(peers).unwrap_or_default()
     }
 }

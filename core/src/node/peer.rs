@@ -2,22 +2,17 @@
 
 use alloc::{boxed::Box, vec::Vec};
 
-use super::{
-    Intent, PeerState,
-    dial::Dial,
-    duplicates::Settling,
-    transition::{Effort, Presence, State},
-};
+use super::{Intent, PeerState, dial::Dial, duplicates::Settling, transition::DialState};
 use crate::{ConnectionId, Instant};
 
 /// A peer that is persistent, connected, being dialed, or in backoff or cooldown. Other peers are only in the book.
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) intent: Intent,
-    pub(crate) effort: Effort,
-    /// Set during [`Effort::Dialing`]. Boxed, because a peer is rarely in that state.
+    pub(crate) dial_state: DialState,
+    /// Set during [`DialState::Dialing`]. Boxed, because a peer is rarely in that state.
     pub(crate) dial: Option<Box<Dial>>,
-    /// When [`Effort::Waiting`] or [`Effort::Cooldown`] ends.
+    /// When [`DialState::Waiting`] or [`DialState::Cooldown`] ends.
     pub(crate) until: Option<Instant>,
     /// Number of consecutive failures, counting failed dials and short-lived connections.
     pub(crate) failures: u32,
@@ -26,8 +21,8 @@ pub(crate) struct Peer {
     /// Whether the loss of the last usable connection was handled. Connections that finish draining later are not a
     /// second loss.
     pub(crate) is_lost: bool,
-    /// Whether the dial after the [cooldown](Effort::Cooldown) was cancelled.
-    pub(crate) called_off: bool,
+    /// Whether the dial after the [cooldown](DialState::Cooldown) was cancelled.
+    pub(crate) is_retry_cancelled: bool,
     /// Oldest first. At most [`Config::max_per_peer`](super::Config::max_per_peer), plus outbound connections that are
     /// still in their handshake or were refused.
     pub(crate) connections: Vec<ConnectionId>,
@@ -46,13 +41,13 @@ impl Peer {
     pub(crate) fn new(intent: Intent) -> Self {
         Self {
             intent,
-            effort: Effort::Idle,
+            dial_state: DialState::Idle,
             dial: None,
             until: None,
             failures: 0,
             was_denied: false,
             is_lost: false,
-            called_off: false,
+            is_retry_cancelled: false,
             connections: Vec::new(),
             settling: None,
             announced: PeerState::Disconnected,
@@ -60,13 +55,6 @@ impl Peer {
             cooling: None,
             queued: None,
         }
-    }
-
-    pub(crate) fn state(&self, presence: Presence, transient_attempts: u32) -> State {
-        let is_exhausted = self.intent == Intent::Transient && self.failures >= transient_attempts;
-        let is_called_off = self.called_off && self.effort == Effort::Cooldown;
-        let may_retry = !is_exhausted && !is_called_off;
-        State { intent: self.intent, effort: self.effort, presence, may_retry }
     }
 
     /// Returns the peer's next deadline, given that at most `max_dials` of its addresses are dialed at once.
@@ -80,12 +68,13 @@ impl Peer {
 
     /// Returns the end of the cooldown, if the peer is tracked for nothing else.
     pub(crate) fn cools_until(&self) -> Option<Instant> {
-        let is_all = self.effort == Effort::Cooldown && self.intent == Intent::Dormant && self.connections.is_empty();
+        let is_all =
+            self.dial_state == DialState::Cooldown && self.intent == Intent::Dormant && self.connections.is_empty();
         self.until.filter(|_| is_all)
     }
 
     /// Whether the node can stop tracking the peer, because the book has everything worth keeping.
     pub(crate) fn is_forgettable(&self) -> bool {
-        self.intent != Intent::Persistent && self.effort == Effort::Idle && self.connections.is_empty()
+        self.intent != Intent::Persistent && self.dial_state == DialState::Idle && self.connections.is_empty()
     }
 }

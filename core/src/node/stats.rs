@@ -151,7 +151,7 @@ impl Node {
             open: self.open,
             pending_inbound: self.pending.len(),
             dialing: self.attempts.len(),
-            queued: self.hungry.len(),
+            queued: self.dial_queue.len(),
             bans: self.bans.running(),
             counters: Counters { book_evictions: self.book.evictions(), ..self.counters },
         }

@@ -1,10 +1,8 @@
 //! A peer's dial state machine: one pure function from state and input to the next state and its effects.
 
-use super::Intent;
-
 /// Whether a peer is being dialed. Its connections are tracked separately, in [`Presence`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Effort {
+pub(crate) enum DialState {
     /// No dial is in progress or scheduled.
     Idle,
     /// The next dial starts when the backoff ends.
@@ -41,7 +39,7 @@ pub(crate) enum Input {
     Disconnect,
     /// The peer is removed, or the node shuts down.
     Expel,
-    /// The timer of [`Effort::Waiting`] or [`Effort::Cooldown`] ran out.
+    /// The timer of [`DialState::Waiting`] or [`DialState::Cooldown`] ran out.
     TimerExpired,
     /// Every attempt of the dial has failed.
     DialFailed,
@@ -70,9 +68,9 @@ pub(crate) enum Effect {
     /// Disarm the backoff or cooldown timer.
     DisarmTimer,
     /// Cancel the dial that follows the cooldown.
-    CallOff,
+    CancelRetry,
     /// Reinstate the dial that follows the cooldown.
-    CallOn,
+    AllowRetry,
     /// Drain every connection.
     Drain,
 }
@@ -87,7 +85,7 @@ pub(crate) enum Refusal {
 /// One cell of the table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Cell {
-    Next(Effort, &'static [Effect]),
+    Next(DialState, &'static [Effect]),
     /// Nothing changes, because the input is late or redundant.
     Ignored,
     Refused(Refusal),
@@ -96,38 +94,27 @@ pub(crate) enum Cell {
 /// The parts of a peer's state that [`step`] depends on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct State {
-    pub(crate) intent: Intent,
-    pub(crate) effort: Effort,
+    pub(crate) dial_state: DialState,
     pub(crate) presence: Presence,
     /// Whether another dial follows a failure, as decided in [`retry`](super::retry).
-    pub(crate) may_retry: bool,
-}
-
-impl State {
-    /// A failure or a loss is followed by another attempt.
-    fn retries(self) -> bool {
-        match self.intent {
-            Intent::Persistent | Intent::Transient => self.may_retry,
-            Intent::Dormant => false,
-        }
-    }
+    pub(crate) retries: bool,
 }
 
 /// Looks up a cell of the transition table. A test checks every cell.
 ///
 #[doc = include_str!("transition.md")]
 pub(crate) fn step(state: State, input: Input) -> Cell {
-    use Effect::{AbortAttempts, ArmBackoff, ArmCooldown, CallOff, CallOn, Dial, DisarmTimer, Drain, EndDial};
-    use Effort::{Cooldown, Dialing, Idle, Waiting};
+    use DialState::{Cooldown, Dialing, Idle, Waiting};
+    use Effect::{AbortAttempts, AllowRetry, ArmBackoff, ArmCooldown, CancelRetry, Dial, DisarmTimer, Drain, EndDial};
     let is_present = state.presence == Presence::Present;
-    match (input, state.effort) {
+    match (input, state.dial_state) {
         (Input::Connect, Cooldown) => Cell::Refused(Refusal::Cooldown),
         (Input::Connect, Dialing) => Cell::Ignored,
         (Input::Connect, Idle | Waiting) if is_present => Cell::Refused(Refusal::AlreadyConnected),
         (Input::Keep, Idle) if is_present => Cell::Ignored,
         (Input::Connect | Input::Keep, Idle) => Cell::Next(Dialing, &[Dial]),
         (Input::Connect, Waiting) => Cell::Next(Dialing, &[DisarmTimer, Dial]),
-        (Input::Keep, Cooldown) => Cell::Next(Cooldown, &[CallOn]),
+        (Input::Keep, Cooldown) => Cell::Next(Cooldown, &[AllowRetry]),
         (Input::Keep, Waiting | Dialing) => Cell::Ignored,
 
         (Input::NewAddr, Waiting) if !is_present => Cell::Next(Dialing, &[DisarmTimer, Dial]),
@@ -135,7 +122,7 @@ pub(crate) fn step(state: State, input: Input) -> Cell {
 
         (Input::Cancel, Waiting) => Cell::Next(Idle, &[DisarmTimer]),
         (Input::Cancel, Dialing) => Cell::Next(Idle, &[AbortAttempts]),
-        (Input::Cancel, Cooldown) => Cell::Next(Cooldown, &[CallOff]),
+        (Input::Cancel, Cooldown) => Cell::Next(Cooldown, &[CancelRetry]),
         (Input::Cancel, Idle) => Cell::Ignored,
 
         (Input::Disconnect | Input::Expel, Idle) => Cell::Next(Idle, &[Drain]),
@@ -146,11 +133,11 @@ pub(crate) fn step(state: State, input: Input) -> Cell {
 
         (Input::TimerExpired, Waiting) if is_present => Cell::Next(Idle, &[]),
         (Input::TimerExpired, Waiting) => Cell::Next(Dialing, &[Dial]),
-        (Input::TimerExpired, Cooldown) if state.retries() && !is_present => Cell::Next(Dialing, &[Dial]),
+        (Input::TimerExpired, Cooldown) if state.retries && !is_present => Cell::Next(Dialing, &[Dial]),
         (Input::TimerExpired, Cooldown) => Cell::Next(Idle, &[]),
         (Input::TimerExpired, Idle | Dialing) => Cell::Ignored,
 
-        (Input::DialFailed, Dialing) if !is_present && state.retries() => Cell::Next(Waiting, &[ArmBackoff]),
+        (Input::DialFailed, Dialing) if !is_present && state.retries => Cell::Next(Waiting, &[ArmBackoff]),
         (Input::DialFailed, Dialing) => Cell::Next(Idle, &[]),
         (Input::DialFailed, Idle | Waiting | Cooldown) => Cell::Ignored,
 
@@ -164,7 +151,7 @@ pub(crate) fn step(state: State, input: Input) -> Cell {
         (Input::HandshakeFailed, Dialing) => Cell::Next(Cooldown, &[AbortAttempts, ArmCooldown, Drain]),
         (Input::HandshakeFailed, Cooldown) => Cell::Next(Cooldown, &[Drain]),
 
-        (Input::Lost, Idle) if state.retries() => Cell::Next(Waiting, &[ArmBackoff]),
+        (Input::Lost, Idle) if state.retries => Cell::Next(Waiting, &[ArmBackoff]),
         (Input::Lost, Idle | Waiting | Dialing | Cooldown) => Cell::Ignored,
     }
 }

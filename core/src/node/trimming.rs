@@ -33,7 +33,7 @@ impl Node {
         let mut candidates: Vec<_> = self.connections.keys().filter_map(|id| self.candidate(*id)).collect();
         candidates.sort_unstable();
         for (_, id) in candidates.into_iter().take(open.saturating_sub(self.config.low_watermark)) {
-            self.drain_stranger(id);
+            self.trim_connection(id);
         }
         let young = self.connections.keys().filter_map(|id| self.grace_end(*id)).filter(|end| *end > self.now);
         // If all remaining connections are to stay, there is no next attempt.
@@ -49,7 +49,7 @@ impl Node {
     }
 
     /// Trims again for a peer that is no longer protected or persistent, and may have been skipped before.
-    pub(super) fn trim_anew(&mut self, id: PeerId) {
+    pub(super) fn trim_again(&mut self, id: PeerId) {
         if self.peers.get(&id).is_some_and(|peer| !peer.connections.is_empty()) {
             self.trim_at = None;
             self.trim();
@@ -66,7 +66,7 @@ impl Node {
     }
 
     /// Drains a dispensable connection. If it was the peer's last, the peer becomes dormant so that it is not redialed.
-    pub(super) fn drain_stranger(&mut self, id: ConnectionId) {
+    pub(super) fn trim_connection(&mut self, id: ConnectionId) {
         self.close_connection(id, codes::connection::RESOURCE_LIMIT);
         stats::increase(&mut self.counters.connections_trimmed);
         let Some(peer) = self.connections.get(&id).and_then(|entry| entry.peer) else { return };

@@ -19,12 +19,12 @@ impl Book {
         provenance: Provenance,
         now: Instant,
     ) -> Result<AddrAdded, BookError> {
-        self.add_addr_behind(&[], peer, addr, provenance, now)
+        self.add_addr_after(&[], peer, addr, provenance, now)
     }
 
     /// [Adds](Self::add_addr) an address that comes after `listed` in the user's list. It is dialed after those
     /// addresses and displaces none of them. The addresses in `listed` have no `/p2p` suffix.
-    pub(in crate::node) fn add_addr_behind(
+    pub(in crate::node) fn add_addr_after(
         &mut self,
         listed: &[Multiaddr],
         peer: PeerId,
@@ -32,7 +32,7 @@ impl Book {
         provenance: Provenance,
         now: Instant,
     ) -> Result<AddrAdded, BookError> {
-        self.tell(now);
+        self.advance(now);
         let entry = self.peers.get(&peer);
         let place = if provenance == Provenance::Manual { entry.map_or(0, Entry::next_place) } else { 0 };
         let address = Address::new(without_peer(addr, &peer)?, provenance, place);
@@ -78,7 +78,7 @@ impl Book {
 
     /// Records a successful dial of `addr`. Marks the peer as seen even if the address is unknown.
     pub fn dial_succeeded(&mut self, peer: &PeerId, addr: &Multiaddr, now: Instant) {
-        let last_seen = self.tell(now);
+        let last_seen = self.advance(now);
         let addr = without_peer(addr, peer);
         self.edit(peer, |entry| {
             entry.last_seen = last_seen;

@@ -120,7 +120,7 @@ impl Entry {
     }
 
     /// Whether the application has added an address or metadata.
-    pub(super) fn is_chosen(&self) -> bool {
+    pub(super) fn has_user_data(&self) -> bool {
         !self.metadata.is_empty() || self.addrs.iter().any(Address::is_manual)
     }
 

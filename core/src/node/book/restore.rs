@@ -38,14 +38,15 @@ impl Book {
     /// whatever `peers` contains. Takes O(n log n).
     pub fn restore(limits: BookLimits, peers: Vec<KnownPeer>, now: Instant, wall: WallTime) -> (Self, Restored) {
         let mut book = Self::new(limits);
-        book.tell(now);
+        book.advance(now);
         let clocks = Clocks { now, wall };
         let mut restored = Restored::default();
         let mut entries: Vec<_> =
             peers.into_iter().map(|known| (known.peer, Moment::from_wall(known.last_seen, clocks), known)).collect();
         // The sort is stable: if a peer occurs twice with the same rank, the first one counts.
-        entries
-            .sort_by_key(|(peer, last_seen, known)| (!is_kept(known), !is_chosen(known), Reverse(*last_seen), *peer));
+        entries.sort_by_key(|(peer, last_seen, known)| {
+            (!is_kept(known), !has_user_data(known), Reverse(*last_seen), *peer)
+        });
         for (peer, last_seen, known) in entries {
             if book.contains(&peer) {
                 restored.invalid = restored.invalid.saturating_add(1);
@@ -119,6 +120,6 @@ fn is_kept(known: &KnownPeer) -> bool {
     known.protected || known.intent == Intent::Persistent
 }
 
-fn is_chosen(known: &KnownPeer) -> bool {
+fn has_user_data(known: &KnownPeer) -> bool {
     !known.metadata.is_empty() || known.addrs.iter().any(|stored| stored.provenance == Provenance::Manual)
 }

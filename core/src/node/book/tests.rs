@@ -40,7 +40,7 @@ fn check(book: &Book) {
     let limits = &book.limits;
     let evictable = |(id, entry): &(&PeerId, &Entry)| !entry.is_kept() && !book.pins.contains_key(*id);
     let expected: BTreeSet<_> =
-        book.peers.iter().filter(evictable).map(|(id, e)| ((e.is_chosen(), e.last_seen), *id)).collect();
+        book.peers.iter().filter(evictable).map(|(id, e)| ((e.has_user_data(), e.last_seen), *id)).collect();
     assert_eq!(book.evictable, expected);
     assert_eq!(book.bytes, book.peers.values().map(Entry::cost).sum::<usize>());
     assert_eq!(book.kept_bytes, book.peers.iter().filter(|p| !evictable(p)).map(|(_, e)| e.cost()).sum::<usize>());

@@ -11,7 +11,7 @@ use proptest_state_machine::{StateMachineTest, prop_state_machine};
 
 use self::{
     reference::{
-        Addr, Answer, Effort, MYSELF, PEERS, Phase, Reason, Reference, Told, Window, addrs, config, id_of, number_of,
+        Addr, Answer, DialState, MYSELF, PEERS, Phase, Reason, Reference, Told, Window, addrs, config, id_of, number_of,
     },
     transition::Transition,
 };
@@ -22,7 +22,7 @@ use crate::{
     link::{ConnectionMessage, Mailbox, NodeMessage, Query, Report, SLOTS, ToConnection, ToNode},
     node::{
         AttemptId, BanSubject, DialError, DialFailure, Endpoints, Event, Intent, Node, connections,
-        transition::Effort as RealEffort,
+        transition::DialState as RealEffort,
     },
     yamux::Violation,
 };
@@ -298,7 +298,7 @@ impl World {
             }
             Event::DialFailed { peer, failures, retry_at, .. } => {
                 let peer = number_of(peer);
-                if let (Some(at), Effort::Waiting(window)) = (retry_at, &reference.peers[peer].effort) {
+                if let (Some(at), DialState::Waiting(window)) = (retry_at, &reference.peers[peer].dial_state) {
                     assert!(window.contains(at), "a delay out of its interval: {at:?} {window:?}");
                 }
                 Told::DialFailed { peer, failures, retries: retry_at.is_some() }
@@ -333,7 +333,7 @@ impl World {
             assert_eq!(entry.failures, reference.peers[peer].failures, "failures of peer {peer}");
             let deadline = (entry.armed, reference.deadline(peer));
             assert!(matches(deadline), "the timer of peer {peer}: {deadline:?}");
-            if let Effort::Waiting(window) = &reference.peers[peer].effort {
+            if let DialState::Waiting(window) = &reference.peers[peer].dial_state {
                 assert!(window.contains(entry.until.unwrap()), "a delay out of its interval");
             }
         }
@@ -345,7 +345,7 @@ impl World {
             let entry = &node.connections[&self.tasks[*number].id];
             assert_eq!(phase_of(entry), connection.phase, "the phase of connection {number}");
         }
-        let queue: Vec<usize> = node.hungry.values().map(|id| number_of(*id)).collect();
+        let queue: Vec<usize> = node.dial_queue.values().map(|id| number_of(*id)).collect();
         assert_eq!(queue, reference.queue);
     }
 
@@ -384,13 +384,13 @@ impl World {
     fn check_tables(&self) {
         let node = &self.driver.node;
         for (id, peer) in &node.peers {
-            assert_eq!(peer.dial.is_some(), peer.effort == RealEffort::Dialing);
+            assert_eq!(peer.dial.is_some(), peer.dial_state == RealEffort::Dialing);
             assert!(peer.dial.as_ref().is_none_or(|dial| !dial.has_failed()));
-            assert_eq!(peer.until.is_some(), matches!(peer.effort, RealEffort::Waiting | RealEffort::Cooldown));
+            assert_eq!(peer.until.is_some(), matches!(peer.dial_state, RealEffort::Waiting | RealEffort::Cooldown));
             assert_eq!(peer.announced, node.state(id), "the application was not told");
             assert_eq!(peer.armed, peer.poll_timeout(node.config.max_dials_per_peer), "{id}");
             assert_eq!(peer.cooling, node.cools_until(id, peer), "{id}");
-            assert!(peer.queued.is_none_or(|place| node.hungry.get(&place) == Some(id)));
+            assert!(peer.queued.is_none_or(|place| node.dial_queue.get(&place) == Some(id)));
         }
         let armed: Vec<_> = node.peers.iter().filter_map(|(id, peer)| Some((peer.armed?, *id))).collect();
         assert_eq!(node.timers.len(), armed.len());
@@ -431,10 +431,10 @@ impl Node {
         let peers = self.peers.len()
             + self.timers.len()
             + self.cooling.len()
-            + self.hungry.len()
+            + self.dial_queue.len()
             + self.book.pins()
             + self.changed.len();
-        let tables = self.attempts.len() + self.connections.len() + self.letters.len();
+        let tables = self.attempts.len() + self.connections.len() + self.pending_outboxes.len();
         counts + rates + peers + tables + self.actions.len() + self.events.len()
     }
 }

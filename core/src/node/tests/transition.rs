@@ -3,13 +3,13 @@
 use std::{string::String, vec::Vec};
 
 use crate::node::{
-    Intent,
-    transition::{Cell, Effect, Effort, Input, Presence, State, step},
+    Config, Intent,
+    peer::Peer,
+    transition::{Cell, DialState, Effect, Input, Presence, State, step},
 };
 
-const EFFORTS: [Effort; 4] = [Effort::Idle, Effort::Waiting, Effort::Dialing, Effort::Cooldown];
+const DIAL_STATES: [DialState; 4] = [DialState::Idle, DialState::Waiting, DialState::Dialing, DialState::Cooldown];
 const PRESENCES: [Presence; 3] = [Presence::Absent, Presence::Present, Presence::Leaving];
-const INTENTS: [Intent; 3] = [Intent::Transient, Intent::Persistent, Intent::Dormant];
 
 /// The next effort by its first letter, `.` for ignored, `!` for refused. In each cell four letters: absent and gives
 /// up, absent and retries, present and gives up, present and retries.
@@ -28,26 +28,38 @@ const TABLE: [(Input, [&str; 4]); 11] = [
     (Input::Lost, [".W.W", "....", "....", "...."]),
 ];
 
-/// Every state there is, with whether the peer is tried again.
-fn states() -> impl Iterator<Item = (State, bool)> {
-    EFFORTS.into_iter().flat_map(|effort| {
-        PRESENCES.into_iter().flat_map(move |presence| {
-            INTENTS.into_iter().flat_map(move |intent| {
-                [false, true].into_iter().map(move |may_retry| {
-                    let retries = intent != Intent::Dormant && may_retry;
-                    (State { intent, effort, presence, may_retry }, retries)
-                })
-            })
-        })
+fn states() -> impl Iterator<Item = State> {
+    DIAL_STATES.into_iter().flat_map(|dial_state| {
+        PRESENCES
+            .into_iter()
+            .flat_map(move |presence| [false, true].map(|retries| State { dial_state, presence, retries }))
     })
+}
+
+#[test]
+fn only_intent_attempts_and_cancellation_decide_whether_a_peer_is_retried() {
+    let config = Config { transient_attempts: 3, ..Config::default() };
+    for (intent, failures, expected) in [
+        (Intent::Transient, 2, true),
+        (Intent::Transient, 3, false),
+        (Intent::Persistent, u32::MAX, true),
+        (Intent::Dormant, 0, false),
+    ] {
+        for dial_state in DIAL_STATES {
+            let mut peer = Peer { dial_state, failures, ..Peer::new(intent) };
+            assert_eq!(peer.retries(&config), expected, "{peer:?}");
+            peer.is_retry_cancelled = true;
+            assert_eq!(peer.retries(&config), expected && dial_state != DialState::Cooldown, "{peer:?}");
+        }
+    }
 }
 
 fn letter(cell: Cell) -> char {
     match cell {
-        Cell::Next(Effort::Idle, _) => 'I',
-        Cell::Next(Effort::Waiting, _) => 'W',
-        Cell::Next(Effort::Dialing, _) => 'D',
-        Cell::Next(Effort::Cooldown, _) => 'C',
+        Cell::Next(DialState::Idle, _) => 'I',
+        Cell::Next(DialState::Waiting, _) => 'W',
+        Cell::Next(DialState::Dialing, _) => 'D',
+        Cell::Next(DialState::Cooldown, _) => 'C',
         Cell::Ignored => '.',
         Cell::Refused(_) => '!',
     }
@@ -57,34 +69,34 @@ fn letter(cell: Cell) -> char {
 fn every_cell_of_the_table_is_as_it_is_written_down() {
     let mut checked = 0;
     for (input, row) in TABLE {
-        for (state, retries) in states() {
-            let column = EFFORTS.iter().position(|effort| *effort == state.effort).unwrap();
+        for state in states() {
+            let column = DIAL_STATES.iter().position(|dial_state| *dial_state == state.dial_state).unwrap();
             let is_present = state.presence == Presence::Present;
-            let expected = row[column].as_bytes()[usize::from(is_present) * 2 + usize::from(retries)];
+            let expected = row[column].as_bytes()[usize::from(is_present) * 2 + usize::from(state.retries)];
             assert_eq!(letter(step(state, input)), char::from(expected), "{input:?} in {state:?}");
             checked += 1;
         }
     }
-    assert_eq!(checked, 11 * 4 * 3 * 3 * 2);
+    assert_eq!(checked, 11 * 4 * 3 * 2);
 }
 
 #[test]
 fn an_effort_is_entered_and_left_in_order() {
     for (input, _) in TABLE {
-        for (state, _) in states() {
+        for state in states() {
             let Cell::Next(next, effects) = step(state, input) else { continue };
             let has = |effect| effects.contains(&effect);
-            let (before, what) = (state.effort, std::format!("{input:?} in {state:?}: {effects:?}"));
-            let enters = |effort| next == effort && before != effort;
-            let leaves = |effort| before == effort && next != effort;
-            assert_eq!(has(Effect::Dial), enters(Effort::Dialing), "{what}");
-            assert_eq!(has(Effect::ArmBackoff), enters(Effort::Waiting), "{what}");
-            assert_eq!(has(Effect::ArmCooldown), enters(Effort::Cooldown), "{what}");
+            let (before, what) = (state.dial_state, std::format!("{input:?} in {state:?}: {effects:?}"));
+            let enters = |dial_state| next == dial_state && before != dial_state;
+            let leaves = |dial_state| before == dial_state && next != dial_state;
+            assert_eq!(has(Effect::Dial), enters(DialState::Dialing), "{what}");
+            assert_eq!(has(Effect::ArmBackoff), enters(DialState::Waiting), "{what}");
+            assert_eq!(has(Effect::ArmCooldown), enters(DialState::Cooldown), "{what}");
             // Attempts end by themselves when all have failed; a timer is over when it expires.
-            let ends = leaves(Effort::Dialing) && input != Input::DialFailed;
+            let ends = leaves(DialState::Dialing) && input != Input::DialFailed;
             assert_eq!(has(Effect::AbortAttempts), ends && input != Input::Opened, "{what}");
             assert_eq!(has(Effect::EndDial), ends && input == Input::Opened, "{what}");
-            let timed = leaves(Effort::Waiting) || leaves(Effort::Cooldown);
+            let timed = leaves(DialState::Waiting) || leaves(DialState::Cooldown);
             assert_eq!(has(Effect::DisarmTimer), timed && input != Input::TimerExpired, "{what}");
             let unique: Vec<_> =
                 effects.iter().filter(|effect| effects.iter().filter(|e| e == effect).count() > 1).collect();
@@ -94,12 +106,10 @@ fn an_effort_is_entered_and_left_in_order() {
 }
 
 #[test]
-fn a_dormant_peer_is_never_dialed_but_by_command() {
+fn a_peer_that_is_not_retried_is_dialed_only_on_command() {
     for (input, _) in TABLE {
-        for (state, _) in
-            states().filter(|(state, _)| state.intent == Intent::Dormant && state.effort != Effort::Waiting)
-        {
-            if let Cell::Next(Effort::Dialing, _) = step(state, input) {
+        for state in states().filter(|state| !state.retries && state.dial_state != DialState::Waiting) {
+            if let Cell::Next(DialState::Dialing, _) = step(state, input) {
                 assert!(matches!(input, Input::Connect | Input::Keep | Input::NewAddr), "{input:?} in {state:?}");
             }
         }
@@ -107,17 +117,17 @@ fn a_dormant_peer_is_never_dialed_but_by_command() {
 }
 
 #[test]
-fn a_persistent_peer_is_never_left_alone_by_failures() {
+fn failures_of_a_retried_peer_always_lead_to_another_dial() {
     // From every state, failures and losses lead back to a dial without any command.
-    for (mut state, _) in states().filter(|(state, retries)| state.intent == Intent::Persistent && *retries) {
+    for mut state in states().filter(|state| state.retries) {
         state.presence = Presence::Absent;
         let mut trace = String::new();
         for input in [Input::DialFailed, Input::HandshakeFailed, Input::Lost, Input::TimerExpired] {
             if let Cell::Next(next, _) = step(state, input) {
-                state.effort = next;
+                state.dial_state = next;
             }
-            trace.push_str(&std::format!("{input:?} -> {:?}; ", state.effort));
+            trace.push_str(&std::format!("{input:?} -> {:?}; ", state.dial_state));
         }
-        assert_eq!(state.effort, Effort::Dialing, "{trace}");
+        assert_eq!(state.dial_state, DialState::Dialing, "{trace}");
     }
 }

@@ -37,7 +37,7 @@ impl ModelPeer {
         PEER_COST + addrs + self.metadata.iter().map(|(k, v)| METADATA_COST + k.len() + v.len()).sum::<usize>()
     }
 
-    fn is_chosen(&self) -> bool {
+    fn has_user_data(&self) -> bool {
         !self.metadata.is_empty() || self.addrs.iter().any(|known| known.provenance == Provenance::Manual)
     }
 
@@ -85,7 +85,7 @@ impl Model {
         while !fits(&after) {
             let candidates = after.peers.iter().filter(|peer| peer.id != id && after.may_go(peer));
             let Some(victim) =
-                candidates.min_by_key(|peer| (peer.is_chosen(), peer.last_seen, peer.id)).map(|peer| peer.id)
+                candidates.min_by_key(|peer| (peer.has_user_data(), peer.last_seen, peer.id)).map(|peer| peer.id)
             else {
                 return false;
             };

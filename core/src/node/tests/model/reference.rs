@@ -17,7 +17,7 @@ use crate::{
 };
 
 pub(super) use connections::{Connection, Phase, Reason};
-pub(super) use efforts::{Addr, Effort, Step, Window};
+pub(super) use efforts::{Addr, DialState, Step, Window};
 
 /// Few, so that limits are met and peers meet again.
 pub(super) const PEERS: usize = 5;
@@ -84,7 +84,7 @@ pub(super) struct Peer {
     score: u32,
     /// What is wanted of it now. `None` if nothing about it needs to be remembered.
     intent: Option<Intent>,
-    pub(super) effort: Effort,
+    pub(super) dial_state: DialState,
     pub(super) failures: u32,
     was_denied: bool,
     /// That its last good connection is gone was noted.
@@ -153,7 +153,7 @@ impl Reference {
             ban: None,
             score: 0,
             intent: None,
-            effort: Effort::Idle,
+            dial_state: DialState::Idle,
             failures: 0,
             was_denied: false,
             is_lost: false,
@@ -185,13 +185,13 @@ impl Reference {
             return PeerState::Connected;
         }
         let is_arriving = of_peer(|connection| matches!(connection.phase, Phase::Upgrading | Phase::Admitted));
-        match self.peers[peer].effort {
-            Effort::Dialing(_) => PeerState::Connecting,
+        match self.peers[peer].dial_state {
+            DialState::Dialing(_) => PeerState::Connecting,
             _ if is_arriving => PeerState::Connecting,
             _ if of_peer(|_| true) => PeerState::Draining,
-            Effort::Waiting(_) => PeerState::Backoff,
-            Effort::Cooldown(_) => PeerState::Cooldown,
-            Effort::Idle => PeerState::Disconnected,
+            DialState::Waiting(_) => PeerState::Backoff,
+            DialState::Cooldown(_) => PeerState::Cooldown,
+            DialState::Idle => PeerState::Disconnected,
         }
     }
 
@@ -216,12 +216,12 @@ impl Reference {
             known.intent = Some(intent);
         }
         if intent == Intent::Persistent {
-            if has_new_addr && matches!(self.peers[peer].effort, Effort::Waiting(_)) && !self.is_present(peer) {
+            if has_new_addr && matches!(self.peers[peer].dial_state, DialState::Waiting(_)) && !self.is_present(peer) {
                 self.begin_dial(peer);
             }
             self.keep(peer);
         }
-        self.trim_anew(peer);
+        self.trim_again(peer);
     }
 
     pub(super) fn connect(&mut self, peer: usize) {
@@ -233,11 +233,11 @@ impl Reference {
             return Err(DialError::NoAddresses);
         }
         self.remember(peer);
-        match self.peers[peer].effort {
-            Effort::Cooldown(until) => Err(DialError::Cooldown { left: until.saturating_duration_since(self.now) }),
-            Effort::Dialing(_) => Ok(()),
-            Effort::Idle | Effort::Waiting(_) if self.is_present(peer) => Err(DialError::AlreadyConnected),
-            Effort::Idle | Effort::Waiting(_) => {
+        match self.peers[peer].dial_state {
+            DialState::Cooldown(until) => Err(DialError::Cooldown { left: until.saturating_duration_since(self.now) }),
+            DialState::Dialing(_) => Ok(()),
+            DialState::Idle | DialState::Waiting(_) if self.is_present(peer) => Err(DialError::AlreadyConnected),
+            DialState::Idle | DialState::Waiting(_) => {
                 self.begin_dial(peer);
                 Ok(())
             }
@@ -247,16 +247,16 @@ impl Reference {
     /// A persistent peer is dialed, if it is not there and nothing is done about it.
     fn keep(&mut self, peer: usize) {
         self.peers[peer].is_called_off = false;
-        if matches!(self.peers[peer].effort, Effort::Idle) && !self.is_present(peer) {
+        if matches!(self.peers[peer].dial_state, DialState::Idle) && !self.is_present(peer) {
             self.begin_dial(peer);
         }
     }
 
     pub(super) fn cancel(&mut self, peer: usize) {
-        match self.peers[peer].effort {
-            Effort::Waiting(_) | Effort::Dialing(_) => self.abort(peer),
-            Effort::Cooldown(_) => self.peers[peer].is_called_off = true,
-            Effort::Idle => {}
+        match self.peers[peer].dial_state {
+            DialState::Waiting(_) | DialState::Dialing(_) => self.abort(peer),
+            DialState::Cooldown(_) => self.peers[peer].is_called_off = true,
+            DialState::Idle => {}
         }
     }
 
@@ -264,7 +264,7 @@ impl Reference {
         let known = &mut self.peers[peer];
         known.intent = known.intent.and(Some(Intent::Dormant));
         known.book = known.book.and(Some(Intent::Dormant));
-        if !matches!(self.peers[peer].effort, Effort::Cooldown(_)) {
+        if !matches!(self.peers[peer].dial_state, DialState::Cooldown(_)) {
             self.cancel(peer);
         }
         self.drain(peer);
@@ -293,7 +293,7 @@ impl Reference {
     fn turn_out(&mut self, peer: usize) {
         let known = &mut self.peers[peer];
         known.intent = known.intent.and(Some(Intent::Dormant));
-        if !matches!(self.peers[peer].effort, Effort::Cooldown(_)) {
+        if !matches!(self.peers[peer].dial_state, DialState::Cooldown(_)) {
             self.abort(peer);
         }
         self.drain(peer);
@@ -386,13 +386,13 @@ impl Reference {
 
     fn expire(&mut self, peer: usize) {
         let now = self.now;
-        match self.peers[peer].effort {
-            Effort::Waiting(window) if window.to <= now && self.is_present(peer) => {
-                self.peers[peer].effort = Effort::Idle
+        match self.peers[peer].dial_state {
+            DialState::Waiting(window) if window.to <= now && self.is_present(peer) => {
+                self.peers[peer].dial_state = DialState::Idle
             }
-            Effort::Waiting(window) if window.to <= now => self.begin_dial(peer),
-            Effort::Cooldown(until) if until <= now => {
-                self.peers[peer].effort = Effort::Idle;
+            DialState::Waiting(window) if window.to <= now => self.begin_dial(peer),
+            DialState::Cooldown(until) if until <= now => {
+                self.peers[peer].dial_state = DialState::Idle;
                 if self.retries(peer) && !self.is_present(peer) && !self.peers[peer].is_called_off {
                     self.begin_dial(peer);
                 }
@@ -425,8 +425,8 @@ impl Reference {
     /// What the node does when it is told the time is certain: no backoff may be over or not, and if several things
     /// are due, one of them a backoff, it makes no difference which comes first.
     pub(super) fn is_certain(&self) -> bool {
-        let windows = self.peers.iter().filter_map(|peer| match peer.effort {
-            Effort::Waiting(window) => Some(window),
+        let windows = self.peers.iter().filter_map(|peer| match peer.dial_state {
+            DialState::Waiting(window) => Some(window),
             _ => None,
         });
         let windows: Vec<Window> = windows.collect();
@@ -453,7 +453,7 @@ impl Reference {
     /// After each step: nothing is remembered of a peer about which there is nothing to do.
     pub(super) fn forget(&mut self) {
         for peer in 0..PEERS {
-            let is_idle = matches!(self.peers[peer].effort, Effort::Idle) && self.of_peer(peer).next().is_none();
+            let is_idle = matches!(self.peers[peer].dial_state, DialState::Idle) && self.of_peer(peer).next().is_none();
             let known = &mut self.peers[peer];
             if is_idle && known.intent != Some(Intent::Persistent) {
                 (known.intent, known.failures, known.settling) = (None, 0, None);

@@ -3,7 +3,7 @@
 use core::{cmp::Reverse, time::Duration};
 use std::{format, vec, vec::Vec};
 
-use super::{Addr, Answer, Effort, MYSELF, Reference, Settling, Told, id_of};
+use super::{Addr, Answer, DialState, MYSELF, Reference, Settling, Told, id_of};
 use crate::{Instant, Role, connection::DenyReason, node::Intent};
 
 #[derive(Clone, Debug)]
@@ -254,7 +254,7 @@ impl Reference {
         let admitted = |connection: &&Connection| connection.is_admitted;
         if self.is_banned(peer) {
             Err(DenyReason::Banned)
-        } else if matches!(self.peers[peer].effort, Effort::Cooldown(_)) {
+        } else if matches!(self.peers[peer].dial_state, DialState::Cooldown(_)) {
             Err(DenyReason::Cooldown)
         } else if self.of_peer(peer).filter(admitted).count() >= self.config.max_per_peer
             || (self.connections[&number].is_reserved
@@ -278,17 +278,17 @@ impl Reference {
         let peer = connection.peer.unwrap();
         self.told.push(Told::Opened { connection: number, peer });
         self.peers[peer].is_lost = false;
-        match self.peers[peer].effort {
-            Effort::Idle => {}
-            Effort::Waiting(_) | Effort::Dialing(_) => {
+        match self.peers[peer].dial_state {
+            DialState::Idle => {}
+            DialState::Waiting(_) | DialState::Dialing(_) => {
                 self.end_effort(peer);
                 // What its other attempts have made goes on by itself.
                 let others = self.connections.values_mut().filter(|other| other.peer == Some(peer));
                 others.for_each(|other| other.attempt = None);
             }
-            Effort::Cooldown(_) => self.drain(peer),
+            DialState::Cooldown(_) => self.drain(peer),
         }
-        self.feed();
+        self.start_queued_dials();
         self.settle(peer);
         self.trim();
     }
@@ -331,9 +331,9 @@ impl Reference {
             return;
         }
         self.peers[peer].failures += 1;
-        if !matches!(self.peers[peer].effort, Effort::Cooldown(_)) {
+        if !matches!(self.peers[peer].dial_state, DialState::Cooldown(_)) {
             self.abort(peer);
-            self.peers[peer].effort = Effort::Cooldown(self.now.saturating_add(self.config.cooldown));
+            self.peers[peer].dial_state = DialState::Cooldown(self.now.saturating_add(self.config.cooldown));
             self.peers[peer].is_called_off = false;
         }
         self.drain(peer);
@@ -355,14 +355,14 @@ impl Reference {
             return;
         }
         self.peers[peer].is_lost = true;
-        if matches!(self.peers[peer].effort, Effort::Idle) {
+        if matches!(self.peers[peer].dial_state, DialState::Idle) {
             self.peers[peer].failures += u32::from(!is_excused);
             self.peers[peer].was_denied = reason == Reason::Denied;
             if self.retries(peer) {
                 self.wait(peer);
             }
         }
-        self.end_wish_if_exhausted(peer);
+        self.give_up_if_exhausted(peer);
     }
 
     /// This node closes a connection.
@@ -480,7 +480,7 @@ impl Reference {
     }
 
     /// A peer is wanted no more, perhaps.
-    pub(super) fn trim_anew(&mut self, peer: usize) {
+    pub(super) fn trim_again(&mut self, peer: usize) {
         if self.of_peer(peer).next().is_some() {
             self.trim_at = None;
             self.trim();

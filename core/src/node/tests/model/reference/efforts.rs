@@ -7,7 +7,7 @@ use super::{PEERS, Reference, Told, addrs};
 use crate::{Instant, node::Intent};
 
 #[derive(Clone, Debug)]
-pub(in super::super) enum Effort {
+pub(in super::super) enum DialState {
     Idle,
     Waiting(Window),
     Dialing(Dial),
@@ -72,16 +72,16 @@ pub(in super::super) enum Step {
 
 impl Reference {
     fn dial(&mut self, peer: usize) -> Option<&mut Dial> {
-        match &mut self.peers[peer].effort {
-            Effort::Dialing(dial) => Some(dial),
+        match &mut self.peers[peer].dial_state {
+            DialState::Dialing(dial) => Some(dial),
             _ => None,
         }
     }
 
     /// The attempts to reach a peer, in the order in which they began.
     pub(in super::super) fn attempts(&self, peer: usize) -> &[Attempt] {
-        match &self.peers[peer].effort {
-            Effort::Dialing(dial) => &dial.attempts,
+        match &self.peers[peer].dial_state {
+            DialState::Dialing(dial) => &dial.attempts,
             _ => &[],
         }
     }
@@ -101,12 +101,12 @@ impl Reference {
     pub(super) fn begin_dial(&mut self, peer: usize) {
         let waiting = if self.peers[peer].has_addrs { addrs(peer).iter().copied().collect() } else { VecDeque::new() };
         let dial = Dial { waiting, attempts: vec![], next: self.now, was_denied: false };
-        self.peers[peer].effort = Effort::Dialing(dial);
-        self.go_on(peer, false);
+        self.peers[peer].dial_state = DialState::Dialing(dial);
+        self.advance_dial(peer, false);
     }
 
     /// Begins what may begin now, or finds that nothing is left. Whoever waits goes before.
-    fn go_on(&mut self, peer: usize, mut is_first: bool) {
+    fn advance_dial(&mut self, peer: usize, mut is_first: bool) {
         let now = self.now;
         loop {
             let has_place = self.attempts_in_all() < self.config.max_dials && (is_first || self.queue.is_empty());
@@ -145,24 +145,26 @@ impl Reference {
     }
 
     /// Whoever waits longest takes the places that are free.
-    pub(super) fn feed(&mut self) {
+    pub(super) fn start_queued_dials(&mut self) {
         while !self.queue.is_empty() && self.attempts_in_all() < self.config.max_dials {
             let peer = self.queue.remove(0);
-            self.go_on(peer, true);
+            self.advance_dial(peer, true);
         }
     }
 
     fn effort_failed(&mut self, peer: usize) {
         self.queue.retain(|other| *other != peer);
-        let Effort::Dialing(dial) = core::mem::replace(&mut self.peers[peer].effort, Effort::Idle) else { return };
+        let DialState::Dialing(dial) = core::mem::replace(&mut self.peers[peer].dial_state, DialState::Idle) else {
+            return;
+        };
         self.peers[peer].was_denied = dial.was_denied;
         self.peers[peer].failures += 1;
         let failures = self.peers[peer].failures;
         if self.retries(peer) && !self.is_present(peer) {
             self.wait(peer);
         }
-        self.end_wish_if_exhausted(peer);
-        let retries = matches!(self.peers[peer].effort, Effort::Waiting(_));
+        self.give_up_if_exhausted(peer);
+        let retries = matches!(self.peers[peer].dial_state, DialState::Waiting(_));
         self.told.push(Told::DialFailed { peer, failures, retries });
     }
 
@@ -181,12 +183,12 @@ impl Reference {
             (delay, (delay * 5 / 4).min(backoff.max))
         };
         let at = |delay: Duration| now.saturating_add(delay);
-        known.effort = Effort::Waiting(Window { from: at(least), to: at(most) });
+        known.dial_state = DialState::Waiting(Window { from: at(least), to: at(most) });
     }
 
-    pub(super) fn end_wish_if_exhausted(&mut self, peer: usize) {
+    pub(super) fn give_up_if_exhausted(&mut self, peer: usize) {
         let is_exhausted = self.peers[peer].failures >= self.config.transient_attempts;
-        let is_idle = matches!(self.peers[peer].effort, Effort::Idle) && self.is_absent(peer);
+        let is_idle = matches!(self.peers[peer].dial_state, DialState::Idle) && self.is_absent(peer);
         if self.peers[peer].intent == Some(Intent::Transient) && is_exhausted && is_idle {
             self.peers[peer].intent = Some(Intent::Dormant);
         }
@@ -204,13 +206,13 @@ impl Reference {
             self.connections.get_mut(&connection).unwrap().attempt = None;
             self.close(connection);
         }
-        self.feed();
+        self.start_queued_dials();
     }
 
     /// Begins no other attempt; connections that are being made go on.
     pub(super) fn end_effort(&mut self, peer: usize) {
         self.queue.retain(|other| *other != peer);
-        self.peers[peer].effort = Effort::Idle;
+        self.peers[peer].dial_state = DialState::Idle;
     }
 
     /// An attempt is over, and nothing came of it.
@@ -223,14 +225,14 @@ impl Reference {
             dial.next = dial.next.min(now);
             dial.was_denied |= was_denied;
         }
-        self.go_on(peer, false);
-        self.feed();
+        self.advance_dial(peer, false);
+        self.start_queued_dials();
     }
 
     pub(in super::super) fn dialed(&mut self, peer: usize, index: usize) {
         let Some(attempt) = self.attempts(peer).get(index).cloned() else { return };
         let is_banned = self.is_banned_addr(attempt.addr);
-        let wanted = !is_banned && self.has_place_for(peer);
+        let wanted = !is_banned && self.has_slot_for(peer);
         if wanted {
             let attempt = &mut self.dial(peer).unwrap().attempts[index];
             (attempt.step, attempt.deadline) = (Step::Upgrading, Instant::NEVER);
@@ -242,7 +244,7 @@ impl Reference {
         self.answer = super::Answer::Transport(wanted);
     }
 
-    fn has_place_for(&self, peer: usize) -> bool {
+    fn has_slot_for(&self, peer: usize) -> bool {
         if self.peers[peer].intent == Some(Intent::Persistent) {
             self.counted(|_| true) < self.config.max_connections + self.config.reserved_connections
         } else {
@@ -268,15 +270,15 @@ impl Reference {
         while let Some(attempt) = self.attempts(peer).iter().find(|attempt| attempt.deadline <= now) {
             self.attempt_failed(peer, attempt.number, false);
         }
-        self.go_on(peer, false);
+        self.advance_dial(peer, false);
     }
 
     pub(super) fn effort_deadline(&self, peer: usize) -> Option<Window> {
-        match &self.peers[peer].effort {
-            Effort::Idle => None,
-            Effort::Waiting(window) => Some(*window),
-            Effort::Cooldown(until) => Some(Window::at(*until)),
-            Effort::Dialing(dial) => {
+        match &self.peers[peer].dial_state {
+            DialState::Idle => None,
+            DialState::Waiting(window) => Some(*window),
+            DialState::Cooldown(until) => Some(Window::at(*until)),
+            DialState::Dialing(dial) => {
                 let has_place = !self.queue.contains(&peer) && dial.attempts.len() < self.config.max_dials_per_peer;
                 let next = (has_place && !dial.waiting.is_empty()).then_some(dial.next);
                 let patience = dial.attempts.iter().map(|attempt| attempt.deadline);

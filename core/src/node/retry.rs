@@ -1,0 +1,104 @@
+//! Counts a peer's failures and decides whether to dial it again or give up.
+//!
+//! A failure is a [dial](super::dial) that ran out of addresses, a failed application handshake, or the loss of the
+//! last connection. The node gives up on a transient peer after [`Config::transient_attempts`] consecutive failures,
+//! which makes the peer dormant. It never gives up on a persistent peer.
+
+use core::time::Duration;
+
+use super::{
+    Config, Event, Intent, Node,
+    connections::Entry,
+    loss::Loss,
+    peer::Peer,
+    transition::{DialState, Input, Presence},
+};
+use crate::PeerId;
+
+impl Peer {
+    /// Whether another dial follows a failure.
+    pub(super) fn retries(&self, config: &Config) -> bool {
+        let is_cancelled = self.is_retry_cancelled && self.dial_state == DialState::Cooldown;
+        self.intent != Intent::Dormant && !self.is_exhausted(config) && !is_cancelled
+    }
+
+    fn is_exhausted(&self, config: &Config) -> bool {
+        self.intent == Intent::Transient && self.failures >= config.transient_attempts
+    }
+}
+
+impl Node {
+    /// Ends a dial whose addresses have all failed, and schedules the next one or gives up.
+    pub(super) fn dial_failed(&mut self, id: PeerId) {
+        self.leave_queue(id);
+        let Some(peer) = self.peers.get_mut(&id) else { return };
+        let Some(dial) = peer.dial.take() else { return };
+        // An early redial would be denied again.
+        peer.was_denied = dial.was_denied();
+        peer.failures = peer.failures.saturating_add(1);
+        let _ = self.step(id, Input::DialFailed);
+        self.give_up_if_exhausted(id);
+        let Some(peer) = self.peers.get(&id) else { return };
+        let (failures, retry_at) = (peer.failures, peer.until);
+        self.tell(Event::DialFailed { peer: id, dial: dial.id, failures, retry_at, attempts: dial.into_failed() });
+    }
+
+    /// Counts a failed application handshake and starts the cooldown.
+    pub(super) fn handshake_failed(&mut self, peer: PeerId) {
+        if let Some(known) = self.peers.get_mut(&peer) {
+            known.failures = known.failures.saturating_add(1);
+        }
+        let _ = self.step(peer, Input::HandshakeFailed);
+    }
+
+    /// Handles the end of an open connection. If it was the peer's last one, a redial may follow: after the initial
+    /// delay if the loss does not count as a failure, otherwise after a delay that grows with each failure.
+    pub(super) fn lost(&mut self, id: PeerId, entry: &Entry, loss: Loss) {
+        let uptime = entry.since().map_or(Duration::ZERO, |since| self.now.saturating_duration_since(since));
+        let presence = self.presence(&id);
+        let Some(peer) = self.peers.get_mut(&id) else { return };
+        let is_last = match presence {
+            Presence::Absent => entry.is_present() || !peer.is_lost,
+            // Connections that are closing do not count, however long that takes.
+            Presence::Leaving => entry.is_present(),
+            Presence::Present => false,
+        };
+        let backoff = self.book.backoff(&id).unwrap_or(&self.config.backoff);
+        // Graceful closes count against a transient peer, or one that closes every connection would be redialed
+        // forever.
+        let is_excused = loss == Loss::Graceful && peer.intent != Intent::Transient;
+        if uptime >= backoff.reset_after || (is_last && is_excused) {
+            peer.failures = 0;
+        }
+        if is_last {
+            peer.is_lost = true;
+            if peer.dial_state == DialState::Idle {
+                peer.failures = peer.failures.saturating_add(u32::from(!is_excused));
+                peer.was_denied = loss == Loss::Denied;
+            }
+            let _ = self.step(id, Input::Lost);
+            self.give_up_if_exhausted(id);
+        }
+    }
+
+    /// Schedules the next dial.
+    pub(super) fn arm_backoff(&mut self, id: PeerId) {
+        let random = self.random.next_u64();
+        let Some(peer) = self.peers.get_mut(&id) else { return };
+        let backoff = self.book.backoff(&id).unwrap_or(&self.config.backoff);
+        // The current failure has already been counted.
+        let earlier = if core::mem::take(&mut peer.was_denied) { u32::MAX } else { peer.failures.saturating_sub(1) };
+        let delay = backoff.delay(earlier, random);
+        let until = self.now.saturating_add(delay);
+        peer.until = Some(until);
+    }
+
+    /// Makes a transient peer dormant once it has failed too often.
+    fn give_up_if_exhausted(&mut self, id: PeerId) {
+        let presence = self.presence(&id);
+        let Some(peer) = self.peers.get_mut(&id) else { return };
+        if peer.is_exhausted(&self.config) && peer.dial_state == DialState::Idle && presence == Presence::Absent {
+            peer.intent = Intent::Dormant;
+        }
+    }
+}
