@@ -4,7 +4,7 @@ use core::net::IpAddr;
 
 use super::{Node, Provenance};
 use crate::{
-    ConnectionId, Instant, Multiaddr,
+    ConnectionId, Instant, Multiaddr, PeerId,
     protocol::identify::{ClaimedRecord, Received},
 };
 
@@ -34,7 +34,27 @@ impl Node {
         }
     }
 
-    /// The addresses of both ends of a connection.
+    /// Adds an address of `peer` that another peer, `source`, has announced.
+    ///
+    /// Applies the filter of [`identified`](Self::identified): the address is dropped if its scope is narrower than
+    /// that of the connection to `source`. If `source` is not connected, only a global address is added. Addresses of
+    /// this node itself, and those for which the book has no room, are dropped too.
+    pub fn add_addr_from(&mut self, now: Instant, source: &PeerId, peer: PeerId, addr: &Multiaddr) {
+        let is_allowed = match self.connection_to(source).and_then(|id| self.endpoints(id)) {
+            Some(endpoints) => is_plausible(addr, &endpoints.remote),
+            None => Scope::of(addr) == Some(Scope::Global),
+        };
+        if is_allowed && peer != self.local {
+            let _ = self.add_addr(now, peer, addr, Provenance::Identify);
+        }
+    }
+
+    /// Returns the number of connections to a peer, including those that are opening or closing.
+    pub fn connection_count(&self, peer: &PeerId) -> usize {
+        self.peers.get(peer).map_or(0, |peer| peer.connections.len())
+    }
+
+    /// Returns the addresses of both ends of a connection.
     pub fn endpoints(&self, connection: ConnectionId) -> Option<&super::Endpoints> {
         self.connection(&connection).map(|entry| &entry.endpoints)
     }

@@ -65,7 +65,7 @@ pub struct KnownAddr {
 pub enum Provenance {
     /// The source address of an inbound connection. The peer rarely listens on that port.
     Inbound,
-    /// An unsigned identify message from the peer.
+    /// An unsigned claim, made by the peer in identify or by a third party.
     Identify,
     /// A peer record that the peer signed.
     PeerRecord,

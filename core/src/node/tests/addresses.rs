@@ -143,3 +143,20 @@ fn families_alternate_from_the_first_one_on_and_keep_their_order() {
         assert_eq!(ordered.into_iter().collect::<std::string::String>(), expected);
     }
 }
+
+#[test]
+fn a_third_party_cannot_add_an_address_of_narrower_scope_than_its_own() {
+    let mut driver = Driver::new(Config::default());
+    let (neighbour, local) = ordered();
+    driver.reach(neighbour);
+    assert_eq!([neighbour, peer(3)].map(|peer| driver.node.connection_count(&peer)), [1, 0]);
+    let addrs: [Multiaddr; 3] =
+        ["127.0.0.1", "10.0.0.9", "198.51.100.1"].map(|ip| format!("/ip4/{ip}/tcp/1").parse().unwrap());
+    for (source, subject, dropped) in [(neighbour, peer(4), 1), (peer(3), peer(5), 2), (neighbour, local, 3)] {
+        for addr in &addrs {
+            driver.call(|node, now| node.add_addr_from(now, &source, subject, addr));
+        }
+        assert_eq!(known(&driver, &subject), addrs[dropped..]);
+    }
+    assert!(driver.dials.is_empty());
+}
