@@ -1,8 +1,8 @@
 //! A sans-IO libp2p core: it speaks libp2p's wire protocols, and leaves the I/O to you.
 //!
-//! Nothing here owns a socket, a clock, a thread or a source of randomness. Bytes, the current
-//! [`Instant`] and a [`Seed`] come in; bytes, a deadline and events come out. The same inputs give
-//! the same outputs, bit for bit, on every platform.
+//! The crate owns no socket, clock, thread or source of randomness. It takes bytes, the current [`Instant`] and a
+//! [`Seed`], and returns bytes, a deadline and events. The same inputs give the same outputs, bit for bit, on every
+//! platform.
 //!
 //! # The driving contract
 //!
@@ -87,11 +87,11 @@
 //! node                       many peers: dialing, admission, duplicate connections; does no I/O
 //! link                       the messages between a connection and its node
 //! connection                 one secure, multiplexed connection over any ordered byte stream
-//!   multistream noise yamux  each usable on its own
-//!     buf crypto identity    block queues; the provider trait; keys
-//!       time seed varint protobuf peer_id multiaddr multibase protocol_id
+//!   multistream noise yamux  the wire protocols, each usable on its own
+//!     buf crypto identity    block queues; the provider trait; keys and peer ids
+//!       time seed varint protobuf multiaddr multibase protocol_id
 //! signed_envelope            data signed by a peer, which other peers can pass on
-//!   peer_record              its addresses
+//!   peer_record              the signed addresses of a peer
 //! channel                    messages, requests and the application handshake, on streams
 //! protocol                   ping, identify and perf: small state machines, one for each stream
 //! ```
@@ -120,7 +120,6 @@ mod multibase;
 pub mod multistream;
 pub mod node;
 pub mod noise;
-mod peer_id;
 pub mod peer_record;
 pub mod protobuf;
 pub mod protocol;
@@ -138,10 +137,9 @@ pub mod yamux;
 
 pub use connection::Connection;
 pub use host::Host;
-pub use identity::{Identity, PublicKey};
+pub use identity::{Identity, InvalidPeerId, PeerId, PublicKey};
 pub use link::{ConnectionId, ExpectedPeer, Link, Role};
 pub use multiaddr::Multiaddr;
-pub use peer_id::{InvalidPeerId, PeerId};
 pub use peer_record::SignedPeerRecord;
 pub use protocol_id::{InvalidProtocolId, MAX_PROTOCOL_ID_LEN, ProtocolId, ProtocolSet};
 pub use seed::{Seed, SeedStream};

@@ -27,8 +27,9 @@ use text::Parts;
 
 use crate::{InvalidPeerId, PeerId, varint};
 
-/// Longest address, in bytes of its binary form. Stops a peer from deciding how much memory others use: peers store
-/// and pass on the addresses that they receive.
+/// Longest address, in bytes of its binary form.
+///
+/// Nodes store and forward the addresses that they receive, so this stops a peer from filling their memory.
 pub const MAX_LEN: usize = 1024;
 
 /// A valid address. Cheap to clone; compared and ordered by its bytes.
@@ -53,7 +54,7 @@ pub enum Error {
     Varint(#[from] varint::Error),
     /// A host or zone name is empty, longer than [`MAX_NAME_LEN`] or not UTF-8, or contains a `/`, white space or a
     /// control character.
-    #[error("a name in the address is empty, too long or has characters that no name has")]
+    #[error("a name in the address is empty, too long or contains invalid characters")]
     Name,
     /// The value of a `p2p` component is not a peer id.
     #[error("the address names no valid peer: {0}")]
@@ -63,7 +64,7 @@ pub enum Error {
     Certhash,
     /// The path of a `unix` or `http-path` component is empty or not UTF-8; or that of `unix` is relative, ends with a
     /// slash, or contains control characters.
-    #[error("a path in the address is empty, relative or has characters that no path has")]
+    #[error("a path in the address is empty, relative or contains invalid characters")]
     Path,
     /// An `onion` or `onion3` component has port 0, or a `garlic` component is too short.
     #[error("an onion or garlic service in the address has port 0 or is too short")]
@@ -77,8 +78,8 @@ pub enum Error {
     /// A component follows an unknown one, whose length is not known.
     #[error("nothing can follow an unknown component")]
     AfterUnknown,
-    /// An unknown component consists of bytes that this release can decode.
-    #[error("the unknown component is a known one")]
+    /// A component given as [`Protocol::Unknown`] is one that this release can decode.
+    #[error("a component marked as unknown has a known code")]
     NotUnknown,
     /// The address already ends in the id of another peer.
     #[error("the address belongs to another peer")]
@@ -93,7 +94,7 @@ pub enum Error {
     #[error("a component of the address has no value")]
     MissingValue,
     /// The text contains a number, IP address or multibase value that cannot be parsed.
-    #[error("a component of the address has a value that cannot be read")]
+    #[error("a component of the address has an invalid value")]
     Value,
 }
 
@@ -109,11 +110,11 @@ impl Multiaddr {
         }
         let (mut tail, mut rest, mut is_mapped) = (Tail::Open, bytes, false);
         while !rest.is_empty() {
-            let (next, behind) = Protocol::decode(rest)?;
+            let (next, after) = Protocol::decode(rest)?;
             next.check()?;
             tail = tail.then(next)?;
             is_mapped |= is_mapped_ip(next);
-            rest = behind;
+            rest = after;
         }
         Ok(if is_mapped { Self(unmapped(bytes).into()) } else { Self(bytes.into()) })
     }
@@ -180,7 +181,7 @@ impl Multiaddr {
         peer
     }
 
-    /// Returns this address with `peer` at its end. It may already be there.
+    /// Returns this address with `peer` appended, unless it already ends in that id.
     ///
     /// Fails if the address belongs to another peer, ends in an unknown component or gets too long.
     pub fn with_peer(&self, peer: PeerId) -> Result<Self, Error> {
@@ -191,7 +192,9 @@ impl Multiaddr {
         }
     }
 
-    /// Returns this address without the peer id at its end. `None` if nothing else is left.
+    /// Returns this address without its final `/p2p` component, or `None` if nothing else is left.
+    ///
+    /// A peer id that is followed by `/http-path` is not removed.
     pub fn without_peer(&self) -> Option<Self> {
         let mut protocols = self.protocols();
         let mut keep: usize = 0;

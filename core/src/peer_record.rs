@@ -1,7 +1,6 @@
-//! Signed peer records (libp2p RFC 0003): addresses that a peer itself vouches for, whoever passes
-//! them on.
+//! Signed peer records (libp2p RFC 0003): a peer's addresses in a form that third parties can forward and verify.
 //!
-//! A record proves that the peer named these addresses, not that it can be reached there.
+//! A record proves that the peer announced these addresses, not that it is reachable at them.
 
 #[cfg(test)]
 mod tests;
@@ -15,65 +14,67 @@ use crate::{
     signed_envelope::{self, SignedEnvelope},
 };
 
-/// Most addresses of one record: what is past them is left out of one that is read, and refused in
-/// one that is made. Stops a peer from filling our book and from making us dial strangers.
+/// Maximum number of addresses in one record.
+///
+/// Opening a record drops the excess, and sealing refuses it. Stops a peer from filling the address book and from
+/// making this node dial unrelated hosts.
 pub const MAX_ADDRS: usize = 256;
 
-/// How a record is wrapped. RFC 0003 says one thing, and all implementations but rust-libp2p do
-/// another. Both are read.
+/// The domain and payload type of a record's envelope.
+///
+/// Only rust-libp2p follows RFC 0003; all other implementations share a different format. Septa reads both.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 #[non_exhaustive]
 pub enum Format {
-    /// What go, js and py write and read: the domain `libp2p-peer-record` and the payload type
-    /// `03 01`.
+    /// The format of go-libp2p, js-libp2p and py-libp2p: domain `libp2p-peer-record`, payload type `03 01`.
     #[default]
     Common,
-    /// What the RFC says and rust-libp2p's identify and rendezvous expect: the domain
-    /// `libp2p-routing-state` and the payload type `/libp2p/routing-state-record`.
+    /// The format of the RFC, which rust-libp2p's identify and rendezvous expect: domain `libp2p-routing-state`,
+    /// payload type `/libp2p/routing-state-record`.
     Rfc,
 }
 
-/// A record cannot be made.
+/// Why a record could not be created.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SealError {
     /// There are more than [`MAX_ADDRS`] addresses.
     #[error("a peer record has {count} addresses, more than 256")]
     TooManyAddrs {
-        /// How many there are.
+        /// The number of addresses.
         count: usize,
     },
-    /// It is too long for an envelope.
+    /// The record is too long for an envelope.
     #[error(transparent)]
     Envelope(#[from] signed_envelope::SealError),
 }
 
-/// The bytes are not a record that its peer has signed. Nothing in it may be believed.
+/// Why the bytes are not a record signed by its peer. None of their content can be trusted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The envelope is malformed, of another kind or not validly signed.
+    /// The envelope is malformed, has a different payload type or has a bad signature.
     #[error(transparent)]
     Envelope(#[from] signed_envelope::Error),
     /// The record inside is not protobuf, or a field has the wrong type.
     #[error("the peer record cannot be read: {0}")]
     Protobuf(#[from] protobuf::Error),
-    /// The record does not say whose it is.
+    /// The record has no valid peer id.
     #[error("the peer record names no valid peer: {0}")]
     Peer(#[from] InvalidPeerId),
-    /// The record is about another peer than the one that signed it.
+    /// The record describes a peer other than its signer.
     #[error("the peer record is about {claimed} but signed by {signer}")]
     OtherPeer {
-        /// Whose addresses it claims to have.
+        /// The peer that the record describes.
         claimed: PeerId,
-        /// Who signed it.
+        /// The peer that signed it.
         signer: PeerId,
     },
 }
 
-/// A peer's addresses under its own signature. Exists only if that signature is valid.
+/// A peer's addresses, signed by that peer. The signature is always valid.
 ///
-/// Cheap to clone. Keeps the envelope as it came, so that it can be passed on.
+/// Cheap to clone. Keeps the original envelope so that it can be forwarded.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SignedPeerRecord {
     public_key: PublicKey,
@@ -84,13 +85,13 @@ pub struct SignedPeerRecord {
 }
 
 impl SignedPeerRecord {
-    /// Signs that `identity` can be reached at `addrs`.
+    /// Creates a signed record stating that `identity` is reachable at `addrs`.
     ///
-    /// `seq` must be greater than that of every record the identity has signed before, over restarts
-    /// too: peers keep the greatest. The time since 1970 in nanoseconds is usual.
+    /// Peers keep the record with the highest `seq`, so it must increase with every record, even across restarts. Unix
+    /// time in nanoseconds is the usual choice.
     ///
     /// # Errors
-    /// See [`SealError`]; nothing was signed.
+    /// See [`SealError`].
     pub fn seal(
         identity: &Identity,
         provider: &dyn Provider,
@@ -108,11 +109,10 @@ impl SignedPeerRecord {
         Ok(Self { public_key, seq, addrs: addrs.into(), dropped: 0, envelope: envelope.into() })
     }
 
-    /// Reads an envelope in either [`Format`] and checks that the peer it is about has signed it.
+    /// Decodes an envelope in either [`Format`] and verifies that the peer it describes signed it.
     ///
-    /// Addresses that cannot be decoded, that name another peer, or that are past [`MAX_ADDRS`] are
-    /// left out one by one. Nothing is allocated for a record whose signature is not valid, but what
-    /// is needed to check it.
+    /// Drops addresses that cannot be decoded, name another peer or exceed [`MAX_ADDRS`], and keeps the rest. Until the
+    /// signature is verified, it allocates only the memory that verification needs.
     ///
     /// # Errors
     /// See [`Error`].
@@ -131,41 +131,40 @@ impl SignedPeerRecord {
         Ok(Self { public_key, seq: record.seq, addrs: addrs.into(), dropped, envelope: envelope.into() })
     }
 
-    /// Whose record it is.
+    /// Returns the peer that the record describes.
     pub fn peer_id(&self) -> PeerId {
         self.public_key.peer_id()
     }
 
-    /// The key that signed it.
+    /// Returns the key that signed the record.
     pub fn public_key(&self) -> &PublicKey {
         &self.public_key
     }
 
-    /// Orders the records of one peer and means nothing else; in particular it is no time.
+    /// Returns the sequence number. It only orders one peer's records; do not read it as a timestamp.
     pub fn seq(&self) -> u64 {
         self.seq
     }
 
-    /// Where the peer says that it can be reached, at most [`MAX_ADDRS`].
+    /// Returns the announced addresses, at most [`MAX_ADDRS`].
     pub fn addrs(&self) -> &[Multiaddr] {
         &self.addrs
     }
 
-    /// How many addresses were left out when the record was read.
+    /// Returns the number of addresses that were dropped when the record was opened.
     pub fn dropped(&self) -> usize {
         self.dropped
     }
 
-    /// The envelope as it was made or came, to be passed on.
+    /// Returns the original envelope, for forwarding.
     pub fn envelope(&self) -> &[u8] {
         &self.envelope
     }
 
-    /// Whether this record replaces `known`: it is of the same peer and has a greater
-    /// [`seq`](Self::seq).
+    /// Whether this record replaces `known`: it has the same peer and a higher [`seq`](Self::seq).
     ///
-    /// Stops those who pass on records from bringing old addresses back. A peer can pin its own record
-    /// with the greatest number there is, so let what you store expire by your own clock.
+    /// This stops a forwarder from replaying old addresses. A peer can pin its own record with `u64::MAX`, so expire
+    /// stored records by your own clock.
     pub fn is_newer_than(&self, known: &Self) -> bool {
         self.public_key == known.public_key && self.seq > known.seq
     }
@@ -187,7 +186,7 @@ impl Format {
     }
 }
 
-/// The single fields of a record.
+/// The non-repeated fields of a record.
 #[derive(Default)]
 struct Record<'r> {
     peer_id: &'r [u8],
@@ -220,7 +219,7 @@ fn encode(peer_id: &PeerId, seq: u64, addrs: &[Multiaddr]) -> Vec<u8> {
     record
 }
 
-/// The addresses that can be used, and how many cannot.
+/// Returns the usable addresses and the number of dropped ones.
 fn decode_addrs(record: &[u8], peer: PeerId) -> Result<(Vec<Multiaddr>, usize), protobuf::Error> {
     let (mut addrs, mut dropped) = (Vec::new(), 0_usize);
     for field in protobuf::Reader::new(record) {

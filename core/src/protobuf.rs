@@ -1,7 +1,7 @@
 //! A bounded protobuf reader and writer for the handful of messages that libp2p exchanges.
 //!
-//! No schema and no recursion: a nested message is a field of bytes that the caller reads with a
-//! [`Reader`] of its own. Nothing is allocated while reading.
+//! There is no schema and no recursion: a nested message is a bytes field that the caller parses with another
+//! [`Reader`]. Reading never allocates.
 
 #[cfg(test)]
 mod tests;
@@ -10,18 +10,18 @@ use alloc::vec::Vec;
 
 use crate::varint::low_bits;
 
-/// Most bytes of a protobuf varint.
+/// Maximum length of a protobuf varint, in bytes.
 const MAX_VARINT_LEN: usize = 10;
 
-/// The bytes are not the message expected.
+/// Why a message could not be decoded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// The message ends inside a field.
     #[error("the message ends inside a field")]
     Truncated,
-    /// A varint does not fit 64 bits.
-    #[error("a varint does not fit 64 bits")]
+    /// A varint overflows 64 bits.
+    #[error("a varint overflows 64 bits")]
     VarintTooLong,
     /// A field number is 0 or above 2^29 - 1.
     #[error("a field number is out of range")]
@@ -29,7 +29,7 @@ pub enum Error {
     /// A field is a group, which no libp2p message has, or has an undefined wire type.
     #[error("wire type {0} is not supported")]
     WireType(u8),
-    /// A known field carries another type than it must.
+    /// A known field has the wrong wire type.
     #[error("a field has the wrong type")]
     WrongType,
     /// A string field is not UTF-8.
@@ -51,7 +51,7 @@ pub enum Value<'a> {
 }
 
 impl<'a> Value<'a> {
-    /// The bytes of a `bytes` field or nested message.
+    /// Returns the content of a `bytes` field or nested message.
     pub fn bytes(self) -> Result<&'a [u8], Error> {
         match self {
             Self::Bytes(bytes) => Ok(bytes),
@@ -59,12 +59,12 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// The text of a `string` field.
+    /// Returns the text of a `string` field.
     pub fn string(self) -> Result<&'a str, Error> {
         core::str::from_utf8(self.bytes()?).map_err(|_| Error::NotUtf8)
     }
 
-    /// The value of an unsigned integer, boolean or enum field.
+    /// Returns the value of an unsigned integer, boolean or enum field.
     pub fn uint64(self) -> Result<u64, Error> {
         match self {
             Self::Varint(value) => Ok(value),
@@ -73,17 +73,17 @@ impl<'a> Value<'a> {
     }
 }
 
-/// Iterates the fields of one message, in the order in which they stand.
+/// Iterates over the fields of one message in wire order.
 ///
-/// Yields field number and value. A field may come more than once and unknown ones must be passed
-/// over; both are the caller's `match`. After an error it yields nothing more.
+/// Yields each field's number and value. The caller must handle repeated fields and skip unknown ones. Iteration ends
+/// after an error.
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Reader<'a> {
-    /// Reads `message`, whose length the caller has bounded.
+    /// Creates a reader for `message`. The caller must bound its length.
     pub fn new(message: &'a [u8]) -> Self {
         Self { rest: message }
     }
@@ -155,19 +155,20 @@ impl<'a> Iterator for Reader<'a> {
 
 /// Appends fields to a buffer, each in its shortest encoding.
 ///
-/// Writes what it is told, zeros and empty values too: a proto2 reader may require them.
+/// Zeros and empty values are written too, because a proto2 reader may require them. Field numbers must be between 1
+/// and 2^29 - 1.
 #[derive(Debug)]
 pub struct Writer<'v> {
     out: &'v mut Vec<u8>,
 }
 
 impl<'v> Writer<'v> {
-    /// Appends to `out`, which may already hold something.
+    /// Creates a writer that appends to the existing content of `out`.
     pub fn new(out: &'v mut Vec<u8>) -> Self {
         Self { out }
     }
 
-    /// A `bytes` field or nested message. `field` is from 1 to 2^29 - 1, as everywhere here.
+    /// Writes a `bytes` field or nested message.
     pub fn bytes(&mut self, field: u32, value: &[u8]) -> &mut Self {
         self.key(field, 2);
         self.varint(u64::try_from(value.len()).unwrap_or(u64::MAX));
@@ -175,12 +176,12 @@ impl<'v> Writer<'v> {
         self
     }
 
-    /// A `string` field.
+    /// Writes a `string` field.
     pub fn string(&mut self, field: u32, value: &str) -> &mut Self {
         self.bytes(field, value.as_bytes())
     }
 
-    /// An unsigned integer, boolean or enum field.
+    /// Writes an unsigned integer, boolean or enum field.
     pub fn uint64(&mut self, field: u32, value: u64) -> &mut Self {
         self.key(field, 0);
         self.varint(value);

@@ -41,7 +41,7 @@ impl ProtocolId {
     /// Creates a name that is known at compile time, without allocating.
     ///
     /// # Panics
-    /// At compile time, when used in a constant, if the name is not valid.
+    /// If the name is not valid. In a constant, this is a compile error.
     pub const fn from_static(name: &'static str) -> Self {
         assert!(is_valid(name.as_bytes()), "not a protocol name");
         Self(Repr::Static(name))
@@ -117,7 +117,7 @@ impl core::str::FromStr for ProtocolId {
 pub struct ProtocolSet(Arc<BTreeSet<ProtocolId>>);
 
 impl ProtocolSet {
-    /// Returns the protocol of this set with this name.
+    /// Looks up a protocol by name.
     pub fn get(&self, name: &str) -> Option<&ProtocolId> {
         self.0.get(name)
     }

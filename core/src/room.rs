@@ -1,12 +1,11 @@
-//! The room that collections keep beyond what they hold. A node has thousands of them, most of which are empty or
-//! hold one thing.
+//! Limits the spare capacity of collections. A node has thousands of them, most with one item or none.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// A collection that gives its room back when there is nothing in it.
+/// A collection that can free its memory when it is empty.
 ///
-/// By itself a B-tree keeps its last leaf, which is room for eleven, and a queue what it once grew to. The price is that the
-/// next filling allocates again: little beside what a stream or an action costs anyway, too much for each message.
+/// An empty B-tree keeps a leaf with eleven slots, and a queue keeps its peak capacity. Freeing them means that the
+/// next insert allocates. That is negligible once per stream or action, but too expensive once per message.
 pub(crate) trait GiveBack: Default {
     fn holds_nothing(&self) -> bool;
 
@@ -35,8 +34,7 @@ impl<K, V> GiveBack for BTreeMap<K, V> {
     }
 }
 
-/// Appends to a queue that mostly holds one thing or two. Its room doubles from one on; by itself it would begin with
-/// four.
+/// Appends to a queue that usually holds one or two items. Its capacity doubles starting at one instead of four.
 #[inline]
 pub(crate) fn push_back<T>(queue: &mut VecDeque<T>, item: T) {
     if queue.len() == queue.capacity() {

@@ -18,27 +18,28 @@ pub struct Seed {
 }
 
 impl Seed {
-    /// A seed made of `bytes`, which must be unpredictable outside tests and simulations.
+    /// Creates a seed from `bytes`, which must be unpredictable outside tests and simulations.
     pub fn from_bytes(bytes: [u8; 32]) -> Self {
         Self { bytes, children: 0 }
     }
 
     /// Derives an independent seed.
     ///
-    /// The child depends on this seed, on `name` and on how many children were taken before, so that
-    /// no two children are equal even where a name is used twice.
+    /// The child depends on this seed, on `name` and on the number of earlier derivations. Children therefore differ
+    /// even if a name is reused.
     pub fn child(&mut self, name: &str) -> Seed {
         self.children = self.children.saturating_add(1);
         Self::from_bytes(self.derive(b"child", self.children, name.as_bytes()))
     }
 
-    /// The stream for values that nobody may learn, such as private keys.
+    /// Derives a stream for secret values, such as private keys.
     pub fn secret_stream(&mut self) -> SeedStream {
         self.stream(b"secret")
     }
 
-    /// The stream for values that are seen on the wire or in timing, such as ping payloads and
-    /// jitter. Kept apart, so that a weak consumer of it reveals nothing about a key.
+    /// Derives a stream for values that show on the wire or in timing, such as ping payloads and jitter.
+    ///
+    /// It is independent of the secret streams, so leaking it reveals nothing about a key.
     pub fn public_stream(&mut self) -> SeedStream {
         self.stream(b"public")
     }
@@ -73,19 +74,19 @@ pub struct SeedStream(ChaCha20Rng);
 impl ZeroizeOnDrop for SeedStream where ChaCha20Rng: ZeroizeOnDrop {}
 
 impl SeedStream {
-    /// Fills `out`.
+    /// Fills `out` with the next bytes.
     pub fn fill(&mut self, out: &mut [u8]) {
         self.0.fill_bytes(out);
     }
 
-    /// The next 32 bytes, the size of every key here.
+    /// Returns the next 32 bytes, the size of every key that this crate generates.
     pub fn next_key(&mut self) -> [u8; 32] {
         let mut key = [0; 32];
         self.fill(&mut key);
         key
     }
 
-    /// The next 64 bits.
+    /// Returns the next 64 bits.
     pub fn next_u64(&mut self) -> u64 {
         self.0.next_u64()
     }

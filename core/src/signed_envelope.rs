@@ -1,8 +1,7 @@
-//! Signed envelopes (libp2p RFC 0002): a payload that can be passed on by anybody and still proves
-//! who made it.
+//! Signed envelopes (libp2p RFC 0002): payloads that prove their author even when forwarded by other peers.
 //!
-//! What is signed includes a domain, which is not in the envelope: the reader chooses it. A signature
-//! made for one purpose is therefore worth nothing for another.
+//! The signature also covers a domain, which the reader supplies and the envelope does not contain. A signature made
+//! for one purpose is therefore invalid for any other.
 
 #[cfg(test)]
 mod tests;
@@ -11,30 +10,31 @@ use alloc::vec::Vec;
 
 use crate::{Identity, PublicKey, crypto::Provider, identity, protobuf, varint};
 
-/// Longest envelope that is read or written, in bytes. Envelopes are stored and passed on; without a
-/// limit a stranger decides how much, and how much of it is hashed to check one signature.
+/// Longest envelope that is read or written, in bytes.
+///
+/// Bounds how much a peer can make this node store, forward, and hash for one signature check.
 pub const MAX_LEN: usize = 8192;
 
-/// An envelope cannot be made.
+/// Why an envelope could not be created.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SealError {
-    /// It would be longer than [`MAX_LEN`].
+    /// The envelope would be longer than [`MAX_LEN`].
     #[error("the signed envelope has {len} bytes, more than 8192")]
     TooLong {
-        /// Its length.
+        /// The length of the envelope in bytes, or of the payload and its type if those alone are too long.
         len: usize,
     },
 }
 
-/// The bytes are not an envelope, or not the one that is wanted. Nothing in it may be believed.
+/// Why the bytes are not a valid envelope of the expected kind. None of their content can be trusted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// It is longer than [`MAX_LEN`]; it was not read.
+    /// The envelope is longer than [`MAX_LEN`] and was not decoded.
     #[error("the signed envelope is longer than 8192 bytes")]
     TooLong,
-    /// It is not protobuf, or a field has the wrong type.
+    /// The envelope is not valid protobuf, or a field has the wrong type.
     #[error("the signed envelope cannot be read: {0}")]
     Protobuf(#[from] protobuf::Error),
     /// There is no public key.
@@ -43,17 +43,17 @@ pub enum Error {
     /// The public key cannot be used.
     #[error("the key of the signed envelope is not usable: {0}")]
     Key(identity::Error),
-    /// The payload is of another kind than the one asked for. Its signature was not checked.
+    /// The payload type is not the expected one. The signature was not checked.
     #[error("the signed envelope holds another kind of payload")]
     PayloadType,
-    /// The signature is not of this key, payload and payload type, or was made for another domain.
+    /// The signature does not match the key, payload, payload type and domain.
     #[error("the signature of the envelope is not valid for this purpose")]
     BadSignature,
 }
 
-/// An envelope whose signature is not checked yet.
+/// An envelope whose signature has not been verified yet.
 ///
-/// Borrows from the bytes that it was read from; those are what is kept and passed on.
+/// Borrows from the encoded bytes. Store and forward those, not this type.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SignedEnvelope<'e> {
     public_key: PublicKey,
@@ -63,8 +63,10 @@ pub struct SignedEnvelope<'e> {
 }
 
 impl<'e> SignedEnvelope<'e> {
-    /// Reads an envelope of at most [`MAX_LEN`] bytes. Fields may be unknown or in any order, and the
-    /// last of a repeated one counts; absent ones are empty, except the key, which is required.
+    /// Decodes an envelope of at most [`MAX_LEN`] bytes.
+    ///
+    /// Fields can be unknown, out of order or repeated (the last one wins). The key is required; other absent fields
+    /// count as empty.
     ///
     /// # Errors
     /// The bytes are not an envelope; see [`Error`].
@@ -83,15 +85,15 @@ impl<'e> SignedEnvelope<'e> {
                 _ => {}
             }
         }
-        // Once, after the loop: decoding a key is slow, and thousands fit an envelope.
+        // Decode only the last key: decoding is slow, and thousands of key fields fit into an envelope.
         let public_key = PublicKey::from_protobuf(public_key.ok_or(Error::MissingKey)?).map_err(Error::Key)?;
         Ok(Self { public_key, payload_type, payload, signature })
     }
 
-    /// The payload, if it is of type `payload_type` and was signed for `domain`.
+    /// Returns the payload if it has the type `payload_type` and was signed for `domain`.
     ///
-    /// It is the word of whoever holds the private key of [`public_key`](Self::public_key), which may
-    /// be anybody's: compare that key with what the payload claims.
+    /// This proves only that the owner of [`public_key`](Self::public_key) signed it, and that can be any peer. Check
+    /// the key against the identity that the payload claims.
     ///
     /// # Errors
     /// [`Error::PayloadType`] or [`Error::BadSignature`].
@@ -104,12 +106,12 @@ impl<'e> SignedEnvelope<'e> {
         Ok(self.payload)
     }
 
-    /// The key that the envelope claims to be signed with.
+    /// Returns the key that the envelope claims to be signed with.
     pub fn public_key(&self) -> &PublicKey {
         &self.public_key
     }
 
-    /// The kind of payload that the envelope claims to hold.
+    /// Returns the payload type that the envelope claims.
     pub fn payload_type(&self) -> &'e [u8] {
         self.payload_type
     }
@@ -118,7 +120,7 @@ impl<'e> SignedEnvelope<'e> {
 /// Signs `payload` for `domain` and puts it in an envelope.
 ///
 /// # Errors
-/// See [`SealError`]; nothing was signed.
+/// See [`SealError`].
 pub fn seal(
     identity: &Identity,
     provider: &dyn Provider,
@@ -126,7 +128,7 @@ pub fn seal(
     payload_type: &[u8],
     payload: &[u8],
 ) -> Result<Vec<u8>, SealError> {
-    // Before it is hashed and signed, and again with the signature.
+    // Check before the cost of hashing and signing, and again once the envelope is complete.
     check_len(payload_type.len().saturating_add(payload.len()))?;
     let signature = identity.sign(provider, &signing_input(domain, payload_type, payload));
     let mut envelope = Vec::new();
@@ -143,8 +145,7 @@ fn check_len(len: usize) -> Result<(), SealError> {
     if len > MAX_LEN { Err(SealError::TooLong { len }) } else { Ok(()) }
 }
 
-/// What is signed: domain, payload type and payload, each behind its length, so that no two
-/// different envelopes come to the same bytes.
+/// Returns the bytes to sign: domain, payload type and payload. Length prefixes make the encoding unambiguous.
 fn signing_input(domain: &str, payload_type: &[u8], payload: &[u8]) -> Vec<u8> {
     let mut signed = Vec::new();
     for part in [domain.as_bytes(), payload_type, payload] {

@@ -16,7 +16,7 @@ impl Instant {
     /// Later than every instant that occurs, about 584 years after the epoch.
     pub const NEVER: Self = Self(NonZeroU64::MAX);
 
-    /// The instant `nanos` nanoseconds after the epoch.
+    /// Creates the instant `nanos` nanoseconds after the epoch.
     pub const fn from_nanos(nanos: u64) -> Self {
         Self(NonZeroU64::MIN.saturating_add(nanos))
     }
@@ -52,9 +52,8 @@ pub trait TimerKey: Copy {
 
 /// A fixed table of one-shot timers, one slot for each of `N` keys.
 ///
-/// A connection has fewer than ten timers, so a scan of the table beats a heap, and an idle
-/// connection pays eight bytes for each. The scan is made when one changes: the earliest is asked for
-/// far more often.
+/// A connection has fewer than ten timers, so scanning a table is faster than a heap and costs only eight bytes per
+/// timer. The earliest deadline is read far more often than timers change, so it is cached.
 #[derive(Clone, Debug)]
 pub struct TimerTable<K, const N: usize> {
     deadlines: [Option<Instant>; N],
@@ -69,7 +68,7 @@ impl<K: TimerKey, const N: usize> Default for TimerTable<K, N> {
 }
 
 impl<K: TimerKey, const N: usize> TimerTable<K, N> {
-    /// Arms `key` for `deadline`, replacing an earlier one. [`Instant::NEVER`] disarms.
+    /// Arms `key` for `deadline`, replacing its previous deadline. [`Instant::NEVER`] disarms it.
     pub fn set(&mut self, key: K, deadline: Instant) {
         if let Some(slot) = self.deadlines.get_mut(key.index()) {
             *slot = (deadline != Instant::NEVER).then_some(deadline);
@@ -82,12 +81,12 @@ impl<K: TimerKey, const N: usize> TimerTable<K, N> {
         self.set(key, Instant::NEVER);
     }
 
-    /// The deadline of `key`, if it is armed.
+    /// Returns the deadline of `key`, if it is armed.
     pub fn get(&self, key: K) -> Option<Instant> {
         self.deadlines.get(key.index()).copied().flatten()
     }
 
-    /// Disarms `key` and returns true if its deadline is not after `now`.
+    /// Returns whether `key` is due at `now`, and disarms it if so.
     pub fn expire(&mut self, key: K, now: Instant) -> bool {
         let due = self.get(key).is_some_and(|deadline| deadline <= now);
         if due {
@@ -96,13 +95,13 @@ impl<K: TimerKey, const N: usize> TimerTable<K, N> {
         due
     }
 
-    /// The earliest deadline of all.
+    /// Returns the earliest deadline.
     pub fn next(&self) -> Option<Instant> {
         self.earliest
     }
 }
 
-/// The earlier one of two deadlines, of which each may be missing.
+/// Returns the earlier of two optional deadlines.
 pub(crate) fn earlier(one: Option<Instant>, other: Option<Instant>) -> Option<Instant> {
     match (one, other) {
         (Some(one), Some(other)) => Some(one.min(other)),

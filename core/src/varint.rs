@@ -7,13 +7,13 @@ mod tests;
 
 use alloc::vec::Vec;
 
-/// Most bytes of a varint ("unsigned-varint", practical maximum).
+/// Maximum length of a varint in bytes ("unsigned-varint", practical maximum).
 pub const MAX_LEN: usize = 9;
 
 /// Greatest value that [`MAX_LEN`] bytes hold: 63 bits.
 pub const MAX_VALUE: u64 = u64::MAX >> 1;
 
-/// The bytes are not a varint that may stand here. Nothing was consumed.
+/// Why the bytes are not an acceptable varint. Nothing was consumed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -23,7 +23,7 @@ pub enum Error {
     /// The varint does not end within [`MAX_LEN`] bytes.
     #[error("the varint is longer than 9 bytes")]
     TooLong,
-    /// The value is above what the caller allows.
+    /// The value exceeds the caller's maximum.
     #[error("the varint is greater than {max}")]
     TooLarge {
         /// The greatest value allowed.
@@ -31,7 +31,7 @@ pub enum Error {
     },
 }
 
-/// How many bytes [`encode`] uses for `value`.
+/// Returns the number of bytes that [`encode`] uses for `value`.
 pub const fn len(value: u64) -> usize {
     let mut len: usize = 1;
     let mut rest = if value > MAX_VALUE { MAX_VALUE } else { value } >> 7;
@@ -65,11 +65,10 @@ pub fn encode_to(value: u64, out: &mut Vec<u8>) {
     out.extend_from_slice(encode(value, &mut [0; MAX_LEN]));
 }
 
-/// Reads a varint of at most `max` off the front of `data`: its value and how many bytes it has.
+/// Decodes a varint of at most `max` from the front of `data`, and returns its value and length.
 ///
-/// `None` means that more bytes are needed. A varint that must come out wrong is refused at its
-/// first byte that shows it, so that a peer cannot hold a reader with a length it will never be
-/// allowed. The answer does not depend on how many bytes follow.
+/// Returns `None` if more bytes are needed. Fails at the first byte that proves the varint invalid, so a peer cannot
+/// stall a reader with a length that could never be accepted. Bytes after the varint do not affect the result.
 pub fn decode(data: &[u8], max: u64) -> Result<Option<(u64, usize)>, Error> {
     let mut value: u64 = 0;
     let mut shift: u32 = 0;
@@ -83,7 +82,7 @@ pub fn decode(data: &[u8], max: u64) -> Result<Option<(u64, usize)>, Error> {
             };
         }
         shift = shift.saturating_add(7);
-        // A minimal varint that goes on will set at least one of the higher bits.
+        // A minimal varint that continues must set at least one higher bit.
         let least = value | 1_u64.checked_shl(shift).unwrap_or(0);
         if least > max && least <= MAX_VALUE {
             return Err(Error::TooLarge { max });

@@ -1,4 +1,4 @@
-//! One block of a queue, and the short list of drained blocks that wait for reuse.
+//! Queue blocks, and a small pool of drained blocks for reuse.
 
 use alloc::vec::Vec;
 
@@ -6,15 +6,15 @@ use bytes::Bytes;
 
 /// Largest block that a queue allocates, in bytes.
 pub(crate) const BLOCK_LEN: usize = 16 * 1024;
-/// Smallest block that a queue allocates while there is room for it, in bytes.
+/// Smallest block that a queue allocates, in bytes, unless the window has less room.
 pub(super) const MIN_BLOCK_LEN: usize = 256;
 
-/// A run of contiguous bytes of a queue.
+/// A contiguous part of a queue.
 #[derive(Debug)]
 pub(super) enum Block {
     /// Still being appended to.
     Filling(Vec<u8>),
-    /// Shared with, or handed in by, the application. `capacity` is what it is counted for.
+    /// Shared with or provided by the application. Accounted as `capacity` bytes.
     Frozen { bytes: Bytes, capacity: usize },
 }
 
@@ -26,7 +26,7 @@ impl Block {
         }
     }
 
-    /// How many bytes `append` would take without growing.
+    /// Number of bytes that can be appended without growing the block.
     pub(super) fn room(&self) -> usize {
         match self {
             Self::Filling(data) => data.capacity().saturating_sub(data.len()),
@@ -35,28 +35,30 @@ impl Block {
     }
 }
 
-/// Drained blocks that wait for reuse, so that a busy session allocates none.
+/// A pool of drained blocks, so that a busy session does not allocate.
 ///
-/// One is of the smallest size, for small messages there and back: it stays with the session until its last stream is
-/// gone. The others are of full size: each takes 16 KiB, so they belong to whoever is busy. A session that was busy
-/// gives all of them up at its next keep-alive tick. A driver with many connections keeps a list for each of its workers, lends it to the
-/// connection at hand ([`Connection::lend_spare_blocks`](crate::Connection::lend_spare_blocks)) and takes it
-/// back when that has little to do.
+/// The pool holds one minimum-size block for small requests and responses, which a session keeps until its last stream
+/// closes. The other blocks take 16 KiB each, so only busy sessions should hold them. A session frees them at its next
+/// keep-alive tick.
+///
+/// A driver with many connections keeps one pool per worker. It lends the pool to the connection that it is serving
+/// ([`Connection::lend_spare_blocks`](crate::Connection::lend_spare_blocks)) and takes it back when that connection
+/// goes quiet.
 #[derive(Debug)]
 pub struct SpareBlocks {
     blocks: Vec<Vec<u8>>,
-    /// Full-size blocks that are kept at most.
+    /// Maximum number of full-size blocks.
     max: usize,
     smallest: Option<Vec<u8>>,
 }
 
 impl SpareBlocks {
-    /// A list that keeps at most `max` full-size blocks.
+    /// Creates a pool that keeps at most `max` full-size blocks.
     pub fn new(max: usize) -> Self {
         Self { blocks: Vec::new(), max, smallest: None }
     }
 
-    /// Moves the full-size blocks of `other` here, as many as there is room for.
+    /// Moves as many full-size blocks as fit from `other` into this pool.
     pub(crate) fn take_from(&mut self, other: &mut Self) {
         if self.blocks.is_empty() && other.blocks.len() <= self.max {
             core::mem::swap(&mut self.blocks, &mut other.blocks);
@@ -69,7 +71,7 @@ impl SpareBlocks {
         }
     }
 
-    /// Keeps `data` for reuse if it is of one of the two sizes and there is room.
+    /// Keeps `data` for reuse if it has one of the two pooled sizes and there is room.
     pub(super) fn put(&mut self, mut data: Vec<u8>) {
         data.clear();
         match data.capacity() {
@@ -79,12 +81,12 @@ impl SpareBlocks {
         }
     }
 
-    /// Has a full-size block.
+    /// Whether the pool has a full-size block.
     pub(crate) fn has_full_size(&self) -> bool {
         !self.blocks.is_empty()
     }
 
-    /// A block of exactly `size` bytes, if one is kept.
+    /// Takes a block of exactly `size` bytes, if the pool has one.
     pub(super) fn take(&mut self, size: usize) -> Option<Vec<u8>> {
         match size {
             MIN_BLOCK_LEN => self.smallest.take(),
@@ -93,25 +95,25 @@ impl SpareBlocks {
         }
     }
 
-    /// Frees the full-size blocks and the list of them.
+    /// Frees the full-size blocks and their list.
     pub(crate) fn drop_full_size(&mut self) {
         if self.blocks.capacity() > 0 {
             self.blocks = Vec::new();
         }
     }
 
-    /// Frees the block of the smallest size.
+    /// Frees the minimum-size block.
     pub(crate) fn drop_smallest(&mut self) {
         self.smallest = None;
     }
 
-    /// Frees all of them and the list itself.
+    /// Frees all memory of the pool.
     pub(crate) fn drop_all(&mut self) {
         self.drop_full_size();
         self.drop_smallest();
     }
 
-    /// Bytes held.
+    /// Returns the total size of the pooled blocks, in bytes.
     pub fn capacity(&self) -> usize {
         let smallest = self.smallest.as_ref().map_or(0, Vec::capacity);
         self.blocks.len().saturating_mul(BLOCK_LEN).saturating_add(smallest)

@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes};
 use super::block::{BLOCK_LEN, Block, MIN_BLOCK_LEN, SpareBlocks};
 use crate::room;
 
-/// Bytes in order, in blocks of at most 16 KiB.
+/// A byte queue made of blocks of at most 16 KiB.
 ///
 /// Appending copies into the last block; taking copies out ([`read`](Self::read)) or hands out a
 /// whole block ([`take_chunk`](Self::take_chunk)). Only the first block is ever partly read and only
@@ -19,7 +19,7 @@ pub(crate) struct ChunkQueue {
     front_read: usize,
     len: usize,
     capacity: usize,
-    /// Bytes whose blocks were given up since the last [`take_released`](Self::take_released).
+    /// Bytes read from blocks that were released since the last [`take_released`](Self::take_released).
     released: usize,
 }
 
@@ -38,11 +38,10 @@ impl ChunkQueue {
         self.capacity
     }
 
-    /// Appends received bytes, which must be at most `limit`.
+    /// Appends received bytes. `limit` is the number of bytes that the remote can still send, including `data`.
     ///
-    /// The first block is sized to the data, those behind it are full size, and none is larger than
-    /// `limit`: the bytes that the remote may still send, these included. So what a stream occupies
-    /// never exceeds its window, however the bytes are dribbled.
+    /// The first block is sized to the data and later ones are full size, but none exceeds `limit`. A stream's memory
+    /// therefore never exceeds its window, however the remote fragments the data.
     pub(crate) fn append_received(&mut self, mut data: &[u8], limit: usize, spares: &mut SpareBlocks) {
         let mut limit = limit;
         while !data.is_empty() {
@@ -56,9 +55,11 @@ impl ChunkQueue {
         }
     }
 
-    /// Appends bytes to send. Blocks behind one another are full size, so that drained ones can be reused. The
-    /// first one is sized to the data unless a drained block waits: a message that leaves at once costs no 16 KiB.
-    /// One behind a shared chunk always is: headers between chunks must not occupy a full block each.
+    /// Appends bytes to send.
+    ///
+    /// Consecutive blocks are full size so that they can be reused. The first block is sized to the data unless a spare
+    /// one is available, so a short message does not cost 16 KiB. A block after a shared chunk is always sized to the
+    /// data, so headers between chunks do not take a full block each.
     pub(super) fn append_outgoing(&mut self, mut data: &[u8], spares: &mut SpareBlocks) {
         while !data.is_empty() {
             if self.tail_room() == 0 {
@@ -100,7 +101,7 @@ impl ChunkQueue {
         if let Some(Block::Frozen { bytes, .. }) = self.blocks.front() { Some(bytes.clone()) } else { None }
     }
 
-    /// Copies out as much as fits and returns how much that was.
+    /// Moves as many bytes as fit into `out` and returns the count.
     pub(crate) fn read(&mut self, out: &mut [u8], spares: &mut SpareBlocks) -> usize {
         let mut copied: usize = 0;
         while let Some(rest) = out.get_mut(copied..) {
@@ -117,9 +118,10 @@ impl ChunkQueue {
         copied
     }
 
-    /// Takes at most `max` contiguous bytes; `None` if there are none. Does not copy them, unless they
-    /// are a part of a block that is not full: shared, it could not be filled up, and a block more than
-    /// the window would be occupied.
+    /// Takes at most `max` contiguous bytes; `None` if there are none.
+    ///
+    /// Copies only when taking part of a block that is not full. Sharing that block would prevent filling it, and the
+    /// queue would exceed its window by one block.
     pub(crate) fn take_chunk(&mut self, max: usize, spares: &mut SpareBlocks) -> Option<Bytes> {
         let front = self.front();
         let part = front.len().min(max);
@@ -153,14 +155,14 @@ impl ChunkQueue {
         }
     }
 
-    /// Drops everything, the queue's own table included.
+    /// Drops all bytes and frees the block list.
     pub(crate) fn clear(&mut self, spares: &mut SpareBlocks) {
         self.consume(usize::MAX, spares);
         self.blocks = VecDeque::new();
     }
 
-    /// Bytes given up since the last call. Bytes read from a block count when the block is gone, so
-    /// credit returned for them is never credit for memory that is still occupied.
+    /// Returns the number of bytes released since the last call. Bytes count only once their whole block is released,
+    /// so window credit is never granted for memory that is still in use.
     pub(crate) fn take_released(&mut self) -> usize {
         core::mem::take(&mut self.released)
     }

@@ -1,7 +1,7 @@
-//! Queues of byte blocks: what a stream has received and not read, and what it has to send.
+//! Block queues for a stream's unread and unsent bytes.
 //!
-//! Blocks are at most 16 KiB and are counted by capacity, not by what they hold, so that a slow
-//! reader or a dribbling peer cannot pin more memory than the accounting shows.
+//! Blocks hold at most 16 KiB and are accounted by capacity, not by length. A slow reader or a peer that trickles data
+//! therefore cannot pin more memory than the accounting shows.
 
 mod block;
 mod chunk_queue;

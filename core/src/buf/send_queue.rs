@@ -1,10 +1,10 @@
-//! What one stream has to send.
+//! The send buffer of one stream.
 
 use bytes::Bytes;
 
 use super::{block::SpareBlocks, chunk_queue::ChunkQueue};
 
-/// Written and not yet framed bytes of one stream, up to a quota.
+/// Bytes written to a stream but not yet framed, up to a quota.
 ///
 /// Small writes are packed into the last block, so that many of them leave as one frame; large
 /// [`Bytes`] are kept without copying.
@@ -12,7 +12,7 @@ use super::{block::SpareBlocks, chunk_queue::ChunkQueue};
 pub(crate) struct SendQueue(ChunkQueue);
 
 impl SendQueue {
-    /// Shorter chunks are copied: an entry of the table and a reference would cost more than the copy.
+    /// Shorter chunks are copied, which is cheaper than a queue entry and a reference count.
     pub(crate) const MIN_SHARED_LEN: usize = 1024;
 
     pub(crate) fn len(&self) -> usize {
@@ -28,7 +28,7 @@ impl SendQueue {
         self.0.capacity()
     }
 
-    /// Copies as much of `data` as fits in `quota` and returns how much that was.
+    /// Copies as much of `data` as `quota` allows and returns the number of bytes.
     pub(crate) fn write(&mut self, data: &[u8], quota: usize, spares: &mut SpareBlocks) -> usize {
         let room = quota.saturating_sub(self.len());
         let part = data.get(..room).unwrap_or(data);
@@ -36,7 +36,7 @@ impl SendQueue {
         part.len()
     }
 
-    /// Takes as much off the front of `data` as fits in `quota` and returns how much that was.
+    /// Takes as much from the front of `data` as `quota` allows and returns the number of bytes.
     pub(crate) fn write_chunk(&mut self, data: &mut Bytes, quota: usize, spares: &mut SpareBlocks) -> usize {
         let part = data.split_to(quota.saturating_sub(self.len()).min(data.len()));
         if part.len() < Self::MIN_SHARED_LEN {
@@ -48,7 +48,7 @@ impl SendQueue {
         taken
     }
 
-    /// Moves as much as fits into `out` and returns how much that was.
+    /// Moves as many bytes as fit into `out` and returns the count.
     pub(crate) fn read(&mut self, out: &mut [u8], spares: &mut SpareBlocks) -> usize {
         let copied = self.0.read(out, spares);
         self.0.take_released();

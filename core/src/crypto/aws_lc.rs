@@ -1,4 +1,4 @@
-//! The fast provider: AWS-LC, whose ciphers and curves are assembly.
+//! The fast provider: AWS-LC, which implements its ciphers and curves in assembly.
 
 use alloc::boxed::Box;
 
@@ -12,10 +12,10 @@ use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 use super::{AeadKey, OpenFailed, Provider, RustCrypto, TAG_LEN, X25519Key};
 
-/// AWS-LC's ChaCha20-Poly1305, X25519, SHA-256 and Ed25519 signatures. Behind the feature `aws-lc-rs`.
+/// AWS-LC's ChaCha20-Poly1305, X25519, SHA-256 and Ed25519 signing. Requires the `aws-lc-rs` feature.
 ///
-/// Needs `std` and a C compiler. Each key is a small allocation of the C library; where that cannot be
-/// made, [`RustCrypto`] takes its place, which computes the same.
+/// Needs `std` and a C compiler. Each key is a small allocation in the C library. If that fails, the key falls back to
+/// [`RustCrypto`], which gives the same results.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct AwsLc;
 
@@ -40,7 +40,7 @@ impl Provider for AwsLc {
             hash.update(part);
         }
         let digest = hash.finish();
-        // SHA-256 is never anything but 32 bytes.
+        // A SHA-256 digest always has 32 bytes.
         digest.as_ref().first_chunk().copied().unwrap_or_default()
     }
 
@@ -51,11 +51,11 @@ impl Provider for AwsLc {
     }
 }
 
-/// A key in memory of AWS-LC.
+/// A key in memory owned by AWS-LC.
 struct Cipher(LessSafeKey);
 
-// The key is in one allocation of AWS-LC, which overwrites every allocation before it frees it
-// (`OPENSSL_free`). It cannot be observed from here, and the types do not say so: this is its promise.
+// The key lives in one AWS-LC allocation, and `OPENSSL_free` overwrites every allocation before freeing it. This relies
+// on the library's guarantee: its types do not express it, and it cannot be observed from here.
 impl ZeroizeOnDrop for Cipher {}
 
 impl AeadKey for Cipher {
@@ -63,7 +63,7 @@ impl AeadKey for Cipher {
         let nonce = Nonce::assume_unique_for_key(*nonce);
         let tag = self.0.seal_in_place_separate_tag(nonce, Aad::from(associated), data).ok();
         tag.and_then(|tag| tag.as_ref().first_chunk().copied()).unwrap_or_else(|| {
-            // Only a message over 256 GiB fails. Never let its plaintext out.
+            // Only a message over 256 GiB fails. Wipe it so that no plaintext is sent.
             data.zeroize();
             [0; TAG_LEN]
         })
@@ -97,7 +97,7 @@ impl KeyPair {
     }
 }
 
-// As for `Cipher`: the private half is in an allocation of AWS-LC, which it overwrites.
+// As with `Cipher`, AWS-LC overwrites the allocation that holds the private key.
 impl ZeroizeOnDrop for KeyPair {}
 
 impl X25519Key for KeyPair {
@@ -108,8 +108,8 @@ impl X25519Key for KeyPair {
     fn agree(&self, public: &[u8; 32]) -> Zeroizing<[u8; 32]> {
         let mut shared = Zeroizing::new([0; 32]);
         let public = UnparsedPublicKey::new(&X25519, public);
-        // AWS-LC fails where the result would be zero. Zero is what our caller refuses, so that any other
-        // failure is refused with it.
+        // AWS-LC fails if the result would be zero. The caller rejects zero, so leaving `shared` zeroed handles every
+        // other failure too.
         let _ = agreement::agree(&self.secret, public, (), |secret| {
             if let Some(secret) = secret.first_chunk() {
                 *shared = *secret;

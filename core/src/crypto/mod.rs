@@ -1,8 +1,8 @@
-//! What core needs of a cryptography library: the [`Provider`] trait and its implementations.
+//! The interface to a cryptography library: the [`Provider`] trait and its implementations.
 //!
-//! A provider is a value, so that no feature flag can weaken a build: the simulator's fast insecure
-//! cipher enters as a value too. Ed25519 *verification* is not here: it is always dalek's
-//! `verify_strict`, because providers differ in which forgeries they accept (see [`crate::identity`]).
+//! A provider is passed as a value, so no feature flag can weaken a build. That includes the simulator's fast but
+//! insecure cipher. Ed25519 *verification* always uses dalek's `verify_strict` instead of the provider, because
+//! libraries differ in which forgeries they accept (see [`crate::identity`]).
 
 #[cfg(feature = "aws-lc-rs")]
 mod aws_lc;
@@ -18,26 +18,26 @@ pub use aws_lc::AwsLc;
 pub use rust_crypto::RustCrypto;
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 
-/// Bytes of a ChaCha20-Poly1305 tag.
+/// Length of a ChaCha20-Poly1305 tag, in bytes.
 pub const TAG_LEN: usize = 16;
 
 /// A cryptography library.
 ///
-/// Implementations are stateless and deterministic: every key and nonce is an argument, and all give the
+/// Implementations are stateless and deterministic. Every key and nonce is an argument, and all providers return the
 /// same bytes for the same arguments.
 pub trait Provider: Send + Sync + fmt::Debug {
-    /// The AEAD of RFC 8439 with `key`.
+    /// Creates a ChaCha20-Poly1305 cipher (RFC 8439) with `key`.
     fn chacha20_poly1305(&self, key: &[u8; 32]) -> Box<dyn AeadKey>;
 
-    /// X25519 (RFC 7748) with the private key `secret`, which is clamped on use.
+    /// Creates an X25519 key (RFC 7748) from `secret`, which is clamped on use.
     ///
-    /// Computes the public key, which costs as much as an agreement: keep what it returns.
+    /// This computes the public key, which costs as much as a key agreement, so reuse the result.
     fn x25519_key(&self, secret: &[u8; 32]) -> Box<dyn X25519Key>;
 
-    /// SHA-256 of the concatenation of `parts`.
+    /// Returns the SHA-256 hash of the concatenation of `parts`.
     fn sha256(&self, parts: &[&[u8]]) -> [u8; 32];
 
-    /// Ed25519 signature (RFC 8032) over `message` with the private key `seed`.
+    /// Signs `message` with the Ed25519 private key `seed` (RFC 8032).
     fn ed25519_sign(&self, seed: &[u8; 32], message: &[u8]) -> [u8; 64];
 }
 
@@ -60,16 +60,16 @@ pub trait AeadKey: ZeroizeOnDrop + Send + Sync {
 
 /// One X25519 private key, wiped when dropped.
 pub trait X25519Key: ZeroizeOnDrop + Send + Sync {
-    /// The public key that belongs to it.
+    /// Returns the matching public key.
     fn public_key(&self) -> &[u8; 32];
 
-    /// The shared secret with the owner of `public`.
+    /// Computes the secret shared with the owner of `public`.
     ///
-    /// All zero if `public` is a point of small order. The caller must refuse that.
+    /// The result is all zeros if `public` is a point of small order. The caller must reject that.
     fn agree(&self, public: &[u8; 32]) -> Zeroizing<[u8; 32]>;
 }
 
-/// The tag does not belong to this ciphertext, key, nonce and associated data.
+/// The tag does not match the ciphertext, key, nonce and associated data.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the record is not authentic")]
 pub struct OpenFailed;

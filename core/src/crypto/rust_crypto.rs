@@ -1,4 +1,4 @@
-//! The provider that works everywhere: RustCrypto and dalek, pure Rust.
+//! The portable provider: RustCrypto and dalek, in pure Rust.
 
 use alloc::boxed::Box;
 
@@ -12,7 +12,7 @@ use super::{AeadKey, OpenFailed, Provider, TAG_LEN, X25519Key};
 
 /// RustCrypto's ChaCha20-Poly1305 and SHA-256, dalek's X25519 and Ed25519.
 ///
-/// What `no_std`, wasm and the simulator use.
+/// Used on `no_std`, on wasm and in the simulator.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct RustCrypto;
 
@@ -49,7 +49,7 @@ impl AeadKey for Cipher {
     fn seal_in_place(&self, nonce: &[u8; 12], associated: &[u8], data: &mut [u8]) -> [u8; TAG_LEN] {
         match self.0.encrypt_inout_detached(nonce.into(), associated, (&mut *data).into()) {
             Ok(tag) => tag.into(),
-            // Only a message over 256 GiB fails. Never let its plaintext out.
+            // Only a message over 256 GiB fails. Wipe it so that no plaintext is sent.
             Err(_) => {
                 data.zeroize();
                 [0; TAG_LEN]

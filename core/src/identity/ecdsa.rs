@@ -4,7 +4,7 @@ use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier};
 
 use super::{BadSignature, Error};
 
-/// A key that was checked, as DER: everything but the point is fixed.
+/// A validated key in DER, where everything except the point is constant.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct EcdsaKey([u8; DER_LEN]);
 
@@ -23,7 +23,8 @@ impl EcdsaKey {
         &self.0
     }
 
-    /// Takes any S: go and rust do, and a signature names no peer, so that a second one harms nobody.
+    /// Accepts both high and low S, like go-libp2p and rust-libp2p. Malleability is harmless here, because signatures
+    /// are not used as identifiers.
     pub(super) fn verify(&self, message: &[u8], signature: &[u8]) -> Result<(), BadSignature> {
         let point = self.point().ok_or(BadSignature)?;
         let signature = Signature::from_der(signature).map_err(|_| BadSignature)?;
@@ -37,8 +38,8 @@ impl EcdsaKey {
 }
 
 const DER_LEN: usize = 91;
-/// All of the structure before x and y: `id-ecPublicKey`, `prime256v1`, a bit string, and that the point is
-/// not compressed.
+/// The bytes before x and y: `id-ecPublicKey`, `prime256v1`, the bit string header, and the tag of an uncompressed
+/// point.
 const PREFIX: &[u8] = &[
     0x30, 0x59, 0x30, 0x13, 0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01, 0x06, 0x08, 0x2a, 0x86, 0x48, 0xce,
     0x3d, 0x03, 0x01, 0x07, 0x03, 0x42, 0x00, 0x04,

@@ -1,10 +1,11 @@
-//! Who a peer is: [`Identity`] signs, [`PublicKey`] verifies.
+//! Peer identities: [`Identity`] signs, [`PublicKey`] verifies, and [`PeerId`] names the key.
 //!
 //! Signing goes through the [`Provider`], verification does not: libraries differ in which Ed25519
 //! forgeries they accept, and peers must agree on who signed what.
 
 #[cfg(feature = "ecdsa")]
 mod ecdsa;
+mod peer_id;
 mod public_key;
 #[cfg(feature = "rsa")]
 mod rsa;
@@ -17,14 +18,15 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use ed25519_dalek::SigningKey;
+pub use peer_id::{InvalidPeerId, PeerId};
 pub use public_key::{BadSignature, PublicKey};
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 
-use crate::{PeerId, Seed, crypto::Provider, protobuf};
+use crate::{Seed, crypto::Provider, protobuf};
 
-/// Smallest RSA modulus accepted, in bits. Stops peers whose identity can be factored.
+/// Smallest RSA modulus accepted, in bits. Smaller keys risk being factored.
 pub const RSA_MIN_BITS: usize = 2048;
-/// Largest RSA modulus accepted, in bits. Stops strangers from buying milliseconds of our time with a larger one.
+/// Largest RSA modulus accepted, in bits. Stops a peer from wasting milliseconds of CPU time with a huge key.
 pub const RSA_MAX_BITS: usize = 8192;
 
 // `KeyType` of the libp2p peer-ids spec.
@@ -36,7 +38,7 @@ const ECDSA: u64 = 3;
 const TYPE_FIELD: u32 = 1;
 const DATA_FIELD: u32 = 2;
 
-/// The bytes are not a key that we can use.
+/// Why the bytes are not a usable key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -49,46 +51,49 @@ pub enum Error {
     /// The key itself is absent.
     #[error("the key has no data")]
     MissingData,
-    /// A key type that is unknown, or a private key of another type than Ed25519.
+    /// The key type is unknown, or a private key is not Ed25519.
     #[error("key type {0} is not supported")]
     UnsupportedType(u64),
-    /// A public key of a type that this build leaves out.
-    #[error("{key_type} keys need the feature `{feature}` of septa-core, which this build leaves out")]
+    /// Support for this type of public key is not compiled in.
+    #[error("{key_type} keys need the feature `{feature}` of septa-core, which is not enabled in this build")]
     FeatureDisabled {
         /// The type of the key.
         key_type: &'static str,
         /// The Cargo feature that adds it.
         feature: &'static str,
     },
-    /// The key has not the length that its type requires.
-    #[error("the key has {actual} bytes")]
+    /// The key has the wrong length for its type.
+    #[error("the key has the wrong length: {actual} bytes")]
     Length {
-        /// How many bytes it has.
+        /// The actual length in bytes.
         actual: usize,
     },
-    /// A public key that is no point of its curve. With Ed25519 also one that is not the canonical encoding
-    /// of its point, or of small order: anybody can make signatures that such a key accepts.
-    #[error("the public key is not an acceptable point of its curve")]
+    /// The public key is not a point on its curve.
+    ///
+    /// Also covers Ed25519 keys that are not canonically encoded or have small order. Signatures for a key of small
+    /// order can be forged.
+    #[error("the public key is not an acceptable point on its curve")]
     InvalidPoint,
-    /// An RSA or ECDSA public key that is not the DER encoding of a SubjectPublicKeyInfo: with
-    /// `rsaEncryption`, or with an uncompressed point of P-256.
+    /// An RSA or ECDSA public key is not a DER-encoded SubjectPublicKeyInfo of the expected form.
+    ///
+    /// RSA requires `rsaEncryption`; ECDSA requires an uncompressed P-256 point.
     #[error("the public key is not the DER encoding of a key of its type")]
     NotDer,
-    /// An RSA modulus below [`RSA_MIN_BITS`] or above [`RSA_MAX_BITS`]. Nothing was computed with it.
+    /// The RSA modulus is below [`RSA_MIN_BITS`] or above [`RSA_MAX_BITS`]. Checked before any computation.
     #[error("an RSA key of {bits} bits is refused; {RSA_MIN_BITS} to {RSA_MAX_BITS} are accepted")]
     RsaSize {
-        /// Bits of the modulus.
+        /// The size of the modulus in bits.
         bits: usize,
     },
-    /// An RSA modulus that is even, or an exponent that is even, below 3 or above 2^31 - 1.
+    /// The RSA modulus is even, or the exponent is even, below 3 or above 2^31 - 1.
     #[error("the RSA modulus or exponent cannot be used")]
     RsaNumbers,
-    /// A private key comes with a public key that is not its own.
+    /// The public key stored with a private key does not match it.
     #[error("the public key does not belong to the private key")]
     KeyMismatch,
 }
 
-/// A peer's private key (Ed25519) with the public key and peer id that follow from it.
+/// A peer's Ed25519 private key, with the public key and peer id derived from it.
 ///
 /// Wiped when dropped; not `Clone`, and never shown by `Debug`.
 #[derive(ZeroizeOnDrop)]
@@ -101,12 +106,12 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// A new identity. The same seed gives the same identity.
+    /// Generates an identity. The same seed gives the same identity.
     pub fn generate(mut seed: Seed) -> Self {
         Self::from_ed25519_seed(*Zeroizing::new(seed.secret_stream().next_key()))
     }
 
-    /// The identity with this private key, called the seed in RFC 8032.
+    /// Creates an identity from a 32-byte Ed25519 private key (RFC 8032), also known as its seed.
     pub fn from_ed25519_seed(seed: [u8; 32]) -> Self {
         let seed = Zeroizing::new(seed);
         let public_key = PublicKey::from_verifying_key(SigningKey::from_bytes(&seed).verifying_key());
@@ -114,8 +119,10 @@ impl Identity {
         Self { seed: *seed, public_key, peer_id }
     }
 
-    /// Reads a libp2p `PrivateKey` message: 64 bytes, the seed and the public key, or the legacy form
-    /// of 96 that repeats the public key.
+    /// Decodes a libp2p `PrivateKey` message.
+    ///
+    /// Accepts 64 bytes of key data (seed and public key) and the legacy form of 96 bytes, which repeats the public
+    /// key.
     pub fn from_protobuf(encoded: &[u8]) -> Result<Self, Error> {
         let data = match key_data(encoded)? {
             (ED25519, data) => data,
@@ -134,7 +141,7 @@ impl Identity {
         }
     }
 
-    /// The libp2p `PrivateKey` message of 68 bytes, wiped when dropped.
+    /// Encodes the key as a 68-byte libp2p `PrivateKey` message, which is wiped when dropped.
     pub fn to_protobuf(&self) -> Zeroizing<Vec<u8>> {
         let mut data = Zeroizing::new([0; 64]);
         for (to, from) in
@@ -142,18 +149,18 @@ impl Identity {
         {
             *to = *from;
         }
-        // Room for all of it: a vector that grows leaves its former content behind.
+        // Allocate once: growing the vector would leave a copy of the key in freed memory.
         let mut out = Zeroizing::new(Vec::with_capacity(68));
         protobuf::Writer::new(&mut out).uint64(TYPE_FIELD, ED25519).bytes(DATA_FIELD, data.as_slice());
         out
     }
 
-    /// The key with which others verify what this identity signs.
+    /// Returns the public key that verifies this identity's signatures.
     pub fn public_key(&self) -> &PublicKey {
         &self.public_key
     }
 
-    /// The id under which others know this identity.
+    /// Returns the peer id of this identity.
     pub fn peer_id(&self) -> PeerId {
         self.peer_id
     }
@@ -170,8 +177,8 @@ impl fmt::Debug for Identity {
     }
 }
 
-/// Type and bytes of a `PublicKey` or `PrivateKey` message. Both have the same two fields; the last of each
-/// counts, and unknown ones are passed over.
+/// Returns the type and data of a `PublicKey` or `PrivateKey` message, which have the same two fields. The last
+/// occurrence of a field wins, and unknown fields are skipped.
 fn key_data(encoded: &[u8]) -> Result<(u64, &[u8]), Error> {
     let (mut key_type, mut data) = (None, None);
     for field in protobuf::Reader::new(encoded) {

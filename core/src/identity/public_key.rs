@@ -14,9 +14,9 @@ use crate::{PeerId, protobuf};
 
 /// A peer's public key. Ed25519 is always supported; RSA, ECDSA on P-256 and secp256k1 are features.
 ///
-/// Read leniently and kept as the key itself, so that [`to_protobuf`](Self::to_protobuf) and
-/// [`peer_id`](Self::peer_id) are canonical however the message was encoded: one key, one peer id.
-/// Ordered by type and bytes.
+/// Decoding is lenient, but only the key itself is stored. [`to_protobuf`](Self::to_protobuf) and
+/// [`peer_id`](Self::peer_id) are therefore canonical, and each key has exactly one peer id. Keys are ordered by type,
+/// then by bytes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PublicKey(Key);
 
@@ -31,19 +31,20 @@ enum Key {
     Secp256k1(Secp256k1Key),
 }
 
-/// The signature was not made for this message with the private key of this public key.
+/// The signature does not match the message and the public key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the signature is not valid")]
 pub struct BadSignature;
 
 impl PublicKey {
-    /// Reads a libp2p `PublicKey` message.
+    /// Decodes a libp2p `PublicKey` message.
     ///
-    /// Type and data are required. Fields may be repeated (the last counts), unknown or in any order,
-    /// as in go and rust; what is hashed is always the canonical encoding.
+    /// Type and data are required. As in go-libp2p and rust-libp2p, fields can be unknown, out of order or repeated
+    /// (the last one wins). The peer id is always derived from the canonical encoding.
     ///
     /// # Errors
-    /// [`Error::FeatureDisabled`] for a known type that this build leaves out; else what is wrong.
+    /// [`Error::FeatureDisabled`] if support for the key type is not compiled in. Other variants describe an invalid
+    /// key.
     pub fn from_protobuf(encoded: &[u8]) -> Result<Self, Error> {
         let (key_type, data) = key_data(encoded)?;
         match key_type {
@@ -64,7 +65,7 @@ impl PublicKey {
         }
     }
 
-    /// Reads the 32 bytes of an Ed25519 public key.
+    /// Decodes a 32-byte Ed25519 public key.
     ///
     /// Refuses keys under which signatures are ambiguous: points of small order and encodings that
     /// are not canonical (RFC 8032, section 5.1.3).
@@ -81,7 +82,7 @@ impl PublicKey {
         Self(Key::Ed25519(key))
     }
 
-    /// The 32 bytes of the key if it is an Ed25519 key.
+    /// Returns the 32 bytes of an Ed25519 key, or `None` for other key types.
     pub fn ed25519_bytes(&self) -> Option<&[u8; 32]> {
         match &self.0 {
             Key::Ed25519(key) => Some(key.as_bytes()),
@@ -103,7 +104,7 @@ impl PublicKey {
         }
     }
 
-    /// The libp2p `PublicKey` message, in the one encoding that is hashed to a peer id.
+    /// Encodes the key as the canonical libp2p `PublicKey` message, from which the peer id is derived.
     pub fn to_protobuf(&self) -> Vec<u8> {
         let (key_type, data) = self.parts();
         // Tag and type, tag and at most 3 bytes of length.
@@ -112,16 +113,16 @@ impl PublicKey {
         out
     }
 
-    /// The id of the peer that holds the private key.
+    /// Returns the peer id of this key.
     pub fn peer_id(&self) -> PeerId {
         PeerId::from_public_key(self)
     }
 
     /// Checks that `signature` was made over `message` with the private key.
     ///
-    /// Ed25519 is checked strictly: small-order components and non-canonical scalars are refused,
-    /// which plain RFC 8032 verification leaves open. The others sign a SHA-256 hash: RSA with PKCS#1 v1.5,
-    /// ECDSA in strict DER, where secp256k1 takes only the lower S and P-256 either.
+    /// Ed25519 verification is strict: it rejects small-order components and non-canonical scalars, which goes beyond
+    /// plain RFC 8032. The other key types sign a SHA-256 hash. RSA uses PKCS#1 v1.5, and ECDSA signatures must be
+    /// strict DER. secp256k1 accepts only low S, while P-256 accepts both.
     pub fn verify(&self, message: &[u8], signature: &[u8]) -> Result<(), BadSignature> {
         match &self.0 {
             Key::Ed25519(key) => {
@@ -138,10 +139,10 @@ impl PublicKey {
     }
 }
 
-/// Whether the y that `key` encodes is below the prime 2^255 - 19, as its one canonical encoding is.
+/// Whether the encoded y is below the prime 2^255 - 19, as the canonical encoding requires.
 ///
-/// The sign of x is ambiguous only where x is 0, which are points of small order. Encoding the point again
-/// would show the same at the price of an inversion in each handshake.
+/// The sign of x is ambiguous only for x = 0, and those points have small order. Re-encoding the point would give the
+/// same answer but cost an inversion in every handshake.
 fn is_reduced(key: &[u8; 32]) -> bool {
     let [low, middle @ .., high] = key;
     *low < 0xed || high & 0x7f != 0x7f || middle.iter().any(|byte| *byte != 0xff)

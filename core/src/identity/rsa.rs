@@ -13,8 +13,8 @@ use super::{BadSignature, Error, RSA_MAX_BITS, RSA_MIN_BITS};
 
 /// A valid key in its only DER encoding.
 ///
-/// The numbers are parsed again for each verification: with their tables, those of 8192 bits would take four times as
-/// much memory for as long as the connection exists.
+/// The numbers are parsed again for each verification. With its precomputed tables, a parsed 8192-bit key would take
+/// four times as much memory for the life of the connection.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct RsaKey(Box<[u8]>);
 
@@ -67,7 +67,7 @@ impl<'k> Numbers<'k> {
     }
 }
 
-/// The upper limit of Go. Stops a key whose exponent is as long as its modulus, which would make each verification
+/// Largest exponent accepted, the same as in Go. An exponent as long as the modulus would make each verification
 /// hundreds of times slower.
 const MAX_EXPONENT: u32 = 0x7fff_ffff;
 

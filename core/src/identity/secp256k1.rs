@@ -4,15 +4,15 @@ use k256::ecdsa::{Signature, VerifyingKey, signature::Verifier};
 
 use super::{BadSignature, Error};
 
-/// A key that was checked: a compressed point.
+/// A validated key, stored as a compressed point.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Secp256k1Key([u8; COMPRESSED_LEN]);
 
 impl Secp256k1Key {
     pub(super) fn from_bytes(bytes: &[u8]) -> Result<Self, Error> {
         let key: &[u8; COMPRESSED_LEN] = bytes.try_into().map_err(|_| Error::Length { actual: bytes.len() })?;
-        // The tag says which y belongs to x. 5 is one of the library's own that leaves it open, and with which a
-        // key would have two peer ids.
+        // Tags 2 and 3 select y. The library also accepts its own tag 5, which leaves y implicit and would give a key a
+        // second peer id.
         if !matches!(key, [2 | 3, ..]) {
             return Err(Error::InvalidPoint);
         }
@@ -24,8 +24,8 @@ impl Secp256k1Key {
         &self.0
     }
 
-    /// Takes the lower S only, as BIP 62 and with it the libp2p spec want, and as js and rust do. The library
-    /// sees to it.
+    /// Accepts only low S, as BIP 62 and the libp2p spec require and as js-libp2p and rust-libp2p do. The library
+    /// enforces this.
     pub(super) fn verify(&self, message: &[u8], signature: &[u8]) -> Result<(), BadSignature> {
         let key = VerifyingKey::from_sec1_bytes(&self.0).map_err(|_| BadSignature)?;
         let signature = Signature::from_der(signature).map_err(|_| BadSignature)?;

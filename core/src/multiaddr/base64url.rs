@@ -1,4 +1,4 @@
-//! Base64url without padding (RFC 4648, section 5), as multibase prefix `u` means it.
+//! Base64url without padding (RFC 4648, section 5), the encoding of multibase prefix `u`.
 
 use alloc::vec::Vec;
 use core::fmt::{self, Write};
@@ -18,8 +18,8 @@ pub(crate) fn encode(bytes: &[u8], out: &mut impl Write) -> fmt::Result {
     Ok(())
 }
 
-/// Decodes the only encoding that each byte string has: no padding, no bits left over. The caller
-/// bounds the length of `text`.
+/// Decodes the canonical encoding only: no padding, and trailing bits must be zero. The caller bounds the length of
+/// `text`.
 pub(crate) fn decode(text: &str, out: &mut Vec<u8>) -> Option<()> {
     for chunk in text.as_bytes().chunks(4) {
         let mut bits: u32 = 0;

@@ -114,7 +114,7 @@ impl fmt::Display for Protocol<'_> {
     }
 }
 
-// Only one text is accepted for a number: `FromStr` would also accept a plus sign and leading zeros.
+// Accepts only the canonical form: `FromStr` would also accept a plus sign and leading zeros.
 fn parse_number<T: FromStr>(text: &str) -> Result<T, Error> {
     match text.as_bytes() {
         [b'0'] | [b'1'..=b'9', ..] => text.parse().map_err(|_| Error::Value),

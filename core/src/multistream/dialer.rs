@@ -14,8 +14,8 @@ use crate::ProtocolId;
 /// any          end of stream -> Unsupported (rust-libp2p listeners refuse that way)
 /// ```
 ///
-/// Header and first proposal leave together. The listener's header may come at any time before its
-/// first answer.
+/// The header and the first proposal are sent together. The listener's header may arrive at any time before its first
+/// answer.
 #[derive(Debug)]
 pub struct Dialer {
     state: State,
@@ -47,7 +47,7 @@ enum State {
     Failed(Error),
 }
 
-/// What a message from the listener means to us.
+/// The kind of a message from the listener.
 enum Message {
     Header,
     Echo,
@@ -56,8 +56,10 @@ enum Message {
 }
 
 impl Dialer {
-    /// Proposes `protocols`, the preferred one first. Nothing is created if there is none or if there
-    /// are more than [`MAX_PROPOSALS`].
+    /// Creates a dialer that proposes `protocols` in order of preference.
+    ///
+    /// # Errors
+    /// The list is empty or has more than [`MAX_PROPOSALS`] entries.
     pub fn new(protocols: impl IntoIterator<Item = ProtocolId>) -> Result<Self, InvalidProposals> {
         let protocols: Vec<_> = protocols.into_iter().take(MAX_PROPOSALS.saturating_add(1)).collect();
         if protocols.len() > MAX_PROPOSALS {
@@ -68,20 +70,19 @@ impl Dialer {
         Ok(Self::start(first, candidates, false))
     }
 
-    /// Proposes `protocol` and nothing else, and waits for the answer. Does not allocate.
+    /// Creates a dialer that proposes only `protocol` and waits for the answer. Does not allocate.
     pub fn single(protocol: ProtocolId) -> Self {
         Self::start(protocol, Vec::new().into_iter(), false)
     }
 
-    /// Proposes `protocol` and nothing else, and lets the caller send data of the application right
-    /// behind the proposal.
+    /// Creates a dialer that proposes only `protocol` and lets the caller send data before the answer.
     ///
-    /// Saves a round trip where the listener is known to serve the protocol. If it refuses, the data
-    /// is lost and the stream of no use. Not where the data could be taken for another proposal, as that of
-    /// a stream muxer could.
+    /// This saves a round trip if the listener is known to serve the protocol. If it refuses, the data is lost and the
+    /// stream is unusable. Do not use this if the data could be mistaken for another proposal, as a stream muxer's
+    /// could.
     ///
-    /// The caller takes the output before it sends its own data (and before it ends a stream without
-    /// data), and reads the answer before it lets go of the stream, so that a go listener can send it.
+    /// The caller must send the dialer's output before its own data, or before finishing an empty stream. It must also
+    /// read the answer before dropping the stream, so that a go-libp2p listener can send it.
     pub fn optimistic(protocol: ProtocolId) -> Self {
         Self::start(protocol, Vec::new().into_iter(), true)
     }
@@ -94,11 +95,12 @@ impl Dialer {
         Self { state: State::AwaitHeader, proposed: first, candidates, optimistic, reader, outgoing }
     }
 
-    /// Reads `data` and returns how many bytes it took. It takes all, unless the negotiation ends
-    /// within `data`; the rest is the caller's.
+    /// Processes received bytes and returns the number consumed.
+    ///
+    /// Consumes all of `data` unless the negotiation ends within it. The rest belongs to the caller.
     ///
     /// # Errors
-    /// The remote broke a rule; see [`Error`] for what is left of the negotiation.
+    /// The remote violated the protocol. See [`Error`] for the resulting state.
     pub fn handle_recv(&mut self, data: &[u8]) -> Result<(usize, Progress), Error> {
         let mut taken = 0_usize;
         while let State::AwaitHeader | State::AwaitReply = self.state {
@@ -116,10 +118,10 @@ impl Dialer {
         self.progress().map(|progress| (taken, progress))
     }
 
-    /// The remote sends no more. Pass on what was received before first.
+    /// Handles the end of the remote's data. Pass in all received bytes first.
     ///
     /// # Errors
-    /// Only one that was reported before: an end instead of an answer counts as a refusal.
+    /// Only repeats an earlier error. A stream that ends without an answer counts as a refusal.
     pub fn handle_eof(&mut self) -> Result<Progress, Error> {
         if let State::AwaitHeader | State::AwaitReply = self.state {
             self.end(State::Unsupported);
@@ -127,8 +129,7 @@ impl Dialer {
         self.progress()
     }
 
-    /// Writes what is to be sent into `out`, as much as fits, and returns its length. 0 if there is
-    /// nothing to send.
+    /// Writes as much pending output as fits into `out` and returns its length, or 0 if there is none.
     #[must_use]
     pub fn poll_transmit(&mut self, out: &mut [u8]) -> usize {
         self.outgoing.poll_transmit(out)
@@ -139,12 +140,12 @@ impl Dialer {
         !self.outgoing.is_empty()
     }
 
-    /// Whether the caller may send data of the application before the answer has come.
+    /// Whether the caller can send application data before the answer arrives.
     pub fn is_optimistic(&self) -> bool {
         self.optimistic
     }
 
-    /// The current proposal: the agreed one after [`Progress::Agreed`], else the last one.
+    /// Returns the latest proposal, which is the agreed protocol after [`Progress::Agreed`].
     pub fn proposed(&self) -> &ProtocolId {
         &self.proposed
     }

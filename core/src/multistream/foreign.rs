@@ -46,7 +46,7 @@ impl FirstBytes {
         }
     }
 
-    /// Whether it is not known yet if this is libp2p, although it does not look like it.
+    /// Whether the bytes so far are not libp2p, but are too few to identify the protocol.
     pub(crate) fn is_doubtful(&self) -> bool {
         self.len < self.bytes.len() && !LIBP2P.starts_with(self.bytes.get(..self.len).unwrap_or_default())
     }

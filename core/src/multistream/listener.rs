@@ -14,13 +14,15 @@ use crate::{ProtocolId, ProtocolSet};
 /// Held           release -> as that proposal, by the protocols served now    takes no input
 /// ```
 ///
-/// The line after a `na` is a dialer in optimistic mode: what we read are not proposals but data of the
-/// application, sent in the hope of an agreement. That is no violation.
+/// The row "after a `na`" covers an optimistic dialer. The bytes after its refused proposal are application data, not
+/// further proposals, so they are not a violation.
 ///
-/// The header waits for the dialer's and then leaves with the first answer, or alone if the dialer
-/// waits for it before proposing. A listener that [holds](Self::holding) does not know yet what it will
-/// serve besides: it keeps such a proposal until it does. The dialer may have ended its side when the answer is due; if the
-/// answer cannot be written, the data behind an agreement is still good.
+/// The listener sends its header after receiving the dialer's. It goes out with the first answer, or alone if the
+/// dialer waits for it before proposing. The dialer may have finished its half by the time the answer is due. Data
+/// after an agreed proposal is valid even if the answer cannot be written.
+///
+/// A [holding](Self::holding) listener does not know all of its protocols yet, and defers unsupported proposals until
+/// it does.
 #[derive(Debug)]
 pub struct Listener {
     state: State,
@@ -37,23 +39,23 @@ pub struct Listener {
 enum State {
     AwaitHeader,
     AwaitProposal,
-    /// A proposal about which [`Listener::release`] decides.
+    /// A proposal that is deferred until [`Listener::release`].
     Held(ProtocolId),
     Agreed(ProtocolId),
     Unsupported,
     Failed(Error),
 }
 
-/// What a message from the dialer means to us.
+/// The kind of a message from the dialer.
 enum Message {
     Header,
     Served(ProtocolId),
-    /// The name, if it is one and needed.
+    /// Holds the name only if it is valid and the listener is holding.
     NotServed(Option<ProtocolId>),
 }
 
 impl Listener {
-    /// Agrees to the first proposal that is in `supported`, byte for byte.
+    /// Creates a listener that accepts the first proposal that exactly matches one of `supported`.
     pub fn new(supported: ProtocolSet) -> Self {
         Self {
             state: State::AwaitHeader,
@@ -65,22 +67,22 @@ impl Listener {
         }
     }
 
-    /// Agrees to the first proposal that is in `supported`, and keeps one that is not until
-    /// [`release`](Self::release): then [`is_held`](Self::is_held) is true and no input is taken.
+    /// Creates a listener that holds an unsupported proposal until [`release`](Self::release).
+    ///
+    /// A proposal in `supported` is accepted immediately. While one [is held](Self::is_held), no input is consumed.
     pub fn holding(supported: ProtocolSet) -> Self {
         Self { holding: true, ..Self::new(supported) }
     }
 
-    /// A proposal waits for [`release`](Self::release).
+    /// Whether a proposal is waiting for [`release`](Self::release).
     pub fn is_held(&self) -> bool {
         matches!(self.state, State::Held(_))
     }
 
-    /// From now on agrees to what is in `supported` and refuses the rest, beginning with the proposal that is
-    /// held.
+    /// Stops holding, replaces the supported protocols, and answers the held proposal if there is one.
     ///
     /// # Errors
-    /// One that was reported before.
+    /// Only repeats an earlier error.
     pub fn release(&mut self, supported: ProtocolSet) -> Result<Progress, Error> {
         self.supported = supported;
         self.holding = false;
@@ -92,12 +94,13 @@ impl Listener {
         self.progress()
     }
 
-    /// Reads `data` and returns how many bytes it took. It takes all, unless the negotiation ends
-    /// within `data`: after [`Progress::Agreed`] the rest belongs to the protocol, after
-    /// [`Progress::Unsupported`] it is worthless.
+    /// Processes received bytes and returns the number consumed.
+    ///
+    /// Consumes all of `data` unless the negotiation ends within it or a proposal [is held](Self::is_held). After
+    /// [`Progress::Agreed`], the rest belongs to the protocol. After [`Progress::Unsupported`], discard it.
     ///
     /// # Errors
-    /// The remote broke a rule; see [`Error`] for what is left of the negotiation.
+    /// The remote violated the protocol. See [`Error`] for the resulting state.
     pub fn handle_recv(&mut self, data: &[u8]) -> Result<(usize, Progress), Error> {
         let mut taken = 0_usize;
         while let State::AwaitHeader | State::AwaitProposal = self.state {
@@ -116,10 +119,10 @@ impl Listener {
         self.progress().map(|progress| (taken, progress))
     }
 
-    /// The remote sends no more. Pass on what was received before first.
+    /// Handles the end of the remote's data. Pass in all received bytes first.
     ///
     /// # Errors
-    /// The remote ended before it proposed anything, or an error that was reported before.
+    /// The remote finished before proposing anything, or the negotiation had already failed.
     pub fn handle_eof(&mut self) -> Result<Progress, Error> {
         if let State::AwaitHeader | State::AwaitProposal = self.state {
             self.fail_unless_refused(Error::UnexpectedEof);
@@ -127,8 +130,7 @@ impl Listener {
         self.progress()
     }
 
-    /// Writes what is to be sent into `out`, as much as fits, and returns its length. 0 if there is
-    /// nothing to send.
+    /// Writes as much pending output as fits into `out` and returns its length, or 0 if there is none.
     #[must_use]
     pub fn poll_transmit(&mut self, out: &mut [u8]) -> usize {
         self.outgoing.poll_transmit(out)

@@ -1,4 +1,4 @@
-//! Messages: a length, a text, a newline. [`Reader`] takes them apart, [`Outgoing`] writes them.
+//! Message framing: a length, a text and a newline. [`Reader`] parses messages and [`Outgoing`] writes them.
 
 use alloc::vec::Vec;
 
@@ -10,14 +10,14 @@ pub(super) const HEADER: &str = "/multistream/1.0.0";
 /// Text with which a listener refuses a proposal.
 pub(super) const NA: &str = "na";
 
-/// Cuts the received bytes into messages.
+/// Splits received bytes into messages.
 #[derive(Debug, Default)]
 pub(super) struct Reader {
     state: State,
     /// The body of a message that arrives in pieces; kept until the next call, because the text that
     /// `read` returned points into it.
     partial: Vec<u8>,
-    /// Bytes taken so far, with the whole body of a message whose length is known.
+    /// Bytes consumed so far. A body counts in full as soon as its length is known.
     total: usize,
 }
 
@@ -25,14 +25,14 @@ pub(super) struct Reader {
 enum State {
     #[default]
     Length,
-    /// The first byte of a length said that another follows; its seven bits.
+    /// Waiting for the second byte of a length. Holds the seven bits of the first.
     SecondLengthByte(u8),
     Body(usize),
 }
 
 impl Reader {
-    /// Takes at most one message off the front of `data`: how many bytes it took, and the text if the
-    /// message is complete. Without a text all of `data` was taken.
+    /// Reads at most one message from the front of `data`. Returns the number of bytes consumed, and the text if the
+    /// message is complete. Without a text, all of `data` was consumed.
     pub(super) fn read<'a>(&'a mut self, data: &'a [u8]) -> Result<(usize, Option<&'a str>), Error> {
         let mut rest = data;
         loop {
@@ -108,16 +108,15 @@ fn text(body: &[u8]) -> Result<&str, Error> {
     core::str::from_utf8(text).map_err(|_| Error::NotUtf8)
 }
 
-/// What waits to be sent, always in this order: the header, refusals, a name.
+/// Pending output, always in this order: the header, refusals, a name.
 ///
-/// Refusals are a number, so that a dialer whose proposals come faster than our answers leave costs
-/// nothing.
+/// Refusals are only counted, so a dialer that proposes faster than it reads costs no memory.
 #[derive(Debug, Default)]
 pub(super) struct Outgoing {
     header: bool,
     refusals: usize,
     name: Option<ProtocolId>,
-    /// Bytes of all that which are already sent.
+    /// Number of pending bytes already sent.
     sent: usize,
 }
 
@@ -130,7 +129,7 @@ impl Outgoing {
         self.refusals = self.refusals.saturating_add(1);
     }
 
-    /// A proposal or its echo. Nothing may be pushed behind it before it is sent.
+    /// Queues a proposal or its echo. Nothing else can be queued until it is sent.
     pub(super) fn push_name(&mut self, name: ProtocolId) {
         self.name = Some(name);
     }
@@ -139,7 +138,7 @@ impl Outgoing {
         !self.header && self.refusals == 0 && self.name.is_none()
     }
 
-    /// Writes as much as fits into `out`, and returns how much that is.
+    /// Writes as many bytes as fit into `out` and returns the count.
     pub(super) fn poll_transmit(&mut self, out: &mut [u8]) -> usize {
         if self.is_empty() {
             return 0;
@@ -160,7 +159,7 @@ impl Outgoing {
     }
 }
 
-/// Copies a sequence of messages but for its first `skip` bytes, until `out` is full.
+/// Copies a sequence of messages into `out` until it is full, skipping the first `skip` bytes.
 struct Writer<'a> {
     skip: usize,
     out: &'a mut [u8],
@@ -168,7 +167,7 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    /// Whether all of the message is written.
+    /// Writes a message and returns true if all of it fitted.
     fn message(&mut self, text: &str) -> bool {
         let (length, length_len) = length_prefix(text.len().saturating_add(1));
         let length = length.get(..length_len).unwrap_or_default();
@@ -188,7 +187,7 @@ impl Writer<'_> {
     }
 }
 
-/// The length as a varint and how many of its bytes count. Names are too short to need a third.
+/// Encodes `length` as a varint and returns it with its size. No name is long enough to need a third byte.
 fn length_prefix(length: usize) -> ([u8; 2], usize) {
     let [low, high, ..] = length.to_le_bytes();
     if length < 0x80 { ([low, 0], 1) } else { ([low | 0x80, high << 1 | low >> 7], 2) }

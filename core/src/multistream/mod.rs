@@ -15,7 +15,7 @@
 //! * The result is [`Progress::Agreed`], [`Progress::Unsupported`] or an [`Error`]. It is final: further calls take no
 //!   bytes and return it again.
 //!
-//! # What a hostile peer can cost
+//! # Resource limits
 //!
 //! At most one message of [`MAX_MESSAGE_LEN`] bytes is buffered, and only if it arrives in pieces. A negotiation has
 //! at most [`MAX_PROPOSALS`] proposals and [`MAX_NEGOTIATION_LEN`] bytes. Refusals that are still to be sent are
@@ -58,14 +58,14 @@ pub enum Progress {
     Pending,
     /// Both ends have agreed. Unread input belongs to this protocol.
     Agreed(ProtocolId),
-    /// The ends have no protocol in common. No rule was broken, but the stream has no use.
+    /// The ends have no protocol in common. This is not a violation, but the stream is unusable.
     Unsupported,
 }
 
-/// The rule of multistream-select that the remote broke.
+/// A violation of multistream-select by the remote.
 ///
-/// The negotiation has failed and every later input returns the same error. Output from before can still be taken, but
-/// there is no reason to send it.
+/// The negotiation has failed, and every later input returns the same error. Earlier output can still be polled but
+/// need not be sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -95,7 +95,7 @@ pub enum Error {
     HeaderRepeated,
     /// The answer is neither the proposed name nor `na`. A remote that also considers itself the dialer causes this
     /// error, unless it happens to make the same proposal.
-    #[error("the remote answered a proposal with another text")]
+    #[error("the remote sent an unexpected answer to a proposal")]
     UnexpectedMessage,
     /// The answer arrived before the proposal was sent.
     #[error("the remote answered a proposal before it was sent")]

@@ -210,7 +210,7 @@ pub enum DialFailure {
     #[error("the handshake failed: {0}")]
     Closed(CloseReason),
     /// This node does not allow the connection now: the network is banned, or a connection limit is reached.
-    #[error("not wanted by this node: {0}")]
+    #[error("denied by this node: {0}")]
     Denied(DenyReason),
 }
 
@@ -222,10 +222,10 @@ pub enum DialError {
     #[error("the peer is banned; lift the ban first")]
     Banned,
     /// No address of the peer is known outside banned networks.
-    #[error("no address of the peer is known, or all are in banned networks; add one")]
+    #[error("the peer has no known address outside banned networks; add one")]
     NoAddresses,
     /// The peer is already connected.
-    #[error("there is a connection to the peer already")]
+    #[error("the peer is already connected")]
     AlreadyConnected,
     /// The peer is this node itself.
     #[error("the peer is this node itself")]
@@ -237,7 +237,7 @@ pub enum DialError {
         other: PeerId,
     },
     /// The application handshake has just failed with this peer.
-    #[error("the handshake of the applications has just failed; try again in {left:?}")]
+    #[error("the application handshake failed recently; try again in {left:?}")]
     Cooldown {
         /// Time until the peer can be dialed again.
         left: Duration,

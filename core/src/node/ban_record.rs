@@ -60,7 +60,7 @@ pub enum BanReason {
 impl fmt::Display for BanReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Manual => "banned by hand",
+            Self::Manual => "banned manually",
             Self::Score => "misbehaved too often",
         })
     }

@@ -53,7 +53,7 @@ impl BanConfig {
 ///
 /// Remembered offences that are being restored cannot replace a ban, so for them any full list of bans counts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("the list of bans is full; lift one or raise the limit")]
+#[error("the ban list is full; lift one or raise the limit")]
 pub struct BansFull;
 
 /// A new ban.

@@ -63,7 +63,7 @@ pub enum BookError {
         peers: usize,
     },
     /// The peer has the maximum number of addresses, all from better sources or earlier in the user's list.
-    #[error("the peer has {limit} addresses already that go before this one")]
+    #[error("the peer already has {limit} addresses that rank above this one")]
     TooManyAddrs {
         /// [`BookLimits::max_addrs`].
         limit: usize,
@@ -89,7 +89,7 @@ pub enum BookError {
         addr: Multiaddr,
     },
     /// The metadata of the peer would exceed the limit on bytes.
-    #[error("the metadata of the peer would have {bytes} bytes; at most {limit} are kept")]
+    #[error("the peer's metadata would take {bytes} bytes; the limit is {limit}")]
     MetadataTooLong {
         /// Total length that the keys and values would have, in bytes.
         bytes: usize,
@@ -97,7 +97,7 @@ pub enum BookError {
         limit: usize,
     },
     /// The metadata of the peer has the maximum number of keys.
-    #[error("the metadata of the peer has {limit} keys already")]
+    #[error("the peer's metadata already has {limit} keys")]
     TooManyKeys {
         /// [`BookLimits::max_metadata_keys`].
         limit: usize,

@@ -14,7 +14,7 @@ use crate::{
 #[non_exhaustive]
 pub enum SetBackoffError {
     /// The delays are invalid.
-    #[error("invalid delays: {0}")]
+    #[error("invalid backoff: {0}")]
     Invalid(#[from] InvalidValues),
     /// The peer is not in the book; add it first.
     #[error(transparent)]

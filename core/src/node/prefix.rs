@@ -40,7 +40,7 @@ pub enum InvalidPrefix {
         max: u8,
     },
     /// The address has host bits set, so it is either a typo or a single host of the network.
-    #[error("the address has bits behind its prefix; the network is {network}")]
+    #[error("the address has host bits set; the network is {network}")]
     HostBits {
         /// The network with those bits cleared.
         network: Prefix,

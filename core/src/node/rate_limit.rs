@@ -63,10 +63,10 @@ impl RateLimits {
 #[non_exhaustive]
 pub enum Limited {
     /// The limit for its network.
-    #[error("too many from {0} in a short time")]
+    #[error("rate limit exceeded for {0}")]
     Prefix(Prefix),
     /// The overall limit.
-    #[error("too many from all networks together in a short time")]
+    #[error("overall rate limit exceeded")]
     Overall,
 }
 

@@ -122,9 +122,9 @@ impl fmt::Display for Misbehaviour {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::ProtocolViolation => "broke the protocol",
-            Self::BadSignature => "sent a signature that is not valid",
-            Self::Flood => "sent a flood without content",
-            Self::HandshakeRejected => "failed the handshake of the application",
+            Self::BadSignature => "sent an invalid signature",
+            Self::Flood => "flooded the connection with useless frames",
+            Self::HandshakeRejected => "failed the application handshake",
             Self::HandshakeTimeout => "did not finish a handshake in time",
             Self::InvalidMessage => "sent an invalid message",
         })

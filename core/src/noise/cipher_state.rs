@@ -11,17 +11,16 @@ use crate::crypto::{AeadKey, OpenFailed, Provider, TAG_LEN};
 pub(super) struct CipherState {
     provider: Arc<dyn Provider>,
     key: Zeroizing<[u8; 32]>,
-    /// The key as the provider uses it, which takes more memory: only between the first message and a
-    /// rest.
+    /// The provider's form of the key, which takes more memory. Created on first use and freed by `rest`.
     expanded: Option<Box<dyn AeadKey>>,
     nonce: u64,
 }
 
-/// The counter stands at 2^64 - 1, which Noise reserves for rekeying.
+/// The counter has reached 2^64 - 1, which Noise reserves for rekeying.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Exhausted;
 
-/// Why a message was not decrypted. The counter has not moved.
+/// Why a message was not decrypted. The counter is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum DecryptError {
     NotAuthentic,
@@ -33,7 +32,7 @@ impl CipherState {
         Self { provider, key: Zeroizing::new(*key), expanded: None, nonce: 0 }
     }
 
-    /// Frees what can be made again from the key.
+    /// Frees the expanded key, which is rebuilt on next use.
     pub(super) fn rest(&mut self) {
         self.expanded = None;
         #[cfg(septa_mutant = "nonce-lost-at-rest")]
@@ -46,7 +45,7 @@ impl CipherState {
         &**self.expanded.get_or_insert_with(|| self.provider.chacha20_poly1305(&self.key))
     }
 
-    /// Encrypts `data` in place and returns its tag; the counter moves.
+    /// Encrypts `data` in place, advances the counter and returns the tag.
     pub(super) fn encrypt(&mut self, associated: &[u8], data: &mut [u8]) -> Result<[u8; TAG_LEN], Exhausted> {
         let next = self.nonce.checked_add(1).ok_or(Exhausted)?;
         let nonce = nonce_bytes(self.nonce);
@@ -55,7 +54,7 @@ impl CipherState {
         Ok(tag)
     }
 
-    /// Decrypts `data` in place; the counter moves only if the tag is right.
+    /// Decrypts `data` in place. Advances the counter only if the tag is valid.
     pub(super) fn decrypt(
         &mut self,
         associated: &[u8],

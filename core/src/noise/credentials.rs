@@ -1,4 +1,4 @@
-//! What a node shows in every handshake: a static key and its identity's signature over it.
+//! The static key and identity signature that a node presents in every handshake.
 
 use alloc::{sync::Arc, vec::Vec};
 use core::fmt;
@@ -8,22 +8,22 @@ use zeroize::ZeroizeOnDrop;
 use super::{Error, KeyLog, keys::KeyPair, payload};
 use crate::{Identity, PeerId, ProtocolId, PublicKey, Seed, crypto::Provider};
 
-/// Bytes that an identity signs to claim a static key.
+/// Length of the message that an identity signs to claim a static key, in bytes.
 pub const STATIC_KEY_SIGNING_LEN: usize = 56;
 
-/// An X25519 key that lasts as long as its [`Credentials`]. Make a new one with each process; never store it.
+/// An X25519 key that lives as long as its [`Credentials`]. Generate one per process; never store it.
 pub struct StaticKey {
     pair: KeyPair,
     provider: Arc<dyn Provider>,
 }
 
 impl StaticKey {
-    /// A new key. The same seed gives the same key.
+    /// Generates a key. The same seed gives the same key.
     pub fn generate(provider: Arc<dyn Provider>, seed: Seed) -> Self {
         Self { pair: KeyPair::generate(&*provider, seed), provider }
     }
 
-    /// What the node's identity must sign: `noise-libp2p-static-key:` and the public key.
+    /// Returns the message for the identity to sign: `noise-libp2p-static-key:` and the public key.
     pub fn signing_input(&self) -> [u8; STATIC_KEY_SIGNING_LEN] {
         signing_input(self.pair.public())
     }
@@ -34,7 +34,7 @@ impl StaticKey {
     }
 }
 
-/// A static key and the proof of whose it is. Built once per node and shared by its connections.
+/// A static key signed by a node's identity. Built once per node and shared by its connections.
 ///
 /// Debug output shows the peer id and nothing else.
 pub struct Credentials {
@@ -46,44 +46,44 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// Makes a static key from `seed` and signs it with `identity`.
+    /// Generates a static key from `seed` and signs it with `identity`.
     pub fn new(identity: &Identity, provider: Arc<dyn Provider>, seed: Seed) -> Self {
         Self::sign(StaticKey::generate(provider, seed), identity)
     }
 
-    /// Takes a signature that was made elsewhere, such as in a hardware key, over
-    /// [`StaticKey::signing_input`].
+    /// Creates credentials from an external signature, for example from a hardware key.
+    ///
+    /// The signature must cover [`StaticKey::signing_input`].
     ///
     /// # Errors
-    /// [`Error::BadSignature`] if `public_key` did not sign this static key, which is then lost.
+    /// [`Error::BadSignature`] if the signature does not verify with `public_key`. The static key is dropped.
     pub fn from_signature(static_key: StaticKey, public_key: PublicKey, signature: &[u8]) -> Result<Self, Error> {
         public_key.verify(&static_key.signing_input(), signature).map_err(|_| Error::BadSignature)?;
         let peer_id = public_key.peer_id();
         Ok(Self { static_key, public_key, peer_id, signature: signature.to_vec(), key_log: None })
     }
 
-    /// Tells `log` the keys of every connection made with these credentials.
+    /// Passes the keys of every connection that uses these credentials to `log`.
     ///
-    /// Dangerous: whoever reads the log can read everything that these connections have carried, and nothing
-    /// shows the peer that it is kept. For debugging a protocol on the wire, and for nothing else. Without
-    /// this call no key leaves the library.
+    /// This is dangerous: the log is enough to decrypt all traffic of these connections, and the peer cannot tell that
+    /// it exists. Use it only to debug a protocol on the wire. Without this call, no key leaves the library.
     #[must_use]
     pub fn dangerous_key_log(mut self, log: Arc<dyn KeyLog>) -> Self {
         self.key_log = Some(log);
         self
     }
 
-    /// The peer id that handshakes with these credentials prove.
+    /// Returns the peer id that these credentials authenticate.
     pub fn peer_id(&self) -> PeerId {
         self.peer_id
     }
 
-    /// The identity's public key.
+    /// Returns the identity's public key.
     pub fn public_key(&self) -> &PublicKey {
         &self.public_key
     }
 
-    /// The cryptography that handshakes with these credentials use.
+    /// Returns the cryptography provider used for handshakes with these credentials.
     pub fn provider(&self) -> &Arc<dyn Provider> {
         &self.static_key.provider
     }
@@ -102,13 +102,13 @@ impl Credentials {
         &self.static_key.pair
     }
 
-    /// The payload of a handshake message that says no more than other implementations do.
+    /// Encodes the handshake payload without Septa's extension.
     #[cfg(test)]
     pub(super) fn payload<'m>(&self, muxers: impl IntoIterator<Item = &'m ProtocolId>) -> Vec<u8> {
         self.payload_with(muxers, false)
     }
 
-    /// The payload of our handshake message.
+    /// Encodes this end's handshake payload.
     pub(super) fn payload_with<'m>(
         &self,
         muxers: impl IntoIterator<Item = &'m ProtocolId>,
@@ -134,7 +134,7 @@ impl fmt::Debug for Credentials {
     }
 }
 
-/// What an identity signs to claim `static_key` (noise-libp2p, static key authentication).
+/// Returns the message that an identity signs to claim `static_key` (noise-libp2p, static key authentication).
 pub(super) fn signing_input(static_key: &[u8; 32]) -> [u8; STATIC_KEY_SIGNING_LEN] {
     let mut input = [0; STATIC_KEY_SIGNING_LEN];
     for (to, from) in input.iter_mut().zip(SIGNING_PREFIX.iter().chain(static_key)) {

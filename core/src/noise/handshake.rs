@@ -1,4 +1,4 @@
-//! The handshake as libp2p does it: framing, identities, early muxer negotiation.
+//! The libp2p layer of the handshake: framing, identities and early muxer negotiation.
 
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use core::mem;
@@ -18,50 +18,49 @@ use crate::{ExpectedPeer, PeerId, ProtocolId, PublicKey, Seed};
 
 /// One end of a handshake in progress.
 ///
-/// Pass what arrives to [`handle_recv`](Self::handle_recv), send what
-/// [`poll_transmit`](Self::poll_transmit) gives, and call [`finish`](Self::finish) once
-/// [`is_finished`](Self::is_finished). There is no timer inside: the caller drops a handshake that
-/// takes too long, which wipes it.
+/// Pass received bytes to [`handle_recv`](Self::handle_recv) and send the output of
+/// [`poll_transmit`](Self::poll_transmit). Call [`finish`](Self::finish) once [`is_finished`](Self::is_finished)
+/// returns true. There is no built-in timeout: drop a handshake that takes too long, which also wipes its secrets.
 ///
-/// | role | state | input | then |
+/// | role | state | input | result |
 /// |---|---|---|---|
-/// | initiator | message 1 waits to be sent | message 2, genuine, from the expected peer | message 3 waits, finished |
-/// | responder | nothing to send | message 1 | message 2 waits |
-/// | responder | message 2 sent | message 3, genuine, from the expected peer | finished |
-/// | either | any | anything else | failed for good |
+/// | initiator | message 1 queued | valid message 2 from the expected peer | message 3 queued, finished |
+/// | responder | nothing to send | message 1 | message 2 queued |
+/// | responder | message 2 sent | valid message 3 from the expected peer | finished |
+/// | either | any | anything else | failed permanently |
 #[derive(Debug)]
 pub struct Handshake {
     credentials: Arc<Credentials>,
     expected: ExpectedPeer,
     muxers: Vec<ProtocolId>,
-    /// What the peer is told about this end.
+    /// Whether to announce the early-end extension to the peer.
     takes_early_end: bool,
     state: State,
-    /// The bytes so far of the message being received, its length included.
+    /// The partly received message, including its length prefix.
     incoming: Vec<u8>,
     outgoing: Vec<u8>,
-    /// How much of `outgoing` was handed out.
+    /// Number of bytes of `outgoing` already passed to the caller.
     transmitted: usize,
 }
 
-/// What a handshake leads to.
+/// The result of a successful handshake.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Finished {
-    /// Who the peer has proved to be.
+    /// The authenticated peer.
     pub peer: PeerId,
-    /// The key that proves it.
+    /// The peer's identity key.
     pub public_key: PublicKey,
-    /// The same on both ends and different for every handshake: a channel binding.
+    /// The channel binding: equal at both ends and unique to this handshake.
     pub handshake_hash: [u8; 32],
-    /// The muxer agreed on early, which both ends use at once; `None` to negotiate one with
+    /// The muxer agreed during the handshake, which both ends use immediately. If `None`, negotiate one with
     /// multistream-select.
     pub muxer: Option<ProtocolId>,
     /// Whether the peer can handle a stream that ends before its protocol is agreed. Septa can.
     pub takes_early_end: bool,
-    /// Encrypts what this end sends.
+    /// Encrypts outgoing records.
     pub sealer: Sealer,
-    /// Decrypts what this end receives.
+    /// Decrypts incoming records.
     pub opener: Opener,
 }
 
@@ -85,37 +84,39 @@ struct Verified {
 }
 
 impl Handshake {
-    /// The dialing end. Message 1 is ready to be sent.
+    /// Starts a handshake as the dialer. Message 1 is ready to send.
     ///
-    /// `muxers` are offered for early negotiation in this order, the first [`MAX_MUXERS_SENT`] of
-    /// them; with none, or if the peer offers none, multistream-select must run afterwards. Offer
-    /// one only: js-libp2p walks the responder's list where everybody else walks the initiator's.
+    /// The first [`MAX_MUXERS_SENT`] of `muxers` are offered for early negotiation, in order. If either end offers
+    /// none, multistream-select must run afterwards. Offer only one: js-libp2p picks by the responder's order, while
+    /// all other implementations pick by the initiator's.
     pub fn initiator(credentials: Arc<Credentials>, expected: ExpectedPeer, muxers: &[ProtocolId], seed: Seed) -> Self {
         let ephemeral = KeyPair::generate(&**credentials.provider(), seed);
         Self::initiator_with(credentials, expected, muxers, ephemeral)
     }
 
-    /// The accepting end. `muxers` as for [`initiator`](Self::initiator).
+    /// Starts a handshake as the listener. See [`initiator`](Self::initiator) for `muxers`.
     pub fn responder(credentials: Arc<Credentials>, expected: ExpectedPeer, muxers: &[ProtocolId], seed: Seed) -> Self {
         let ephemeral = KeyPair::generate(&**credentials.provider(), seed);
         Self::responder_with(credentials, expected, muxers, ephemeral)
     }
 
-    /// Tells the peer that this end can handle a stream that ends before its protocol is agreed. Others ignore it.
+    /// Announces that this end can handle a stream that ends before its protocol is agreed.
+    ///
+    /// Other implementations ignore this extension.
     #[must_use]
     pub fn taking_early_end(mut self) -> Self {
         self.takes_early_end = true;
         self
     }
 
-    /// Takes handshake messages off the front of `data`, cut anywhere, and returns how many bytes.
+    /// Processes received bytes, which can be split anywhere, and returns the number consumed.
     ///
-    /// Never takes a byte past the last handshake message: those belong to the [`Opener`]. Keeps at
-    /// most one message of [`MAX_PAYLOAD_LEN`] and a hundred bytes, and stores no more than arrives.
+    /// Bytes after the last handshake message are not consumed; they belong to the [`Opener`]. Buffers at most one
+    /// message ([`MAX_PAYLOAD_LEN`] plus 100 bytes), and only as its bytes arrive.
     ///
     /// # Errors
-    /// The peer broke a rule or is not the one expected. The handshake is over: waiting output is
-    /// dropped, secrets are wiped, and every later call returns the same error.
+    /// The peer violated the protocol or is not the expected one. The handshake has failed: pending output is dropped,
+    /// secrets are wiped, and every later call returns the same error.
     pub fn handle_recv(&mut self, data: &[u8]) -> Result<usize, Error> {
         if let State::Failed(error) = &self.state {
             return Err(error.clone());
@@ -123,7 +124,7 @@ impl Handshake {
         self.receive(data).inspect_err(|error| self.fail(error.clone()))
     }
 
-    /// Writes waiting output to the front of `out`, as much as fits, and returns how many bytes.
+    /// Writes as much pending output as fits into `out` and returns its length.
     #[must_use]
     pub fn poll_transmit(&mut self, out: &mut [u8]) -> usize {
         let waiting = self.outgoing.get(self.transmitted..).unwrap_or_default();
@@ -144,13 +145,12 @@ impl Handshake {
         self.transmitted < self.outgoing.len()
     }
 
-    /// Whether [`finish`](Self::finish) would succeed: the last message was received, and everything
-    /// to be sent was handed out by [`poll_transmit`](Self::poll_transmit).
+    /// Whether [`finish`](Self::finish) would succeed: all messages are received and all output is polled.
     pub fn is_finished(&self) -> bool {
         matches!(self.state, State::Finished(_)) && !self.wants_transmit()
     }
 
-    /// The result, or this handshake back if it is not [finished](Self::is_finished).
+    /// Returns the result, or the handshake itself if it is not [finished](Self::is_finished).
     #[expect(clippy::result_large_err, reason = "the error is the caller's own value, handed back")]
     pub fn finish(self) -> Result<Finished, Self> {
         if self.wants_transmit() {
@@ -254,16 +254,16 @@ impl Handshake {
         }
     }
 
-    /// The one place where the state changes, but for [`fail`](Self::fail).
+    /// Processes one message. Apart from [`fail`](Self::fail), only this function changes the state.
     fn advance(&mut self, message: &mut [u8]) -> Result<(), Error> {
-        // Stands only while a step that may fail runs: the caller replaces it by the true reason.
+        // A placeholder while the step runs. On failure, the caller replaces it with the real error.
         let state = mem::replace(&mut self.state, State::Failed(Error::Decrypt));
         self.state = match state {
             State::AwaitMessage1(start) => self.answer(start, message)?,
             State::AwaitMessage2(waiting) => {
                 let (verifying, remote) = waiting.read_message_2(message)?;
                 let peer = self.verify(&remote, |list, ours| list.choose_as_initiator(ours))?;
-                self.introduce_ourselves(verifying, peer)?
+                self.write_message_3(verifying, peer)?
             }
             State::AwaitMessage3(waiting) => {
                 let (keys, remote) = waiting.read_message_3(message)?;
@@ -276,7 +276,7 @@ impl Handshake {
         Ok(())
     }
 
-    /// Message 1 arrived: write message 2.
+    /// Reads message 1 and writes message 2.
     fn answer(&mut self, start: ResponderStart, message: &mut [u8]) -> Result<State, Error> {
         let (answering, payload) = start.read_message_1(message)?;
         if !payload.is_empty() {
@@ -288,11 +288,11 @@ impl Handshake {
             .map(State::AwaitMessage3)
     }
 
-    /// The responder is the one we want: write message 3.
+    /// Writes message 3 after the responder has been verified.
     ///
-    /// Not before: it shows who we are, and an impostor has no right to know.
-    fn introduce_ourselves(&mut self, verifying: InitiatorVerifying, peer: Verified) -> Result<State, Error> {
-        // Once a muxer is agreed on it alone is listed, so that no reading of our list can differ.
+    /// The message reveals this node's identity, which an impostor must not learn.
+    fn write_message_3(&mut self, verifying: InitiatorVerifying, peer: Verified) -> Result<State, Error> {
+        // List only the agreed muxer, so that the responder cannot pick a different one.
         let ours = match &peer.muxer {
             Some(agreed) => self.credentials.payload_with([agreed], self.takes_early_end),
             None => self.credentials.payload_with(&self.muxers, self.takes_early_end),
@@ -303,7 +303,7 @@ impl Handshake {
         Ok(peer.finished(keys.handshake_hash, Sealer::new(from_initiator), Opener::new(from_responder)))
     }
 
-    /// The ciphers of the initiator and of the responder. If there is a key log, this is where it learns the keys.
+    /// Creates the initiator's and the responder's cipher, and passes the keys to the key log if there is one.
     fn ciphers(&self, keys: &TransportKeys) -> [CipherState; 2] {
         if let Some(log) = self.credentials.key_log() {
             log.log(keys);
@@ -312,7 +312,7 @@ impl Handshake {
             .map(|key| CipherState::new(self.credentials.provider().clone(), key))
     }
 
-    /// Checks who sent `remote`. Its extensions count only once its signature is known to be good.
+    /// Authenticates the sender of `remote`. Its extensions are used only after the signature is verified.
     fn verify(
         &self,
         remote: &Remote<'_>,
@@ -348,7 +348,7 @@ impl Verified {
     }
 }
 
-// All that is secret in a handshake is in one of its states or in the shared credentials.
+// All secrets of a handshake are in its state or in the shared credentials.
 impl ZeroizeOnDrop for Handshake
 where
     Credentials: ZeroizeOnDrop,
@@ -365,7 +365,7 @@ where
 {
 }
 
-/// Appends one message to `out` with its length in front.
+/// Appends one length-prefixed message to `out`.
 pub(super) fn write_framed<T>(
     out: &mut Vec<u8>,
     write: impl FnOnce(&mut Vec<u8>) -> Result<T, Error>,

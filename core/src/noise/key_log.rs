@@ -1,4 +1,4 @@
-//! The keys of connections, for who must read what was captured.
+//! Exports connection keys for decrypting packet captures.
 
 use alloc::sync::Arc;
 use core::{fmt, str::FromStr};
@@ -8,40 +8,39 @@ use zeroize::{Zeroize, ZeroizeOnDrop};
 use super::{Opener, cipher_state::CipherState};
 use crate::crypto::Provider;
 
-/// Is told the keys of every connection; see [`Credentials::dangerous_key_log`](super::Credentials::dangerous_key_log).
+/// Receives connection keys; see [`Credentials::dangerous_key_log`](super::Credentials::dangerous_key_log).
 ///
-/// Called once for each end that has come to the end of a handshake, before its first record. The dialer gets
-/// there before the listener, which may still refuse it. Core writes to no file:
-/// what becomes of the keys is up to the implementation.
+/// Each end calls it once, after completing its handshake and before its first record. The dialer completes first, so
+/// the listener may still refuse a logged connection. The core writes no files; the implementation decides where the
+/// keys go.
 pub trait KeyLog: Send + Sync {
-    /// Takes down the keys of one connection.
+    /// Records the keys of one connection.
     fn log(&self, keys: &TransportKeys);
 }
 
-/// The two keys of one connection: all that is needed to read what both ends have said.
+/// The two keys of a connection, which are enough to decrypt both directions.
 ///
-/// Its text, as [`Display`](fmt::Display) writes and [`FromStr`] reads it, is one line of four words:
+/// The text form, used by [`Display`](fmt::Display) and [`FromStr`], is one line of four fields:
 ///
 /// ```text
 /// NOISE_XX_25519_ChaChaPoly_SHA256 HASH KEY KEY
 /// ```
 ///
-/// The words behind the label are 32 bytes in hex each: the handshake hash, the key of what the initiator
-/// sends, the key of what the responder sends. The hash names the connection: it is SHA-256 over what anybody
-/// has seen of the handshake, so that a reader can compute it from a capture without any key. Debug output
-/// shows nothing but the hash.
+/// The label is followed by the handshake hash, the initiator's sending key and the responder's sending key, each as 32
+/// bytes in hex. The hash identifies the connection. It is a SHA-256 hash of the handshake as seen on the wire, so it
+/// can be computed from a capture without any key. `Debug` shows only the hash.
 #[derive(Clone, PartialEq, Eq, Zeroize, ZeroizeOnDrop)]
 pub struct TransportKeys {
-    /// The same on both ends and different for every handshake.
+    /// The handshake hash: equal at both ends and unique to this connection.
     pub handshake_hash: [u8; 32],
-    /// The ChaCha20-Poly1305 key of what the initiator sends, the end that dialed.
+    /// The ChaCha20-Poly1305 key for data from the initiator (the dialer).
     pub initiator_to_responder: [u8; 32],
-    /// The key of what the responder sends.
+    /// The ChaCha20-Poly1305 key for data from the responder.
     pub responder_to_initiator: [u8; 32],
 }
 
 impl TransportKeys {
-    /// What opens the records of the initiator and of the responder, from the first one on.
+    /// Returns openers for the initiator's and the responder's records, starting at the first record.
     pub fn openers(&self, provider: &Arc<dyn Provider>) -> [Opener; 2] {
         [&self.initiator_to_responder, &self.responder_to_initiator]
             .map(|key| Opener::new(CipherState::new(provider.clone(), key)))
@@ -61,13 +60,13 @@ impl fmt::Display for TransportKeys {
 
 /// The text is not a line of a key log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("not a line of a Noise key log: the label {LABEL} and three words of 64 hex digits")]
+#[error("not a line of a Noise key log: expected the label {LABEL} and three fields of 64 hex digits")]
 pub struct InvalidKeyLogLine;
 
 impl FromStr for TransportKeys {
     type Err = InvalidKeyLogLine;
 
-    /// Takes the line without its end. Space around it is passed over, and so is the case of the digits.
+    /// Parses one line. Ignores surrounding white space and the case of hex digits.
     fn from_str(line: &str) -> Result<Self, InvalidKeyLogLine> {
         let mut words = line.split_ascii_whitespace();
         if words.next() != Some(LABEL) {

@@ -11,7 +11,7 @@ use crate::{
     crypto::{Provider, X25519Key},
 };
 
-/// What X25519 gives: an input of the key derivation, never a key itself.
+/// The output of X25519. Used only as input to key derivation, never as a key.
 pub(super) type SharedSecret = Zeroizing<[u8; 32]>;
 
 /// An X25519 secret, static or ephemeral, with its public key.
@@ -45,7 +45,7 @@ impl KeyPair {
     /// not depend on our key (RFC 7748, section 6.1).
     pub(super) fn agree(&self, remote: &[u8; 32]) -> Result<SharedSecret, Error> {
         let shared = self.0.agree(remote);
-        // Looks at every byte, so that the time taken says nothing about a good secret.
+        // Reads every byte, so that timing reveals nothing about a valid secret.
         if shared.iter().fold(0, |all, byte| all | byte) == 0 { Err(Error::ZeroDh) } else { Ok(shared) }
     }
 }

@@ -1,9 +1,9 @@
 //! noise-libp2p: `Noise_XX_25519_ChaChaPoly_SHA256`, libp2p identities and early muxer negotiation.
 //!
-//! Build [`Credentials`] once per node. Make a [`Handshake`] per connection and move bytes with
+//! Build [`Credentials`] once per node and a [`Handshake`] per connection. Exchange bytes through
 //! [`handle_recv`](Handshake::handle_recv) and [`poll_transmit`](Handshake::poll_transmit) until
-//! [`finish`](Handshake::finish) gives [`Finished`]: who the peer is, a [`Sealer`] for what is sent and
-//! an [`Opener`] for what is received.
+//! [`finish`](Handshake::finish) returns [`Finished`]. That holds the peer's identity, a [`Sealer`] for outgoing
+//! records and an [`Opener`] for incoming ones.
 //!
 //! ```
 //! # use std::sync::Arc;
@@ -34,9 +34,11 @@
 //! # Ok::<(), septa_core::noise::Error>(())
 //! ```
 //!
-//! What it guards, beyond the Noise specification: the responder's identity is verified before the
-//! initiator shows its own, an all-zero Diffie-Hellman result is refused, and no more than one
-//! handshake message is ever buffered.
+//! The implementation adds three guarantees to the Noise specification:
+//!
+//! * The initiator verifies the responder's identity before revealing its own.
+//! * An all-zero Diffie-Hellman result is rejected.
+//! * At most one handshake message is buffered.
 
 mod cipher_state;
 mod credentials;
@@ -50,7 +52,7 @@ pub(crate) mod scripted;
 mod symmetric_state;
 mod xx;
 
-// Every test runs with every provider. `Tested` is the one that it runs with.
+// Every test runs once per provider. `Tested` names the provider under test.
 #[cfg(test)]
 #[path = "."]
 mod with_rust_crypto {
@@ -84,29 +86,29 @@ use crate::{PeerId, ProtocolId, identity, protobuf};
 /// The protocol's name in multistream-select.
 pub const PROTOCOL: ProtocolId = ProtocolId::from_static("/noise");
 
-/// The handshake or a record was refused.
+/// Why a handshake or a record was rejected.
 ///
-/// Each is the end of the connection, except [`RecordIncomplete`](Self::RecordIncomplete): secrets
-/// are wiped, output that was still waiting is dropped, and every later call returns the same error.
+/// Every error except [`RecordIncomplete`](Self::RecordIncomplete) is fatal to the connection. Secrets are wiped,
+/// pending output is dropped, and every later call returns the same error.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// A handshake message is too short for the keys and tags it must hold.
     #[error("a handshake message is too short")]
     MessageTooShort,
-    /// A handshake message announces a payload over [`MAX_PAYLOAD_LEN`]. Refused from its length, before any of it is stored.
+    /// A handshake message announces a payload over [`MAX_PAYLOAD_LEN`]. Detected before any of it is stored.
     #[error("a handshake payload is larger than {MAX_PAYLOAD_LEN} bytes")]
     PayloadTooLarge,
-    /// The first message carries a payload, which nothing would protect.
+    /// The first message carries a payload, which would be neither encrypted nor authenticated.
     #[error("the first handshake message carries a payload")]
     UnexpectedPayload,
-    /// A message or record is not authentic: it was altered, or the peer does not hold its keys.
+    /// A message or record failed authentication: it was altered, or the peer has the wrong keys.
     #[error("a message is not authentic")]
     Decrypt,
-    /// A key of the peer is a point of small order, so that the shared secret would be known to all.
+    /// One of the peer's keys is a point of small order, which would make the shared secret predictable.
     #[error("the peer's Diffie-Hellman key is of small order")]
     ZeroDh,
-    /// The handshake payload is not the protobuf message it must be.
+    /// The handshake payload is not a valid protobuf message of the expected form.
     #[error("the handshake payload is malformed: {0}")]
     MalformedPayload(protobuf::Error),
     /// The handshake payload has no identity key.
@@ -121,12 +123,12 @@ pub enum Error {
     /// The identity key did not sign the static key of this handshake.
     #[error("the identity's signature of the static key is not valid")]
     BadSignature,
-    /// The peer has proved an identity, but not the one that was asked for.
+    /// The peer authenticated with a different identity than expected.
     #[error("expected peer {expected}, found {found}")]
     WrongPeer {
-        /// Whom this end wanted.
+        /// The expected peer.
         expected: PeerId,
-        /// Who answered.
+        /// The peer that answered.
         found: PeerId,
     },
     /// The peer lists more than [`MAX_MUXERS_RECEIVED`] muxers.
@@ -141,12 +143,12 @@ pub enum Error {
     /// All 2^64 - 1 nonces of the receiving key are used.
     #[error("the receiving key has no nonce left")]
     NonceExhausted,
-    /// The caller passed something else than exactly one whole record. Nothing has changed.
+    /// The caller's buffer is not exactly one whole record. The state is unchanged.
     #[error("the buffer is not exactly one record")]
     RecordIncomplete,
 }
 
-// Whatever holds a secret wipes it; a type that stops doing so does not compile.
+// Checks at compile time that every type that holds a secret wipes it on drop.
 const _: () = {
     const fn wipes<T: ZeroizeOnDrop + ?Sized>() {}
     wipes::<dyn crate::crypto::AeadKey>();

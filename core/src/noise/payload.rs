@@ -10,19 +10,19 @@ use crate::{
 
 /// Largest handshake payload accepted, in bytes.
 ///
-/// An RSA-4096 identity takes 1.1 KiB. Stops strangers from making each half-open handshake hold 64 KiB.
+/// Stops an attacker from making each half-open handshake hold 64 KiB. An RSA-4096 identity needs 1.1 KiB.
 pub const MAX_PAYLOAD_LEN: usize = 16 * 1024;
 
-/// Most muxers of our own that are offered; the rest of a longer list is left out.
+/// Maximum number of muxers that this end offers. A longer list is truncated.
 pub const MAX_MUXERS_SENT: usize = 32;
 
-/// Most muxers a peer may list.
+/// Maximum number of muxers that a peer can offer.
 ///
-/// go-libp2p treats a longer list as none at all and then speaks another protocol than a peer that
-/// does not, so that no reading of such a list is safe; it also costs a comparison per entry.
+/// go-libp2p treats a longer list as empty, so implementations would disagree on the next protocol and no
+/// interpretation is safe. Each entry also costs a comparison.
 pub const MAX_MUXERS_RECEIVED: usize = 100;
 
-/// The parts of a payload, none of which is believed yet.
+/// A decoded payload that has not been verified yet.
 #[derive(Debug)]
 pub(super) struct Payload<'a> {
     pub(super) identity_key: &'a [u8],
@@ -40,15 +40,14 @@ pub(super) struct MuxerList<'a> {
 }
 
 impl<'a> Payload<'a> {
-    /// Unknown fields are passed over, and the last of a repeated field counts (proto3). Field 3 was
-    /// used by an older revision and is unknown now.
+    /// Skips unknown fields, including the obsolete field 3. The last occurrence of a field wins (proto3).
     pub(super) fn decode(message: &'a [u8]) -> Result<Self, Error> {
         let (mut identity_key, mut signature, mut muxers) = (None, None, MuxerList::default());
         for field in Reader::new(message) {
             match field.map_err(Error::MalformedPayload)? {
                 (IDENTITY_KEY, value) => identity_key = Some(value.bytes().map_err(Error::MalformedPayload)?),
                 (IDENTITY_SIG, value) => signature = Some(value.bytes().map_err(Error::MalformedPayload)?),
-                // A repeated sub-message merges, so its lists join.
+                // Repeated sub-messages merge, so their lists are concatenated.
                 (EXTENSIONS, value) => muxers.read_extensions(value.bytes().map_err(Error::MalformedPayload)?)?,
                 _ => {}
             }
@@ -80,7 +79,7 @@ impl<'a> MuxerList<'a> {
         Ok(())
     }
 
-    /// Whether the peer takes the end of a stream together with its first data.
+    /// Whether the peer can handle the end of a stream together with its first data.
     pub(super) fn takes_early_end(&self) -> bool {
         self.takes_early_end
     }
@@ -116,7 +115,7 @@ impl<'a> MuxerList<'a> {
     }
 }
 
-/// The payload that introduces us.
+/// Encodes this end's handshake payload.
 pub(super) fn encode<'m>(
     identity_key: &[u8],
     signature: &[u8],
@@ -142,9 +141,9 @@ pub(super) fn encode<'m>(
 const IDENTITY_KEY: u32 = 1;
 const IDENTITY_SIG: u32 = 2;
 const EXTENSIONS: u32 = 4;
-// Of `NoiseExtensions`; 1 holds the WebTransport certificate hashes.
+// Fields of `NoiseExtensions`. Field 1 holds the WebTransport certificate hashes.
 const STREAM_MUXERS: u32 = 2;
-/// An extension of Septa: the sender can handle a stream that ends before its protocol is agreed. Handlers of js-libp2p
-/// never return then, so others have to wait for the answer, which costs a round trip for each short question. Numbers
-/// above 1024 are free for such use (noise-libp2p, noise extensions).
+/// A Septa extension: the sender can handle a stream that ends before its protocol is agreed. js-libp2p handlers hang
+/// in that case, so without this flag a dialer waits for the answer, which costs a round trip per short request. Field
+/// numbers above 1024 are free for such use (noise-libp2p, noise extensions).
 const EARLY_END: u32 = 1057;

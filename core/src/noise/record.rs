@@ -7,43 +7,43 @@ use zeroize::ZeroizeOnDrop;
 use super::{Error, cipher_state::CipherState};
 use crate::crypto::TAG_LEN;
 
-/// Bytes of the length in front of a record.
+/// Size of a record's length prefix, in bytes.
 pub const RECORD_HEADER_LEN: usize = 2;
-/// Bytes that a record is longer than its plaintext: the length and the tag.
+/// Bytes that a record adds to its plaintext: the length prefix and the tag.
 pub const RECORD_OVERHEAD: usize = RECORD_HEADER_LEN + TAG_LEN;
-/// Most plaintext of one record, in bytes.
+/// Maximum plaintext length of one record, in bytes.
 pub const MAX_RECORD_PLAINTEXT: usize = 65_519;
-/// Most bytes of one record with its header.
+/// Maximum length of one record including its header, in bytes.
 pub const MAX_RECORD_LEN: usize = MAX_RECORD_PLAINTEXT + RECORD_OVERHEAD;
 
-/// Encrypts what this end sends. Independent of the [`Opener`]: the two may live on different threads.
+/// Encrypts outgoing records. Independent of the [`Opener`], so the two can run on different threads.
 #[derive(Debug)]
 pub struct Sealer(CipherState);
 
-/// Decrypts what this end receives.
+/// Decrypts incoming records.
 ///
-/// After a record that was refused the key is gone and every call returns the same error: a stream
-/// with a gap cannot be read on.
+/// Once a record is rejected, the key is wiped and every call returns the same error, because a stream cannot continue
+/// after a gap.
 #[derive(Debug)]
 pub struct Opener(Result<CipherState, Box<Error>>);
 
-/// A record was not sealed. The buffer and the [`Sealer`] are as before the call.
+/// Why a record was not sealed. The buffer and the [`Sealer`] are unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SealError {
     /// All 2^64 - 1 nonces of the key are used. The connection must close; nothing can be sent any more.
     #[error("the sending key has no nonce left")]
     NonceExhausted,
-    /// More plaintext than [`MAX_RECORD_PLAINTEXT`].
+    /// The plaintext is longer than [`MAX_RECORD_PLAINTEXT`].
     #[error("{len} bytes do not fit one record, which holds {MAX_RECORD_PLAINTEXT}")]
     PlaintextTooLong {
-        /// Bytes of plaintext asked for.
+        /// The length of the plaintext in bytes.
         len: usize,
     },
-    /// The buffer is shorter than the plaintext and [`RECORD_OVERHEAD`].
+    /// The buffer is shorter than the plaintext plus [`RECORD_OVERHEAD`].
     #[error("the record needs a buffer of {needed} bytes")]
     BufferTooShort {
-        /// Bytes that the sealed record takes.
+        /// The length of the sealed record in bytes.
         needed: usize,
     },
 }
@@ -53,16 +53,17 @@ impl Sealer {
         Self(cipher)
     }
 
-    /// Frees what the provider made of the key until the next record: with AWS-LC more than half a KiB. For
-    /// connections that are idle.
+    /// Frees the provider's expanded key until the next record.
+    ///
+    /// Meant for idle connections. With AWS-LC, it saves more than 512 bytes.
     pub fn rest(&mut self) {
         self.0.rest();
     }
 
     /// Seals `record[2..2 + len]` in place and returns how many bytes of `record` to send.
     ///
-    /// On return they hold the length, the ciphertext and the tag: `len + RECORD_OVERHEAD` bytes.
-    /// `len` may be 0. A receiver may not give record boundaries a meaning.
+    /// Those `len + RECORD_OVERHEAD` bytes hold the length prefix, the ciphertext and the tag. `len` can be 0. A
+    /// receiver must not attach meaning to record boundaries.
     pub fn seal_in_place(&mut self, record: &mut [u8], len: usize) -> Result<usize, SealError> {
         if len > MAX_RECORD_PLAINTEXT {
             return Err(SealError::PlaintextTooLong { len });
@@ -89,7 +90,7 @@ impl Opener {
         Self(Ok(cipher))
     }
 
-    /// Frees what the provider made of the key until the next record, as [`Sealer::rest`] does.
+    /// Frees the provider's expanded key until the next record, like [`Sealer::rest`].
     pub fn rest(&mut self) {
         if let Ok(cipher) = &mut self.0 {
             cipher.rest();
@@ -98,12 +99,12 @@ impl Opener {
 
     /// Opens one whole record with its 2-byte length, in place, and returns its plaintext.
     ///
-    /// The plaintext may be empty, which means nothing and is not the end of the stream.
+    /// The plaintext may be empty. That does not signal the end of the stream.
     ///
     /// # Errors
-    /// [`Error::RecordIncomplete`] if `record` is not exactly one record: the caller's mistake, and
-    /// nothing has changed. Any other error is the remote's or an attacker's doing: the nonce has
-    /// not moved, the key is wiped, and every later call fails with the same error.
+    /// [`Error::RecordIncomplete`] means that the caller did not pass exactly one record; the state is unchanged. Any
+    /// other error is caused by the remote or an attacker. The nonce does not advance, the key is wiped, and every
+    /// later call fails with the same error.
     pub fn open_in_place<'r>(&mut self, record: &'r mut [u8]) -> Result<&'r mut [u8], Error> {
         let cipher = self.0.as_mut().map_err(|error| (**error).clone())?;
         let (header, body) = record.split_first_chunk_mut::<RECORD_HEADER_LEN>().ok_or(Error::RecordIncomplete)?;
@@ -129,7 +130,7 @@ impl Opener {
 impl ZeroizeOnDrop for Sealer where CipherState: ZeroizeOnDrop {}
 impl ZeroizeOnDrop for Opener where CipherState: ZeroizeOnDrop {}
 
-/// The length of a record or handshake message as it stands in front of it.
+/// Encodes the length prefix of a record or handshake message.
 pub(crate) fn body_len_bytes(len: usize) -> [u8; RECORD_HEADER_LEN] {
     debug_assert!(len <= usize::from(u16::MAX), "a message is longer than its length can say");
     u16::try_from(len).unwrap_or(u16::MAX).to_be_bytes()

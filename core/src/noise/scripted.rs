@@ -1,4 +1,4 @@
-//! The bare pattern with payloads of the caller's choice: what a peer that holds its keys may still say.
+//! The bare XX pattern with arbitrary payloads, for testing against a hostile peer that has valid keys.
 
 use alloc::{sync::Arc, vec::Vec};
 
@@ -24,7 +24,7 @@ impl ScriptedInitiator {
         Ok((Self(waiting), out))
     }
 
-    /// Answers message 2, given with its length, by a message 3 with `payload`.
+    /// Reads a length-prefixed message 2 and returns a message 3 that carries `payload`.
     pub(crate) fn answer(self, credentials: &Credentials, message_2: &[u8], payload: &[u8]) -> Result<Vec<u8>, Error> {
         let mut body = message_2.get(RECORD_HEADER_LEN..).unwrap_or_default().to_vec();
         let (verifying, _) = self.0.read_message_2(&mut body)?;
@@ -34,7 +34,7 @@ impl ScriptedInitiator {
     }
 }
 
-/// Answers message 1, given with its length, by a message 2 with `payload`.
+/// Reads a length-prefixed message 1 and returns a message 2 that carries `payload`.
 pub(crate) fn answer_message_1(
     credentials: &Credentials,
     seed: Seed,
@@ -50,12 +50,12 @@ pub(crate) fn answer_message_1(
     Ok(out)
 }
 
-/// What these credentials honestly say of themselves.
+/// Returns the valid payload for these credentials.
 pub(crate) fn honest_payload(credentials: &Credentials, muxers: &[ProtocolId]) -> Vec<u8> {
     credentials.payload_with(muxers, false)
 }
 
-/// The two ends of one direction, without a handshake.
+/// Creates a matching sealer and opener without a handshake.
 pub(crate) fn record_ends(provider: Arc<dyn Provider>, key: &[u8; 32]) -> (Sealer, Opener) {
     (Sealer::new(CipherState::new(provider.clone(), key)), Opener::new(CipherState::new(provider, key)))
 }

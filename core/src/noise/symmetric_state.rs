@@ -45,7 +45,7 @@ impl SymmetricState {
         self.cipher = Some(CipherState::new(self.provider.clone(), &key));
     }
 
-    /// Appends `plaintext` to `out`, encrypted as soon as there is a key.
+    /// Appends `plaintext` to `out`, encrypted if a key has been derived.
     pub(super) fn encrypt_and_hash(&mut self, plaintext: &[u8], out: &mut Vec<u8>) -> Result<(), Error> {
         let start = out.len();
         out.extend_from_slice(plaintext);
@@ -59,9 +59,9 @@ impl SymmetricState {
         Ok(())
     }
 
-    /// Decrypts `message` in place as soon as there is a key, and returns its plaintext.
+    /// Decrypts `message` in place if a key has been derived, and returns the plaintext.
     pub(super) fn decrypt_and_hash<'m>(&mut self, message: &'m mut [u8]) -> Result<&'m mut [u8], Error> {
-        // The hash takes in the ciphertext, which decryption in place is about to overwrite.
+        // Hash the ciphertext before in-place decryption overwrites it.
         let hash_after = self.provider.sha256(&[&self.hash, message]);
         let plaintext = match &mut self.cipher {
             None => message,
@@ -121,5 +121,5 @@ fn two_keys(chaining_key: &[u8; 32], input: &[u8]) -> (Zeroizing<[u8; 32]>, Zero
     (Zeroizing::new(first), Zeroizing::new(second))
 }
 
-/// Exactly one hash long, so that it is the first hash itself and is not hashed.
+/// The name is exactly as long as a hash, so it is used as the initial hash without hashing.
 const PROTOCOL_NAME: &[u8; 32] = b"Noise_XX_25519_ChaChaPoly_SHA256";

@@ -17,11 +17,11 @@ use zeroize::ZeroizeOnDrop;
 use super::{Error, TransportKeys, keys::KeyPair, symmetric_state::SymmetricState};
 use crate::crypto::{Provider, TAG_LEN};
 
-/// Bytes of message 1 around its payload: the ephemeral key.
+/// Bytes that message 1 adds to its payload: the ephemeral key.
 pub(super) const MESSAGE_1_OVERHEAD: usize = 32;
-/// Bytes of message 2 around its payload: the ephemeral key, the sealed static key, a tag.
+/// Bytes that message 2 adds to its payload: the ephemeral key, the sealed static key and a tag.
 pub(super) const MESSAGE_2_OVERHEAD: usize = 32 + MESSAGE_3_OVERHEAD;
-/// Bytes of message 3 around its payload: the sealed static key, a tag.
+/// Bytes that message 3 adds to its payload: the sealed static key and a tag.
 pub(super) const MESSAGE_3_OVERHEAD: usize = 32 + TAG_LEN + TAG_LEN;
 
 /// The initiator before message 1.
@@ -32,7 +32,7 @@ pub(super) struct InitiatorStart(Secrets);
 #[derive(Debug)]
 pub(super) struct InitiatorWaiting(Secrets);
 
-/// The initiator that has read message 2 and may verify it before it answers.
+/// The initiator after reading message 2, which it can verify before answering.
 #[derive(Debug)]
 pub(super) struct InitiatorVerifying {
     symmetric: SymmetricState,
@@ -54,7 +54,7 @@ pub(super) struct ResponderAnswering {
 #[derive(Debug)]
 pub(super) struct ResponderWaiting(Secrets);
 
-/// What message 2 or 3 says about its sender. Reading on succeeds only if it owns the static key.
+/// The sender's static key and payload from message 2 or 3. The payload decrypts only if the sender owns that key.
 #[derive(Debug)]
 pub(super) struct Remote<'m> {
     pub(super) static_key: [u8; 32],
@@ -108,7 +108,7 @@ impl ResponderStart {
         Self(Secrets { symmetric: SymmetricState::new(provider, prologue), ephemeral })
     }
 
-    /// Returns the payload too, which nothing protects: it is plaintext and anybody may have written it.
+    /// Also returns the payload, which is neither encrypted nor authenticated.
     pub(super) fn read_message_1(self, message: &mut [u8]) -> Result<(ResponderAnswering, &[u8]), Error> {
         let Self(mut secrets) = self;
         let (remote_ephemeral, rest) = split_key(message)?;
@@ -146,7 +146,7 @@ impl ResponderWaiting {
     }
 }
 
-/// What one end holds for the length of a handshake.
+/// The secrets that one end holds during a handshake.
 #[derive(Debug)]
 pub(super) struct Secrets {
     symmetric: SymmetricState,
@@ -160,7 +160,7 @@ impl Secrets {
     }
 }
 
-// The states own nothing secret but these two, and a `Drop` of their own would forbid taking them apart.
+// These two fields are the states' only secrets. Implementing `Drop` on the states would prevent destructuring them.
 impl ZeroizeOnDrop for Secrets
 where
     SymmetricState: ZeroizeOnDrop,

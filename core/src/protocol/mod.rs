@@ -1,8 +1,8 @@
-//! Protocols that every libp2p node speaks: small machines on one stream each.
+//! The standard libp2p protocols, each as a small state machine on one stream.
 //!
-//! A machine starts when multistream-select has agreed on its `PROTOCOL`. It is fed what the stream
-//! receives, and polled for what the stream is to send, for a deadline, and for the moment to end its
-//! side of the stream. After an error the stream is to be reset; the connection is not at stake.
+//! Create a state machine once multistream-select has agreed on its `PROTOCOL`, and pass it the bytes that the stream
+//! receives. Poll it for output, for its deadline, and for when to finish the sending half. After an error, reset the
+//! stream. The connection is not affected.
 
 pub mod identify;
 pub mod perf;

@@ -1,8 +1,8 @@
-//! Perf ("libp2p perf spec"): how fast bytes go to a peer and come back.
+//! Perf ("libp2p perf spec"): measures upload and download throughput to a peer.
 //!
-//! The client says in eight bytes how many it wants, sends as many as it likes and ends its side. The
-//! server counts until that end, then sends what was asked for and ends its side. Whoever serves this
-//! lets strangers use the line, so nothing serves it unless it is told to.
+//! The client sends the download size as eight bytes, uploads any amount of data and finishes its half. The server
+//! counts the upload, then sends the requested bytes and finishes its half. Serving perf lets any peer use up the
+//! node's bandwidth, so it must be enabled explicitly.
 
 mod client;
 mod server;
@@ -18,71 +18,72 @@ use crate::{Instant, ProtocolId};
 /// The name of the protocol.
 pub const PROTOCOL: ProtocolId = ProtocolId::from_static("/perf/1.0.0");
 
-/// Bytes of the wanted download at the front of the stream, an unsigned integer, most significant
-/// byte first.
+/// Length of the header, which holds the download size as a big-endian unsigned integer.
 pub const HEADER_LEN: usize = 8;
 
-/// Perf streams that a connection should serve at the same time. Stops a peer that opens many to take
-/// more than its share of the line; one more is reset.
+/// Maximum number of perf streams that a connection should serve concurrently.
+///
+/// Stops a peer from taking more than its share of bandwidth by opening many. Further streams are reset.
 pub const MAX_INBOUND_STREAMS: usize = 4;
 
-/// How long a run may stand still. Stops a peer that neither reads nor writes from holding a stream;
-/// how long a run takes that moves is up to the amounts.
+/// How long a run can go without progress.
+///
+/// Stops a peer that neither reads nor writes from holding a stream. A run that makes progress has no time limit.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Longest chunk that a machine hands out at once, in bytes.
+/// Longest chunk that `poll_transmit` returns, in bytes.
 pub const CHUNK_LEN: usize = 64 * 1024;
 
 static ZEROS: [u8; CHUNK_LEN] = [0; CHUNK_LEN];
 
-/// The run failed. The machine stays failed; the stream is to be reset.
+/// Why a run failed. The state machine stays failed, and the stream must be reset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The stream ended inside the header, or before all that was asked for had come.
-    #[error("the perf stream ended early: {received} of {expected} bytes came")]
+    /// The stream ended inside the header or before the transfer was complete.
+    #[error("the perf stream ended early: received {received} of {expected} bytes")]
     UnexpectedEof {
-        /// How many came.
+        /// Number of bytes received.
         received: u64,
-        /// How many should have come.
+        /// Number of bytes expected.
         expected: u64,
     },
-    /// The server sent more than was asked for.
-    #[error("the peer sent more than the {expected} bytes that were asked for")]
+    /// The server sent more than requested.
+    #[error("the peer sent more than the {expected} bytes requested")]
     TooMuch {
-        /// How many were asked for.
+        /// Number of bytes requested.
         expected: u64,
     },
-    /// The client asks for more than the server allows.
-    #[error("{wanted} bytes were asked for, at most {max} are allowed")]
+    /// The client requested more than the server allows.
+    #[error("{wanted} bytes were requested; the limit is {max}")]
     DownloadTooLong {
-        /// What it asks for.
+        /// Number of bytes requested.
         wanted: u64,
-        /// What is allowed.
+        /// The server's limit in bytes.
         max: u64,
     },
-    /// Nothing moved for [`STALL_TIMEOUT`].
-    #[error("nothing moved for 30 seconds")]
+    /// There was no progress for [`STALL_TIMEOUT`].
+    #[error("no progress for 30 seconds")]
     Stalled,
 }
 
-/// How far a run is, in bytes of payload.
+/// The progress of a run, in payload bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Progress {
-    /// From client to server. The client counts what it has handed out to be sent.
+    /// Bytes from client to server. The client counts them when `poll_transmit` returns them.
     pub uploaded: u64,
-    /// From server to client. The server counts what it has handed out to be sent.
+    /// Bytes from server to client. The server counts them when `poll_transmit` returns them.
     pub downloaded: u64,
 }
 
-/// What a run came to.
+/// The result of a completed run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Report {
-    /// The bytes both ways, all that were wanted.
+    /// Bytes transferred in each direction, equal to the amounts requested.
     pub amounts: Progress,
-    /// From the start until the server had read all and said so: one round trip is in it.
+    /// Time from the start until the server responded to the complete upload. Includes one round trip.
     pub upload_time: Duration,
-    /// From then until the last byte.
+    /// Time from the end of the upload until the last byte arrived.
     pub download_time: Duration,
 }
 
@@ -112,7 +113,7 @@ impl Outgoing {
     }
 }
 
-/// When something moved last.
+/// Tracks the time of the last progress.
 #[derive(Clone, Copy, Debug)]
 struct Stall {
     moved: Instant,

@@ -1,4 +1,4 @@
-//! Ping: the listener echoes 32 random bytes, the dialer measures how long that takes.
+//! Ping: the dialer sends 32 random bytes and measures how long the listener takes to echo them.
 
 use core::time::Duration;
 
@@ -7,39 +7,40 @@ use crate::{Instant, ProtocolId, Seed, seed::SeedStream};
 /// The name of the protocol.
 pub const PROTOCOL: ProtocolId = ProtocolId::from_static("/ipfs/ping/1.0.0");
 
-/// Bytes of a payload and of its echo. There is no framing.
+/// Length of a payload and of its echo, in bytes. There is no framing.
 pub const PAYLOAD_LEN: usize = 32;
 
-/// How long an echo may take.
+/// How long the dialer waits for an echo.
 pub const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Ping streams that a connection should serve at the same time.
+/// Maximum number of ping streams that a connection should serve concurrently.
 ///
-/// Stops a peer that opens many to make us hold their state. An honest one needs a second stream
-/// only while it replaces its first.
+/// Stops a peer from filling memory by opening many. An honest peer needs a second stream only while it replaces the
+/// first.
 pub const MAX_INBOUND_STREAMS: usize = 2;
 
-/// How old the last ping of a stream may be for the stream to be used again.
+/// How long after the start of its last ping a stream can be reused.
 ///
-/// go, js and py listeners end ping streams after 10 to 30 seconds; a ping that meets that end would
-/// count as a failure.
+/// go-libp2p, js-libp2p and py-libp2p listeners close ping streams after 10 to 30 seconds. A ping that races with that
+/// close would count as a failure.
 pub const REUSE_LIMIT: Duration = Duration::from_secs(5);
 
-/// Shortest round trip that is reported. A clock that stands still must not give zero, by which
-/// somebody may divide. The longest is [`TIMEOUT`].
+/// Shortest round-trip time that is reported. The longest is [`TIMEOUT`].
+///
+/// Callers may divide by the result, so it is never zero, even if the clock has not advanced.
 pub const MIN_ROUND_TRIP: Duration = Duration::from_micros(1);
 
-/// The ping failed. The machine stays failed and the stream is to be reset.
+/// Why a ping failed. The state machine stays failed, and the stream must be reset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The echo did not come within [`TIMEOUT`].
+    /// The echo did not arrive within [`TIMEOUT`].
     #[error("the ping was not answered within 20 seconds")]
     Timeout,
     /// The echo differs from the payload.
-    #[error("the ping was answered with other bytes than were sent")]
+    #[error("the ping's echo does not match its payload")]
     WrongEcho,
-    /// The remote sent bytes for which it had no payload.
+    /// The remote sent more bytes than it had been sent.
     #[error("the remote answered a ping that was not sent")]
     Unsolicited,
     /// The stream ended inside a payload or before its echo was complete.
@@ -47,25 +48,26 @@ pub enum Error {
     UnexpectedEof,
 }
 
-/// A ping cannot be started. Nothing has changed.
+/// Why a ping cannot start. The state is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CannotStart {
-    /// The last one still waits for its echo.
-    #[error("a ping is under way")]
+    /// The previous ping is still waiting for its echo.
+    #[error("a ping is already in progress")]
     Busy,
     /// The stream has ended or failed; open another.
     #[error("the ping stream has ended")]
     Ended,
 }
 
-/// The end that opened the stream and measures.
+/// The end that opens a ping stream and measures the round-trip time.
 ///
-/// [`start`](Self::start) a ping once the protocol is agreed (in optimistic mode after the answer,
-/// else the time of the negotiation counts), send what [`poll_transmit`](Self::poll_transmit) gives,
-/// and the round trip comes out of [`handle_recv`](Self::handle_recv). One ping at a time; the next
-/// one may follow on the same stream while [`is_reusable`](Self::is_reusable). To be done with the
-/// stream, end its sending side when no ping [is under way](Self::is_busy).
+/// Call [`start`](Self::start) once the protocol is agreed. In optimistic mode, wait for the listener's answer, or the
+/// measurement includes the negotiation. Send the output of [`poll_transmit`](Self::poll_transmit);
+/// [`handle_recv`](Self::handle_recv) returns the round-trip time.
+///
+/// Pings run one at a time, and can share a stream while it [is reusable](Self::is_reusable). To close the stream,
+/// finish the sending half when no ping is [in progress](Self::is_busy).
 #[derive(Debug)]
 pub struct Dialer {
     state: DialerState,
@@ -82,15 +84,15 @@ enum DialerState {
 }
 
 impl Dialer {
-    /// A dialer on a new stream, whose payloads are drawn from `seed`.
+    /// Creates a dialer for a new stream. Its payloads are derived from `seed`.
     pub fn new(mut seed: Seed) -> Self {
         Self { state: DialerState::Idle, payloads: seed.public_stream(), last_started: None }
     }
 
-    /// Starts a ping and its clock.
+    /// Starts a ping, timed from `now`.
     ///
     /// # Errors
-    /// See [`CannotStart`]. Nothing has changed.
+    /// See [`CannotStart`]. The state is unchanged.
     pub fn start(&mut self, now: Instant) -> Result<(), CannotStart> {
         match self.state {
             DialerState::Idle => {
@@ -104,11 +106,12 @@ impl Dialer {
         }
     }
 
-    /// Reads all of `data`, and returns the round trip if the echo is complete, at least
-    /// [`MIN_ROUND_TRIP`] and at most [`TIMEOUT`].
+    /// Consumes all of `data`, and returns the round-trip time once the echo is complete.
+    ///
+    /// The result is clamped between [`MIN_ROUND_TRIP`] and [`TIMEOUT`].
     ///
     /// # Errors
-    /// The remote sent something else than the echo.
+    /// The remote sent something other than the echo.
     pub fn handle_recv(&mut self, now: Instant, data: &[u8]) -> Result<Option<Duration>, Error> {
         match &mut self.state {
             DialerState::Failed(error) => Err(*error),
@@ -131,11 +134,10 @@ impl Dialer {
         }
     }
 
-    /// The remote sends no more. Between pings that is how a listener ends a stream that it has
-    /// served for long enough.
+    /// Handles the end of the remote's data. This is normal between pings, as listeners close old streams.
     ///
     /// # Errors
-    /// A ping is left without its echo.
+    /// A ping was still waiting for its echo.
     pub fn handle_eof(&mut self) -> Result<(), Error> {
         match self.state {
             DialerState::Idle | DialerState::Ended => {
@@ -147,7 +149,7 @@ impl Dialer {
         }
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is due.
+    /// Returns when to call [`handle_timeout`](Self::handle_timeout).
     pub fn poll_timeout(&self) -> Option<Instant> {
         match self.state {
             DialerState::AwaitEcho { started, .. } => {
@@ -157,10 +159,10 @@ impl Dialer {
         }
     }
 
-    /// Time has passed. May be called early, late and repeatedly.
+    /// Checks the deadline. Early, late and repeated calls are harmless.
     ///
     /// # Errors
-    /// The ping under way took too long.
+    /// The ping in progress has timed out.
     pub fn handle_timeout(&mut self, now: Instant) -> Result<(), Error> {
         match self.state {
             DialerState::Failed(error) => Err(error),
@@ -169,7 +171,7 @@ impl Dialer {
         }
     }
 
-    /// Writes what is to be sent into `out`, as much as fits, and returns its length.
+    /// Writes as much pending output as fits into `out` and returns its length.
     #[must_use]
     pub fn poll_transmit(&mut self, out: &mut [u8]) -> usize {
         match &mut self.state {
@@ -183,13 +185,15 @@ impl Dialer {
         matches!(self.state, DialerState::AwaitEcho { sent, .. } if sent < PAYLOAD_LEN)
     }
 
-    /// Whether a ping waits for its echo.
+    /// Whether a ping is waiting for its echo.
     pub fn is_busy(&self) -> bool {
         matches!(self.state, DialerState::AwaitEcho { .. })
     }
 
-    /// Whether a ping may be started here: none is under way, the stream has not ended, and the last
-    /// ping was started at most [`REUSE_LIMIT`] ago. If false and not busy, open a fresh stream.
+    /// Whether another ping can start on this stream.
+    ///
+    /// True if the stream is open and idle, and the last ping started at most [`REUSE_LIMIT`] ago. If the dialer is
+    /// neither reusable nor busy, open a new stream.
     pub fn is_reusable(&self, now: Instant) -> bool {
         let fresh = self.last_started.is_none_or(|last| now.saturating_duration_since(last) <= REUSE_LIMIT);
         fresh && matches!(self.state, DialerState::Idle)
@@ -201,10 +205,10 @@ impl Dialer {
     }
 }
 
-/// The end that accepted the stream and echoes.
+/// The end that accepts a ping stream and echoes each payload.
 ///
-/// It holds one payload. While the echo of that waits in [`poll_transmit`](Self::poll_transmit), no
-/// input is taken, so that a dialer that does not read fills its own send window and not our memory.
+/// It buffers one payload, and consumes no input until [`poll_transmit`](Self::poll_transmit) has returned the echo. A
+/// dialer that does not read therefore fills its own send window, not this node's memory.
 #[derive(Debug)]
 pub struct Listener {
     payload: [u8; PAYLOAD_LEN],
@@ -226,18 +230,17 @@ impl Default for Listener {
 }
 
 impl Listener {
-    /// A listener on a new stream.
+    /// Creates a listener for a new stream.
     pub fn new() -> Self {
         Self { payload: [0; PAYLOAD_LEN], state: ListenerState::Reading { received: 0 } }
     }
 
-    /// Reads from `data` up to the end of one payload and returns how many bytes it took.
+    /// Reads from `data` up to the end of one payload and returns the number of bytes consumed.
     ///
-    /// If it took less than all, hand it the rest after the echo was taken with
-    /// [`poll_transmit`](Self::poll_transmit).
+    /// Pass in any remaining bytes after taking the echo from [`poll_transmit`](Self::poll_transmit).
     ///
     /// # Errors
-    /// Only one that [`handle_eof`](Self::handle_eof) reported before.
+    /// Only repeats an earlier error from [`handle_eof`](Self::handle_eof).
     pub fn handle_recv(&mut self, data: &[u8]) -> Result<usize, Error> {
         match &mut self.state {
             ListenerState::Reading { received } => {
@@ -251,13 +254,13 @@ impl Listener {
                 Ok(count)
             }
             ListenerState::Echoing { .. } => Ok(0),
-            // Nothing follows the end of a stream; a caller that thinks so must not spin.
+            // No data can follow the end of the stream. Consume it anyway, so that a faulty caller does not spin.
             ListenerState::Finished => Ok(data.len()),
             ListenerState::Failed(error) => Err(*error),
         }
     }
 
-    /// The remote sends no more. Pass on what was received before first.
+    /// Handles the end of the remote's data. Pass in all received bytes first.
     ///
     /// # Errors
     /// The stream ended inside a payload.
@@ -274,7 +277,7 @@ impl Listener {
         }
     }
 
-    /// Writes what is to be sent into `out`, as much as fits, and returns its length.
+    /// Writes as much pending output as fits into `out` and returns its length.
     #[must_use]
     pub fn poll_transmit(&mut self, out: &mut [u8]) -> usize {
         let ListenerState::Echoing { sent, last } = &mut self.state else { return 0 };
@@ -290,13 +293,13 @@ impl Listener {
         matches!(self.state, ListenerState::Echoing { .. })
     }
 
-    /// Whether the dialer is done and all is echoed: end the sending side of the stream.
+    /// Whether the dialer has finished and everything is echoed. If so, finish the sending half.
     pub fn is_finished(&self) -> bool {
         matches!(self.state, ListenerState::Finished)
     }
 }
 
-/// Copies what of `payload` is not yet sent.
+/// Copies the unsent part of `payload` into `out`, as far as it fits.
 fn copy_rest(payload: &[u8; PAYLOAD_LEN], sent: &mut usize, out: &mut [u8]) -> usize {
     let rest = payload.get(*sent..).unwrap_or_default();
     let count = rest.len().min(out.len());

@@ -62,7 +62,7 @@ fn text_that_is_no_network_says_why() {
     assert_eq!(parse("::ffff:10.0.0.1/104"), Err(InvalidPrefix::HostBits { network: net("10.0.0.0/8") }));
     assert_eq!(
         parse("2001:db8::1/64").unwrap_err().to_string(),
-        "the address has bits behind its prefix; the network is 2001:db8::/64"
+        "the address has host bits set; the network is 2001:db8::/64"
     );
 }
 

@@ -44,7 +44,7 @@ fn each_network_has_its_own_limit() {
     assert_eq!(limiter.check(at(0), one), Err(Limited::Prefix(prefix("10.0.0.1/32"))));
     assert_eq!(limiter.check(at(0), two), Ok(()));
     assert_eq!(limiter.check(at(1), one), Ok(()));
-    assert_eq!(limiter.check(at(1), one).unwrap_err().to_string(), "too many from 10.0.0.1/32 in a short time");
+    assert_eq!(limiter.check(at(1), one).unwrap_err().to_string(), "rate limit exceeded for 10.0.0.1/32");
 }
 
 #[test]

@@ -5,73 +5,73 @@ use super::message::Dropped;
 use super::{Error, Info, MAX_MESSAGE_LEN, MAX_MESSAGES, TIMEOUT};
 use crate::{Instant, Multiaddr, PeerId, PublicKey, SignedPeerRecord, peer_record, varint};
 
-/// The end that opened the stream and learns who the other one is.
+/// The end that opens an identify stream and reads the peer's information.
 ///
-/// It sends nothing: end the sending side of the stream as soon as the protocol is agreed. The result
-/// comes once, from whichever call completes it: the end of the stream, the tenth message, or the
-/// deadline if at least one message is complete by then (some peers leave the stream open).
+/// It sends nothing, so finish the sending half as soon as the protocol is agreed. The result is returned once, at the
+/// end of the stream or after the tenth message. Some peers leave the stream open, so it is also returned at the
+/// deadline if at least one message is complete.
 #[derive(Debug)]
 pub struct Dialer {
     state: State,
     authenticated: PublicKey,
     deadline: Instant,
-    /// Length and body of one message, as far as they have come.
+    /// The partly received message, including its length prefix.
     partial: Vec<u8>,
     messages: usize,
     info: Info,
     dropped: Dropped,
 }
 
-/// What a peer said, and how far that can be used.
+/// The information that a peer sent, with the results of verifying it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Received {
-    /// What the peer said of itself. Its `public_key` is the authenticated one or `None`, and its
-    /// `signed_peer_record` is `None`. Addresses that name another peer are left out.
+    /// The peer's claims. `public_key` is either the authenticated key or `None`, and `signed_peer_record` is always
+    /// `None`. Addresses that name another peer are dropped.
     pub info: Info,
-    /// How the key it claims relates to the one that the connection authenticated.
+    /// Whether the claimed key matches the one that the connection authenticated.
     pub claimed_key: ClaimedKey,
-    /// The addresses that the peer has signed, if it has.
+    /// The peer's signed addresses, if it sent any.
     pub peer_record: ClaimedRecord,
-    /// How many entries were left out, because they cannot be decoded or are past a limit.
+    /// Number of entries dropped because they cannot be decoded, exceed a limit or name another peer.
     pub dropped: usize,
 }
 
-/// The public key in the message against the authenticated one.
+/// The result of comparing the message's public key with the authenticated one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ClaimedKey {
-    /// The message has none.
+    /// The message has no key.
     Absent,
-    /// It is the authenticated one.
+    /// The keys match.
     Same,
-    /// It is another. It was ignored; the peer lies or is broken, and its other claims deserve doubt.
+    /// The keys differ, and the claimed one was ignored. The peer is hostile or faulty, so distrust its other claims.
     Different,
-    /// It cannot be read or its type is not supported. It was ignored.
+    /// The key is malformed or of an unsupported type, and was ignored.
     Unusable,
 }
 
-/// The signed peer record in the message, against the authenticated key.
+/// The result of checking the message's signed peer record against the authenticated key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ClaimedRecord {
-    /// The message has none.
+    /// The message has no record.
     Absent,
-    /// It is signed by the authenticated peer and about it.
+    /// The record describes the authenticated peer and is signed by it.
     Valid(SignedPeerRecord),
-    /// It is a valid record of somebody else. It was ignored; whose word it is to pass that on is not
-    /// known here.
+    /// The record is valid but belongs to another peer. It was ignored, because identify cannot tell whether the sender
+    /// is entitled to forward it.
     OtherPeer(PeerId),
-    /// It cannot be read or its signature is wrong. It was ignored; the peer lies or is broken.
+    /// The record is malformed or has a bad signature, and was ignored. The peer is hostile or faulty.
     Unusable(peer_record::Error),
 }
 
 impl Received {
-    /// The peer's addresses: those of the valid record, without one those that it merely claims.
+    /// Returns the peer's signed addresses if it sent a valid record, or else its unsigned ones.
     pub fn addrs(&self) -> &[Multiaddr] {
         self.peer_record.valid().map_or(&self.info.listen_addrs, SignedPeerRecord::addrs)
     }
 }
 
 impl ClaimedRecord {
-    /// The record, if it is valid and the peer's.
+    /// Returns the record if it is valid and belongs to the peer.
     pub fn valid(&self) -> Option<&SignedPeerRecord> {
         match self {
             Self::Valid(record) => Some(record),
@@ -97,8 +97,7 @@ enum State {
 }
 
 impl Dialer {
-    /// A dialer on a new stream to the peer with the key `authenticated`. The deadline counts from
-    /// `now`.
+    /// Creates a dialer for a new stream to the peer with the key `authenticated`. The timeout starts at `now`.
     pub fn new(authenticated: PublicKey, now: Instant) -> Self {
         Self {
             state: State::Reading,
@@ -111,10 +110,10 @@ impl Dialer {
         }
     }
 
-    /// Reads all of `data`. What comes after the result is ignored.
+    /// Consumes all of `data`. Bytes that arrive after the result was returned are ignored.
     ///
     /// # Errors
-    /// A message breaks a rule; see [`Error`].
+    /// A message violates the protocol; see [`Error`].
     pub fn handle_recv(&mut self, data: &[u8]) -> Result<Option<Received>, Error> {
         match self.state {
             State::Reading => self.read(data).or_else(|error| self.fail(error)),
@@ -123,10 +122,10 @@ impl Dialer {
         }
     }
 
-    /// The remote sends no more. Pass on what was received before first.
+    /// Handles the end of the remote's data. Pass in all received bytes first.
     ///
     /// # Errors
-    /// No message has come, or a message is incomplete.
+    /// No message was received, or the last one is incomplete.
     pub fn handle_eof(&mut self) -> Result<Option<Received>, Error> {
         match self.state {
             State::Reading if self.messages == 0 || !self.partial.is_empty() => self.fail(Error::UnexpectedEof),
@@ -136,13 +135,14 @@ impl Dialer {
         }
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is due.
+    /// Returns when to call [`handle_timeout`](Self::handle_timeout).
     pub fn poll_timeout(&self) -> Option<Instant> {
         (matches!(self.state, State::Reading) && self.deadline != Instant::NEVER).then_some(self.deadline)
     }
 
-    /// Time has passed. May be called early, late and repeatedly. An incomplete message is given up
-    /// at the deadline, those before it count.
+    /// Checks the deadline. Early, late and repeated calls are harmless.
+    ///
+    /// At the deadline, an incomplete message is discarded and the complete ones form the result.
     ///
     /// # Errors
     /// No message was complete at the deadline.
@@ -156,7 +156,7 @@ impl Dialer {
         }
     }
 
-    /// Whether the result was returned: nothing more that the stream receives matters.
+    /// Whether the result has been returned. Further input is ignored.
     pub fn is_finished(&self) -> bool {
         matches!(self.state, State::Done)
     }
@@ -176,8 +176,8 @@ impl Dialer {
             if data.is_empty() {
                 return Ok(None);
             }
-            // The length byte by byte, then at most what is missing of the body: `partial` never
-            // holds more than one message.
+            // Read the length byte by byte, then only the rest of the body, so that `partial` never holds more than one
+            // message.
             let missing = length.map_or(1, |(_, end)| end.saturating_sub(self.partial.len()));
             let (piece, rest) = data.split_at_checked(missing).unwrap_or((data, &[]));
             self.partial.extend_from_slice(piece);
@@ -213,7 +213,7 @@ impl Dialer {
     }
 }
 
-/// Where the body of the message at the front of `bytes` starts and ends, if its length has come.
+/// Returns the start and end of the first message's body, once its length prefix is complete.
 fn message_length(bytes: &[u8]) -> Result<Option<(usize, usize)>, Error> {
     let max = u64::try_from(MAX_MESSAGE_LEN).unwrap_or(u64::MAX);
     match varint::decode(bytes, max) {

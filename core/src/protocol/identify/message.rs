@@ -89,7 +89,7 @@ impl Info {
             };
             dropped.count(used);
         }
-        // Only for the last of the hundreds of keys that fit into a message: decoding a key is slow.
+        // Decode only the last key: decoding is slow, and hundreds of keys fit into a message.
         if let Some(encoded) = public_key {
             self.public_key = PublicKey::from_protobuf(encoded).ok();
             dropped.public_key = self.public_key.is_none();

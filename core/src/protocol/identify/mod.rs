@@ -1,10 +1,10 @@
 //! Identify: the listener of the stream sends information about itself and ends the stream.
 //!
-//! It sends one message, or several that the reader joins. In identify push, the dialer sends it unasked when
-//! something has changed.
+//! It sends one message, or several that the reader merges. In identify push, the dialer sends the same information
+//! unprompted when it changes.
 //!
-//! Everything that a peer sends here is a claim. Only two parts can be verified: the public key, against the one that
-//! the connection has authenticated and that identify never overrides, and a signed peer record.
+//! Everything that a peer sends here is a claim, and only two parts can be verified. One is a signed peer record. The
+//! other is the public key, which is compared with the key that the connection authenticated and never overrides it.
 
 mod dialer;
 mod listener;
@@ -30,12 +30,15 @@ pub const PROTOCOL: ProtocolId = ProtocolId::from_static("/ipfs/id/1.0.0");
 /// The name of identify push.
 pub const PUSH_PROTOCOL: ProtocolId = ProtocolId::from_static("/ipfs/id/push/1.0.0");
 
-/// Maximum number of pushes that a connection should read at the same time. Stops a peer that opens many to fill
-/// memory with a message for each. An honest peer has a second one only if it has changed again in the meantime.
+/// Maximum number of pushes that a connection should read concurrently.
+///
+/// Stops a peer from filling memory by opening many streams. An honest peer opens a second one only if its information
+/// changes during the first.
 pub const MAX_INBOUND_PUSHES: usize = 4;
 
-/// Minimum time from the start of one push to the start of the next on the same connection. Changes in between are
-/// sent together. Protects peers from a node that changes all the time.
+/// Minimum time between the starts of two pushes on one connection.
+///
+/// Changes in between are coalesced, so a node that changes constantly does not flood its peers.
 pub const MIN_PUSH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Longest first message that is sent, in bytes without its length. rust-libp2p reads only the first message, and none
@@ -109,13 +112,13 @@ pub enum EncodeError {
     },
     /// More than [`MAX_SENT_MESSAGES`] messages would be needed; announce fewer addresses or protocols.
     #[error(
-        "identify says more than peers read: {} protocols, {} addresses and {} signed records would be left out",
+        "too much identify information: {} protocols, {} addresses and {} signed records would be left out",
         .omitted.protocols,
         .omitted.listen_addrs,
         u8::from(.omitted.signed_peer_record)
     )]
     TooMuch {
-        /// What would be left out.
+        /// The entries that do not fit.
         omitted: Omitted,
     },
 }

@@ -3,20 +3,24 @@
 use super::{Dialer, Listener, MIN_PUSH_INTERVAL};
 use crate::Instant;
 
-/// The end that opened a push stream and says who it is now. It writes what the listener of identify
-/// writes: always all of it, because go takes what is left out for gone.
+/// The end that opens a push stream and sends its current information.
+///
+/// It sends the same as an identify listener. The message is always complete, because go-libp2p treats omitted entries
+/// as removed.
 pub type PushDialer = Listener;
 
-/// The end that accepted a push stream and reads what the dialer of identify reads. What is absent in
-/// its result is unchanged; [`RemoteInfo::pushed`](super::RemoteInfo::pushed) knows that rule.
+/// The end that accepts a push stream and reads it like an identify dialer.
+///
+/// Fields absent from its result are unchanged. [`RemoteInfo::pushed`](super::RemoteInfo::pushed) applies that rule.
 pub type PushListener = Dialer;
 
-/// When one connection is to be told of changes: one push at a time, never two within
-/// [`MIN_PUSH_INTERVAL`], and always one more after the last change.
+/// Decides when to push changes on one connection.
 ///
-/// Whoever drives it says what has [changed](Self::changed), waits until a push is
-/// [due](Self::poll_due), [starts](Self::start) it, builds the message at that moment, and reports
-/// how it [ended](Self::finished). So a change is never lost and the latest state wins.
+/// Pushes run one at a time and start at least [`MIN_PUSH_INTERVAL`] apart. One always follows the last change.
+///
+/// The driver reports each [change](Self::changed) and waits until a push is [due](Self::poll_due). It then
+/// [starts](Self::start) the push, builds the message, and reports the [outcome](Self::finished). This way no change is
+/// lost and the latest state wins.
 #[derive(Clone, Debug, Default)]
 pub struct PushSchedule {
     state: State,
@@ -26,12 +30,12 @@ pub struct PushSchedule {
 /// How a push ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PushOutcome {
-    /// It was written to its end.
+    /// The whole message was written.
     Sent,
-    /// The stream or the peer failed. It is not repeated before the next change: a peer that fails
-    /// every push would otherwise cost one each second for ever.
+    /// The stream or the peer failed. There is no retry until the next change, because a peer that always fails would
+    /// otherwise cost one push per second forever.
     Failed,
-    /// The peer does not speak the protocol. This connection is not pushed to again.
+    /// The peer does not support the protocol. No more pushes are sent on this connection.
     Unsupported,
 }
 
@@ -41,15 +45,16 @@ enum State {
     Idle,
     Pending,
     Pushing {
-        /// Something has changed after the message was built.
+        /// Whether the information changed after the message was built.
         again: bool,
     },
     Unsupported,
 }
 
 impl PushSchedule {
-    /// Something that identify tells is different now. Returns whether a push was neither pending nor
-    /// under way before and is pending now: somebody has to wait for [`poll_due`](Self::poll_due).
+    /// Records that the node's identify information has changed.
+    ///
+    /// Returns true if the schedule was idle. The caller must then start waiting for [`poll_due`](Self::poll_due).
     pub fn changed(&mut self) -> bool {
         let idle = self.state == State::Idle;
         self.state = match self.state {
@@ -60,14 +65,13 @@ impl PushSchedule {
         idle
     }
 
-    /// When the pending push may start, which may be in the past; `None` if none is pending.
+    /// Returns when the pending push can start, possibly in the past, or `None` if none is pending.
     pub fn poll_due(&self) -> Option<Instant> {
         let earliest = self.last_started.map_or(Instant::EPOCH, |last| last.saturating_add(MIN_PUSH_INTERVAL));
         (self.state == State::Pending).then_some(earliest)
     }
 
-    /// Starts the pending push; false, and nothing happens, if none is due. Build the message after
-    /// this call.
+    /// Starts the pending push, or returns false if none is due. Build the message after this call.
     pub fn start(&mut self, now: Instant) -> bool {
         let due = self.poll_due().is_some_and(|due| due <= now);
         if due {
@@ -77,7 +81,7 @@ impl PushSchedule {
         due
     }
 
-    /// The push that was started is over. Does nothing if none was.
+    /// Records the outcome of the push in progress. Does nothing if there is none.
     pub fn finished(&mut self, outcome: PushOutcome) {
         self.state = match (self.state, outcome) {
             (State::Pushing { .. }, PushOutcome::Unsupported) => State::Unsupported,
@@ -87,7 +91,7 @@ impl PushSchedule {
         };
     }
 
-    /// Whether the peer has refused the protocol, so that changes lead to no push.
+    /// Whether the peer refused the protocol, so that changes no longer trigger pushes.
     pub fn is_unsupported(&self) -> bool {
         self.state == State::Unsupported
     }

@@ -1,98 +1,100 @@
-//! What a peer has said of itself so far: the one place where its messages are joined.
+//! Merges a peer's identify responses and pushes.
 
 use super::{Info, Received};
 use crate::{Multiaddr, SignedPeerRecord};
 
-/// What a peer has said of itself over one connection: its answer to identify and its pushes, joined.
+/// A peer's current information, merged from its identify response and pushes on one connection.
 ///
-/// The latest wins. Which message is later is decided by when its stream began, for which a
-/// [`Ticket`] is drawn, not by when it was read to its end: of an identify answer and a push that
-/// cross, the one that began later was made later or tells the same. A message that comes late only
-/// fills in what nobody has said since. Each message is bounded by the limits of this module, so all
-/// of this is at most one address list, one protocol list and one record.
+/// The latest message wins. Messages are ordered by when their streams opened, which a [`Ticket`] records, and not by
+/// when they were fully read. If a response and a push overlap, the one that started later is at least as recent. An
+/// older message that completes late only fills in fields that newer ones left out.
+///
+/// This type holds at most one address list, one protocol list and one record, each within the limits of this module.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct RemoteInfo {
-    said: Said,
+    claims: Claims,
     tickets: u64,
     latest: Ticket,
     revision: u64,
 }
 
-/// The place of one stream in the order in which streams began.
+/// A sequence number that orders streams by when they opened.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
 pub struct Ticket(u64);
 
-/// One message, or several joined.
+/// The content of one message, or of several merged ones.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-struct Said {
+struct Claims {
     info: Info,
     record: Option<SignedPeerRecord>,
 }
 
 impl RemoteInfo {
-    /// Draws a ticket: as soon as an inbound push is accepted, and before identify is asked.
+    /// Issues the next ticket. Call this on accepting an inbound push, and before requesting identify.
     pub fn ticket(&mut self) -> Ticket {
         self.tickets = self.tickets.saturating_add(1);
         Ticket(self.tickets)
     }
 
-    /// Takes an answer to identify, which is complete: what it does not name, the peer does not have.
+    /// Merges an identify response. A response is complete, so omitted fields count as removed.
     pub fn identified(&mut self, ticket: Ticket, received: &Received) {
-        let new = Said::new(received);
-        let (known, late) = (&self.said, ticket < self.latest);
-        let joined = if late { known.over(&new) } else { Said { record: new.record_over(known), ..new } };
+        let new = Claims::new(received);
+        let (known, late) = (&self.claims, ticket < self.latest);
+        let joined = if late { known.over(&new) } else { Claims { record: new.record_over(known), ..new } };
         self.replace(ticket, joined);
     }
 
-    /// Takes a push, in which a list that is empty and a value that is absent are unchanged: js leaves
-    /// out all but addresses, record and protocols. A list that is there replaces the old one.
+    /// Merges a push, in which empty lists and absent fields count as unchanged.
+    ///
+    /// js-libp2p pushes only addresses, record and protocols. A non-empty list replaces the old one.
     pub fn pushed(&mut self, ticket: Ticket, received: &Received) {
-        let new = Said::new(received);
-        let (known, late) = (&self.said, ticket < self.latest);
+        let new = Claims::new(received);
+        let (known, late) = (&self.claims, ticket < self.latest);
         let joined = if late { known.over(&new) } else { new.over(known) };
         self.replace(ticket, joined);
     }
 
-    /// All but the record. `listen_addrs` are what the peer claimed without a signature.
+    /// Returns everything except the signed record. `listen_addrs` holds the unsigned addresses.
     pub fn info(&self) -> &Info {
-        &self.said.info
+        &self.claims.info
     }
 
-    /// The peer's own record, if it has sent a valid one and no other addresses after it. Whoever
-    /// shows it to others proves that the peer has said so.
+    /// Returns the peer's valid signed record, unless later addresses have superseded it.
+    ///
+    /// The record proves to third parties that the peer announced these addresses.
     pub fn peer_record(&self) -> Option<&SignedPeerRecord> {
-        self.said.record.as_ref()
+        self.claims.record.as_ref()
     }
 
-    /// The peer's addresses: those that it has signed, without a record those that it merely claims.
+    /// Returns the peer's signed addresses if there is a record, or else its unsigned ones.
     pub fn addrs(&self) -> &[Multiaddr] {
         self.peer_record().map_or(&self.info().listen_addrs, SignedPeerRecord::addrs)
     }
 
-    /// How often this has changed: 0 if the peer has said nothing yet.
+    /// Returns the number of changes so far, which is 0 until the first message.
     pub fn revision(&self) -> u64 {
         self.revision
     }
 
-    fn replace(&mut self, ticket: Ticket, joined: Said) {
+    fn replace(&mut self, ticket: Ticket, joined: Claims) {
         self.latest = self.latest.max(ticket);
-        // The first message counts even if it says nothing.
-        if self.revision == 0 || joined != self.said {
-            self.said = joined;
+        // The first message counts even if it is empty.
+        if self.revision == 0 || joined != self.claims {
+            self.claims = joined;
             self.revision = self.revision.saturating_add(1);
         }
     }
 }
 
-impl Said {
+impl Claims {
     fn new(received: &Received) -> Self {
         Self { info: received.info.clone(), record: received.peer_record.valid().cloned() }
     }
 
-    /// This, and what it leaves open from `older`.
+    /// Returns these claims with missing fields filled in from `older`.
     fn over(&self, older: &Self) -> Self {
         let names_addrs = self.record.is_some() || !self.info.listen_addrs.is_empty();
-        // Claimed and signed addresses go together: old ones must not show through new ones.
+        // Signed and unsigned addresses are replaced together, so that stale ones cannot outlive new ones.
         let (listen_addrs, record) = if names_addrs {
             (self.info.listen_addrs.clone(), self.record_over(older))
         } else {
@@ -112,7 +114,7 @@ impl Said {
         Self { info, record }
     }
 
-    /// The record of this message, unless the one of `older` has a greater number.
+    /// Returns this message's record, unless `older` has one with a higher sequence number.
     fn record_over(&self, older: &Self) -> Option<SignedPeerRecord> {
         match (&self.record, &older.record) {
             (Some(new), Some(old)) if old.is_newer_than(new) => Some(old.clone()),

@@ -3,11 +3,10 @@ use bytes::Bytes;
 use super::{Error, Outgoing, Progress, Report, Stall};
 use crate::Instant;
 
-/// The end that opened the stream and measures.
+/// The end that opens a perf stream and takes the measurements.
 ///
-/// Send what [`poll_transmit`](Self::poll_transmit) gives, one chunk after the other; when
-/// [`wants_finish`](Self::wants_finish), end the sending side of the stream. The report comes from
-/// [`handle_eof`](Self::handle_eof).
+/// Send the chunks from [`poll_transmit`](Self::poll_transmit) in order. Finish the sending half once
+/// [`wants_finish`](Self::wants_finish) returns true. [`handle_eof`](Self::handle_eof) returns the report.
 #[derive(Debug)]
 pub struct Client {
     state: State,
@@ -21,7 +20,7 @@ pub struct Client {
 #[derive(Clone, Copy, Debug)]
 enum State {
     Header,
-    /// Until the first byte of the download, or its end: so the server says that it has all.
+    /// Lasts until the download starts or the stream ends, which shows that the server has the whole upload.
     Uploading,
     Downloading {
         since: Instant,
@@ -31,8 +30,9 @@ enum State {
 }
 
 impl Client {
-    /// A client on a new stream whose protocol is agreed: else the time of the negotiation counts. It
-    /// sends `upload` bytes and asks for `download`. The clock starts at `now`.
+    /// Creates a client that sends `upload` bytes and requests `download` bytes.
+    ///
+    /// Timing starts at `now`, so create it after the protocol is agreed to exclude the negotiation.
     pub fn new(upload: u64, download: u64, now: Instant) -> Self {
         Self {
             state: State::Header,
@@ -44,8 +44,7 @@ impl Client {
         }
     }
 
-    /// The next bytes to send. Ask again when these are written: what a client holds back here is
-    /// what keeps it from outrunning the stream.
+    /// Returns the next chunk to send. For backpressure, call again only after that chunk is written.
     #[must_use]
     pub fn poll_transmit(&mut self, now: Instant) -> Option<Bytes> {
         let chunk = match self.state {
@@ -62,7 +61,7 @@ impl Client {
         chunk
     }
 
-    /// Whether [`poll_transmit`](Self::poll_transmit) has something to give.
+    /// Whether [`poll_transmit`](Self::poll_transmit) has output.
     pub fn wants_transmit(&self) -> bool {
         match self.state {
             State::Header => true,
@@ -71,15 +70,15 @@ impl Client {
         }
     }
 
-    /// Whether all is handed out: end the sending side of the stream behind it.
+    /// Whether all output has been polled. Finish the sending half after writing it.
     pub fn wants_finish(&self) -> bool {
         !self.wants_transmit() && !matches!(self.state, State::Failed(_))
     }
 
-    /// Bytes have come. What they are does not matter.
+    /// Counts received bytes. Their content is ignored.
     ///
     /// # Errors
-    /// There are more than were asked for.
+    /// The server sent more than requested.
     pub fn handle_recv(&mut self, now: Instant, data: &[u8]) -> Result<(), Error> {
         match self.state {
             State::Failed(error) => return Err(error),
@@ -97,11 +96,10 @@ impl Client {
         Ok(())
     }
 
-    /// The remote sends no more. Returns the report, once.
+    /// Handles the end of the remote's data. Returns the report on the first call.
     ///
     /// # Errors
-    /// Not all has come that was asked for, or the end came before all was sent: nobody has counted
-    /// the upload.
+    /// The download is incomplete, or the server finished before the upload did and so cannot have counted it.
     pub fn handle_eof(&mut self, now: Instant) -> Result<Option<Report>, Error> {
         let now = now.max(self.started);
         let uploaded_at = match self.state {
@@ -121,15 +119,15 @@ impl Client {
         }))
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is due if nothing moves before.
+    /// Returns when to call [`handle_timeout`](Self::handle_timeout) if there is no further progress.
     pub fn poll_timeout(&self) -> Option<Instant> {
         if matches!(self.state, State::Done | State::Failed(_)) { None } else { self.stall.deadline() }
     }
 
-    /// Time has passed. May be called early, late and repeatedly.
+    /// Checks the deadline. Early, late and repeated calls are harmless.
     ///
     /// # Errors
-    /// Nothing has moved for too long.
+    /// The run has stalled.
     pub fn handle_timeout(&mut self, now: Instant) -> Result<(), Error> {
         match self.state {
             State::Failed(error) => Err(error),
@@ -138,7 +136,7 @@ impl Client {
         }
     }
 
-    /// How far it is.
+    /// Returns the number of bytes transferred so far.
     pub fn progress(&self) -> Progress {
         Progress { uploaded: self.upload.sent, downloaded: self.received }
     }

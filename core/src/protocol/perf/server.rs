@@ -3,11 +3,10 @@ use bytes::Bytes;
 use super::{Error, HEADER_LEN, Outgoing, Progress, Stall};
 use crate::Instant;
 
-/// The end that accepted the stream: it counts what comes until the end of that, then sends what was
-/// asked for.
+/// The end that accepts a perf stream, counts the whole upload and then sends the download.
 ///
-/// It holds nothing of what it reads. Ask for the next chunk when the last one is written: the server
-/// goes only as fast as the client reads.
+/// It does not buffer the upload. Poll the next chunk only after the previous one is written, so that the server sends
+/// no faster than the client reads.
 #[derive(Debug)]
 pub struct Server {
     state: State,
@@ -25,16 +24,16 @@ enum State {
 }
 
 impl Server {
-    /// A server on a new stream that sends at most `max_download` bytes.
+    /// Creates a server for a new stream that sends at most `max_download` bytes.
     pub fn new(max_download: u64, now: Instant) -> Self {
         let state = State::Header { bytes: [0; HEADER_LEN], received: 0 };
         Self { state, max_download, uploaded: 0, stall: Stall { moved: now } }
     }
 
-    /// Reads all of `data`.
+    /// Consumes all of `data`.
     ///
     /// # Errors
-    /// The client asks for more than is allowed.
+    /// The client requested more than `max_download` bytes.
     pub fn handle_recv(&mut self, now: Instant, data: &[u8]) -> Result<(), Error> {
         if !data.is_empty() {
             self.stall.moved(now);
@@ -60,7 +59,7 @@ impl Server {
         Ok(())
     }
 
-    /// The client sends no more: its download begins.
+    /// Handles the end of the upload and starts the download.
     ///
     /// # Errors
     /// The header is not complete.
@@ -80,7 +79,7 @@ impl Server {
         }
     }
 
-    /// The next bytes to send.
+    /// Returns the next chunk to send.
     #[must_use]
     pub fn poll_transmit(&mut self, now: Instant) -> Option<Bytes> {
         let State::Sending(outgoing) = &mut self.state else { return None };
@@ -91,26 +90,25 @@ impl Server {
         chunk
     }
 
-    /// Whether [`poll_transmit`](Self::poll_transmit) has something to give.
+    /// Whether [`poll_transmit`](Self::poll_transmit) has output.
     pub fn wants_transmit(&self) -> bool {
         matches!(self.state, State::Sending(outgoing) if !outgoing.is_done())
     }
 
-    /// Whether all is handed out: end the sending side of the stream behind it, then forget this
-    /// machine.
+    /// Whether all output has been polled. After writing it, finish the sending half and drop the server.
     pub fn is_finished(&self) -> bool {
         matches!(self.state, State::Sending(outgoing) if outgoing.is_done())
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is due if nothing moves before.
+    /// Returns when to call [`handle_timeout`](Self::handle_timeout) if there is no further progress.
     pub fn poll_timeout(&self) -> Option<Instant> {
         if matches!(self.state, State::Failed(_)) || self.is_finished() { None } else { self.stall.deadline() }
     }
 
-    /// Time has passed. May be called early, late and repeatedly.
+    /// Checks the deadline. Early, late and repeated calls are harmless.
     ///
     /// # Errors
-    /// Nothing has moved for too long.
+    /// The run has stalled.
     pub fn handle_timeout(&mut self, now: Instant) -> Result<(), Error> {
         match self.state {
             State::Failed(error) => Err(error),
@@ -119,7 +117,7 @@ impl Server {
         }
     }
 
-    /// How far it is.
+    /// Returns the number of bytes transferred so far.
     pub fn progress(&self) -> Progress {
         let downloaded = match self.state {
             State::Sending(outgoing) => outgoing.sent,

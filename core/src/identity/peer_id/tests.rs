@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use serde_json::Value;
 
 fn vectors() -> Value {
-    serde_json::from_str(include_str!("../../tests/vectors/peer_id_vectors.json")).unwrap()
+    serde_json::from_str(include_str!("../../../tests/vectors/peer_id_vectors.json")).unwrap()
 }
 
 fn unhex(value: &Value) -> Vec<u8> {

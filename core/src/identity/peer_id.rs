@@ -45,7 +45,7 @@ pub enum InvalidPeerId {
     /// The text is neither base58btc nor a CID in a multibase.
     #[error("the text is neither a peer id in base58btc nor a CID")]
     Text,
-    /// The CID has another version or codec than those of libp2p keys.
+    /// The CID's version or codec is not that of a libp2p key.
     #[error("the CID does not name a libp2p key")]
     Cid,
     /// Neither a SHA-256 multihash of 32 bytes nor an inlined key of at most 42 bytes.
