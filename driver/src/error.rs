@@ -1,6 +1,6 @@
 //! Errors of endpoints and connections: the peer or address concerned, and what to do.
 
-use std::{fmt, io, net::SocketAddr, time::Duration};
+use std::{io, net::SocketAddr, time::Duration};
 
 use septa_core::{
     Multiaddr, PeerId,
@@ -8,6 +8,7 @@ use septa_core::{
     multistream,
     node::InvalidValues,
     protocol::{identify, perf, ping},
+    validation::Checker,
 };
 
 mod of_system;
@@ -18,21 +19,13 @@ use of_system::{CONNECT_HINTS, LISTEN_HINTS, describe_with};
 
 /// All invalid values of an endpoint's configuration. The endpoint was not created.
 #[derive(Clone, PartialEq, Eq, Debug, Default, thiserror::Error)]
-pub struct ConfigErrors(pub(crate) Vec<ConfigError>);
+#[error("{0}")]
+pub struct ConfigErrors(pub(crate) Checker<ConfigError>);
 
 impl ConfigErrors {
     /// The errors, at least one.
     pub fn iter(&self) -> impl Iterator<Item = &ConfigError> {
         self.0.iter()
-    }
-}
-
-impl fmt::Display for ConfigErrors {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, error) in self.0.iter().enumerate() {
-            write!(f, "{}{error}", if index == 0 { "" } else { "; " })?;
-        }
-        Ok(())
     }
 }
 

@@ -14,59 +14,47 @@
 //! stream and its connection.
 #![forbid(unsafe_code)]
 
+// The layers, from the bottom: `connection`, `services`, `endpoint`, `node`, and then the protocols that run on a node.
+// Each imports only earlier ones. Calls go upwards through `connection::Owner` and `endpoint::Supervisor`.
+
 pub mod adapter;
 mod blocking;
 mod broadcast;
-mod builder;
 pub mod channel;
 mod connection;
 #[cfg(feature = "contract")]
 #[doc(hidden)]
 pub mod contract;
-mod dial;
 mod disk;
 mod endpoint;
 mod error;
-mod handshake;
-mod inner;
-mod interfaces;
-mod listener;
-mod listening;
 pub mod node;
-mod output;
 pub mod prelude;
-mod profile;
-mod refusals;
 pub mod requests;
 pub mod runtime;
 mod services;
-mod shared;
 pub mod storage;
-mod stream;
 mod system_error;
-mod target;
-mod task;
+mod tasks;
 pub mod text_file;
 mod time;
 mod waiters;
-mod worker;
 
-pub use builder::{EndpointBuilder, Limits, PROTOCOL_VERSION};
 pub use channel::Channel;
-pub use connection::Connection;
-pub use dial::expected_peer;
-pub use endpoint::{Endpoint, EndpointStats};
+pub use connection::{Connection, Stream};
+pub use endpoint::{Endpoint, EndpointBuilder, EndpointStats, Limits, Listener, PROTOCOL_VERSION, expected_peer};
 pub use error::{
     AcceptError, ConfigError, ConfigErrors, ConnectError, IdentifyError, ListenError, OpenStreamError, PerfError,
     PingError,
 };
-pub use listener::Listener;
 pub use node::{Node, NodeBuilder};
 pub use requests::Requests;
 pub use runtime::Runtime;
 pub use septa_core::connection::{CloseReason, Priority, ReadError, RefuseReason, StreamId, WriteError};
 pub use storage::{FileStorage, Storage};
-pub use stream::Stream;
+
+#[allow(unused_imports)]
+use {connection as stream, node as refusals};
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

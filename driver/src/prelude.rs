@@ -12,14 +12,12 @@ pub use septa_core::{
 pub use crate::{CloseReason, EndpointBuilder, Limits, Priority, ReadError, RefuseReason, StreamId, WriteError};
 pub use crate::{
     channel::{self, Channel, ChannelError, ChannelOptions, Epoch, Received, SendError, TrySendError},
-    connection::Connection,
-    dial::expected_peer,
-    endpoint::{Endpoint, EndpointStats},
+    connection::{Connection, Stream},
+    endpoint::{Endpoint, EndpointStats, Listener, expected_peer},
     error::{
         AcceptError, ConfigError, ConfigErrors, ConnectError, IdentifyError, ListenError, OpenStreamError, PerfError,
         PingError,
     },
-    listener::Listener,
     node::{
         self, Ban, DialError, Event, EventFilter, EventKind, InboundStream, IncomingStreams, Intent, Node, NodeBuilder,
         NodeLimits, OpenError, PeerError, PeerInfo, PeerState, ReachError, ShutDown, Subscription,
@@ -27,5 +25,4 @@ pub use crate::{
     requests::{self, Request, RequestError, RequestOptions, Requests, RequestsError, RespondError},
     runtime::Runtime,
     storage::{self, FileStorage, Storage},
-    stream::Stream,
 };

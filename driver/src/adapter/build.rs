@@ -3,8 +3,7 @@
 use std::{io, sync::Arc};
 
 use crate::{
-    builder::EndpointBuilder,
-    endpoint::Endpoint,
+    endpoint::{Endpoint, EndpointBuilder},
     error::ConfigErrors,
     node::{self, Node, NodeBuilder},
     runtime::Runtime,

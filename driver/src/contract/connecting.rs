@@ -19,7 +19,7 @@ use super::{
     world::{LONG, World, exchange, pattern},
 };
 use crate::{
-    builder::Limits,
+    endpoint::Limits,
     error::{ConnectError, ListenError},
 };
 

@@ -12,7 +12,7 @@ use super::{
     ends::Ends,
     world::{ECHO, World, echo, echoed, pattern, read_to_end},
 };
-use crate::{connection::Connection, stream::Stream};
+use crate::connection::{Connection, Stream};
 
 /// More than a stream takes that nobody reads ...
 const MUCH: usize = 4 * 1024 * 1024;

@@ -10,8 +10,10 @@ use septa_core::{ExpectedPeer, Identity, ProtocolId};
 
 use super::ends::{Ends, any_addr};
 use crate::{
-    builder::EndpointBuilder, connection::Connection, endpoint::Endpoint, error::AcceptError, listener::Listener,
-    runtime::Runtime, stream::Stream,
+    connection::{Connection, Stream},
+    endpoint::{Endpoint, EndpointBuilder, Listener},
+    error::AcceptError,
+    runtime::Runtime,
 };
 
 pub(super) const ECHO: ProtocolId = ProtocolId::from_static("/test/echo/1");

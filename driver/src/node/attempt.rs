@@ -15,9 +15,9 @@ use septa_core::{
 
 use super::shared::NodeShared;
 use crate::{
+    endpoint::Target,
     error::explain_connect,
     system_error::{classify_resolver, describe_resolver},
-    target::Target,
 };
 
 /// The signal with which the core aborts an attempt.
@@ -78,7 +78,7 @@ pub(super) fn start(node: &Arc<NodeShared>, id: AttemptId, addr: Multiaddr, step
             node.tell(|state, _| state.attempts.remove(&id));
         }
     };
-    node.endpoint.spawn("dial", attempt);
+    node.endpoint.tasks.spawn("dial", attempt);
 }
 
 async fn resolve(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {

@@ -8,23 +8,22 @@ use septa_core::{
     crypto::Provider,
     node::{Config, Node as Core, Restored},
     noise::KeyLog,
+    validation::Checker,
 };
 
 use super::{
     Node,
     error::BuildError,
-    keeper::{Keeper, wall_time_of},
+    persister::{Persister, wall_time_of},
     shared::NodeShared,
     task::NodeTask,
 };
 use crate::{
     blocking::Blocking,
-    builder::{EndpointBuilder, Limits},
-    endpoint::Endpoint,
+    endpoint::{Endpoint, EndpointBuilder, Limits, is_dialable},
     error::{ConfigError, ConfigErrors},
     runtime::Runtime,
     storage::{Damage, Recovered, Storage, StorageError, UnreadLines},
-    target::is_dialable,
 };
 
 /// Limits of a node in addition to those of its [core](Config) and its [connections](ConnectionConfig).
@@ -70,6 +69,8 @@ impl NodeBuilder {
     }
 
     /// Sets the node's limits and delays: how many connections and dials, to which peers, how often.
+    ///
+    /// Default: [`Config::default`].
     #[must_use]
     pub fn config(mut self, config: Config) -> Self {
         self.config = config;
@@ -79,7 +80,7 @@ impl NodeBuilder {
     /// Sets limits and timeouts of each connection, and the kind of handshake.
     ///
     /// That includes whether the application makes a [handshake](ConnectionConfig::handshake) of its own. The node
-    /// decides which peers are admitted.
+    /// decides which peers are admitted. Default: [`ConnectionConfig::default`].
     #[must_use]
     pub fn connection_config(mut self, config: ConnectionConfig) -> Self {
         self.endpoint = self.endpoint.connection_config(config);
@@ -89,42 +90,44 @@ impl NodeBuilder {
     /// Lets the application make a handshake in its own protocol on each connection.
     ///
     /// The application takes these connections from [`next_handshake`](Node::next_handshake). Replaces the handshake of
-    /// [`connection_config`](Self::connection_config).
+    /// [`connection_config`](Self::connection_config). Default: none.
     #[must_use]
     pub fn own_handshake(mut self, handshake: OwnHandshake) -> Self {
         self.endpoint = self.endpoint.own_handshake(handshake);
         self
     }
 
-    /// Sets the remaining limits.
+    /// Sets the limits of the node's queues and its store interval. Default: [`NodeLimits::default`].
     #[must_use]
     pub fn limits(mut self, limits: NodeLimits) -> Self {
         self.limits = limits;
         self
     }
 
-    /// Sets where the node stores its address book and bans. Without a storage it starts empty, without any bans.
+    /// Sets where the node stores its address book and bans.
+    ///
+    /// Without a storage it starts empty, without any bans. Default: none.
     #[must_use]
     pub fn storage(mut self, storage: Arc<dyn Storage>) -> Self {
         self.storage = Some(storage);
         self
     }
 
-    /// Serves the perf protocol; see [`EndpointBuilder::serve_perf`].
+    /// Serves the perf protocol; see [`EndpointBuilder::serve_perf`]. Default: none.
     #[must_use]
     pub fn serve_perf(mut self, max_download: u64) -> Self {
         self.endpoint = self.endpoint.serve_perf(max_download);
         self
     }
 
-    /// Sets the agent version that identify reports. Default: `septa/` and the version.
+    /// Sets the agent version that identify reports. Default: `septa/VERSION`.
     #[must_use]
     pub fn agent_version(mut self, agent_version: &str) -> Self {
         self.endpoint = self.endpoint.agent_version(agent_version);
         self
     }
 
-    /// Sets the cryptography provider. Default: the [runtime's](Runtime::provider).
+    /// Sets the cryptography provider. Without one, the [runtime's](Runtime::provider) is used. Default: none.
     #[must_use]
     pub fn provider(mut self, provider: Arc<dyn Provider>) -> Self {
         self.endpoint = self.endpoint.provider(provider);
@@ -133,7 +136,7 @@ impl NodeBuilder {
 
     /// Passes the keys of every connection to `log`; see [`EndpointBuilder::dangerous_key_log`].
     ///
-    /// Dangerous: anyone who reads the log can decrypt all traffic of the connections.
+    /// Dangerous: anyone who reads the log can decrypt all traffic of the connections. Default: none.
     #[must_use]
     pub fn dangerous_key_log(mut self, log: Arc<dyn KeyLog>) -> Self {
         self.endpoint = self.endpoint.dangerous_key_log(log);
@@ -167,34 +170,32 @@ impl NodeBuilder {
         let (config, limits) = (self.config, self.limits);
         // The core alone limits the number of connections.
         let endpoint = self.endpoint.limits(Limits { max_connections: usize::MAX, ..Limits::default() });
-        let mut errors = endpoint.validate().err().unwrap_or_default();
-        errors.0.extend(config.validate().map_err(ConfigError::Node).err());
-        errors.0.extend(limits.errors());
-        if !errors.0.is_empty() {
-            return Err(BuildError::Config(errors));
-        }
+        let mut check = endpoint.check();
+        check.include(config.validate().map_err(ConfigError::Node).err());
+        limits.check(&mut check);
+        check.finish(ConfigErrors)?;
         let recovered = self.storage.as_ref().map_or(Ok(Recovered::default()), |storage| storage.recover())?;
         let endpoint = endpoint.build(runtime.clone())?;
         let (mut core, recollection) = restore(config, &endpoint, &*runtime, recovered)?;
         core.set_dialable(is_dialable);
         let is_whole = recollection.set_aside.is_none()
             && recollection.restored == Restored { peers: recollection.restored.peers, ..Restored::default() };
-        let keeper = Keeper::new(self.storage, limits.store_interval, runtime.now(), core.revision(), is_whole);
-        let node = Arc::new(NodeShared::new(endpoint.into_inner(), core, &keeper, limits));
-        Ok(Prepared { node, keeper, recollection })
+        let persister = Persister::new(self.storage, limits.store_interval, runtime.now(), core.revision(), is_whole);
+        let node = Arc::new(NodeShared::new(endpoint.into_inner(), core, &persister, limits));
+        Ok(Prepared { node, persister, recollection })
     }
 }
 
 /// A node whose task was not spawned yet.
 struct Prepared {
     node: Arc<NodeShared>,
-    keeper: Keeper,
+    persister: Persister,
     recollection: Recollection,
 }
 
 impl Prepared {
     fn start(self) -> Node {
-        self.node.endpoint.spawn_unpin("node", NodeTask::new(self.node.clone(), self.keeper));
+        self.node.endpoint.tasks.spawn_unpin("node", NodeTask::new(self.node.clone(), self.persister));
         Node::new(self.node, self.recollection)
     }
 }
@@ -220,7 +221,7 @@ fn restore(
 ) -> Result<(Core, Recollection), ConfigErrors> {
     let (now, wall) = (runtime.now(), wall_time_of(runtime));
     let restored = Core::restored(config, endpoint.peer_id(), now, runtime.seed(), snapshot, wall);
-    let (core, restored) = restored.map_err(|errors| ConfigErrors(vec![ConfigError::Node(errors)]))?;
+    let (core, restored) = restored.map_err(|errors| ConfigErrors(ConfigError::Node(errors).into()))?;
     let Damage { set_aside, why, unread } = match damage {
         Some(damage) => damage,
         None => return Ok((core, Recollection { restored, ..Recollection::default() })),
@@ -229,14 +230,15 @@ fn restore(
 }
 
 impl NodeLimits {
-    fn errors(&self) -> impl Iterator<Item = ConfigError> {
-        let zero = [
-            ("max_waiting_streams", self.max_waiting_streams == 0),
-            ("max_waiting_streams_per_connection", self.max_waiting_streams_per_connection == 0),
-            ("max_waiting_handshakes", self.max_waiting_handshakes == 0),
-            ("store_interval", self.store_interval.is_zero()),
+    fn check(&self, check: &mut Checker<ConfigError>) {
+        let zero = |name| ConfigError::Zero { name };
+        let counts = [
+            ("max_waiting_streams", self.max_waiting_streams),
+            ("max_waiting_streams_per_connection", self.max_waiting_streams_per_connection),
+            ("max_waiting_handshakes", self.max_waiting_handshakes),
         ];
-        zero.into_iter().filter(|(_, zero)| *zero).map(|(name, _)| ConfigError::Zero { name })
+        check.nonzero(counts, zero);
+        check.nonzero([("store_interval", self.store_interval)], zero);
     }
 }
 
@@ -246,6 +248,7 @@ impl fmt::Debug for NodeBuilder {
             .field("endpoint", &self.endpoint)
             .field("config", &self.config)
             .field("limits", &self.limits)
+            .field("storage", &self.storage.as_ref().map(|_| ..))
             .finish_non_exhaustive()
     }
 }

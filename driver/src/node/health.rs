@@ -9,6 +9,7 @@ use septa_core::{
 use serde::Serialize;
 
 use super::Node;
+use crate::endpoint::{EndpointStats, Listener};
 
 /// Time from which a running store counts as trouble. Reveals a disk that hangs.
 pub const MAX_STORE_TIME: Duration = Duration::from_secs(30);
@@ -39,7 +40,7 @@ pub struct Health {
     /// The limits that are nearly reached. They do not affect `is_healthy`.
     pub limits_near: Vec<LimitNear>,
     /// Number of protocols and addresses that peers are not told of: see
-    /// [`EndpointStats::unannounced`](crate::EndpointStats).
+    /// [`EndpointStats::unannounced`].
     pub unannounced: usize,
 }
 
@@ -59,14 +60,13 @@ impl Node {
     /// Reports whether the node works, and what is wrong if it does not.
     pub fn health(&self) -> Health {
         let now = self.shared.now();
-        let panicked_tasks = self.shared.endpoint.panicked_tasks();
-        let unannounced = self.shared.endpoint.unannounced();
+        let EndpointStats { panicked_tasks, unannounced, .. } = self.shared.endpoint.stats();
         let unread = self.recollection.set_aside.as_ref().map(|(_, why)| why.clone());
         let late_now = self.shared.late_since().map(|since| now.saturating_duration_since(since));
         self.shared.look(|state| {
             let listeners: Vec<ListenerHealth> = state.listeners.iter().map(ListenerHealth::of).collect();
-            let storage_error = state.keeper.error.as_ref().map(ToString::to_string);
-            let storing_for = state.keeper.storing_since.map(|since| now.saturating_duration_since(since));
+            let storage_error = state.storage.error.as_ref().map(ToString::to_string);
+            let storing_for = state.storage.storing_since.map(|since| now.saturating_duration_since(since));
             let is_running = !state.shut_down;
             let is_healthy = is_running
                 && storage_error.is_none()
@@ -101,7 +101,7 @@ impl Node {
     /// identify or perf stream. Pings and identify queries of this node have one for each connection, which ends some
     /// seconds after the last ping.
     pub fn live_tasks(&self) -> usize {
-        self.shared.endpoint.live_tasks()
+        self.shared.endpoint.tasks.live()
     }
 
     /// Returns the state of a peer, with the current counters of its connections. `None` if nothing is known about the
@@ -136,7 +136,7 @@ impl Node {
 }
 
 impl ListenerHealth {
-    fn of(listener: &crate::listener::Listener) -> Self {
+    fn of(listener: &Listener) -> Self {
         Self {
             addr: listener.local_addr().to_string(),
             is_listening: listener.is_listening(),

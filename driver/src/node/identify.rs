@@ -20,5 +20,5 @@ pub(super) fn start(node: &Arc<NodeShared>, connection: Connection) {
             }
         }
     };
-    node.endpoint.spawn("identify", asking);
+    node.endpoint.tasks.spawn("identify", asking);
 }

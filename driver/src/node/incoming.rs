@@ -12,7 +12,7 @@ use std::{
 use septa_core::{ConnectionId, PeerId, ProtocolId, connection::codes};
 
 use super::{NodeLimits, error::AcceptError, shared::NodeShared};
-use crate::stream::Stream;
+use crate::connection::Stream;
 
 /// A stream that a peer opened.
 #[derive(Debug)]

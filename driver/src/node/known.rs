@@ -5,7 +5,7 @@ use septa_core::{
     node::{KnownPeer, PeerState},
 };
 
-use super::{Node, keeper::wall_time};
+use super::{Node, persister::wall_time};
 
 impl Node {
     /// The peers with an open connection that is not closing, in the order of their IDs.

@@ -14,12 +14,14 @@ mod guard;
 mod health;
 mod identify;
 mod incoming;
-mod keeper;
 mod known;
 mod lag;
+mod persister;
 mod reach;
+mod refusals;
 mod shared;
 mod subscription;
+mod supervisor;
 mod task;
 
 use std::{fmt, future::poll_fn, sync::Arc, task::Poll, time::Duration};
@@ -30,20 +32,21 @@ pub use guard::NodeGuard;
 pub use health::{Health, ListenerHealth, MAX_STORE_TIME};
 pub(crate) use incoming::Served;
 pub use incoming::{InboundStream, IncomingStreams};
+pub(crate) use refusals::Refusals;
 pub use septa_core::node::{
     Backoff, Ban, BanSubject, BookError, Component, Config, DebugSnapshot, DialError, DialFailure, Event, EventKind,
     FailedAttempt, Intent, KnownAddr, KnownPeer, NodeStats, PeerInfo, PeerState, Provenance, WallTime,
 };
 use septa_core::{Identity, Multiaddr, PeerId, ProtocolId, PublicKey};
-pub(crate) use shared::{Member, NodeShared};
+use shared::NodeShared;
 pub use subscription::{EventFilter, MAX_WAITING_EVENTS, Subscription};
 
 use crate::{
-    connection::Connection,
+    connection::{Connection, Stream},
+    endpoint::listen,
     error::{ListenError, OpenStreamError},
     runtime::Runtime,
     storage::StorageError,
-    stream::Stream,
     waiters::Woken,
 };
 
@@ -102,7 +105,7 @@ impl Node {
     /// # Errors
     /// The address is unsuitable or in use, or the node was shut down. No listener was started.
     pub async fn listen(&self, addr: &Multiaddr) -> Result<Multiaddr, ListenError> {
-        let listener = self.shared.endpoint.listen(addr, Some(&self.shared)).await?;
+        let listener = listen(&self.shared.endpoint, addr, Some(self.shared.clone())).await?;
         let local = listener.local_addr();
         // If the node was shut down, the listener is dropped here, without a lock. So are those whose task has ended.
         let mut listener = Some(listener);
@@ -221,7 +224,7 @@ impl Node {
 
     /// Spawns a task that ends before the node does.
     pub(crate) fn spawn(&self, name: &str, task: impl Future<Output = ()> + Send + 'static) {
-        self.shared.endpoint.spawn(name, task);
+        self.shared.endpoint.tasks.spawn(name, task);
     }
 
     /// Publishes an event that does not come from the core.
@@ -278,7 +281,7 @@ impl Node {
     /// down anyway.
     pub async fn try_shutdown(&self, deadline: Duration) -> Result<(), StorageError> {
         self.shutdown(deadline).await;
-        self.shared.look(|state| state.keeper.outcome(state.core.revision()))
+        self.shared.look(|state| state.storage.outcome(state.core.revision()))
     }
 }
 

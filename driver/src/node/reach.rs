@@ -17,7 +17,7 @@ use super::{
     error::{BanError, PeerError, ReachError, ShutDown},
     shared::{NodeShared, State},
 };
-use crate::{connection::Connection, target::is_dialable};
+use crate::{connection::Connection, endpoint::is_dialable};
 
 impl Node {
     /// Adds a peer or further addresses to the address book, and sets the intent.

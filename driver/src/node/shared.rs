@@ -20,17 +20,14 @@ use super::{
     connecting::Connecting,
     error::ShutDown,
     incoming::Incoming,
-    keeper::{Keeper, KeeperHealth},
     lag::Lag,
+    persister::{Persister, StorageHealth},
     subscription::Subscribers,
 };
 use crate::{
-    endpoint::{EndpointInner, Slot},
-    inner::{NodeEffects, Owner},
-    listener::Listener,
+    connection::{Handle, Shared},
+    endpoint::{EndpointInner, Listener, Origin},
     runtime::Socket,
-    shared::{Handle, Shared},
-    stream::Stream,
     waiters::{Waiters, Woken},
 };
 
@@ -63,7 +60,7 @@ pub(super) struct State {
     pub(super) handshakes: VecDeque<(Handle, PeerId)>,
     max_handshakes: usize,
     pub(super) handshaking: Waiters,
-    pub(super) keeper: KeeperHealth,
+    pub(super) storage: StorageHealth,
     pub(super) failing: Failing,
     pub(super) lag: Lag,
     /// No new work is started.
@@ -84,37 +81,13 @@ struct Mail {
     calls: Vec<ConnectionId>,
 }
 
-/// A connection's membership in a node.
-pub(crate) struct Member {
-    node: Arc<NodeShared>,
-    id: ConnectionId,
-}
-
-impl Member {
-    pub(crate) fn id(&self) -> ConnectionId {
-        self.id
-    }
-
-    /// Handles the effects of an operation on the connection.
-    pub(crate) fn hear(&self, connection: &Arc<Shared>, effects: NodeEffects) {
-        if effects.call {
-            self.node.called_by(self.id);
-        }
-        if effects.handshake {
-            self.node.begin_handshake(connection);
-        }
-        let peer = (!effects.streams.is_empty()).then(|| connection.quietly(|inner| inner.opened())).flatten();
-        for (id, protocol) in effects.streams {
-            let stream = Stream::new(Handle::new(connection), id);
-            if let Some(peer) = peer {
-                self.node.incoming.offer(&protocol, self.id, peer, stream);
-            }
-        }
-    }
-}
-
 impl NodeShared {
-    pub(super) fn new(endpoint: Arc<EndpointInner>, core: Core, keeper: &Keeper, limits: super::NodeLimits) -> Self {
+    pub(super) fn new(
+        endpoint: Arc<EndpointInner>,
+        core: Core,
+        persister: &Persister,
+        limits: super::NodeLimits,
+    ) -> Self {
         let state = State {
             core,
             connections: BTreeMap::new(),
@@ -127,7 +100,7 @@ impl NodeShared {
             handshakes: VecDeque::new(),
             max_handshakes: limits.max_waiting_handshakes,
             handshaking: Waiters::default(),
-            keeper: keeper.health(),
+            storage: persister.health(),
             failing: Failing::new(),
             lag: Lag::default(),
             shut_down: false,
@@ -175,11 +148,6 @@ impl NodeShared {
         f(&mut self.lock())
     }
 
-    /// Sets up a connection on an accepted socket, if the core admits it.
-    pub(crate) fn accepted(self: &Arc<Self>, socket: Socket) {
-        self.adopt(socket, |core, now, endpoints| core.handle_incoming(now, endpoints).ok());
-    }
-
     /// Sets up a connection on a dialed socket, if it is still wanted.
     pub(super) fn dialed(self: &Arc<Self>, id: AttemptId, socket: Socket) {
         self.adopt(socket, |core, now, endpoints| core.handle_dialed(now, id, endpoints));
@@ -190,27 +158,29 @@ impl NodeShared {
     }
 
     /// Sets up a connection on a socket with the link that `link` returns. Drops the socket if it returns none.
-    fn adopt(self: &Arc<Self>, socket: Socket, link: impl FnOnce(&mut Core, Instant, Endpoints) -> Option<Link>) {
+    pub(super) fn adopt(
+        self: &Arc<Self>,
+        socket: Socket,
+        link: impl FnOnce(&mut Core, Instant, Endpoints) -> Option<Link>,
+    ) {
         let Ok(slot) = self.endpoint.reserve() else { return };
         let endpoints = Endpoints { local: address(socket.local), remote: address(socket.remote) };
         let link = self.tell(|state, now| link(&mut state.core, now, endpoints));
         if let Some((id, link)) = link.and_then(|link| link.id().map(|id| (id, link))) {
-            self.begin(slot, socket, id, link);
+            self.endpoint.start(slot, socket, link, Origin::Node(self.clone()), |shared| self.register(id, shared));
         }
     }
 
-    fn begin(self: &Arc<Self>, slot: Slot, socket: Socket, id: ConnectionId, link: Link) {
-        let member = Member { node: self.clone(), id };
-        let (shared, reader) = self.endpoint.prepare(slot, socket, link, Owner::Node, Some(member));
+    /// Adds a connection whose task has not started yet, and passes it the messages that are already queued.
+    fn register(&self, id: ConnectionId, shared: &Arc<Shared>) {
         // Inserted first, so that the task of the node finds the connection when it calls.
         let early = self.look(|state| {
-            state.connections.insert(id, Handle::new(&shared));
+            state.connections.insert(id, Handle::new(shared));
             state.early.remove(&id)
         });
         let now = self.now();
         let early = early.into_iter().flat_map(|mut early| std::iter::from_fn(move || early.take()));
         early.for_each(|message| shared.command(|inner| inner.handle_node(now, message)));
-        self.endpoint.run(&shared, reader);
     }
 
     /// Publishes an event that does not come from the core.
@@ -220,7 +190,7 @@ impl NodeShared {
         woken.wake();
     }
 
-    fn begin_handshake(&self, connection: &Arc<Shared>) {
+    pub(super) fn begin_handshake(&self, connection: &Arc<Shared>) {
         let Some(peer) = connection.quietly(|inner| inner.opened()) else { return };
         let mut woken = Woken::default();
         let oldest = self.look(|state| {
@@ -234,7 +204,7 @@ impl NodeShared {
         woken.wake();
     }
 
-    fn called_by(&self, id: ConnectionId) {
+    pub(super) fn called_by(&self, id: ConnectionId) {
         self.lock_mail().calls.push(id);
         self.call_task();
     }

@@ -16,13 +16,12 @@ use septa_core::{
 use super::{
     attempt::{self, Abort, Step},
     identify,
-    keeper::Keeper,
+    persister::Persister,
     shared::{NodeShared, State},
 };
 use crate::{
-    connection::Connection,
+    connection::{Connection, Handle, Shared},
     runtime::Timer,
-    shared::{Handle, Shared},
     waiters::Woken,
 };
 
@@ -39,7 +38,7 @@ pub(super) struct NodeTask {
     timer: Box<dyn Timer>,
     /// The deadline that the timer is set to.
     deadline: Option<Instant>,
-    keeper: Keeper,
+    persister: Persister,
     /// Kept for its capacity.
     messages: Vec<ToNode>,
 }
@@ -56,9 +55,9 @@ enum Todo {
 }
 
 impl NodeTask {
-    pub(super) fn new(node: Arc<NodeShared>, keeper: Keeper) -> Self {
+    pub(super) fn new(node: Arc<NodeShared>, persister: Persister) -> Self {
         let timer = node.endpoint.runtime.timer();
-        Self { node, timer, deadline: None, keeper, messages: Vec::new() }
+        Self { node, timer, deadline: None, persister, messages: Vec::new() }
     }
 
     fn drive(&mut self, cx: &mut Context<'_>) -> Poll<()> {
@@ -71,7 +70,7 @@ impl NodeTask {
             is_busy |= self.expire();
             is_busy |= self.act();
             let (ends, is_broken) = self.node.look(|state| (state.shut_down && state.core.is_idle(), state.broken));
-            is_busy |= self.keeper.poll(cx, &self.node, now, ends);
+            is_busy |= self.persister.poll(cx, &self.node, now, ends);
             if is_broken || (ends && !is_busy && self.is_done()) {
                 return Poll::Ready(());
             }
@@ -133,7 +132,7 @@ impl NodeTask {
     /// Ready if the timer has expired.
     fn sleep(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let core = self.node.look(|state| state.core.poll_timeout());
-        let deadline = core.into_iter().chain(self.keeper.poll_timeout()).min();
+        let deadline = core.into_iter().chain(self.persister.poll_timeout()).min();
         if deadline != self.deadline {
             self.timer.reset(deadline);
             self.deadline = deadline;
@@ -157,7 +156,7 @@ impl NodeTask {
         let (revision, attempts, is_cut) =
             self.node.look(|state| (state.core.revision(), state.attempts.len(), state.is_cut));
         // A storage that hangs must not delay the end.
-        attempts == 0 && (is_cut || self.keeper.is_clean(revision))
+        attempts == 0 && (is_cut || self.persister.is_clean(revision))
     }
 }
 

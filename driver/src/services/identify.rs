@@ -13,10 +13,8 @@ use septa_core::{
 
 use super::{Answered, answer::Answer, refused_or};
 use crate::{
-    connection::{Connection, open},
+    connection::{Connection, Shared, Stream, open},
     error::{IdentifyError, OpenStreamError},
-    shared::Shared,
-    stream::Stream,
     time::{after, within},
     waiters::Woken,
 };
@@ -32,7 +30,7 @@ pub(crate) async fn identify(connection: &Connection) -> Result<Received, Identi
     let shared = connection.handle().shared();
     let (question, asking) = join(shared)?;
     if let Some(asking) = asking {
-        shared.endpoint.spawn("identify question", asking.run());
+        shared.tasks.spawn("identify question", asking.run());
     }
     question.wait().await
 }
@@ -119,11 +117,11 @@ async fn ask(shared: &Arc<Shared>) -> Result<Received, IdentifyError> {
 
 pub(super) async fn answer(answered: &Answered, mut stream: Stream) {
     let shared = &answered.shared;
-    let Some(listener) = shared.endpoint.identify_message(shared.local, shared.remote) else {
+    let Some(listener) = shared.owner.identify_message(shared.local, shared.remote) else {
         return stream.reset(codes::stream::NO_ERROR);
     };
     if write(listener, &mut stream).await.is_ok() && stream.finish().is_ok() {
-        let runtime = &*shared.endpoint.runtime;
+        let runtime = shared.runtime();
         let _ = within(runtime, after(runtime, TIMEOUT), stream.read_to_end()).await;
     }
 }
@@ -161,14 +159,14 @@ pub(crate) fn identify_changed(shared: &Arc<Shared>) -> bool {
     });
     if idle {
         let task = push_changes(shared.clone());
-        shared.endpoint.spawn("push", task);
+        shared.tasks.spawn("push", task);
     }
     possible
 }
 
 /// Pushes until nothing has changed since the last push, or the connection ends.
 async fn push_changes(shared: Arc<Shared>) {
-    let runtime = &*shared.endpoint.runtime;
+    let runtime = shared.runtime();
     while let Some(due) = shared.task(|inner| inner.services().push.poll_due()) {
         let ending = shared.wait(|inner| &mut inner.phase, |inner| inner.reason());
         if due > runtime.now() && within(runtime, due, ending).await.is_some() {
@@ -191,7 +189,7 @@ async fn push_changes(shared: Arc<Shared>) {
 /// Sends one push. The message is sent together with the protocol proposal.
 async fn push(shared: &Arc<Shared>) -> Result<(), OpenStreamError> {
     let mut stream = Stream::of_service(shared, open(shared, &[PUSH_PROTOCOL]).await?);
-    let message: Option<PushDialer> = shared.endpoint.identify_message(shared.local, shared.remote);
+    let message: Option<PushDialer> = shared.owner.identify_message(shared.local, shared.remote);
     let Some(message) = message else { return Ok(()) };
     // If the stream cannot be written, `negotiated` returns the reason.
     if write(message, &mut stream).await.is_ok() {
@@ -199,7 +197,7 @@ async fn push(shared: &Arc<Shared>) -> Result<(), OpenStreamError> {
     }
     // This allows for a message that is queued after bulk data, so the time for the rest counts from here.
     stream.negotiated().await?;
-    let runtime = &*shared.endpoint.runtime;
+    let runtime = shared.runtime();
     let is_read = within(runtime, after(runtime, TIMEOUT), stream.read_to_end()).await.is_some();
     if is_read { Ok(()) } else { Err(OpenStreamError::Refused(RefuseReason::TimedOut)) }
 }
@@ -215,7 +213,7 @@ async fn write(mut listener: Listener, stream: &mut Stream) -> Result<(), septa_
 
 /// Reads the peer's identify message.
 async fn read(shared: &Shared, authenticated: PublicKey, stream: &mut Stream) -> Result<Received, IdentifyError> {
-    let runtime = &*shared.endpoint.runtime;
+    let runtime = shared.runtime();
     let mut reader: PushListener = Dialer::new(authenticated, runtime.now());
     let deadline = reader.poll_timeout().unwrap_or(Instant::NEVER);
     loop {
@@ -235,12 +233,11 @@ async fn read(shared: &Shared, authenticated: PublicKey, stream: &mut Stream) ->
 fn learn(shared: &Arc<Shared>, change: impl FnOnce(&mut RemoteInfo)) {
     let mut woken = Woken::default();
     shared.task(|inner| {
-        let services = inner.services();
-        let remote = services.remote.get_or_insert_default();
+        let remote = inner.services().remote.get_or_insert_default();
         let before = remote.revision();
         change(remote);
         if remote.revision() != before {
-            services.informed.wake_into(&mut woken);
+            inner.extension_changed.wake_into(&mut woken);
         }
     });
     woken.wake();

@@ -1,3 +1,5 @@
+//! The perf protocol, in both directions.
+
 use septa_core::{
     Instant,
     connection::{WriteError, codes},
@@ -6,22 +8,21 @@ use septa_core::{
 
 use super::{Answered, GOODBYE, refused_or};
 use crate::{
-    connection::Connection,
+    connection::{Connection, Stream},
     error::{OpenStreamError, PerfError},
-    stream::Stream,
     time::{Watch, after, within},
 };
 
-/// Sends `upload` bytes and gets `download` back.
+/// Sends `upload` bytes and receives `download` bytes.
 pub(crate) async fn perf(
     connection: &Connection,
     upload: u64,
     download: u64,
     mut progress: impl FnMut(Progress),
 ) -> Result<Report, PerfError> {
-    let runtime = &*connection.handle().shared().endpoint.runtime;
+    let runtime = connection.handle().shared().runtime();
     let mut stream = connection.open_stream(&[PROTOCOL]).await?;
-    // Otherwise the time of the negotiation counts.
+    // Otherwise the measured time would include the negotiation.
     stream.negotiated().await?;
     let mut watch = Watch::new(runtime);
     let mut client = Client::new(upload, download, runtime.now());
@@ -53,10 +54,10 @@ pub(crate) async fn perf(
     }
 }
 
-pub(super) async fn answer(answered: &Answered, mut stream: Stream) {
-    match serve(answered, &mut stream).await {
+pub(super) async fn answer(answered: &Answered, max_download: u64, mut stream: Stream) {
+    match serve(answered, max_download, &mut stream).await {
         Some(Ok(())) => {
-            let runtime = &*answered.shared.endpoint.runtime;
+            let runtime = answered.shared.runtime();
             let _ = within(runtime, after(runtime, GOODBYE), stream.read_to_end()).await;
         }
         Some(Err(Error::DownloadTooLong { .. })) => stream.reset(codes::stream::RESOURCE_LIMIT),
@@ -65,12 +66,11 @@ pub(super) async fn answer(answered: &Answered, mut stream: Stream) {
     }
 }
 
-/// Counts, then sends; `None` if the stream breaks.
-async fn serve(answered: &Answered, stream: &mut Stream) -> Option<Result<(), Error>> {
-    let endpoint = &answered.shared.endpoint;
-    let runtime = &*endpoint.runtime;
+/// Reads the upload, then sends the download. `None` if the stream fails.
+async fn serve(answered: &Answered, max_download: u64, stream: &mut Stream) -> Option<Result<(), Error>> {
+    let runtime = answered.shared.runtime();
     let mut watch = Watch::new(runtime);
-    let mut server = Server::new(endpoint.max_perf_download.unwrap_or(0), runtime.now());
+    let mut server = Server::new(max_download, runtime.now());
     while !server.is_finished() {
         let deadline = server.poll_timeout().unwrap_or(Instant::NEVER);
         let step = match server.poll_transmit(runtime.now()) {

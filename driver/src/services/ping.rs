@@ -6,7 +6,7 @@ use septa_core::{
 };
 
 use super::Answered;
-use crate::stream::Stream;
+use crate::connection::Stream;
 
 pub(super) async fn answer(_answered: &Answered, mut stream: Stream) {
     let mut listener = Listener::new();

@@ -21,12 +21,9 @@ use septa_core::{
 
 use super::{GOODBYE, answer::Answer, refused_or};
 use crate::{
-    connection::{Connection, open},
+    connection::{Connection, Inner, Shared, Stream, open},
     error::{OpenStreamError, PingError},
-    inner::Inner,
     runtime::Timer,
-    shared::Shared,
-    stream::Stream,
     time::{after, within},
 };
 
@@ -95,7 +92,7 @@ pub(crate) async fn ping(connection: &Connection) -> Result<Duration, PingError>
     })?;
     idle.into_iter().for_each(Waker::wake);
     if must_start {
-        shared.endpoint.spawn("pings", Task::new(shared).run());
+        shared.tasks.spawn("pings", Task::new(shared).run());
     }
     ping.round_trip.wait().await
 }
@@ -118,12 +115,12 @@ impl PingStream {
         let mut stream = Stream::of_service(shared, open(shared, &[PROTOCOL]).await?);
         // Otherwise the measured time would include the negotiation.
         stream.negotiated().await?;
-        Ok(Box::new(Self { stream, dialer: Dialer::new(shared.endpoint.runtime.seed()) }))
+        Ok(Box::new(Self { stream, dialer: Dialer::new(shared.runtime().seed()) }))
     }
 
     async fn ping(&mut self, shared: &Arc<Shared>) -> Result<Duration, PingError> {
         let Self { stream, dialer } = self;
-        let runtime = &*shared.endpoint.runtime;
+        let runtime = shared.runtime();
         // The stream is idle: one on which a ping failed is not used again.
         let _ = dialer.start(runtime.now());
         let mut question = Delivery::new(runtime.now());
@@ -256,7 +253,7 @@ impl Task {
     /// Finishes the stream once it is too old for another ping, and drops it once the peer has ended it. Ready when
     /// something changed.
     fn poll_idle(&mut self, cx: &mut Context<'_>, timer: &mut Option<Box<dyn Timer>>) -> Poll<()> {
-        let runtime = &*self.shared.endpoint.runtime;
+        let runtime = self.shared.runtime();
         let length = if matches!(self.line, Line::Open(_)) { REUSE_LIMIT } else { GOODBYE };
         let clock = timer.get_or_insert_with(|| {
             let mut timer = runtime.timer();

@@ -13,8 +13,13 @@ use septa_core::{
     protocol::identify::Info,
 };
 
-use crate::{builder::PROTOCOL_VERSION, interfaces::Interfaces, runtime::Runtime};
+use super::interfaces::Interfaces;
+use crate::runtime::Runtime;
 
+/// The protocol version that identify reports: the family of protocols that this node belongs to.
+pub const PROTOCOL_VERSION: &str = "ipfs/0.1.0";
+
+/// The identity, protocols and addresses that identify reports.
 pub(crate) struct Profile {
     identity: Identity,
     agent_version: String,
@@ -33,7 +38,7 @@ struct Record {
 }
 
 /// The addresses that an identify message depends on.
-pub(crate) struct Told<'a> {
+pub(crate) struct Addresses<'a> {
     /// The addresses that the endpoint listens on.
     pub(crate) listening: &'a [SocketAddr],
     /// This end of the connection.
@@ -72,10 +77,10 @@ impl Profile {
         &self,
         runtime: &dyn Runtime,
         provider: &dyn Provider,
-        told: &Told<'_>,
+        addrs: &Addresses<'_>,
         in_use: impl FnOnce() -> BTreeSet<IpAddr>,
     ) -> (Info, usize) {
-        let (local, listening) = (told.local.ip(), told.listening);
+        let (local, listening) = (addrs.local.ip(), addrs.listening);
         let interfaces: Vec<IpAddr> = if listening.iter().any(|addr| addr.ip().is_unspecified()) {
             let mut interfaces = lock(&self.interfaces);
             interfaces.note(runtime.now(), local, in_use);
@@ -93,7 +98,7 @@ impl Profile {
         let info = Info {
             public_key: Some(self.identity.public_key().clone()),
             protocols: self.protocols().iter().cloned().collect(),
-            observed_addr: Some(Multiaddr::from_socket_addr(told.remote)),
+            observed_addr: Some(Multiaddr::from_socket_addr(addrs.remote)),
             protocol_version: Some(PROTOCOL_VERSION.to_owned()),
             agent_version: Some(self.agent_version.clone()),
             signed_peer_record: record.map(|record| record.envelope().to_vec()),

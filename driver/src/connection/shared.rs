@@ -9,16 +9,13 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use septa_core::{Connection as Core, Instant, Role, connection::codes};
+use septa_core::{Connection as Core, ConnectionId, Instant, Role};
 
+use super::{dispatch::Effects, inner::Inner, output::Output, owner::Owner, worker::Worker};
 use crate::{
-    endpoint::{EndpointInner, Slot},
-    inner::{Effects, Inner, OtherEffects, Owner},
-    node::Member,
-    output::Output,
-    services,
+    runtime::{Runtime, SocketWriter},
+    tasks::Tasks,
     waiters::{Waiters, Woken},
-    worker::Worker,
 };
 
 /// One connection, shared by its task and its handles.
@@ -27,15 +24,15 @@ use crate::{
 /// an open connection. Wakers are registered under it and woken after it is released. It can be taken while `output` is
 /// locked, but not the other way round.
 pub(crate) struct Shared {
-    pub(crate) endpoint: Arc<EndpointInner>,
-    pub(crate) slot: Slot,
+    pub(crate) owner: Box<dyn Owner>,
+    pub(crate) tasks: Arc<Tasks>,
     pub(crate) local: SocketAddr,
     pub(crate) remote: SocketAddr,
     pub(crate) role: Role,
-    /// The membership in a node, if the connection belongs to one.
-    pub(crate) member: Option<Member>,
+    /// The ID within a node, if the connection belongs to one.
+    pub(crate) id: Option<ConnectionId>,
     /// Number of the application's handles. The connection closes when the last one is dropped.
-    handles: AtomicUsize,
+    pub(super) handles: AtomicUsize,
     inner: Mutex<Inner>,
     output: Mutex<Output>,
     /// The task found the output locked, and must be woken when it is released.
@@ -44,32 +41,33 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub(crate) fn new(
-        endpoint: Arc<EndpointInner>,
-        slot: Slot,
+        owner: Box<dyn Owner>,
+        tasks: Arc<Tasks>,
+        id: Option<ConnectionId>,
         (local, remote): (SocketAddr, SocketAddr),
         core: Core,
-        output: Output,
-        owner: Owner,
-        member: Option<Member>,
+        writer: Box<dyn SocketWriter>,
     ) -> Arc<Self> {
-        let role = core.role();
-        let inner = Inner::new(core, owner, endpoint.max_perf_download.is_some());
         Arc::new(Self {
-            endpoint,
-            slot,
+            owner,
+            tasks,
             local,
             remote,
-            role,
-            member,
+            role: core.role(),
+            id,
             handles: AtomicUsize::new(0),
-            inner: Mutex::new(inner),
-            output: Mutex::new(output),
+            inner: Mutex::new(Inner::new(core, id.is_some())),
+            output: Mutex::new(Output::new(writer)),
             output_wanted: AtomicBool::new(false),
         })
     }
 
+    pub(crate) fn runtime(&self) -> &dyn Runtime {
+        &*self.tasks.runtime
+    }
+
     pub(crate) fn now(&self) -> Instant {
-        self.endpoint.runtime.now()
+        self.runtime().now()
     }
 
     /// Reads or writes a stream, then wakes the task if it sleeps and there is something to send. A pending read can
@@ -80,12 +78,12 @@ impl Shared {
         let mut inner = self.lock();
         let result = f(&mut inner);
         if result.is_ready() {
-            inner.dispatch(&mut effects);
+            inner.dispatch(&*self.owner, &mut effects);
         }
         inner.wake_to_transmit(&mut effects.woken);
         drop(inner);
         drop(on_panic);
-        self.see_to(effects);
+        self.apply(effects);
         result
     }
 
@@ -207,6 +205,16 @@ impl Shared {
         .await
     }
 
+    /// Starts closing the connection gracefully.
+    pub(crate) fn close(self: &Arc<Self>, code: u32) {
+        let now = self.now();
+        self.command(|inner| {
+            if let Ok(core) = inner.core() {
+                core.close(now, code);
+            }
+        });
+    }
+
     /// Ends the connection without telling the peer.
     pub(crate) fn kill(self: &Arc<Self>) {
         self.task(Inner::kill);
@@ -231,7 +239,7 @@ impl Shared {
             }
             inner.set_last();
         });
-        self.endpoint.remove_connection(self.slot.id());
+        self.owner.release();
     }
 
     fn with<T>(self: &Arc<Self>, f: impl FnOnce(&mut Inner) -> T, wake: impl FnOnce(&mut Inner, &mut Woken)) -> T {
@@ -251,32 +259,19 @@ impl Shared {
         let on_panic = WakeOnPanic(self);
         let mut inner = self.lock();
         let result = f(&mut inner);
-        inner.dispatch(&mut effects);
+        inner.dispatch(&*self.owner, &mut effects);
         let result = then(&mut inner, &mut effects.woken, result);
         drop(inner);
         drop(on_panic);
-        self.see_to(effects);
+        self.apply(effects);
         result
     }
 
-    fn see_to(self: &Arc<Self>, effects: Effects) {
-        let Effects { woken, others } = effects;
+    fn apply(self: &Arc<Self>, effects: Effects) {
+        let Effects { woken, report } = effects;
         woken.wake();
-        if let Some(others) = others {
-            self.see_to_others(*others);
-        }
-    }
-
-    #[inline(never)]
-    fn see_to_others(self: &Arc<Self>, others: OtherEffects) {
-        for (id, service) in others.services {
-            services::spawn(self, id, service);
-        }
-        if let Some((upgrade, outcome)) = others.upgrade {
-            upgrade.done(self, outcome);
-        }
-        if let Some(member) = &self.member {
-            member.hear(self, others.node);
+        if let Some(report) = report {
+            self.owner.notify(self, *report);
         }
     }
 
@@ -286,39 +281,6 @@ impl Shared {
             inner.panicked();
             inner
         })
-    }
-}
-
-/// The application's handle to a connection. When the last one is dropped, the connection closes gracefully.
-pub(crate) struct Handle(Arc<Shared>);
-
-impl Handle {
-    pub(crate) fn new(shared: &Arc<Shared>) -> Self {
-        shared.handles.fetch_add(1, Ordering::Relaxed);
-        Self(shared.clone())
-    }
-
-    pub(crate) fn shared(&self) -> &Arc<Shared> {
-        &self.0
-    }
-}
-
-impl Clone for Handle {
-    fn clone(&self) -> Self {
-        Self::new(&self.0)
-    }
-}
-
-impl Drop for Handle {
-    fn drop(&mut self) {
-        if self.0.handles.fetch_sub(1, Ordering::AcqRel) == 1 {
-            let now = self.0.now();
-            self.0.command(|inner| {
-                if let Ok(core) = inner.core() {
-                    core.close(now, codes::connection::NO_ERROR);
-                }
-            });
-        }
     }
 }
 

@@ -9,13 +9,15 @@ use std::{
 
 use septa_core::{Connection as Core, Instant, Role, buf::SpareBlocks, connection::RecordOpener};
 
-use crate::{
+use super::{
     inner::{Inner, Settled},
     output::Progress,
-    runtime::{SocketReader, Timer},
     shared::Shared,
-    system_error::explain,
     worker::Worker,
+};
+use crate::{
+    runtime::{SocketReader, Timer},
+    system_error::explain,
 };
 
 /// Rounds of transmit and receive before other tasks get their turn. With a single round, yielding each time would
@@ -76,7 +78,7 @@ impl Received {
 
 impl ConnectionTask {
     pub(crate) fn new(shared: Arc<Shared>, reader: Box<dyn SocketReader>) -> Self {
-        let timer = shared.endpoint.runtime.timer();
+        let timer = shared.runtime().timer();
         Self { shared, reader, opener: None, timer, deadline: None, timer_wakes: None, yielded: false }
     }
 

@@ -6,58 +6,44 @@ use std::{
 };
 
 use septa_core::{
-    Connection as Core, Instant, PeerId, ProtocolId, ProtocolSet,
+    Connection as Core, Instant, PeerId, ProtocolSet,
     buf::SpareBlocks,
-    connection::{CloseReason, Event, RefuseReason, StreamId, codes},
+    connection::{CloseReason, RefuseReason, StreamId},
     link::{ToConnection, ToNode},
 };
 
-use crate::{
-    listener::Upgrade,
-    output::Filled,
-    services::{Service, ServiceState},
-    waiters::{Waiters, Woken},
-};
-
-/// Maximum number of inbound streams that wait for the application. Further ones are reset with
-/// [`codes::stream::RESOURCE_LIMIT`]. Stops a peer that opens streams faster than they are accepted.
-const INBOUND_BACKLOG: usize = 256;
-
-/// The creator of a connection, which is told when it has opened or failed.
-pub(crate) enum Owner {
-    /// The caller of `connect`, which waits for the connection itself.
-    Dialer,
-    Listener(Upgrade),
-    Node,
-}
+use super::output::Filled;
+use super::owner::Extension;
+use crate::waiters::{Waiters, Woken};
 
 /// The state that the connection's lock guards: the core, the tasks that wait for it, and pending work.
 pub(crate) struct Inner {
-    core: Core,
+    pub(super) core: Core,
     /// The core panicked, so its state cannot be trusted.
-    broken: bool,
+    pub(super) broken: bool,
     /// The task will check the core for output before it sleeps, or waits until the socket is writable.
     active: bool,
     /// The deadline that the task's timer is set to.
     armed: Option<Instant>,
-    task: Option<Waker>,
+    pub(super) task: Option<Waker>,
     /// The socket did not accept all of the last buffer, or failed while a handle was flushing.
     unsent: bool,
-    upgrade: Option<Upgrade>,
     /// Pending notifications to the node, if the connection belongs to one.
-    node: Option<NodeDue>,
+    pub(super) node: Option<NodeCall>,
     /// The application has set this peer's protocols, so changes of the general list do not apply to it.
     prepared: bool,
-    opened: bool,
+    pub(super) opened: bool,
     /// No more streams are opened on this connection.
-    giving_way: bool,
-    ending: bool,
+    pub(super) giving_way: bool,
+    pub(super) ending: bool,
     /// The connection has ended.
-    over: bool,
+    pub(super) over: bool,
     killed: bool,
-    streams: BTreeMap<StreamId, StreamState>,
-    inbound: VecDeque<StreamId>,
-    services: ServiceState,
+    pub(super) streams: BTreeMap<StreamId, StreamState>,
+    pub(super) inbound: VecDeque<StreamId>,
+    pub(crate) extension: Extension,
+    /// Tasks that wait for a change of the extension. The end of the connection also wakes them.
+    pub(crate) extension_changed: Waiters,
     /// Tasks that wait for an inbound stream.
     pub(crate) accepting: Waiters,
     /// Tasks that wait until a stream can be opened.
@@ -70,11 +56,11 @@ pub(crate) struct Inner {
 
 /// Notifications of a connection to its node, which fetches the messages.
 #[derive(Default)]
-struct NodeDue {
+pub(super) struct NodeCall {
     /// The node was called and has not fetched yet.
-    called: bool,
+    pub(super) called: bool,
     /// The task of the connection has ended: the current messages are the last.
-    is_last: bool,
+    pub(super) is_last: bool,
 }
 
 /// What the task does before it sleeps.
@@ -88,51 +74,14 @@ pub(crate) struct Settled {
 /// The futures that wait for one stream, and the result of its negotiation.
 #[derive(Default)]
 pub(crate) struct StreamState {
-    reader: Option<Waker>,
-    writer: Option<Waker>,
+    pub(super) reader: Option<Waker>,
+    pub(super) writer: Option<Waker>,
     negotiator: Option<Waker>,
-    refused: Option<RefuseReason>,
-}
-
-/// Work to do after the lock is released.
-#[derive(Default)]
-pub(crate) struct Effects {
-    pub(crate) woken: Woken,
-    /// `None` after nearly every call.
-    pub(crate) others: Option<Box<OtherEffects>>,
-}
-
-/// Work other than waking tasks.
-#[derive(Default)]
-pub(crate) struct OtherEffects {
-    pub(crate) services: Vec<(StreamId, Service)>,
-    pub(crate) upgrade: Option<(Upgrade, Result<PeerId, CloseReason>)>,
-    pub(crate) node: NodeEffects,
-}
-
-/// Notifications to the node, delivered after the lock is released.
-#[derive(Default)]
-pub(crate) struct NodeEffects {
-    /// There are messages to [fetch](Inner::fetch).
-    pub(crate) call: bool,
-    /// The application must begin its handshake.
-    pub(crate) handshake: bool,
-    pub(crate) streams: Vec<(StreamId, ProtocolId)>,
-}
-
-impl Effects {
-    fn others(&mut self) -> &mut OtherEffects {
-        self.others.get_or_insert_default()
-    }
+    pub(super) refused: Option<RefuseReason>,
 }
 
 impl Inner {
-    pub(crate) fn new(core: Core, owner: Owner, serves_perf: bool) -> Self {
-        let (upgrade, node) = match owner {
-            Owner::Dialer => (None, None),
-            Owner::Listener(upgrade) => (Some(upgrade), None),
-            Owner::Node => (None, Some(NodeDue::default())),
-        };
+    pub(super) fn new(core: Core, has_node: bool) -> Self {
         Self {
             core,
             broken: false,
@@ -140,8 +89,7 @@ impl Inner {
             armed: None,
             task: None,
             unsent: false,
-            upgrade,
-            node,
+            node: has_node.then(NodeCall::default),
             prepared: false,
             opened: false,
             giving_way: false,
@@ -150,7 +98,8 @@ impl Inner {
             killed: false,
             streams: BTreeMap::new(),
             inbound: VecDeque::new(),
-            services: ServiceState::new(serves_perf),
+            extension: Extension::default(),
+            extension_changed: Waiters::default(),
             accepting: Waiters::default(),
             opening: Waiters::default(),
             phase: Waiters::default(),
@@ -172,15 +121,15 @@ impl Inner {
         if let Ok(core) = self.core() {
             messages.extend(std::iter::from_fn(|| core.poll_node()));
         }
-        let is_last = self.node.as_ref().is_none_or(|due| due.is_last);
-        self.node = (!is_last).then(NodeDue::default);
+        let is_last = self.node.as_ref().is_none_or(|call| call.is_last);
+        self.node = (!is_last).then(NodeCall::default);
         is_last
     }
 
     /// Notes that the task has ended.
     pub(crate) fn set_last(&mut self) {
-        if let Some(due) = &mut self.node {
-            due.is_last = true;
+        if let Some(call) = &mut self.node {
+            call.is_last = true;
         }
     }
 
@@ -244,10 +193,6 @@ impl Inner {
     /// The next inbound stream for the application.
     pub(crate) fn next_inbound(&mut self) -> Option<StreamId> {
         self.inbound.pop_front()
-    }
-
-    pub(crate) fn services(&mut self) -> &mut ServiceState {
-        &mut self.services
     }
 
     pub(crate) fn stream_state(&mut self, id: StreamId) -> &mut StreamState {
@@ -336,140 +281,6 @@ impl Inner {
         let earlier = |deadline: Instant| self.armed.is_none_or(|armed| deadline < armed);
         self.is_done() || self.core.wants_shutdown() || self.core.poll_timeout().is_some_and(earlier)
     }
-
-    /// Turns the core's events into wake-ups. There are usually none.
-    #[inline]
-    pub(crate) fn dispatch(&mut self, effects: &mut Effects) {
-        if self.broken || self.core.may_have_event() || !self.core.takes_streams() || self.node.is_some() {
-            self.dispatch_all(effects);
-        }
-    }
-
-    fn dispatch_all(&mut self, effects: &mut Effects) {
-        if self.broken {
-            self.ended(CloseReason::Io, effects);
-            return self.call_node(effects);
-        }
-        while let Some(event) = self.core.poll_event() {
-            self.handle_event(event, effects);
-        }
-        if !self.core.takes_streams() {
-            self.note_end(effects);
-        }
-        self.call_node(effects);
-    }
-
-    fn handle_event(&mut self, event: Event, effects: &mut Effects) {
-        match event {
-            Event::Open => {
-                self.opened = true;
-                self.phase.wake_into(&mut effects.woken);
-                if self.node.is_some() && self.core.is_open() && !self.core.is_ready() {
-                    effects.others().node.handshake = true;
-                }
-                if let (Some(upgrade), Some(peer)) = (self.upgrade.take(), self.core.peer()) {
-                    effects.others().upgrade = Some((upgrade, Ok(peer)));
-                }
-                self.take_inbound(effects);
-            }
-            Event::Incoming => self.take_inbound(effects),
-            Event::Negotiated { id } => self.stream_event(id, |state| state.wake_all(&mut effects.woken)),
-            Event::Refused { id, reason } => {
-                // The result may be requested later.
-                let state = self.stream_state(id);
-                state.refused = Some(reason);
-                state.wake_all(&mut effects.woken);
-            }
-            Event::Readable { id } => self.stream_event(id, |state| effects.woken.extend(state.reader.take())),
-            Event::Writable { id } => self.stream_event(id, |state| effects.woken.extend(state.writer.take())),
-            Event::OpenUnblocked => self.opening.wake_into(&mut effects.woken),
-            Event::Ready => {
-                self.phase.wake_into(&mut effects.woken);
-                self.handshaking.wake_into(&mut effects.woken);
-            }
-            Event::HandshakeReadable => self.handshaking.wake_into(&mut effects.woken),
-            Event::Closed => {
-                let reason = self.core.close_reason().cloned().unwrap_or(CloseReason::Io);
-                self.ended(reason, effects);
-            }
-            _ => {}
-        }
-    }
-
-    /// Notes that no more streams can be opened. The connection is not yet open, is being replaced, or is closing.
-    fn note_end(&mut self, effects: &mut Effects) {
-        if self.opened && !std::mem::replace(&mut self.giving_way, true) {
-            self.phase.wake_into(&mut effects.woken);
-        }
-        if !self.ending && self.core.close_reason().is_some() {
-            self.ending = true;
-            self.wake_everybody(effects);
-        }
-    }
-
-    /// Calls the node, once, if there are messages for it.
-    fn call_node(&mut self, effects: &mut Effects) {
-        if let Some(due) = &mut self.node
-            && !due.called
-            && (due.is_last || (!self.broken && self.core.wants_node()))
-        {
-            due.called = true;
-            effects.others().node.call = true;
-        }
-    }
-
-    fn stream_event(&mut self, id: StreamId, f: impl FnOnce(&mut StreamState)) {
-        if let Some(state) = self.streams.get_mut(&id) {
-            f(state);
-        }
-    }
-
-    /// Sorts inbound streams: built-in protocols are served at once, other streams wait for the application.
-    fn take_inbound(&mut self, effects: &mut Effects) {
-        let handshake = self.core.own_handshake_protocol().cloned();
-        while let Some(id) = self.core.accept() {
-            let mut stream = self.core.stream(id);
-            let protocol = stream.protocol();
-            let service = protocol.and_then(|protocol| self.services.of(protocol));
-            let admitted = match service {
-                Some(service) => self.services.begin(service),
-                None => self.inbound.len() < INBOUND_BACKLOG,
-            };
-            match (service, protocol) {
-                _ if !admitted => {
-                    stream.reset(codes::stream::RESOURCE_LIMIT);
-                    stream.release();
-                }
-                (Some(service), _) => effects.others().services.push((id, service)),
-                // The application makes its handshake on the connection itself, and accepts these streams there.
-                (None, Some(protocol)) if self.node.is_some() && handshake.as_ref() != Some(protocol) => {
-                    effects.others().node.streams.push((id, protocol.clone()));
-                }
-                (None, _) => {
-                    self.inbound.push_back(id);
-                    self.accepting.wake_into(&mut effects.woken);
-                }
-            }
-        }
-    }
-
-    fn ended(&mut self, reason: CloseReason, effects: &mut Effects) {
-        if !std::mem::replace(&mut self.over, true) {
-            self.wake_everybody(effects);
-            effects.woken.extend(self.task.take());
-        }
-        if let Some(upgrade) = self.upgrade.take() {
-            effects.others().upgrade = Some((upgrade, Err(reason)));
-        }
-    }
-
-    fn wake_everybody(&mut self, effects: &mut Effects) {
-        let services = &mut self.services.informed;
-        for list in [&mut self.accepting, &mut self.opening, &mut self.phase, &mut self.handshaking, services] {
-            list.wake_into(&mut effects.woken);
-        }
-        self.streams.values_mut().for_each(|state| state.wake_all(&mut effects.woken));
-    }
 }
 
 impl StreamState {
@@ -489,7 +300,7 @@ impl StreamState {
         self.refused.clone()
     }
 
-    fn wake_all(&mut self, woken: &mut Woken) {
+    pub(super) fn wake_all(&mut self, woken: &mut Woken) {
         woken.extend([self.reader.take(), self.writer.take(), self.negotiator.take()].into_iter().flatten());
     }
 }

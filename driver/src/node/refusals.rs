@@ -7,7 +7,7 @@ use std::{
 
 use septa_core::{ConnectionId, PeerId, ProtocolId, node::Event};
 
-use crate::Node;
+use super::Node;
 
 /// Reports messages that were too long, once for each connection of a peer. Stops a peer that sends only such messages
 /// from filling the event queues.

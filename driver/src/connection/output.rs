@@ -11,7 +11,8 @@ use septa_core::{
     connection::{Framed, RecordOpener, RecordSealer},
 };
 
-use crate::{inner::Inner, runtime::SocketWriter, shared::Shared};
+use super::{inner::Inner, shared::Shared};
+use crate::runtime::SocketWriter;
 
 /// Maximum number of buffers sent before the sender does other work.
 const GATHERS: usize = 4;

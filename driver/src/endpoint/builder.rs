@@ -7,18 +7,16 @@ use septa_core::{
     connection::{Admission, Config, OwnHandshake},
     crypto::Provider,
     noise::{Credentials, KeyLog},
-    protocol::{identify, perf, ping},
+    protocol::identify,
+    validation::Checker,
 };
 
+use super::{Endpoint, inner::EndpointInner, profile::Profile};
 use crate::{
-    endpoint::{Endpoint, EndpointInner},
     error::{ConfigError, ConfigErrors},
-    profile::Profile,
     runtime::Runtime,
+    services::Services,
 };
-
-/// The protocol version that identify reports: the family of protocols that this node belongs to.
-pub const PROTOCOL_VERSION: &str = "ipfs/0.1.0";
 
 /// Limits of an endpoint.
 #[derive(Clone, Debug)]
@@ -79,7 +77,7 @@ impl EndpointBuilder {
     /// Sets limits and timeouts of each connection.
     ///
     /// Its protocols are served in addition to those passed to [`serve`](Self::serve). Every authenticated peer is
-    /// admitted.
+    /// admitted. Default: [`Config::default`].
     #[must_use]
     pub fn connection_config(mut self, config: Config) -> Self {
         self.config = config;
@@ -97,6 +95,7 @@ impl EndpointBuilder {
     ///
     /// Their inbound streams wait for [`Connection::accept_stream`](crate::Connection::accept_stream). The endpoint
     /// itself always serves ping, identify and identify push. [`Endpoint::serve`] changes the protocols later.
+    /// Default: none.
     #[must_use]
     pub fn serve(mut self, protocols: impl IntoIterator<Item = ProtocolId>) -> Self {
         self.protocols.extend(protocols);
@@ -107,21 +106,21 @@ impl EndpointBuilder {
     ///
     /// Each run can download up to `max_download` bytes, and the number of runs is not limited.
     ///
-    /// Off by default, because it lets strangers use up the bandwidth.
+    /// Without this call perf is not served, because it lets any peer use up the bandwidth. Default: none.
     #[must_use]
     pub fn serve_perf(mut self, max_download: u64) -> Self {
         self.max_perf_download = Some(max_download);
         self
     }
 
-    /// Sets the agent version that identify reports. Default: `septa/` and the version.
+    /// Sets the agent version that identify reports. Default: `septa/VERSION`.
     #[must_use]
     pub fn agent_version(mut self, agent_version: &str) -> Self {
         agent_version.clone_into(&mut self.agent_version);
         self
     }
 
-    /// Sets the cryptography provider. Default: the [runtime's](Runtime::provider).
+    /// Sets the cryptography provider. Without one, the [runtime's](Runtime::provider) is used. Default: none.
     #[must_use]
     pub fn provider(mut self, provider: Arc<dyn Provider>) -> Self {
         self.provider = Some(provider);
@@ -130,14 +129,14 @@ impl EndpointBuilder {
 
     /// Passes the keys of every connection to `log`; see [`Credentials::dangerous_key_log`].
     ///
-    /// Dangerous: anyone who reads the log can decrypt all traffic of the connections.
+    /// Dangerous: anyone who reads the log can decrypt all traffic of the connections. Default: none.
     #[must_use]
     pub fn dangerous_key_log(mut self, log: Arc<dyn KeyLog>) -> Self {
         self.key_log = Some(log);
         self
     }
 
-    /// Sets the limits of the endpoint.
+    /// Sets the limits of the endpoint. Default: [`Limits::default`].
     #[must_use]
     pub fn limits(mut self, limits: Limits) -> Self {
         self.limits = limits;
@@ -150,19 +149,18 @@ impl EndpointBuilder {
     /// The configuration is invalid. The error lists all wrong values.
     pub fn build(mut self, runtime: Arc<dyn Runtime>) -> Result<Endpoint, ConfigErrors> {
         self.config = self.effective_config();
-        self.validate()?;
+        self.check().finish(ConfigErrors)?;
         let provider = self.provider.unwrap_or_else(|| runtime.provider());
         let credentials = Credentials::new(&self.identity, provider, runtime.seed());
         let credentials = match self.key_log {
             Some(log) => credentials.dangerous_key_log(log),
             None => credentials,
         };
-        let own = [ping::PROTOCOL, identify::PROTOCOL, identify::PUSH_PROTOCOL].into_iter();
-        let own = own.chain(self.max_perf_download.map(|_| perf::PROTOCOL)).collect();
-        let profile = Profile::new(self.identity, self.agent_version, own);
+        let services = Services { max_perf_download: self.max_perf_download };
+        let profile = Profile::new(self.identity, self.agent_version, services.protocols());
         profile.serve(self.protocols.into_iter().chain(self.config.protocols.iter().cloned()));
         let config = Config { admission: Admission::Automatic, protocols: profile.protocols(), ..self.config };
-        let inner = EndpointInner::new(runtime, credentials, config, profile, self.max_perf_download, self.limits);
+        let inner = EndpointInner::new(runtime, credentials, config, profile, services, self.limits);
         Ok(Endpoint::new(inner))
     }
 
@@ -171,22 +169,21 @@ impl EndpointBuilder {
         Config { own_handshake, ..self.config.clone() }
     }
 
-    pub(crate) fn validate(&self) -> Result<(), ConfigErrors> {
-        let limits = &self.limits;
-        let values = [
-            ("max_connections", limits.max_connections == 0),
-            ("max_pending_upgrades", limits.max_pending_upgrades == 0),
-            ("accept_backlog", limits.accept_backlog == 0),
-            ("connect_timeout", limits.connect_timeout.is_zero()),
+    /// Collects the invalid values.
+    pub(crate) fn check(&self) -> Checker<ConfigError> {
+        let (limits, zero) = (&self.limits, |name| ConfigError::Zero { name });
+        let counts = [
+            ("max_connections", limits.max_connections),
+            ("max_pending_upgrades", limits.max_pending_upgrades),
+            ("accept_backlog", limits.accept_backlog),
         ];
-        let zero = values.into_iter().filter(|(_, zero)| *zero).map(|(name, _)| ConfigError::Zero { name });
-        let mut errors: Vec<ConfigError> = zero.collect();
-        errors.extend(self.effective_config().validate().map_err(ConfigError::Connection).err());
+        let mut check = Checker::default();
+        check.nonzero(counts, zero);
+        check.nonzero([("connect_timeout", limits.connect_timeout)], zero);
+        check.include(self.effective_config().validate().map_err(ConfigError::Connection).err());
         let len = self.agent_version.len();
-        if len > identify::MAX_TEXT_LEN {
-            errors.push(ConfigError::AgentVersionTooLong { len });
-        }
-        if errors.is_empty() { Ok(()) } else { Err(ConfigErrors(errors)) }
+        check.require(len <= identify::MAX_TEXT_LEN, ConfigError::AgentVersionTooLong { len });
+        check
     }
 }
 
@@ -194,8 +191,13 @@ impl fmt::Debug for EndpointBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("EndpointBuilder")
             .field("identity", &self.identity)
-            .field("config", &self.config)
-            .field("protocols", &self.protocols)
+            .field("connection_config", &self.config)
+            .field("own_handshake", &self.own_handshake)
+            .field("serve", &self.protocols)
+            .field("serve_perf", &self.max_perf_download)
+            .field("agent_version", &self.agent_version)
+            .field("provider", &self.provider.as_ref().map(|_| ..))
+            .field("dangerous_key_log", &self.key_log.as_ref().map(|_| ..))
             .field("limits", &self.limits)
             .finish_non_exhaustive()
     }

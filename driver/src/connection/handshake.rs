@@ -7,7 +7,7 @@ use septa_core::{
     connection::{CloseReason, HandshakeError},
 };
 
-use crate::{connection::Connection, inner::Inner};
+use super::{handle::Connection, inner::Inner};
 
 /// The application handshake.
 ///

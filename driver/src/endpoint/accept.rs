@@ -3,22 +3,21 @@
 use std::{
     future::poll_fn,
     io,
-    net::SocketAddr,
     sync::{Arc, Mutex},
     task::Poll,
     time::Duration,
 };
 
-use septa_core::{Link, Multiaddr, node::Component};
+use septa_core::{Link, Multiaddr};
 
-use super::{Listener, ListenerShared};
+use super::{
+    inner::{EndpointInner, NoSlot},
+    listener::{Listener, ListenerShared},
+    owner::{ListenerStatus, Origin, Supervisor},
+};
 use crate::{
-    endpoint::{EndpointInner, NoSlot},
     error::{AcceptError, ListenError},
-    inner::Owner,
-    listening::ListeningSocket,
-    node::NodeShared,
-    runtime::{Acceptor, Socket, Timer},
+    runtime::{Socket, Timer},
     system_error::{self, is_of_dialer},
     time::after,
 };
@@ -32,40 +31,29 @@ const MAX_BACKOFF: Duration = Duration::from_secs(1);
 /// queue. More errors indicate a broken listener, and without a pause they would keep a CPU busy.
 const MAX_ABORTED: u32 = 4096;
 
-/// Where accepted sockets go.
-enum Sink {
-    /// To [`Listener::accept`], after their handshake.
-    Accept,
-    /// To a node, which knows the listener as this component.
-    Node(Arc<NodeShared>, Component),
-}
-
-/// Registers a listener and starts its task.
-pub(crate) fn start(
+/// Opens a listening socket, registers it and spawns its task.
+pub(crate) async fn listen(
     endpoint: &Arc<EndpointInner>,
-    acceptor: Box<dyn Acceptor>,
-    local: SocketAddr,
-    node: Option<&Arc<NodeShared>>,
+    addr: &Multiaddr,
+    node: Option<Arc<dyn Supervisor>>,
 ) -> Result<Listener, ListenError> {
+    let own = addr.peer_id().is_none_or(|peer| peer == endpoint.credentials.peer_id());
+    let socket_addr = addr.socket_addr().filter(|_| own);
+    let socket_addr = socket_addr.ok_or_else(|| ListenError::Unsupported { addr: addr.clone() })?;
+    let io_error = |error: std::io::Error| ListenError::of_system(socket_addr, &error);
+    if endpoint.is_shut_down() {
+        return Err(ListenError::ShutDown);
+    }
+    let acceptor = endpoint.runtime.listen(socket_addr).await.map_err(io_error)?;
+    let local = acceptor.local_addr().map_err(io_error)?;
     let limits = &endpoint.limits;
-    let shared = Arc::new(ListenerShared {
-        local,
-        max_upgrades: limits.max_pending_upgrades,
-        backlog: limits.accept_backlog,
-        socket: ListeningSocket::new(acceptor),
-        state: Mutex::default(),
-    });
+    let shared = Arc::new(ListenerShared::new(acceptor, local, limits.max_pending_upgrades, limits.accept_backlog));
     let id = endpoint.add_listener(&shared)?;
-    let sink = node.map_or(Sink::Accept, |node| {
-        let addr = Multiaddr::from_socket_addr(local);
-        let named = Component::Listener(addr.clone().with_peer(endpoint.credentials.peer_id()).unwrap_or(addr));
-        // The task of an earlier listener on this address may have died.
-        node.component_works(&named);
-        Sink::Node(node.clone(), named)
-    });
     let backoff = MIN_BACKOFF;
-    let task = ListenerTask { endpoint: endpoint.clone(), shared: shared.clone(), id, sink, backoff, aborted: 0 };
-    endpoint.spawn("listener", task.run());
+    let task = ListenerTask { endpoint: endpoint.clone(), shared: shared.clone(), id, node, backoff, aborted: 0 };
+    // The task of an earlier listener on this address may have died.
+    task.set_status(ListenerStatus::Working);
+    endpoint.tasks.spawn("listener", task.run());
     Ok(Listener { shared })
 }
 
@@ -73,7 +61,8 @@ struct ListenerTask {
     endpoint: Arc<EndpointInner>,
     shared: Arc<ListenerShared>,
     id: u64,
-    sink: Sink,
+    /// Takes the accepted sockets. Without a node, they go to [`Listener::accept`] after their handshake.
+    node: Option<Arc<dyn Supervisor>>,
     /// The next pause; [`MIN_BACKOFF`] unless accepting has just failed.
     backoff: Duration,
     /// Consecutive errors attributed to dialers.
@@ -84,13 +73,13 @@ impl ListenerTask {
     async fn run(mut self) {
         while let Some(accepted) = self.accept().await {
             match accepted {
-                Ok(socket) => match &self.sink {
-                    Sink::Accept => self.upgrade(socket),
-                    Sink::Node(node, _) => node.accepted(socket),
+                Ok(socket) => match &self.node {
+                    None => self.upgrade(socket),
+                    Some(node) => node.clone().accepted(socket),
                 },
                 Err(error) if is_of_dialer(&error) && self.aborted < MAX_ABORTED => {
                     self.aborted += 1;
-                    give_way().await;
+                    yield_now().await;
                 }
                 Err(error) => self.back_off(&error).await,
             }
@@ -119,7 +108,7 @@ impl ListenerTask {
             Ok(slot) => {
                 let upgrade = self.shared.begin_upgrade();
                 let link = Link::listener(self.endpoint.runtime.seed());
-                self.endpoint.start(slot, socket, link, Owner::Listener(upgrade));
+                self.endpoint.start(slot, socket, link, Origin::Listener(Mutex::new(Some(upgrade))), |_| {});
             }
             Err(NoSlot::Full) => {
                 self.endpoint.count_refused();
@@ -135,21 +124,25 @@ impl ListenerTask {
         self.aborted = 0;
         if self.backoff != MIN_BACKOFF {
             self.backoff = MIN_BACKOFF;
-            self.shared.set_trouble(None);
-            if let Sink::Node(node, name) = &self.sink {
-                node.component_works(name);
-            }
+            self.set_status(ListenerStatus::Working);
+        }
+    }
+
+    fn set_status(&self, status: ListenerStatus) {
+        match &status {
+            ListenerStatus::Working => self.shared.set_trouble(None),
+            ListenerStatus::Failing(cause) => self.shared.set_trouble(Some(cause.clone())),
+            ListenerStatus::Closed => {}
+        }
+        if let Some(node) = &self.node {
+            node.listener_changed(self.shared.local, status);
         }
     }
 
     async fn back_off(&mut self, error: &io::Error) {
         let pause = self.backoff;
         self.backoff = (pause * 2).min(MAX_BACKOFF);
-        let cause = system_error::explain(error);
-        self.shared.set_trouble(Some(cause.clone()));
-        if let Sink::Node(node, name) = &self.sink {
-            node.component_fails(name, cause);
-        }
+        self.set_status(ListenerStatus::Failing(system_error::explain(error)));
         self.shared.report(AcceptError::of_system(error, pause));
         let runtime = &*self.endpoint.runtime;
         let mut timer: Box<dyn Timer> = runtime.timer();
@@ -164,17 +157,9 @@ impl ListenerTask {
 
 impl Drop for ListenerTask {
     fn drop(&mut self) {
-        let is_dead = !self.shared.is_closed();
-        if is_dead {
-            self.shared.set_trouble(Some(DEAD.to_owned()));
-        }
-        if let Sink::Node(node, name) = &self.sink {
-            if is_dead {
-                node.component_fails(name, DEAD.to_owned());
-            } else {
-                node.component_ended(name);
-            }
-        }
+        let status =
+            if self.shared.is_closed() { ListenerStatus::Closed } else { ListenerStatus::Failing(DEAD.to_owned()) };
+        self.set_status(status);
         self.endpoint.remove_listener(self.id);
         self.shared.close();
     }
@@ -184,7 +169,7 @@ impl Drop for ListenerTask {
 const DEAD: &str = "its task has ended, which is a bug (listen on the address again)";
 
 /// Lets other tasks run.
-async fn give_way() {
+async fn yield_now() {
     let mut has_waited = false;
     poll_fn(|cx| {
         if std::mem::replace(&mut has_waited, true) {

@@ -12,14 +12,15 @@ use std::{
 
 use septa_core::{ExpectedPeer, Instant, Link, Multiaddr, connection::CloseReason};
 
-use crate::{
-    connection::Connection,
-    endpoint::{EndpointInner, NoSlot, Slot},
-    error::ConnectError,
-    inner::Owner,
-    runtime::Timer,
-    shared::Handle,
+use super::{
+    inner::{EndpointInner, NoSlot, Slot},
+    owner::Origin,
     target::Target,
+};
+use crate::{
+    connection::{Connection, Handle},
+    error::ConnectError,
+    runtime::Timer,
     time::{after, within},
 };
 
@@ -174,7 +175,7 @@ async fn attempt(
         return Err(ConnectError::ShutDown);
     }
     let link = Link::dialer(expected, endpoint.runtime.seed());
-    let shared = endpoint.start(slot, socket, link, Owner::Dialer);
+    let shared = endpoint.start(slot, socket, link, Origin::Dialer, |_| {});
     let handle = Handle::new(&shared);
     let opened = shared.wait(
         |inner| &mut inner.phase,

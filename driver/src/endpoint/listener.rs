@@ -1,7 +1,5 @@
 //! Inbound connections.
 
-mod task;
-
 use std::{
     collections::VecDeque,
     fmt,
@@ -13,14 +11,13 @@ use std::{
 
 use septa_core::{Multiaddr, PeerId, connection::CloseReason};
 
+use super::listening::ListeningSocket;
 use crate::{
-    connection::Connection,
+    connection::{Connection, Handle, Shared},
     error::AcceptError,
-    listening::ListeningSocket,
-    shared::{Handle, Shared},
+    runtime::Acceptor,
     waiters::{Waiters, Woken},
 };
-pub(crate) use task::start;
 
 /// Maximum number of errors that wait for [`Listener::accept`]; further ones displace the oldest. Stops strangers, who
 /// cause them, from filling memory.
@@ -28,7 +25,7 @@ const MAX_ERRORS: usize = 64;
 
 /// Accepts inbound connections. Dropping it stops listening and frees the address.
 pub struct Listener {
-    shared: Arc<ListenerShared>,
+    pub(super) shared: Arc<ListenerShared>,
 }
 
 impl Listener {
@@ -75,7 +72,7 @@ pub(crate) struct ListenerShared {
     pub(crate) local: SocketAddr,
     max_upgrades: usize,
     backlog: usize,
-    socket: ListeningSocket,
+    pub(super) socket: ListeningSocket,
     state: Mutex<State>,
 }
 
@@ -92,6 +89,10 @@ struct State {
 }
 
 impl ListenerShared {
+    pub(super) fn new(acceptor: Box<dyn Acceptor>, local: SocketAddr, max_upgrades: usize, backlog: usize) -> Self {
+        Self { local, max_upgrades, backlog, socket: ListeningSocket::new(acceptor), state: Mutex::default() }
+    }
+
     /// Frees the address, stops the task and drops the connections that were not accepted.
     pub(crate) fn close(&self) {
         let ready = self.state(|state, woken| {
@@ -122,7 +123,7 @@ impl ListenerShared {
     }
 
     /// Ready when the task can accept another connection; `None` if it should end.
-    fn poll_room(&self, cx: &mut Context<'_>) -> Poll<Option<()>> {
+    pub(super) fn poll_room(&self, cx: &mut Context<'_>) -> Poll<Option<()>> {
         self.state(|state, _| {
             if state.closed {
                 return Poll::Ready(None);
@@ -137,16 +138,16 @@ impl ListenerShared {
         })
     }
 
-    fn set_trouble(&self, trouble: Option<String>) {
+    pub(super) fn set_trouble(&self, trouble: Option<String>) {
         self.state(|state, _| state.trouble = trouble);
     }
 
     /// Whether the listener was told to stop.
-    fn is_closed(&self) -> bool {
+    pub(super) fn is_closed(&self) -> bool {
         self.state(|state, _| state.closed)
     }
 
-    fn report(&self, error: AcceptError) {
+    pub(super) fn report(&self, error: AcceptError) {
         self.state(|state, woken| {
             if state.errors.len() == MAX_ERRORS {
                 state.errors.pop_front();
@@ -156,7 +157,7 @@ impl ListenerShared {
         });
     }
 
-    fn begin_upgrade(self: &Arc<Self>) -> Upgrade {
+    pub(super) fn begin_upgrade(self: &Arc<Self>) -> Upgrade {
         self.state(|state, _| state.upgrading += 1);
         Upgrade { listener: self.clone() }
     }

@@ -31,7 +31,7 @@ const MAX_AGE: Duration = Duration::from_secs(600);
 /// | `Dirty` | `Storing` | the interval has passed, or the node shuts down |
 /// | `Storing` | `Clean` | the store succeeded |
 /// | | `Dirty` | the store failed; retried after an interval, but not if the node shuts down |
-pub(super) struct Keeper {
+pub(super) struct Persister {
     storage: Option<Arc<dyn Storage>>,
     interval: Duration,
     /// The revision that was stored last, or is being stored.
@@ -56,7 +56,7 @@ enum State {
 
 /// State of the storage, for health reports.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct KeeperHealth {
+pub(super) struct StorageHealth {
     pub(super) is_used: bool,
     /// The revision that was stored last, or is being stored, unless there is an error.
     revision: u64,
@@ -65,7 +65,7 @@ pub(super) struct KeeperHealth {
     pub(super) storing_since: Option<Instant>,
 }
 
-impl KeeperHealth {
+impl StorageHealth {
     /// Whether the storage of a node that has shut down holds everything up to `revision`.
     pub(super) fn outcome(&self, revision: u64) -> Result<(), StorageError> {
         match &self.error {
@@ -77,7 +77,7 @@ impl KeeperHealth {
     }
 }
 
-impl Keeper {
+impl Persister {
     /// `revision` is the one that the storage holds, complete or as far as it could be read.
     pub(super) fn new(
         storage: Option<Arc<dyn Storage>>,
@@ -99,9 +99,9 @@ impl Keeper {
         }
     }
 
-    pub(super) fn health(&self) -> KeeperHealth {
+    pub(super) fn health(&self) -> StorageHealth {
         let storing_since = matches!(self.state, State::Storing(_)).then_some(self.stored);
-        KeeperHealth {
+        StorageHealth {
             is_used: self.storage.is_some(),
             revision: self.revision,
             error: self.error.clone(),
@@ -158,7 +158,7 @@ impl Keeper {
 
     fn tell_health(&self, node: &NodeShared) {
         let health = self.health();
-        node.look(|state| state.keeper = health);
+        node.look(|state| state.storage = health);
     }
 
     /// When to poll again without another event.

@@ -17,12 +17,8 @@ use septa_core::{
     connection::{self as core, Priority, ReadError, StreamId, WriteError},
 };
 
-use crate::{
-    error::OpenStreamError,
-    inner::Inner,
-    runtime::Runtime,
-    shared::{Handle, Shared},
-};
+use super::{handle::Handle, inner::Inner, shared::Shared};
+use crate::{error::OpenStreamError, runtime::Runtime};
 
 /// Longest chunk that [`Stream::read_chunk`] returns, in bytes.
 const MAX_CHUNK: usize = 64 * 1024;

@@ -1,20 +1,18 @@
 //! The application's handle to a connection.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use septa_core::{
     ConnectionId, Multiaddr, PeerId, ProtocolId, PublicKey, Role,
-    connection::{CloseReason, OpenError, Stats, StreamId},
-    protocol::{identify, perf},
+    connection::{CloseReason, OpenError, Stats, StreamId, codes},
 };
 
-use crate::{
-    error::{IdentifyError, OpenStreamError, PerfError, PingError},
-    node::Member,
-    services,
-    shared::{Handle, Shared},
-    stream::Stream,
-};
+use super::{shared::Shared, stream::Stream};
+use crate::error::OpenStreamError;
 
 /// An open connection to an authenticated peer. Cheap to clone.
 ///
@@ -33,7 +31,7 @@ impl Connection {
 
     /// The connection's ID within its node; `None` if it belongs to none.
     pub fn id(&self) -> Option<ConnectionId> {
-        self.handle.shared().member.as_ref().map(Member::id)
+        self.handle.shared().id
     }
 
     /// The peer's ID.
@@ -123,12 +121,7 @@ impl Connection {
     /// New streams are refused and written data is sent. Then the peer is told `code` (see
     /// [`septa_core::connection::codes::connection`]). A second call changes nothing.
     pub fn close(&self, code: u32) {
-        let now = self.handle.shared().now();
-        self.handle.shared().command(|inner| {
-            if let Ok(core) = inner.core() {
-                core.close(now, code);
-            }
-        });
+        self.handle.shared().close(code);
     }
 
     /// Smoothed round-trip time of the connection's keep-alive pings; `None` before the first answer.
@@ -148,84 +141,6 @@ impl Connection {
     /// that wait for the socket are not included.
     pub fn memory_used(&self) -> usize {
         self.handle.shared().quietly(|inner| inner.core().map(|core| core.memory_used()).unwrap_or_default())
-    }
-
-    /// Measures the round-trip time with the ping protocol.
-    ///
-    /// The pings of a connection share one stream and take turns, since peers serve only one or two streams. Each has
-    /// 20 seconds for its answer, from when its turn comes. At most 256 wait. Dropping the future abandons the ping and
-    /// does not affect the next one.
-    ///
-    /// # Errors
-    /// See [`PingError`].
-    pub async fn ping(&self) -> Result<Duration, PingError> {
-        services::ping(self).await
-    }
-
-    /// Asks the peer to identify itself.
-    ///
-    /// Only the key, and the addresses of a valid [`peer_record`](identify::Received::peer_record), which the peer has
-    /// signed, are verified. Everything else is a claim.
-    ///
-    /// A connection has one query at a time, since some peers answer only one. Concurrent callers share its answer.
-    /// Dropping the future does not cancel the query.
-    ///
-    /// # Errors
-    /// See [`IdentifyError`].
-    pub async fn identify(&self) -> Result<identify::Received, IdentifyError> {
-        services::identify(self).await
-    }
-
-    /// Returns what the peer has reported about itself so far. `None` if nothing yet.
-    ///
-    /// This includes answers to [`identify`](Self::identify) and the changes that the peer has pushed.
-    pub fn remote_identify(&self) -> Option<identify::RemoteInfo> {
-        self.handle.shared().task(|inner| inner.services().remote_identify().cloned())
-    }
-
-    /// Waits for a newer report of the peer about itself than `revision`.
-    ///
-    /// Pass the [`revision`](identify::RemoteInfo::revision) that the caller knows, or 0 for none. Dropping the future
-    /// loses nothing.
-    ///
-    /// # Errors
-    /// The connection has ended. The error is the reason.
-    pub async fn remote_identify_after(&self, revision: u64) -> Result<identify::RemoteInfo, CloseReason> {
-        let shared = self.handle.shared();
-        let later = |inner: &mut crate::inner::Inner| {
-            let known = inner.services().remote_identify();
-            known.filter(|known| known.revision() > revision).cloned()
-        };
-        shared
-            .wait(
-                |inner| &mut inner.services().informed,
-                |inner| later(inner).map(Ok).or_else(|| inner.reason().map(Err)),
-            )
-            .await
-    }
-
-    /// Sends the peer this node's current identify information. Returns immediately.
-    ///
-    /// [`Endpoint::push_identify`](crate::Endpoint::push_identify) does the same for all peers. False if nothing will
-    /// be sent: the peer does not support identify push, or the connection is closing.
-    pub fn push_identify(&self) -> bool {
-        services::identify_changed(self.handle.shared())
-    }
-
-    /// Measures the throughput to and from the peer with the perf protocol.
-    ///
-    /// Sends `upload` bytes and receives `download` bytes on a stream of its own. `progress` is called after each
-    /// chunk.
-    ///
-    /// # Errors
-    /// See [`PerfError`]. Most peers do not serve perf.
-    pub async fn perf(
-        &self,
-        upload: u64,
-        download: u64,
-        progress: impl FnMut(perf::Progress),
-    ) -> Result<perf::Report, PerfError> {
-        services::perf(self, upload, download, progress).await
     }
 
     /// Whether the connection is closing or being replaced by another, so that no new stream can be opened.
@@ -264,5 +179,33 @@ impl fmt::Debug for Connection {
             .field("remote", &self.handle.shared().remote)
             .field("close_reason", &self.close_reason())
             .finish_non_exhaustive()
+    }
+}
+
+/// A reference that keeps a connection open. When the last one is dropped, the connection closes gracefully.
+pub(crate) struct Handle(Arc<Shared>);
+
+impl Handle {
+    pub(crate) fn new(shared: &Arc<Shared>) -> Self {
+        shared.handles.fetch_add(1, Ordering::Relaxed);
+        Self(shared.clone())
+    }
+
+    pub(crate) fn shared(&self) -> &Arc<Shared> {
+        &self.0
+    }
+}
+
+impl Clone for Handle {
+    fn clone(&self) -> Self {
+        Self::new(&self.0)
+    }
+}
+
+impl Drop for Handle {
+    fn drop(&mut self) {
+        if self.0.handles.fetch_sub(1, Ordering::AcqRel) == 1 {
+            self.0.close(codes::connection::NO_ERROR);
+        }
     }
 }

@@ -1,0 +1,159 @@
+//! Turns the events of a connection's core into wake-ups and a report to its owner.
+
+use septa_core::connection::{CloseReason, Event, StreamId, codes};
+
+use super::{
+    inner::{Inner, StreamState},
+    owner::{Owner, Report, Route},
+};
+use crate::waiters::Woken;
+
+/// Maximum number of inbound streams that wait for the application. Further ones are reset with
+/// [`codes::stream::RESOURCE_LIMIT`]. Stops a peer that opens streams faster than they are accepted.
+const INBOUND_BACKLOG: usize = 256;
+
+/// Work to do after the lock is released.
+#[derive(Default)]
+pub(super) struct Effects {
+    pub(super) woken: Woken,
+    /// `None` after nearly every call.
+    pub(super) report: Option<Box<Report>>,
+}
+
+impl Effects {
+    fn report(&mut self) -> &mut Report {
+        self.report.get_or_insert_default()
+    }
+}
+
+impl Inner {
+    /// Turns the core's events into wake-ups. There are usually none.
+    #[inline]
+    pub(super) fn dispatch(&mut self, owner: &dyn Owner, effects: &mut Effects) {
+        if self.broken || self.core.may_have_event() || !self.core.takes_streams() || self.node.is_some() {
+            self.dispatch_all(owner, effects);
+        }
+    }
+
+    fn dispatch_all(&mut self, owner: &dyn Owner, effects: &mut Effects) {
+        if self.broken {
+            self.ended(CloseReason::Io, effects);
+            return self.call_node(effects);
+        }
+        while let Some(event) = self.core.poll_event() {
+            self.handle_event(event, owner, effects);
+        }
+        if !self.core.takes_streams() {
+            self.note_end(effects);
+        }
+        self.call_node(effects);
+    }
+
+    fn handle_event(&mut self, event: Event, owner: &dyn Owner, effects: &mut Effects) {
+        match event {
+            Event::Open => {
+                self.opened = true;
+                self.phase.wake_into(&mut effects.woken);
+                if self.node.is_some() && self.core.is_open() && !self.core.is_ready() {
+                    effects.report().needs_handshake = true;
+                }
+                effects.report().upgraded = self.core.peer().map(Ok);
+                self.take_inbound(owner, effects);
+            }
+            Event::Incoming => self.take_inbound(owner, effects),
+            Event::Negotiated { id } => self.stream_event(id, |state| state.wake_all(&mut effects.woken)),
+            Event::Refused { id, reason } => {
+                // The result may be requested later.
+                let state = self.stream_state(id);
+                state.refused = Some(reason);
+                state.wake_all(&mut effects.woken);
+            }
+            Event::Readable { id } => self.stream_event(id, |state| effects.woken.extend(state.reader.take())),
+            Event::Writable { id } => self.stream_event(id, |state| effects.woken.extend(state.writer.take())),
+            Event::OpenUnblocked => self.opening.wake_into(&mut effects.woken),
+            Event::Ready => {
+                self.phase.wake_into(&mut effects.woken);
+                self.handshaking.wake_into(&mut effects.woken);
+            }
+            Event::HandshakeReadable => self.handshaking.wake_into(&mut effects.woken),
+            Event::Closed => {
+                let reason = self.core.close_reason().cloned().unwrap_or(CloseReason::Io);
+                self.ended(reason, effects);
+            }
+            _ => {}
+        }
+    }
+
+    /// Notes that no more streams can be opened. The connection is not yet open, is being replaced, or is closing.
+    fn note_end(&mut self, effects: &mut Effects) {
+        if self.opened && !std::mem::replace(&mut self.giving_way, true) {
+            self.phase.wake_into(&mut effects.woken);
+        }
+        if !self.ending && self.core.close_reason().is_some() {
+            self.ending = true;
+            self.wake_all(effects);
+        }
+    }
+
+    /// Calls the node, once, if there are messages for it.
+    fn call_node(&mut self, effects: &mut Effects) {
+        if let Some(call) = &mut self.node
+            && !call.called
+            && (call.is_last || (!self.broken && self.core.wants_node()))
+        {
+            call.called = true;
+            effects.report().has_messages = true;
+        }
+    }
+
+    fn stream_event(&mut self, id: StreamId, f: impl FnOnce(&mut StreamState)) {
+        if let Some(state) = self.streams.get_mut(&id) {
+            f(state);
+        }
+    }
+
+    /// Routes inbound streams to the owner's services, to the node, or to the connection's own backlog.
+    fn take_inbound(&mut self, owner: &dyn Owner, effects: &mut Effects) {
+        let handshake = self.core.own_handshake_protocol().cloned();
+        while let Some(id) = self.core.accept() {
+            let mut stream = self.core.stream(id);
+            let protocol = stream.protocol();
+            let route = protocol.map_or(Route::Application, |protocol| owner.route(protocol, &mut self.extension));
+            match protocol {
+                Some(protocol) if route == Route::Service => {
+                    effects.report().service_streams.push((id, protocol.clone()))
+                }
+                _ if route == Route::Refuse || self.inbound.len() >= INBOUND_BACKLOG => {
+                    stream.reset(codes::stream::RESOURCE_LIMIT);
+                    stream.release();
+                }
+                // The application makes its handshake on the connection itself, and accepts these streams there.
+                Some(protocol) if self.node.is_some() && handshake.as_ref() != Some(protocol) => {
+                    effects.report().streams.push((id, protocol.clone()));
+                }
+                _ => {
+                    self.inbound.push_back(id);
+                    self.accepting.wake_into(&mut effects.woken);
+                }
+            }
+        }
+    }
+
+    fn ended(&mut self, reason: CloseReason, effects: &mut Effects) {
+        if !std::mem::replace(&mut self.over, true) {
+            self.wake_all(effects);
+            effects.woken.extend(self.task.take());
+            if !self.opened {
+                effects.report().upgraded = Some(Err(reason));
+            }
+        }
+    }
+
+    fn wake_all(&mut self, effects: &mut Effects) {
+        let extension = &mut self.extension_changed;
+        for list in [&mut self.accepting, &mut self.opening, &mut self.phase, &mut self.handshaking, extension] {
+            list.wake_into(&mut effects.woken);
+        }
+        self.streams.values_mut().for_each(|state| state.wake_all(&mut effects.woken));
+    }
+}

@@ -1,0 +1,275 @@
+//! The tables of an endpoint's listeners and connections.
+
+use std::{
+    collections::BTreeMap,
+    net::SocketAddr,
+    sync::{Arc, Mutex, PoisonError, Weak},
+    time::Duration,
+};
+
+use septa_core::{
+    Connection as Core, Link, ProtocolId,
+    connection::{Config, codes},
+    noise::Credentials,
+    protocol::identify,
+};
+
+use super::{
+    EndpointStats,
+    builder::Limits,
+    listener::ListenerShared,
+    owner::{Membership, Origin},
+    profile::{Addresses, Profile},
+};
+use crate::{
+    connection::{ConnectionTask, Shared},
+    error::ListenError,
+    runtime::{Runtime, Socket},
+    services::{self, Services},
+    tasks::Tasks,
+    time::{after, within},
+};
+
+/// State shared by an endpoint's handles, listeners and connections.
+pub(crate) struct EndpointInner {
+    pub(crate) runtime: Arc<dyn Runtime>,
+    pub(crate) credentials: Arc<Credentials>,
+    pub(crate) config: Arc<Config>,
+    pub(crate) limits: Limits,
+    pub(crate) tasks: Arc<Tasks>,
+    pub(super) services: Services,
+    profile: Profile,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    shut_down: bool,
+    last_id: u64,
+    /// An entry without a connection is a reserved slot whose socket is still connecting.
+    connections: BTreeMap<u64, Weak<Shared>>,
+    listeners: BTreeMap<u64, Arc<ListenerShared>>,
+    refused_connections: u64,
+    unannounced: usize,
+}
+
+/// Why no connection can be added.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum NoSlot {
+    Full,
+    ShutDown,
+}
+
+impl EndpointInner {
+    pub(super) fn new(
+        runtime: Arc<dyn Runtime>,
+        credentials: Credentials,
+        config: Config,
+        profile: Profile,
+        services: Services,
+        limits: Limits,
+    ) -> Self {
+        Self {
+            tasks: Tasks::new(runtime.clone()),
+            runtime,
+            credentials: Arc::new(credentials),
+            config: Arc::new(config),
+            limits,
+            services,
+            profile,
+            state: Mutex::default(),
+        }
+    }
+
+    /// Reserves a slot for a new connection.
+    pub(crate) fn reserve(self: &Arc<Self>) -> Result<Slot, NoSlot> {
+        let id = self.state(|state| {
+            if state.shut_down {
+                return Err(NoSlot::ShutDown);
+            }
+            if state.connections.len() >= self.limits.max_connections {
+                return Err(NoSlot::Full);
+            }
+            let id = state.new_id();
+            state.connections.insert(id, Weak::new());
+            Ok(id)
+        })?;
+        Ok(Slot { endpoint: self.clone(), id })
+    }
+
+    /// Sets up a connection on a connected socket, calls `register` with it, and then spawns its task.
+    ///
+    /// The connection ends immediately if the endpoint was shut down in the meantime.
+    pub(crate) fn start(
+        &self,
+        slot: Slot,
+        socket: Socket,
+        link: Link,
+        origin: Origin,
+        register: impl FnOnce(&Arc<Shared>),
+    ) -> Arc<Shared> {
+        let (key, id, addrs) = (slot.id, link.id(), (socket.local, socket.remote));
+        let core = Core::new(link, self.config.clone(), self.credentials.clone(), self.runtime.now());
+        let owner = Box::new(Membership { slot, origin });
+        let shared = Shared::new(owner, self.tasks.clone(), id, addrs, core, socket.writer);
+        register(&shared);
+        let shut_down = self.state(|state| {
+            state.connections.insert(key, Arc::downgrade(&shared));
+            state.shut_down
+        });
+        // The configuration only holds the protocols that were known when the endpoint was built.
+        self.serve_on(&shared);
+        if shut_down {
+            shared.kill();
+        }
+        self.tasks.spawn_unpin("connection", ConnectionTask::new(shared.clone(), socket.reader));
+        shared
+    }
+
+    pub(crate) fn add_listener(&self, listener: &Arc<ListenerShared>) -> Result<u64, ListenError> {
+        let id = self.state(|state| {
+            if state.shut_down {
+                return Err(ListenError::ShutDown);
+            }
+            let id = state.new_id();
+            state.listeners.insert(id, listener.clone());
+            Ok(id)
+        })?;
+        self.identify_changed();
+        Ok(id)
+    }
+
+    pub(crate) fn remove_listener(&self, id: u64) {
+        drop(self.state(|state| state.listeners.remove(&id)));
+        self.identify_changed();
+    }
+
+    /// Applies the current list of served protocols to a connection.
+    ///
+    /// The list is read under the connection's lock, so that concurrent changes cannot end with an old list.
+    fn serve_on(&self, connection: &Arc<Shared>) {
+        connection.command(|inner| inner.serve(|| self.profile.protocols()));
+    }
+
+    /// Sends this node's current identify information to all peers.
+    pub(super) fn identify_changed(&self) {
+        if !self.is_shut_down() {
+            for connection in self.live_connections() {
+                services::identify_changed(&connection);
+            }
+        }
+    }
+
+    pub(crate) fn count_refused(&self) {
+        self.state(|state| state.refused_connections += 1);
+    }
+
+    pub(crate) fn is_shut_down(&self) -> bool {
+        self.state(|state| state.shut_down)
+    }
+
+    /// Encodes the identify message for a peer whose connection goes from `local` to `remote`. `None` if it cannot be
+    /// encoded.
+    pub(crate) fn identify_message(&self, local: SocketAddr, remote: SocketAddr) -> Option<identify::Listener> {
+        let listening = self.listen_addrs();
+        let addrs = Addresses { listening: &listening, local, remote };
+        let in_use = || self.live_connections().iter().map(|connection| connection.local.ip()).collect();
+        let provider = &**self.credentials.provider();
+        let (info, unsigned) = self.profile.identify_info(&*self.runtime, provider, &addrs, in_use);
+        let (message, omitted) = identify::Listener::with_omissions(&info).ok()?;
+        // Without a signed record, no address is signed.
+        let unsigned = if omitted.signed_peer_record { info.listen_addrs.len() } else { unsigned };
+        let unannounced = omitted.protocols + omitted.listen_addrs.max(unsigned);
+        self.state(|state| state.unannounced = unannounced);
+        Some(message)
+    }
+
+    pub(crate) fn stats(&self) -> EndpointStats {
+        let (live_tasks, panicked_tasks) = (self.tasks.live(), self.tasks.panicked());
+        self.state(|state| EndpointStats {
+            connections: state.connections.len(),
+            live_tasks,
+            panicked_tasks,
+            refused_connections: state.refused_connections,
+            unannounced: state.unannounced,
+        })
+    }
+
+    pub(super) fn listen_addrs(&self) -> Vec<SocketAddr> {
+        self.state(|state| state.listeners.values().map(|listener| listener.local).collect())
+    }
+
+    /// Whether the endpoint itself serves the protocol.
+    pub(crate) fn serves_itself(&self, protocol: &ProtocolId) -> bool {
+        self.profile.serves_itself(protocol)
+    }
+
+    /// See [`super::Endpoint::serve`].
+    pub(crate) fn serve(&self, protocols: impl IntoIterator<Item = ProtocolId>) {
+        if self.profile.serve(protocols) {
+            self.live_connections().iter().for_each(|connection| self.serve_on(connection));
+            self.identify_changed();
+        }
+    }
+
+    /// See [`super::Endpoint::shutdown`].
+    pub(crate) async fn shutdown(&self, deadline: Duration) {
+        let (listeners, connections) = self.begin_shutdown();
+        listeners.iter().for_each(|listener| listener.close());
+        connections.iter().for_each(|connection| connection.close(codes::connection::SHUTDOWN));
+        drop(connections);
+        self.idle_or_cut(deadline, || {}).await;
+    }
+
+    /// Waits until no task is alive. After `deadline`, a duration, it calls `cut` and cuts off the remaining
+    /// connections.
+    pub(crate) async fn idle_or_cut(&self, deadline: Duration, cut: impl FnOnce()) {
+        let runtime = &*self.runtime;
+        if within(runtime, after(runtime, deadline), self.tasks.idle()).await.is_none() {
+            cut();
+            self.live_connections().iter().for_each(Shared::kill);
+            self.tasks.idle().await;
+        }
+    }
+
+    pub(crate) fn begin_shutdown(&self) -> (Vec<Arc<ListenerShared>>, Vec<Arc<Shared>>) {
+        let listeners = self.state(|state| {
+            state.shut_down = true;
+            state.listeners.values().cloned().collect()
+        });
+        (listeners, self.live_connections())
+    }
+
+    fn live_connections(&self) -> Vec<Arc<Shared>> {
+        self.state(|state| state.connections.values().filter_map(Weak::upgrade).collect())
+    }
+
+    fn state<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {
+        f(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+impl State {
+    fn new_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+}
+
+/// A connection's slot within [`Limits::max_connections`], released when dropped.
+pub(crate) struct Slot {
+    pub(super) endpoint: Arc<EndpointInner>,
+    id: u64,
+}
+
+impl Slot {
+    pub(super) fn release(&self) {
+        self.endpoint.state(|state| state.connections.remove(&self.id));
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.release();
+    }
+}

@@ -1,0 +1,81 @@
+//! The endpoint as the owner of its connections, and its interface to a node.
+
+use std::{
+    net::SocketAddr,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use septa_core::{ProtocolId, protocol::identify};
+
+use super::{inner::Slot, listener::Upgrade};
+use crate::{
+    connection::{Extension, Owner, Report, Route, Shared},
+    runtime::Socket,
+};
+
+/// The node that manages an endpoint's listeners and connections in place of the application.
+pub(crate) trait Supervisor: Send + Sync {
+    /// Takes a socket that a listener has accepted.
+    fn accepted(self: Arc<Self>, socket: Socket);
+
+    /// Records the status of the listener on `local`.
+    fn listener_changed(&self, local: SocketAddr, status: ListenerStatus);
+
+    /// Handles the results of an operation on a connection. The streams of services are already being answered.
+    fn notify(&self, connection: &Arc<Shared>, report: Report);
+}
+
+/// Whether a listener accepts connections.
+pub(crate) enum ListenerStatus {
+    Working,
+    /// Holds the cause.
+    Failing(String),
+    /// It was closed on purpose.
+    Closed,
+}
+
+/// The creator of a connection.
+pub(crate) enum Origin {
+    /// The caller of `connect`, which waits on the connection itself.
+    Dialer,
+    /// A listener, until the connection has opened or failed.
+    Listener(Mutex<Option<Upgrade>>),
+    Node(Arc<dyn Supervisor>),
+}
+
+/// A connection's membership in an endpoint.
+pub(super) struct Membership {
+    pub(super) slot: Slot,
+    pub(super) origin: Origin,
+}
+
+impl Owner for Membership {
+    fn route(&self, protocol: &ProtocolId, extension: &mut Extension) -> Route {
+        self.slot.endpoint.services.route(protocol, extension)
+    }
+
+    fn notify(&self, connection: &Arc<Shared>, report: Report) {
+        for (id, protocol) in &report.service_streams {
+            self.slot.endpoint.services.answer(connection, *id, protocol);
+        }
+        match &self.origin {
+            Origin::Dialer => {}
+            Origin::Listener(upgrade) => {
+                let Some(outcome) = report.upgraded else { return };
+                let upgrade = upgrade.lock().unwrap_or_else(PoisonError::into_inner).take();
+                if let Some(upgrade) = upgrade {
+                    upgrade.done(connection, outcome);
+                }
+            }
+            Origin::Node(node) => node.notify(connection, report),
+        }
+    }
+
+    fn identify_message(&self, local: SocketAddr, remote: SocketAddr) -> Option<identify::Listener> {
+        self.slot.endpoint.identify_message(local, remote)
+    }
+
+    fn release(&self) {
+        self.slot.release();
+    }
+}

@@ -1,0 +1,45 @@
+//! Handles the reports of a node's listeners and connections.
+
+use std::{net::SocketAddr, sync::Arc};
+
+use septa_core::{Multiaddr, node::Component};
+
+use super::shared::NodeShared;
+use crate::{
+    connection::{Handle, Report, Shared, Stream},
+    endpoint::{ListenerStatus, Supervisor},
+    runtime::Socket,
+};
+
+impl Supervisor for NodeShared {
+    fn accepted(self: Arc<Self>, socket: Socket) {
+        self.adopt(socket, |core, now, endpoints| core.handle_incoming(now, endpoints).ok());
+    }
+
+    fn listener_changed(&self, local: SocketAddr, status: ListenerStatus) {
+        let addr = Multiaddr::from_socket_addr(local);
+        let listener = Component::Listener(addr.clone().with_peer(self.endpoint.credentials.peer_id()).unwrap_or(addr));
+        match status {
+            ListenerStatus::Working => self.component_works(&listener),
+            ListenerStatus::Failing(cause) => self.component_fails(&listener, cause),
+            ListenerStatus::Closed => self.component_ended(&listener),
+        }
+    }
+
+    fn notify(&self, connection: &Arc<Shared>, report: Report) {
+        let Some(id) = connection.id else { return };
+        if report.has_messages {
+            self.called_by(id);
+        }
+        if report.needs_handshake {
+            self.begin_handshake(connection);
+        }
+        let peer = (!report.streams.is_empty()).then(|| connection.quietly(|inner| inner.opened())).flatten();
+        for (stream, protocol) in report.streams {
+            let stream = Stream::new(Handle::new(connection), stream);
+            if let Some(peer) = peer {
+                self.incoming.offer(&protocol, id, peer, stream);
+            }
+        }
+    }
+}

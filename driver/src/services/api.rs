@@ -1,0 +1,94 @@
+//! The methods of [`Connection`] that use the services.
+
+use std::time::Duration;
+
+use septa_core::{
+    connection::CloseReason,
+    protocol::{identify, perf},
+};
+
+use crate::{
+    connection::{Connection, Inner},
+    error::{IdentifyError, PerfError, PingError},
+};
+
+/// Ping, identify and perf.
+impl Connection {
+    /// Measures the round-trip time with the ping protocol.
+    ///
+    /// The pings of a connection share one stream and take turns, since peers serve only one or two streams. Each has
+    /// 20 seconds for its answer, from when its turn comes. At most 256 wait. Dropping the future abandons the ping and
+    /// does not affect the next one.
+    ///
+    /// # Errors
+    /// See [`PingError`].
+    pub async fn ping(&self) -> Result<Duration, PingError> {
+        super::pinging::ping(self).await
+    }
+
+    /// Asks the peer to identify itself.
+    ///
+    /// Only the key, and the addresses of a valid [`peer_record`](identify::Received::peer_record), which the peer has
+    /// signed, are verified. Everything else is a claim.
+    ///
+    /// A connection has one query at a time, since some peers answer only one. Concurrent callers share its answer.
+    /// Dropping the future does not cancel the query.
+    ///
+    /// # Errors
+    /// See [`IdentifyError`].
+    pub async fn identify(&self) -> Result<identify::Received, IdentifyError> {
+        super::identify::identify(self).await
+    }
+
+    /// Returns what the peer has reported about itself so far. `None` if nothing yet.
+    ///
+    /// This includes answers to [`identify`](Self::identify) and the changes that the peer has pushed.
+    pub fn remote_identify(&self) -> Option<identify::RemoteInfo> {
+        self.handle().shared().task(|inner| inner.services().remote_identify().cloned())
+    }
+
+    /// Waits for a newer report of the peer about itself than `revision`.
+    ///
+    /// Pass the [`revision`](identify::RemoteInfo::revision) that the caller knows, or 0 for none. Dropping the future
+    /// loses nothing.
+    ///
+    /// # Errors
+    /// The connection has ended. The error is the reason.
+    pub async fn remote_identify_after(&self, revision: u64) -> Result<identify::RemoteInfo, CloseReason> {
+        let shared = self.handle().shared();
+        let later = |inner: &mut Inner| {
+            let known = inner.services().remote_identify();
+            known.filter(|known| known.revision() > revision).cloned()
+        };
+        shared
+            .wait(
+                |inner| &mut inner.extension_changed,
+                |inner| later(inner).map(Ok).or_else(|| inner.reason().map(Err)),
+            )
+            .await
+    }
+
+    /// Sends the peer this node's current identify information. Returns immediately.
+    ///
+    /// [`Endpoint::push_identify`](crate::Endpoint::push_identify) does the same for all peers. False if nothing will
+    /// be sent: the peer does not support identify push, or the connection is closing.
+    pub fn push_identify(&self) -> bool {
+        super::identify::identify_changed(self.handle().shared())
+    }
+
+    /// Measures the throughput to and from the peer with the perf protocol.
+    ///
+    /// Sends `upload` bytes and receives `download` bytes on a stream of its own. `progress` is called after each
+    /// chunk.
+    ///
+    /// # Errors
+    /// See [`PerfError`]. Most peers do not serve perf.
+    pub async fn perf(
+        &self,
+        upload: u64,
+        download: u64,
+        progress: impl FnMut(perf::Progress),
+    ) -> Result<perf::Report, PerfError> {
+        super::perf::perf(self, upload, download, progress).await
+    }
+}

@@ -1,0 +1,124 @@
+//! Spawns the tasks of one endpoint, counts them and contains their panics.
+
+use std::{
+    future::poll_fn,
+    panic::{AssertUnwindSafe, catch_unwind},
+    pin::Pin,
+    sync::{Arc, Mutex, PoisonError},
+    task::{Context, Poll},
+};
+
+use crate::{
+    runtime::Runtime,
+    waiters::{Waiters, Woken},
+};
+
+/// The tasks that a shutdown waits for.
+pub(crate) struct Tasks {
+    pub(crate) runtime: Arc<dyn Runtime>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    live: usize,
+    panicked: u64,
+    idle: Waiters,
+}
+
+impl Tasks {
+    pub(crate) fn new(runtime: Arc<dyn Runtime>) -> Arc<Self> {
+        Arc::new(Self { runtime, state: Mutex::default() })
+    }
+
+    /// Spawns a task, which is counted and whose panic is contained.
+    pub(crate) fn spawn(self: &Arc<Self>, name: &str, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_unpin(name, Box::pin(task));
+    }
+
+    /// Works like [`spawn`](Self::spawn), without boxing the task.
+    pub(crate) fn spawn_unpin(self: &Arc<Self>, name: &str, task: impl Future<Output = ()> + Send + Unpin + 'static) {
+        self.state(|state| state.live += 1);
+        let counted = Counted { task: Some(task), tasks: self.clone() };
+        self.runtime.spawn(name, Box::pin(counted));
+    }
+
+    /// Waits until no task is alive.
+    pub(crate) async fn idle(&self) {
+        let mut waiting = WaitingForIdle { tasks: self, key: None };
+        poll_fn(|cx| {
+            self.state(|state| {
+                if state.live == 0 {
+                    return Poll::Ready(());
+                }
+                state.idle.wait(&mut waiting.key, cx.waker());
+                Poll::Pending
+            })
+        })
+        .await;
+    }
+
+    pub(crate) fn live(&self) -> usize {
+        self.state(|state| state.live)
+    }
+
+    pub(crate) fn panicked(&self) -> u64 {
+        self.state(|state| state.panicked)
+    }
+
+    fn task_ended(&self) {
+        let mut woken = Woken::default();
+        self.state(|state| {
+            state.live -= 1;
+            if state.live == 0 {
+                state.idle.wake_into(&mut woken);
+            }
+        });
+        woken.wake();
+    }
+
+    fn state<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {
+        f(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+struct WaitingForIdle<'a> {
+    tasks: &'a Tasks,
+    key: Option<u64>,
+}
+
+impl Drop for WaitingForIdle<'_> {
+    fn drop(&mut self) {
+        self.tasks.state(|state| state.idle.forget(self.key));
+    }
+}
+
+/// A task that counts as alive until it is dropped.
+struct Counted<F> {
+    /// `None` once it has ended.
+    task: Option<F>,
+    tasks: Arc<Tasks>,
+}
+
+impl<F: Future<Output = ()> + Unpin> Future for Counted<F> {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        let Some(task) = &mut self.task else { return Poll::Ready(()) };
+        match catch_unwind(AssertUnwindSafe(|| Pin::new(task).poll(cx))) {
+            Ok(Poll::Pending) => return Poll::Pending,
+            Ok(Poll::Ready(())) => {}
+            Err(_) => self.tasks.state(|state| state.panicked += 1),
+        }
+        let task = self.task.take();
+        let _ = catch_unwind(AssertUnwindSafe(|| drop(task)));
+        Poll::Ready(())
+    }
+}
+
+impl<F> Drop for Counted<F> {
+    fn drop(&mut self) {
+        self.task = None;
+        self.tasks.task_ended();
+    }
+}
