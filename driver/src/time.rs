@@ -12,7 +12,7 @@ pub(crate) async fn within<F: Future>(runtime: &dyn Runtime, deadline: Instant, 
     Watch::new(runtime).within(deadline, future).await
 }
 
-/// A timer for many futures, one after the other.
+/// A reusable timer for the deadlines of consecutive futures.
 pub(crate) struct Watch(Box<dyn Timer>);
 
 impl Watch {
@@ -20,14 +20,14 @@ impl Watch {
         Self(runtime.timer())
     }
 
-    /// As the function of that name.
+    /// Works like [`within`], with this timer.
     pub(crate) async fn within<F: Future>(&mut self, deadline: Instant, future: F) -> Option<F::Output> {
         let mut future = pin!(future);
         let mut armed = false;
         poll_fn(|cx| match future.as_mut().poll(cx) {
             Poll::Ready(output) => Poll::Ready(Some(output)),
             Poll::Pending => {
-                // Not before it is needed: a future that is ready at once costs no timer.
+                // Set lazily, so that a future that is ready at once costs no timer.
                 if !std::mem::replace(&mut armed, true) {
                     self.0.reset(Some(deadline));
                 }
@@ -38,7 +38,7 @@ impl Watch {
     }
 }
 
-/// `duration` from now.
+/// Returns the time `duration` from now.
 pub(crate) fn after(runtime: &dyn Runtime, duration: Duration) -> Instant {
     runtime.now().saturating_add(duration)
 }

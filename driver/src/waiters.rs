@@ -1,13 +1,12 @@
-//! Wakers of many futures that wait for the same thing.
+//! Lists of wakers.
 
 use std::{collections::BTreeMap, task::Waker};
 
-/// Wakers that are woken when no lock is held any more, in the order in which they came. There is mostly one or
-/// none, which costs next to nothing.
+/// Wakers collected under a lock, to be woken in order after it is released. The usual one or none need no allocation.
 #[derive(Debug, Default)]
 pub(crate) enum Woken {
     #[default]
-    Nobody,
+    Empty,
     One(Waker),
     Many(Vec<Waker>),
 }
@@ -15,7 +14,7 @@ pub(crate) enum Woken {
 impl Woken {
     pub(crate) fn push(&mut self, waker: Waker) {
         match self {
-            Self::Nobody => *self = Self::One(waker),
+            Self::Empty => *self = Self::One(waker),
             Self::One(_) | Self::Many(_) => self.push_another(waker),
         }
     }
@@ -23,7 +22,7 @@ impl Woken {
     #[cold]
     fn push_another(&mut self, waker: Waker) {
         *self = match std::mem::take(self) {
-            Self::Nobody => Self::One(waker),
+            Self::Empty => Self::One(waker),
             Self::One(first) => Self::Many(vec![first, waker]),
             Self::Many(mut wakers) => {
                 wakers.push(waker);
@@ -36,7 +35,7 @@ impl Woken {
     #[inline]
     pub(crate) fn wake(self) {
         match self {
-            Self::Nobody => {}
+            Self::Empty => {}
             Self::One(waker) => waker.wake(),
             Self::Many(wakers) => wake_each(wakers),
         }

@@ -45,7 +45,7 @@ pub enum IdentityError {
         /// The file.
         path: PathBuf,
     },
-    /// The file holds something else than a libp2p private key of type Ed25519.
+    /// The file does not hold a libp2p private key of type Ed25519.
     #[error("{} holds no usable identity: {error}", path.display())]
     Invalid {
         /// The file.

@@ -1,4 +1,4 @@
-//! Sockets and listeners of runtimes whose TCP streams have the traits of `futures-io`.
+//! Sockets and listeners for runtimes whose TCP streams implement the traits of `futures-io`.
 
 use std::{
     fmt, io,
@@ -12,8 +12,10 @@ use futures_io::{AsyncRead, AsyncWrite};
 
 use crate::runtime::{Acceptor, BoxFuture, Socket, SocketReader, SocketWriter};
 
-/// A [`Socket`] of a TCP stream that closes when nobody has it any more. The local and the remote address are `addrs`;
-/// `shut_down` ends the output at once, which not every stream does when it is closed as an [`AsyncWrite`].
+/// Wraps a TCP stream in a [`Socket`]. The stream closes when both halves are dropped.
+///
+/// `addrs` holds the local and the remote address. `shut_down` must shut down the output immediately; not every stream
+/// does that when it is closed as an [`AsyncWrite`].
 pub fn socket<S>(stream: S, addrs: (SocketAddr, SocketAddr), shut_down: fn(&S) -> io::Result<()>) -> Socket
 where
     S: Send + Sync + 'static,
@@ -54,7 +56,9 @@ where
     }
 }
 
-/// An [`Acceptor`] over a listener that offers a future for each connection. Dropping it drops the listener.
+/// An [`Acceptor`] for a listener that returns one future per connection.
+///
+/// Dropping it drops the listener.
 pub struct AcceptByFuture<L> {
     listener: Arc<L>,
     local: SocketAddr,
@@ -64,7 +68,7 @@ pub struct AcceptByFuture<L> {
 }
 
 impl<L> AcceptByFuture<L> {
-    /// Accepts what connects to `listener`, which listens on `local`, with one `accept` after the other.
+    /// Wraps `listener`, which listens on `local`. Runs one `accept` future at a time.
     pub fn new(listener: L, local: SocketAddr, accept: fn(Arc<L>) -> BoxFuture<'static, io::Result<Socket>>) -> Self {
         Self { listener: Arc::new(listener), local, accept, accepting: None }
     }

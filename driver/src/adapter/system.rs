@@ -8,18 +8,18 @@ use std::{
 
 use septa_core::{Instant, Seed};
 
-/// The monotonic clock of the operating system, counted from when this was made.
+/// The monotonic clock of the operating system, counted from the creation of this value.
 #[derive(Clone, Copy, Debug)]
 pub struct MonotonicClock(std::time::Instant);
 
 impl MonotonicClock {
-    /// A clock whose epoch is now.
+    /// Creates a clock whose epoch is the current time.
     #[expect(clippy::disallowed_methods, reason = "adapters are where time comes from")]
     pub fn new() -> Self {
         Self(std::time::Instant::now())
     }
 
-    /// Time since the epoch.
+    /// Returns the time since the epoch.
     pub fn now(&self) -> Instant {
         Instant::from_nanos(u64::try_from(self.0.elapsed().as_nanos()).unwrap_or(u64::MAX))
     }
@@ -31,20 +31,20 @@ impl Default for MonotonicClock {
     }
 }
 
-/// Time since 1970, zero if the clock of the operating system is set to an earlier time.
+/// Returns the time since 1970, or zero if the system clock is set to an earlier time.
 #[expect(clippy::disallowed_methods, reason = "adapters are where time comes from")]
 pub fn unix_time() -> Duration {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
 }
 
-/// Unpredictable seeds, derived from one that the operating system gave.
+/// A source of unpredictable seeds, derived from one seed of the operating system.
 pub struct OsSeeds(Mutex<Seed>);
 
 impl OsSeeds {
-    /// Asks the operating system, once.
+    /// Reads the root seed from the operating system.
     ///
     /// # Errors
-    /// It gives no randomness.
+    /// The operating system provides no randomness.
     #[expect(clippy::disallowed_methods, reason = "adapters are where randomness comes from")]
     pub fn new() -> io::Result<Self> {
         let mut root = [0; 32];
@@ -52,14 +52,14 @@ impl OsSeeds {
         Ok(Self(Mutex::new(Seed::from_bytes(root))))
     }
 
-    /// Another seed each time.
+    /// Returns a new seed on each call.
     pub fn draw(&self) -> Seed {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).child("runtime")
     }
 }
 
 impl fmt::Debug for OsSeeds {
-    /// Tells nothing of the seed.
+    /// Does not print the seed.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("OsSeeds")
     }

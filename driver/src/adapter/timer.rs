@@ -1,4 +1,4 @@
-//! Timers of runtimes that offer only futures which sleep.
+//! Timers for runtimes that only provide sleep futures.
 
 use std::{
     fmt,
@@ -12,9 +12,9 @@ use septa_core::Instant;
 use super::MonotonicClock;
 use crate::runtime::Timer;
 
-/// A [`Timer`] that makes a new future for each deadline, once somebody waits for it.
+/// A [`Timer`] that creates a sleep future for each deadline when it is first polled.
 ///
-/// | state | left for | when |
+/// | state | next | when |
 /// |---|---|---|
 /// | `Disarmed` | `Armed` | it is reset to a deadline |
 /// | `Armed` | `Sleeping` | it is polled before the deadline |
@@ -35,7 +35,9 @@ enum State<S> {
 }
 
 impl<F: Fn(Duration) -> S, S: Future> SleepTimer<F, S> {
-    /// A timer, not armed. `sleep` makes a future that is done after a duration and not before.
+    /// Creates a timer that is not set.
+    ///
+    /// `sleep` must return a future that completes after the given duration, never earlier.
     pub fn new(clock: MonotonicClock, sleep: F) -> Self {
         Self { clock, sleep, state: State::Disarmed }
     }

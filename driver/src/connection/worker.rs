@@ -1,38 +1,41 @@
-//! What a thread needs while it runs a connection's task or flushes: its own, so that idle connections hold none of it
-//! and no two threads share it.
+//! Thread-local buffers for running a connection's task or flushing.
+//!
+//! Idle connections hold no buffers, and threads share none.
 
 use std::cell::Cell;
 
 use septa_core::{buf::SpareBlocks, connection::TRANSMIT_BUFFER};
 
-/// Blocks of 16 KiB that a thread keeps for reuse: as many as a connection may have. Only threads that run tasks of
-/// connections come to have any. So these threads keep up to 1 MiB and the scratch, and those that only flush the scratch,
-/// until they end: there is no list of them that could grow. What a block held before, or whether there is one, changes
-/// no byte on the wire and no decision, only the sizes of blocks that `memory_used` tells; so runs in the simulator stay
-/// the same whatever ran on their thread before.
+/// Maximum number of 16 KiB blocks that a thread keeps for reuse; the same as for a connection.
+///
+/// A thread that runs connection tasks keeps up to 1 MiB and the scratch buffer until it ends. A thread that only
+/// flushes keeps only the scratch buffer. There is no global list that could grow.
+///
+/// Spare blocks affect only the sizes that `memory_used` reports, never a decision or a byte on the wire. Simulations
+/// therefore do not depend on what ran on their thread before.
 const MAX_SPARE_BLOCKS: usize = 64;
 
 thread_local! {
     static IDLE: Cell<Option<Box<Worker>>> = const { Cell::new(None) };
 }
 
-/// What is used for one run of a task or one flush.
+/// The buffers for one poll of a task or one flush.
 pub(crate) struct Worker {
     /// [`TRANSMIT_BUFFER`] bytes, for input and output alike.
     pub(crate) scratch: Box<[u8]>,
-    /// Blocks of stream data that wait for reuse, lent on to the connection.
+    /// Reusable blocks for stream data, lent to the connection.
     pub(crate) spares: SpareBlocks,
 }
 
 impl Worker {
-    /// That of this thread, or a new one if it has none yet or is using it.
+    /// Takes this thread's buffers, or allocates new ones if there are none or they are in use.
     pub(crate) fn take() -> Box<Self> {
-        // On a thread that ends there is nothing to take any more.
+        // Thread-local storage is unavailable while a thread exits.
         let idle = IDLE.try_with(Cell::take).ok().flatten();
         idle.unwrap_or_else(|| Box::new(Self::new()))
     }
 
-    /// Keeps it for the next time on this thread, until that ends.
+    /// Keeps the buffers for this thread's next use.
     pub(crate) fn put_back(self: Box<Self>) {
         let _ = IDLE.try_with(|idle| idle.set(Some(self)));
     }

@@ -11,7 +11,7 @@ use super::{
     world::{ECHO, LONG, OTHER, World, exchange, serve_echo},
 };
 
-/// A connect that is given up takes its connection along, and the next one works.
+/// A cancelled connect closes its connection, and the next one works.
 pub async fn connect(ends: &Ends) {
     let world = World::new(ends);
     let listener = Arc::new(world.listen().await);
@@ -29,7 +29,7 @@ pub async fn connect(ends: &Ends) {
     world.end().await;
 }
 
-/// A listen that is given up takes no address; an accept that is given up loses no connection.
+/// A cancelled listen occupies no address; a cancelled accept loses no connection.
 pub async fn listen_and_accept(ends: &Ends) {
     let world = World::new(ends);
     at_every_poll(async |polls| {
@@ -56,7 +56,7 @@ pub async fn listen_and_accept(ends: &Ends) {
     world.end().await;
 }
 
-/// Who gives up to wait for the end can wait again.
+/// A cancelled wait for the close can be repeated.
 pub async fn close_and_closed(ends: &Ends) {
     let world = World::new(ends);
     let listener = world.listen().await;
@@ -76,7 +76,7 @@ pub async fn close_and_closed(ends: &Ends) {
     world.end().await;
 }
 
-/// Pings and questions that are given up are not in the way of later ones.
+/// Cancelled pings and identify queries do not block later ones.
 pub async fn ping_and_identify(ends: &Ends) {
     let world = World::new(ends);
     let (near, far, _listener) = world.connected().await;
@@ -106,7 +106,7 @@ pub async fn ping_and_identify(ends: &Ends) {
     world.end().await;
 }
 
-/// A measurement that is given up ends on both ends.
+/// A cancelled perf run stops on both ends.
 pub async fn perf(ends: &Ends) {
     let world = World::with(ends, |alice| alice, |bob| bob.serve_perf(1_000_000));
     let (near, far, _listener) = world.connected().await;
@@ -161,7 +161,7 @@ pub async fn handshakes(ends: &Ends) {
     world.end().await;
 }
 
-/// A shutdown that is given up goes on, and can be waited for again.
+/// A shutdown continues after its future is dropped, and can be awaited again.
 pub async fn shutdown(ends: &Ends) {
     at_every_poll(async |polls| {
         let world = World::new(ends);

@@ -24,7 +24,7 @@ struct Nodes {
 
 impl Nodes {
     async fn new(ends: &Ends, handshake: HandshakeMode) -> Self {
-        // All come from one address, and faster than strangers may.
+        // All connections come from one address, faster than the default rate limit allows.
         let mut rates = RateLimits::inbound_connects();
         (rates.prefix.burst, rates.overall.burst) = (100_000, 100_000);
         let config = Config { connect_rates: rates, handshake_rates: rates, ..Config::default() };
@@ -45,7 +45,7 @@ impl Nodes {
         stream.close().await.unwrap();
         loop {
             let mut inbound = self.streams.next().await.unwrap();
-            // Another one may have been given up.
+            // An earlier stream may have been cancelled.
             if read_to_end(&mut inbound.stream).await.is_ok_and(|read| read == b"hello") {
                 return;
             }
@@ -70,7 +70,7 @@ impl Nodes {
     }
 }
 
-/// Whoever gives up to wait for a connection does not give it up for others.
+/// Cancelling one wait for a connection does not affect other callers.
 pub async fn listen_connect_and_open(ends: &Ends) {
     let mut nodes = Nodes::new(ends, HandshakeMode::Automatic).await;
     let (addr, peer) = (nodes.addr.clone(), nodes.bob.peer_id());
@@ -145,7 +145,7 @@ pub async fn streams_and_events(ends: &Ends) {
     nodes.end().await;
 }
 
-/// A connection that waits for its handshake waits for who comes next.
+/// A connection that awaits its handshake goes to the next caller.
 pub async fn next_handshake(ends: &Ends) {
     let mut nodes = Nodes::new(ends, HandshakeMode::APPLICATION).await;
     let addr = nodes.addr.clone();
@@ -171,7 +171,7 @@ pub async fn next_handshake(ends: &Ends) {
     nodes.end().await;
 }
 
-/// A shutdown that is given up goes on.
+/// A shutdown continues after its future is dropped.
 pub async fn shutdown(ends: &Ends) {
     at_every_poll(async |polls| {
         let mut nodes = Nodes::new(ends, HandshakeMode::Automatic).await;

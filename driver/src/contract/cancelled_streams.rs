@@ -12,7 +12,7 @@ use super::{
 /// More polls than the attempts of one write or read need.
 const MOST_POLLS: usize = 4;
 
-/// A stream that is not waited for is given up; an accept that is given up loses no stream.
+/// A cancelled open abandons its stream; a cancelled accept loses no stream.
 pub async fn open_and_accept(ends: &Ends) {
     let world = World::new(ends);
     let (near, far, _listener) = world.connected().await;
@@ -33,7 +33,7 @@ pub async fn open_and_accept(ends: &Ends) {
     serve_echo(&ends.listener, far);
     for protocols in [&[ECHO][..], &[OTHER, ECHO]] {
         at_every_poll(async |polls| {
-            // More than may be unanswered, so that a leak would block the next one.
+            // Exceeds the limit of unanswered streams, so that a leak would block the next one.
             let mut done = 0;
             for _ in 0..300 {
                 done += usize::from(polled(polls, near.open_stream(protocols)).await.is_some());
@@ -54,7 +54,7 @@ pub async fn open_and_accept(ends: &Ends) {
     world.end().await;
 }
 
-/// What was taken was taken once, and what came is read once.
+/// Cancelled reads and writes neither lose nor repeat bytes.
 pub async fn reads_and_writes(ends: &Ends) {
     let world = World::new(ends);
     let (near, far, _listener) = world.connected().await;
@@ -98,7 +98,7 @@ pub async fn reads_and_writes(ends: &Ends) {
     world.end().await;
 }
 
-/// A message that was cut short concerns its own stream.
+/// A partly sent message affects only its own stream.
 pub async fn messages(ends: &Ends) {
     let world = World::new(ends);
     let (near, far, _listener) = world.connected().await;
@@ -120,7 +120,7 @@ pub async fn messages(ends: &Ends) {
     world.end().await;
 }
 
-/// Neither waits for the peer.
+/// Neither flush nor close waits for the peer.
 pub async fn flush_and_close(ends: &Ends) {
     let world = World::new(ends);
     let (near, far, _listener) = world.connected().await;

@@ -27,9 +27,9 @@ use crate::{
 };
 
 const NAME: &str = "contract";
-/// Few of these fit into the window of a stream and what is in front of and behind it ...
+/// A message length of which only a few fit into a stream's window and buffers.
 const LENGTH: usize = 60_000;
-/// ... and many more wait when a channel is full.
+/// The capacity of a channel, which is much more than a stream holds.
 const HIGH: usize = 40;
 const LOW: usize = 4;
 
@@ -76,14 +76,14 @@ impl World {
     }
 
     async fn with(ends: &Ends, options: ChannelOptions) -> Self {
-        // All come from one address, and faster than strangers may.
+        // All connections come from one address, faster than the default rate limit allows.
         let mut rates = RateLimits::inbound_connects();
         (rates.prefix.burst, rates.overall.burst) = (100_000, 100_000);
         let backoff =
             Backoff { initial: Duration::from_millis(5), max: Duration::from_millis(20), ..Backoff::default() };
         let config = Config { backoff, connect_rates: rates, handshake_rates: rates, ..Config::default() };
         let mut connections = ConnectionConfig::default();
-        // What a stream holds that nobody reads stays the same.
+        // Keeps the capacity of an unread stream constant.
         Arc::make_mut(&mut connections.yamux).max_window = INITIAL_WINDOW;
         let node = |seed| Node::builder(identity(seed)).config(config.clone()).connection_config(connections.clone());
         let alice = node(1).build(ends.dialer.clone()).unwrap();
@@ -100,8 +100,8 @@ impl World {
         self.bob.peer_id()
     }
 
-    /// Sends messages from `next` on until the channel takes no more, and returns the number of the next one. It takes no
-    /// more before some of them are taken: what leaves meanwhile does not bring it down to the low mark.
+    /// Sends messages from number `next` on until the channel is full, and returns the next number. The channel stays
+    /// full until the peer receives some: the stream alone cannot drain it to the low watermark.
     fn fill(&self, mut next: u64) -> u64 {
         loop {
             match self.near.try_send(self.peer(), Message::new(next).to_bytes()) {
@@ -112,7 +112,7 @@ impl World {
         }
     }
 
-    /// Takes the messages of the numbers, which come in order and without others.
+    /// Receives exactly the messages with these numbers, in order.
     async fn take(&self, numbers: impl Iterator<Item = u64>) {
         for number in numbers {
             let (peer, _, body) = next(&self.far).await;
@@ -135,7 +135,7 @@ async fn next(channel: &Channel) -> (PeerId, Epoch, Vec<u8>) {
     }
 }
 
-/// What comes until the channel or its node has ended.
+/// Receives until the channel closes or its node shuts down.
 async fn receive_all(channel: &Channel) -> Vec<Received> {
     let mut all = Vec::new();
     while let Some(received) = channel.recv().await {
@@ -144,12 +144,12 @@ async fn receive_all(channel: &Channel) -> Vec<Received> {
     all
 }
 
-/// Polls a future once, and says whether it waits.
+/// Polls a future once, and returns whether it is pending.
 async fn waits<F: Future>(mut future: Pin<&mut F>) -> bool {
     poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx).is_pending())).await
 }
 
-/// Both ends send and take at once.
+/// Both ends send and receive at the same time.
 pub async fn messages_arrive_whole_and_in_order_both_ways(ends: &Ends) {
     let world = World::with(ends, ChannelOptions::default()).await;
     let sizes = [0, 1, 127, 128, 20_000, 300_000, 5, 1024 * 1024];
@@ -170,7 +170,7 @@ pub async fn messages_arrive_whole_and_in_order_both_ways(ends: &Ends) {
     world.end().await;
 }
 
-/// A message longer than the limit is refused at once, and the longest is not.
+/// A message at the length limit is sent; a longer one is refused immediately.
 pub async fn a_message_is_as_long_as_may_be_or_refused(ends: &Ends) {
     let world = World::with(ends, ChannelOptions::default()).await;
     let longest = pattern(ChannelOptions::default().config.max_message_len);
@@ -182,7 +182,7 @@ pub async fn a_message_is_as_long_as_may_be_or_refused(ends: &Ends) {
     world.end().await;
 }
 
-/// What is sent waits for the receiver, and the sender does; when messages are taken, it goes on.
+/// A full channel blocks the sender until the receiver reads.
 pub async fn a_sender_waits_until_the_receiver_reads(ends: &Ends) {
     let world = World::new(ends).await;
     let full = world.fill(0);
@@ -197,7 +197,7 @@ pub async fn a_sender_waits_until_the_receiver_reads(ends: &Ends) {
     world.end().await;
 }
 
-/// A send that is given up sends nothing and takes nobody's place.
+/// A cancelled send sends nothing and blocks no other sender.
 pub async fn cancelled_sends(ends: &Ends) {
     let world = World::new(ends).await;
     let mut first = 0;
@@ -222,7 +222,7 @@ pub async fn cancelled_sends(ends: &Ends) {
     world.end().await;
 }
 
-/// A receiver that is given up loses no message.
+/// A cancelled receive loses no message.
 pub async fn cancelled_receives(ends: &Ends) {
     let world = World::new(ends).await;
     let mut number = 0;
@@ -242,7 +242,7 @@ pub async fn cancelled_receives(ends: &Ends) {
     world.end().await;
 }
 
-/// What is sent while the peer is away arrives when it is back, in a later epoch.
+/// Messages for a disconnected peer arrive after it reconnects, in a later epoch.
 pub async fn messages_wait_for_a_lost_peer(ends: &Ends) {
     let world = World::new(ends).await;
     let peer = world.peer();
@@ -250,7 +250,7 @@ pub async fn messages_wait_for_a_lost_peer(ends: &Ends) {
     let (_, before, _) = next(&world.far).await;
     let mut events = world.alice.subscribe(EventFilter::new().kind(EventKind::State).peer(peer));
     world.alice.connection(&peer).unwrap().close(0);
-    // Until it is over, what is sent may be sent on it and be lost with it.
+    // Until the connection has closed, messages may still be sent on it and lost.
     while world.alice.state(&peer) == PeerState::Established || world.alice.state(&peer) == PeerState::Draining {
         assert!(events.next().await.is_some());
     }
@@ -261,7 +261,7 @@ pub async fn messages_wait_for_a_lost_peer(ends: &Ends) {
     world.end().await;
 }
 
-/// Whoever waits for anything is told.
+/// Closing a channel wakes every waiting caller.
 pub async fn close_wakes_everybody(ends: &Ends) {
     let world = World::new(ends).await;
     let full = world.fill(0);
@@ -282,7 +282,7 @@ pub async fn close_wakes_everybody(ends: &Ends) {
     world.end().await;
 }
 
-/// A node ends with its channels, however much waits in them.
+/// A shutdown closes the node's channels, however full they are.
 pub async fn a_shutdown_ends_channels(ends: &Ends) {
     let world = World::new(ends).await;
     let full = world.fill(0);

@@ -1,4 +1,4 @@
-//! Connections: who may be reached, who not, and many at once.
+//! Successful, failing and concurrent connections.
 
 use std::{
     future::poll_fn,
@@ -23,7 +23,7 @@ use crate::{
     error::{ConnectError, ListenError},
 };
 
-/// Each end knows who and where the other one is, and pings and identifies it.
+/// Each end knows the other's ID and address, and can ping and identify it.
 pub async fn both_ends_know_each_other(ends: &Ends) {
     let world = World::new(ends);
     let (near, far, listener) = world.connected().await;
@@ -52,7 +52,7 @@ pub async fn a_name_leads_to_a_peer(ends: &Ends) {
     world.end().await;
 }
 
-/// A connect to nobody, or to somebody else, fails with its reason, and so does a listen that cannot be.
+/// Dialing a closed port or the wrong peer fails with the reason, as does an impossible listen.
 pub async fn a_connect_that_cannot_be_fails(ends: &Ends) {
     let world = World::new(ends);
     let listener = world.listen().await;
@@ -65,13 +65,13 @@ pub async fn a_connect_that_cannot_be_fails(ends: &Ends) {
     let nobody = ends.listener.listen(any_port()).await.unwrap().local_addr().unwrap();
     let refused = world.alice.connect(&Multiaddr::from_socket_addr(nobody), ExpectedPeer::Any).await.unwrap_err();
     assert!(matches!(refused, ConnectError::Io { kind: io::ErrorKind::ConnectionRefused, .. }), "{refused}");
-    // None of this was in the way of anybody.
+    // The failures do not affect later connections.
     let (near, far) = join(world.connect(&listener), listener.accept()).await;
     drop((near, far.unwrap()));
     world.end().await;
 }
 
-/// Whoever accepts and says nothing does not hold a dialer up for ever, nor a dialer that says nothing a listener.
+/// Both a dialer and a listener time out on a silent peer.
 pub async fn a_peer_that_says_nothing_is_given_up(ends: &Ends) {
     let hasty = Limits { connect_timeout: Duration::from_millis(50), ..Limits::default() };
     let config = Config { upgrade_timeout: Duration::from_millis(50), ..Config::default() };
@@ -80,7 +80,7 @@ pub async fn a_peer_that_says_nothing_is_given_up(ends: &Ends) {
     let addr = Multiaddr::from_socket_addr(silent.local_addr().unwrap());
     let timed_out = world.alice.connect(&addr, ExpectedPeer::Any).await.unwrap_err();
     assert_eq!(timed_out, ConnectError::Timeout { addr });
-    // It did reach somebody.
+    // The TCP connection was established.
     poll_fn(|cx| silent.poll_accept(cx)).await.unwrap();
 
     let listener = world.listen().await;
@@ -119,7 +119,7 @@ pub async fn both_applications_make_a_handshake(ends: &Ends) {
     world.end().await;
 }
 
-/// Connections are many, and each carries its own bytes.
+/// Many concurrent connections each carry their own bytes.
 #[expect(clippy::await_holding_lock, reason = "each test has a thread of its own, and waits for nobody else")]
 pub async fn two_hundred_connections_at_once(ends: &Ends) {
     const BATCHES: usize = 4;
@@ -127,7 +127,7 @@ pub async fn two_hundred_connections_at_once(ends: &Ends) {
     // Several such tests at once would need more descriptors than a process usually may have.
     static ALONE: Mutex<()> = Mutex::new(());
     let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
-    // A slow machine may need long for so many handshakes at once, and there is nobody whom that keeps waiting.
+    // A slow machine may need long for this many handshakes; a long timeout delays nothing.
     let patient = Limits { connect_timeout: LONG, ..Limits::default() };
     let config = Config { upgrade_timeout: LONG, ..Config::default() };
     let world = World::with(

@@ -1,4 +1,4 @@
-//! What happens when the operating system gives no more file descriptors.
+//! Behavior when the process runs out of file descriptors.
 
 use std::{
     env, fs, iter,
@@ -13,13 +13,14 @@ use super::{
 };
 use crate::error::{AcceptError, ConnectError};
 
-/// Set for the process that may open few files.
+/// Set in the child process, which has a low descriptor limit.
 const CHILD: &str = "SEPTA_TEST_FEW_DESCRIPTORS";
-/// How many that are: so few that they are soon used up, and enough for any runtime to begin.
+/// That limit: quick to exhaust, but enough for any runtime to start.
 const FEW: &str = "64";
 
-/// Runs the calling test, which is called `name`, once more in a process that may open few files, with the ends that
-/// `ends` makes there. Needs a shell with `ulimit -n`.
+/// Runs the calling test, `name`, again in a process with a low descriptor limit.
+///
+/// That process calls `ends`. Needs a shell with `ulimit -n`.
 pub fn descriptors_run_out(name: &str, ends: impl FnOnce() -> Ends) {
     if env::var_os(CHILD).is_some() {
         return ends().run(run_out);
@@ -41,7 +42,7 @@ fn take_all() -> Vec<fs::File> {
     iter::from_fn(|| fs::File::open("/dev/null").ok()).collect()
 }
 
-/// Connections that are open go on; new ones fail, or wait, until there are descriptors again.
+/// Open connections keep working; new ones fail or wait until descriptors are available.
 async fn run_out(ends: &Ends) {
     let world = World::new(ends);
     let (near, far, listener) = world.connected().await;

@@ -1,4 +1,4 @@
-//! What the suite runs on.
+//! The runtimes under test.
 
 use std::{fmt, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
@@ -9,14 +9,14 @@ use crate::{
     time::{after, within},
 };
 
-/// A case that takes longer hangs. The longest take seconds, and on a slow machine that is busy a minute.
+/// Time after which a case counts as hung. The longest take seconds, or a minute on a slow and busy machine.
 const HANGS: Duration = Duration::from_secs(600);
 
 type BlockOn = dyn Fn(Pin<Box<dyn Future<Output = ()> + '_>>);
 
-/// The runtimes of two ends that reach each other over loopback, and a way to wait for a future. Both may be the same.
+/// Two runtimes that reach each other over loopback, and a way to block on a future.
 ///
-/// `localhost` must resolve on the dialer's.
+/// Both can be the same runtime. `localhost` must resolve on the dialer's.
 pub struct Ends {
     pub(super) dialer: Arc<dyn Runtime>,
     pub(super) listener: Arc<dyn Runtime>,
@@ -24,7 +24,7 @@ pub struct Ends {
 }
 
 impl Ends {
-    /// `block_on` runs a future to its end while the tasks of both runtimes run too.
+    /// Combines two runtimes. `block_on` must complete a future while the tasks of both run.
     pub fn new(
         dialer: Arc<dyn Runtime>,
         listener: Arc<dyn Runtime>,
@@ -41,15 +41,14 @@ impl Ends {
         }));
     }
 
-    /// Lets time pass. Only for what has no other sign, and never so that a case would fail on a slow machine.
+    /// Sleeps briefly. Only for conditions without an event; no case can depend on the length of the pause.
     pub(super) async fn pause(&self) {
         let mut timer: Box<dyn Timer> = self.dialer.timer();
         timer.reset(Some(after(&*self.dialer, Duration::from_millis(1))));
         std::future::poll_fn(|cx| timer.poll_expired(cx)).await;
     }
 
-    /// Asks until there is an answer. A peer answers only so many questions at once, and may not have noticed yet that an
-    /// earlier one is over.
+    /// Retries a query until it succeeds. A peer limits concurrent queries, and may still count one that has ended.
     pub(super) async fn until_answered<T, E>(&self, mut ask: impl AsyncFnMut() -> Result<T, E>) -> T {
         loop {
             match ask().await {
@@ -59,7 +58,7 @@ impl Ends {
         }
     }
 
-    /// Waits until `condition` is true, of which nobody tells.
+    /// Polls until `condition` holds, for conditions without an event.
     pub(super) async fn eventually(&self, mut condition: impl FnMut() -> bool) {
         while !condition() {
             self.pause().await;

@@ -1,7 +1,7 @@
-//! One suite of tests for every runtime: what the driver relies on, and what an application may rely on.
+//! A test suite for runtimes: the behavior that the driver needs and that applications can rely on.
 //!
-//! [`contract!`](crate::contract!) makes a test of each case, for a function that makes the [`Ends`]. Nothing here
-//! sleeps: cases wait for what is to happen. Where a case must let time pass, the runtime's timer does.
+//! [`contract!`](crate::contract!) generates a test for each case, given an expression for the [`Ends`]. Cases wait for
+//! events instead of sleeping. Where time must pass, they use the runtime's timer.
 
 pub mod cancelled_connections;
 pub mod cancelled_nodes;
@@ -24,8 +24,9 @@ mod world;
 pub use descriptors::descriptors_run_out;
 pub use ends::Ends;
 
-/// Makes a test of each case of the [contract], in modules beside the caller. The argument is called in each of these
-/// modules and makes the [`Ends`](crate::contract::Ends), as in `contract!(crate::ends())`.
+/// Generates a test for each case of the [contract], in submodules of the caller.
+///
+/// Each test evaluates the argument to create its [`Ends`](crate::contract::Ends), as in `contract!(crate::ends())`.
 ///
 /// [contract]: mod@crate::contract
 #[macro_export]

@@ -1,4 +1,4 @@
-//! Panics of what the application has given to the driver, and of its own tasks.
+//! Panics in the application's callbacks and tasks.
 
 use std::{
     sync::{
@@ -35,7 +35,7 @@ impl KeyLog for PanickingLog {
     }
 }
 
-/// Panics whenever it is to store something, and counts that.
+/// Counts each store and then panics.
 #[derive(Default)]
 struct PanickingStorage(AtomicUsize);
 
@@ -50,7 +50,7 @@ impl Storage for PanickingStorage {
     }
 }
 
-/// A connection whose task has panicked is lost, and counted; the others and the endpoint go on.
+/// A panic in a connection's task is counted and ends only that connection.
 pub async fn a_key_log_that_panics_costs_its_connection_alone(ends: &Ends) {
     for dials in [true, false] {
         let (alices, bobs) = (Arc::new(PanickingLog::default()), Arc::new(PanickingLog::default()));
@@ -76,7 +76,7 @@ pub async fn a_key_log_that_panics_costs_its_connection_alone(ends: &Ends) {
     }
 }
 
-/// A store that panicked is one that failed; it is tried again.
+/// A store that panics counts as failed and is retried.
 pub async fn a_storage_that_panics_costs_a_store_alone(ends: &Ends) {
     let limits = NodeLimits { store_interval: Duration::from_millis(5), ..NodeLimits::default() };
     let storage = Arc::new(PanickingStorage::default());
@@ -89,7 +89,7 @@ pub async fn a_storage_that_panics_costs_a_store_alone(ends: &Ends) {
     assert_eq!((node.live_tasks(), node.health().panicked_tasks), (0, 0));
 }
 
-/// Streams that a panic drops are reset. The connection goes on, even if it was the connection's callback that panicked.
+/// A panic resets the streams that it drops. The connection survives, even a panic in its own callback.
 pub async fn a_task_of_the_application_that_panics_costs_its_streams_alone(ends: &Ends) {
     let world = World::with(ends, |alice| alice, |bob| bob.serve_perf(1_000_000));
     let (near, far, _listener) = world.connected().await;

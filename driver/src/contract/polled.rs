@@ -8,7 +8,7 @@ use std::{
 /// More polls than any future of the suite needs.
 const ENOUGH: usize = 200;
 
-/// Polls a future so many times at most, then drops it.
+/// Polls a future a limited number of times, then drops it.
 pub(super) struct Polled<F> {
     future: Option<Pin<Box<F>>>,
     polls: usize,
@@ -38,7 +38,7 @@ impl<F: Future> Future for Polled<F> {
     }
 }
 
-/// Makes an attempt with 0 polls, with 1, and so on, until one says that its future came to its end.
+/// Repeats an attempt with 0, 1, 2 and more polls, until it reports that its future completed.
 pub(super) async fn at_every_poll(mut attempt: impl AsyncFnMut(usize) -> bool) {
     for polls in 0..ENOUGH {
         if attempt(polls).await {

@@ -1,4 +1,4 @@
-//! Readers that do not read, or slowly.
+//! Backpressure from stalled and slow readers.
 
 use std::pin::pin;
 
@@ -14,17 +14,17 @@ use super::{
 };
 use crate::connection::{Connection, Stream};
 
-/// More than a stream takes that nobody reads ...
+/// More bytes than an unread stream accepts.
 const MUCH: usize = 4 * 1024 * 1024;
-/// ... which is at least the window that the other end has given, ...
+/// An unread stream accepts at least the peer's window.
 const WINDOW: usize = 256 * 1024;
-/// ... and at most that and what waits on this end.
+/// An unread stream accepts at most the peer's window and the local send queue.
 const MOST: usize = 1024 * 1024;
 
 /// Round trips without progress after which a writer is taken to be stopped.
 const QUIET: usize = 5;
 
-/// Writes until the stream takes no more: a window has left, and then round trips pass and nothing is taken.
+/// Writes until the stream blocks: a window was sent, and then several round trips pass without progress.
 async fn fill(connection: &Connection, stream: &mut Stream, data: &mut Bytes) {
     let length = data.len();
     let mut quiet = 0;
@@ -40,7 +40,7 @@ async fn fill(connection: &Connection, stream: &mut Stream, data: &mut Bytes) {
     assert!(taken <= MOST, "{taken} bytes were taken that nobody reads");
 }
 
-/// A stream takes what fits into the windows, and more only when the other end reads.
+/// A stream accepts data up to its windows, and more only when the peer reads.
 pub async fn a_writer_stops_at_the_windows_and_goes_on_when_the_reader_does(ends: &Ends) {
     let world = World::new(ends);
     let (near, far, _listener) = world.connected().await;
@@ -58,7 +58,7 @@ pub async fn a_writer_stops_at_the_windows_and_goes_on_when_the_reader_does(ends
     world.end().await;
 }
 
-/// While one stream is full, others carry what they are given; and a reader that takes little at a time gets it all.
+/// A full stream does not block others, and a slow reader receives everything.
 pub async fn a_slow_reader_holds_up_nobody_else(ends: &Ends) {
     let world = World::new(ends);
     let (near, far, _listener) = world.connected().await;

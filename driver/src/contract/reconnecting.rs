@@ -1,4 +1,4 @@
-//! Listeners that go and come back.
+//! Listeners that stop and restart.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,7 +17,7 @@ use crate::{
     node::{Event, EventFilter, EventKind, Intent, Node, NodeBuilder, PeerState, Subscription},
 };
 
-/// How often a case begins anew because somebody else has taken the port of the listener that was gone.
+/// How often a case restarts because another process took the port of the stopped listener.
 const TRIES: usize = 10;
 
 /// A connection ends with its listening endpoint; another endpoint at the same address is reached.
@@ -82,7 +82,7 @@ async fn serving(ends: &Ends, addr: &Multiaddr) -> Option<(Node, Multiaddr)> {
     Some((bob, addr))
 }
 
-/// A node that keeps a peer reaches it again by itself, as soon as it is back.
+/// A node reconnects to a persistent peer as soon as it listens again.
 pub async fn a_node_dials_a_lost_peer_again(ends: &Ends) {
     for _ in 0..TRIES {
         let (bob, addr) = serving(ends, &any_addr()).await.unwrap();

@@ -20,7 +20,7 @@ use crate::{
 };
 
 const EXCHANGE: ProtocolId = ProtocolId::from_static("/test/exchange/1");
-/// Long enough for what works, short enough for what does not.
+/// A timeout that working requests meet and that failing ones reach quickly.
 const MOMENT: Duration = Duration::from_millis(50);
 
 /// Alice is connected to bob, and both ask and answer.
@@ -68,7 +68,7 @@ impl World {
 }
 
 fn builder(seed: u8) -> NodeBuilder {
-    // All come from one address, and faster than strangers may.
+    // All connections come from one address, faster than the default rate limit allows.
     let mut rates = RateLimits::inbound_connects();
     (rates.prefix.burst, rates.overall.burst) = (100_000, 100_000);
     let config = Config { connect_rates: rates, handshake_rates: rates, ..Config::default() };
@@ -79,7 +79,7 @@ fn backwards(body: &[u8]) -> Bytes {
     body.iter().rev().copied().collect()
 }
 
-/// Answers everything with itself, backwards. The peer may have given up.
+/// Answers each request with its reversed body. The peer may have cancelled it.
 async fn answer(requests: &Requests) {
     while let Some(request) = requests.next().await {
         let answer = backwards(request.body());
@@ -93,7 +93,7 @@ async fn ask(requests: &Requests, peer: PeerId, size: usize) {
     assert!(got == backwards(&body), "{} bytes came for {size}", got.len());
 }
 
-/// Both ends ask and answer at once, more than may be pending.
+/// Both ends ask and answer at the same time, beyond the limit of pending requests.
 pub async fn every_request_has_its_answer(ends: &Ends) {
     for world in World::both(ends).await {
         let (alice, bob) = (world.alice.peer_id(), world.bob.peer_id());
@@ -108,7 +108,7 @@ pub async fn every_request_has_its_answer(ends: &Ends) {
     }
 }
 
-/// Who does not answer in time is not waited for, and hears it.
+/// An unanswered request times out, and the responder is notified.
 pub async fn a_request_has_its_deadline(ends: &Ends) {
     for world in World::both(ends).await {
         let peer = world.bob.peer_id();
@@ -134,7 +134,7 @@ pub async fn a_request_has_its_deadline(ends: &Ends) {
     }
 }
 
-/// A request that is dropped takes nobody's place.
+/// A dropped request frees its slot.
 pub async fn cancelled_requests(ends: &Ends) {
     for world in World::both(ends).await {
         let peer = world.bob.peer_id();
@@ -153,7 +153,7 @@ pub async fn cancelled_requests(ends: &Ends) {
     }
 }
 
-/// Who waits for an answer or a request when all is closed hears it, at both ends.
+/// Closing wakes the callers that wait for an answer or a request, on both ends.
 pub async fn close_wakes_who_asks_and_who_answers(ends: &Ends) {
     for world in World::both(ends).await {
         let (alice, bob) = (world.alice.peer_id(), world.bob.peer_id());
@@ -171,7 +171,7 @@ pub async fn close_wakes_who_asks_and_who_answers(ends: &Ends) {
     }
 }
 
-/// Each peer has its result: the one that answers, and the one that does not know the protocol.
+/// A broadcast has a result for a peer that answers and for one that lacks the protocol.
 pub async fn a_broadcast_has_a_result_for_each(ends: &Ends) {
     for world in World::both(ends).await {
         let carol = builder(3).build(ends.listener.clone()).unwrap();

@@ -78,7 +78,7 @@ pub async fn a_timer_wakes_who_polled_it_last(ends: &Ends) {
     }
 }
 
-/// Time does not run backwards, and no seed comes twice.
+/// Time is monotonic, and seeds do not repeat.
 pub async fn the_clock_goes_on_and_seeds_differ(ends: &Ends) {
     for runtime in [&ends.dialer, &ends.listener] {
         let before = runtime.now();
@@ -91,7 +91,7 @@ pub async fn the_clock_goes_on_and_seeds_differ(ends: &Ends) {
     }
 }
 
-/// A panic ends one task, or one piece of blocking work, and nobody else hears of it.
+/// A panic ends only its own task or blocking job.
 pub async fn a_panic_ends_one_task_alone(ends: &Ends) {
     for runtime in [&*ends.dialer, &*ends.listener] {
         let bystander = spawn(runtime, "bystander", futures_util::future::pending::<()>());
@@ -136,7 +136,7 @@ async fn write_all(writer: &mut dyn SocketWriter, mut data: &[u8]) -> io::Result
     Ok(())
 }
 
-/// Reads until the end, or until there are so many bytes.
+/// Reads until the end of the input or the given length.
 async fn read(reader: &mut dyn SocketReader, most: usize) -> io::Result<Vec<u8>> {
     let (mut all, mut buffer) = (Vec::new(), vec![0; 64 * 1024]);
     while all.len() < most {
@@ -153,7 +153,7 @@ async fn shut_down(socket: &mut Socket) {
     poll_fn(|cx| socket.writer.poll_shutdown(cx)).await.unwrap();
 }
 
-/// Both directions carry bytes, and each ends by itself.
+/// Both directions carry bytes and close independently.
 pub async fn sockets_carry_bytes_both_ways_and_end_by_halves(ends: &Ends) {
     let (mut near, mut far) = pair(ends).await;
     assert_eq!((near.local, near.remote), (far.remote, far.local));
@@ -208,7 +208,7 @@ pub async fn a_socket_that_nobody_reads_takes_no_more_until_somebody_does(ends: 
     assert!(written >= length && read <= written);
 }
 
-/// Who connects to a port on which nobody listens is refused, and who listens on a port that is taken fails.
+/// Connecting to a closed port is refused, and listening on a port in use fails.
 pub async fn nobody_listens_or_somebody_does_already(ends: &Ends) {
     let acceptor = ends.listener.listen(any_port()).await.unwrap();
     let addr = acceptor.local_addr().unwrap();
@@ -220,8 +220,9 @@ pub async fn nobody_listens_or_somebody_does_already(ends: &Ends) {
     assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
 }
 
-/// All IPv4 and all IPv6 addresses are two listeners on one port, in either order, and neither takes connections of the
-/// other.
+/// Wildcard listeners for IPv4 and IPv6 can share a port, in either order.
+///
+/// Neither accepts connections of the other family.
 pub async fn both_families_listen_on_one_port(ends: &Ends) {
     let everywhere = |ip: IpAddr, port| SocketAddr::new(ip, port);
     let (v4, v6) = (Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into());
@@ -247,17 +248,17 @@ pub async fn both_families_listen_on_one_port(ends: &Ends) {
     }
 }
 
-/// Dropping a future that connects, and leaving off to wait for a connection, loses no connection of others.
+/// Cancelling a connect or an accept loses no other connection.
 pub async fn dropped_waits_for_sockets_lose_nothing(ends: &Ends) {
     at_every_poll(async |polls| polled(polls, ends.listener.listen(any_port())).await.is_some()).await;
     let mut acceptor = ends.listener.listen(any_port()).await.unwrap();
     let addr = acceptor.local_addr().unwrap();
     at_every_poll(async |polls| {
-        // Nobody hears of it if somebody connects now.
+        // A connection that arrives now wakes no task.
         drop(acceptor.poll_accept(&mut Context::from_waker(Waker::noop())));
         let early = polled(polls, ends.dialer.connect(addr)).await;
         let near = ends.dialer.connect(addr).await.unwrap();
-        // What was given up may come first.
+        // Cancelled connections may be accepted first.
         while !accept(&mut *acceptor).await.is_ok_and(|far| far.remote == near.local) {}
         early.is_some()
     })

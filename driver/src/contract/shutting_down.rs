@@ -1,4 +1,4 @@
-//! Ends in good order, and others.
+//! Graceful and forced shutdowns.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use crate::{
 
 const SHUTDOWN: u32 = codes::connection::SHUTDOWN;
 
-/// Whoever waits is told, the peers are told, and nothing is left.
+/// A shutdown wakes all callers, notifies the peers and leaves no task.
 pub async fn a_shutdown_ends_everything(ends: &Ends) {
     let world = World::new(ends);
     let (near, far, listener) = world.connected().await;
@@ -45,7 +45,7 @@ pub async fn a_shutdown_ends_everything(ends: &Ends) {
     world.end().await;
 }
 
-/// A shutdown waits for data that the peer takes.
+/// A shutdown waits until the peer has read the written data.
 pub async fn what_was_written_leaves_first(ends: &Ends) {
     let world = World::new(ends);
     let (near, far, _listener) = world.connected().await;
@@ -58,7 +58,7 @@ pub async fn what_was_written_leaves_first(ends: &Ends) {
     world.end().await;
 }
 
-/// At its deadline a shutdown does not wait for data that nobody takes, nor for a handshake that nobody makes.
+/// At its deadline, a shutdown abandons unread data and unfinished handshakes.
 pub async fn a_deadline_cuts_off_what_does_not_end(ends: &Ends) {
     let world = World::new(ends);
     let (near, far, listener) = world.connected().await;
@@ -81,7 +81,7 @@ pub async fn a_deadline_cuts_off_what_does_not_end(ends: &Ends) {
     world.end().await;
 }
 
-/// Peers that are being dialed, those that are connected, and all who wait.
+/// A node's shutdown ends its dials and connections and wakes all callers.
 pub async fn a_node_ends_with_all_its_tasks(ends: &Ends) {
     let alice = Node::builder(identity(1)).build(ends.dialer.clone()).unwrap();
     let bob = Node::builder(identity(2)).build(ends.listener.clone()).unwrap();
@@ -113,7 +113,7 @@ pub async fn a_node_ends_with_all_its_tasks(ends: &Ends) {
     }
 }
 
-/// Whoever listens again need not try until the address is free, whether it was a node that listened or an endpoint.
+/// An address is free as soon as a node or an endpoint has stopped listening on it.
 pub async fn an_address_is_free_when_listening_has_stopped(ends: &Ends) {
     let node = Node::builder(identity(1)).build(ends.listener.clone()).unwrap();
     let mut addr = node.listen(&any_addr()).await.unwrap();

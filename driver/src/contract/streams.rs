@@ -1,4 +1,4 @@
-//! Streams: bytes both ways, their ends, and refusals.
+//! Data transfer, closing and refusal of streams.
 
 use std::io;
 
@@ -22,7 +22,7 @@ pub async fn every_byte_arrives_both_ways_on_many_streams(ends: &Ends) {
     world.end().await;
 }
 
-/// Without copying, and in whole messages.
+/// Chunks written without copying and whole messages both arrive.
 pub async fn chunks_and_messages_arrive(ends: &Ends) {
     let world = World::new(ends);
     let (near, far, _listener) = world.connected().await;
@@ -60,7 +60,7 @@ pub async fn chunks_and_messages_arrive(ends: &Ends) {
     world.end().await;
 }
 
-/// The end of one half leaves the other one as it is.
+/// Finishing one half leaves the other open.
 pub async fn each_half_ends_by_itself(ends: &Ends) {
     let world = World::new(ends);
     let (near, far, _listener) = world.connected().await;
@@ -77,7 +77,7 @@ pub async fn each_half_ends_by_itself(ends: &Ends) {
     world.end().await;
 }
 
-/// A reset, and a stream that is dropped, end both halves of the other end.
+/// Resetting or dropping a stream ends both halves at the peer.
 pub async fn a_reset_reaches_the_other_end(ends: &Ends) {
     let world = World::new(ends);
     let (near, far, _listener) = world.connected().await;
@@ -95,7 +95,7 @@ pub async fn a_reset_reaches_the_other_end(ends: &Ends) {
     world.end().await;
 }
 
-/// Refused at once if there is a choice, on the first read if not.
+/// A refusal fails the open if there were several proposals, and otherwise the first read.
 pub async fn a_protocol_that_nobody_serves_is_refused(ends: &Ends) {
     let world = World::new(ends);
     let (near, far, _listener) = world.connected().await;

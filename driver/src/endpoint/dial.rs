@@ -27,7 +27,7 @@ use crate::{
 /// How long an address is tried alone before the next one of the same name is tried too (RFC 8305, section 5).
 const STAGGER: Duration = Duration::from_millis(250);
 /// Interval for checking whether a connection slot that is being released has become free.
-const MOMENT: Duration = Duration::from_millis(10);
+const SLOT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Returns the peer ID at the end of `addr`, as the expected peer of [`Endpoint::connect`](crate::Endpoint::connect).
 ///
@@ -61,7 +61,7 @@ pub(crate) async fn connect(
         next: runtime.now(),
         deadline,
         crowded_until: None,
-        is_place_due: false,
+        awaits_slot: false,
         timer: None,
     };
     let won = within(runtime, deadline, poll_fn(|cx| race.poll(cx))).await;
@@ -85,7 +85,7 @@ struct Race<'a> {
     /// When the oldest attempt must give its slot to the next address, if no other slot becomes free.
     crowded_until: Option<Instant>,
     /// An attempt was abandoned for its slot, which is released once its connection has ended.
-    is_place_due: bool,
+    awaits_slot: bool,
     timer: Option<Box<dyn Timer>>,
 }
 
@@ -123,13 +123,13 @@ impl Race<'_> {
                     self.make_room(runtime.now());
                     continue;
                 }
-                Err(NoSlot::Full) if self.is_place_due => {
-                    self.next = after(runtime, MOMENT);
+                Err(NoSlot::Full) if self.awaits_slot => {
+                    self.next = after(runtime, SLOT_POLL_INTERVAL);
                     continue;
                 }
                 Err(NoSlot::Full) => return Poll::Ready(Err(self.too_many())),
             };
-            self.is_place_due = false;
+            self.awaits_slot = false;
             if let Some(addr) = self.waiting.next() {
                 self.attempts.push(Box::pin(attempt(endpoint, slot, addr, self.expected)));
                 self.next = after(runtime, STAGGER);
@@ -137,9 +137,9 @@ impl Race<'_> {
         }
     }
 
-    /// Whether nothing is tried, because the slot of an abandoned attempt went to somebody else.
+    /// Whether nothing is tried, because the slot of an abandoned attempt went to another connection.
     fn is_crowded_out(&self) -> bool {
-        self.is_place_due && self.attempts.is_empty()
+        self.awaits_slot && self.attempts.is_empty()
     }
 
     fn too_many(&self) -> ConnectError {
@@ -157,7 +157,7 @@ impl Race<'_> {
         if until > now {
             self.next = until;
         } else {
-            (self.crowded_until, self.is_place_due) = (None, true);
+            (self.crowded_until, self.awaits_slot) = (None, true);
             drop(self.attempts.remove(0));
         }
     }

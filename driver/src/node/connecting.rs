@@ -1,4 +1,4 @@
-//! Who waits for a peer to be reached.
+//! Tracks the futures that wait for a connection to a peer.
 
 use std::{collections::BTreeMap, task::Waker};
 
@@ -13,7 +13,7 @@ use crate::waiters::{Waiters, Woken};
 #[derive(Default)]
 pub(super) struct Connecting(BTreeMap<PeerId, Waiting>);
 
-/// Those that wait for one peer, and how the last effort to reach it failed since they began to wait.
+/// The futures that wait for one peer, and the last dial that failed since they began to wait.
 #[derive(Default)]
 struct Waiting {
     futures: usize,
@@ -21,7 +21,7 @@ struct Waiting {
     failure: Option<Failure>,
 }
 
-/// Every address has failed.
+/// A dial in which every address failed.
 #[derive(Clone)]
 pub(super) struct Failure {
     pub(super) dial: DialId,
@@ -30,7 +30,7 @@ pub(super) struct Failure {
 }
 
 impl Connecting {
-    /// One more future waits. It must [leave](Self::leave).
+    /// Registers a future, which must later call [`leave`](Self::leave).
     pub(super) fn join(&mut self, peer: PeerId) {
         self.0.entry(peer).or_default().futures += 1;
     }
@@ -44,7 +44,7 @@ impl Connecting {
         }
     }
 
-    /// How the effort `dial`, or a later one, failed.
+    /// Returns the failure of `dial` or of a later dial.
     pub(super) fn failure(&self, peer: &PeerId, dial: DialId) -> Option<Failure> {
         self.0.get(peer)?.failure.clone().filter(|failure| failure.dial >= dial)
     }
@@ -61,7 +61,7 @@ impl Connecting {
             Event::DialFailed { dial, attempts, retry_at, .. } => {
                 waiting.failure = Some(Failure { dial: *dial, attempts: attempts.clone(), retry_at: *retry_at });
             }
-            // Which connection is to be used can change while the state does not.
+            // The preferred connection can change without a change of state.
             Event::State { .. } | Event::Opened { .. } | Event::Closed { .. } => {}
             _ => return,
         }

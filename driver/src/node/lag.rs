@@ -1,4 +1,4 @@
-//! How late the task of the node runs.
+//! Measures the scheduling delay of the node's task.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use septa_core::Instant;
 /// The longest lag of the last one to two periods.
 #[derive(Default)]
 pub(super) struct Lag {
-    /// Of the period before, and of this one.
+    /// The maxima of the previous and the current period.
     worst: [Duration; 2],
     since: Option<Instant>,
 }

@@ -1,4 +1,4 @@
-//! Who is told what happens on a node.
+//! Subscriptions to the events of a node.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -16,11 +16,12 @@ use septa_core::{
 use super::shared::NodeShared;
 use crate::waiters::Woken;
 
-/// Events that wait in one [`Subscription`] at most, besides the latest state of each peer. Stops a subscriber that
-/// does not read from filling memory.
+/// Maximum number of events queued in one [`Subscription`], besides the latest state of each peer.
+///
+/// Stops a subscriber that does not read from filling memory.
 pub const MAX_WAITING_EVENTS: usize = 1024;
 
-/// Which events a [`Subscription`] gets. Without any choice, all.
+/// Selects the events that a [`Subscription`] receives. An empty filter selects all.
 #[derive(Clone, Default, Debug)]
 pub struct EventFilter {
     peers: Option<BTreeSet<PeerId>>,
@@ -29,26 +30,26 @@ pub struct EventFilter {
 }
 
 impl EventFilter {
-    /// Every event.
+    /// Creates a filter that selects every event.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Only what is about this peer, or others that are named so.
+    /// Restricts the filter to events about `peer`. Repeated calls add further peers.
     #[must_use]
     pub fn peer(mut self, peer: PeerId) -> Self {
         self.peers.get_or_insert_default().insert(peer);
         self
     }
 
-    /// Only this kind, and others that are named so.
+    /// Restricts the filter to events of `kind`. Repeated calls add further kinds.
     #[must_use]
     pub fn kind(mut self, kind: EventKind) -> Self {
         self.kinds.get_or_insert_default().insert(kind);
         self
     }
 
-    /// Of the changes of state only those to this one, and others that are named so.
+    /// Restricts state changes to those that enter `state`. Repeated calls add further states.
     #[must_use]
     pub fn state(mut self, state: PeerState) -> Self {
         self.states.get_or_insert_default().insert(state);
@@ -61,7 +62,7 @@ impl EventFilter {
             && self.states.as_ref().is_none_or(|states| states.contains(&PeerState::Disconnected))
     }
 
-    /// Whether it lets `event` through.
+    /// Returns whether the filter selects `event`.
     pub fn matches(&self, event: &Event) -> bool {
         let peer = self.peers.as_ref().is_none_or(|peers| event.peer().is_some_and(|peer| peers.contains(&peer)));
         let kind = self.kinds.as_ref().is_none_or(|kinds| kinds.contains(&event.kind()));
@@ -73,14 +74,17 @@ impl EventFilter {
     }
 }
 
-/// Events of a node from the moment of subscribing on, in order. Dropping it ends it.
+/// The events of a node since the subscription began, in order. Dropping it unsubscribes.
 ///
-/// At most [`MAX_WAITING_EVENTS`] wait. When one more comes, the oldest is dropped and [counted](Self::lost_events). A
-/// change of state that is dropped is not lost as long as it is the latest of its peer: it comes before the events
-/// that still wait. That holds for every peer that is in the book or not disconnected, and for every peer that this
-/// subscription has shown in another state and that may still be shown as disconnected. Of others, strangers who have
-/// gone, as many are kept as events may wait, and then they are forgotten, so that those who come and go cannot fill
-/// memory.
+/// At most [`MAX_WAITING_EVENTS`] are queued. A further event displaces the oldest, which is
+/// [counted](Self::lost_events).
+///
+/// A displaced state change is still delivered, before the queued events, if it is the latest of its peer. This holds
+/// for every peer that is in the address book or not disconnected. It also holds for every peer that the subscription
+/// has reported in another state and can still report as disconnected.
+///
+/// For the remaining peers, which are unknown and disconnected, up to [`MAX_WAITING_EVENTS`] states are kept and then
+/// discarded. This stops short-lived peers from filling memory.
 pub struct Subscription {
     node: Arc<NodeShared>,
     key: u64,
@@ -95,7 +99,9 @@ impl Subscription {
         Self { node: node.clone(), key }
     }
 
-    /// The next event; `None` once the node has ended and all events were taken. Dropping the future loses nothing.
+    /// Waits for the next event.
+    ///
+    /// Returns `None` once the node has shut down and the queue is empty. Dropping the future loses nothing.
     pub async fn next(&mut self) -> Option<Event> {
         poll_fn(|cx| {
             self.node.look(|state| match state.subscribers.take(self.key) {
@@ -107,12 +113,14 @@ impl Subscription {
         .await
     }
 
-    /// The next event, if one waits.
+    /// Returns the next event if one is queued.
     pub fn try_next(&mut self) -> Option<Event> {
         self.node.look(|state| state.subscribers.take(self.key))
     }
 
-    /// Events that were dropped because too many waited, states that came later included.
+    /// Returns the number of events displaced from the full queue.
+    ///
+    /// This includes state changes that were delivered later.
     pub fn lost_events(&self) -> u64 {
         self.node.look(|state| state.subscribers.lost(self.key))
     }
@@ -131,7 +139,7 @@ impl fmt::Debug for Subscription {
     }
 }
 
-/// Whether a peer is in the book or not disconnected. There are only so many.
+/// Whether a peer is in the book or not disconnected. The number of such peers is bounded.
 type IsKnown<'a> = &'a dyn Fn(&PeerId) -> bool;
 
 /// All subscriptions of a node. There are as many as the application holds.
@@ -147,12 +155,12 @@ pub(super) struct Subscribers {
 pub(super) struct Subscriber {
     filter: EventFilter,
     waiting: VecDeque<Event>,
-    /// The latest states of peers of which no other state waits.
+    /// The latest states of the peers that have no state in the queue.
     behind: BTreeMap<PeerId, PeerState>,
-    /// How many of these were of peers that somebody knows, when last the strangers among them were forgotten. With
-    /// it the map is bounded by what the node and the subscriber know, and forgetting costs little for each event.
+    /// How many of these states were left when those of unknown peers were last discarded. This bounds the map by the
+    /// peers that the node and the subscriber know, and amortizes the cost of discarding.
     known_behind: usize,
-    /// Peers that are not disconnected for all the subscriber knows, if it will be told when they are.
+    /// Peers that the subscriber has last seen as not disconnected. Tracked only if the filter selects disconnects.
     shown: BTreeSet<PeerId>,
     lost: u64,
     waker: Option<Waker>,
@@ -186,7 +194,7 @@ impl Subscribers {
         self.subscribers.get_mut(&key)?.pop()
     }
 
-    /// False if nothing will come.
+    /// False if there will be no more events.
     fn wait(&mut self, key: u64, waker: &Waker) -> bool {
         if self.closed {
             return false;
@@ -218,7 +226,7 @@ impl Subscriber {
         self.waiting.push_back(event);
     }
 
-    /// The filter does not let a state through: what was kept of the peer is not the latest any more.
+    /// Discards the saved state of a peer, because the filter has rejected a newer one.
     fn hide(&mut self, peer: &PeerId, state: PeerState) {
         self.behind.remove(peer);
         if state == PeerState::Disconnected {
@@ -226,7 +234,7 @@ impl Subscriber {
         }
     }
 
-    /// Keeps a state that would be lost. It is older than all that wait.
+    /// Saves a displaced state. It is older than all queued events.
     fn fall_behind(&mut self, peer: PeerId, state: PeerState, is_known: IsKnown<'_>) {
         self.behind.insert(peer, state);
         if self.behind.len() > MAX_WAITING_EVENTS + 2 * self.known_behind {

@@ -66,7 +66,7 @@ impl NodeTask {
             let (calls, since) = self.node.take_calls(cx.waker());
             self.note_lag(now, since);
             let mut is_busy = !calls.is_empty();
-            calls.into_iter().for_each(|id| self.hear(id));
+            calls.into_iter().for_each(|id| self.handle_messages(id));
             is_busy |= self.expire();
             is_busy |= self.act();
             let (ends, is_broken) = self.node.look(|state| (state.shut_down && state.core.is_idle(), state.broken));
@@ -83,7 +83,7 @@ impl NodeTask {
     }
 
     /// Passes a connection's messages to the core.
-    fn hear(&mut self, id: ConnectionId) {
+    fn handle_messages(&mut self, id: ConnectionId) {
         let is_last = self.node.fetch(id, &mut self.messages);
         let messages = &mut self.messages;
         self.node.quietly(|state, now| {

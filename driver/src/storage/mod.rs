@@ -118,7 +118,7 @@ pub enum StorageError {
         /// The file.
         path: PathBuf,
     },
-    /// The path names no file, or something else than a file.
+    /// The path has no file name, or does not refer to a regular file.
     #[error("{} is not a file: choose another path", path.display())]
     NotAFile {
         /// The path.
