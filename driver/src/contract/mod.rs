@@ -19,7 +19,7 @@ pub mod runtime;
 pub mod shutting_down;
 mod spawned;
 pub mod streams;
-mod world;
+pub mod world;
 
 pub use descriptors::descriptors_run_out;
 pub use ends::Ends;

@@ -1,4 +1,4 @@
-//! Two endpoints on two runtimes.
+//! Two endpoints on two runtimes: the fixture of this suite and of the driver's own tests.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -6,7 +6,7 @@ use futures_util::{
     AsyncReadExt, AsyncWriteExt,
     future::{join, join_all},
 };
-use septa_core::{ExpectedPeer, Identity, ProtocolId};
+use septa_core::{ExpectedPeer, Identity, Multiaddr, ProtocolId};
 
 use super::ends::{Ends, any_addr};
 use crate::{
@@ -16,37 +16,56 @@ use crate::{
     runtime::Runtime,
 };
 
-pub(super) const ECHO: ProtocolId = ProtocolId::from_static("/test/echo/1");
-/// Nobody serves it.
-pub(super) const OTHER: ProtocolId = ProtocolId::from_static("/test/other/1");
+/// The protocol that both endpoints serve.
+pub const ECHO: ProtocolId = ProtocolId::from_static("/test/echo/1");
+/// A protocol that neither endpoint serves.
+pub const OTHER: ProtocolId = ProtocolId::from_static("/test/other/1");
 
-/// In which a shutdown ends by itself.
+/// Enough time for a graceful shutdown.
 pub(super) const LONG: Duration = Duration::from_secs(60);
 
-/// Alice dials, bob listens. Both serve [`ECHO`].
-pub(super) struct World<'a> {
-    pub(super) ends: &'a Ends,
-    pub(super) alice: Endpoint,
-    pub(super) bob: Endpoint,
+/// Two endpoints that serve [`ECHO`].
+pub struct World {
+    /// The endpoint that dials.
+    pub alice: Endpoint,
+    /// The endpoint that listens.
+    pub bob: Endpoint,
+    bob_addr: Multiaddr,
 }
 
-impl<'a> World<'a> {
-    pub(super) fn new(ends: &'a Ends) -> Self {
+impl World {
+    pub(super) fn new(ends: &Ends) -> Self {
         Self::with(ends, |builder| builder, |builder| builder)
     }
 
     pub(super) fn with(
-        ends: &'a Ends,
+        ends: &Ends,
         alice: impl FnOnce(EndpointBuilder) -> EndpointBuilder,
         bob: impl FnOnce(EndpointBuilder) -> EndpointBuilder,
     ) -> Self {
-        let alice = alice(builder(1)).build(ends.dialer.clone()).unwrap();
-        let bob = bob(builder(2)).build(ends.listener.clone()).unwrap();
-        Self { ends, alice, bob }
+        Self::on([ends.dialer.clone(), ends.listener.clone()], any_addr(), alice, bob)
     }
 
-    pub(super) async fn listen(&self) -> Listener {
-        self.bob.listen(&any_addr()).await.unwrap()
+    /// Creates each endpoint on its runtime, after its closure has adjusted the configuration.
+    pub fn on(
+        [dialer, listener]: [Arc<dyn Runtime>; 2],
+        bob_addr: Multiaddr,
+        alice: impl FnOnce(EndpointBuilder) -> EndpointBuilder,
+        bob: impl FnOnce(EndpointBuilder) -> EndpointBuilder,
+    ) -> Self {
+        let alice = alice(builder(1)).build(dialer).unwrap();
+        let bob = bob(builder(2)).build(listener).unwrap();
+        Self { alice, bob, bob_addr }
+    }
+
+    /// Returns the address that bob is told to listen on.
+    pub fn bob_addr(&self) -> Multiaddr {
+        self.bob_addr.clone()
+    }
+
+    /// Starts a listener of bob.
+    pub async fn listen(&self) -> Listener {
+        self.bob.listen(&self.bob_addr).await.unwrap()
     }
 
     pub(super) async fn connect(&self, listener: &Listener) -> Connection {
@@ -57,14 +76,14 @@ impl<'a> World<'a> {
         ExpectedPeer::Exactly(self.bob.peer_id())
     }
 
-    /// A connection from alice to bob, seen from both ends.
-    pub(super) async fn connected(&self) -> (Connection, Connection, Listener) {
+    /// Connects alice to bob. Returns her end, his end and his listener.
+    pub async fn connected(&self) -> (Connection, Connection, Listener) {
         let listener = self.listen().await;
         let (near, far) = join(self.connect(&listener), listener.accept()).await;
         (near, far.unwrap(), listener)
     }
 
-    /// A stream from alice to bob on which a byte has gone by, seen from both ends.
+    /// Opens a stream from alice to bob, passes one byte and returns both ends.
     pub(super) async fn stream(&self, near: &Connection, far: &Connection) -> (Stream, Stream) {
         let mut stream = near.open_stream(&[ECHO]).await.unwrap();
         write_all(&mut stream, b"!").await.unwrap();
@@ -73,9 +92,9 @@ impl<'a> World<'a> {
         (stream, inbound)
     }
 
-    /// Bob echoes whatever comes to `listener`, until that is shut down.
+    /// Echoes on every connection of `listener`, until it is shut down.
     pub(super) fn serve(&self, listener: Arc<Listener>) {
-        let runtime = self.ends.listener.clone();
+        let runtime = self.bob.runtime().clone();
         let serving = runtime.clone();
         runtime.spawn(
             "echo server",
@@ -91,12 +110,17 @@ impl<'a> World<'a> {
         );
     }
 
+    /// Echoes every stream of `connection` on bob's runtime.
+    pub fn serve_echo(&self, connection: Connection) {
+        serve_echo(self.bob.runtime(), connection);
+    }
+
     /// Shuts both ends down and checks that nothing is left.
-    pub(super) async fn end(self) {
+    pub async fn end(&self) {
         self.end_after_panics(0, 0).await;
     }
 
-    pub(super) async fn end_after_panics(self, of_alice: u64, of_bob: u64) {
+    pub(super) async fn end_after_panics(&self, of_alice: u64, of_bob: u64) {
         join(self.alice.shutdown(LONG), self.bob.shutdown(LONG)).await;
         for (endpoint, panics) in [(&self.alice, of_alice), (&self.bob, of_bob)] {
             let stats = endpoint.stats();
@@ -126,8 +150,8 @@ pub(super) fn serve_echo(runtime: &Arc<dyn Runtime>, connection: Connection) {
     );
 }
 
-/// Sends back what comes, then ends the stream.
-pub(super) async fn echo(mut stream: Stream) {
+/// Echoes all input, then finishes the stream.
+pub async fn echo(mut stream: Stream) {
     while let Ok(Some(mut chunk)) = stream.read_chunk().await {
         if stream.write_chunk(&mut chunk).await.is_err() {
             return;
@@ -141,7 +165,7 @@ pub(super) async fn exchange(connection: &Connection, data: &[u8]) {
     echoed(connection.open_stream(&[ECHO]).await.unwrap(), data).await;
 }
 
-/// [`exchange`] on a stream that is there.
+/// [`exchange`] on an open stream.
 pub(super) async fn echoed(stream: Stream, data: &[u8]) {
     let (mut reader, mut writer) = stream.split();
     let write = async {
@@ -159,12 +183,12 @@ pub(super) async fn exchanges(connection: &Connection, count: usize, length: usi
     join_all((0..count).map(|number| async move { exchange(connection, &pattern(length + number)).await })).await;
 }
 
-/// Bytes that are not all alike.
-pub(super) fn pattern(length: usize) -> Vec<u8> {
+/// Returns pseudo-random bytes, the same on each call.
+pub fn pattern(length: usize) -> Vec<u8> {
     (0u32..).take(length).map(|i| i.wrapping_mul(2_654_435_761).to_be_bytes()[0]).collect()
 }
 
-// As an application calls them: within this crate, methods of the stream itself have these names.
+// These call the traits as an application would. Inside this crate, private methods of `Stream` shadow them.
 
 pub(super) async fn write_all(stream: &mut Stream, data: &[u8]) -> io::Result<()> {
     AsyncWriteExt::write_all(stream, data).await
@@ -174,7 +198,8 @@ pub(super) async fn read(stream: &mut Stream, buffer: &mut [u8]) -> io::Result<u
     AsyncReadExt::read(stream, buffer).await
 }
 
-pub(super) async fn read_to_end(stream: &mut Stream) -> io::Result<Vec<u8>> {
+/// Returns the rest of the input.
+pub async fn read_to_end(stream: &mut Stream) -> io::Result<Vec<u8>> {
     let mut all = Vec::new();
     AsyncReadExt::read_to_end(stream, &mut all).await?;
     Ok(all)

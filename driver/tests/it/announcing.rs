@@ -70,7 +70,8 @@ fn peers_on_different_interfaces_get_the_same_record() {
     let world = World::new(calm());
     world.run(async {
         let listener = world.bob.listen(&"/ip4/0.0.0.0/tcp/4001".parse().unwrap()).await.unwrap();
-        let neighbour = Endpoint::builder(Identity::from_ed25519_seed([3; 32])).build(world.bob_host.clone()).unwrap();
+        let neighbour =
+            Endpoint::builder(Identity::from_ed25519_seed([3; 32])).build(world.bob.runtime().clone()).unwrap();
         let inside: Multiaddr = "/ip4/127.0.0.1/tcp/4001".parse().unwrap();
         let far = world.alice.connect(&world.bob_addr(), ExpectedPeer::Any).await.unwrap();
         let first = record(&far).await;

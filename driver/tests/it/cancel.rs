@@ -50,7 +50,7 @@ fn a_dropped_connect_leaves_nothing() {
     for polls in 0..ENOUGH {
         let world = World::new(calm());
         world.run(async {
-            let listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+            let listener = world.listen().await;
             let addr = world.bob_addr();
             let connected = polled(polls, world.alice.connect(&addr, ExpectedPeer::Any)).await;
             completed += usize::from(connected.is_some());
@@ -70,7 +70,7 @@ fn a_dropped_accept_loses_no_connection_and_no_stream() {
     for polls in 0..4 {
         let world = World::new(calm());
         world.run(async {
-            let listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+            let listener = world.listen().await;
             let addr = world.bob_addr();
             let dial = world.alice.connect(&addr, ExpectedPeer::Any);
             let (early, near) = join(polled(polls, listener.accept()), dial).await;

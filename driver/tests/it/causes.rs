@@ -142,7 +142,7 @@ fn a_network_that_fails_is_named_and_a_peer_that_resets_an_idle_connection_has_e
     let world = World::new(calm());
     let (carol, faults) = carol(&world);
     world.run(async {
-        let listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+        let listener = world.listen().await;
         let connect = async || {
             let near = carol.connect(&world.bob_addr(), ExpectedPeer::Any).await.unwrap();
             let far = listener.accept().await.unwrap();

@@ -147,7 +147,7 @@ fn a_greeting_followed_by_an_immediate_close_is_heard() {
     for conditions in conditions(8) {
         let world = World::with(conditions, |alice| alice.serve([ECHO]), |bob| bob);
         world.run(async {
-            let listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+            let listener = world.listen().await;
             let addr = world.bob_addr();
             let greet = async {
                 let far = listener.accept().await.unwrap();

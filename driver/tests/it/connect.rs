@@ -35,7 +35,7 @@ fn a_wrong_peer_is_refused_by_both_ends() {
         let world = World::new(conditions);
         let stranger = Identity::from_ed25519_seed([9; 32]).peer_id();
         let (dialed, accepted) = world.run(async {
-            let listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+            let listener = world.listen().await;
             let addr = listener.local_addr().with_peer(stranger).unwrap();
             join(world.alice.connect(&addr, ExpectedPeer::Any), listener.accept()).await
         });
@@ -67,7 +67,7 @@ fn names_are_resolved_and_their_addresses_tried_in_turn() {
     let (nobody, bob) = (world.simulation.ip(77), world.simulation.ip(2));
     world.simulation.add_name("bob.example", vec![nobody, bob]);
     world.run(async {
-        let _listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+        let _listener = world.listen().await;
         let addr: Multiaddr = "/dns/bob.example/tcp/4001".parse().unwrap();
         let connection = world.alice.connect(&addr, ExpectedPeer::Any).await.unwrap();
         assert_eq!(connection.peer_id(), world.bob.peer_id());
@@ -95,7 +95,7 @@ fn nobody_there_means_an_error_with_address_and_reason() {
 fn a_listener_that_says_nothing_costs_the_connect_timeout() {
     let world = World::new(calm());
     world.run(async {
-        let _silent = world.bob_host.listen((world.simulation.ip(2), 4001).into()).await.unwrap();
+        let _silent = world.bob.runtime().listen((world.simulation.ip(2), 4001).into()).await.unwrap();
         let error = world.alice.connect(&world.bob_addr(), ExpectedPeer::Any).await.unwrap_err();
         assert!(matches!(error, ConnectError::Timeout { .. } | ConnectError::Upgrade { .. }), "{error}");
     });

@@ -94,7 +94,7 @@ fn a_live_ipv4_address_is_tried_second_however_many_dead_ipv6_ones_a_name_has() 
     let endpoint = Endpoint::builder(identity(3)).build(Arc::new(DualStack(world.simulation.host("carol")))).unwrap();
     let node = Node::builder(identity(4)).build(Arc::new(DualStack(world.simulation.host("dave")))).unwrap();
     world.run(async {
-        let _listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+        let _listener = world.listen().await;
         let second = Duration::from_millis(250)..Duration::from_millis(300);
         let begun = world.simulation.now();
         endpoint.connect(&name, ExpectedPeer::Any).await.unwrap();
@@ -120,7 +120,7 @@ fn one_free_place_is_enough_for_every_address_of_a_name() {
     let carol = on(world.simulation.host("carol"));
     let dave = on(Arc::new(DualStack(world.simulation.host("dave"))));
     world.run(async {
-        let _listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+        let _listener = world.listen().await;
         // To carol the dead addresses refuse; dave hears nothing from the first one and gives it up.
         for (endpoint, longest) in [(&carol, Duration::from_millis(100)), (&dave, Duration::from_secs(3))] {
             let begun = world.simulation.now();
@@ -144,7 +144,7 @@ fn an_address_that_is_silent_in_its_handshake_gives_its_place_to_the_next() {
     let limits = septa_driver::Limits { max_connections: 1, ..Default::default() };
     let carol = Endpoint::builder(Identity::from_ed25519_seed([3; 32])).limits(limits).build(carol_host).unwrap();
     world.run(async {
-        let _listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+        let _listener = world.listen().await;
         // Takes connections and says nothing.
         let _dave = dave_host.listen(silent).await.unwrap();
         let name = format!("/dns/bob.example/tcp/4001/p2p/{}", world.bob.peer_id()).parse().unwrap();

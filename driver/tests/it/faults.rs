@@ -104,7 +104,7 @@ fn a_cut_at_any_byte_ends_everything_and_hangs_nothing() {
         let link = LinkOptions { reset_after: Some(cut_at), ..LinkOptions::default() };
         let world = World::new(Conditions { link, seed: cut_at, ..calm() });
         world.run(async {
-            let listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+            let listener = world.listen().await;
             let server = async {
                 while let Ok(connection) = listener.accept().await {
                     world.serve_echo(connection.clone());
@@ -165,7 +165,7 @@ fn a_task_that_panics_loses_its_connection_and_tells_every_handle() {
     let runtime = Arc::new(Sabotaged { host: world.simulation.host("carol"), armed: armed.clone() });
     let carol = Endpoint::builder(Identity::from_ed25519_seed([3; 32])).build(runtime).unwrap();
     world.run(async {
-        let listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+        let listener = world.listen().await;
         let near = carol.connect(&world.bob_addr(), ExpectedPeer::Any).await.unwrap();
         let far = listener.accept().await.unwrap();
         near.ping().await.unwrap();

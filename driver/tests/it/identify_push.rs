@@ -227,9 +227,9 @@ fn too_many_pushes_at_once_are_reset() {
 fn a_peer_without_identify_push_is_left_alone() {
     let world = World::new(calm());
     world.run(async {
-        let listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+        let listener = world.listen().await;
         let addr = world.bob_addr().socket_addr().unwrap();
-        let silent = scripted(world.alice_host.clone(), addr, [], |_, _| None);
+        let silent = scripted(world.alice.runtime().clone(), addr, [], |_, _| None);
         let test = async {
             let far = listener.accept().await.unwrap();
             assert!(far.push_identify(), "nobody knows yet");

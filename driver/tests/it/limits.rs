@@ -12,7 +12,7 @@ use crate::world::{World, calm, conditions};
 fn failing_accepts_are_reported_and_tried_again_ever_more_slowly() {
     let world = World::new(calm());
     world.run(async {
-        let listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+        let listener = world.listen().await;
         let addr = world.bob_addr().socket_addr().unwrap();
         world.simulation.fail_accepts(addr, io::ErrorKind::Other, 10);
         let mut pauses = Vec::new();
@@ -38,7 +38,7 @@ fn failing_accepts_are_reported_and_tried_again_ever_more_slowly() {
 fn a_listener_that_backs_off_ends_at_once() {
     let world = World::new(calm());
     world.run(async {
-        let _listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+        let _listener = world.listen().await;
         world.simulation.fail_accepts(world.bob_addr().socket_addr().unwrap(), io::ErrorKind::Other, 1000);
         world.simulation.sleep(Duration::from_secs(30)).await;
         let before = world.simulation.now();
@@ -54,7 +54,7 @@ fn connections_beyond_the_backlog_wait_until_the_application_accepts() {
         let limits = Limits { accept_backlog: 2, ..Limits::default() };
         let world = World::with(conditions, |alice| alice, |bob| bob.limits(limits));
         world.run(async {
-            let listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+            let listener = world.listen().await;
             let addr = world.bob_addr();
             let dials = join_all((0..5).map(|_| world.alice.connect(&addr, ExpectedPeer::Any)));
             let accepts = async {
@@ -80,11 +80,11 @@ fn silent_dialers_hold_up_handshakes_no_longer_than_their_deadline() {
     let patient = Limits { connect_timeout: Duration::from_secs(30), ..Limits::default() };
     let world = World::with(calm(), |alice| alice.limits(patient), |bob| bob.limits(limits));
     world.run(async {
-        let listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+        let listener = world.listen().await;
         let addr = world.bob_addr().socket_addr().unwrap();
         let mut silent = Vec::new();
         for _ in 0..2 {
-            silent.push(world.alice_host.connect(addr).await.unwrap());
+            silent.push(world.alice.runtime().connect(addr).await.unwrap());
         }
         world.simulation.sleep(Duration::from_secs(9)).await;
         assert_eq!(world.bob.stats().connections, 2);
@@ -106,7 +106,7 @@ fn inbound_connections_beyond_the_limit_are_dropped_and_reported() {
     let limits = Limits { max_connections: 2, ..Limits::default() };
     let world = World::with(calm(), |alice| alice, |bob| bob.limits(limits));
     world.run(async {
-        let listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+        let listener = world.listen().await;
         let mut kept = Vec::new();
         for _ in 0..2 {
             kept.push(world.alice.connect(&world.bob_addr(), ExpectedPeer::Any).await.unwrap());
@@ -146,10 +146,10 @@ fn outbound_connections_beyond_the_limit_are_refused() {
 fn failures_that_nobody_looks_at_are_bounded() {
     let world = World::new(calm());
     world.run(async {
-        let listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+        let listener = world.listen().await;
         let addr = world.bob_addr().socket_addr().unwrap();
         for _ in 0..100 {
-            drop(world.alice_host.connect(addr).await.unwrap());
+            drop(world.alice.runtime().connect(addr).await.unwrap());
             world.simulation.sleep(Duration::from_millis(1)).await;
         }
         world.bob.shutdown(Duration::from_secs(1)).await;

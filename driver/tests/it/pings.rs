@@ -99,9 +99,9 @@ impl OnePingStream {
 /// Runs `test` with a connection to a peer that serves pings as `served` does.
 fn with_peer(world: World, mut served: OnePingStream, test: impl AsyncFnOnce(&World, &Connection)) {
     world.run(async {
-        let listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+        let listener = world.listen().await;
         let addr = world.bob_addr().socket_addr().unwrap();
-        let peer = scripted(world.alice_host.clone(), addr, [PROTOCOL], |core, now| served.act(core, now));
+        let peer = scripted(world.alice.runtime().clone(), addr, [PROTOCOL], |core, now| served.act(core, now));
         let test = async {
             let connection = listener.accept().await.unwrap();
             test(&world, &connection).await;

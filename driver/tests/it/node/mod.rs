@@ -43,8 +43,7 @@ impl Nodes {
     }
 
     pub(crate) fn with(conditions: Conditions, count: u8, build: impl Fn(u8, NodeBuilder) -> NodeBuilder) -> Self {
-        let simulation = Arc::new(Simulation::with_order(conditions.seed, conditions.order));
-        simulation.set_link(conditions.link);
+        let simulation = conditions.simulation();
         let hosts: Vec<_> = (0..count).map(|number| simulation.host(&format!("host {number}"))).collect();
         let made = hosts.iter().zip(0..count).map(|(host, number)| {
             let builder = Node::builder(Identity::from_ed25519_seed([number + 1; 32]));
