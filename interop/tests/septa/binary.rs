@@ -13,10 +13,13 @@ use tokio::{
 
 use crate::support::{echo, listen_addr, patient, payload, rust_addr, rust_id, septa_id, within};
 
-/// Builds the program, once, in the product's own workspace, and tells where it is.
+/// The program that `SEPTA_PROGRAM` names. Without that variable it is built, once, in the product's own workspace.
 async fn septa() -> Command {
     static PROGRAM: OnceCell<PathBuf> = OnceCell::const_new();
     let program = PROGRAM.get_or_init(|| async {
+        if let Some(program) = std::env::var_os("SEPTA_PROGRAM") {
+            return program.into();
+        }
         // Not bounded: a first build may take minutes.
         let built = Command::new(env!("CARGO"))
             .args(["build", "--locked", "-p", "septa-cli", "--message-format", "json-render-diagnostics"])
