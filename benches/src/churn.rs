@@ -30,8 +30,7 @@ impl Churn {
         let mut answered = 0;
         self.0.carry(End::Dialer, |listener| {
             while let Some(id) = listener.accept() {
-                // The end of the question comes after the answer to the proposal.
-                read(listener, id, ASK);
+                hear(listener, id, ASK);
                 say(listener, id, ANSWER);
                 listener.stream(id).release();
                 answered += 1;
@@ -41,11 +40,9 @@ impl Churn {
         self.0.carry(End::Listener, |_| {});
         let dialer = &mut self.0.pair.dialer.connection;
         for id in asked {
-            read(dialer, id, ANSWER);
-            assert_eq!(dialer.stream(id).read(&mut [0]), Ok(0));
+            hear(dialer, id, ANSWER);
             dialer.stream(id).release();
         }
-        self.0.carry(End::Dialer, |_| {});
         for connection in End::BOTH {
             while self.0.pair.connection(connection).poll_event().is_some() {}
         }
@@ -57,8 +54,9 @@ fn say(connection: &mut Connection, id: StreamId, data: &[u8]) {
     assert_eq!(connection.stream(id).finish(), Ok(()));
 }
 
-fn read(connection: &mut Connection, id: StreamId, expected: &[u8]) {
+fn hear(connection: &mut Connection, id: StreamId, expected: &[u8]) {
     let mut buffer = [0; 8];
     let n = connection.stream(id).read(&mut buffer).expect("it has arrived");
     assert_eq!(&buffer[..n], expected);
+    assert_eq!(connection.stream(id).read(&mut buffer), Ok(0));
 }

@@ -18,7 +18,7 @@
 //!
 //! ```rust
 //! # use septa_core::{ConnectionId, Host, Instant, connection::{DenyReason, TRANSMIT_BUFFER}};
-//! # use septa_core::{host::{Action, Event}, node::{DialFailure, Endpoints}};
+//! # use septa_core::{host::{Action, Event, Output}, node::{DialFailure, Endpoints}};
 //! # enum Ready {
 //! #     Accepted(Endpoints),
 //! #     Connected(ConnectionId, Endpoints),
@@ -37,29 +37,19 @@
 //! #     fn handle(&mut self, host: &mut Host, event: Event);
 //! # }
 //! # fn run(mut host: Host, sockets: &mut dyn Sockets, application: &mut dyn Application, now: fn() -> Instant) {
-//! # let (mut done, mut buffer) = (false, vec![0; TRANSMIT_BUFFER]);
+//! # let mut buffer = vec![0; TRANSMIT_BUFFER];
 //! loop {
-//!     let mut is_silent = false;
-//!     while !is_silent {
-//!         // Each can cause the others, so continue until none has anything.
-//!         is_silent = true;
-//!         while let Some(action) = host.poll_action() {
-//!             is_silent = false;
-//!             sockets.act(action); // connect, half-close or close a socket, or resolve a name
+//!     while let Some(output) = host.poll(now(), &mut buffer) {
+//!         match output {
+//!             // Connect, half-close or close a socket, or resolve a name.
+//!             Output::Action(action) => sockets.act(action),
+//!             Output::Transmit(transmit) => {
+//!                 let sent = sockets.write(transmit.id, &buffer[..transmit.len]);
+//!                 host.handle_sent(now(), transmit.id, &buffer[sent..transmit.len]);
+//!             }
+//!             Output::Event(Event::ShutDown) => return,
+//!             Output::Event(event) => application.handle(&mut host, event),
 //!         }
-//!         while let Some(event) = host.poll_event() {
-//!             is_silent = false;
-//!             done |= event == Event::ShutDown;
-//!             application.handle(&mut host, event);
-//!         }
-//!         while let Some(transmit) = host.poll_transmit(now(), &mut buffer) {
-//!             is_silent = false;
-//!             let sent = sockets.write(transmit.id, &buffer[..transmit.len]);
-//!             host.handle_sent(now(), transmit.id, &buffer[sent..transmit.len]);
-//!         }
-//!     }
-//!     if done {
-//!         break;
 //!     }
 //!     for ready in sockets.wait_until(host.poll_timeout()) {
 //!         match ready {
@@ -67,7 +57,7 @@
 //!             Ready::Connected(id, endpoints) => host.handle_connected(now(), id, endpoints),
 //!             Ready::Read(id, 0) => host.handle_recv_eof(now(), id),
 //!             Ready::Read(id, len) => host.handle_recv(now(), id, &mut buffer[..len]),
-//!             Ready::Writable(id) => host.handle_writable(now(), id),
+//!             Ready::Writable(id) => host.handle_flushed(now(), id, sockets.write(id, host.unsent(id))),
 //!             Ready::Unreachable(id, why) => host.handle_dial_failed(now(), id, why),
 //!             Ready::Failed(id, cause) => host.handle_failure(now(), id, &cause),
 //!         }

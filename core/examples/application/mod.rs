@@ -1,5 +1,4 @@
-//! The application that the examples `mio` and `blocking_node` run. It is the same in both: only who moves the bytes
-//! differs.
+//! The application that the examples `mio` and `blocking_node` run. Only their loops differ.
 //!
 //! One node listens. Two others keep a connection to it: each sends a message on a stream, receives the echo, and asks to
 //! be cut off. It loses the connection, waits for its backoff, returns, receives another echo, and leaves gracefully.
@@ -7,7 +6,16 @@
 mod node;
 mod streams;
 
-use std::{error::Error, fs::File, io, io::Read, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    error::Error,
+    fs::File,
+    io,
+    io::Read,
+    net::{SocketAddr, TcpListener},
+    sync::Arc,
+    thread,
+    time::Duration,
+};
 
 use septa_core::{
     Host, Identity, Instant, Multiaddr, PeerId, ProtocolId, Seed, connection,
@@ -35,7 +43,7 @@ pub(crate) const BACKOFF: Duration = Duration::from_millis(200);
 pub(crate) struct Clock(std::time::Instant);
 
 impl Clock {
-    pub(crate) fn start() -> Self {
+    fn start() -> Self {
         Self(std::time::Instant::now())
     }
 
@@ -44,8 +52,33 @@ impl Clock {
     }
 }
 
+/// Runs three hosts, each on a thread with the example's `event_loop`, which returns once its host has shut down.
+pub(crate) fn run(
+    event_loop: fn(Clock, Host, &mut Application, TcpListener) -> io::Result<()>,
+) -> Result<(), Box<dyn Error>> {
+    let clock = Clock::start();
+    let start = |host, mut application: Application, socket| {
+        thread::spawn(move || event_loop(clock, host, &mut application, socket).map(|()| application.assert_is_done()))
+    };
+    let socket = TcpListener::bind("127.0.0.1:0")?;
+    let addr = Multiaddr::from_socket_addr(socket.local_addr()?);
+    println!("listening on {addr}");
+    let (listener, peer) = host(clock.now())?;
+    let mut threads = vec![start(listener, Application::listener(), socket)];
+    for number in 1..=VISITORS {
+        let (mut visitor, _) = host(clock.now())?;
+        let application = Application::visitor(number, &mut visitor, clock.now(), peer, &addr)?;
+        threads.push(start(visitor, application, TcpListener::bind("127.0.0.1:0")?));
+    }
+    // Visitors first: if one of them fails, the listener never ends.
+    for thread in threads.into_iter().rev() {
+        thread.join().map_err(|_| "a host panicked")??;
+    }
+    Ok(())
+}
+
 /// Creates a host with a new identity. A real program stores its identity.
-pub(crate) fn host(now: Instant) -> Result<(Host, PeerId), Box<dyn Error>> {
+fn host(now: Instant) -> Result<(Host, PeerId), Box<dyn Error>> {
     let identity = Identity::generate(seed()?);
     let credentials = Arc::new(Credentials::new(&identity, Arc::new(RustCrypto), seed()?));
     let config = Config { backoff: Backoff { initial: BACKOFF, ..Backoff::default() }, ..Config::default() };
@@ -67,7 +100,7 @@ pub(crate) fn endpoints(local: SocketAddr, remote: SocketAddr) -> Endpoints {
     Endpoints { local: Multiaddr::from_socket_addr(local), remote: Multiaddr::from_socket_addr(remote) }
 }
 
-/// What the node learns about a failed dial.
+/// Classifies the error of a dial.
 pub(crate) fn failure(error: &io::Error) -> DialFailure {
     match error.kind() {
         io::ErrorKind::ConnectionRefused => DialFailure::Refused,

@@ -91,7 +91,7 @@ impl Asking {
         }
     }
 
-    /// Writes what the stream takes, and ends this half behind the last byte.
+    /// Writes what the stream takes, and ends this half after the last byte.
     fn write(&mut self, stream: &mut Stream<'_>) -> Result<(), WriteError> {
         if self.written == MESSAGE_LEN {
             return Ok(());

@@ -1,8 +1,10 @@
-//! What a host keeps for each connection.
+//! The state that a host keeps for each connection.
 
-use alloc::{boxed::Box, vec::Vec};
+use alloc::{boxed::Box, collections::VecDeque};
 
-use super::services::Services;
+use bytes::Bytes;
+
+use super::{services::Services, slots::index_of};
 use crate::{Connection, ConnectionId, Instant};
 
 #[derive(Debug)]
@@ -11,27 +13,37 @@ pub(super) struct Entry {
     pub(super) connection: Connection,
     /// The application's tag for the socket.
     pub(super) tag: u64,
-    /// Output that the socket did not take. Sent before anything else.
-    pub(super) unsent: Vec<u8>,
+    pub(super) socket: Socket,
+    /// Output that the socket did not take. Boxed because it is usually absent.
+    pub(super) unsent: Option<Box<Bytes>>,
     /// The deadline in the host's table.
     pub(super) armed: Option<Instant>,
     pub(super) services: Option<Box<Services>>,
-    pub(super) is_touched: bool,
-    /// Whether it is in the queue of connections with events.
-    pub(super) is_eventful: bool,
-    /// Whether it is in the queue of connections with output.
-    pub(super) is_sending: bool,
-    /// Whether the caller still has output to write, or the socket was full.
-    pub(super) is_busy: bool,
-    /// Whether the connection knows that the socket is full.
-    pub(super) is_stalled: bool,
-    /// Whether streams may wait to be accepted.
+    /// Whether it is in the queue of connections to poll.
+    pub(super) is_queued: bool,
+    /// Whether streams may be waiting to be accepted.
     pub(super) may_accept: bool,
-    pub(super) is_shut: bool,
-    /// Whether the caller was told to drop the socket.
-    pub(super) is_closed: bool,
     /// Whether it is in the queue of closed connections that can still be read.
     pub(super) is_kept: bool,
+}
+
+/// The sending side of a socket.
+///
+/// | from | to | when |
+/// |---|---|---|
+/// | `Ready` | `Writing` | the caller is given output |
+/// | `Writing` | `Stalled` | the output is not fully written by the connection's next turn |
+/// | `Writing`, `Stalled` | `Ready` | the output is fully written |
+/// | `Stalled` | `Writing` | part of it is written, which restarts the write-stall timer |
+/// | `Ready` | `HalfClosed` | the caller is told to half-close the socket |
+/// | any | `Closed` | the caller is told to drop the socket |
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Socket {
+    Ready,
+    Writing,
+    Stalled,
+    HalfClosed,
+    Closed,
 }
 
 impl Entry {
@@ -40,24 +52,27 @@ impl Entry {
             id,
             connection,
             tag,
-            unsent: Vec::new(),
+            socket: Socket::Ready,
+            unsent: None,
             armed: None,
             services: None,
-            is_touched: false,
-            is_eventful: false,
-            is_sending: false,
-            is_busy: false,
-            is_stalled: false,
+            is_queued: false,
             may_accept: false,
-            is_shut: false,
-            is_closed: false,
             is_kept: false,
         }
     }
 
-    /// Whether the connection has closed, but the application has not yet taken all events of its streams. Until then,
-    /// the node does not learn of the end, so that its event comes last.
-    pub(super) fn has_events_before_end(&self) -> bool {
-        self.connection.is_closed() && (self.may_accept || self.connection.may_have_event())
+    /// Appends the connection to the queue of those to poll, unless it is already in it.
+    #[inline]
+    pub(super) fn enqueue(&mut self, queue: &mut VecDeque<u32>) {
+        if !self.is_queued {
+            self.is_queued = true;
+            queue.push_back(index_of(self.id));
+        }
+    }
+
+    #[inline]
+    pub(super) fn may_have_event(&self) -> bool {
+        self.may_accept || self.connection.may_have_event()
     }
 }

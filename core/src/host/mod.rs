@@ -4,14 +4,15 @@
 //! [`Action`]s ask for. The parts stay public for programs that spread connections over threads: [`Node`] decides,
 //! [`Connection`] carries streams, and the program carries the messages between them.
 //!
-//! The [front page](crate#in-your-own-event-loop) shows the loop. Ask for actions, events and output until a whole round
-//! has brought nothing, since each can cause the others.
+//! The [front page](crate#in-your-own-event-loop) shows the loop.
 
-mod action;
+mod builtins;
+mod closing;
 mod entry;
-mod identifying;
+mod output;
+mod parts;
+mod polling;
 mod services;
-mod settling;
 mod slots;
 mod sockets;
 mod streams;
@@ -20,18 +21,21 @@ mod tests;
 mod transmitting;
 
 use alloc::{
+    boxed::Box,
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
 };
 
-pub use action::{Action, Event, PingError, StreamId, Transmit};
+pub use output::{Action, Event, Output, PingError, StreamId, Transmit};
+pub use parts::Parts;
 
 use crate::{
     Connection, ConnectionId, Instant, PeerId, ProtocolSet, Seed,
     connection::{self, ConfigErrors},
     node::{AttemptId, Node},
     noise::Credentials,
-    protocol::identify::{EncodeError, Info, Listener, Omitted, RemoteInfo},
+    protocol::identify::Info,
+    time::earlier,
 };
 use entry::Entry;
 use slots::Slots;
@@ -52,12 +56,11 @@ pub const MAX_CLOSED: usize = 256;
 ///   [`handle_dial_failed`](Self::handle_dial_failed), [`handle_resolved`](Self::handle_resolved),
 ///   [`handle_recv`](Self::handle_recv), [`handle_recv_eof`](Self::handle_recv_eof),
 ///   [`handle_reset`](Self::handle_reset), [`handle_failure`](Self::handle_failure),
-///   [`handle_sent`](Self::handle_sent), [`handle_writable`](Self::handle_writable),
+///   [`handle_sent`](Self::handle_sent), [`handle_flushed`](Self::handle_flushed),
 ///   [`handle_timeout`](Self::handle_timeout).
 /// * **Commands**: those of [`node_mut`](Self::node_mut), [`open`](Self::open), [`stream`](Self::stream),
 ///   [`ping`](Self::ping), [`announce`](Self::announce), [`shutdown`](Self::shutdown).
-/// * **Outputs**: [`poll_action`](Self::poll_action), [`poll_event`](Self::poll_event),
-///   [`poll_transmit`](Self::poll_transmit), and last [`poll_timeout`](Self::poll_timeout).
+/// * **Outputs**: [`poll`](Self::poll) until it returns `None`, then [`poll_timeout`](Self::poll_timeout).
 ///
 /// Inputs about a socket that has ended change nothing, so a loop can process late readiness.
 ///
@@ -78,30 +81,31 @@ pub struct Host {
     credentials: Arc<Credentials>,
     /// The latest `now` seen.
     now: Instant,
-    seeds: Seed,
     slots: Slots,
     dialing: BTreeMap<AttemptId, ConnectionId>,
-    /// A deadline of each connection that has one. Never later than the connection's own.
+    /// A deadline for each connection that has one. Never later than the connection's own.
     deadlines: BTreeSet<(Instant, u32)>,
-    /// Connections that were called since they were last looked at.
-    touched: VecDeque<u32>,
-    /// Connections that may have events.
-    eventful: VecDeque<u32>,
-    /// Connections that may have output, each once, served in turn.
-    sending: VecDeque<u32>,
+    /// Connections that may have an output or a new deadline, polled in turn.
+    queue: VecDeque<u32>,
     /// Closed connections that are kept for their streams, the oldest first.
     closed: VecDeque<ConnectionId>,
-    actions: VecDeque<Action>,
-    events: VecDeque<Event>,
-    has_touched_node: bool,
-    may_have_node_event: bool,
-    /// The socket that was last given output, until the result is known.
-    offered: Option<u32>,
-    /// Sockets for which [`Action::Close`] has not been queued.
-    sockets: usize,
-    /// What identify tells peers.
-    info: Info,
+    /// Outputs that are returned before the next connection is polled, which bounds them to a few for each socket.
+    backlog: VecDeque<Output>,
+    /// Whether the backlog or the node may have an output. Keeps both off the path of a message.
+    has_backlog: bool,
+    /// The node's deadline, unless `has_backlog` is set.
+    node_deadline: Option<Instant>,
+    /// `None` in a bare host.
+    builtins: Option<Box<Builtins>>,
     shutdown: Shutdown,
+}
+
+/// The state of ping and identify that all connections share.
+#[derive(Debug)]
+struct Builtins {
+    seeds: Seed,
+    /// The information that identify sends.
+    info: Info,
 }
 
 /// Progress of [`Host::shutdown`].
@@ -109,7 +113,7 @@ pub struct Host {
 enum Shutdown {
     Running,
     Begun,
-    Told,
+    Reported,
 }
 
 impl Host {
@@ -129,76 +133,59 @@ impl Host {
     ) -> Result<Self, ConfigErrors> {
         config.validate()?;
         config.protocols = with_services(&config.protocols);
-        let mut host = Self {
-            node,
-            config: Arc::new(config),
-            credentials,
-            now,
-            seeds: seed,
-            slots: Slots::default(),
-            dialing: BTreeMap::new(),
-            deadlines: BTreeSet::new(),
-            touched: VecDeque::new(),
-            eventful: VecDeque::new(),
-            sending: VecDeque::new(),
-            closed: VecDeque::new(),
-            actions: VecDeque::new(),
-            events: VecDeque::new(),
-            has_touched_node: true,
-            may_have_node_event: true,
-            offered: None,
-            sockets: 0,
-            info: Info::default(),
-            shutdown: Shutdown::Running,
-        };
+        let mut host = Self::bare(node, config, credentials, now);
+        host.builtins = Some(Box::new(Builtins { seeds: seed, info: Info::default() }));
         // Without versions it is never too long.
         let _ = host.announce(Info::default());
         Ok(host)
     }
 
-    /// The node, for everything that can be asked about peers.
+    /// Creates a host that leaves all streams to the application, for code that is written against [`Connection`].
+    ///
+    /// It runs neither ping nor identify, and accepts no streams. Every event of a connection is passed on as
+    /// [`Event::Connection`], and the connection is dropped at the [`poll`](Self::poll) after its
+    /// [`Closed`](connection::Event::Closed). Like [`Connection::new`], this does not validate `config`.
+    pub fn bare(node: Node, config: connection::Config, credentials: Arc<Credentials>, now: Instant) -> Self {
+        Self {
+            node,
+            config: Arc::new(config),
+            credentials,
+            now,
+            slots: Slots::default(),
+            dialing: BTreeMap::new(),
+            deadlines: BTreeSet::new(),
+            queue: VecDeque::new(),
+            closed: VecDeque::new(),
+            backlog: VecDeque::new(),
+            has_backlog: true,
+            node_deadline: None,
+            builtins: None,
+            shutdown: Shutdown::Running,
+        }
+    }
+
+    /// Borrows the node, for queries about peers.
     pub fn node(&self) -> &Node {
         &self.node
     }
 
-    /// The node, for its commands: adding and dialing peers, bans, limits. Use [`serve`](Self::serve) and
+    /// Borrows the node for commands: adding and dialing peers, bans, limits. Use [`serve`](Self::serve) and
     /// [`shutdown`](Self::shutdown) of the host instead of the node's.
     pub fn node_mut(&mut self) -> &mut Node {
-        self.has_touched_node = true;
+        self.has_backlog = true;
         &mut self.node
     }
 
     /// Replaces the protocols that inbound streams can negotiate, and tells peers about them.
     pub fn serve(&mut self, now: Instant, protocols: &ProtocolSet) {
         self.advance(now);
-        let all = with_services(protocols);
+        let all = if self.builtins.is_some() { with_services(protocols) } else { protocols.clone() };
         self.node_mut().serve(now, &all);
         Arc::make_mut(&mut self.config).protocols = all;
-        // The rest was accepted before.
-        let _ = self.announce(self.info.clone());
-    }
-
-    /// Sets what identify tells peers from now on: addresses, versions and the signed record.
-    ///
-    /// The host fills in the public key, the observed address and the protocols that it serves. Peers that were told
-    /// something else receive the change. Returns what peers would not read of it.
-    ///
-    /// # Errors
-    /// The versions are too long. Nothing has changed.
-    pub fn announce(&mut self, info: Info) -> Result<Omitted, EncodeError> {
-        let public_key = Some(self.credentials.public_key().clone());
-        let info = Info { public_key, protocols: self.config.protocols.iter().cloned().collect(), ..info };
-        let (_, omitted) = Listener::with_omissions(&info)?;
-        if info != self.info {
-            self.info = info;
-            self.push_info();
+        if let Some(builtins) = &self.builtins {
+            // The versions were accepted before.
+            let _ = self.announce(builtins.info.clone());
         }
-        Ok(omitted)
-    }
-
-    /// What the peer of a connection has said about itself; `None` if it has said nothing yet.
-    pub fn remote_info(&self, id: ConnectionId) -> Option<&RemoteInfo> {
-        self.slots.get(id)?.services.as_ref()?.remote()
     }
 
     /// Shuts the node down: closes every connection gracefully, after its data was sent, and accepts none.
@@ -213,7 +200,7 @@ impl Host {
 
     /// Whether no socket exists and none is being connected.
     pub fn is_idle(&self) -> bool {
-        self.sockets == 0 && self.node.is_idle() && self.actions.is_empty()
+        self.slots.len() == self.closed.len() && self.node.is_idle() && self.backlog.is_empty()
     }
 
     /// Number of connections held: open ones, those being made, and closed ones that can still be read.
@@ -224,9 +211,14 @@ impl Host {
     /// Borrows a connection for everything that has no method here: the application handshake, statistics, closing it.
     ///
     /// Leave its events and its output to the host.
+    #[inline]
     pub fn connection(&mut self, id: ConnectionId) -> Option<&mut Connection> {
-        self.touch(self.slots.index(id)?);
-        self.slots.get_mut(id).map(|entry| &mut entry.connection)
+        self.touch(id).map(|entry| &mut entry.connection)
+    }
+
+    /// Borrows a connection for queries. Unlike [`connection`](Self::connection), this needs no [`poll`](Self::poll) afterwards.
+    pub fn connection_ref(&self, id: ConnectionId) -> Option<&Connection> {
+        self.slots.get(id).map(|entry| &entry.connection)
     }
 
     /// Returns the connection on which new streams to `peer` open.
@@ -234,49 +226,55 @@ impl Host {
         self.node.connection_to(peer)
     }
 
-    /// The earliest instant at which [`handle_timeout`](Self::handle_timeout) has something to do. Ask after all other
-    /// outputs.
+    /// Returns when to call [`handle_timeout`](Self::handle_timeout) next. It can be early, but never late.
+    ///
+    /// Until [`poll`](Self::poll) has returned `None`, this is the current time.
     #[must_use]
+    #[inline]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        if self.has_touched_node || !self.touched.is_empty() {
+        if self.has_backlog || !self.queue.is_empty() {
             return Some(self.now);
         }
-        let first = self.deadlines.first().map(|(deadline, _)| *deadline);
-        first.into_iter().chain(self.node.poll_timeout()).min()
+        earlier(self.deadlines.first().map(|(deadline, _)| *deadline), self.node_deadline)
     }
 
     /// Processes everything that is due at `now`. Early, late and repeated calls are harmless.
     pub fn handle_timeout(&mut self, now: Instant) {
+        self.handle_timeout_with(now, |_, _| {});
+    }
+
+    /// Works like [`handle_timeout`](Self::handle_timeout), and calls `fired` for each connection whose timer fired.
+    pub fn handle_timeout_with(&mut self, now: Instant, mut fired: impl FnMut(ConnectionId, &Connection)) {
         self.advance(now);
         let now = self.now;
-        if self.node.poll_timeout().is_some_and(|deadline| deadline <= now) {
+        let node_deadline = if self.has_backlog { self.node.poll_timeout() } else { self.node_deadline };
+        if node_deadline.is_some_and(|deadline| deadline <= now) {
             self.node_mut().handle_timeout(now);
         }
         while let Some((_, index)) = self.deadlines.first().copied().filter(|(deadline, _)| *deadline <= now) {
             self.deadlines.pop_first();
             let Some(entry) = self.slots.at(index) else { continue };
             entry.armed = None;
+            entry.enqueue(&mut self.queue);
             if entry.connection.poll_timeout().is_some_and(|deadline| deadline <= now) {
                 entry.connection.handle_timeout(now);
+                fired(entry.id, &entry.connection);
             }
             self.expire_services(index);
-            self.touch(index);
         }
     }
 
+    #[inline]
     fn advance(&mut self, now: Instant) {
         self.now = self.now.max(now);
     }
 
-    /// Has a connection looked at before the next output.
+    /// Borrows a connection in order to change it, and queues it for the next poll.
     #[inline]
-    fn touch(&mut self, index: u32) {
-        if let Some(entry) = self.slots.at(index)
-            && !entry.is_touched
-        {
-            entry.is_touched = true;
-            self.touched.push_back(index);
-        }
+    fn touch(&mut self, id: ConnectionId) -> Option<&mut Entry> {
+        let entry = self.slots.get_mut(id)?;
+        entry.enqueue(&mut self.queue);
+        Some(entry)
     }
 }
 

@@ -17,18 +17,28 @@ pub(super) struct Slots {
     free: Vec<u32>,
     /// Ids given out so far.
     count: u64,
+    /// Calls of [`at`](Self::at): a measure of work that does not depend on a clock.
+    #[cfg(test)]
+    pub(super) visits: usize,
 }
 
 #[derive(Debug)]
 enum Slot {
     Free,
-    /// A socket that has no connection yet.
-    Reserved {
-        id: ConnectionId,
-        attempt: Option<AttemptId>,
-        tag: u64,
-    },
+    Reserved(Box<Reserved>),
     Live(Box<Entry>),
+    /// The entry is [lent](Slots::lend).
+    Lent(ConnectionId),
+}
+
+/// A socket that has no connection yet.
+#[derive(Debug)]
+pub(super) struct Reserved {
+    id: ConnectionId,
+    pub(super) attempt: Option<AttemptId>,
+    pub(super) tag: u64,
+    /// Whether the caller was told to connect it.
+    pub(super) is_started: bool,
 }
 
 impl Slots {
@@ -45,36 +55,35 @@ impl Slots {
         };
         self.count = self.count.saturating_add(1);
         let id = ConnectionId(self.count.wrapping_shl(INDEX_BITS) | u64::from(index));
-        *self.slots.get_mut(index as usize)? = Slot::Reserved { id, attempt, tag: 0 };
+        *self.slots.get_mut(index as usize)? =
+            Slot::Reserved(Box::new(Reserved { id, attempt, tag: 0, is_started: false }));
         Some(id)
     }
 
-    /// The attempt for which `id` was reserved, while it has no connection.
-    pub(super) fn attempt(&self, id: ConnectionId) -> Option<AttemptId> {
-        match self.slots.get(index_of(id) as usize)? {
-            Slot::Reserved { id: known, attempt, .. } if *known == id => *attempt,
+    pub(super) fn reserved(&mut self, id: ConnectionId) -> Option<&mut Reserved> {
+        match self.slots.get_mut(index_of(id) as usize)? {
+            Slot::Reserved(reserved) if reserved.id == id => Some(reserved),
             _ => None,
         }
     }
 
-    /// The application's tag for a socket.
-    pub(super) fn tag(&self, id: ConnectionId) -> u64 {
-        match self.slots.get(index_of(id) as usize) {
-            Some(Slot::Reserved { id: known, tag, .. }) if *known == id => *tag,
-            Some(Slot::Live(entry)) if entry.id == id => entry.tag,
-            _ => 0,
+    /// Records that the caller is told to connect a socket. False if the dial was aborted in the meantime.
+    pub(super) fn start_dial(&mut self, id: ConnectionId) -> bool {
+        self.reserved(id).map(|reserved| reserved.is_started = true).is_some()
+    }
+
+    /// Takes an entry out of the table until [`fill`](Self::fill) puts it back.
+    #[inline]
+    pub(super) fn lend(&mut self, id: ConnectionId) -> Option<Box<Entry>> {
+        self.get(id)?;
+        match core::mem::replace(self.slots.get_mut(index_of(id) as usize)?, Slot::Lent(id)) {
+            Slot::Live(entry) => Some(entry),
+            _ => None,
         }
     }
 
-    pub(super) fn set_tag(&mut self, id: ConnectionId, new: u64) {
-        match self.slots.get_mut(index_of(id) as usize) {
-            Some(Slot::Reserved { id: known, tag, .. }) if *known == id => *tag = new,
-            Some(Slot::Live(entry)) if entry.id == id => entry.tag = new,
-            _ => {}
-        }
-    }
-
-    /// Makes a connection of a reserved entry.
+    /// Puts an entry into the slot that is reserved for it.
+    #[inline]
     pub(super) fn fill(&mut self, entry: Box<Entry>) {
         if let Some(slot) = self.slots.get_mut(index_of(entry.id) as usize) {
             *slot = Slot::Live(entry);
@@ -84,11 +93,7 @@ impl Slots {
     /// Frees the entry. Its id names nothing from now on.
     pub(super) fn free(&mut self, id: ConnectionId) {
         let index = index_of(id);
-        let is_known = match self.slots.get(index as usize) {
-            Some(Slot::Reserved { id: known, .. }) => *known == id,
-            Some(Slot::Live(entry)) => entry.id == id,
-            Some(Slot::Free) | None => false,
-        };
+        let is_known = self.get(id).is_some() || self.reserved(id).is_some();
         if is_known && let Some(slot) = self.slots.get_mut(index as usize) {
             *slot = Slot::Free;
             self.free.push(index);
@@ -100,6 +105,10 @@ impl Slots {
 
     #[inline]
     pub(super) fn at(&mut self, index: u32) -> Option<&mut Entry> {
+        #[cfg(test)]
+        {
+            self.visits = self.visits.saturating_add(1);
+        }
         match self.slots.get_mut(index as usize) {
             Some(Slot::Live(entry)) => Some(entry),
             _ => None,
@@ -111,6 +120,7 @@ impl Slots {
         self.at(index_of(id)).filter(|entry| entry.id == id)
     }
 
+    #[inline]
     pub(super) fn get(&self, id: ConnectionId) -> Option<&Entry> {
         match self.slots.get(index_of(id) as usize) {
             Some(Slot::Live(entry)) if entry.id == id => Some(entry),
@@ -118,27 +128,14 @@ impl Slots {
         }
     }
 
-    /// The index of a live connection.
-    #[inline]
-    pub(super) fn index(&self, id: ConnectionId) -> Option<u32> {
-        self.get(id).map(|_| index_of(id))
-    }
-
-    /// The id of the live connection at `index`.
-    pub(super) fn id_at(&self, index: u32) -> Option<ConnectionId> {
-        match self.slots.get(index as usize) {
-            Some(Slot::Live(entry)) => Some(entry.id),
-            _ => None,
-        }
-    }
-
-    /// The indexes of all live connections.
-    pub(super) fn live(&self) -> Vec<u32> {
-        let live = |(index, slot): (usize, &Slot)| match slot {
-            Slot::Live(_) => u32::try_from(index).ok(),
-            Slot::Free | Slot::Reserved { .. } => None,
+    /// The ids of all connections.
+    pub(super) fn connections(&self) -> Vec<ConnectionId> {
+        let id = |slot: &Slot| match slot {
+            Slot::Live(entry) => Some(entry.id),
+            Slot::Lent(id) => Some(*id),
+            Slot::Free | Slot::Reserved(_) => None,
         };
-        self.slots.iter().enumerate().filter_map(live).collect()
+        self.slots.iter().filter_map(id).collect()
     }
 
     /// Entries in use.

@@ -1,11 +1,11 @@
-//! What an event loop reports about its sockets.
+//! Inputs about sockets: their beginning, received data and their end.
 
 use alloc::boxed::Box;
 
-use super::{Action, Entry, Host};
+use super::{Action, Entry, Host, Output, slots::index_of};
 use crate::{
     Connection, ConnectionId, Instant, Link, Multiaddr,
-    connection::{DenyReason, MAX_RECV},
+    connection::DenyReason,
     node::{AttemptId, DialFailure, Endpoints},
 };
 
@@ -19,8 +19,7 @@ impl Host {
         let id = self.slots.reserve(None).ok_or(DenyReason::Limit)?;
         match self.node_mut().handle_incoming_as(now, endpoints, |_| id) {
             Ok(link) => {
-                self.sockets = self.sockets.saturating_add(1);
-                self.begin(id, link, 0);
+                self.begin(id, link);
                 Ok(id)
             }
             Err(reason) => {
@@ -34,21 +33,19 @@ impl Host {
     /// [`Action::Close`] follows.
     pub fn handle_connected(&mut self, now: Instant, id: ConnectionId, endpoints: Endpoints) {
         self.advance(now);
-        let Some(attempt) = self.slots.attempt(id) else { return };
-        self.dialing.remove(&attempt);
+        let Some(attempt) = self.end_attempt(id) else { return };
         match self.node_mut().handle_dialed_as(now, attempt, endpoints, |_| id) {
-            Some(link) => self.begin(id, link, self.slots.tag(id)),
-            None => self.drop_socket(id),
+            Some(link) => self.begin(id, link),
+            None => self.drop_dial(id),
         }
     }
 
     /// Handles a socket that could not be connected. [`Action::Close`] follows.
     pub fn handle_dial_failed(&mut self, now: Instant, id: ConnectionId, why: DialFailure) {
         self.advance(now);
-        let Some(attempt) = self.slots.attempt(id) else { return };
-        self.dialing.remove(&attempt);
+        let Some(attempt) = self.end_attempt(id) else { return };
         self.node_mut().handle_dial_failed(now, attempt, why);
-        self.drop_socket(id);
+        self.drop_dial(id);
     }
 
     /// Handles the addresses that a name was resolved to, with their ports. With none, the attempt has failed.
@@ -62,14 +59,12 @@ impl Host {
 
     /// Handles received data, which is decrypted in place: the content of `data` is unspecified afterwards. Any length
     /// is accepted.
+    #[inline]
     pub fn handle_recv(&mut self, now: Instant, id: ConnectionId, data: &mut [u8]) {
         self.advance(now);
-        let Some(index) = self.slots.index(id) else { return };
-        let Some(entry) = self.slots.at(index) else { return };
-        if data.len() <= MAX_RECV && entry.connection.handle_recv(now, data).is_ok() {
-            return self.touch(index);
+        if self.connection(id).is_some_and(|connection| connection.handle_recv(now, data).is_err()) {
+            self.recv_in_pieces(now, id, data);
         }
-        self.recv_in_pieces(now, id, data);
     }
 
     /// Handles input that is longer than a connection takes at once, or for which there is room only after the node
@@ -77,13 +72,10 @@ impl Host {
     #[cold]
     fn recv_in_pieces(&mut self, now: Instant, id: ConnectionId, mut data: &mut [u8]) {
         while !data.is_empty() {
-            self.settle();
-            let Some(index) = self.slots.index(id) else { return };
-            let Some(entry) = self.slots.at(index) else { return };
-            let room = entry.connection.recv_room().min(data.len());
+            let Some(connection) = self.after_admission(id) else { return };
+            let room = connection.recv_room().min(data.len());
             let Some((piece, rest)) = data.split_at_mut_checked(room).filter(|_| room > 0) else { return };
-            let _ = entry.connection.handle_recv(now, piece);
-            self.touch(index);
+            let _ = connection.handle_recv(now, piece);
             data = rest;
         }
     }
@@ -105,37 +97,49 @@ impl Host {
 
     fn end_input(&mut self, now: Instant, id: ConnectionId, end: impl FnOnce(&mut Connection)) {
         self.advance(now);
-        // What the node says about earlier input comes first.
-        self.settle();
-        let Some(index) = self.slots.index(id) else { return };
-        if let Some(entry) = self.slots.at(index) {
-            end(&mut entry.connection);
+        if let Some(connection) = self.after_admission(id) {
+            end(connection);
         }
-        self.touch(index);
+    }
+
+    /// Borrows a connection after the node has answered its earlier input, even if the caller has not polled since.
+    fn after_admission(&mut self, id: ConnectionId) -> Option<&mut Connection> {
+        self.run_node_actions();
+        while self.connection_ref(id).is_some_and(|connection| connection.wants_node() && !connection.is_closed()) {
+            self.report_to_node(index_of(id));
+            self.run_node_actions();
+        }
+        self.connection(id)
     }
 
     /// Tags a socket. [`Transmit`](super::Transmit) and the actions about the socket return the tag, so that an event
     /// loop finds it without a table of ids. Without a call, it is 0.
     pub fn set_tag(&mut self, id: ConnectionId, tag: u64) {
-        self.slots.set_tag(id, tag);
-    }
-
-    fn begin(&mut self, id: ConnectionId, link: Link, tag: u64) {
-        let connection = Connection::new(link, self.config.clone(), self.credentials.clone(), self.now);
-        self.slots.fill(Box::new(Entry::new(id, connection, tag)));
-        if let Some(index) = self.slots.index(id) {
-            self.touch(index);
+        if let Some(entry) = self.slots.get_mut(id) {
+            entry.tag = tag;
+        } else if let Some(reserved) = self.slots.reserved(id) {
+            reserved.tag = tag;
         }
     }
 
-    /// Has the socket of a dial dropped.
-    pub(super) fn drop_socket(&mut self, id: ConnectionId) {
-        self.sockets = self.sockets.saturating_sub(1);
-        let is_its_dial = |action: &Action| matches!(action, Action::Connect { id: dialed, .. } if *dialed == id);
-        match self.actions.iter().position(is_its_dial) {
-            // The caller has never heard of it.
-            Some(place) => drop(self.actions.remove(place)),
-            None => self.actions.push_back(Action::Close { id, tag: self.slots.tag(id) }),
+    fn begin(&mut self, id: ConnectionId, link: Link) {
+        let tag = self.slots.reserved(id).map_or(0, |reserved| reserved.tag);
+        let connection = Connection::new(link, self.config.clone(), self.credentials.clone(), self.now);
+        self.slots.fill(Box::new(Entry::new(id, connection, tag)));
+        self.touch(id);
+    }
+
+    /// Returns the attempt for which a socket was being connected. From now on, the node cannot abort it.
+    fn end_attempt(&mut self, id: ConnectionId) -> Option<AttemptId> {
+        let attempt = self.slots.reserved(id)?.attempt?;
+        self.dialing.remove(&attempt);
+        Some(attempt)
+    }
+
+    /// Frees the slot of a dial. The caller is told to close the socket only if it was told to connect it.
+    pub(super) fn drop_dial(&mut self, id: ConnectionId) {
+        if let Some(tag) = self.slots.reserved(id).filter(|dial| dial.is_started).map(|dial| dial.tag) {
+            self.push(Output::Action(Action::Close { id, tag }));
         }
         self.slots.free(id);
     }

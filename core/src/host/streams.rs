@@ -1,6 +1,6 @@
 //! Streams, and the events about them.
 
-use super::{Event, Host, PingError, Shutdown, StreamId, services};
+use super::{Event, Host, StreamId, services};
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     connection::{self, OpenError, Stream},
@@ -23,124 +23,43 @@ impl Host {
         protocols: &[ProtocolId],
     ) -> Result<StreamId, OpenError> {
         self.advance(now);
-        let index = self.slots.index(connection).ok_or(OpenError::NotOpen)?;
-        self.touch(index);
-        let entry = self.slots.at(index).ok_or(OpenError::NotOpen)?;
-        Ok(StreamId { connection, stream: entry.connection.open(now, protocols)? })
+        let stream = self.connection(connection).ok_or(OpenError::NotOpen)?.open(now, protocols)?;
+        Ok(StreamId { connection, stream })
     }
 
     /// Borrows a stream. `None` once its connection has closed and nothing is left to read.
     #[inline]
     pub fn stream(&mut self, id: StreamId) -> Option<Stream<'_>> {
-        let entry = self.slots.get_mut(id.connection)?;
-        if !entry.is_touched {
-            entry.is_touched = true;
-            self.touched.push_back(super::slots::index_of(id.connection));
-        }
-        Some(entry.connection.stream(id.stream))
+        Some(self.connection(id.connection)?.stream(id.stream))
     }
 
-    /// Measures the round-trip time to a connected peer. [`Event::Pinged`] follows.
-    ///
-    /// If a ping to the peer is under way, no second one is sent: one event answers both calls.
-    ///
-    /// # Errors
-    /// No stream can be opened now, and no event follows.
-    pub fn ping(&mut self, now: Instant, peer: &PeerId) -> Result<ConnectionId, PingError> {
-        self.advance(now);
-        let connection = self.node.connection_to(peer).ok_or(OpenError::NotOpen)?;
-        let index = self.slots.index(connection).ok_or(OpenError::NotOpen)?;
-        let seed = self.seeds.child("ping");
-        self.touch(index);
-        self.with_services(index, |services, connection| services.ping(connection, now, seed))
-            .ok_or(OpenError::NotOpen)??;
-        Ok(connection)
-    }
-
-    /// Returns the next event.
-    #[must_use]
-    pub fn poll_event(&mut self) -> Option<Event> {
-        loop {
-            self.settle();
-            if self.shutdown == Shutdown::Told {
-                return None;
-            }
-            if let Some(event) = self.events.pop_front() {
-                return Some(event);
-            }
-            if self.may_have_node_event {
-                if let Some(event) = self.node.poll_event() {
-                    return Some(Event::Node(event));
-                }
-                self.may_have_node_event = false;
-            }
-            let Some(index) = self.eventful.front().copied() else { return self.shut_down() };
-            if let Some(event) = self.event_of(index) {
-                return Some(event);
-            }
-        }
-    }
-
-    /// Returns the next event of the first eventful connection. `None` if it was none for the application, or there
-    /// is none: then the connection has left the queue.
-    fn event_of(&mut self, index: u32) -> Option<Event> {
-        if let Some(event) = self.accept(index) {
-            return Some(event);
-        }
-        let Some(entry) = self.slots.at(index) else {
-            // It was forgotten.
-            self.leave_eventful(index);
+    /// Accepts the next inbound stream. Returns an event if it is for the application.
+    #[inline(never)]
+    pub(super) fn accept(&mut self, index: u32) -> Option<Event> {
+        let entry = self.slots.at(index)?;
+        let accepted = entry.connection.accept();
+        entry.may_accept = accepted.is_some();
+        let (stream, peer) = (accepted?, entry.connection.peer()?);
+        let protocol = entry.connection.stream(stream).protocol()?.clone();
+        if services::PROTOCOLS.contains(&protocol) {
+            self.accept_service(index, stream);
             return None;
-        };
+        }
+        Some(Event::Accepted { peer, stream: StreamId { connection: entry.id, stream }, protocol })
+    }
+
+    /// Turns an event of a connection into one for the application, unless the host handles it itself.
+    #[inline]
+    pub(super) fn translate(&mut self, index: u32, event: connection::Event) -> Option<Event> {
+        let entry = self.slots.at(index)?;
         let connection = entry.id;
-        let event = entry.connection.may_have_event().then(|| entry.connection.poll_event());
-        self.touch(index);
-        match event.flatten() {
-            Some(event) => self.translate(index, connection, event),
-            None => {
-                self.leave_eventful(index);
-                None
-            }
-        }
-    }
-
-    fn leave_eventful(&mut self, index: u32) {
-        self.eventful.pop_front();
-        if let Some(entry) = self.slots.at(index) {
-            entry.is_eventful = false;
-        }
-    }
-
-    /// Accepts the next inbound stream, for a service or for the application.
-    fn accept(&mut self, index: u32) -> Option<Event> {
-        loop {
-            let entry = self.slots.at(index).filter(|entry| entry.may_accept)?;
-            let (connection, peer) = (entry.id, entry.connection.peer());
-            let Some(stream) = entry.connection.accept() else {
-                entry.may_accept = false;
-                return None;
-            };
-            let protocol = entry.connection.stream(stream).protocol().cloned();
-            self.touch(index);
-            let (Some(peer), Some(protocol)) = (peer, protocol) else { continue };
-            if services::PROTOCOLS.contains(&protocol) {
-                let (now, info) = (self.now, self.info_for(index));
-                self.with_services(index, |services, connection| services.accept(connection, now, stream, &info));
-                self.advance_service(index, stream);
-                continue;
-            }
-            return Some(Event::Accepted { peer, stream: StreamId { connection, stream }, protocol });
-        }
-    }
-
-    fn translate(&mut self, index: u32, connection: ConnectionId, event: connection::Event) -> Option<Event> {
         let id = match &event {
             connection::Event::Negotiated { id }
             | connection::Event::Refused { id, .. }
             | connection::Event::Readable { id }
             | connection::Event::Writable { id } => *id,
             connection::Event::Incoming => {
-                self.slots.at(index)?.may_accept = true;
+                entry.may_accept = true;
                 return None;
             }
             connection::Event::Open => {
@@ -152,16 +71,9 @@ impl Host {
             // The node reports these.
             connection::Event::Secured { .. } | connection::Event::Ready | connection::Event::Closed => return None,
         };
-        let entry = self.slots.at(index)?;
         if entry.services.as_ref().is_some_and(|services| services.has(id)) {
             match event {
-                connection::Event::Refused { reason, .. } => {
-                    let refused = |services: &mut services::Services, connection: &mut _| {
-                        services.refused(connection, id, reason)
-                    };
-                    let news = self.with_services(index, refused).flatten();
-                    self.tell(index, news);
-                }
+                connection::Event::Refused { reason, .. } => self.refuse_service(index, id, reason),
                 _ => self.advance_service(index, id),
             }
             return None;
@@ -173,14 +85,5 @@ impl Host {
             connection::Event::Writable { .. } => Event::Writable { stream, tag },
             _ => Event::Readable { stream, tag },
         })
-    }
-
-    /// The end of a shutdown.
-    fn shut_down(&mut self) -> Option<Event> {
-        if self.shutdown != Shutdown::Begun || !self.is_idle() {
-            return None;
-        }
-        self.shutdown = Shutdown::Told;
-        Some(Event::ShutDown)
     }
 }

@@ -1,4 +1,4 @@
-//! Hosts joined by sockets in memory: the smallest event loop, with whatever a real one can do to a host.
+//! Hosts joined by sockets in memory: a minimal event loop with the failures of a real one.
 #![allow(
     clippy::arithmetic_side_effects,
     clippy::cast_possible_truncation,
@@ -8,14 +8,18 @@
     reason = "a test helper reports by panicking"
 )]
 
+mod star;
+
 use alloc::{collections::BTreeMap, format, sync::Arc, vec, vec::Vec};
 use core::time::Duration;
+
+pub use star::Star;
 
 use crate::{
     ConnectionId, Host, Instant, Multiaddr, PeerId, Seed, SeedStream,
     connection::{self, TRANSMIT_BUFFER},
     crypto::Provider,
-    host::{Action, Event},
+    host::{Action, Event, Output},
     node::{self, DialFailure, Endpoints, Intent, Node},
     testing,
 };
@@ -23,7 +27,7 @@ use crate::{
 /// How long a byte takes from one host to another.
 pub const LATENCY: Duration = Duration::from_millis(10);
 
-/// One end of a socket: the host, and its name there.
+/// One end of a socket: the host, and the socket's id on it.
 pub type End = (usize, ConnectionId);
 
 #[derive(Debug)]
@@ -36,25 +40,25 @@ enum Arrival {
     Writable(End),
 }
 
-/// What sockets do besides carrying bytes.
+/// Random failures of sockets.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Trouble {
-    /// One write in so many is cut short, and the socket stays full for a while. Never if 0.
+    /// One in this many writes is cut short, and the socket stays full for a while. Never if 0.
     pub full: u64,
-    /// One write in so many ends in a reset. Never if 0.
+    /// One in this many writes ends in a reset. Never if 0.
     pub reset: u64,
 }
 
-/// The hosts, and everything between them.
+/// The hosts, and the network between them.
 #[derive(Debug)]
 pub struct Net {
     /// The virtual time.
     pub now: Instant,
     /// The hosts.
     pub hosts: Vec<Host>,
-    /// What the application of each host was told.
+    /// The events that each host has returned.
     pub events: Vec<Vec<Event>>,
-    /// What happens to writes from now on.
+    /// The failures of writes from now on.
     pub trouble: Trouble,
     random: SeedStream,
     arrivals: BTreeMap<(Instant, u64), Arrival>,
@@ -66,7 +70,7 @@ pub struct Net {
     buffer: Vec<u8>,
 }
 
-/// Where a host listens.
+/// Returns the address at which a host listens.
 pub fn addr(host: usize) -> Multiaddr {
     format!("/ip4/10.0.0.{}/tcp/4001", host + 1).parse().unwrap()
 }
@@ -105,13 +109,13 @@ impl Net {
         }
     }
 
-    /// Has `from` dial `to`, and keep doing so.
+    /// Makes `to` a persistent peer of `from`.
     pub fn keep(&mut self, from: usize, to: usize) {
         let now = self.now;
         self.hosts[from].node_mut().add_peer(now, peer(to), &[addr(to)], Intent::Persistent).unwrap();
     }
 
-    /// Runs until `done`, which is asked after each instant. False if nothing is left to happen, or after `limit`.
+    /// Runs until `done`, which is called after each instant. False if nothing is left to happen, or after `limit`.
     pub fn run(&mut self, limit: Duration, mut done: impl FnMut(&mut Self) -> bool) -> bool {
         let end = self.now.saturating_add(limit);
         loop {
@@ -140,29 +144,22 @@ impl Net {
         self.run(time, |_| false);
     }
 
-    /// Everything that is possible at this instant.
+    /// Handles all outputs of this instant.
     fn settle(&mut self) {
         for index in 0..self.hosts.len() {
-            while self.turn(index) {}
+            while let Some(output) = self.hosts[index].poll(self.now, &mut self.buffer) {
+                match output {
+                    Output::Action(action) => self.act(index, action),
+                    Output::Event(event) => self.events[index].push(event),
+                    Output::Transmit(transmit) => {
+                        let (id, data) = (transmit.id, self.buffer[..transmit.len].to_vec());
+                        assert!(self.hosts[index].unsent(id).is_empty(), "output for a full socket");
+                        let taken = self.write((index, id), &data);
+                        self.hosts[index].handle_sent(self.now, id, &data[taken..]);
+                    }
+                }
+            }
         }
-    }
-
-    /// One round of a host's loop. False if nothing happened.
-    fn turn(&mut self, index: usize) -> bool {
-        let mut has_done = false;
-        while let Some(action) = self.hosts[index].poll_action() {
-            has_done = true;
-            self.act(index, action);
-        }
-        while let Some(event) = self.hosts[index].poll_event() {
-            has_done = true;
-            self.events[index].push(event);
-        }
-        while let Some(transmit) = self.hosts[index].poll_transmit(self.now, &mut self.buffer) {
-            has_done = true;
-            self.write((index, transmit.id), transmit.len);
-        }
-        has_done
     }
 
     fn act(&mut self, index: usize, action: Action) {
@@ -189,20 +186,29 @@ impl Net {
         }
     }
 
-    fn write(&mut self, end: End, len: usize) {
-        let data = self.buffer[..len].to_vec();
+    /// Returns how many bytes the socket takes.
+    fn write(&mut self, end: End, data: &[u8]) -> usize {
+        let len = data.len();
         if self.happens(self.trouble.reset) {
             self.cut(end);
-            return self.hosts[end.0].handle_sent(self.now, end.1, &[]);
+            return len;
         }
         let taken = if self.happens(self.trouble.full) { self.random.next_u64() as usize % len } else { len };
         let (sent, unsent) = data.split_at(taken);
-        self.hosts[end.0].handle_sent(self.now, end.1, unsent);
         if !sent.is_empty() {
             self.tell_other(end, |other| Arrival::Data(other, sent.to_vec()));
         }
         if !unsent.is_empty() {
             self.arrive(LATENCY * 3, Arrival::Writable(end));
+        }
+        taken
+    }
+
+    fn flush(&mut self, (host, id): End) {
+        let unsent = self.hosts[host].unsent(id).to_vec();
+        if !unsent.is_empty() {
+            let taken = self.write((host, id), &unsent);
+            self.hosts[host].handle_flushed(self.now, id, taken);
         }
     }
 
@@ -237,7 +243,7 @@ impl Net {
                 Arrival::Data((host, id), mut data) => self.hosts[host].handle_recv(self.now, id, &mut data),
                 Arrival::Eof((host, id)) => self.hosts[host].handle_recv_eof(self.now, id),
                 Arrival::Reset((host, id)) => self.hosts[host].handle_reset(self.now, id),
-                Arrival::Writable((host, id)) => self.hosts[host].handle_writable(self.now, id),
+                Arrival::Writable(end) => self.flush(end),
             }
         }
     }

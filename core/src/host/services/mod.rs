@@ -13,6 +13,7 @@ use crate::{
         identify::{self, Info, PushOutcome, PushSchedule, Received, RemoteInfo},
         ping,
     },
+    room::GiveBack,
     time::earlier,
     yamux::StreamId,
 };
@@ -34,10 +35,10 @@ pub(super) struct Services {
     push: PushSchedule,
 }
 
-/// What a service tells the host.
+/// A result that a service reports to the host.
 #[derive(Debug)]
 pub(super) enum News {
-    /// The peer has said something new about itself.
+    /// The peer has sent new identify information.
     Identified(Box<Received>),
     Pinged(Result<Duration, PingError>),
 }
@@ -52,7 +53,12 @@ impl Services {
         self.tasks.contains_key(&id)
     }
 
+    #[inline]
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        // Called for every message, and usually there is no task.
+        if self.tasks.is_empty() {
+            return self.push.poll_due();
+        }
         self.tasks.values().map(Task::poll_timeout).fold(self.push.poll_due(), earlier)
     }
 
@@ -99,7 +105,7 @@ impl Services {
         Ok(())
     }
 
-    /// What identify tells has changed.
+    /// Schedules a push, because the local identify information has changed.
     pub(super) fn info_changed(&mut self) {
         let _ = self.push.changed();
     }
@@ -154,6 +160,7 @@ impl Services {
 
     fn end(&mut self, id: StreamId, done: Done) -> Option<News> {
         let task = self.tasks.remove(&id)?;
+        self.tasks.give_back_if_empty();
         if task.is_inbound() {
             self.inbound = self.inbound.saturating_sub(1);
         }

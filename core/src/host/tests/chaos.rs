@@ -93,6 +93,18 @@ impl Application {
     }
 }
 
+/// Compares a host that has no more output with a model without queues: a loop that asks the node and every connection.
+fn assert_nothing_is_overlooked(host: &Host) {
+    let is_covered = |deadline| host.poll_timeout().is_some_and(|wake_up| wake_up <= deadline);
+    assert!(host.node().poll_timeout().is_none_or(is_covered));
+    for id in host.slots.connections() {
+        let connection = host.connection_ref(id).unwrap();
+        assert!(!connection.may_have_event() && !connection.wants_node());
+        assert!(!connection.wants_transmit() || !host.unsent(id).is_empty());
+        assert!(connection.poll_timeout().is_none_or(is_covered));
+    }
+}
+
 /// Each host writes five times a second.
 fn run(net: &mut Net, applications: &mut [Application], seconds: u32) {
     for _ in 0..seconds * 5 {
@@ -100,6 +112,7 @@ fn run(net: &mut Net, applications: &mut [Application], seconds: u32) {
             application.write(host);
         }
         net.run(SECOND / 5, |net| {
+            net.hosts.iter().for_each(assert_nothing_is_overlooked);
             for (host, application) in applications.iter_mut().enumerate() {
                 for event in core::mem::take(&mut net.events[host]) {
                     application.handle(net, host, event);

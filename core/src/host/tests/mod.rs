@@ -1,8 +1,10 @@
-use std::sync::Arc;
+use std::{sync::Arc, vec::Vec};
 
-use crate::{connection, crypto::RustCrypto, node, testing::hosts::Net};
+use crate::{Host, Instant, connection, crypto::RustCrypto, host::Output, node, testing::hosts::Net};
 
+mod bare;
 mod chaos;
+mod scale;
 mod services;
 mod sockets;
 
@@ -10,4 +12,9 @@ mod sockets;
 fn net(hosts: usize, seed: u8, node: &node::Config, connection: &connection::Config) -> Net {
     let provider: Arc<dyn crate::crypto::Provider> = Arc::new(RustCrypto);
     Net::new(hosts, seed, node, connection, &provider)
+}
+
+/// Takes all outputs of a host, without reporting any write.
+fn outputs(host: &mut Host, now: Instant) -> Vec<Output> {
+    core::iter::from_fn(|| host.poll(now, &mut [0; 1000])).collect()
 }

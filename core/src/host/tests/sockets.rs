@@ -1,10 +1,11 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use super::outputs;
 use crate::{
     ConnectionId, Instant, ProtocolId,
     connection::{self, CloseReason, MAX_RECV, ReadError, codes},
-    host::{Action, Event, MAX_CLOSED, StreamId},
+    host::{Action, Event, MAX_CLOSED, Output, StreamId},
     node::{self, Endpoints},
     testing::hosts::{LATENCY, Net, addr, peer},
 };
@@ -82,17 +83,20 @@ fn a_stream_carries_data_and_the_tags_come_back() {
     net.hosts[0].connection(near).unwrap().close(now, codes::connection::NO_ERROR);
     let mut tags = Vec::new();
     let mut buffer = [0; 1000];
-    while let Some(transmit) = net.hosts[0].poll_transmit(now, &mut buffer) {
-        assert_eq!(transmit.tag, 77);
-        net.hosts[0].handle_sent(now, transmit.id, &[]);
-    }
-    net.hosts[0].handle_reset(now, near);
-    while let Some(action) = net.hosts[0].poll_action() {
-        if let Action::Shutdown { tag, .. } | Action::Close { tag, .. } = action {
-            tags.push(tag);
+    while let Some(output) = net.hosts[0].poll(now, &mut buffer) {
+        match output {
+            Output::Transmit(transmit) => {
+                assert_eq!(transmit.tag, 77);
+                net.hosts[0].handle_sent(now, transmit.id, &[]);
+            }
+            Output::Action(Action::Shutdown { tag, .. } | Action::Close { tag, .. }) => {
+                tags.push(tag);
+                net.hosts[0].handle_reset(now, near);
+            }
+            _ => {}
         }
     }
-    assert!(!tags.is_empty() && tags.iter().all(|tag| *tag == 77), "{tags:?}");
+    assert_eq!(tags, [77, 77]);
 }
 
 #[test]
@@ -107,7 +111,7 @@ fn input_of_any_length_is_taken() {
     let (mut wire, mut buffer) = (Vec::new(), std::vec![0; 70_000]);
     for _ in 0..8 {
         net.hosts[0].stream(id).unwrap().write(&[7; 30_000]).unwrap();
-        while let Some(transmit) = net.hosts[0].poll_transmit(now, &mut buffer) {
+        while let Some(Output::Transmit(transmit)) = net.hosts[0].poll(now, &mut buffer) {
             wire.extend_from_slice(&buffer[..transmit.len]);
             net.hosts[0].handle_sent(now, transmit.id, &[]);
         }
@@ -135,7 +139,7 @@ fn what_came_before_a_connection_was_lost_can_be_read_and_then_nothing_is_held()
     assert_eq!(&buffer[..count], b"last words");
     assert_eq!(net.hosts[1].slots.len(), 1);
     net.hosts[1].stream(far).unwrap().release();
-    let _ = net.hosts[1].poll_event();
+    outputs(&mut net.hosts[1], now);
     assert_eq!((net.hosts[1].slots.len(), net.hosts[1].stream(far).is_none()), (0, true));
 }
 
@@ -148,8 +152,8 @@ fn a_connection_can_be_forgotten_as_soon_as_its_end_is_told() {
     let far = accepted(&mut net, 1).connection;
     net.hosts[1].handle_failure(now, far, "gone");
     let host = &mut net.hosts[1];
-    while let Some(event) = host.poll_event() {
-        if is_closed(&event) {
+    while let Some(output) = host.poll(now, &mut [0; 1000]) {
+        if matches!(&output, Output::Event(event) if is_closed(event)) {
             host.forget(far);
         }
     }
@@ -197,7 +201,7 @@ fn a_shutdown_tells_when_it_is_complete() {
     for host in &mut net.hosts {
         assert!(host.is_idle());
         assert_eq!(
-            (host.slots.len(), host.deadlines.len(), host.poll_timeout(), host.poll_event()),
+            (host.slots.len(), host.deadlines.len(), host.poll_timeout(), outputs(host, now).pop()),
             (0, 0, None, None)
         );
     }
@@ -207,32 +211,51 @@ fn a_shutdown_tells_when_it_is_complete() {
 fn a_host_without_sockets_shuts_down_at_once() {
     let mut net = super::net(1, 1, &node::Config::default(), &config());
     net.hosts[0].shutdown(Instant::EPOCH);
-    assert_eq!(net.hosts[0].poll_event(), Some(Event::ShutDown));
-    assert_eq!(net.hosts[0].poll_event(), None);
+    assert_eq!(outputs(&mut net.hosts[0], Instant::EPOCH), [Output::Event(Event::ShutDown)]);
 }
 
 #[test]
-fn a_socket_that_takes_nothing_is_given_up() {
-    let mut net = connected(&config());
-    let (mut now, near) = (net.now, connection_of(&net, 0));
-    let id = net.hosts[0].open(now, &peer(1), &[ECHO]).unwrap();
-    net.hosts[0].stream(id).unwrap().write(&[1; 1000]).unwrap();
-    let mut buffer = [0; 5000];
-    let transmit = net.hosts[0].poll_transmit(now, &mut buffer).expect("output");
-    net.hosts[0].handle_sent(now, near, &buffer[10..transmit.len]);
-    assert_eq!(net.hosts[0].poll_transmit(now, &mut buffer), None, "it is full");
-    let end = now.saturating_add(31 * SECOND);
-    while now < end {
-        now = net.hosts[0].poll_timeout().unwrap_or(end).min(end);
-        net.hosts[0].handle_timeout(now);
-        while net.hosts[0].poll_action().is_some() {}
-        while let Some(event) = net.hosts[0].poll_event() {
-            if let Event::Node(node::Event::Closed { reason, .. }) = event {
-                return assert!(matches!(reason, CloseReason::WriteStall | CloseReason::KeepAliveTimeout), "{reason}");
-            }
-        }
+fn only_progress_delays_the_end_of_a_full_socket() {
+    for (slow_seconds, closed_after) in [(0, 3), (4, 7)] {
+        let mut net = connected(&connection::Config { write_stall_timeout: 3 * SECOND, ..config() });
+        net.wait(SECOND);
+        let (start, near, mut buffer) = (net.now, connection_of(&net, 0), [0; 5000]);
+        let host = &mut net.hosts[0];
+        let id = host.open(start, &peer(1), &[ECHO]).unwrap();
+        host.stream(id).unwrap().write(&[1; 10_000]).unwrap();
+        let Some(Output::Transmit(transmit)) = host.poll(start, &mut buffer) else { panic!("no output") };
+        host.handle_sent(start, near, &buffer[10..transmit.len]);
+        assert_eq!(outputs(host, start), [], "the socket is full");
+        let is_stall = |output: &Output| {
+            matches!(output, Output::Event(Event::Node(node::Event::Closed { reason: CloseReason::WriteStall, .. })))
+        };
+        let closed = (1..10).find(|second| {
+            let now = start.saturating_add(*second * SECOND);
+            host.handle_flushed(now, near, usize::from(*second <= slow_seconds));
+            assert_eq!(host.unsent(near), &buffer[10 + slow_seconds.min(*second) as usize..transmit.len]);
+            host.handle_timeout(now);
+            outputs(host, now).iter().any(is_stall)
+        });
+        assert_eq!(closed, Some(closed_after));
     }
-    panic!("it is still open");
+}
+
+#[test]
+fn sockets_take_turns() {
+    let mut net = super::net(3, 1, &node::Config::default(), &config());
+    net.keep(0, 1);
+    net.keep(0, 2);
+    net.wait(SECOND);
+    let (now, host) = (net.now, &mut net.hosts[0]);
+    let streams = [1, 2].map(|other| host.open(now, &peer(other), &[ECHO]).unwrap());
+    for stream in streams {
+        host.stream(stream).unwrap().write(&[1; 10_000]).unwrap();
+    }
+    for stream in streams.repeat(4) {
+        let Some(Output::Transmit(transmit)) = host.poll(now, &mut [0; 1000]) else { panic!("no output") };
+        assert_eq!(transmit.id, stream.connection);
+        host.handle_sent(now, transmit.id, &[]);
+    }
 }
 
 #[test]
@@ -250,14 +273,14 @@ fn what_comes_late_for_a_socket_changes_nothing() {
         host.handle_reset(now, id);
         host.handle_failure(now, id, "gone");
         host.handle_sent(now, id, b"unsent");
-        host.handle_writable(now, id);
+        host.handle_flushed(now, id, 1);
         host.handle_connected(now, id, endpoints.clone());
         host.handle_dial_failed(now, id, node::DialFailure::TimedOut);
         host.set_tag(id, 1);
         host.forget(id);
         assert!(host.connection(id).is_none() && host.remote_info(id).is_none());
     }
-    assert_eq!((host.poll_action(), host.poll_event(), host.poll_timeout()), (None, None, None));
+    assert_eq!((outputs(host, now).pop(), host.poll_timeout()), (None, None));
     assert!(host.is_idle());
 }
 
@@ -276,9 +299,9 @@ fn a_dial_that_is_given_up_before_anybody_heard_of_it_asks_for_nothing() {
     let mut net = super::net(1, 1, &node::Config::default(), &config());
     net.keep(0, 1);
     net.hosts[0].shutdown(Instant::EPOCH);
-    assert_eq!(net.hosts[0].poll_action(), None);
-    assert_eq!(net.hosts[0].poll_event().map(|event| event == Event::ShutDown), Some(false));
-    while net.hosts[0].poll_event().is_some_and(|event| event != Event::ShutDown) {}
+    let outputs = outputs(&mut net.hosts[0], Instant::EPOCH);
+    assert!(outputs.iter().all(|output| matches!(output, Output::Event(_))), "{outputs:?}");
+    assert_eq!(outputs.last(), Some(&Output::Event(Event::ShutDown)));
     assert!(net.hosts[0].is_idle() && net.hosts[0].held() == 0);
 }
 

@@ -16,8 +16,8 @@ use crate::{
 
 const SERVED: ProtocolId = ProtocolId::from_static("/fuzz/1");
 
-/// Input: what sockets do, then a list of operations on either host: commands, streams, pings, faults of sockets, bytes that
-/// nobody has sent, calls about sockets that do not exist, and time.
+/// Input: the failure rates of sockets, then a list of operations on either host: commands, streams, pings, faults of sockets, injected
+/// bytes, calls about sockets that do not exist, and time.
 ///
 /// Asserts that:
 ///
@@ -137,7 +137,7 @@ impl World {
             1 => host.handle_recv_eof(now, id),
             2 => host.handle_reset(now, id),
             3 => host.handle_sent(now, id, &[1; 9]),
-            4 => host.handle_writable(now, id),
+            4 => host.handle_flushed(now, id, 9),
             5 => host.handle_dial_failed(now, id, DialFailure::Other),
             _ => host.set_tag(id, 1),
         }

@@ -1,10 +1,10 @@
-//! Requests of a host to its event loop, and events for the application.
+//! The outputs of a host: requests to its event loop, bytes to send, and events for the application.
 
 use core::time::Duration;
 
 use crate::{
     ConnectionId, Multiaddr, PeerId, ProtocolId,
-    connection::{OpenError, RefuseReason},
+    connection::{self, OpenError, RefuseReason},
     node::{self, AttemptId},
     protocol::ping,
     yamux,
@@ -17,6 +17,17 @@ pub struct StreamId {
     pub connection: ConnectionId,
     /// The stream within the connection.
     pub stream: yamux::StreamId,
+}
+
+/// A result of [`Host::poll`](super::Host::poll).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Output {
+    /// A request to the event loop.
+    Action(Action),
+    /// Bytes to write to a socket.
+    Transmit(Transmit),
+    /// An event for the application.
+    Event(Event),
 }
 
 /// A request to the event loop.
@@ -54,7 +65,7 @@ pub enum Action {
     },
 }
 
-/// Output for one socket; see [`poll_transmit`](super::Host::poll_transmit).
+/// Bytes for one socket. Write them and report the result to [`handle_sent`](super::Host::handle_sent).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Transmit {
@@ -66,7 +77,7 @@ pub struct Transmit {
     pub len: usize,
 }
 
-/// What happened. The events of streams follow the arming rule of [`connection::Event`](crate::connection::Event).
+/// An event for the application. Events of streams follow the arming rule of [`connection::Event`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Event {
@@ -74,6 +85,13 @@ pub enum Event {
     ///
     /// [`Closed`](node::Event::Closed) comes after the last event of the connection's streams.
     Node(node::Event),
+    /// An event of a connection of a [bare](super::Host::bare) host. Other hosts report the events below instead.
+    Connection {
+        /// The connection.
+        connection: ConnectionId,
+        /// Its event.
+        event: connection::Event,
+    },
     /// A peer has opened a stream.
     ///
     /// If the peer closes at once, the connection may never be reported as opened, although the stream can be read.
@@ -125,11 +143,11 @@ pub enum Event {
         /// The connection.
         connection: ConnectionId,
     },
-    /// A peer has said something new about itself: see [`remote_info`](super::Host::remote_info).
+    /// A peer has sent new identify information: see [`remote_info`](super::Host::remote_info).
     Identified {
         /// The peer.
         peer: PeerId,
-        /// The connection on which it did.
+        /// The connection on which it arrived.
         connection: ConnectionId,
     },
     /// A [ping](super::Host::ping) has ended.
@@ -152,13 +170,16 @@ pub enum PingError {
     /// No stream could be opened for it.
     #[error("the peer cannot be pinged: {0}")]
     Open(#[from] OpenError),
+    /// The host is [bare](super::Host::bare).
+    #[error("a bare host does not send pings")]
+    Bare,
     /// The peer does not answer pings.
     #[error("the peer refused the ping: {0}")]
     Refused(RefuseReason),
     /// The answer is missing or wrong.
     #[error(transparent)]
     Protocol(#[from] ping::Error),
-    /// The connection has closed before the answer came.
-    #[error("the connection has closed during the ping")]
+    /// The connection closed before the answer arrived.
+    #[error("the connection closed during the ping")]
     Closed,
 }

@@ -1,10 +1,30 @@
-//! The thread of one host, and those that wait for it.
+//! A node on threads that block: no runtime, no non-blocking sockets, no polling.
+//!
+//! ```text
+//! cargo run --release -p septa-core --example blocking_node
+//! ```
+//!
+//! Three hosts talk over TCP: one listens, and two keep a connection to it, lose it, return by themselves, and leave
+//! gracefully. Their application is in `application/`, which the example `mio` runs too. For one connection without a
+//! node, see the example `blocking`.
+//!
+//! The thread of the host waits for messages, or for its next deadline, and for nothing else. Everything that blocks is a
+//! thread of its own: one to accept, one for each dial, and two for each socket. If the host's thread wrote by itself, two
+//! peers that send much to each other could both get stuck, because neither would read.
+//!
+//! Encryption for all connections runs on the host's thread. To spread it over many cores, give each connection a thread
+//! that owns its [`Connection`](septa_core::Connection), and let a [`Node`](septa_core::node::Node) manage them.
+#![allow(clippy::disallowed_methods, reason = "an example is the boundary where clocks and threads are real")]
+#![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, reason = "only on lengths that it has checked")]
+#![allow(clippy::expect_used, clippy::panic, reason = "an example that goes wrong must not pass")]
+
+mod application;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, ErrorKind, Read, Write},
     net::{Shutdown, SocketAddr, TcpListener, TcpStream},
-    sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
+    sync::mpsc::{Receiver, SyncSender, sync_channel},
     thread,
     time::Duration,
 };
@@ -12,8 +32,7 @@ use std::{
 use septa_core::{
     ConnectionId, Host, Instant,
     connection::TRANSMIT_BUFFER,
-    host::{Action, Event},
-    node::DialFailure,
+    host::{Action, Event, Output},
 };
 
 use crate::application::{Application, Clock, endpoints, failure};
@@ -25,80 +44,66 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long nothing is accepted after an error such as "too many open files".
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// What the other threads tell the host's thread.
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    application::run(|clock, host, application, listener| {
+        let (sender, inbox) = sync_channel(INBOX);
+        listen(listener, sender.clone());
+        HostThread { clock, host, inbox, sender, sockets: BTreeMap::new(), dialing: BTreeSet::new() }.run(application);
+        Ok(())
+    })
+}
+
+/// A message to the host's thread.
 enum Message {
     Accepted(TcpStream, SocketAddr),
     Connected(ConnectionId, io::Result<TcpStream>),
     /// The reader waits until it gets the buffer back.
     Received(ConnectionId, Vec<u8>, io::Result<usize>),
     /// All of the output was written, or the socket has failed, which the reader reports.
-    Written(ConnectionId, Vec<u8>),
+    Written(ConnectionId),
 }
 
-pub(crate) struct HostThread {
+struct HostThread {
     clock: Clock,
     host: Host,
-    application: Application,
     inbox: Receiver<Message>,
     sender: SyncSender<Message>,
     sockets: BTreeMap<ConnectionId, Socket>,
     /// Sockets that are being connected and still wanted.
     dialing: BTreeSet<ConnectionId>,
-    /// For the next output. The last one that a writer has returned, if there is one.
-    output: Vec<u8>,
 }
 
 /// A socket with its two threads. They end when the channels are dropped and the socket is shut down.
 struct Socket {
     stream: TcpStream,
     reader: SyncSender<Vec<u8>>,
-    writer: SyncSender<(Vec<u8>, usize)>,
+    writer: SyncSender<Vec<u8>>,
 }
 
 impl HostThread {
-    pub(crate) fn new(clock: Clock, host: Host, application: Application) -> Self {
-        let (sender, inbox) = sync_channel(INBOX);
-        Self {
-            clock,
-            host,
-            application,
-            inbox,
-            sender,
-            sockets: BTreeMap::new(),
-            dialing: BTreeSet::new(),
-            output: Vec::new(),
-        }
-    }
-
-    /// Accepts connections from now on. The thread ends with the process.
-    pub(crate) fn listen(&self, listener: TcpListener) {
-        let host = self.sender.clone();
-        thread::spawn(move || {
-            loop {
-                let Ok((stream, remote)) = listener.accept() else {
-                    thread::sleep(ACCEPT_PAUSE);
-                    continue;
-                };
-                if host.send(Message::Accepted(stream, remote)).is_err() {
-                    return;
+    /// Runs until the application has shut the host down.
+    fn run(mut self, application: &mut Application) {
+        let mut buffer = vec![0; TRANSMIT_BUFFER];
+        loop {
+            let now = self.clock.now();
+            self.host.handle_timeout(now);
+            while let Some(output) = self.host.poll(now, &mut buffer) {
+                match output {
+                    Output::Action(action) => self.act(action),
+                    Output::Transmit(transmit) => {
+                        let Some(socket) = self.sockets.get(&transmit.id) else { continue };
+                        // The socket gets no further output until this is written, so the channel has room.
+                        let _ = socket.writer.try_send(buffer[..transmit.len].to_vec());
+                    }
+                    Output::Event(Event::ShutDown) => return,
+                    Output::Event(event) => application.handle(&mut self.host, now, event),
                 }
             }
-        });
-    }
-
-    /// Runs until the application has shut the host down.
-    pub(crate) fn run(mut self) {
-        while !self.settle() {
-            let now = self.clock.now();
-            let patience = self.host.poll_timeout().map_or(Duration::MAX, |at| at.saturating_duration_since(now));
-            match self.inbox.recv_timeout(patience) {
-                Ok(message) => self.handle(message),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => unreachable!("this thread holds a sender"),
+            let timeout = self.host.poll_timeout().map(|at| at.saturating_duration_since(self.clock.now()));
+            if let Ok(message) = self.inbox.recv_timeout(timeout.unwrap_or(Duration::MAX)) {
+                self.handle(message);
             }
-            self.host.handle_timeout(self.clock.now());
         }
-        self.application.assert_is_done();
     }
 
     fn handle(&mut self, message: Message) {
@@ -134,41 +139,7 @@ impl HostThread {
                 self.host.handle_reset(now, id);
             }
             Message::Received(id, _, Err(error)) => self.host.handle_failure(now, id, &error.to_string()),
-            Message::Written(id, output) => {
-                self.output = output;
-                self.host.handle_sent(now, id, &[]);
-            }
-        }
-    }
-
-    /// Handles all outputs of the host, which can cause each other. True once the host has shut down.
-    fn settle(&mut self) -> bool {
-        loop {
-            let now = self.clock.now();
-            let mut is_silent = true;
-            while let Some(action) = self.host.poll_action() {
-                is_silent = false;
-                self.act(action);
-            }
-            while let Some(event) = self.host.poll_event() {
-                is_silent = false;
-                if event == Event::ShutDown {
-                    return true;
-                }
-                self.application.handle(&mut self.host, now, event);
-            }
-            self.output.resize(TRANSMIT_BUFFER, 0);
-            while let Some(transmit) = self.host.poll_transmit(now, &mut self.output) {
-                is_silent = false;
-                let output = std::mem::replace(&mut self.output, vec![0; TRANSMIT_BUFFER]);
-                if let Some(socket) = self.sockets.get(&transmit.id) {
-                    // The host sends a socket nothing more until this is written, so the channel has room.
-                    let _ = socket.writer.try_send((output, transmit.len));
-                }
-            }
-            if is_silent {
-                return false;
-            }
+            Message::Written(id) => self.host.handle_sent(now, id, &[]),
         }
     }
 
@@ -176,17 +147,14 @@ impl HostThread {
         match action {
             // Here, all addresses are numeric. Otherwise this is a thread, like a dial.
             Action::Resolve { id, .. } => self.host.handle_resolved(self.clock.now(), id, &[]),
-            Action::Connect { id, addr } => match addr.socket_addr() {
-                Some(addr) => {
-                    self.dialing.insert(id);
-                    let host = self.sender.clone();
-                    thread::spawn(move || {
-                        let connected = TcpStream::connect_timeout(&addr, DIAL_TIMEOUT);
-                        let _ = host.send(Message::Connected(id, connected));
-                    });
-                }
-                None => self.host.handle_dial_failed(self.clock.now(), id, DialFailure::Other),
-            },
+            Action::Connect { id, addr } => {
+                self.dialing.insert(id);
+                let (host, addr) = (self.sender.clone(), addr.socket_addr().ok_or(ErrorKind::Unsupported.into()));
+                thread::spawn(move || {
+                    let connected = addr.and_then(|addr| TcpStream::connect_timeout(&addr, DIAL_TIMEOUT));
+                    let _ = host.send(Message::Connected(id, connected));
+                });
+            }
             Action::Shutdown { id, .. } => self.shut(id, Shutdown::Write),
             Action::Close { id, .. } => {
                 // Ends the calls in which the threads wait.
@@ -214,13 +182,28 @@ impl HostThread {
     }
 }
 
+/// Accepts connections from now on. The thread ends with the process.
+fn listen(listener: TcpListener, host: SyncSender<Message>) {
+    thread::spawn(move || {
+        loop {
+            let Ok((stream, remote)) = listener.accept() else {
+                thread::sleep(ACCEPT_PAUSE);
+                continue;
+            };
+            if host.send(Message::Accepted(stream, remote)).is_err() {
+                return;
+            }
+        }
+    });
+}
+
 /// Starts the two threads of a socket.
 fn start(id: ConnectionId, stream: TcpStream, host: &SyncSender<Message>) -> io::Result<Socket> {
     // Disables Nagle's algorithm, which delays small messages until earlier ones are acknowledged.
     stream.set_nodelay(true)?;
     let (mut reading, mut writing) = (stream.try_clone()?, stream.try_clone()?);
     let (reader, buffers) = sync_channel::<Vec<u8>>(1);
-    let (writer, outputs) = sync_channel::<(Vec<u8>, usize)>(1);
+    let (writer, outputs) = sync_channel::<Vec<u8>>(1);
     let _ = reader.try_send(vec![0; 64 * 1024]);
     let (to_host, from_writer) = (host.clone(), host.clone());
     thread::spawn(move || {
@@ -232,10 +215,10 @@ fn start(id: ConnectionId, stream: TcpStream, host: &SyncSender<Message>) -> io:
         }
     });
     thread::spawn(move || {
-        while let Ok((output, len)) = outputs.recv() {
+        while let Ok(output) = outputs.recv() {
             // If it fails, so does the reader.
-            let _ = writing.write_all(&output[..len]);
-            if from_writer.send(Message::Written(id, output)).is_err() {
+            let _ = writing.write_all(&output);
+            if from_writer.send(Message::Written(id)).is_err() {
                 return;
             }
         }

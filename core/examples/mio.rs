@@ -1,9 +1,20 @@
-//! The loop of one host.
+//! A node in an event loop of one's own: one thread, non-blocking sockets, and `mio` to wait for them.
+//!
+//! ```text
+//! cargo run --release -p septa-core --example mio
+//! ```
+//!
+//! Three hosts talk over TCP: one listens, and two keep a connection to it, lose it, return by themselves, and leave
+//! gracefully. Their application is in `application/`, which the example `blocking_node` runs too.
+#![allow(clippy::disallowed_methods, reason = "an example is the boundary where clocks and threads are real")]
+#![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, reason = "only on lengths that it has checked")]
+#![allow(clippy::expect_used, clippy::panic, reason = "an example that goes wrong must not pass")]
+
+mod application;
 
 use std::{
     collections::BTreeMap,
-    io::{self, Read, Write},
-    net::SocketAddr,
+    io::{self, ErrorKind, Read, Write},
     time::Duration,
 };
 
@@ -14,8 +25,8 @@ use mio::{
 use septa_core::{
     ConnectionId, Host, Instant,
     connection::TRANSMIT_BUFFER,
-    host::{Action, Event},
-    node::DialFailure,
+    host::{Action, Event, Output},
+    node::Endpoints,
 };
 
 use crate::application::{Application, Clock, endpoints, failure};
@@ -24,17 +35,26 @@ const LISTENER: Token = Token(usize::MAX);
 /// How long nothing is accepted after an error such as "too many open files". Waiting connections are not reported again.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-pub(crate) struct EventLoop {
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    application::run(|clock, host, application, listener| {
+        listener.set_nonblocking(true)?;
+        let (poll, mut listener) = (Poll::new()?, TcpListener::from_std(listener));
+        poll.registry().register(&mut listener, LISTENER, Interest::READABLE)?;
+        let (sockets, buffer) = (BTreeMap::new(), vec![0; TRANSMIT_BUFFER]);
+        EventLoop { poll, clock, host, listener, accept_at: None, sockets, buffer }.run(application)
+    })
+}
+
+struct EventLoop {
     poll: Poll,
     clock: Clock,
     host: Host,
-    application: Application,
-    listener: Option<TcpListener>,
+    listener: TcpListener,
     /// When to accept again, although the listener reports nothing.
     accept_at: Option<Instant>,
     sockets: BTreeMap<ConnectionId, Socket>,
-    input: Vec<u8>,
-    output: Vec<u8>,
+    /// For the input and output of all sockets.
+    buffer: Vec<u8>,
 }
 
 struct Socket {
@@ -43,37 +63,28 @@ struct Socket {
 }
 
 impl EventLoop {
-    pub(crate) fn new(clock: Clock, host: Host, application: Application) -> io::Result<Self> {
-        Ok(Self {
-            poll: Poll::new()?,
-            clock,
-            host,
-            application,
-            listener: None,
-            accept_at: None,
-            sockets: BTreeMap::new(),
-            input: vec![0; 64 * 1024],
-            output: vec![0; TRANSMIT_BUFFER],
-        })
-    }
-
-    /// Listens, and returns the address with its actual port.
-    pub(crate) fn listen(&mut self, addr: SocketAddr) -> io::Result<SocketAddr> {
-        let mut listener = TcpListener::bind(addr)?;
-        self.poll.registry().register(&mut listener, LISTENER, Interest::READABLE)?;
-        let addr = listener.local_addr()?;
-        self.listener = Some(listener);
-        Ok(addr)
-    }
-
     /// Runs until the application has shut the host down.
-    pub(crate) fn run(mut self) -> io::Result<()> {
+    fn run(mut self, application: &mut Application) -> io::Result<()> {
         let mut ready = Events::with_capacity(256);
-        while !self.settle() {
+        loop {
+            let now = self.clock.now();
+            self.host.handle_timeout(now);
+            while let Some(output) = self.host.poll(now, &mut self.buffer) {
+                match output {
+                    Output::Action(action) => self.act(now, action),
+                    Output::Transmit(transmit) => {
+                        let data = &self.buffer[..transmit.len];
+                        let sent = self.sockets.get(&transmit.id).map_or(0, |socket| write(&socket.stream, data));
+                        self.host.handle_sent(now, transmit.id, &data[sent..]);
+                    }
+                    Output::Event(Event::ShutDown) => return Ok(()),
+                    Output::Event(event) => application.handle(&mut self.host, now, event),
+                }
+            }
             let deadline = self.host.poll_timeout().into_iter().chain(self.accept_at).min();
-            let patience = deadline.map(|deadline| deadline.saturating_duration_since(self.clock.now()));
-            if let Err(error) = self.poll.poll(&mut ready, patience)
-                && error.kind() != io::ErrorKind::Interrupted
+            let timeout = deadline.map(|deadline| deadline.saturating_duration_since(self.clock.now()));
+            if let Err(error) = self.poll.poll(&mut ready, timeout)
+                && error.kind() != ErrorKind::Interrupted
             {
                 return Err(error);
             }
@@ -83,38 +94,8 @@ impl EventLoop {
                     Token(token) => self.handle_ready(ConnectionId::from_bits(token as u64), event),
                 }
             }
-            let now = self.clock.now();
-            if self.accept_at.is_some_and(|at| at <= now) {
+            if self.accept_at.is_some_and(|at| at <= self.clock.now()) {
                 self.accept();
-            }
-            self.host.handle_timeout(now);
-        }
-        self.application.assert_is_done();
-        Ok(())
-    }
-
-    /// Handles all outputs of the host, which can cause each other. True once the host has shut down.
-    fn settle(&mut self) -> bool {
-        loop {
-            let now = self.clock.now();
-            let mut is_silent = true;
-            while let Some(action) = self.host.poll_action() {
-                is_silent = false;
-                self.act(now, action);
-            }
-            while let Some(event) = self.host.poll_event() {
-                is_silent = false;
-                if event == Event::ShutDown {
-                    return true;
-                }
-                self.application.handle(&mut self.host, now, event);
-            }
-            while let Some(transmit) = self.host.poll_transmit(now, &mut self.output) {
-                is_silent = false;
-                self.write(now, transmit.id, transmit.len);
-            }
-            if is_silent {
-                return false;
             }
         }
     }
@@ -125,12 +106,9 @@ impl EventLoop {
             // `mio::Waker`. Here, all addresses are numeric.
             Action::Resolve { id, .. } => self.host.handle_resolved(now, id, &[]),
             Action::Connect { id, addr } => {
-                let connected = addr.socket_addr().ok_or(DialFailure::Other).and_then(|addr| {
-                    let stream = TcpStream::connect(addr).map_err(|error| failure(&error))?;
-                    self.add(id, stream, false).map_err(|error| failure(&error))
-                });
-                if let Err(why) = connected {
-                    self.host.handle_dial_failed(now, id, why);
+                let stream = addr.socket_addr().ok_or(ErrorKind::Unsupported.into()).and_then(TcpStream::connect);
+                if let Err(error) = stream.and_then(|stream| self.add(id, stream, false)) {
+                    self.host.handle_dial_failed(now, id, failure(&error));
                 }
             }
             Action::Shutdown { id, .. } => {
@@ -158,13 +136,12 @@ impl EventLoop {
 
     fn accept(&mut self) {
         self.accept_at = None;
-        while let Some(listener) = &self.listener {
-            match listener.accept() {
+        loop {
+            match self.listener.accept() {
                 Ok((stream, remote)) => self.accepted(stream, remote),
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return,
                 // This connection is gone, but the next one may not be.
-                Err(error) if matches!(error.kind(), io::ErrorKind::Interrupted | io::ErrorKind::ConnectionAborted) => {
-                }
+                Err(error) if matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::ConnectionAborted) => {}
                 Err(_) => {
                     self.accept_at = Some(self.clock.now().saturating_add(ACCEPT_PAUSE));
                     return;
@@ -173,7 +150,7 @@ impl EventLoop {
         }
     }
 
-    fn accepted(&mut self, stream: TcpStream, remote: SocketAddr) {
+    fn accepted(&mut self, stream: TcpStream, remote: std::net::SocketAddr) {
         let now = self.clock.now();
         let Ok(local) = stream.local_addr() else { return };
         let Ok(id) = self.host.handle_accepted(now, endpoints(local, remote)) else { return };
@@ -188,17 +165,18 @@ impl EventLoop {
         if !socket.is_connected {
             match connected(&socket.stream) {
                 Ok(None) => return,
-                Ok(Some((local, remote))) => {
+                Ok(Some(endpoints)) => {
                     socket.is_connected = true;
                     // Without it, small messages wait until earlier ones are acknowledged.
                     let _ = socket.stream.set_nodelay(true);
-                    self.host.handle_connected(now, id, endpoints(local, remote));
+                    self.host.handle_connected(now, id, endpoints);
                 }
                 Err(error) => return self.host.handle_dial_failed(now, id, failure(&error)),
             }
         }
         if event.is_writable() {
-            self.host.handle_writable(now, id);
+            let sent = write(&socket.stream, self.host.unsent(id));
+            self.host.handle_flushed(now, id, sent);
         }
         if event.is_readable() {
             self.read(now, id);
@@ -208,41 +186,40 @@ impl EventLoop {
     /// Reads until nothing is left, since readiness is reported only once.
     fn read(&mut self, now: Instant, id: ConnectionId) {
         while let Some(socket) = self.sockets.get_mut(&id) {
-            match socket.stream.read(&mut self.input) {
+            match socket.stream.read(&mut self.buffer) {
                 Ok(0) => return self.host.handle_recv_eof(now, id),
-                Ok(count) => self.host.handle_recv(now, id, &mut self.input[..count]),
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) if error.kind() == io::ErrorKind::ConnectionReset => return self.host.handle_reset(now, id),
+                Ok(count) => self.host.handle_recv(now, id, &mut self.buffer[..count]),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return,
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == ErrorKind::ConnectionReset => return self.host.handle_reset(now, id),
                 Err(error) => return self.host.handle_failure(now, id, &error.to_string()),
             }
         }
     }
+}
 
-    fn write(&mut self, now: Instant, id: ConnectionId, len: usize) {
-        let Some(socket) = self.sockets.get_mut(&id) else { return };
-        let mut sent = 0;
-        while sent < len {
-            match socket.stream.write(&self.output[sent..len]) {
-                Ok(0) => break,
-                Ok(count) => sent += count,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                // If the socket has failed, reading returns the error.
-                Err(_) => break,
-            }
+/// Writes until the socket is full, and returns how many bytes it took.
+fn write(mut stream: &TcpStream, data: &[u8]) -> usize {
+    let mut sent = 0;
+    while sent < data.len() {
+        match stream.write(&data[sent..]) {
+            Ok(count @ 1..) => sent += count,
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            // If the socket has failed, reading returns the error.
+            Ok(0) | Err(_) => break,
         }
-        self.host.handle_sent(now, id, &self.output[sent..len]);
     }
+    sent
 }
 
 /// The addresses of a socket once it is connected. It can become writable earlier, and also when it has failed.
-fn connected(stream: &TcpStream) -> io::Result<Option<(SocketAddr, SocketAddr)>> {
+fn connected(stream: &TcpStream) -> io::Result<Option<Endpoints>> {
     if let Some(error) = stream.take_error()? {
         return Err(error);
     }
     match stream.peer_addr() {
-        Ok(remote) => Ok(Some((stream.local_addr()?, remote))),
-        Err(error) if error.kind() == io::ErrorKind::NotConnected => Ok(None),
+        Ok(remote) => Ok(Some(endpoints(stream.local_addr()?, remote))),
+        Err(error) if error.kind() == ErrorKind::NotConnected => Ok(None),
         Err(error) => Err(error),
     }
 }

@@ -1,0 +1,188 @@
+//! The outputs of a host. Every other call only queues its connection; here, the queued connections take turns.
+
+use alloc::collections::VecDeque;
+
+use super::{Action, Event, Host, Output, Shutdown, Transmit, entry::Socket};
+use crate::{
+    Instant, node,
+    room::{self, GiveBack},
+    time::earlier,
+};
+
+/// Capacity that the empty queue of connections keeps.
+const KEPT_CAPACITY: usize = 64;
+
+impl Host {
+    /// Returns the next action, event or transmission. After any other call, call this until it returns `None`.
+    ///
+    /// The bytes of a [`Transmit`] are at the front of `out`. Sockets take turns, so none can hold up the others.
+    /// [`TRANSMIT_BUFFER`](crate::connection::TRANSMIT_BUFFER) is a good length for `out`; with less than
+    /// [`MIN_TRANSMIT`](crate::connection::MIN_TRANSMIT), nothing is sent.
+    #[must_use]
+    pub fn poll(&mut self, now: Instant, out: &mut [u8]) -> Option<Output> {
+        self.advance(now);
+        loop {
+            if self.has_backlog
+                && let Some(output) = self.poll_backlog()
+            {
+                return Some(output);
+            }
+            let Some(index) = self.queue.front().copied() else { return self.poll_idle() };
+            let Some(entry) = self.slots.at(index) else {
+                // It was forgotten while it was queued.
+                self.queue.pop_front();
+                continue;
+            };
+            // Events come first, so that the application's answers share a transmission.
+            if entry.may_have_event() {
+                if self.builtins.is_none() {
+                    if let Some(event) = entry.connection.poll_event() {
+                        return Some(Output::Event(Event::Connection { connection: entry.id, event }));
+                    }
+                } else if entry.connection.wants_node() && entry.socket != Socket::Closed {
+                    self.report_before_events(index);
+                    continue;
+                } else if entry.may_accept {
+                    let Some(event) = self.accept(index) else { continue };
+                    return Some(Output::Event(event));
+                } else if let Some(event) = entry.connection.poll_event() {
+                    let Some(event) = self.translate(index, event) else { continue };
+                    return Some(Output::Event(event));
+                }
+            }
+            if entry.socket == Socket::Ready
+                && entry.connection.wants_transmit()
+                && let Ok(len @ 1..) = entry.connection.poll_transmit(now, out)
+            {
+                entry.socket = Socket::Writing;
+                if self.queue.len() > 1 {
+                    self.queue.rotate_left(1);
+                }
+                return Some(Output::Transmit(Transmit { id: entry.id, tag: entry.tag, len }));
+            }
+            self.end_turn(index);
+        }
+    }
+
+    /// Takes the first connection, which has neither events nor output, off the queue and records what it waits for.
+    #[inline]
+    fn end_turn(&mut self, index: u32) {
+        self.queue.pop_front();
+        let Some(entry) = self.slots.at(index) else { return };
+        entry.is_queued = false;
+        if entry.connection.is_closed() {
+            return self.end_connection(index);
+        }
+        if entry.socket == Socket::Writing {
+            entry.socket = Socket::Stalled;
+            entry.connection.handle_transmit_blocked(self.now);
+        }
+        let services = entry.services.as_ref().and_then(|services| services.poll_timeout());
+        // A deadline that moves later stays in the table, which costs one idle wake-up instead of an update per message.
+        if let Some(deadline) = earlier(entry.connection.poll_timeout(), services)
+            && entry.armed.is_none_or(|armed| deadline < armed)
+        {
+            if let Some(armed) = entry.armed.replace(deadline) {
+                self.deadlines.remove(&(armed, index));
+            }
+            self.deadlines.insert((deadline, index));
+        }
+        let wants_node = entry.connection.wants_node();
+        if entry.socket == Socket::Ready && entry.connection.wants_shutdown() {
+            entry.socket = Socket::HalfClosed;
+            let action = Action::Shutdown { id: entry.id, tag: entry.tag };
+            self.push(Output::Action(action));
+        }
+        if wants_node {
+            self.report_to_node(index);
+        }
+    }
+
+    /// Lets the node report a connection as opened before the events of its streams, but as closed only after them.
+    #[cold]
+    fn report_before_events(&mut self, index: u32) {
+        if self.slots.at(index).is_some_and(|entry| entry.connection.is_closed()) {
+            self.close_socket(index);
+        } else {
+            self.report_to_node(index);
+        }
+    }
+
+    /// Passes the messages of a connection to the node.
+    #[cold]
+    pub(super) fn report_to_node(&mut self, index: u32) {
+        let Some(entry) = self.slots.at(index) else { return };
+        while let Some(message) = entry.connection.poll_node() {
+            self.node.handle_connection(self.now, entry.id, message);
+            self.has_backlog = true;
+        }
+    }
+
+    /// Queues an output. It is returned before any connection has another turn.
+    #[cold]
+    pub(super) fn push(&mut self, output: Output) {
+        room::push_back(&mut self.backlog, output);
+        self.has_backlog = true;
+    }
+
+    /// Returns the next queued output or event of the node.
+    #[cold]
+    #[inline(never)]
+    fn poll_backlog(&mut self) -> Option<Output> {
+        self.run_node_actions();
+        while let Some(output) = self.backlog.pop_front() {
+            match output {
+                Output::Action(Action::Connect { id, .. }) if !self.slots.start_dial(id) => {}
+                output => return Some(output),
+            }
+        }
+        if self.shutdown != Shutdown::Reported
+            && let Some(event) = self.node.poll_event()
+        {
+            return Some(Output::Event(Event::Node(event)));
+        }
+        self.backlog.give_back_if_empty();
+        self.dialing.give_back_if_empty();
+        (self.has_backlog, self.node_deadline) = (false, self.node.poll_timeout());
+        None
+    }
+
+    pub(super) fn run_node_actions(&mut self) {
+        let now = self.now;
+        while let Some(action) = self.node.poll_action() {
+            match action {
+                node::Action::Resolve { id, addr } => self.push(Output::Action(Action::Resolve { id, addr })),
+                node::Action::StartDial { id: attempt, addr } => match self.slots.reserve(Some(attempt)) {
+                    Some(id) => {
+                        self.dialing.insert(attempt, id);
+                        self.push(Output::Action(Action::Connect { id, addr }));
+                    }
+                    None => self.node.handle_dial_failed(now, attempt, node::DialFailure::Other),
+                },
+                node::Action::AbortDial { id } => {
+                    if let Some(id) = self.dialing.remove(&id) {
+                        self.drop_dial(id);
+                    }
+                }
+                node::Action::Send { to, message } => {
+                    if let Some(connection) = self.connection(to) {
+                        connection.handle_node(now, message);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Reports the end of a shutdown, once all other outputs are taken.
+    #[inline]
+    fn poll_idle(&mut self) -> Option<Output> {
+        if self.queue.capacity() > KEPT_CAPACITY {
+            self.queue = VecDeque::new();
+        }
+        if self.shutdown != Shutdown::Begun || !self.is_idle() {
+            return None;
+        }
+        self.shutdown = Shutdown::Reported;
+        Some(Output::Event(Event::ShutDown))
+    }
+}
