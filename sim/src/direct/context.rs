@@ -1,108 +1,90 @@
-//! What an application can do with the node on which it runs.
+//! An application's access to its node.
 
 use std::{net::SocketAddr, sync::Arc};
 
-use septa_core::{Connection, ConnectionId, Instant, node::Node};
+use septa_core::{Connection, ConnectionId, Instant, host::Parts, node::Node};
 use septa_driver::runtime::Runtime;
 
-use super::slots::Slots;
-
-/// The node of an [`Application`](super::Application), and its loop.
-pub struct Context<'a>(pub(super) &'a mut Inner);
-
-/// What a node's loop holds besides the application.
-pub(super) struct Inner {
-    pub(super) runtime: Arc<dyn Runtime>,
-    node: Node,
-    /// What it may want, and when it wants to be called, is to be asked again. Most runs of the task are about one
-    /// connection, and the node is large.
-    pub(super) has_touched_node: bool,
-    /// When it wanted to be called when it was asked last.
-    pub(super) node_deadline: Option<Instant>,
-    pub(super) slots: Slots,
-    /// When this run of the task began.
-    pub(super) now: Instant,
-    /// When the application wants to be called.
-    pub(super) alarm: Option<Instant>,
-    pub(super) listening: Vec<SocketAddr>,
-    pub(super) is_ending: bool,
-    /// What the application says is wrong.
-    pub(super) reports: Vec<String>,
+/// Gives an [`Application`](super::Application) access to its node, connections and timer.
+pub struct Context<'a> {
+    pub(super) host: Parts<'a>,
+    pub(super) state: &'a mut State,
 }
 
-impl Inner {
-    pub(super) fn new(runtime: Arc<dyn Runtime>, node: Node, now: Instant) -> Self {
-        Self {
-            runtime,
-            node,
-            has_touched_node: true,
-            node_deadline: None,
-            slots: Slots::default(),
-            now,
-            alarm: None,
-            listening: Vec::new(),
-            is_ending: false,
-            reports: Vec::new(),
+/// The state that a node's loop shares with the application.
+pub(super) struct State {
+    pub(super) runtime: Arc<dyn Runtime>,
+    /// When this run of the task began.
+    pub(super) now: Instant,
+    /// The deadline of the application's timer.
+    pub(super) alarm: Option<Instant>,
+    pub(super) listening: Vec<SocketAddr>,
+    /// Whether the application has asked for a shutdown that the host has not begun yet.
+    pub(super) wants_shutdown: bool,
+    /// Violations that the application has reported.
+    pub(super) reports: Vec<String>,
+    /// Connections that were used since they were last checked. `None` without checks.
+    pub(super) used: Option<Vec<ConnectionId>>,
+}
+
+impl State {
+    pub(super) fn new(runtime: Arc<dyn Runtime>, now: Instant, is_checked: bool) -> Self {
+        let used = is_checked.then(Vec::new);
+        Self { runtime, now, alarm: None, listening: Vec::new(), wants_shutdown: false, reports: Vec::new(), used }
+    }
+
+    pub(super) fn mark_used(&mut self, id: ConnectionId) {
+        if let Some(used) = &mut self.used {
+            used.push(id);
         }
-    }
-
-    pub(super) fn node(&mut self) -> &mut Node {
-        self.has_touched_node = true;
-        &mut self.node
-    }
-
-    /// The node has dropped events, as too many waited.
-    pub(super) fn has_lost_events(&self) -> bool {
-        self.node.lost_events() > 0
     }
 }
 
 impl Context<'_> {
-    /// What time it is, by the clock of the host.
+    /// Returns the current time on the runtime's clock.
     pub fn now(&self) -> Instant {
-        self.0.now
+        self.state.now
     }
 
-    /// The node. What it wants then is done, and what it tells is told, behind this call.
+    /// Borrows the node. Its actions and events are handled after the current callback returns.
     pub fn node(&mut self) -> &mut Node {
-        self.0.node()
+        self.host.node_mut()
     }
 
-    /// A connection of the node, until its last event. None while it has its turn: then the call has been handed it.
+    /// Borrows a connection. `None` after its last event, and for the one that the current callback was given.
     pub fn connection(&mut self, id: ConnectionId) -> Option<&mut Connection> {
-        self.0.slots.connection(id)
+        self.state.mark_used(id);
+        self.host.connection(id)
     }
 
-    /// The connections of the node, in the order in which they were made.
+    /// Lists the node's connections in the order in which they were dialed or accepted.
     pub fn connections(&self) -> Vec<ConnectionId> {
-        self.0.slots.connections().collect()
+        self.host.connections()
     }
 
-    /// Has [`timer`](super::Application::timer) called once, at this instant or as soon as it is past, instead of when it
-    /// was to be before.
+    /// Schedules one call of [`timer`](super::Application::timer) at or after `at`, replacing any earlier request.
     pub fn set_timer(&mut self, at: Option<Instant>) {
-        self.0.alarm = at;
+        self.state.alarm = at;
     }
 
-    /// The addresses at which the node listens.
+    /// Returns the addresses at which the node listens.
     pub fn listening(&self) -> &[SocketAddr] {
-        &self.0.listening
+        &self.state.listening
     }
 
-    /// The host on which the node runs.
+    /// Returns the runtime on which the node runs.
     pub fn runtime(&self) -> &Arc<dyn Runtime> {
-        &self.0.runtime
+        &self.state.runtime
     }
 
-    /// Says that something has happened that never should. It is kept as a [`Violation`](super::Violation).
+    /// Reports something that should never happen. It is recorded as a [`Violation`](super::Violation).
     pub fn report(&mut self, what: impl Into<String>) {
-        self.0.reports.push(what.into());
+        self.state.reports.push(what.into());
     }
 
-    /// Shuts the node down. Its task ends when all connections have.
+    /// Shuts the node down. Its task ends once all connections are closed.
     pub fn end(&mut self) {
-        self.0.is_ending = true;
-        let now = self.0.now;
-        self.0.node().shutdown(now);
+        self.state.wants_shutdown = true;
+        self.host.node_mut().shutdown(self.state.now);
     }
 }

@@ -1,64 +1,53 @@
-//! The loop of one node.
+//! The loop that moves bytes between a [`Host`] and the sockets of a runtime.
 
 use std::{
     io,
-    net::SocketAddr,
     pin::Pin,
     sync::Arc,
-    task::{Context as TaskContext, Poll},
+    task::{Context as TaskContext, Poll, Waker},
     time::Duration,
 };
 
 use septa_core::{
-    Connection, Instant, Link, Multiaddr, connection,
-    node::{Action, DialFailure, Endpoints, InvalidValues, Node},
+    ConnectionId, Host, Instant,
+    host::{Action, Event, Output},
+    node::{Endpoints, InvalidValues, Node},
     noise::Credentials,
 };
-use septa_driver::runtime::{Acceptor, Runtime, Socket, Timer};
+use septa_driver::runtime::{Acceptor, Runtime, Timer};
 
 use super::{
-    Application, Context, Setup, Violation,
-    context::Inner,
-    contract::Ledger,
-    memory::MemoryBound,
-    slots::{Dial, Listener, Slot},
-    transport::{Transport, Turn, Why},
-    work::{NOT_AGAIN, NOT_TOO_EARLY, NOTHING_LEFT, Shared, Work},
+    application::{Application, Setup},
+    checks::{Checks, NOT_AGAIN},
+    context::{Context, State},
+    sockets::{Dial, Listener, Slot, Sockets, Transport, WriteState, failure, multiaddr},
+    work::{Shared, Violation, Work},
 };
 
-/// The rule of the memory bound.
-const HOLDS: &str = "a connection holds no more than its limits promise";
-/// The rule of the ledger.
-const ONCE: &str = "a connection is made, opened and closed once";
-
-/// Turns behind which the node is asked what it has to tell: in so many there are far fewer events than it keeps.
-const TURNS: usize = 64;
-/// How long nothing is accepted behind an error such as "too many open files".
+/// Maximum number of reads in one turn of a socket, so that it cannot hold up the others.
+const READS: usize = 16;
+/// Maximum length of one read.
+const READ_LEN: usize = 64 * 1024;
+/// How long nothing is accepted after an error such as "too many open files".
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// A node, its sockets and what they wait for. Each time the task runs, everything that is ready has one turn.
+/// A host with its sockets and its application. Each time the task runs, every ready socket has one turn.
 pub(super) struct EventLoop {
     shared: Arc<Shared>,
-    config: Arc<connection::Config>,
-    credentials: Arc<Credentials>,
+    host: Host,
+    sockets: Sockets,
     application: Box<dyn Application>,
-    inner: Inner,
+    state: State,
     timer: Box<dyn Timer>,
-    /// What the timer is armed for.
+    /// The deadline of `timer`.
     armed: Option<Instant>,
-    /// The task may be another one than that which the timer wakes.
+    /// When to accept again after an error.
+    accept_at: Option<Instant>,
+    /// Whether the timer may hold the waker of another task.
     has_moved: bool,
     has_started: bool,
-    /// In a world that is checked.
+    has_ended: bool,
     checks: Option<Box<Checks>>,
-}
-
-/// What a node and its connections are checked against.
-struct Checks {
-    /// What each connection may hold.
-    memory: MemoryBound,
-    /// Kept as long as the node tells everything.
-    ledger: Ledger,
 }
 
 impl EventLoop {
@@ -72,88 +61,83 @@ impl EventLoop {
         let Setup { identity, provider, node, connection, .. } = setup;
         let node = Node::new(node, identity.peer_id(), now, seed.child("node"))?;
         let credentials = Credentials::new(&identity, provider, seed.child("credentials"));
-        let timer = runtime.timer();
-        let inner = Inner::new(runtime, node, now);
-        let checks = || Box::new(Checks { memory: MemoryBound::new(&connection), ledger: Ledger::default() });
-        let checks = shared.is_checked().then(checks);
         Ok(Self {
-            shared,
-            config: Arc::new(connection),
-            credentials: Arc::new(credentials),
+            checks: shared.is_checked().then(|| Box::new(Checks::new(&connection))),
+            host: Host::bare(node, connection, Arc::new(credentials), now),
+            sockets: Sockets::default(),
             application,
-            inner,
-            timer,
+            timer: runtime.timer(),
+            state: State::new(runtime, now, shared.is_checked()),
+            shared,
             armed: None,
+            accept_at: None,
             has_moved: false,
             has_started: false,
-            checks,
+            has_ended: false,
         })
     }
 
     pub(super) fn add_listener(&mut self, acceptor: Box<dyn Acceptor>) {
         if let Ok(addr) = acceptor.local_addr() {
             // Most nodes listen at one address.
-            self.inner.listening.reserve_exact(1);
-            self.inner.listening.push(addr);
+            self.state.listening.reserve_exact(1);
+            self.state.listening.push(addr);
         }
-        self.inner.slots.insert(Slot::Listening(Box::new(Listener { acceptor, accepted_at: None })));
+        self.sockets.insert(Slot::Listening(Box::new(Listener { acceptor, accepted_at: None })));
     }
 
-    /// One turn for everything that is ready. Ready when the node has ended.
+    /// Gives every ready socket one turn. Ready once the host has shut down.
     fn run(&mut self, cx: &mut TaskContext<'_>, work: &mut Work) -> Poll<()> {
-        self.has_moved |= self.inner.slots.ready.begin(cx.waker());
-        self.inner.now = self.inner.runtime.now();
-        if !self.has_started {
-            self.has_started = true;
-            self.application.started(&mut Context(&mut self.inner));
-            self.obey(work);
+        self.has_moved |= self.sockets.ready.begin(cx.waker());
+        self.state.now = self.state.runtime.now();
+        if !std::mem::replace(&mut self.has_started, true) {
+            self.application.started(&mut Context { host: self.host.parts(), state: &mut self.state });
+            self.settle(work);
         }
         self.expire(work);
         let mut ready = std::mem::take(&mut work.buffers.ready);
-        self.inner.slots.ready.swap(&mut ready);
-        for (turn, index) in (1_usize..).zip(ready.drain(..)) {
-            self.take_turn(index as usize, work);
-            if turn.is_multiple_of(TURNS) {
-                self.obey(work);
-            }
-        }
+        self.sockets.ready.swap(&mut ready);
+        ready.drain(..).for_each(|index| self.take_turn(index as usize, work));
         work.buffers.ready = ready;
-        self.obey(work);
-        if self.inner.is_ending && self.inner.node().is_idle() && self.inner.slots.is_idle() {
-            self.enter(work, |ledger| ledger.end());
+        self.settle(work);
+        if let (Some(checks), Some(used)) = (&self.checks, &mut self.state.used) {
+            checks.check_settled(&mut self.host, self.state.now, used, work);
+            self.settle(work);
+        }
+        if self.has_ended {
             return Poll::Ready(());
         }
-        if self.inner.slots.ready.end() || self.arm(cx) {
+        if self.sockets.ready.end() || self.arm(cx) {
             cx.waker().wake_by_ref();
         }
         Poll::Pending
     }
 
-    /// Tells the time to whoever has asked for it.
+    /// Fires the timers that are due.
     fn expire(&mut self, work: &mut Work) {
-        let now = self.inner.now;
-        if self.inner.node_deadline.is_some_and(|deadline| deadline <= now) {
-            self.inner.node().handle_timeout(now);
-            let next = self.inner.node().poll_timeout();
-            work.check(
-                NOT_AGAIN,
-                || next.is_none_or(|next| next > now),
-                || format!("the node's timer that fired is due again at {next:?}"),
-            );
+        let now = self.state.now;
+        let is_later = |next: Option<Instant>| next.is_none_or(|next| next > now);
+        self.host.handle_timeout_with(now, |id, connection| {
+            work.counts.timers += 1;
+            self.state.mark_used(id);
+            let next = || connection.poll_timeout();
+            work.check(NOT_AGAIN, || is_later(next()), || format!("a connection's timer is due again at {:?}", next()));
+        });
+        let next = || self.host.node().poll_timeout();
+        work.check(NOT_AGAIN, || is_later(next()), || format!("the node's timer is due again at {:?}", next()));
+        if self.state.alarm.take_if(|at| *at <= now).is_some() {
+            self.application.timer(&mut Context { host: self.host.parts(), state: &mut self.state });
         }
-        if self.inner.alarm.is_some_and(|at| at <= now) {
-            self.inner.alarm = None;
-            self.application.timer(&mut Context(&mut self.inner));
+        if self.accept_at.take_if(|at| *at <= now).is_some() {
+            self.sockets.wake_listeners();
         }
-        self.inner.slots.expire(now);
     }
 
-    /// Arms the timer for whatever comes first. True if that is now.
+    /// Arms the timer for the earliest deadline. True if that has passed.
     fn arm(&mut self, cx: &mut TaskContext<'_>) -> bool {
-        let Inner { node_deadline, slots, alarm, .. } = &self.inner;
-        let next = node_deadline.iter().copied().chain(slots.next_deadline()).chain(*alarm).min();
-        // A timer that was pending wakes the task at its deadline, unasked, if that is the task that it knows.
-        if next == self.armed && !self.has_moved && next.is_none_or(|next| next > self.inner.now) {
+        let next = self.host.poll_timeout().into_iter().chain(self.state.alarm).chain(self.accept_at).min();
+        // A pending timer wakes the task that last polled it.
+        if next == self.armed && !self.has_moved && next.is_none_or(|next| next > self.state.now) {
             return false;
         }
         (self.armed, self.has_moved) = (next, false);
@@ -165,149 +149,151 @@ impl EventLoop {
         is_due
     }
 
-    /// Passes the node's events on and does what it wants, until it wants nothing.
-    fn obey(&mut self, work: &mut Work) {
-        if !self.inner.has_touched_node {
-            return;
-        }
+    /// Handles all outputs of the host.
+    fn settle(&mut self, work: &mut Work) {
+        let now = self.state.now;
         loop {
-            while let Some(event) = self.inner.node().poll_event() {
-                self.enter(work, |ledger| ledger.hear(&event));
-                self.application.node_event(&mut Context(&mut self.inner), event);
+            if std::mem::take(&mut self.state.wants_shutdown) {
+                self.host.shutdown(now);
             }
-            let Some(action) = self.inner.node().poll_action() else { break };
-            self.act(action);
-        }
-        let now = self.inner.now;
-        let node = self.inner.node();
-        work.check(
-            NOTHING_LEFT,
-            || node.poll_action().is_none() && node.poll_event().is_none(),
-            || "the node wants something behind the last that it wanted".to_owned(),
-        );
-        work.require(NOT_TOO_EARLY, || check_early_timeout(node, now));
-        self.inner.node_deadline = node.poll_timeout();
-        self.inner.has_touched_node = false;
-    }
-
-    /// Has something written into the ledger. What the node has dropped leaves gaps in it, of which nobody is to blame:
-    /// then it is not kept any longer.
-    fn enter(&mut self, work: &mut Work, entry: impl FnOnce(&mut Ledger) -> Result<(), String>) {
-        let Some(checks) = &mut self.checks else { return };
-        if self.inner.has_lost_events() {
-            checks.ledger = Ledger::default();
-        } else {
-            work.require(ONCE, || entry(&mut checks.ledger));
+            let Some(output) = self.host.poll(now, &mut work.buffers.bytes) else { return };
+            if let Some(checks) = &mut self.checks {
+                checks.check_output(&self.host, &output, work);
+            }
+            match output {
+                Output::Action(action) => self.act(action),
+                Output::Transmit(transmit) => {
+                    let (index, data) = (transmit.tag as usize, &work.buffers.bytes[..transmit.len]);
+                    if let (waker, Slot::Open(transport)) = (self.sockets.waker(index), self.sockets.slot(index)) {
+                        self.host.handle_sent(now, transmit.id, &data[transport.write(&waker, data)..]);
+                    }
+                    self.state.mark_used(transmit.id);
+                }
+                Output::Event(Event::Connection { connection: id, event }) => {
+                    self.state.mark_used(id);
+                    self.host.with_connection(id, |connection, host| {
+                        let cx = &mut Context { host, state: &mut self.state };
+                        self.application.connection_event(cx, id, connection, event);
+                    });
+                }
+                Output::Event(Event::Node(event)) => {
+                    self.application
+                        .node_event(&mut Context { host: self.host.parts(), state: &mut self.state }, event);
+                }
+                Output::Event(event) => self.has_ended |= event == Event::ShutDown,
+            }
         }
     }
 
     fn act(&mut self, action: Action) {
-        let now = self.inner.now;
+        let now = self.state.now;
         match action {
-            // Names belong to the driver; here all addresses are numbers.
-            Action::Resolve { id, .. } => self.inner.node().handle_dial_failed(now, id, DialFailure::ResolveFailed),
-            Action::StartDial { id, addr } => match addr.socket_addr() {
-                Some(socket_addr) => {
-                    let connecting = self.inner.runtime.connect(socket_addr);
-                    self.inner.slots.insert(Slot::Dialing(Box::new(Dial { id, addr, connecting })));
-                }
-                None => self.inner.node().handle_dial_failed(now, id, DialFailure::Other),
-            },
-            Action::AbortDial { id } => self.inner.slots.abort(id),
-            // A message to a connection that is over comes too late.
-            Action::Send { to, message } => {
-                if let Some(connection) = self.inner.slots.connection(to) {
-                    connection.handle_node(now, message);
+            // Only the driver resolves names.
+            Action::Resolve { id, .. } => self.host.handle_resolved(now, id, &[]),
+            Action::Connect { id, addr } => {
+                let connecting = match addr.socket_addr() {
+                    Some(addr) => self.state.runtime.connect(addr),
+                    None => Box::pin(async { Err(io::ErrorKind::Unsupported.into()) }),
+                };
+                let index = self.sockets.insert(Slot::Dialing(Box::new(Dial { id, addr, connecting })));
+                self.host.set_tag(id, index as u64);
+            }
+            Action::Shutdown { tag, .. } => {
+                let waker = self.sockets.waker(tag as usize);
+                if let Slot::Open(transport) = self.sockets.slot(tag as usize) {
+                    transport.shut_down(&waker);
                 }
             }
-            // Actions of versions to come.
+            Action::Close { tag, .. } => self.sockets.remove(tag as usize),
+            // Actions of later versions.
             _ => {}
         }
     }
 
     fn take_turn(&mut self, index: usize, work: &mut Work) {
-        let (slot, is_woken) = self.inner.slots.take(index);
-        match slot {
-            Slot::Open(transport) => self.move_bytes(index, transport, is_woken, work),
-            Slot::Dialing(dial) => self.go_on_dialing(index, dial, work),
-            Slot::Listening(listener) => self.accept(index, listener, work),
-            Slot::Free | Slot::Away => {}
-        }
-    }
-
-    fn move_bytes(&mut self, index: usize, mut transport: Box<Transport>, is_woken: bool, work: &mut Work) {
-        let Some(waker) = self.inner.slots.waker(index) else { return };
-        let why = Why { is_woken, is_due: self.inner.slots.is_due(index, self.inner.now) };
-        let cx = &mut TaskContext::from_waker(&waker);
-        let turn = transport.take_turn(cx, why, work, &mut *self.application, &mut self.inner);
-        if let Some(checks) = &self.checks {
-            work.require(HOLDS, || transport.check_memory(&checks.memory));
-        }
-        let slots = &mut self.inner.slots;
-        if turn == Turn::Over {
-            return slots.remove(index, &Slot::Open(transport));
-        }
-        slots.arm(index, transport.poll_timeout());
-        slots.put_back(index, Slot::Open(transport));
-        if turn == Turn::Busy {
-            slots.mark(index);
-        }
-    }
-
-    fn go_on_dialing(&mut self, index: usize, mut dial: Box<Dial>, work: &mut Work) {
-        let Some(waker) = self.inner.slots.waker(index) else { return };
-        let now = self.inner.now;
-        let Poll::Ready(outcome) = dial.connecting.as_mut().poll(&mut TaskContext::from_waker(&waker)) else {
-            return self.inner.slots.put_back(index, Slot::Dialing(dial));
-        };
-        let (id, dialed) = (dial.id, dial.addr.clone());
-        self.inner.slots.remove(index, &Slot::Dialing(dial));
-        match outcome {
-            // Not wanted any more if there is no link.
-            Ok(socket) => {
-                let remote = multiaddr(socket.remote, Some(dialed));
-                let endpoints = Endpoints { local: multiaddr(socket.local, None), remote };
-                if let Some(link) = self.inner.node().handle_dialed(now, id, endpoints) {
-                    self.begin(link, socket, work);
+        self.sockets.mark(index).clear();
+        let (now, waker) = (self.state.now, self.sockets.waker(index));
+        match self.sockets.slot(index) {
+            Slot::Open(transport) => {
+                let id = transport.id;
+                if transport.state == WriteState::Full {
+                    self.host.handle_flushed(now, id, transport.write(&waker, self.host.unsent(id)));
+                } else if transport.state == WriteState::Closing {
+                    transport.shut_down(&waker);
                 }
+                self.state.mark_used(id);
+                self.read(index, &waker, work);
             }
-            Err(error) => self.inner.node().handle_dial_failed(now, id, failure(&error)),
+            Slot::Dialing(dial) => match dial.connecting.as_mut().poll(&mut TaskContext::from_waker(&waker)) {
+                Poll::Ready(Ok(socket)) => {
+                    let (id, remote) = (dial.id, multiaddr(socket.remote, Some(dial.addr.clone())));
+                    self.host.handle_connected(now, id, Endpoints { local: multiaddr(socket.local, None), remote });
+                    *self.sockets.slot(index) = Slot::Open(Transport::new(id, socket));
+                    self.count_connection(id, work);
+                    waker.wake();
+                }
+                Poll::Ready(Err(error)) => self.host.handle_dial_failed(now, dial.id, failure(&error)),
+                Poll::Pending => {}
+            },
+            Slot::Listening(_) => self.accept(index, &waker, work),
+            Slot::Free { .. } => {}
         }
+        self.settle(work);
     }
 
-    /// Accepts until nothing waits.
-    fn accept(&mut self, index: usize, mut listener: Box<Listener>, work: &mut Work) {
-        let Some(waker) = self.inner.slots.waker(index) else { return };
-        let now = self.inner.now;
-        let mut again_at = None;
-        while let Poll::Ready(accepted) = listener.acceptor.poll_accept(&mut TaskContext::from_waker(&waker)) {
-            match accepted {
-                // What the node does not want is dropped here, before it has cost anything.
-                Ok(socket) => {
-                    let local = multiaddr(socket.local, listener.accepted_at.take());
-                    listener.accepted_at = Some(local.clone());
-                    let endpoints = Endpoints { local, remote: multiaddr(socket.remote, None) };
-                    if let Ok(link) = self.inner.node().handle_incoming(now, endpoints) {
-                        self.begin(link, socket, work);
-                    }
-                }
-                Err(_) => {
-                    again_at = Some(now.saturating_add(ACCEPT_PAUSE));
-                    break;
-                }
+    fn read(&mut self, index: usize, waker: &Waker, work: &mut Work) {
+        let now = self.state.now;
+        for _ in 0..READS {
+            let Slot::Open(transport) = self.sockets.slot(index) else { return };
+            let (id, input) = (transport.id, &mut work.buffers.bytes[..READ_LEN]);
+            let read = transport.reader.poll_read(&mut TaskContext::from_waker(waker), input);
+            if let Poll::Ready(Ok(count @ 1..)) = read {
+                work.counts.deliveries += 1;
+                work.counts.bytes += count as u64;
+                self.host.handle_recv(now, id, &mut input[..count]);
+                self.settle(work);
+                continue;
+            }
+            if let Poll::Ready(Ok(0)) = read {
+                self.host.handle_recv_eof(now, id);
+            }
+            if (transport.state == WriteState::Failed || matches!(read, Poll::Ready(Err(_))))
+                && let Some(connection) = self.host.connection(id)
+            {
+                connection.handle_io_error(now);
+            }
+            return;
+        }
+        waker.wake_by_ref();
+    }
+
+    /// Accepts all waiting sockets.
+    fn accept(&mut self, index: usize, waker: &Waker, work: &mut Work) {
+        let now = self.state.now;
+        while let Slot::Listening(listener) = self.sockets.slot(index)
+            && let Poll::Ready(accepted) = listener.acceptor.poll_accept(&mut TaskContext::from_waker(waker))
+        {
+            let Ok(socket) = accepted else {
+                self.accept_at = Some(now.saturating_add(ACCEPT_PAUSE));
+                return;
+            };
+            let local = multiaddr(socket.local, listener.accepted_at.take());
+            listener.accepted_at = Some(local.clone());
+            if let Ok(id) = self.host.handle_accepted(now, Endpoints { local, remote: multiaddr(socket.remote, None) })
+            {
+                self.host.set_tag(id, self.sockets.insert(Slot::Open(Transport::new(id, socket))) as u64);
+                self.checks.iter_mut().for_each(|checks| checks.add_socket(&self.host, id, work));
+                self.count_connection(id, work);
             }
         }
-        self.inner.slots.arm(index, again_at);
-        self.inner.slots.put_back(index, Slot::Listening(listener));
     }
 
-    /// Makes a connection of a link and a socket.
-    fn begin(&mut self, link: Link, socket: Socket, work: &mut Work) {
-        let Some(id) = link.id() else { return };
-        work.counts.connections += 1;
-        self.enter(work, |ledger| ledger.begin(id));
-        let connection = Connection::new(link, self.config.clone(), self.credentials.clone(), self.inner.now);
-        self.inner.slots.insert(Slot::Open(Box::new(Transport::new(id, connection, socket))));
+    /// Counts the connection of a new socket, unless the node has declined the socket.
+    fn count_connection(&mut self, id: ConnectionId, work: &mut Work) {
+        if self.host.connection_ref(id).is_some() {
+            work.counts.connections += 1;
+            self.checks.iter_mut().for_each(|checks| checks.add_connection(id));
+        }
     }
 }
 
@@ -318,44 +304,9 @@ impl Future for EventLoop {
         let event_loop = self.get_mut();
         let mut work = event_loop.shared.take_work();
         let outcome = event_loop.run(cx, &mut work);
-        let Inner { runtime, reports, .. } = &mut event_loop.inner;
+        let State { runtime, reports, .. } = &mut event_loop.state;
         event_loop.shared.put_work(runtime, work);
         reports.drain(..).for_each(|what| event_loop.shared.violated(runtime, Violation::REPORTED, what));
         outcome
-    }
-}
-
-/// Telling the node the time before its time changes nothing.
-fn check_early_timeout(node: &mut Node, now: Instant) -> Result<(), String> {
-    let deadline = node.poll_timeout();
-    if deadline.is_some_and(|deadline| deadline <= now) {
-        return Ok(());
-    }
-    node.handle_timeout(now);
-    let after = node.poll_timeout();
-    if deadline != after {
-        return Err(format!("telling the node the time before {deadline:?} has made that {after:?}"));
-    }
-    match (node.poll_action(), node.poll_event()) {
-        (None, None) => Ok(()),
-        wanted => Err(format!("telling the node the time before {deadline:?} has made it want {wanted:?}")),
-    }
-}
-
-/// An address as the node keeps it for each connection, in the memory of the one that is `known` if that is the same.
-fn multiaddr(addr: SocketAddr, known: Option<Multiaddr>) -> Multiaddr {
-    let own = Multiaddr::from_socket_addr(addr);
-    known.filter(|known| *known == own).unwrap_or(own)
-}
-
-/// What the node makes of an error, and tells the application.
-fn failure(error: &io::Error) -> DialFailure {
-    match error.kind() {
-        io::ErrorKind::ConnectionRefused => DialFailure::Refused,
-        io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable | io::ErrorKind::AddrNotAvailable => {
-            DialFailure::Unreachable
-        }
-        io::ErrorKind::TimedOut => DialFailure::TimedOut,
-        _ => DialFailure::Other,
     }
 }

@@ -1,42 +1,46 @@
-//! What a node has said of its connections.
+//! The life cycle of connections, according to their node's events.
 
 use std::collections::BTreeMap;
 
 use septa_core::{ConnectionId, node::Event};
 
-/// Sees that each connection that was opened is closed once, and nothing is said of it then.
+/// Checks that each connection is closed exactly once, and that no event names it afterwards.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    /// Those that are not closed.
-    live: BTreeMap<ConnectionId, Standing>,
-    /// The latest: names are given in order, and so none of them twice.
+    /// Connections that are not closed.
+    live: BTreeMap<ConnectionId, Stage>,
+    /// The latest id. Ids increase, so none is used twice.
     latest: Option<ConnectionId>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Standing {
+enum Stage {
     /// There is a socket.
     Begun,
     Opened,
 }
 
 impl Ledger {
-    /// A connection was made.
-    pub(super) fn begin(&mut self, id: ConnectionId) -> Result<(), String> {
+    /// Records the id of a new socket.
+    pub(super) fn assign(&mut self, id: ConnectionId) -> Result<(), String> {
         if self.latest.is_some_and(|latest| id <= latest) {
-            return Err(format!("connection {id:?} was made behind {:?}", self.latest));
+            return Err(format!("{id:?} was assigned after {:?}", self.latest));
         }
         self.latest = Some(id);
-        self.live.insert(id, Standing::Begun);
         Ok(())
     }
 
-    /// What the node says.
-    pub(super) fn hear(&mut self, event: &Event) -> Result<(), String> {
+    /// Records a new connection.
+    pub(super) fn begin(&mut self, id: ConnectionId) {
+        self.live.insert(id, Stage::Begun);
+    }
+
+    /// Records an event of the node.
+    pub(super) fn record(&mut self, event: &Event) -> Result<(), String> {
         let (id, before, now) = match event {
-            Event::Opened { connection, .. } => (connection, Standing::Begun, Some(Standing::Opened)),
-            Event::Closed { connection, was_open: true, .. } => (connection, Standing::Opened, None),
-            Event::Closed { connection, was_open: false, .. } => (connection, Standing::Begun, None),
+            Event::Opened { connection, .. } => (connection, Stage::Begun, Some(Stage::Opened)),
+            Event::Closed { connection, was_open: true, .. } => (connection, Stage::Opened, None),
+            Event::Closed { connection, was_open: false, .. } => (connection, Stage::Begun, None),
             _ => return Ok(()),
         };
         let found = match now {
@@ -45,15 +49,15 @@ impl Ledger {
         };
         match found {
             Some(found) if found == before => Ok(()),
-            _ => Err(format!("of connection {id:?}, which is {found:?}, it is said that it was {before:?}: {event:?}")),
+            _ => Err(format!("connection {id:?} is {found:?}, but the event requires {before:?}: {event:?}")),
         }
     }
 
-    /// The node is over: so is every connection.
+    /// Checks that a node that has shut down has no connection left.
     pub(super) fn end(&self) -> Result<(), String> {
-        self.live.first_key_value().map_or(Ok(()), |(id, standing)| {
-            Err(format!("nobody has said that connection {id:?} is closed: {standing:?}"))
-        })
+        self.live
+            .first_key_value()
+            .map_or(Ok(()), |(id, stage)| Err(format!("connection {id:?} was never reported as closed: {stage:?}")))
     }
 }
 
@@ -95,27 +99,28 @@ mod tests {
     #[test]
     fn a_connection_is_made_opened_and_closed_once() {
         let (mut ledger, id) = (Ledger::default(), id());
-        assert_eq!(ledger.begin(id), Ok(()));
-        assert_eq!(ledger.hear(&opened(id)), Ok(()));
+        assert_eq!(ledger.assign(id), Ok(()));
+        ledger.begin(id);
+        assert_eq!(ledger.record(&opened(id)), Ok(()));
         assert!(ledger.end().is_err());
-        assert_eq!(ledger.hear(&closed(id, true)), Ok(()));
+        assert_eq!(ledger.record(&closed(id, true)), Ok(()));
         assert_eq!(ledger.end(), Ok(()));
-        assert!(ledger.hear(&closed(id, true)).is_err());
-        assert!(ledger.begin(id).is_err());
+        assert!(ledger.record(&closed(id, true)).is_err());
+        assert!(ledger.assign(id).is_err());
     }
 
     #[test]
     fn what_was_never_opened_is_not_closed_as_if_it_had_been() {
         let (mut ledger, id) = (Ledger::default(), id());
-        assert!(ledger.hear(&closed(id, false)).is_err());
+        assert!(ledger.record(&closed(id, false)).is_err());
         ledger = Ledger::default();
-        ledger.begin(id).unwrap();
-        assert!(ledger.hear(&closed(id, true)).is_err());
+        ledger.begin(id);
+        assert!(ledger.record(&closed(id, true)).is_err());
         ledger = Ledger::default();
-        ledger.begin(id).unwrap();
-        assert_eq!(ledger.hear(&closed(id, false)), Ok(()));
+        ledger.begin(id);
+        assert_eq!(ledger.record(&closed(id, false)), Ok(()));
         assert_eq!(ledger.end(), Ok(()));
-        assert!(ledger.hear(&opened(id)).is_err());
+        assert!(ledger.record(&opened(id)).is_err());
     }
 
     #[test]
@@ -123,14 +128,15 @@ mod tests {
         let (mut ledger, mut node) = (Ledger::default(), node());
         let [first, second] = [(); 2].map(|()| id_of(&mut node));
         for id in [first, second] {
-            ledger.begin(id).unwrap();
-            ledger.hear(&opened(id)).unwrap();
-            ledger.hear(&closed(id, true)).unwrap();
+            ledger.assign(id).unwrap();
+            ledger.begin(id);
+            ledger.record(&opened(id)).unwrap();
+            ledger.record(&closed(id, true)).unwrap();
             assert!(ledger.live.is_empty());
         }
         for id in [first, second] {
-            assert!(ledger.begin(id).is_err());
-            assert!(ledger.hear(&closed(id, true)).is_err());
+            assert!(ledger.assign(id).is_err());
+            assert!(ledger.record(&closed(id, true)).is_err());
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Nodes that are driven directly, as an embedder's event loop drives them.
 //!
-//! There are no handles and no driver here: one task holds a [`Node`](node::Node), its [`Connection`]s and their sockets, asks each
-//! what it wants and tells it what happened. Its operating system is a [`Runtime`], such as a host of a
-//! [`Simulation`](crate::Simulation); its program is an [`Application`].
+//! There are no handles and no driver: one task holds a [bare `Host`](septa_core::Host::bare) and its sockets. A
+//! [`Runtime`], such as a host of a [`Simulation`](crate::Simulation), provides sockets and time. An [`Application`]
+//! handles the events of the node and its connections.
 //!
 //! ```
 //! use std::{net::SocketAddr, sync::Arc, time::Duration};
@@ -59,94 +59,31 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod application;
+mod checks;
 mod context;
-mod contract;
 mod event_loop;
+mod ledger;
 mod memory;
 mod ready;
-mod slots;
-mod transport;
+mod sockets;
 mod work;
 
-use std::{fmt, net::SocketAddr, sync::Arc};
+use std::{fmt, sync::Arc};
 
-use septa_core::{
-    Connection, ConnectionId, Identity, ProtocolId, connection,
-    crypto::Provider,
-    node::{self, InvalidValues},
-};
+use septa_core::node::InvalidValues;
 use septa_driver::runtime::Runtime;
 
+pub use application::{Application, Setup};
 pub use context::Context;
 use event_loop::EventLoop;
 use work::Shared;
 pub use work::{Counts, Violation};
 
-use crate::FastCrypto;
-
 /// The rule of a node that was told to listen.
 const LISTENS: &str = "a node listens where it is to";
 
-/// The program of a node that is driven directly.
-///
-/// Calls come on the node's task, one at a time, and never wait: what is blocked goes on at the event that follows.
-pub trait Application: Send + 'static {
-    /// The node runs, and listens where it was to. Now is the time to add peers.
-    fn started(&mut self, cx: &mut Context<'_>) {
-        let _ = cx;
-    }
-
-    /// The node has something to tell.
-    fn node_event(&mut self, cx: &mut Context<'_>, event: node::Event) {
-        let _ = (cx, event);
-    }
-
-    /// A connection has something to tell. [`Closed`](connection::Event::Closed) is the last of its events.
-    fn connection_event(
-        &mut self,
-        cx: &mut Context<'_>,
-        id: ConnectionId,
-        connection: &mut Connection,
-        event: connection::Event,
-    );
-
-    /// The instant has come that was [asked for](Context::set_timer).
-    fn timer(&mut self, cx: &mut Context<'_>) {
-        let _ = cx;
-    }
-}
-
-/// What a node is made of.
-#[derive(Debug)]
-pub struct Setup {
-    /// Who it is.
-    pub identity: Identity,
-    /// The cryptography of its connections.
-    pub provider: Arc<dyn Provider>,
-    /// Its limits and delays.
-    pub node: node::Config,
-    /// Those of its connections, and what it serves.
-    pub connection: connection::Config,
-    /// Where it listens. That it cannot is reported as a violation, and then there is no node.
-    pub listen: Vec<SocketAddr>,
-}
-
-impl Setup {
-    /// A node that serves these protocols, listens nowhere and keeps to the defaults, with [`FastCrypto`].
-    pub fn serving(identity: Identity, protocols: &[ProtocolId]) -> Self {
-        let protocols = protocols.iter().cloned().collect();
-        Self {
-            identity,
-            provider: Arc::new(FastCrypto),
-            node: node::Config::default(),
-            connection: connection::Config { protocols, ..connection::Config::default() },
-            listen: Vec::new(),
-        }
-    }
-}
-
-/// The nodes of one world that are driven directly, and what they have in common: counters, buffers, and whether what
-/// they are made of is checked on the way. Clones are the same.
+/// A group of directly driven nodes, which share counters, buffers and the choice of checks. Clones refer to the same group.
 #[derive(Clone)]
 pub struct Direct(Arc<Shared>);
 
@@ -157,15 +94,17 @@ impl Default for Direct {
 }
 
 impl Direct {
-    /// Nothing is checked that costs time.
+    /// Creates a group without the checks that cost time.
     pub fn new() -> Self {
         Self(Arc::new(Shared::new(false)))
     }
 
-    /// Nodes and connections are also asked what they need not be asked: whether something is left when they have said
-    /// that nothing is, whether a timer that has fired is due again at once, whether telling the time too early changes
-    /// anything, whether `Closed` is said once and last, and whether a connection holds more than its limits promise.
-    /// What is wrong is a [`Violation`].
+    /// Creates a group whose nodes and connections are checked as they run. Each failed check is a [`Violation`].
+    ///
+    /// * No output is left once they report that there is none.
+    /// * A timer that has fired is not due again at once, and an early timeout changes nothing.
+    /// * `Closed` is reported once, and last.
+    /// * A connection holds no more memory than its limits allow.
     pub fn checked() -> Self {
         Self(Arc::new(Shared::new(true)))
     }
@@ -173,7 +112,7 @@ impl Direct {
     /// Starts a node on a host, as a task of its own. It runs until its application [ends](Context::end) it.
     ///
     /// # Errors
-    /// The configuration of the node cannot work. Nothing was started.
+    /// The configuration of the node is invalid. Nothing was started.
     pub fn start(
         &self,
         host: &Arc<dyn Runtime>,
@@ -185,10 +124,10 @@ impl Direct {
         Ok(())
     }
 
-    /// A node on a host, for whoever has a task for it to run on.
+    /// Returns a node as a future, to run on a task of your choice.
     ///
     /// # Errors
-    /// The configuration of the node cannot work.
+    /// The configuration of the node is invalid.
     pub fn node(
         &self,
         host: Arc<dyn Runtime>,
@@ -196,10 +135,10 @@ impl Direct {
         application: impl Application,
     ) -> Result<impl Future<Output = ()> + Send + 'static, InvalidValues> {
         let (shared, listen) = (self.0.clone(), setup.listen.clone());
-        // Boxed, as a future holds what it awaits beside what that was made of.
+        // Boxed, or the future would reserve room for it twice.
         let event_loop = EventLoop::new(host.clone(), self.0.clone(), setup, Box::new(application))?;
         let mut event_loop = Box::new(event_loop);
-        // Boxed too, as it is soon over.
+        // Boxed, so that its memory is freed once the node listens.
         let listening = Box::pin(async move {
             for addr in listen {
                 match host.listen(addr).await {
@@ -214,7 +153,7 @@ impl Direct {
             Some(event_loop)
         });
         Ok(async move {
-            // In two statements, or what was awaited would be kept.
+            // A statement of its own drops the finished future.
             let event_loop = listening.await;
             if let Some(event_loop) = event_loop {
                 event_loop.await;
@@ -222,23 +161,23 @@ impl Direct {
         })
     }
 
-    /// What has happened until now.
+    /// Returns the current counters.
     pub fn counts(&self) -> Counts {
         self.0.counts()
     }
 
-    /// Has `report` called whenever something happens that never should.
+    /// Calls `report` for every violation from now on.
     pub fn on_violation(&self, report: impl Fn(&Violation) + Send + Sync + 'static) {
         self.0.set_reporter(Arc::new(report));
     }
 
-    /// What should never have happened, the first [`MAX_VIOLATIONS`](Self::MAX_VIOLATIONS) of it.
+    /// Returns the first [`MAX_VIOLATIONS`](Self::MAX_VIOLATIONS) violations.
     pub fn violations(&self) -> Vec<Violation> {
         self.0.violations()
     }
 
-    /// Violations that are kept. A rule that is broken once is often broken all the time.
-    pub const MAX_VIOLATIONS: usize = 16;
+    /// Maximum number of violations that are kept. A rule that breaks once often keeps breaking.
+    pub const MAX_VIOLATIONS: usize = work::MAX_VIOLATIONS;
 }
 
 impl fmt::Debug for Direct {

@@ -1,4 +1,4 @@
-//! Which of a node's sockets something has happened to.
+//! The queue of a node's sockets that are ready.
 
 use std::{
     sync::{
@@ -8,8 +8,7 @@ use std::{
     task::{Wake, Waker},
 };
 
-/// The sockets of one node that were woken, each once, in that order: who holds thousands must not look at all of them
-/// to find one.
+/// The woken sockets of one node, each once and in order, so that a node with thousands does not scan them all.
 #[derive(Default)]
 pub(super) struct Ready(Mutex<State>);
 
@@ -22,33 +21,26 @@ struct State {
     is_running: bool,
 }
 
-/// Stands for one socket.
+/// The waker of one socket.
 pub(super) struct Mark {
     /// Small, as there is one of these for each connection.
     index: u32,
     is_marked: AtomicBool,
-    /// By the socket: there may be something to read, or room to write.
-    is_woken: AtomicBool,
     ready: Arc<Ready>,
 }
 
 impl Mark {
     pub(super) fn new(index: usize, ready: Arc<Ready>) -> Arc<Self> {
         let index = u32::try_from(index).expect("fewer than four thousand million sockets");
-        Arc::new(Self { index, is_marked: AtomicBool::new(false), is_woken: AtomicBool::new(false), ready })
+        Arc::new(Self { index, is_marked: AtomicBool::new(false), ready })
     }
 
-    /// It has its turn now: from here on it can be marked again. True if its socket has woken it since the last one.
-    pub(super) fn clear(&self) -> bool {
+    /// Starts the socket's turn. From now on it can be marked again.
+    pub(super) fn clear(&self) {
         self.is_marked.store(false, Ordering::Relaxed);
-        let is_woken = self.is_woken.load(Ordering::Relaxed);
-        if is_woken {
-            self.is_woken.store(false, Ordering::Relaxed);
-        }
-        is_woken
     }
 
-    /// It is to have a turn, whatever the socket does.
+    /// Schedules a turn for the socket.
     pub(super) fn set(&self) {
         // A run of the world has one thread.
         if !self.is_marked.swap(true, Ordering::Relaxed) {
@@ -63,13 +55,12 @@ impl Wake for Mark {
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        self.is_woken.store(true, Ordering::Relaxed);
         self.set();
     }
 }
 
 impl Ready {
-    /// The task of the node begins to run. True if it may be another one than before.
+    /// Starts a run of the node's task. True if the task may differ from that of the last run.
     pub(super) fn begin(&self, task: &Waker) -> bool {
         let mut state = self.lock();
         state.is_running = true;
@@ -85,7 +76,7 @@ impl Ready {
         std::mem::swap(&mut self.lock().marked, empty);
     }
 
-    /// The task is going to sleep, unless this is true: sockets were marked meanwhile.
+    /// Ends the run. True if sockets were marked in the meantime, so that the task must run again.
     pub(super) fn end(&self) -> bool {
         let mut state = self.lock();
         state.is_running = false;

@@ -1,325 +1,149 @@
-//! One connection and its socket.
+//! The sockets of a node. A socket's index in the table is its tag on the host.
 
-use std::task::{Context as TaskContext, Poll};
-
-use septa_core::{Connection, ConnectionId, Instant, connection::Event};
-use septa_driver::runtime::{Socket, SocketReader, SocketWriter};
-
-use super::{
-    Application, Context,
-    context::Inner,
-    memory::MemoryBound,
-    work::{NOT_AGAIN, NOT_TOO_EARLY, NOTHING_LEFT, Work},
+use std::{
+    io,
+    net::SocketAddr,
+    sync::Arc,
+    task::{Context, Poll, Waker},
 };
 
-const CLOSED_LAST: &str = "Closed is said once and last";
-const ROOM: &str = "there is the room that was told of";
-const SENDS: &str = "there is something to send when it is said so, and only then";
+use septa_core::{ConnectionId, Multiaddr, node::DialFailure};
+use septa_driver::runtime::{Acceptor, BoxFuture, Socket, SocketReader, SocketWriter};
 
-/// Reads of one turn. Behind them the other connections have theirs.
-const READS: usize = 16;
+use super::ready::{Mark, Ready};
+use crate::growth;
 
-/// A connection and the socket under it.
-///
-/// | output | left for | when |
-/// |---|---|---|
-/// | `Open` | `Finished` | the connection has said its last word: the socket is half-closed |
-/// | `Open` | `Failed` | the socket failed: what is left to read is read, then the connection is told |
-pub(super) struct Transport {
-    id: ConnectionId,
-    connection: Connection,
-    reader: Box<dyn SocketReader>,
-    writer: Box<dyn SocketWriter>,
-    /// Boxed, as most sockets take everything, and there are thousands of them.
-    unsent: Option<Box<Unsent>>,
-    output: Output,
-    /// The last read has found nothing, and the socket has not woken the connection since.
-    is_drained: bool,
-    /// The same for room to write.
-    is_full: bool,
-    /// The connection has said that it is closed.
-    has_closed: bool,
+#[derive(Default)]
+pub(super) struct Sockets {
+    /// A mark outlives its socket. A late wake-up costs the next socket one idle turn.
+    table: Vec<(Arc<Mark>, Slot)>,
+    first_free: Option<usize>,
+    pub(super) ready: Arc<Ready>,
 }
 
-/// The last buffer, of which the socket did not take all.
-struct Unsent {
-    buffer: Vec<u8>,
-    begin: usize,
-    end: usize,
+pub(super) enum Slot {
+    Free { next: Option<usize> },
+    Listening(Box<Listener>),
+    Dialing(Box<Dial>),
+    Open(Transport),
+}
+
+pub(super) struct Listener {
+    pub(super) acceptor: Box<dyn Acceptor>,
+    /// The local address of the last accepted socket. Later ones usually share its memory.
+    pub(super) accepted_at: Option<Multiaddr>,
+}
+
+pub(super) struct Dial {
+    pub(super) id: ConnectionId,
+    pub(super) addr: Multiaddr,
+    pub(super) connecting: BoxFuture<'static, io::Result<Socket>>,
+}
+
+/// A connected socket.
+pub(super) struct Transport {
+    pub(super) id: ConnectionId,
+    pub(super) reader: Box<dyn SocketReader>,
+    writer: Box<dyn SocketWriter>,
+    pub(super) state: WriteState,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Output {
-    Open,
-    Finished,
+pub(super) enum WriteState {
+    /// Nothing is pending.
+    Idle,
+    /// The host holds output that the socket did not take.
+    Full,
+    /// A half-close is pending.
+    Closing,
+    /// A write has failed. The connection is told once the remaining input is read.
     Failed,
 }
 
-/// Why there is a turn.
-#[derive(Clone, Copy)]
-pub(super) struct Why {
-    /// The socket may be ready.
-    pub(super) is_woken: bool,
-    /// The deadline has come that the connection had after its last turn.
-    pub(super) is_due: bool,
-}
+impl Sockets {
+    /// Adds a socket, schedules its first turn and returns its index.
+    pub(super) fn insert(&mut self, slot: Slot) -> usize {
+        let index = self.first_free.unwrap_or(self.table.len());
+        if index == self.table.len() {
+            growth::make_room(&mut self.table);
+            self.table.push((Mark::new(index, self.ready.clone()), slot));
+        } else if let Slot::Free { next } = std::mem::replace(self.slot(index), slot) {
+            self.first_free = next;
+        }
+        self.mark(index).set();
+        index
+    }
 
-/// What came of a turn.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Turn {
-    /// Nothing is left to do until something happens.
-    Done,
-    /// Another turn is due, although nobody will say so.
-    Busy,
-    /// The connection is over and has said everything.
-    Over,
+    pub(super) fn remove(&mut self, index: usize) {
+        *self.slot(index) = Slot::Free { next: self.first_free.replace(index) };
+    }
+
+    pub(super) fn slot(&mut self, index: usize) -> &mut Slot {
+        &mut self.table[index].1
+    }
+
+    pub(super) fn mark(&self, index: usize) -> &Mark {
+        &self.table[index].0
+    }
+
+    /// Returns a waker that schedules a turn for the socket.
+    pub(super) fn waker(&self, index: usize) -> Waker {
+        self.table[index].0.clone().into()
+    }
+
+    /// Schedules a turn for the listeners, which are inserted first.
+    pub(super) fn wake_listeners(&self) {
+        self.table.iter().take_while(|(_, slot)| matches!(slot, Slot::Listening(_))).for_each(|(mark, _)| mark.set());
+    }
 }
 
 impl Transport {
-    pub(super) fn new(id: ConnectionId, connection: Connection, socket: Socket) -> Self {
-        let Socket { reader, writer, .. } = socket;
-        Self {
-            id,
-            connection,
-            reader,
-            writer,
-            unsent: None,
-            output: Output::Open,
-            is_drained: false,
-            is_full: false,
-            has_closed: false,
-        }
+    pub(super) fn new(id: ConnectionId, socket: Socket) -> Self {
+        Self { id, reader: socket.reader, writer: socket.writer, state: WriteState::Idle }
     }
 
-    pub(super) fn id(&self) -> ConnectionId {
-        self.id
-    }
-
-    pub(super) fn connection(&mut self) -> &mut Connection {
-        &mut self.connection
-    }
-
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.connection.poll_timeout()
-    }
-
-    /// Does everything that can be done without waiting. `cx` wakes it when the socket is ready.
-    pub(super) fn take_turn(
-        &mut self,
-        cx: &mut TaskContext<'_>,
-        why: Why,
-        work: &mut Work,
-        application: &mut dyn Application,
-        inner: &mut Inner,
-    ) -> Turn {
-        let now = inner.now;
-        if why.is_woken {
-            (self.is_drained, self.is_full) = (false, false);
-        }
-        if why.is_due && self.poll_timeout().is_some_and(|deadline| deadline <= now) {
-            self.connection.handle_timeout(now);
-            work.counts.timers += 1;
-            let next = self.poll_timeout();
-            work.check(
-                NOT_AGAIN,
-                || next.is_none_or(|next| next > now),
-                || format!("a timer that fired is due again at {next:?}"),
-            );
-        }
-        for _ in 0..READS {
-            let has_read = self.read(cx, now, work);
-            self.settle(cx, work, application, inner);
-            if !has_read {
-                break;
-            }
-        }
-        if self.output == Output::Failed && !self.can_read() && !self.connection.is_closed() {
-            self.connection.handle_io_error(now);
-            self.settle(cx, work, application, inner);
-        }
-        if work.is_checked {
-            self.check_is_settled(work, now);
-        }
-        match () {
-            () if self.connection.is_closed() => {
-                work.check(CLOSED_LAST, || self.has_closed, || "what is closed has not said so".to_owned());
-                self.unsent.take().into_iter().for_each(|unsent| work.buffers.put_output(unsent.buffer));
-                Turn::Over
-            }
-            () if self.can_read() => Turn::Busy,
-            () => Turn::Done,
-        }
-    }
-
-    /// There may be input for which there is room.
-    fn can_read(&self) -> bool {
-        !self.is_drained && !self.connection.is_closed() && self.connection.recv_room() > 0
-    }
-
-    /// Reads once. False if there was nothing, or nothing may be read.
-    fn read(&mut self, cx: &mut TaskContext<'_>, now: Instant, work: &mut Work) -> bool {
-        // An empty read would look like the end.
-        if !self.can_read() {
-            return false;
-        }
-        let input = &mut work.buffers.input;
-        let room = self.connection.recv_room().min(input.len());
-        match self.reader.poll_read(cx, &mut input[..room]) {
-            Poll::Ready(Ok(0)) => {
-                self.is_drained = true;
-                self.connection.handle_recv_eof(now);
-            }
-            Poll::Ready(Ok(count)) => {
-                work.counts.deliveries += 1;
-                work.counts.bytes += count as u64;
-                let taken = self.connection.handle_recv(now, &mut input[..count]);
-                work.check(ROOM, || taken.is_ok(), || format!("no room for {count} bytes of {room}"));
-            }
-            Poll::Ready(Err(_)) => {
-                self.is_drained = true;
-                self.connection.handle_io_error(now);
-            }
-            Poll::Pending => {
-                self.is_drained = true;
-                return false;
-            }
-        }
-        true
-    }
-
-    /// Until the connection has neither events nor output, or the socket is full.
-    fn settle(
-        &mut self,
-        cx: &mut TaskContext<'_>,
-        work: &mut Work,
-        application: &mut dyn Application,
-        inner: &mut Inner,
-    ) {
-        loop {
-            while self.connection.may_have_event() {
-                let Some(event) = self.connection.poll_event() else { break };
-                work.check(CLOSED_LAST, || !self.has_closed, || format!("an event behind Closed: {event:?}"));
-                self.has_closed |= event == Event::Closed;
-                application.connection_event(&mut Context(inner), self.id, &mut self.connection, event);
-            }
-            if !self.write(cx, inner.now, work) {
-                break;
-            }
-        }
-        while self.connection.wants_node() {
-            let Some(message) = self.connection.poll_node() else { break };
-            let now = inner.now;
-            inner.node().handle_connection(now, self.id, message);
-        }
-    }
-
-    /// Writes one buffer. False if there is nothing to write, or it could not be written.
-    fn write(&mut self, cx: &mut TaskContext<'_>, now: Instant, work: &mut Work) -> bool {
-        if !self.write_unsent(cx, now, work) {
-            return false;
-        }
-        if !self.connection.wants_transmit() {
-            if self.connection.wants_shutdown() && self.output == Output::Open {
-                self.shut_down(cx);
-            }
-            return false;
-        }
-        let polled = self.connection.poll_transmit(now, &mut work.buffers.output);
-        work.check(SENDS, || matches!(polled, Ok(1..)), || format!("what wanted to send gave {polled:?}"));
-        let Ok(count @ 1..) = polled else { return false };
-        let taken = self.push(cx, now, &work.buffers.output[..count]);
-        if taken < count {
-            let unsent = Unsent { buffer: work.buffers.take_output(), begin: taken, end: count };
-            self.unsent = Some(Box::new(unsent));
-        }
-        true
-    }
-
-    /// Writes what is left of the last buffer. True if nothing is.
-    fn write_unsent(&mut self, cx: &mut TaskContext<'_>, now: Instant, work: &mut Work) -> bool {
-        let Some(mut unsent) = self.unsent.take() else { return true };
-        unsent.begin += self.push(cx, now, &unsent.buffer[unsent.begin..unsent.end]);
-        if unsent.begin < unsent.end {
-            self.unsent = Some(unsent);
-            return false;
-        }
-        work.buffers.put_output(unsent.buffer);
-        true
-    }
-
-    /// Writes as much of `data` as the socket takes, and returns how much. A socket that has failed takes everything:
-    /// whatever the connection still says goes nowhere.
-    fn push(&mut self, cx: &mut TaskContext<'_>, now: Instant, data: &[u8]) -> usize {
+    /// Writes as much of `data` as the socket takes, and returns that length. A failed socket discards everything.
+    pub(super) fn write(&mut self, waker: &Waker, data: &[u8]) -> usize {
         let mut taken = 0;
-        while taken < data.len() && !self.is_full && self.output != Output::Failed {
-            match self.writer.poll_write(cx, &data[taken..]) {
-                Poll::Ready(Ok(count @ 1..)) => {
-                    taken += count;
-                    self.connection.handle_transmitted(now);
+        while taken < data.len() && self.state != WriteState::Failed {
+            match self.writer.poll_write(&mut Context::from_waker(waker), &data[taken..]) {
+                Poll::Ready(Ok(count @ 1..)) => (self.state, taken) = (WriteState::Idle, taken + count),
+                Poll::Ready(_) => {
+                    self.state = WriteState::Failed;
+                    waker.wake_by_ref();
                 }
                 Poll::Pending => {
-                    self.is_full = true;
-                    self.connection.handle_transmit_blocked(now);
+                    self.state = WriteState::Full;
+                    return taken;
                 }
-                Poll::Ready(_) => self.output = Output::Failed,
             }
         }
-        if self.output == Output::Failed { data.len() } else { taken }
+        data.len()
     }
 
-    /// Half-closes the socket.
-    fn shut_down(&mut self, cx: &mut TaskContext<'_>) {
-        match self.writer.poll_shutdown(cx) {
-            // The peer may have closed first; then there is nothing left to half-close.
-            Poll::Ready(_) => self.output = Output::Finished,
-            Poll::Pending => {}
+    /// Half-closes the socket. An error is ignored: the peer may have closed first.
+    pub(super) fn shut_down(&mut self, waker: &Waker) {
+        if self.state != WriteState::Failed {
+            let is_done = self.writer.poll_shutdown(&mut Context::from_waker(waker)).is_ready();
+            self.state = if is_done { WriteState::Idle } else { WriteState::Closing };
         }
     }
+}
 
-    /// What has said that it has nothing must have nothing.
-    fn check_is_settled(&mut self, work: &mut Work, now: Instant) {
-        let event = self.connection.poll_event();
-        work.check(NOTHING_LEFT, || event.is_none(), || format!("another event behind the last one: {event:?}"));
-        let message = self.connection.poll_node();
-        work.check(NOTHING_LEFT, || message.is_none(), || format!("another message behind the last one: {message:?}"));
-        work.require(NOT_TOO_EARLY, || self.check_early_timeout(now));
-        if self.unsent.is_some() {
-            return;
-        }
-        work.check(SENDS, || !self.connection.wants_transmit(), || "more to send than it was asked for".to_owned());
-        for _ in 0..2 {
-            let count = self.connection.poll_transmit(now, &mut work.buffers.output).unwrap_or(0);
-            work.check(SENDS, || count == 0, || format!("{count} bytes to send where there was nothing to send"));
-        }
-    }
+/// Converts an address. Shares the memory of `known` if they are equal, as the node keeps two for each connection.
+pub(super) fn multiaddr(addr: SocketAddr, known: Option<Multiaddr>) -> Multiaddr {
+    let own = Multiaddr::from_socket_addr(addr);
+    known.filter(|known| *known == own).unwrap_or(own)
+}
 
-    /// Telling the time before its time changes nothing.
-    fn check_early_timeout(&mut self, now: Instant) -> Result<(), String> {
-        let look = |connection: &Connection| {
-            (connection.poll_timeout(), connection.wants_transmit(), connection.memory_used(), connection.stats())
-        };
-        let before = look(&self.connection);
-        if before.0.is_some_and(|deadline| deadline <= now) {
-            return Ok(());
+/// Classifies the error of a dial.
+pub(super) fn failure(error: &io::Error) -> DialFailure {
+    match error.kind() {
+        io::ErrorKind::ConnectionRefused => DialFailure::Refused,
+        io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable | io::ErrorKind::AddrNotAvailable => {
+            DialFailure::Unreachable
         }
-        self.connection.handle_timeout(now);
-        let after = look(&self.connection);
-        if before != after {
-            return Err(format!("told the time before its time, {before:?} became {after:?}"));
-        }
-        match (self.connection.poll_event(), self.connection.poll_node()) {
-            (None, None) => Ok(()),
-            said => Err(format!("told the time before its time, it said {said:?}")),
-        }
-    }
-
-    /// A connection holds no more than its limits promise for the streams that it has.
-    pub(super) fn check_memory(&self, bound: &MemoryBound) -> Result<(), String> {
-        let streams = self.connection.stats().streams;
-        let (used, bound) = (self.connection.memory_used(), bound.of(streams));
-        if used <= bound {
-            return Ok(());
-        }
-        Err(format!("a connection with {streams} streams holds {used} bytes of at most {bound}"))
+        io::ErrorKind::TimedOut => DialFailure::TimedOut,
+        _ => DialFailure::Other,
     }
 }

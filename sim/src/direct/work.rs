@@ -1,67 +1,57 @@
-//! What the nodes of a world share.
+//! Counters, violations and buffers that the nodes of a simulation share.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use septa_core::{Instant, connection::TRANSMIT_BUFFER};
 use septa_driver::runtime::Runtime;
 
-use super::Direct;
 use crate::invariant::gist;
 
-/// Bytes that one read takes at most.
-const INPUT_BUFFER: usize = 64 * 1024;
-// Rules that hold for nodes and connections alike.
+pub(super) const MAX_VIOLATIONS: usize = 16;
 
-pub(super) const NOT_AGAIN: &str = "a timer that fired is not due again at once";
-pub(super) const NOTHING_LEFT: &str = "who has said that nothing is left has nothing";
-pub(super) const NOT_TOO_EARLY: &str = "telling the time before its time changes nothing";
-
-/// Buffers that are kept for connections whose sockets will be full.
-const MAX_SPARES: usize = 64;
-
-/// What has happened to nodes that are driven directly.
+/// Counters of the directly driven nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 #[non_exhaustive]
 pub struct Counts {
-    /// Reads that brought a connection at least one byte.
+    /// Reads that returned at least one byte.
     pub deliveries: u64,
-    /// The bytes that they brought.
+    /// Bytes read.
     pub bytes: u64,
     /// Timers of connections that fired.
     pub timers: u64,
-    /// Ends of connections that were made: each connection has two.
+    /// Connections created. Each is counted at both of its ends.
     pub connections: u64,
 }
 
 impl Counts {
-    /// Deliveries and timers.
+    /// Returns the sum of deliveries and timers.
     pub fn events(&self) -> u64 {
         self.deliveries.saturating_add(self.timers)
     }
 }
 
-/// Something has happened that never should: a node or a connection broke the contract of its interface, or an
-/// application [said so](super::Context::report).
+/// A broken contract of a node or connection, or a failure that an application [reported](super::Context::report).
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{host}, at {at:?}: {what}")]
 #[non_exhaustive]
 pub struct Violation {
-    /// On which host.
+    /// The host on which it happened.
     pub host: String,
-    /// When, by the host's clock.
+    /// The time on the host's clock.
     pub at: Instant,
-    /// Which rule was broken, in the same words each time.
+    /// The broken rule. Its text is the same for every violation.
     pub rule: &'static str,
-    /// What is wrong.
+    /// The details.
     pub what: String,
 }
 
 impl Violation {
-    /// The rule of whatever an application [reports](super::Context::report).
+    /// The rule for everything that an application [reports](super::Context::report).
     pub const REPORTED: &'static str = "the application finds nothing wrong";
 
-    /// What is wrong, without its circumstances. An application has one rule for everything: there it is the first words
-    /// of what it says that tell one thing from another.
+    /// Returns a description without the details, for grouping equal failures.
+    ///
+    /// This is the rule. An application's reports all share one rule, so their first words are appended.
     pub fn cause(&self) -> String {
         match self.rule {
             Self::REPORTED => format!("{}: {}", self.rule, gist(&self.what)),
@@ -82,62 +72,42 @@ struct State {
     counts: Counts,
     violations: Vec<Violation>,
     reporter: Option<Reporter>,
-    /// While no node uses it.
+    /// `None` while a node uses them.
     buffers: Option<Buffers>,
 }
 
-/// Memory in which every connection reads and seals: none needs it between turns.
+/// Scratch memory. No node needs it between the runs of its task.
 pub(super) struct Buffers {
-    pub(super) input: Vec<u8>,
-    pub(super) output: Vec<u8>,
-    /// Tokens of sockets that are ready.
+    /// For both input and output.
+    pub(super) bytes: Vec<u8>,
+    /// Indexes of ready sockets.
     pub(super) ready: Vec<u32>,
-    spares: Vec<Vec<u8>>,
 }
 
 impl Default for Buffers {
     fn default() -> Self {
-        Self { input: vec![0; INPUT_BUFFER], output: new_output(), ready: Vec::new(), spares: Vec::new() }
+        Self { bytes: vec![0; TRANSMIT_BUFFER], ready: Vec::new() }
     }
 }
 
-impl Buffers {
-    /// Takes the output buffer away from here, and leaves another one.
-    pub(super) fn take_output(&mut self) -> Vec<u8> {
-        let spare = self.spares.pop().unwrap_or_else(new_output);
-        std::mem::replace(&mut self.output, spare)
-    }
-
-    /// Puts a buffer back.
-    pub(super) fn put_output(&mut self, buffer: Vec<u8>) {
-        if self.spares.len() < MAX_SPARES {
-            self.spares.push(buffer);
-        }
-    }
-}
-
-fn new_output() -> Vec<u8> {
-    vec![0; TRANSMIT_BUFFER]
-}
-
-/// What a node works with in one run of its task.
+/// The buffers and results of one run of a node's task.
 pub(super) struct Work {
     pub(super) buffers: Buffers,
     pub(super) counts: Counts,
     pub(super) is_checked: bool,
-    /// The rule that was broken first, and what was seen to be wrong.
+    /// The first broken rule, with details.
     pub(super) violation: Option<(&'static str, String)>,
 }
 
 impl Work {
-    /// A rule of the contract says that `kept`, which is looked at only if this world is checked.
+    /// Records a violation of `rule` if checks are on and `kept` returns false.
     pub(super) fn check(&mut self, rule: &'static str, kept: impl FnOnce() -> bool, broken: impl FnOnce() -> String) {
         if self.is_checked && !kept() {
             self.violation.get_or_insert_with(|| (rule, broken()));
         }
     }
 
-    /// The same, of what says itself what is wrong.
+    /// Records a violation of `rule` if checks are on and `kept` returns an error.
     pub(super) fn require(&mut self, rule: &'static str, kept: impl FnOnce() -> Result<(), String>) {
         if self.is_checked
             && let Err(broken) = kept()
@@ -184,7 +154,7 @@ impl Shared {
         let reporter = self.lock().reporter.clone();
         reporter.into_iter().for_each(|report| report(&violation));
         let mut state = self.lock();
-        if state.violations.len() < Direct::MAX_VIOLATIONS {
+        if state.violations.len() < MAX_VIOLATIONS {
             state.violations.push(violation);
         }
     }
