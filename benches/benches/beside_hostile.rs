@@ -23,6 +23,7 @@ use septa_core::{
     connection::YAMUX,
     noise::{Handshake, RECORD_OVERHEAD, Sealer},
     testing::{credentials, identity},
+    yamux::raw::{DATA, NONE, PING, RST, SYN, WINDOW_UPDATE, header},
 };
 use septa_driver::{Connection, Endpoint};
 use septa_tokio::TokioRuntime;
@@ -40,12 +41,16 @@ const ATTACKS: [(&str, Attack); 9] = [
     ("random bytes", random_bytes),
     ("oversized lengths", |to, stop| repeat(to, stop, b"\x13/multistream/1.0.0\n\x07/noise\n\xff\xff")),
     ("stops after the greeting", stopping),
-    ("ping flood", |to, stop| frames(to, stop, |n| frame(2, 1, 0, n))),
-    ("SYN flood", |to, stop| frames(to, stop, |n| frame(1, 1, 2 * n + 1, 0))),
-    ("RST storm", |to, stop| frames(to, stop, |n| frame(1, if n % 2 == 0 { 1 } else { 8 }, (n | 1) + 2, 0))),
-    ("window overflow", |to, stop| frames(to, stop, |n| frame(1, u8::from(n == 0), 1, u32::MAX))),
-    ("empty frames", |to, stop| frames(to, stop, |n| frame(0, u8::from(n == 0), 1, 0))),
-    ("data for no stream", |to, stop| frames(to, stop, |_| frame(0, 0, 7, 1 << 20))),
+    ("ping flood", |to, stop| frames(to, stop, |n| header(PING, SYN, 0, n))),
+    ("SYN flood", |to, stop| frames(to, stop, |n| header(WINDOW_UPDATE, SYN, 2 * n + 1, 0))),
+    ("RST storm", |to, stop| {
+        frames(to, stop, |n| header(WINDOW_UPDATE, if n % 2 == 0 { SYN } else { RST }, (n | 1) + 2, 0))
+    }),
+    ("window overflow", |to, stop| {
+        frames(to, stop, |n| header(WINDOW_UPDATE, if n == 0 { SYN } else { NONE }, 1, u32::MAX))
+    }),
+    ("empty frames", |to, stop| frames(to, stop, |n| header(DATA, if n == 0 { SYN } else { NONE }, 1, 0))),
+    ("data for no stream", |to, stop| frames(to, stop, |_| header(DATA, NONE, 7, 1 << 20))),
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -181,12 +186,6 @@ fn frames(to: SocketAddr, stop: &AtomicBool, make: impl Fn(u32) -> [u8; 12]) -> 
         socket.write_all(&record)?;
     }
     Ok(())
-}
-
-fn frame(kind: u8, flags: u8, id: u32, length: u32) -> [u8; 12] {
-    let [i0, i1, i2, i3] = id.to_be_bytes();
-    let [l0, l1, l2, l3] = length.to_be_bytes();
-    [0, kind, 0, flags, i0, i1, i2, i3, l0, l1, l2, l3]
 }
 
 fn dial(to: SocketAddr) -> std::io::Result<TcpStream> {

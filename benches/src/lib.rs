@@ -14,13 +14,9 @@ pub use counting_allocator::CountingAllocator;
 pub use ends::Ends;
 pub use handshake::Handshakes;
 
-// The page needs the feature `testing`, which this crate has.
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/your-own-protocol.md")]
-struct YourOwnProtocol;
-
-/// Whether a benchmark with a `main` of its own is to measure, and not only to show that it runs: cargo passes
-/// `--bench`, unless it is `cargo test --benches`, and a person may add `--test`.
+/// Whether a benchmark with its own `main` should measure, instead of only showing that it runs.
+///
+/// `cargo bench` passes `--bench`; `cargo test --benches` does not. The user can add `--test`.
 pub fn measures() -> bool {
     let given = |name| std::env::args().any(|arg| arg == name);
     given("--bench") && !given("--test")

@@ -7,7 +7,7 @@ use septa_core::{
     Connection, ProtocolId, Role,
     connection::Config,
     testing::{Pair, PairConfig, RawPeer},
-    yamux::INITIAL_WINDOW,
+    yamux::{INITIAL_WINDOW, raw},
 };
 
 #[global_allocator]
@@ -75,12 +75,6 @@ fn no_hostile_peer_makes_a_connection_hold_more_than_its_budget() {
     let guaranteed = Config::default().yamux.max_streams * INITIAL_WINDOW as usize;
     let budget = isize::try_from(guaranteed).unwrap();
     let slack = 64 * 1024;
-    let frame = |kind: u8, flags: u8, id: u32, length: u32| {
-        let mut header = vec![0, kind, 0, flags];
-        header.extend(id.to_be_bytes());
-        header.extend(length.to_be_bytes());
-        header
-    };
     let before = CountingAllocator::live_bytes();
     let mut peer = RawPeer::new(Role::Listener, serving());
     peer.upgrade();
@@ -89,13 +83,13 @@ fn no_hostile_peer_makes_a_connection_hold_more_than_its_budget() {
     // Every stream that is granted, each filled to its window, and then as many again.
     for stream in 0..512_u32 {
         let id = 1 + 2 * stream;
-        peer.send(&frame(0, 1, id, 35));
+        peer.send(&raw::header(raw::DATA, raw::SYN, id, 35));
         peer.send(b"\x13/multistream/1.0.0\n\x0e/bench/bulk/1\n");
         if !peer.connection.is_open() {
             break;
         }
         for _ in 0..7 {
-            peer.send(&frame(0, 0, id, u32::try_from(body.len()).unwrap()));
+            peer.send(&raw::header(raw::DATA, raw::NONE, id, u32::try_from(body.len()).unwrap()));
             peer.send(&body);
         }
         most = most.max(CountingAllocator::live_bytes() - before);
