@@ -1,9 +1,6 @@
 //! The limits of a channel.
 
-use alloc::vec::Vec;
-use core::fmt;
-
-use crate::yamux::Priority;
+use crate::{validation::Checker, yamux::Priority};
 
 /// Longest message that may be configured, in bytes. What is longer belongs on a stream of its own: here it
 /// would be in memory as a whole at both ends.
@@ -34,13 +31,14 @@ impl Default for Watermarks {
 }
 
 impl Watermarks {
-    pub(super) fn find_errors(self, errors: &mut Vec<ConfigError>) {
+    fn check(self, check: &mut Checker<ConfigError>) {
         let pairs = [
             ("watermarks.low_messages", self.low_messages, "watermarks.high_messages", self.high_messages),
             ("watermarks.low_bytes", self.low_bytes, "watermarks.high_bytes", self.high_bytes),
         ];
-        let wrong = pairs.into_iter().filter(|(_, low, _, high)| low >= high);
-        errors.extend(wrong.map(|(low, _, high, _)| ConfigError::LowNotBelowHigh { low, high }));
+        for (low, low_mark, high, high_mark) in pairs {
+            check.require(low_mark < high_mark, ConfigError::LowNotBelowHigh { low, high });
+        }
     }
 }
 
@@ -132,8 +130,9 @@ pub enum ConfigError {
 }
 
 /// Everything that is wrong with a config.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ConfigErrors(Vec<ConfigError>);
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct ConfigErrors(Checker<ConfigError>);
 
 impl ConfigErrors {
     /// The errors, at least one.
@@ -147,24 +146,10 @@ impl ConfigErrors {
         max_message_len: usize,
         watermarks: Watermarks,
     ) -> Result<(), Self> {
-        let zero = limits.into_iter().filter(|(_, limit)| *limit == 0);
-        let mut errors: Vec<ConfigError> = zero.map(|(name, _)| ConfigError::Zero { name }).collect();
-        if max_message_len > MAX_MESSAGE_LEN {
-            errors.push(ConfigError::MessageTooLong);
-        }
-        watermarks.find_errors(&mut errors);
-        if errors.is_empty() { Ok(()) } else { Err(Self(errors)) }
+        let mut check = Checker::default();
+        check.nonzero(limits, |name| ConfigError::Zero { name });
+        check.require(max_message_len <= MAX_MESSAGE_LEN, ConfigError::MessageTooLong);
+        watermarks.check(&mut check);
+        check.finish(Self)
     }
 }
-
-impl fmt::Display for ConfigErrors {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (i, error) in self.0.iter().enumerate() {
-            f.write_str(if i == 0 { "" } else { "; " })?;
-            error.fmt(f)?;
-        }
-        Ok(())
-    }
-}
-
-impl core::error::Error for ConfigErrors {}

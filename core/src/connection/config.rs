@@ -1,10 +1,10 @@
 //! Limits and timeouts of a [`Connection`](super::Connection).
 
-use alloc::{sync::Arc, vec::Vec};
-use core::{fmt, time::Duration};
+use alloc::sync::Arc;
+use core::time::Duration;
 
-use super::handshake::BASIC;
-use crate::{ProtocolId, ProtocolSet, channel::handshake, yamux};
+use super::negotiation::BASIC;
+use crate::{ProtocolId, ProtocolSet, channel::handshake, validation::Checker, yamux};
 
 /// Longest drain timeout that can be configured. Stops a peer that does not read from delaying a shutdown.
 pub const MAX_DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -150,25 +150,16 @@ impl Config {
             ("handshake.timeout", self.handshake.timeout().unwrap_or(Duration::MAX)),
             ("own_handshake.timeout", self.own_handshake.as_ref().map_or(Duration::MAX, |own| own.timeout)),
         ];
-        let mut errors: Vec<ConfigError> = timeouts
-            .into_iter()
-            .filter(|(_, timeout)| timeout.is_zero())
-            .map(|(name, _)| ConfigError::ZeroTimeout { name })
-            .collect();
-        if self.yamux.send_quota < MIN_SEND_QUOTA {
-            errors.push(ConfigError::SendQuotaTooSmall);
+        let mut check = Checker::default();
+        check.nonzero(timeouts, |name| ConfigError::ZeroTimeout { name });
+        check.require(self.yamux.send_quota >= MIN_SEND_QUOTA, ConfigError::SendQuotaTooSmall);
+        if let Some(OwnHandshake { protocol, .. }) = &self.own_handshake {
+            let is_free = !BASIC.contains(protocol) && *protocol != handshake::PROTOCOL;
+            check.require(is_free, ConfigError::ProtocolTaken { protocol: protocol.clone() });
         }
-        let own = self.own_handshake.as_ref().map(|own| &own.protocol);
-        if let Some(taken) = own.filter(|own| BASIC.contains(own) || **own == handshake::PROTOCOL) {
-            errors.push(ConfigError::ProtocolTaken { protocol: taken.clone() });
-        }
-        if self.drain_timeout > MAX_DRAIN_TIMEOUT {
-            errors.push(ConfigError::DrainTimeoutTooLong);
-        }
-        if let Err(error) = self.yamux.validate() {
-            errors.push(ConfigError::Yamux(error));
-        }
-        if errors.is_empty() { Ok(()) } else { Err(ConfigErrors(errors)) }
+        check.require(self.drain_timeout <= MAX_DRAIN_TIMEOUT, ConfigError::DrainTimeoutTooLong);
+        check.include(self.yamux.validate().map_err(ConfigError::Yamux).err());
+        check.finish(ConfigErrors)
     }
 }
 
@@ -200,8 +191,9 @@ pub enum ConfigError {
 }
 
 /// All errors of a [`Config`].
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ConfigErrors(Vec<ConfigError>);
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct ConfigErrors(Checker<ConfigError>);
 
 impl ConfigErrors {
     /// Iterates over the errors, of which there is at least one.
@@ -209,17 +201,3 @@ impl ConfigErrors {
         self.0.iter()
     }
 }
-
-impl fmt::Display for ConfigErrors {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (i, error) in self.0.iter().enumerate() {
-            if i > 0 {
-                f.write_str("; ")?;
-            }
-            error.fmt(f)?;
-        }
-        Ok(())
-    }
-}
-
-impl core::error::Error for ConfigErrors {}

@@ -6,56 +6,31 @@ use core::mem;
 use bytes::Bytes;
 
 use super::{
-    CloseReason, Config, Connection, Event, HandshakeError, HandshakeRefusal, RefuseReason, Timer, codes, event::Wake,
-    negotiation::Negotiation, phase::Phase, streams::Streams,
+    CloseReason, Config, Connection, Event, HandshakeError, HandshakeRefusal, RefuseReason, Timer, codes,
+    event::Wake,
+    negotiation::{BASIC, Negotiation},
+    phase::Phase,
+    streams::{HandshakeProgress, Stage, Streams},
 };
 use crate::{
     Instant, ProtocolId, ProtocolSet, Role,
     channel::handshake::{self, CommandError, Handshake, Party, Rejection},
-    protocol::{identify, ping},
     yamux::{self, StreamId},
 };
 
-/// Protocols that both ends can use before the handshake is done. Without them, neither end could tell a dead
-/// connection from a slow one, or learn what the other runs.
-pub(super) const BASIC: [ProtocolId; 3] = [ping::PROTOCOL, identify::PROTOCOL, identify::PUSH_PROTOCOL];
-
 /// State of a connection's application handshake.
-///
-/// | stage | left for | when |
-/// |---|---|---|
-/// | `Pending` | `Ready` | Finalize was sent and received |
-/// | | `Over` | the stream was refused, broke a rule or ended; a Reject was received, or ours was sent |
-/// | | `Over` | the dialer has opened a stream of another protocol instead |
-/// | `Ready` | `Over` | the peer's Reject arrives late: it has crossed with our Finalize |
-///
-/// The deadline and `close` end it from outside, by draining the connection. In a protocol of the application there is
-/// no stream here and only the verdict of this end counts: `Pending` is left for `Ready` when it finalizes.
 #[derive(Debug)]
 pub(super) struct ApplicationHandshake {
-    stage: Stage,
+    pub(super) progress: HandshakeProgress,
     /// The application's own protocol, if the handshake uses one.
     own: Option<ProtocolId>,
     machine: Handshake,
-    /// The stream of the messages, from when it was opened or accepted until it has ended.
-    stream: Option<StreamId>,
-    /// Whether the stream was opened or accepted. There can be only one.
-    begun: bool,
-    /// Why the stream was lost, if that was before its protocol was agreed.
-    refused: Option<RefuseReason>,
     /// Armed while `handshake_recv` has nothing to return.
     readable: Wake,
     /// Protocols that the application serves once the handshake is done.
     wanted: ProtocolSet,
     /// Protocols passed to `prepare`, served in addition to [`BASIC`].
     prepared: Option<ProtocolSet>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Stage {
-    Pending,
-    Ready,
-    Over,
 }
 
 /// A change that affects the connection.
@@ -67,12 +42,9 @@ enum Step {
 impl ApplicationHandshake {
     pub(super) fn new(config: &Config) -> Self {
         Self {
-            stage: Stage::Pending,
+            progress: HandshakeProgress::default(),
             own: config.own_handshake.as_ref().map(|own| own.protocol.clone()),
             machine: Handshake::new(),
-            stream: None,
-            begun: false,
-            refused: None,
             readable: Wake::Armed,
             wanted: config.protocols.clone(),
             prepared: None,
@@ -80,7 +52,7 @@ impl ApplicationHandshake {
     }
 
     pub(super) fn is_ready(&self) -> bool {
-        self.stage == Stage::Ready
+        self.progress.stage == Stage::Ready
     }
 
     /// Protocols that inbound streams can negotiate now.
@@ -95,23 +67,6 @@ impl ApplicationHandshake {
         self.served()
     }
 
-    /// Takes over an inbound stream on which the handshake protocol was agreed. Returns false if the stream is not
-    /// allowed: only the dialer of the connection opens it, and only once.
-    pub(super) fn take_stream(&mut self, role: Role, id: StreamId) -> bool {
-        let expected = role == Role::Listener && !self.begun && self.stage == Stage::Pending;
-        if expected {
-            self.stream = Some(id);
-            self.begun = true;
-        }
-        expected
-    }
-
-    /// Records that no protocol was agreed on the stream that this end opened.
-    pub(super) fn stream_refused(&mut self, reason: RefuseReason) {
-        self.stream = None;
-        self.refused = Some(reason);
-    }
-
     /// Consumes [`Event::HandshakeReadable`] when its turn comes. Returns false if it is outdated.
     pub(super) fn take_event(&mut self) -> bool {
         self.readable.take()
@@ -123,18 +78,18 @@ impl ApplicationHandshake {
 
     /// Moves messages both ways until none is left or the connection is affected.
     fn advance(&mut self, streams: &mut Streams) -> Option<Step> {
-        if let Some(reason) = self.refused.take() {
+        if let Some(reason) = self.progress.refused.take() {
             return self.over(CloseReason::HandshakeRefused(HandshakeRefusal::Stream(reason)));
         }
         // Only the dialer opens the handshake stream, and before any stream that would have to wait for it.
-        if self.own.is_none() && !self.begun && self.stage == Stage::Pending && streams.has_held() {
+        if self.own.is_none() && !self.progress.begun && self.progress.stage == Stage::Pending && streams.has_held() {
             return self.over(CloseReason::HandshakeRefused(HandshakeRefusal::Stream(RefuseReason::Unsupported)));
         }
-        let id = self.stream?;
+        let id = self.progress.stream?;
         loop {
             self.transmit(streams, id);
-            if self.machine.is_ready() && self.stage == Stage::Pending {
-                self.stage = Stage::Ready;
+            if self.machine.is_ready() && self.progress.stage == Stage::Pending {
+                self.progress.stage = Stage::Ready;
                 return Some(Step::Ready(Some(id)));
             }
             if let Some(Rejection { by, code, .. }) = self.machine.rejection()
@@ -146,8 +101,8 @@ impl ApplicationHandshake {
                 Ok(true) => {}
                 Ok(false) => return None,
                 Err(refusal) => {
-                    self.stream = None;
-                    return match self.stage {
+                    self.progress.stream = None;
+                    return match self.progress.stage {
                         // After the handshake, an error costs only its stream, not the connection.
                         Stage::Ready | Stage::Over => None,
                         Stage::Pending => self.over(CloseReason::HandshakeRefused(refusal)),
@@ -158,7 +113,7 @@ impl ApplicationHandshake {
     }
 
     fn over(&mut self, reason: CloseReason) -> Option<Step> {
-        let was = mem::replace(&mut self.stage, Stage::Over);
+        let was = mem::replace(&mut self.progress.stage, Stage::Over);
         (was != Stage::Over).then_some(Step::Over(reason))
     }
 
@@ -192,7 +147,7 @@ impl ApplicationHandshake {
                 match taken {
                     Ok(0) if is_end && self.is_ready() => {
                         streams.release_internal(id);
-                        self.stream = None;
+                        self.progress.stream = None;
                         return Ok(false);
                     }
                     Ok(count) => {
@@ -257,7 +212,7 @@ impl Connection {
         let handshake = self.handshake.as_deref_mut().ok_or(HandshakeError::Automatic)?;
         match lost {
             Some(reason) => Err(HandshakeError::ConnectionLost(reason)),
-            None if handshake.stage != Stage::Pending => Err(CommandError::Over.into()),
+            None if handshake.progress.stage != Stage::Pending => Err(CommandError::Over.into()),
             None => {
                 handshake.prepared = Some(protocols);
                 Ok(())
@@ -274,7 +229,7 @@ impl Connection {
     pub fn finalize(&mut self, now: Instant) -> Result<(), HandshakeError> {
         self.advance(now);
         if self.config.own_handshake.is_some() {
-            self.pending_own_handshake()?.stage = Stage::Ready;
+            self.pending_own_handshake()?.progress.stage = Stage::Ready;
             self.become_ready(None);
             return Ok(());
         }
@@ -293,7 +248,7 @@ impl Connection {
     pub fn reject(&mut self, now: Instant, code: u8, reason: &str) -> Result<(), HandshakeError> {
         self.advance(now);
         if self.config.own_handshake.is_some() {
-            self.pending_own_handshake()?.stage = Stage::Over;
+            self.pending_own_handshake()?.progress.stage = Stage::Over;
             self.turn_away(CloseReason::HandshakeRejected { by: Party::Local, code });
             return Ok(());
         }
@@ -340,8 +295,8 @@ impl Connection {
             _ => None,
         };
         if let Some(handshake) = &mut self.handshake {
-            handshake.stream = opened;
-            handshake.begun = true;
+            handshake.progress.stream = opened;
+            handshake.progress.begun = true;
         }
     }
 
@@ -428,7 +383,7 @@ impl Connection {
     /// Returns the handshake in a protocol of the application if its verdict is still open.
     fn pending_own_handshake(&mut self) -> Result<&mut ApplicationHandshake, HandshakeError> {
         let handshake = self.open_handshake()?;
-        if handshake.stage == Stage::Pending { Ok(handshake) } else { Err(CommandError::Over.into()) }
+        if handshake.progress.stage == Stage::Pending { Ok(handshake) } else { Err(CommandError::Over.into()) }
     }
 
     fn open_handshake(&mut self) -> Result<&mut ApplicationHandshake, HandshakeError> {

@@ -39,6 +39,7 @@ pub use event::Event;
 pub use records::{Framed, Opened, RecordOpener, RecordSealer};
 pub use stats::{MAX_COUNTED_PROTOCOLS, ProtocolStats, Stats};
 pub use stream::Stream;
+pub use streams::MAX_ANSWER_DELAY;
 
 pub use crate::yamux::{Priority, StreamId};
 use crate::{
@@ -70,12 +71,6 @@ pub const TRANSMIT_BUFFER: usize = 4 * (16 * 1024 + 12 + 18);
 /// Most bytes that one [`Connection::handle_recv`] takes, and most that are queued until admission. Stops an
 /// authenticated peer that is not admitted yet from filling memory.
 pub const MAX_RECV: usize = 128 * 1024;
-/// How long the answer to an inbound stream's proposal waits for the application to write, so that both are sent
-/// together.
-///
-/// It waits only if the dialer sent data with its proposal, and only until the application has read everything. From
-/// then on the dialer may be holding back the rest, or the end of its stream, until it has the answer.
-pub const MAX_ANSWER_DELAY: Duration = Duration::from_millis(5);
 
 /// One secure, multiplexed connection, driven by its owner.
 ///
@@ -495,7 +490,7 @@ impl Connection {
             events: &mut self.events,
             counters: &mut self.counters,
             served: &self.served,
-            handshake: self.handshake.as_deref_mut(),
+            handshake: self.handshake.as_deref_mut().map(|handshake| &mut handshake.progress),
             role: self.role,
             now: self.now,
             negotiation_timeout: self.config.negotiation_timeout,

@@ -5,7 +5,12 @@ use alloc::vec::Vec;
 use crate::{
     ProtocolId, ProtocolSet, Role,
     multistream::{self, Dialer, InvalidProposals, Listener, Progress},
+    protocol::{identify, ping},
 };
+
+/// Protocols that both ends can use before the handshake is done. Without them, neither end could tell a dead
+/// connection from a slow one, or learn what the other runs.
+pub(super) const BASIC: [ProtocolId; 3] = [ping::PROTOCOL, identify::PROTOCOL, identify::PUSH_PROTOCOL];
 
 /// Enough for a header and the longest proposal or reply.
 const STEP: usize = 320;

@@ -3,6 +3,7 @@
 mod deadlines;
 mod entry;
 mod expiry;
+mod handshake_progress;
 mod internal;
 mod retiring;
 mod unfinished;
@@ -16,12 +17,12 @@ use core::time::Duration;
 
 use deadlines::Deadlines;
 pub(super) use entry::{Entry, EntryState};
+pub(super) use handshake_progress::{HandshakeProgress, Stage};
 pub(super) use retiring::{CHECKS as RETIRE_CHECKS, Retiring};
 
 use super::{
-    Event, MAX_ANSWER_DELAY, RefuseReason, codes,
+    Event, RefuseReason, codes,
     event::{Events, Wake},
-    handshake::ApplicationHandshake,
     negotiation::Negotiation,
     stats::{Counters, ProtocolCounters, ProtocolStats},
 };
@@ -31,6 +32,13 @@ use crate::{
     time::earlier,
     yamux::{self, Session, StreamId, Violation},
 };
+
+/// How long the answer to an inbound stream's proposal waits for the application to write, so that both are sent
+/// together.
+///
+/// It waits only if the dialer sent data with its proposal, and only until the application has read everything. From
+/// then on the dialer may be holding back the rest, or the end of its stream, until it has the answer.
+pub const MAX_ANSWER_DELAY: Duration = Duration::from_millis(5);
 
 /// The session, its streams, and the state of each as the application sees it.
 pub(super) struct Streams {
@@ -71,7 +79,7 @@ pub(super) struct Surroundings<'c> {
     pub(super) events: &'c mut Events,
     pub(super) counters: &'c mut Counters,
     pub(super) served: &'c ProtocolSet,
-    pub(super) handshake: Option<&'c mut ApplicationHandshake>,
+    pub(super) handshake: Option<&'c mut HandshakeProgress>,
     pub(super) role: Role,
     pub(super) now: Instant,
     pub(super) negotiation_timeout: Duration,
@@ -115,7 +123,7 @@ impl Streams {
         Some((&mut self.session, entry))
     }
 
-    /// The agreed protocol of a stream that the application holds.
+    /// The embedder's tag of a stream, or 0 if the stream does not exist.
     pub(super) fn tag(&self, id: StreamId) -> u64 {
         self.entries.get(&id).map_or(0, |entry| entry.tag)
     }
@@ -125,6 +133,7 @@ impl Streams {
         self.entries.values().any(|entry| !entry.internal)
     }
 
+    /// The agreed protocol of a stream that the application holds.
     pub(super) fn protocol(&self, id: StreamId) -> Option<&ProtocolId> {
         match self.entries.get(&id).filter(|entry| entry.is_held()).map(|entry| &entry.state) {
             Some(EntryState::Agreed(protocol)) => Some(protocol),
@@ -210,7 +219,9 @@ impl Streams {
                 continue;
             }
             let negotiation = match &around.handshake {
-                Some(handshake) if !handshake.is_ready() => Negotiation::of_early_stream(around.served.clone()),
+                Some(handshake) if handshake.stage != Stage::Ready => {
+                    Negotiation::of_early_stream(around.served.clone())
+                }
                 _ => Negotiation::of_inbound_stream(around.served.clone()),
             };
             let entry = Entry::new(negotiation, around.negotiation_deadline(), true);

@@ -1,7 +1,8 @@
 //! What is wrong with the limits of a node.
 
-use alloc::vec::Vec;
-use core::{fmt, time::Duration};
+use core::time::Duration;
+
+use crate::validation::Checker;
 
 /// A limit that cannot work.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -24,8 +25,9 @@ pub enum InvalidValue {
 }
 
 /// Everything that is wrong with a set of limits.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct InvalidValues(Vec<InvalidValue>);
+#[derive(Clone, PartialEq, Eq, Debug, Default, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidValues(Checker<InvalidValue>);
 
 impl InvalidValues {
     /// The errors, at least one.
@@ -42,32 +44,16 @@ impl InvalidValues {
     }
 
     pub(super) fn refuse(&mut self, wrong: bool, error: InvalidValue) {
-        if wrong {
-            self.0.push(error);
-        }
+        self.0.require(!wrong, error);
     }
 
     pub(super) fn merge(&mut self, part: Result<(), Self>) {
         if let Err(errors) = part {
-            self.0.extend(errors.0);
+            self.0.include(errors.iter().cloned());
         }
     }
 
     pub(super) fn into_result(self) -> Result<(), Self> {
-        if self.0.is_empty() { Ok(()) } else { Err(self) }
+        self.0.finish(Self)
     }
 }
-
-impl fmt::Display for InvalidValues {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (i, error) in self.0.iter().enumerate() {
-            if i > 0 {
-                f.write_str("; ")?;
-            }
-            error.fmt(f)?;
-        }
-        Ok(())
-    }
-}
-
-impl core::error::Error for InvalidValues {}

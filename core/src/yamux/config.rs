@@ -1,10 +1,9 @@
 //! The limits of a session.
 
-use alloc::vec::Vec;
-use core::{fmt, time::Duration};
+use core::time::Duration;
 
 use super::MemoryPool;
-use crate::buf::BLOCK_LEN;
+use crate::{buf::BLOCK_LEN, validation::Checker};
 
 /// Credit that every stream starts with in each direction, in bytes (yamux spec, flow control).
 ///
@@ -60,8 +59,8 @@ pub struct Config {
     /// connection with such streams. A lower value frees their places sooner, but cuts off data that a slow
     /// application at the other end has not read yet. Default: 8 s.
     pub linger_timeout: Duration,
-    /// When to ping the remote. With `None`, a silent remote is not detected and windows do not grow. Default: every
-    /// 15 s, with a timeout of 20 s.
+    /// When to ping the remote. With `None`, a silent remote is not detected and windows do not grow.
+    /// Default: [`KeepAlive::default`].
     pub keep_alive: Option<KeepAlive>,
     /// Maximum number of drained blocks of 16 KiB that the session keeps for reuse, besides one block of 256 bytes.
     /// Bounds what a session holds after it was busy. They are freed at the next keep-alive tick at which no stream
@@ -73,8 +72,8 @@ pub struct Config {
     /// grow by no more than the rest. Default: 128 MiB.
     pub memory_budget: usize,
     /// Receive memory that the sessions of a node share: it lends to growing windows and caps unread data. Sessions
-    /// whose configs are clones of one config share its pool. Default: a new pool with the default
-    /// [`MemoryLimits`](super::MemoryLimits).
+    /// whose configs are clones of one config share its pool. Each default config has a new pool, with the default
+    /// [`MemoryLimits`](super::MemoryLimits). Default: [`MemoryPool::default`].
     pub memory: MemoryPool,
 }
 
@@ -119,40 +118,33 @@ impl Default for Config {
 impl Config {
     /// Checks the limits against each other and reports every error.
     pub fn validate(&self) -> Result<(), ConfigErrors> {
-        let keep_alive_is_zero = self.keep_alive.is_some_and(|k| k.interval.is_zero() || k.timeout.is_zero());
-        let zero = [
-            ("max_streams", self.max_streams == 0),
-            ("accept_backlog", self.accept_backlog == 0),
-            ("ack_backlog", self.ack_backlog == 0),
-            ("send_quota", self.send_quota == 0),
-            ("max_frame_body", self.max_frame_body == 0),
-            ("max_pending_pongs", self.max_pending_pongs == 0),
-            ("max_pending_resets", self.max_pending_resets == 0),
-            ("max_unaccepted_resets", self.max_unaccepted_resets == 0),
-            ("max_empty_frames", self.max_empty_frames == 0),
-            ("linger_timeout", self.linger_timeout.is_zero()),
-            ("keep_alive", keep_alive_is_zero),
+        let limits = [
+            ("max_streams", self.max_streams),
+            ("accept_backlog", self.accept_backlog),
+            ("ack_backlog", self.ack_backlog),
+            ("send_quota", self.send_quota),
+            ("max_frame_body", self.max_frame_body),
+            ("max_pending_pongs", self.max_pending_pongs),
+            ("max_pending_resets", self.max_pending_resets),
         ];
-        let mut errors: Vec<ConfigError> =
-            zero.iter().filter(|(_, is_zero)| *is_zero).map(|(name, _)| ConfigError::Zero(name)).collect();
-        if self.max_frame_body > MAX_FRAME_BODY {
-            errors.push(ConfigError::FrameBodyTooLong);
+        let flood_limits =
+            [("max_unaccepted_resets", self.max_unaccepted_resets), ("max_empty_frames", self.max_empty_frames)];
+        let keep_alive = self.keep_alive.map_or(Duration::MAX, |pings| pings.interval.min(pings.timeout));
+        let mut check = Checker::default();
+        check.nonzero(limits, ConfigError::Zero);
+        check.nonzero(flood_limits, ConfigError::Zero);
+        check.nonzero([("linger_timeout", self.linger_timeout), ("keep_alive", keep_alive)], ConfigError::Zero);
+        check.require(self.max_frame_body <= MAX_FRAME_BODY, ConfigError::FrameBodyTooLong);
+        check.require(self.max_window >= INITIAL_WINDOW, ConfigError::WindowTooSmall);
+        let initial_windows_fit = self.guaranteed() <= self.memory_budget;
+        check.require(initial_windows_fit, ConfigError::OverBudget);
+        if initial_windows_fit {
+            check.require(window_extra(self.max_window) <= self.max_tuned_extra(), ConfigError::WindowOverBudget);
         }
-        if self.max_window < INITIAL_WINDOW {
-            errors.push(ConfigError::WindowTooSmall);
-        }
-        if self.guaranteed() > self.memory_budget {
-            errors.push(ConfigError::OverBudget);
-        } else if window_extra(self.max_window) > self.max_tuned_extra() {
-            errors.push(ConfigError::WindowOverBudget);
-        }
-        if self.memory.limits().hard_cap < MIN_HARD_CAP {
-            errors.push(ConfigError::HardCapTooSmall);
-        }
-        if self.memory.limits().window_loans > self.memory.limits().hard_cap {
-            errors.push(ConfigError::LoansOverCap);
-        }
-        if errors.is_empty() { Ok(()) } else { Err(ConfigErrors(errors)) }
+        let pool = self.memory.limits();
+        check.require(pool.hard_cap >= MIN_HARD_CAP, ConfigError::HardCapTooSmall);
+        check.require(pool.window_loans <= pool.hard_cap, ConfigError::LoansOverCap);
+        check.finish(ConfigErrors)
     }
 
     /// Bytes by which the windows of all streams together can grow.
@@ -171,8 +163,9 @@ fn window_extra(window: u32) -> usize {
 }
 
 /// All errors of a [`Config`].
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ConfigErrors(Vec<ConfigError>);
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct ConfigErrors(Checker<ConfigError>);
 
 impl ConfigErrors {
     /// Iterates over the errors, of which there is at least one.
@@ -180,18 +173,6 @@ impl ConfigErrors {
         self.0.iter()
     }
 }
-
-impl fmt::Display for ConfigErrors {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (i, error) in self.0.iter().enumerate() {
-            f.write_str(if i == 0 { "" } else { "; " })?;
-            error.fmt(f)?;
-        }
-        Ok(())
-    }
-}
-
-impl core::error::Error for ConfigErrors {}
 
 /// An error of a [`Config`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::INITIAL_WINDOW;
+use super::{INITIAL_WINDOW, Violation};
 use crate::Instant;
 
 /// What we may send.
@@ -20,16 +20,14 @@ impl SendWindow {
         self.0
     }
 
-    /// Adds a delta from the remote; false, and no change, if the sum does not fit in 32 bits.
-    #[must_use]
-    pub(super) fn grant(&mut self, delta: u32) -> bool {
-        match self.0.checked_add(delta) {
-            Some(sum) => {
-                self.0 = sum;
-                true
-            }
-            None => false,
+    /// Applies a window update. Credit beyond 32 bits is a violation and changes nothing.
+    ///
+    /// After our FIN, credit has no use, so even an overflow is ignored.
+    pub(super) fn grant(&mut self, delta: u32, fin_sent: bool) -> Result<(), Violation> {
+        if !fin_sent {
+            self.0 = self.0.checked_add(delta).ok_or(Violation::WindowOverflow)?;
         }
+        Ok(())
     }
 
     pub(super) fn spend(&mut self, body: u32) {

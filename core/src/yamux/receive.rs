@@ -172,10 +172,7 @@ impl Session {
         let Some(stream) = self.live_stream(id) else { return self.flood.empty_frame(&self.config) };
         #[cfg(septa_mutant = "fin-behind-window")]
         let delta = if stream.send_half == SendHalf::Finishing { 0 } else { delta };
-        // After our FIN, credit has no use, so even an overflow does no harm.
-        if stream.send_half != SendHalf::Finished && !stream.send_window.grant(delta) {
-            return Err(Violation::WindowOverflow);
-        }
+        stream.send_window.grant(delta, stream.send_half == SendHalf::Finished)?;
         self.note_progress(id, flags, 0)?;
         self.acknowledge(id);
         if flags.has(Flags::FIN) {

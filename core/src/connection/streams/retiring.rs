@@ -1,7 +1,7 @@
 //! Retiring a connection that another one has replaced: it closes once its streams have ended or become idle.
 
 use super::{EntryState, Streams};
-use crate::connection::handshake::BASIC;
+use crate::connection::negotiation::BASIC;
 
 /// Number of checks per [`retire_timeout`](crate::connection::Config::retire_timeout). An idle stream is therefore
 /// detected at most a quarter of the timeout late.
