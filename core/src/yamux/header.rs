@@ -8,10 +8,10 @@ pub const HEADER_LEN: usize = 12;
 /// What a frame is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Kind {
-    Data,
-    WindowUpdate,
-    Ping,
-    GoAway,
+    Data = 0,
+    WindowUpdate = 1,
+    Ping = 2,
+    GoAway = 3,
 }
 
 /// The flag bits of a frame. Unknown bits are carried by nobody: ignored when read, never written.
@@ -27,6 +27,11 @@ impl Flags {
 
     pub(super) fn has(self, other: Self) -> bool {
         self.0 & other.0 != 0
+    }
+
+    #[cfg(test)]
+    pub(super) fn bits(self) -> u16 {
+        self.0
     }
 
     #[cfg(test)]
@@ -71,16 +76,10 @@ impl Header {
     }
 
     pub(super) fn encode(self) -> [u8; HEADER_LEN] {
-        let kind = match self.kind {
-            Kind::Data => 0,
-            Kind::WindowUpdate => 1,
-            Kind::Ping => 2,
-            Kind::GoAway => 3,
-        };
         let [f0, f1] = self.flags.0.to_be_bytes();
         let [s0, s1, s2, s3] = self.stream.to_be_bytes();
         let [l0, l1, l2, l3] = self.length.to_be_bytes();
-        [0, kind, f0, f1, s0, s1, s2, s3, l0, l1, l2, l3]
+        [0, self.kind as u8, f0, f1, s0, s1, s2, s3, l0, l1, l2, l3]
     }
 
     pub(super) fn decode(bytes: [u8; HEADER_LEN]) -> Result<Self, Violation> {

@@ -113,7 +113,7 @@ fn a_peer_that_never_closes_its_side_is_left_after_the_linger() {
     let mut peer = RawPeer::new(Role::Dialer, serving(&[]));
     peer.upgrade();
     peer.connection.close(peer.now, 0);
-    assert_eq!(peer.receive(), [0, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
+    assert_eq!(peer.receive(), header(GO_AWAY, NONE, 0, 0));
     assert!(peer.connection.wants_shutdown());
     // It goes on talking; all of it is discarded.
     peer.send(&[0xff; 100]);
@@ -199,7 +199,7 @@ fn an_end_of_stream_inside_a_record_or_frame_is_a_truncation() {
     // Between two frames: how go-libp2p says goodbye.
     let mut peer = RawPeer::new(Role::Listener, serving(&[]));
     peer.upgrade();
-    peer.send(&[0, 2, 0, 1, 0, 0, 0, 0, 0, 0, 0, 7]);
+    peer.send(&header(PING, SYN, 0, 7));
     peer.connection.handle_recv_eof(peer.now);
     assert_eq!(peer.connection.close_reason(), Some(&CloseReason::Eof));
 }

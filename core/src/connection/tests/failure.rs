@@ -6,15 +6,6 @@ use crate::{
     testing::RawPeer,
 };
 
-const SYN: u8 = 1;
-const FIN: u8 = 4;
-
-fn data(flags: u8, id: u8, body: &[u8]) -> Vec<u8> {
-    let mut frame = alloc::vec![0, 0, 0, flags, 0, 0, 0, id, 0, 0, 0, u8::try_from(body.len()).unwrap()];
-    frame.extend(body);
-    frame
-}
-
 /// multistream-select's header and [`ECHO`], as a proposal or an answer, with `body` after it.
 fn echo(body: &[u8]) -> Vec<u8> {
     [b"\x13/multistream/1.0.0\n\x0d/test/echo/1\n", body].concat()

@@ -13,10 +13,6 @@ use crate::{
     testing::RawPeer,
 };
 
-const SYN: u16 = 1;
-const FIN: u16 = 4;
-const RST: u16 = 8;
-
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The stream of the handshake: the first that the dialer opens.
@@ -71,20 +67,8 @@ fn refused_stream(reason: RefuseReason) -> CloseReason {
 
 // ---- a peer that says what it likes ----
 
-fn frame(kind: u8, flags: u16, id: u32, len: u32) -> Vec<u8> {
-    [&[0, kind][..], &flags.to_be_bytes(), &id.to_be_bytes(), &len.to_be_bytes()].concat()
-}
-
-fn data(flags: u16, id: u32, body: &[u8]) -> Vec<u8> {
-    [frame(0, flags, id, u32::try_from(body.len()).unwrap()), body.to_vec()].concat()
-}
-
 fn reset(id: u32, code: u32) -> Vec<u8> {
-    frame(1, RST, id, code)
-}
-
-fn go_away(code: u32) -> Vec<u8> {
-    frame(3, 0, 0, code)
+    frame(WINDOW_UPDATE, RST, id, code)
 }
 
 fn text(text: &str) -> Vec<u8> {
@@ -627,7 +611,7 @@ fn what_follows_the_handshake_costs_its_stream_and_not_the_connection() {
 fn a_peer_that_does_not_end_the_stream_afterwards_holds_it_only_for_a_while() {
     let mut peer = raw_dialer_saying(&FINALIZE);
     peer.connection.finalize(peer.now).unwrap();
-    assert!(contains(&peer.receive(), &frame(0, FIN, STREAM, 0)) || !peer.connection.is_idle());
+    assert!(contains(&peer.receive(), &frame(DATA, FIN, STREAM, 0)) || !peer.connection.is_idle());
     let deadline = peer.connection.poll_timeout().unwrap();
     assert_eq!(deadline, peer.now.saturating_add(Config::default().negotiation_timeout));
     peer.connection.handle_timeout(deadline);

@@ -5,20 +5,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::{multistream, noise, testing::RawPeer, yamux::Violation};
 
-const GO_AWAY_PROTOCOL_ERROR: [u8; 12] = [0, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1];
-
-fn frame(kind: u8, flags: u8, id: u32, length: u32) -> Vec<u8> {
-    let mut header = alloc::vec![0, kind, 0, flags];
-    header.extend(id.to_be_bytes());
-    header.extend(length.to_be_bytes());
-    header
-}
-
-const DATA: u8 = 0;
-const WINDOW_UPDATE: u8 = 1;
-const PING: u8 = 2;
-const SYN: u8 = 1;
-const RST: u8 = 8;
+const GO_AWAY_PROTOCOL_ERROR: [u8; 12] = header(GO_AWAY, NONE, 0, 1);
 
 /// A listener that is open towards a peer that can say anything.
 fn hostile_peer() -> RawPeer {
@@ -134,9 +121,7 @@ fn refusals_of_what_was_not_proposed_yet_cost_the_stream_and_no_more() {
     peer.receive();
     let mut answer = b"\x13/multistream/1.0.0\n".to_vec();
     answer.extend(b"\x03na\n".repeat(1000));
-    let mut data = frame(DATA, 2, id.get(), u32::try_from(answer.len()).unwrap());
-    data.extend(&answer);
-    peer.send(&data);
+    peer.send(&data(ACK, id.get(), &answer));
     let events: Vec<Event> = core::iter::from_fn(|| peer.connection.poll_event()).collect();
     let reason = RefuseReason::Protocol(multistream::Error::ReplyTooEarly);
     assert!(events.contains(&Event::Refused { id, reason }), "{events:?}");
@@ -148,9 +133,7 @@ fn endless_proposals_cost_the_stream_and_no_more() {
     let mut peer = hostile_peer();
     let mut proposals = b"\x13/multistream/1.0.0\n".to_vec();
     proposals.extend(b"\x05/bad\n".repeat(1000));
-    let mut data = frame(DATA, SYN, 1, u32::try_from(proposals.len()).unwrap());
-    data.extend(&proposals);
-    peer.send(&data);
+    peer.send(&data(SYN, 1, &proposals));
     assert_eq!(peer.connection.stats().streams, 0);
     assert_eq!(peer.connection.stats().streams_refused, 1);
     assert!(peer.connection.is_open());
@@ -252,7 +235,7 @@ proptest! {
     ) {
         let mut peer = hostile_peer();
         for (kind, flags, id, length, body) in frames {
-            let mut bytes = frame(kind, flags, id, length);
+            let mut bytes = frame(kind, flags.into(), id, length);
             if kind == DATA {
                 bytes.extend(alloc::vec![b'x'; body.min(usize::try_from(length).unwrap())]);
             }

@@ -18,6 +18,7 @@ mod upgrade;
 use super::*;
 use crate::ExpectedPeer;
 use crate::testing::{Cuts, End, Pair, PairConfig};
+use crate::yamux::raw::*;
 
 const ECHO: ProtocolId = ProtocolId::from_static("/test/echo/1");
 const OTHER: ProtocolId = ProtocolId::from_static("/test/other/1");
@@ -27,6 +28,10 @@ fn serving(protocols: &[ProtocolId]) -> Config {
     let mut config = Config { protocols: protocols.iter().cloned().collect(), ..Config::default() };
     Arc::make_mut(&mut config.yamux).keep_alive = None;
     config
+}
+
+fn go_away(code: u32) -> Vec<u8> {
+    frame(GO_AWAY, NONE, 0, code)
 }
 
 fn echo_pair() -> PairConfig {

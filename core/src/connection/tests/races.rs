@@ -4,22 +4,8 @@
 use super::*;
 use crate::testing::RawPeer;
 
-const SYN: u8 = 1;
-const FIN: u8 = 4;
-const RST: u8 = 8;
-
-fn window_update(flags: u8, id: u8) -> Vec<u8> {
-    alloc::vec![0, 1, 0, flags, 0, 0, 0, id, 0, 0, 0, 0]
-}
-
-fn data(flags: u8, id: u8, body: &[u8]) -> Vec<u8> {
-    let mut frame = alloc::vec![0, 0, 0, flags, 0, 0, 0, id, 0, 0, 0, u8::try_from(body.len()).unwrap()];
-    frame.extend(body);
-    frame
-}
-
-fn go_away(code: u8) -> Vec<u8> {
-    alloc::vec![0, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, code]
+fn window_update(flags: u16, id: u32) -> Vec<u8> {
+    frame(WINDOW_UPDATE, flags, id, 0)
 }
 
 /// multistream-select's header and the proposal of [`ECHO`], with `body` behind it.
@@ -151,7 +137,7 @@ fn an_id_that_the_application_still_holds_cannot_be_used_again() {
     peer.send(&data(SYN, 1, &proposal(b"impostor")));
     assert_eq!(peer.connection.accept(), None);
     assert_eq!(peer.connection.stream(id(1)).read(&mut [0]), Err(ReadError::Unknown));
-    assert!(peer.receive().ends_with(&[0, 1, 0, RST, 0, 0, 0, 1, 0, 0, 0x10, 0x04]));
+    assert!(peer.receive().ends_with(&header(WINDOW_UPDATE, RST, 1, 0x1004)));
     assert_eq!(peer.connection.stats().streams, 0);
 }
 
@@ -186,9 +172,7 @@ fn a_storm_of_resets_is_noticed_even_if_each_comes_in_a_read_of_its_own() {
     for number in 0..=limit {
         assert!(peer.connection.is_open(), "only {number} resets");
         for flags in [SYN, RST] {
-            let mut frame = window_update(flags, 1);
-            frame.splice(4..8, (2 * number + 1).to_be_bytes());
-            peer.send(&frame);
+            peer.send(&window_update(flags, 2 * number + 1));
         }
     }
     let reason = CloseReason::Protocol(ProtocolError::Yamux(yamux::Violation::RapidReset));
@@ -371,7 +355,7 @@ fn an_early_end_is_a_denial_only_within_the_window_and_before_any_frame() {
     assert_eq!(reason(DENIAL_WINDOW, cut), CloseReason::Io);
     // Whoever has said something does not deny us.
     let ping = |peer: &mut RawPeer| {
-        peer.send(&[0, 2, 0, 1, 0, 0, 0, 0, 0, 0, 0, 7]);
+        peer.send(&header(PING, SYN, 0, 7));
         peer.connection.handle_recv_eof(peer.now);
     };
     assert_eq!(reason(Duration::ZERO, ping), CloseReason::Eof);

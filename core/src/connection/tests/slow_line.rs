@@ -28,12 +28,12 @@ fn pass(peer: &mut RawPeer, pings: &mut Vec<Vec<u8>>, seconds: u64, answers: boo
         peer.now = peer.now.saturating_add(Duration::from_secs(1));
         peer.connection.handle_timeout(peer.now);
         let output = peer.receive();
-        let is_ping = |bytes: &&[u8]| bytes.starts_with(&[0, 2, 0, 1, 0, 0, 0, 0]);
+        let is_ping = |bytes: &&[u8]| bytes.starts_with(&header(PING, SYN, 0, 0)[..8]);
         pings.extend(output.windows(12).filter(is_ping).map(<[u8]>::to_vec));
         if answers {
-            pings.drain(..).for_each(|ping| peer.send(&[&[0, 2, 0, 2, 0, 0, 0, 0], &ping[8..]].concat()));
+            pings.drain(..).for_each(|ping| peer.send(&[&header(PING, ACK, 0, 0)[..8], &ping[8..]].concat()));
         }
-        peer.send(&[0, 1, 0, 0, 0, 0, 0, 99, 0, 0, 0, 1]);
+        peer.send(&header(WINDOW_UPDATE, NONE, 99, 1));
         told.extend(core::iter::from_fn(|| peer.connection.poll_event()));
     }
     told
@@ -48,14 +48,11 @@ fn an_answer_that_comes_late_because_the_question_did_is_in_time() {
     let (mut peer, id) = proposing_over_a_full_transport();
     let mut pings = Vec::new();
     assert_eq!(pass(&mut peer, &mut pings, 40, false), [], "nothing shows that the peer has the question");
-    let mut answer = Vec::new();
     let mut listener = multistream::Listener::new([ECHO].into_iter().collect());
     listener.handle_recv(b"\x13/multistream/1.0.0\n\x0d/test/echo/1\n").unwrap();
     let mut out = [0; 100];
     let length = listener.poll_transmit(&mut out);
-    answer.extend_from_slice(&[0, 0, 0, 2, 0, 0, 0, 1, 0, 0, 0, u8::try_from(length).unwrap()]);
-    answer.extend_from_slice(&out[..length]);
-    peer.send(&answer);
+    peer.send(&data(ACK, 1, &out[..length]));
     assert_eq!(pass(&mut peer, &mut pings, 1, true), [Event::Negotiated { id }]);
 }
 

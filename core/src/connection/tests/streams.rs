@@ -174,9 +174,7 @@ fn a_peer_may_refuse_with_a_reset_that_says_so() {
     peer.upgrade();
     let id = peer.connection.open(peer.now, &[ECHO]).unwrap();
     peer.receive();
-    let mut reset = alloc::vec![0, 1, 0, 8];
-    reset.extend(id.get().to_be_bytes());
-    reset.extend(codes::stream::NEGOTIATION_FAILED.to_be_bytes());
+    let reset = header(WINDOW_UPDATE, RST, id.get(), codes::stream::NEGOTIATION_FAILED);
     peer.send(&reset);
     let events: Vec<Event> = core::iter::from_fn(|| peer.connection.poll_event()).collect();
     assert!(events.contains(&Event::Refused { id, reason: RefuseReason::Unsupported }), "{events:?}");
@@ -214,12 +212,12 @@ fn a_peer_that_never_answers_a_proposal_is_given_up() {
 fn a_peer_that_opens_a_stream_and_never_proposes_loses_it() {
     let mut peer = RawPeer::new(Role::Listener, serving(&[ECHO]));
     peer.upgrade();
-    peer.send(&[0, 1, 0, 1, 0, 0, 0, 1, 0, 0, 0, 0]);
+    peer.send(&header(WINDOW_UPDATE, SYN, 1, 0));
     peer.receive();
     assert_eq!(peer.connection.stats().streams, 1);
     let deadline = peer.connection.poll_timeout().unwrap();
     peer.connection.handle_timeout(deadline);
-    assert_eq!(peer.receive(), [0, 1, 0, 8, 0, 0, 0, 1, 0, 0, 0x10, 0x01]);
+    assert_eq!(peer.receive(), header(WINDOW_UPDATE, RST, 1, 0x1001));
     assert_eq!(peer.connection.stats().streams, 0);
     assert_eq!(peer.connection.accept(), None);
 }

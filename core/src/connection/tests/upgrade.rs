@@ -106,8 +106,8 @@ fn a_peer_without_early_negotiation_gets_multistream_for_the_muxer() {
         peer.upgrade();
         assert!(peer.connection.is_open(), "{role:?}: {:?}", peer.connection.close_reason());
         // A ping proves that Yamux follows directly behind the negotiation.
-        peer.send(&[0, 2, 0, 1, 0, 0, 0, 0, 0, 0, 0, 7]);
-        assert_eq!(peer.receive(), [0, 2, 0, 2, 0, 0, 0, 0, 0, 0, 0, 7]);
+        peer.send(&header(PING, SYN, 0, 7));
+        assert_eq!(peer.receive(), header(PING, ACK, 0, 7));
     }
 }
 
@@ -121,7 +121,7 @@ fn ends_that_disagree_how_the_muxer_was_agreed_say_so() {
     // The connection expects multistream-select, the peer speaks Yamux.
     let mut peer = RawPeer::without_early_muxer(Role::Dialer, serving(&[ECHO]));
     peer.secure();
-    peer.send(&[0, 2, 0, 1, 0, 0, 0, 0, 0, 0, 0, 7]);
+    peer.send(&header(PING, SYN, 0, 7));
     assert_eq!(peer.connection.close_reason(), Some(&CloseReason::Protocol(ProtocolError::MuxerMismatch)));
 }
 

@@ -10,6 +10,7 @@ use crate::{
     testing::{RawPeer, credentials_with},
     varint,
     yamux::INITIAL_WINDOW,
+    yamux::raw,
 };
 
 /// Input: role and limits, then a list of operations: bytes from the peer, calls of the application, and
@@ -264,9 +265,10 @@ fn frame(input: &mut Input<'_>) -> Vec<u8> {
     let len = usize::from(input.byte()) << (shape >> 6 << 2);
     let body: &[u8] = if shape & 3 == 0 { input.bytes(len) } else { &[] };
     let length = if shape & 4 == 0 && shape & 3 == 0 { body.len() } else { len };
-    let length = u32::try_from(length).expect("20 bits").to_be_bytes();
-    let mut frame = vec![u8::from(shape & 0x38 == 0x38), shape & 3, 0, flags, 0, 0, 0, stream & 15];
-    frame.extend(length);
+    let length = u32::try_from(length).expect("20 bits");
+    let mut frame = raw::frame(shape & 3, flags.into(), (stream & 15).into(), length);
+    // Sometimes an unknown version.
+    frame[0] = u8::from(shape & 0x38 == 0x38);
     frame.extend_from_slice(body);
     frame
 }
@@ -283,8 +285,5 @@ fn negotiation_message(input: &mut Input<'_>) -> Vec<u8> {
     if choice & 4 == 0 {
         return body;
     }
-    let length = u8::try_from(body.len()).expect("short");
-    let mut frame = vec![0, 0, 0, choice >> 3 & 1, 0, 0, 0, choice >> 4, 0, 0, 0, length];
-    frame.extend(body);
-    frame
+    raw::data((choice >> 3 & 1).into(), (choice >> 4).into(), &body)
 }

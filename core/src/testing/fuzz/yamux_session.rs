@@ -13,7 +13,7 @@ use crate::{
     Instant, Role,
     yamux::{
         Config, Event, HEADER_LEN, INITIAL_WINDOW, MemoryLimits, MemoryPool, Priority, ReadError, Session, StreamId,
-        Violation, WriteError, recode_header,
+        Violation, WriteError, raw, recode_header,
     },
 };
 
@@ -233,9 +233,7 @@ impl World {
         if shape & 4 == 4 && kind == 0 {
             length = body;
         }
-        let [l0, l1, l2, l3] = length.to_be_bytes();
-        let header = [0, kind, 0, flags, 0, 0, 0, stream, l0, l1, l2, l3];
-        self.wires[LISTENER].extend(header);
+        self.wires[LISTENER].extend(raw::header(kind, flags.into(), stream.into(), length));
         if kind == 0 {
             self.wires[LISTENER].extend(core::iter::repeat_n(flags, body as usize));
         }

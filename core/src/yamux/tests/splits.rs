@@ -88,10 +88,7 @@ proptest! {
         let mut session = listener(quiet());
         session.open().unwrap();
         for (kind, flags, stream, length) in frames {
-            let mut bytes = std::vec![0, kind];
-            bytes.extend_from_slice(&flags.to_be_bytes());
-            bytes.extend_from_slice(&stream.to_be_bytes());
-            bytes.extend_from_slice(&length.to_be_bytes());
+            let mut bytes = crate::yamux::raw::frame(kind, flags, stream, length);
             if kind == 0 {
                 bytes.resize(12 + length.min(300_000) as usize, 0xab);
             }

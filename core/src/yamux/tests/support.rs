@@ -8,6 +8,7 @@ use crate::{
     yamux::{
         Config, Event, ReadError, Session, StreamId, Violation,
         header::{Flags, HEADER_LEN, Header, Kind},
+        raw,
     },
 };
 
@@ -36,13 +37,11 @@ pub(super) fn listener(config: Config) -> Session {
 }
 
 pub(super) fn frame(kind: Kind, flags: Flags, stream: u32, length: u32) -> Vec<u8> {
-    Header { kind, flags, stream, length }.encode().to_vec()
+    raw::frame(kind as u8, flags.bits(), stream, length)
 }
 
 pub(super) fn data(flags: Flags, stream: u32, body: &[u8]) -> Vec<u8> {
-    let mut bytes = frame(Kind::Data, flags, stream, u32::try_from(body.len()).unwrap());
-    bytes.extend_from_slice(body);
-    bytes
+    raw::data(flags.bits(), stream, body)
 }
 
 pub(super) fn update(flags: Flags, stream: u32, delta: u32) -> Vec<u8> {
