@@ -1,5 +1,4 @@
-//! What a [`Connection`](crate::Connection) is told about itself when it is made, and what it and its node tell
-//! each other afterwards.
+//! The parameters of a new [`Connection`](crate::Connection), and its messages to and from its node.
 
 mod mailbox;
 
@@ -8,18 +7,18 @@ pub use mailbox::{Mailbox, SLOTS, Slotted, ToConnection, ToNode};
 
 use crate::{PeerId, Seed};
 
-/// Names a connection of a node. Never used twice.
+/// Identifies a connection within its node. Ids are never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(transparent))]
 pub struct ConnectionId(pub(crate) u64);
 
 impl ConnectionId {
-    /// The id as a number, for event loops that identify sockets by a token.
+    /// Returns the id as a number, for event loops that identify sockets by a token.
     pub fn to_bits(self) -> u64 {
         self.0
     }
 
-    /// The id that [`to_bits`](Self::to_bits) returned. Any other number names no connection.
+    /// Restores an id that [`to_bits`](Self::to_bits) returned. Any other number names no connection.
     pub fn from_bits(bits: u64) -> Self {
         Self(bits)
     }
@@ -31,25 +30,25 @@ impl ConnectionId {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
 pub enum Role {
-    /// The end that asked for the connection.
+    /// The end that initiated the connection.
     Dialer,
     /// The end that accepted it.
     Listener,
 }
 
-/// Whom this end wants to reach. A mismatch closes the connection before anything else is sent.
+/// The peer that this end expects. A mismatch closes the connection before anything else is sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ExpectedPeer {
-    /// Only this peer will do.
+    /// Only this peer is accepted.
     Exactly(PeerId),
     /// Any peer that proves the identity it claims. The usual choice of a listener; a dialer that
     /// chooses it cannot tell an impostor from the peer it wanted.
     Any,
 }
 
-/// Identity of one connection: its role, whom it expects and the seed of its randomness.
+/// The parameters of one connection: its role, the expected peer and the seed of its randomness.
 ///
-/// A TCP connection consumes it today; TLS, QUIC or relayed ones can later.
+/// They are independent of the transport, and would apply to TLS, QUIC or a relay as they do to TCP.
 #[derive(Debug)]
 pub struct Link {
     pub(crate) role: Role,
@@ -59,23 +58,23 @@ pub struct Link {
 }
 
 impl Link {
-    /// The dialing end. Name the peer, or opt out with [`ExpectedPeer::Any`].
+    /// Creates the link of a dialer. Name the peer, or opt out with [`ExpectedPeer::Any`].
     pub fn dialer(expected: ExpectedPeer, seed: Seed) -> Self {
         Self { role: Role::Dialer, expected, seed, id: None }
     }
 
-    /// The accepting end, which learns from the handshake who called.
+    /// Creates the link of a listener, which learns the peer's identity from the handshake.
     pub fn listener(seed: Seed) -> Self {
         Self { role: Role::Listener, expected: ExpectedPeer::Any, seed, id: None }
     }
 
-    /// The connection belongs to a node: that admits its peer, and is told what becomes of it.
+    /// Assigns the connection to a node, which decides on admission and receives its reports.
     pub(crate) fn of_node(mut self, id: ConnectionId) -> Self {
         self.id = Some(id);
         self
     }
 
-    /// Which connection of its node this is; `None` if there is no node.
+    /// Returns the connection's id within its node, or `None` if there is no node.
     pub fn id(&self) -> Option<ConnectionId> {
         self.id
     }

@@ -2,25 +2,28 @@
 
 use crate::{validation::Checker, yamux::Priority};
 
-/// Longest message that may be configured, in bytes. What is longer belongs on a stream of its own: here it
-/// would be in memory as a whole at both ends.
+/// Upper bound of `max_message_len`, in bytes. Both ends hold a whole message in memory, so send longer data on a
+/// stream of its own.
 pub const MAX_MESSAGE_LEN: usize = 64 * 1024 * 1024;
 
-/// When senders have to wait, and until when.
+/// The queue levels at which senders start and stop waiting.
 ///
-/// The level is the number of messages that were not handed out whole, and their bytes with their lengths.
-/// From the high marks on, in either measure, it blocks; at and below the low marks, in both measures, it no
-/// longer does. In between it stays as it was, so that senders are not woken for one message each.
+/// The level counts messages that are not completely transmitted, and their bytes including length prefixes. The queue
+/// blocks when either count reaches its high mark, and unblocks when both are at or below their low marks. The gap
+/// avoids waking senders for every message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Watermarks {
-    /// Messages at which senders begin to wait.
+    /// Number of queued messages at which senders start to wait. A higher value absorbs longer bursts and takes more
+    /// memory. Default: 1000.
     pub high_messages: usize,
-    /// Messages at which they go on; less than `high_messages`.
+    /// Number of queued messages at which senders resume. Must be less than `high_messages`. A higher value wakes
+    /// senders more often. Default: 500.
     pub low_messages: usize,
-    /// Bytes at which senders begin to wait. Stops a peer that does not read from making this end hold more
-    /// than this and one message.
+    /// Number of queued bytes at which senders start to wait. A peer that does not read can make this end hold at most
+    /// this much plus one message. Default: 4 MiB.
     pub high_bytes: usize,
-    /// Bytes at which they go on; less than `high_bytes`.
+    /// Number of queued bytes at which senders resume. Must be less than `high_bytes`. A higher value wakes senders
+    /// more often. Default: 2 MiB.
     pub low_bytes: usize,
 }
 
@@ -42,40 +45,41 @@ impl Watermarks {
     }
 }
 
-/// What becomes of a message for which there is no room.
+/// The policy for sending to a full queue.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub enum WhenFull {
-    /// Its sender waits, or is told so.
+    /// The sender waits, or learns that it would have to.
     #[default]
     Wait,
-    /// It is dropped, and counted.
+    /// The new message is dropped and counted.
     DropNewest,
-    /// The messages that have waited longest and were not begun are dropped, and counted, until there is room.
+    /// The oldest messages whose transmission has not started are dropped and counted, until there is room.
     DropOldest,
 }
 
-/// The limits of a channel: of its [`Outbox`](super::Outbox) for each peer, and of the
-/// [`Inbox`](super::Inbox) of each stream. Check with [`validate`](Self::validate).
+/// The limits of a channel.
+///
+/// They apply to the [`Outbox`](super::Outbox) of each peer and the [`Inbox`](super::Inbox) of each stream. Check them
+/// with [`validate`](Self::validate).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Config {
-    /// Longest message in bytes, at most [`MAX_MESSAGE_LEN`]. A longer one is not sent, and is refused from
-    /// its length alone when a peer sends it: nothing is allocated for it.
+    /// Longest message in bytes, at most [`MAX_MESSAGE_LEN`]. A longer one cannot be sent. If a peer sends one, it is
+    /// refused by its length prefix, before anything is allocated. Default: 1 MiB.
     pub max_message_len: usize,
-    /// When senders have to wait, for each peer.
+    /// The queue levels at which senders wait and resume, per peer. Default: [`Watermarks::default`].
     pub watermarks: Watermarks,
-    /// What becomes of a message for which there is no room.
+    /// The policy for sending to a full queue. Default: [`WhenFull::Wait`].
     pub when_full: WhenFull,
-    /// Senders that may wait for one peer. Stops a peer that does not read from gathering every task that
-    /// would tell it something.
+    /// Maximum number of senders that wait for one peer. Stops a peer that does not read from blocking an unbounded
+    /// number of tasks. Default: 4096.
     pub max_waiting: usize,
-    /// Received messages that may wait for the application, for each stream. Stops a flood of empty
-    /// messages, each of which takes an entry of the queue.
+    /// Maximum number of received messages that wait for the application, per stream. Stops a flood of empty messages,
+    /// each of which takes a queue entry. Default: 1000.
     pub max_received_messages: usize,
-    /// Bytes of received messages that may wait for the application, for each stream. When they are
-    /// reached no more input is taken and the stream's window fills. Stops a peer that sends faster than
-    /// the application reads.
+    /// Maximum number of received bytes that wait for the application, per stream. At the limit, reading stops and the
+    /// stream's window fills. Stops a peer that sends faster than the application reads. Default: 1 MiB.
     pub max_received_bytes: usize,
-    /// The share of the way out that the channel's streams get.
+    /// The share of the outgoing bandwidth that the channel's streams get. Default: [`Priority::Normal`].
     pub priority: Priority,
 }
 
@@ -94,7 +98,7 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Checks every value and reports all that are wrong at once.
+    /// Checks every value and reports all errors at once.
     pub fn validate(&self) -> Result<(), ConfigErrors> {
         let limits = [
             ("max_message_len", self.max_message_len),
@@ -106,20 +110,20 @@ impl Config {
     }
 }
 
-/// A limit that cannot work.
+/// An invalid value in the configuration of a channel or of requests.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// The limit is zero: nothing would ever pass.
+    /// A limit is zero, so no message could pass.
     #[error("{name} must not be zero")]
     Zero {
-        /// The field of the config.
+        /// The name of the field.
         name: &'static str,
     },
     /// See [`MAX_MESSAGE_LEN`].
     #[error("max_message_len must be at most 64 MiB")]
     MessageTooLong,
-    /// Without a distance between the marks each message that leaves would wake a sender.
+    /// The watermarks have no gap, so every transmitted message would wake a sender.
     #[error("{low} must be less than {high}")]
     LowNotBelowHigh {
         /// The field of the low mark.
@@ -129,18 +133,18 @@ pub enum ConfigError {
     },
 }
 
-/// Everything that is wrong with a config.
+/// All errors in the configuration of a channel or of requests.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct ConfigErrors(Checker<ConfigError>);
 
 impl ConfigErrors {
-    /// The errors, at least one.
+    /// Iterates over the errors, of which there is at least one.
     pub fn iter(&self) -> impl Iterator<Item = &ConfigError> {
         self.0.iter()
     }
 
-    /// What the configs of channels and of requests have in common.
+    /// Runs the checks that channels and requests share.
     pub(super) fn check<const N: usize>(
         limits: [(&'static str, usize); N],
         max_message_len: usize,

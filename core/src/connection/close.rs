@@ -35,7 +35,7 @@ impl Connection {
         match self.phase {
             Phase::Open(_) => self.drain(code),
             Phase::Negotiating(_) | Phase::Handshaking(_) | Phase::Secured(_) => {
-                self.say_goodbye(code, CloseReason::Local);
+                self.send_go_away(code, CloseReason::Local);
             }
             Phase::Lingering(_) | Phase::Closed(_) => {}
         }
@@ -107,7 +107,7 @@ impl Connection {
     pub fn deny(&mut self, now: Instant, reason: DenyReason) {
         self.advance(now);
         if let Phase::Secured(_) = self.phase {
-            self.say_goodbye(reason.code(), CloseReason::Denied(reason));
+            self.send_go_away(reason.code(), CloseReason::Denied(reason));
         }
     }
 
@@ -187,7 +187,7 @@ impl Connection {
 
     pub(super) fn broke(&mut self, error: ProtocolError) {
         if matches!(self.phase, Phase::Secured(_) | Phase::Open(_)) {
-            self.say_goodbye(codes::connection::PROTOCOL_ERROR, CloseReason::Protocol(error));
+            self.send_go_away(codes::connection::PROTOCOL_ERROR, CloseReason::Protocol(error));
         }
     }
 
@@ -195,12 +195,12 @@ impl Connection {
         if let Phase::Open(streams) = &self.phase {
             // Without a code, our Reject was not sent in time.
             let code = streams.draining.unwrap_or(codes::connection::GATED);
-            self.say_goodbye(code, CloseReason::DrainTimeout);
+            self.send_go_away(code, CloseReason::DrainTimeout);
         }
     }
 
     /// Sends a GoAway and lingers if Yamux is negotiated and the peer has not closed; closes at once otherwise.
-    pub(super) fn say_goodbye(&mut self, code: u32, reason: CloseReason) {
+    pub(super) fn send_go_away(&mut self, code: u32, reason: CloseReason) {
         let speaks_yamux = match &self.phase {
             Phase::Open(_) => true,
             Phase::Secured(upgrade) => !matches!(upgrade.muxer, Muxer::Negotiating(_)) && !upgrade.ended,
@@ -215,12 +215,12 @@ impl Connection {
     }
 
     /// Records why the connection ends. Only the first reason counts.
-    pub(super) fn give_reason(&mut self, reason: CloseReason) {
+    pub(super) fn record_reason(&mut self, reason: CloseReason) {
         self.reason.get_or_insert_with(|| Box::new(reason));
     }
 
     fn linger(&mut self, reason: CloseReason) {
-        self.give_reason(reason);
+        self.record_reason(reason);
         let mut streams = match mem::replace(&mut self.phase, Phase::Closed(None)) {
             Phase::Open(streams) => Some(streams),
             _ => None,
@@ -241,7 +241,7 @@ impl Connection {
         if self.is_closed() {
             return;
         }
-        self.give_reason(reason);
+        self.record_reason(reason);
         let mut streams = match mem::replace(&mut self.phase, Phase::Closed(None)) {
             Phase::Open(streams) | Phase::Lingering(Some(streams)) => Some(streams),
             _ => None,

@@ -174,7 +174,7 @@ pub enum ConfigError {
         name: &'static str,
     },
     /// The connection itself uses the protocol.
-    #[error("own_handshake.protocol cannot be {protocol}, which has a meaning of its own; choose another name")]
+    #[error("own_handshake.protocol cannot be {protocol}, which is reserved; choose another name")]
     ProtocolTaken {
         /// The protocol.
         protocol: ProtocolId,

@@ -68,7 +68,7 @@ pub enum OpenError {
     /// The application handshake is not done, and at least one protocol needs it. Wait for
     /// [`Event::Ready`](super::Event::Ready) or [`Event::OpenUnblocked`](super::Event::OpenUnblocked), which are
     /// emitted together.
-    #[error("the handshake of the applications is not done yet")]
+    #[error("the application handshake is not done yet")]
     NotReady,
     /// The list of protocols is empty or too long.
     #[error(transparent)]

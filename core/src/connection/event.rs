@@ -5,33 +5,37 @@ use alloc::collections::VecDeque;
 use super::RefuseReason;
 use crate::{PeerId, room, yamux::StreamId};
 
-/// What became possible. Events never carry payload.
+/// Reports that an operation became possible. Events never carry payload.
 ///
-/// **Arming rule**: [`Readable`](Event::Readable) and [`Writable`](Event::Writable) come exactly once
-/// after a call returned `Blocked` and the condition then changed. Readable also comes once at the start
-/// of a stream, when the first data waits. [`Incoming`](Event::Incoming) comes at the start and then
-/// exactly once after [`accept`](super::Connection::accept) returned `None`, and
-/// [`OpenUnblocked`](Event::OpenUnblocked) once after [`open`](super::Connection::open) was blocked or too
-/// early; [`HandshakeReadable`](Event::HandshakeReadable) at the start and then once after
-/// [`handshake_recv`](super::Connection::handshake_recv) returned `None`. An
-/// event that a call has overtaken by returning `Blocked` again is taken back. So the queue is bounded
-/// by the number of streams and no wake-up is lost.
+/// # Arming rule
+///
+/// A call that cannot proceed arms an event, which is emitted exactly once when the condition changes:
+///
+/// * [`Readable`](Event::Readable) and [`Writable`](Event::Writable), after a call returned `Blocked`. `Readable` is
+///   also armed for the first data of a stream.
+/// * [`Incoming`](Event::Incoming), initially and after [`accept`](super::Connection::accept) returned `None`.
+/// * [`OpenUnblocked`](Event::OpenUnblocked), after [`open`](super::Connection::open) was blocked or called too early.
+/// * [`HandshakeReadable`](Event::HandshakeReadable), initially and after
+///   [`handshake_recv`](super::Connection::handshake_recv) returned `None`.
+///
+/// A queued event is withdrawn if its call returns `Blocked` again. The queue is therefore bounded by the number of
+/// streams, and no wake-up is lost.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Event {
-    /// Noise is done: the peer has proved who it is. With manual admission, now is the time for
-    /// [`admit`](super::Connection::admit) or [`deny`](super::Connection::deny).
+    /// Noise has authenticated the peer. With manual admission, call [`admit`](super::Connection::admit) or
+    /// [`deny`](super::Connection::deny) now.
     Secured {
         /// The authenticated peer.
         peer: PeerId,
     },
-    /// Streams are possible. With an application handshake, only those of ping and identify as yet; it
-    /// begins now.
+    /// Streams can be opened. An application handshake starts now; until it is done, only ping and identify can be used
+    /// beside it.
     Open,
     /// [`handshake_recv`](super::Connection::handshake_recv) will return a message.
     HandshakeReadable,
-    /// Both applications have accepted each other: streams of every protocol are possible. Comes at most
-    /// once, and right behind `Open` if the handshake is automatic.
+    /// Both applications have accepted each other, so streams of any protocol can be opened. Emitted at most once;
+    /// directly after `Open` if the handshake is automatic.
     Ready,
     /// [`accept`](super::Connection::accept) will return a stream.
     Incoming,
@@ -40,14 +44,14 @@ pub enum Event {
         /// The stream.
         id: StreamId,
     },
-    /// The peer did not agree on a protocol. The stream is of no use; release it.
+    /// The peer did not agree on a protocol. The stream is unusable; release it.
     Refused {
         /// The stream.
         id: StreamId,
-        /// Why.
+        /// Why it was refused.
         reason: RefuseReason,
     },
-    /// Data, the end of the stream or an error waits.
+    /// A read will return data, the end of the stream or an error.
     Readable {
         /// The stream.
         id: StreamId,
@@ -59,21 +63,21 @@ pub enum Event {
     },
     /// [`open`](super::Connection::open) may succeed again, or fails now for another reason.
     OpenUnblocked,
-    /// The connection is over and the transport can be dropped. Comes exactly once, last.
+    /// The connection has closed and the transport can be dropped. Emitted exactly once, as the last event.
     Closed,
 }
 
 const _: () = assert!(size_of::<Event>() <= 64);
 
-/// Events for which an empty queue keeps room, so that a busy connection does not allocate for each
-/// and an idle one holds next to nothing.
+/// Capacity that an empty queue keeps, so that a busy connection does not allocate for each event and an idle one stays
+/// small.
 const IDLE_CAPACITY: usize = 16;
 
-/// The events that the driver has not taken yet.
+/// The events that the driver has not polled yet.
 ///
-/// Bounded without a limit of its own: events of the connection come once each, `Incoming`,
-/// `OpenUnblocked` and `HandshakeReadable` have a [`Wake`] each, and each stream has at most one event of each kind in here,
-/// which its release removes.
+/// The queue needs no limit of its own. `Incoming`, `OpenUnblocked` and `HandshakeReadable` have a [`Wake`] each, and
+/// the other events of the connection occur once. Each stream has at most one event of each kind here, and releasing
+/// the stream removes them.
 #[derive(Debug, Default)]
 pub(super) struct Events {
     queue: VecDeque<Event>,
@@ -86,12 +90,12 @@ pub(super) struct Events {
 pub(super) enum Wake {
     /// No call is blocked.
     Idle,
-    /// A call returned `Blocked`; the next change of the condition makes an event.
+    /// A call returned `Blocked`; the next change of the condition queues an event.
     Armed,
     /// The event is in the queue.
     Queued,
-    /// The event is in the queue, but a call returned `Blocked` after it was made. If the condition does
-    /// not change again before its turn it is dropped.
+    /// The event is in the queue, but a call returned `Blocked` after it was queued. If the condition does not change
+    /// again before its turn, it is dropped.
     Overtaken,
 }
 
@@ -104,7 +108,7 @@ impl Wake {
         };
     }
 
-    /// The condition changed. True if an event is to be queued.
+    /// Records that the condition changed. Returns true if an event must be queued.
     pub(super) fn wake(&mut self) -> bool {
         let armed = *self == Self::Armed;
         if matches!(self, Self::Armed | Self::Overtaken) {
@@ -113,7 +117,7 @@ impl Wake {
         armed
     }
 
-    /// The event's turn has come. False if it is to be dropped.
+    /// Consumes the event at the front of the queue. Returns false if it is outdated.
     pub(super) fn take(&mut self) -> bool {
         let overtaken = *self == Self::Overtaken;
         *self = if overtaken { Self::Armed } else { Self::Idle };
@@ -137,19 +141,19 @@ impl Events {
     pub(super) fn pop(&mut self) -> Option<Event> {
         let event = self.queue.pop_front()?;
         self.over |= event == Event::Closed;
-        // Behind these a connection may stay idle for long.
-        self.give_back(if let Event::Open | Event::Ready = event { 0 } else { IDLE_CAPACITY });
+        // After these events, a connection may stay idle for a long time.
+        self.shrink(if let Event::Open | Event::Ready = event { 0 } else { IDLE_CAPACITY });
         Some(event)
     }
 
     /// Frees an empty queue that has room for more than `kept` events.
-    fn give_back(&mut self, kept: usize) {
+    fn shrink(&mut self, kept: usize) {
         if self.queue.is_empty() && self.queue.capacity() > kept {
             self.queue = VecDeque::new();
         }
     }
 
-    /// Forgets everything about a stream that the application gave up.
+    /// Removes the events of a stream that the application has released.
     pub(super) fn remove_stream(&mut self, gone: StreamId) {
         self.queue.retain(|event| match event {
             Event::Negotiated { id } | Event::Refused { id, .. } | Event::Readable { id } | Event::Writable { id } => {
@@ -157,7 +161,7 @@ impl Events {
             }
             _ => true,
         });
-        self.give_back(IDLE_CAPACITY);
+        self.shrink(IDLE_CAPACITY);
     }
 
     pub(super) fn memory_used(&self) -> usize {

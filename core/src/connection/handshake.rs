@@ -249,11 +249,11 @@ impl Connection {
         self.advance(now);
         if self.config.own_handshake.is_some() {
             self.pending_own_handshake()?.progress.stage = Stage::Over;
-            self.turn_away(CloseReason::HandshakeRejected { by: Party::Local, code });
+            self.fail_handshake(CloseReason::HandshakeRejected { by: Party::Local, code });
             return Ok(());
         }
         self.pending_handshake()?.reject(code, reason)?;
-        self.give_reason(CloseReason::HandshakeRejected { by: Party::Local, code });
+        self.record_reason(CloseReason::HandshakeRejected { by: Party::Local, code });
         self.timers.stop(Timer::Handshake);
         self.timers.set(Timer::Drain, self.now.saturating_add(self.config.drain_timeout));
         self.drive_handshake();
@@ -291,7 +291,7 @@ impl Connection {
             return;
         }
         let opened = match (self.open_parts(), Negotiation::of_outbound_stream(&[handshake::PROTOCOL])) {
-            (Some((streams, mut around)), Ok(negotiation)) => streams.open_internal(negotiation, &mut around).ok(),
+            (Some((streams, mut cx)), Ok(negotiation)) => streams.open_internal(negotiation, &mut cx).ok(),
             _ => None,
         };
         if let Some(handshake) = &mut self.handshake {
@@ -331,7 +331,7 @@ impl Connection {
             match step {
                 None => return,
                 Some(Step::Ready(id)) => self.become_ready(id),
-                Some(Step::Over(reason)) => return self.turn_away(reason),
+                Some(Step::Over(reason)) => return self.fail_handshake(reason),
             }
         }
     }
@@ -349,17 +349,17 @@ impl Connection {
             self.served = handshake.served();
         }
         self.events.push(Event::Ready);
-        if let Some((streams, mut around)) = self.open_parts() {
-            id.into_iter().for_each(|id| streams.finish_internal(id, &around));
-            streams.release_held(&mut around);
-            streams.wake_open(around.events);
+        if let Some((streams, mut cx)) = self.open_parts() {
+            id.into_iter().for_each(|id| streams.finish_internal(id, &cx));
+            streams.release_held(&mut cx);
+            streams.wake_open(cx.events);
         }
     }
 
     /// Ends the connection because the handshake failed. Queued output, such as the Reject or the reset of the stream,
     /// is sent first.
-    pub(super) fn turn_away(&mut self, reason: CloseReason) {
-        self.give_reason(reason);
+    pub(super) fn fail_handshake(&mut self, reason: CloseReason) {
+        self.record_reason(reason);
         self.drain(codes::connection::GATED);
     }
 

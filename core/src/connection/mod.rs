@@ -57,7 +57,7 @@ use phase::{Clear, Phase, Prepared, Secured};
 use records::Records;
 use reporting::Reporting;
 use stats::Counters;
-use streams::{Streams, Surroundings};
+use streams::{Context, Streams};
 
 /// `/noise`, the only security protocol offered (noise-libp2p).
 pub const NOISE: ProtocolId = ProtocolId::from_static("/noise");
@@ -217,7 +217,7 @@ impl Connection {
             return self.closed(CloseReason::WriteStall);
         }
         if self.timers.expire(Timer::Handshake, now) {
-            self.turn_away(CloseReason::HandshakeTimeout);
+            self.fail_handshake(CloseReason::HandshakeTimeout);
         }
         if self.timers.expire(Timer::Retire, now) {
             self.retire_timed_out();
@@ -228,11 +228,11 @@ impl Connection {
         if self.timers.expire(Timer::Linger, now) {
             return self.closed(CloseReason::Local);
         }
-        if let Some((streams, mut around)) = self.open_parts() {
+        if let Some((streams, mut cx)) = self.open_parts() {
             if streams.session.handle_timeout(now).is_err() {
                 return self.closed(CloseReason::KeepAliveTimeout);
             }
-            streams.expire_negotiations(now, &mut around);
+            streams.expire_negotiations(now, &mut cx);
         }
         self.after_input();
     }
@@ -242,19 +242,19 @@ impl Connection {
     #[must_use]
     #[inline]
     pub fn may_have_event(&self) -> bool {
-        !self.events.is_empty() || self.has_news()
+        !self.events.is_empty() || self.has_session_events()
     }
 
     /// Whether the session has something to report.
-    fn has_news(&self) -> bool {
-        matches!(&self.phase, Phase::Open(streams) if streams.session.has_news())
+    fn has_session_events(&self) -> bool {
+        matches!(&self.phase, Phase::Open(streams) if streams.session.has_events())
     }
 
     /// Returns the next event, if any.
     #[must_use]
     pub fn poll_event(&mut self) -> Option<Event> {
         // The session reports free quota after sending, and free slots after releasing a stream, only here.
-        if self.has_news() {
+        if self.has_session_events() {
             self.after_input();
         }
         loop {
@@ -281,7 +281,7 @@ impl Connection {
             return Err(OpenError::ConnectionLost(reason));
         }
         let (is_open, may_open) = (self.is_open(), self.may_open(protocols));
-        let Some((streams, mut around)) = self.open_parts() else { return Err(OpenError::NotOpen) };
+        let Some((streams, mut cx)) = self.open_parts() else { return Err(OpenError::NotOpen) };
         if !is_open || streams.retiring.is_some() {
             return Err(OpenError::Closing);
         }
@@ -289,7 +289,7 @@ impl Connection {
             streams.opening.arm();
             return Err(OpenError::NotReady);
         }
-        let opened = streams.open(negotiation, &mut around);
+        let opened = streams.open(negotiation, &mut cx);
         if opened == Err(yamux::OpenError::Blocked) {
             streams.opening.arm();
         }
@@ -483,10 +483,10 @@ impl Connection {
     }
 
     /// The streams of an open connection, together with the state that they borrow from it.
-    fn open_parts(&mut self) -> Option<(&mut Streams, Surroundings<'_>)> {
+    fn open_parts(&mut self) -> Option<(&mut Streams, Context<'_>)> {
         let blocked_at = self.last_blocked();
         let Phase::Open(streams) = &mut self.phase else { return None };
-        let around = Surroundings {
+        let cx = Context {
             events: &mut self.events,
             counters: &mut self.counters,
             served: &self.served,
@@ -496,7 +496,7 @@ impl Connection {
             negotiation_timeout: self.config.negotiation_timeout,
             blocked_at,
         };
-        Some((streams, around))
+        Some((streams, cx))
     }
 
     fn reset_stream(&mut self, id: StreamId, code: u32) {

@@ -43,17 +43,17 @@ impl Negotiation {
         Self::Listener(Listener::new(served))
     }
 
-    /// The same, but what is not served waits for [`release`](Self::release).
+    /// Negotiates an inbound stream, and holds proposals outside `served` until [`release`](Self::release).
     pub(super) fn of_early_stream(served: ProtocolSet) -> Self {
         Self::Listener(Listener::holding(served))
     }
 
-    /// A proposal waits for [`release`](Self::release).
+    /// Whether a proposal waits for [`release`](Self::release).
     pub(super) fn is_held(&self) -> bool {
         matches!(self, Self::Listener(listener) if listener.is_held())
     }
 
-    /// From now on, what is not in `served` is refused.
+    /// Stops holding proposals: those outside `served` are refused from now on.
     pub(super) fn release(&mut self, served: ProtocolSet) -> Result<Progress, multistream::Error> {
         match self {
             Self::Listener(listener) => listener.release(served),
@@ -61,7 +61,7 @@ impl Negotiation {
         }
     }
 
-    /// The application may write before the answer.
+    /// Whether the application can write before the answer arrives.
     pub(super) fn is_optimistic(&self) -> bool {
         matches!(self, Self::Dialer(dialer) if dialer.is_optimistic())
     }
@@ -87,7 +87,7 @@ impl Negotiation {
         }
     }
 
-    /// Appends everything there is to send.
+    /// Appends all pending output to `out`.
     pub(super) fn drain_into(&mut self, out: &mut Vec<u8>) {
         let mut step = [0; STEP];
         loop {

@@ -282,7 +282,7 @@ impl Connection {
     /// Turns what the session reports into events, negotiations and, after a GoAway or violation, the end.
     pub(super) fn after_input(&mut self) {
         let ending = match self.open_parts() {
-            Some((streams, mut around)) => streams.handle_session_events(&mut around),
+            Some((streams, mut cx)) => streams.handle_session_events(&mut cx),
             None => None,
         };
         if ending.is_some() || self.handshake.is_some() {

@@ -1,6 +1,6 @@
 //! The record side of a secured connection: Noise transport messages in and out.
 //!
-//! It knows nothing of frames, so it can be used beside the connection: see
+//! It does not depend on frames, so it can run outside the connection: see
 //! [`Connection::detach_records`](super::Connection::detach_records).
 
 use alloc::{boxed::Box, vec::Vec};
@@ -27,7 +27,7 @@ impl Records {
         Self::Attached(Box::new((RecordSealer(sealer), RecordOpener { opener, partial: Vec::new() })))
     }
 
-    /// True if the transport must not end here: a record arrived in part.
+    /// Whether a record is incomplete, so that an end of input would truncate it.
     pub(super) fn is_inside_record(&self) -> bool {
         match self {
             Self::None => false,
@@ -45,28 +45,29 @@ impl Records {
     }
 }
 
-/// Seals what a connection framed, outside of it.
+/// Encrypts the output of a connection without access to the connection.
 #[derive(Debug)]
 pub struct RecordSealer(Sealer);
 
-/// Records in their final layout whose bodies are still plaintext. As long as it lives only a
-/// [`RecordSealer`] can get at the bytes, so that nothing leaves unsealed by mistake.
+/// Records in their final layout whose bodies are still plaintext.
+///
+/// While this value lives, only a [`RecordSealer`] can access the bytes, so plaintext cannot be sent by mistake.
 #[derive(Default)]
 pub struct Framed<'o>(pub(super) &'o mut [u8]);
 
 impl Framed<'_> {
-    /// Bytes that will be sent; 0 means nothing to send.
+    /// Returns the number of bytes to send, which can be 0.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// There is nothing to send.
+    /// Whether there is nothing to send.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }
 
-/// Without the content: that is plaintext.
+/// Omits the content, which is plaintext.
 impl fmt::Debug for Framed<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Framed").field("len", &self.len()).finish()
@@ -74,17 +75,18 @@ impl fmt::Debug for Framed<'_> {
 }
 
 impl RecordSealer {
-    /// Frees what can be made again, for an idle connection; see [`Sealer::rest`].
+    /// Frees state that can be recreated, for an idle connection; see [`Sealer::rest`].
     pub fn rest(&mut self) {
         self.0.rest();
     }
 
-    /// Seals all records of `framed` in place and returns the bytes to send. Calls must be in the order
-    /// in which the connection framed.
+    /// Seals all records of `framed` in place and returns the bytes to send.
+    ///
+    /// Records must be sealed in the order in which the connection framed them.
     ///
     /// # Errors
-    /// [`SealError::NonceExhausted`]: nothing of `framed` may be sent and the transport is to be given
-    /// up as failed. Others do not happen with what a connection framed.
+    /// After [`SealError::NonceExhausted`], send nothing of `framed` and treat the transport as failed. Other errors
+    /// cannot occur for the output of a connection.
     pub fn seal<'o>(&mut self, framed: Framed<'o>) -> Result<&'o [u8], SealError> {
         let mut rest = &mut *framed.0;
         while let Some(len) = record_len(rest) {
@@ -96,25 +98,26 @@ impl RecordSealer {
     }
 }
 
-/// Opens records outside of their connection, and keeps the one that arrived in part: at most 65,537
-/// bytes, which may occupy twice as much, grown as they arrive, freed when it is complete.
+/// Decrypts the input of a connection without access to the connection.
+///
+/// Buffers one incomplete record of at most 65,537 bytes. The buffer grows as they arrive, up to twice that size, and
+/// is freed when the record is complete.
 #[derive(Debug)]
 pub struct RecordOpener {
     opener: Opener,
     partial: Vec<u8>,
 }
 
-/// What a [`RecordOpener`] made of some input, for
-/// [`Connection::handle_opened`](super::Connection::handle_opened).
+/// The output of a [`RecordOpener`], for [`Connection::handle_opened`](super::Connection::handle_opened).
 #[derive(Default)]
 pub struct Opened<'d> {
     /// A record that began in earlier input, opened.
     kept: Vec<u8>,
-    /// Whole records, opened in place, one behind the other.
+    /// Consecutive whole records, opened in place.
     in_place: &'d [u8],
     pub(super) received: usize,
     pub(super) inside_record: bool,
-    /// Boxed: it is long and there is none.
+    /// Boxed because it is large and usually absent.
     pub(super) error: Option<Box<noise::Error>>,
 }
 
@@ -125,7 +128,7 @@ impl Opened<'_> {
     }
 }
 
-/// Without the content: that is plaintext.
+/// Omits the content, which is plaintext.
 impl fmt::Debug for Opened<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Opened")
@@ -137,15 +140,15 @@ impl fmt::Debug for Opened<'_> {
 }
 
 impl RecordOpener {
-    /// Frees what can be made again, for an idle connection; see [`Opener::rest`].
+    /// Frees state that can be recreated, for an idle connection; see [`Opener::rest`].
     pub fn rest(&mut self) {
         self.opener.rest();
     }
 
     /// Opens all whole records of `data` in place.
     ///
-    /// A record that is refused is reported behind those before it, and ends the stream of records: the
-    /// connection closes when it hears of it, and later calls yield the same error.
+    /// An invalid record ends the input. Its error is reported after the preceding records and closes the connection.
+    /// Later calls return the same error.
     pub fn open<'d>(&mut self, data: &'d mut [u8]) -> Opened<'d> {
         let mut opened = Opened { received: data.len(), ..Opened::default() };
         let rest = self.complete_partial(data, &mut opened);
@@ -168,17 +171,17 @@ impl RecordOpener {
         opened
     }
 
-    /// Bytes kept of a record that arrived in part.
+    /// Returns the number of bytes buffered for an incomplete record.
     pub fn partial_len(&self) -> usize {
         self.partial.len()
     }
 
-    /// The same by capacity.
+    /// Returns the capacity of the buffer for an incomplete record, in bytes.
     pub fn memory_used(&self) -> usize {
         self.partial.capacity()
     }
 
-    /// Takes what the kept record still lacks off the front of `data`, and opens it once it is whole.
+    /// Fills the incomplete record from the front of `data`, and opens it once it is whole.
     fn complete_partial<'d>(&mut self, data: &'d mut [u8], opened: &mut Opened<'_>) -> &'d mut [u8] {
         let mut rest = data;
         while !self.partial.is_empty() {
@@ -214,13 +217,13 @@ impl<'o> Iterator for Plaintexts<'o> {
     }
 }
 
-/// The first record of `data`, if all of it is there.
+/// The first record of `data`, if it is complete.
 fn first_record(data: &mut [u8]) -> Option<&mut [u8]> {
     let len = record_len(data)?;
     data.get_mut(..len)
 }
 
-/// Length of the record at the front of `data` with its header, once that is there.
+/// Length of the first record of `data` including its header, if the header is complete.
 fn record_len(data: &[u8]) -> Option<usize> {
     let header = data.first_chunk::<RECORD_HEADER_LEN>()?;
     Some(usize::from(u16::from_be_bytes(*header)).saturating_add(RECORD_HEADER_LEN))

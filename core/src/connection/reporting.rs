@@ -1,4 +1,4 @@
-//! What a connection tells the node that it belongs to, and hears from it.
+//! Messages between a connection and its node.
 
 use alloc::boxed::Box;
 
@@ -8,9 +8,9 @@ use crate::{
     link::{ConnectionMessage, NodeMessage, Query, Report, ToConnection, ToNode},
 };
 
-/// How far a connection that belongs to a node has told of its life. It only moves forwards.
+/// The last state that the connection has reported to its node. It only advances.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-enum Told {
+enum Reported {
     #[default]
     Nothing,
     Secured,
@@ -21,17 +21,17 @@ enum Told {
 
 #[derive(Debug, Default)]
 pub(super) struct Reporting {
-    told: Told,
-    /// A question of the node that is not answered yet.
+    reported: Reported,
+    /// An unanswered query of the node.
     query: Option<Query>,
-    /// Frames that had come when the query did; `None` if the peer cannot be asked for one.
+    /// Frames received before the query; `None` if the peer cannot be pinged.
     frames_before: Option<u64>,
     /// The last probe that was answered.
     probe: u32,
 }
 
 impl Connection {
-    /// Takes a message of the node to which the connection belongs. Without a node it does nothing.
+    /// Handles a message from the connection's node. Does nothing if there is no node.
     pub fn handle_node(&mut self, now: Instant, message: ToConnection) {
         self.advance(now);
         if self.reporting.is_none() {
@@ -48,42 +48,45 @@ impl Connection {
         }
     }
 
-    /// The next message for the node to which the connection belongs. Ask after any call, as for events; none
-    /// follows the one that [is the last](ToNode::is_last).
+    /// Returns the next message for the connection's node.
+    ///
+    /// Poll it after any call, like events. No message follows [the last one](ToNode::is_last).
     #[must_use]
     pub fn poll_node(&mut self) -> Option<ToNode> {
-        let told = self.reporting.as_ref()?.told;
+        let reported = self.reporting.as_ref()?.reported;
         let is_closed = self.is_closed();
-        let (next, message) = match told {
-            Told::Closed => return None,
+        let (next, message) = match reported {
+            Reported::Closed => return None,
             _ if is_closed => {
                 let reason = self.close_reason().cloned()?;
-                (Told::Closed, NodeMessage::Closed { reason, last: Box::new(self.report()) })
+                (Reported::Closed, NodeMessage::Closed { reason, last: Box::new(self.report()) })
             }
-            Told::Nothing => (Told::Secured, NodeMessage::Secured { peer: self.peer()? }),
-            Told::Secured | Told::Opened if self.is_ready() => (Told::Ready, NodeMessage::Opened { is_ready: true }),
-            Told::Secured if matches!(self.phase, Phase::Open(_)) => {
-                (Told::Opened, NodeMessage::Opened { is_ready: false })
+            Reported::Nothing => (Reported::Secured, NodeMessage::Secured { peer: self.peer()? }),
+            Reported::Secured | Reported::Opened if self.is_ready() => {
+                (Reported::Ready, NodeMessage::Opened { is_ready: true })
             }
-            Told::Secured | Told::Opened | Told::Ready => {
+            Reported::Secured if matches!(self.phase, Phase::Open(_)) => {
+                (Reported::Opened, NodeMessage::Opened { is_ready: false })
+            }
+            Reported::Secured | Reported::Opened | Reported::Ready => {
                 self.answer_query()?;
-                (told, NodeMessage::Report(Box::new(self.report())))
+                (reported, NodeMessage::Report(Box::new(self.report())))
             }
         };
-        self.reporting.as_mut()?.told = next;
+        self.reporting.as_mut()?.reported = next;
         Some(ToNode(message))
     }
 
-    /// Whether [`poll_node`](Self::poll_node) has a message. Costs little: a driver asks after every call.
+    /// Whether [`poll_node`](Self::poll_node) has a message. Cheap enough to call after every operation.
     pub fn wants_node(&self) -> bool {
         let Some(reporting) = &self.reporting else { return false };
-        match reporting.told {
-            Told::Closed => false,
+        match reporting.reported {
+            Reported::Closed => false,
             _ if self.is_closed() => self.reason.is_some(),
-            Told::Nothing => self.peer().is_some(),
-            Told::Secured if matches!(self.phase, Phase::Open(_)) => true,
-            Told::Secured | Told::Opened if self.is_ready() => true,
-            Told::Secured | Told::Opened | Told::Ready => self.has_answer(),
+            Reported::Nothing => self.peer().is_some(),
+            Reported::Secured if matches!(self.phase, Phase::Open(_)) => true,
+            Reported::Secured | Reported::Opened if self.is_ready() => true,
+            Reported::Secured | Reported::Opened | Reported::Ready => self.has_answer(),
         }
     }
 
@@ -95,11 +98,11 @@ impl Connection {
         };
         let Some(reporting) = &mut self.reporting else { return };
         reporting.query = Some(query);
-        // Without pings nothing can be said of a peer that is silent, so it counts as heard.
+        // Without pings, silence proves nothing, so the peer counts as alive.
         reporting.frames_before = can_probe.then_some(frames_before);
     }
 
-    /// The query is over, if it can be answered now.
+    /// Completes the query if it can be answered now.
     fn answer_query(&mut self) -> Option<()> {
         if !self.has_answer() {
             return None;

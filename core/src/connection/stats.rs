@@ -1,14 +1,14 @@
-//! What a connection counts.
+//! Counters of a connection.
 
 use alloc::vec::Vec;
 
 use crate::{ProtocolId, yamux};
 
-/// Protocols of which one connection counts the streams. Further ones are in the totals only. Stops whoever uses
-/// ever new protocols from filling memory.
+/// Maximum number of protocols that a connection counts separately. Further ones appear only in the totals. Stops an
+/// endless supply of new protocols from filling memory.
 pub const MAX_COUNTED_PROTOCOLS: usize = 32;
 
-/// Counters of one connection since it was made.
+/// Counters of one connection since it was created.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
@@ -21,34 +21,34 @@ pub struct Stats {
     pub records_received: u64,
     /// Noise records sealed.
     pub records_sent: u64,
-    /// Streams that are live now, of either end.
+    /// Current number of live streams, inbound and outbound.
     pub streams: usize,
     /// Streams that this end opened.
     pub streams_opened: u64,
     /// Streams that the peer opened and on which a protocol was agreed.
     pub streams_accepted: u64,
-    /// Streams of either end on which no protocol was agreed.
+    /// Inbound and outbound streams on which no protocol was agreed.
     pub streams_refused: u64,
     /// Counters of the stream multiplexer; zero until the connection is open.
     pub yamux: yamux::SessionStats,
 }
 
-/// What the streams of one protocol have moved on one connection since it was made.
+/// Traffic of one protocol on one connection, since the connection was created.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct ProtocolStats {
-    /// Which.
+    /// The protocol.
     pub protocol: ProtocolId,
-    /// Streams on which it was agreed, of either end.
+    /// Inbound and outbound streams on which the protocol was agreed.
     pub streams: u64,
     /// Bytes that this end has read.
     pub bytes_received: u64,
-    /// Bytes that this end has written, whether or not they have left.
+    /// Bytes that this end has written, including those still queued.
     pub bytes_sent: u64,
 }
 
-/// What one stream has moved: what its application has read and written.
+/// Bytes that the application has read and written on one stream.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Traffic {
     pub(super) received: u64,
@@ -65,8 +65,8 @@ impl Traffic {
     }
 }
 
-/// What the streams that are over have moved, by protocol, in the order of the first end. Few: a list is the
-/// smallest, and idle connections have it, too.
+/// Traffic of ended streams by protocol, in the order in which each protocol's first stream ended. A list, because
+/// there are few and idle connections keep it, too.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ProtocolCounters(Vec<ProtocolStats>);
 
@@ -93,7 +93,7 @@ impl ProtocolCounters {
     }
 }
 
-/// What a connection counts itself.
+/// The counters that the connection itself keeps.
 #[derive(Debug, Default)]
 pub(super) struct Counters {
     pub(super) bytes_received: u64,
@@ -106,7 +106,7 @@ pub(super) struct Counters {
 }
 
 impl Counters {
-    /// Together with what the session counts, once there is one.
+    /// Combines these counters with those of the session, if there is one.
     pub(super) fn stats(&self, streams: Option<usize>, yamux: Option<yamux::SessionStats>) -> Stats {
         Stats {
             bytes_received: self.bytes_received,

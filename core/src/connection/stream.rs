@@ -164,7 +164,7 @@ impl Stream<'_> {
             Err(yamux::ReadError::Blocked) => {
                 entry.readable.arm();
                 if entry.is_answer_held() {
-                    self.connection.any_streams().into_iter().for_each(|streams| streams.let_answer_leave(self.id));
+                    self.connection.any_streams().into_iter().for_each(|streams| streams.flush_answer(self.id));
                 }
                 Err(ReadError::Blocked)
             }

@@ -75,7 +75,7 @@ pub(super) enum Ending {
 }
 
 /// State of the connection that the streams borrow.
-pub(super) struct Surroundings<'c> {
+pub(super) struct Context<'c> {
     pub(super) events: &'c mut Events,
     pub(super) counters: &'c mut Counters,
     pub(super) served: &'c ProtocolSet,
@@ -87,7 +87,7 @@ pub(super) struct Surroundings<'c> {
     pub(super) blocked_at: Option<Instant>,
 }
 
-impl Surroundings<'_> {
+impl Context<'_> {
     /// Deadline of a negotiation that begins now.
     fn negotiation_deadline(&self) -> Instant {
         self.now.saturating_add(self.negotiation_timeout)
@@ -155,14 +155,14 @@ impl Streams {
     pub(super) fn open(
         &mut self,
         negotiation: Negotiation,
-        around: &mut Surroundings<'_>,
+        cx: &mut Context<'_>,
     ) -> Result<StreamId, yamux::OpenError> {
         let id = self.session.open()?;
-        let mut entry = Entry::new(negotiation, around.negotiation_deadline(), false);
+        let mut entry = Entry::new(negotiation, cx.negotiation_deadline(), false);
         entry.transmit_negotiation(id, &mut self.session);
         self.deadlines.insert(entry.deadline, id);
         self.entries.insert(id, Box::new(entry));
-        around.counters.streams_opened = around.counters.streams_opened.saturating_add(1);
+        cx.counters.streams_opened = cx.counters.streams_opened.saturating_add(1);
         Ok(id)
     }
 
@@ -184,18 +184,18 @@ impl Streams {
 
     /// Handles the session's events after any input. The end of the session comes last, so that data that arrived with
     /// it counts.
-    pub(super) fn handle_session_events(&mut self, around: &mut Surroundings<'_>) -> Option<Ending> {
+    pub(super) fn handle_session_events(&mut self, cx: &mut Context<'_>) -> Option<Ending> {
         let mut go_away = None;
         while let Some(event) = self.session.poll_event() {
             match event {
-                yamux::Event::Incoming => self.accept_all(around),
-                yamux::Event::Readable(id) => self.handle_readable(id, around),
+                yamux::Event::Incoming => self.accept_all(cx),
+                yamux::Event::Readable(id) => self.handle_readable(id, cx),
                 yamux::Event::Writable(id) => {
                     if let Some(entry) = self.entries.get_mut(&id) {
-                        entry.wake_writable(id, around.events);
+                        entry.wake_writable(id, cx.events);
                     }
                 }
-                yamux::Event::OpenUnblocked => self.wake_open(around.events),
+                yamux::Event::OpenUnblocked => self.wake_open(cx.events),
                 yamux::Event::GoAway { code } => go_away = Some(Ending::GoAway(code)),
             }
         }
@@ -210,7 +210,7 @@ impl Streams {
     }
 
     #[inline(never)]
-    fn accept_all(&mut self, around: &mut Surroundings<'_>) {
+    fn accept_all(&mut self, cx: &mut Context<'_>) {
         while let Some(id) = self.session.accept() {
             if self.entries.contains_key(&id) {
                 // The session has dropped the old stream of this id, but the application still holds it. Ids must not
@@ -218,15 +218,13 @@ impl Streams {
                 self.session.reset(id, codes::stream::PROTOCOL_VIOLATION);
                 continue;
             }
-            let negotiation = match &around.handshake {
-                Some(handshake) if handshake.stage != Stage::Ready => {
-                    Negotiation::of_early_stream(around.served.clone())
-                }
-                _ => Negotiation::of_inbound_stream(around.served.clone()),
+            let negotiation = match &cx.handshake {
+                Some(handshake) if handshake.stage != Stage::Ready => Negotiation::of_early_stream(cx.served.clone()),
+                _ => Negotiation::of_inbound_stream(cx.served.clone()),
             };
-            let entry = Entry::new(negotiation, around.negotiation_deadline(), true);
+            let entry = Entry::new(negotiation, cx.negotiation_deadline(), true);
             self.entries.insert(id, Box::new(entry));
-            self.drive_negotiation(id, around);
+            self.drive_negotiation(id, cx);
             // Most are agreed by now, as the proposal came with the stream. Streams that are held get their deadline
             // later.
             if let Some(entry) = self.entries.get(&id).filter(|entry| entry.is_being_negotiated()) {
@@ -235,17 +233,17 @@ impl Streams {
         }
     }
 
-    fn handle_readable(&mut self, id: StreamId, around: &mut Surroundings<'_>) {
+    fn handle_readable(&mut self, id: StreamId, cx: &mut Context<'_>) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         match entry.state {
-            EntryState::Negotiating(_) => self.drive_negotiation(id, around),
-            EntryState::Agreed(_) | EntryState::Refused(_) => entry.wake_readable(id, around.events),
+            EntryState::Negotiating(_) => self.drive_negotiation(id, cx),
+            EntryState::Agreed(_) | EntryState::Refused(_) => entry.wake_readable(id, cx.events),
         }
     }
 
     /// Feeds the negotiation of `id` with received data until it is done or needs more.
     #[inline(never)]
-    fn drive_negotiation(&mut self, id: StreamId, around: &mut Surroundings<'_>) {
+    fn drive_negotiation(&mut self, id: StreamId, cx: &mut Context<'_>) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         match entry.advance_negotiation(id, &mut self.session) {
             // It can wait for longer than a negotiation may take.
@@ -253,12 +251,12 @@ impl Streams {
                 self.deadlines.remove(entry.deadline, id);
             }
             None => {}
-            Some(Ok(protocol)) => self.agree(id, protocol, around),
-            Some(Err(reason)) => self.refuse(id, reason, around),
+            Some(Ok(protocol)) => self.agree(id, protocol, cx),
+            Some(Err(reason)) => self.refuse(id, reason, cx),
         }
     }
 
-    fn agree(&mut self, id: StreamId, protocol: ProtocolId, around: &mut Surroundings<'_>) {
+    fn agree(&mut self, id: StreamId, protocol: ProtocolId, cx: &mut Context<'_>) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         let writing_waited = !entry.is_writable_state();
         let is_handshake = protocol == handshake::PROTOCOL;
@@ -267,27 +265,27 @@ impl Streams {
         if entry.internal {
             return;
         }
-        if let (true, true, Some(handshake)) = (is_handshake, entry.unaccepted, &mut around.handshake) {
-            if handshake.take_stream(around.role, id) {
+        if let (true, true, Some(handshake)) = (is_handshake, entry.unaccepted, &mut cx.handshake) {
+            if handshake.take_stream(cx.role, id) {
                 (entry.unaccepted, entry.internal) = (false, true);
-                around.counters.streams_accepted = around.counters.streams_accepted.saturating_add(1);
+                cx.counters.streams_accepted = cx.counters.streams_accepted.saturating_add(1);
             } else {
-                around.counters.streams_refused = around.counters.streams_refused.saturating_add(1);
+                cx.counters.streams_refused = cx.counters.streams_refused.saturating_add(1);
                 self.reset_internal(id, codes::stream::PROTOCOL_VIOLATION);
             }
             return;
         }
         if entry.unaccepted {
             if has_something_to_read(&mut self.session, id) {
-                entry.deadline = around.answer_deadline();
+                entry.deadline = cx.answer_deadline();
                 self.deadlines.insert(entry.deadline, id);
                 entry.answer_held = true;
                 self.session.cork(id);
             }
             self.incoming.push_back(id);
-            around.counters.streams_accepted = around.counters.streams_accepted.saturating_add(1);
+            cx.counters.streams_accepted = cx.counters.streams_accepted.saturating_add(1);
             if self.accepting.wake() {
-                around.events.push(Event::Incoming);
+                cx.events.push(Event::Incoming);
             }
             return;
         }
@@ -300,19 +298,19 @@ impl Streams {
             self.session.stop(id, code);
         }
         if entry.released {
-            return self.forget(id, around.events);
+            return self.forget(id, cx.events);
         }
-        around.events.push(Event::Negotiated { id });
+        cx.events.push(Event::Negotiated { id });
         if has_something_to_read(&mut self.session, id) {
-            entry.wake_readable(id, around.events);
+            entry.wake_readable(id, cx.events);
         }
         if writing_waited {
-            entry.wake_writable(id, around.events);
+            entry.wake_writable(id, cx.events);
         }
     }
 
-    fn refuse(&mut self, id: StreamId, reason: RefuseReason, around: &mut Surroundings<'_>) {
-        around.counters.streams_refused = around.counters.streams_refused.saturating_add(1);
+    fn refuse(&mut self, id: StreamId, reason: RefuseReason, cx: &mut Context<'_>) {
+        cx.counters.streams_refused = cx.counters.streams_refused.saturating_add(1);
         let Some(entry) = self.entries.get_mut(&id) else { return };
         if entry.unaccepted && reason == RefuseReason::Unsupported {
             // Our `na` is the better answer, and a reset would overtake it.
@@ -324,17 +322,17 @@ impl Streams {
         if entry.unaccepted && matches!(reason, RefuseReason::Reset(_)) {
             self.session.count_unwanted_reset();
         }
-        if let (true, Some(handshake)) = (entry.internal, &mut around.handshake) {
+        if let (true, Some(handshake)) = (entry.internal, &mut cx.handshake) {
             handshake.stream_refused(reason.clone());
         }
         if entry.is_held() {
             entry.finish_when_agreed = false;
             entry.state = EntryState::Refused(reason.clone());
-            around.events.push(Event::Refused { id, reason });
-            entry.wake_readable(id, around.events);
-            entry.wake_writable(id, around.events);
+            cx.events.push(Event::Refused { id, reason });
+            entry.wake_readable(id, cx.events);
+            entry.wake_writable(id, cx.events);
         } else {
-            self.forget(id, around.events);
+            self.forget(id, cx.events);
         }
     }
 
@@ -350,7 +348,7 @@ impl Streams {
 
     /// Sends the answer that was held back: the application waits for more input, and the peer may wait for the
     /// answer.
-    pub(super) fn let_answer_leave(&mut self, id: StreamId) {
+    pub(super) fn flush_answer(&mut self, id: StreamId) {
         self.answered(id);
         self.session.uncork(id);
     }

@@ -16,11 +16,11 @@ use crate::{
     yamux,
 };
 
-/// Plaintext of one record at most: one full frame. Smaller records than Noise allows let the receiver
-/// start opening sooner, and four of them gathered in a write beat a large one.
+/// Longest plaintext of a record: one full frame. Noise allows more, but smaller records let the receiver start
+/// decrypting sooner, and four of them in one write are faster than a large one.
 const MAX_RECORD_BODY: usize = 16 * 1024 + yamux::HEADER_LEN;
-/// No record is begun in less room than this behind another one: a small record at the end of a
-/// buffer costs the overhead and the cipher set-up of a large one.
+/// Minimum room to start a further record. A small record at the end of a buffer has the same overhead and cipher
+/// set-up as a large one.
 const MIN_RECORD_ROOM: usize = 1024 + RECORD_OVERHEAD;
 
 const _: () = assert!(super::TRANSMIT_BUFFER == 4 * (MAX_RECORD_BODY + RECORD_OVERHEAD));
@@ -43,9 +43,9 @@ impl Connection {
             }
     }
 
-    /// Whether the time makes a difference to the next [`poll_transmit`](Self::poll_transmit): false if all it would
-    /// send is data of streams. Then any `now` will do that has been told before, and the owner need not look at its
-    /// clock.
+    /// Whether the next [`poll_transmit`](Self::poll_transmit) needs the current time.
+    ///
+    /// False if it would send only stream data. The caller can then pass any earlier `now` and skip reading its clock.
     #[must_use]
     pub fn transmit_needs_time(&self) -> bool {
         match &self.phase {
@@ -58,12 +58,11 @@ impl Connection {
 
     /// Writes the next bytes for the transport into `out` and returns how many; 0 means nothing to send.
     ///
-    /// Bytes once returned are gone from here: the driver must send all of them, in order, before it
-    /// asks for more. A buffer of [`TRANSMIT_BUFFER`](super::TRANSMIT_BUFFER) bytes holds four full
-    /// records.
+    /// The connection keeps no copy: the driver must send all of them, in order, before it asks for more. A buffer of
+    /// [`TRANSMIT_BUFFER`](super::TRANSMIT_BUFFER) bytes holds four full records.
     ///
     /// # Errors
-    /// `out` is too short, or the record side was detached. Nothing changes.
+    /// `out` is too short, or the record side was detached. The state is unchanged.
     pub fn poll_transmit(&mut self, now: Instant, out: &mut [u8]) -> Result<usize, TransmitError> {
         check_room(out)?;
         if let Records::Detached { .. } = self.records {
@@ -86,13 +85,13 @@ impl Connection {
         Ok(written)
     }
 
-    /// Takes the record side out of an open connection, so that cryptography runs where no lock on the
-    /// connection is held. `None` as long as there is something to send in the clear, if the connection is
-    /// not open, or if it was taken before.
+    /// Detaches the record side, so that cryptography can run without a lock on the connection.
     ///
-    /// From then on output comes from [`poll_frames`](Self::poll_frames) and is sealed by the
-    /// [`RecordSealer`]; input is opened by the [`RecordOpener`] and goes into
-    /// [`handle_opened`](Self::handle_opened). Everything else stays as it is.
+    /// Returns `None` if the connection is not open, still has unencrypted output, or was detached before.
+    ///
+    /// Afterwards, take output from [`poll_frames`](Self::poll_frames) and seal it with the [`RecordSealer`]. Open
+    /// input with the [`RecordOpener`] and pass it to [`handle_opened`](Self::handle_opened). All other calls are
+    /// unaffected.
     pub fn detach_records(&mut self) -> Option<(RecordSealer, RecordOpener)> {
         if !matches!(self.phase, Phase::Open(_)) || !self.clear_output.is_empty() {
             return None;
@@ -107,11 +106,12 @@ impl Connection {
         }
     }
 
-    /// [`poll_transmit`](Self::poll_transmit) after [`detach_records`](Self::detach_records): the records
-    /// are laid out in `out` and must be sealed before they are sent.
+    /// Writes the next records into `out`, to be sealed before they are sent.
+    ///
+    /// Replaces [`poll_transmit`](Self::poll_transmit) after [`detach_records`](Self::detach_records).
     ///
     /// # Errors
-    /// `out` is too short, or the record side was not detached. Nothing changes.
+    /// `out` is too short, or the record side was not detached. The state is unchanged.
     pub fn poll_frames<'o>(&mut self, now: Instant, out: &'o mut [u8]) -> Result<Framed<'o>, TransmitError> {
         check_room(out)?;
         let Records::Detached { .. } = self.records else { return Err(TransmitError::Attached) };
@@ -121,12 +121,11 @@ impl Connection {
         Ok(Framed(out.get_mut(..framed).unwrap_or_default()))
     }
 
-    /// Lays out records one behind the other, with their headers and room for their tags, and returns
-    /// their length. `behind` says that other output stands in front of them.
-    fn frame(&mut self, out: &mut [u8], behind: bool) -> usize {
+    /// Lays out consecutive records with their headers and room for their tags, and returns their length.
+    fn frame(&mut self, out: &mut [u8], follows_output: bool) -> usize {
         let mut used = 0_usize;
         while let Some(room) = out.get_mut(used..) {
-            let is_first = used == 0 && !behind;
+            let is_first = used == 0 && !follows_output;
             if !is_first && (room.len() < MIN_RECORD_ROOM || !self.wants_transmit()) {
                 break;
             }
@@ -167,8 +166,8 @@ impl Connection {
                 len = len.saturating_add(streams.session.poll_transmit(self.now, rest));
             }
             if let Some(code) = streams.draining.filter(|_| streams.is_flushed()) {
-                // All data has left: the GoAway is the last frame, because the peer drops everything at it.
-                self.say_goodbye(code, CloseReason::Local);
+                // The GoAway is sent after all data, because the peer drops every stream when it arrives.
+                self.send_go_away(code, CloseReason::Local);
                 let rest = body.get_mut(len..).unwrap_or_default();
                 len = len.saturating_add(take_front(&mut self.sealed_output, rest));
             }

@@ -1,4 +1,4 @@
-//! What a node and a connection tell each other, in named slots.
+//! Messages between a node and a connection, with one slot for each kind.
 
 use alloc::boxed::Box;
 use core::time::Duration;
@@ -8,26 +8,27 @@ use crate::{
     connection::{CloseReason, DenyReason, Stats},
 };
 
-/// Slots of each direction, and so the most messages that wait in a [`Mailbox`].
+/// Number of slots in a [`Mailbox`], and so the maximum number of messages that it holds.
 pub const SLOTS: usize = 4;
 
-/// The way from a node to one of its connections, or back: a place for one message of each kind.
+/// Carries messages one way between a node and a connection, at most one of each kind.
 ///
-/// A driver keeps two for each connection that belongs to a node. It puts in what [`Connection::poll_node`] and the
-/// node's actions yield, and takes it out for the other side. A message that waits is replaced by a newer one of
-/// its kind, which says all that the older one said. So neither side can flood the other, nothing blocks, and
-/// nothing that matters is lost. An empty one takes a word.
+/// A driver keeps two for each connection of a node. It fills them from [`Connection::poll_node`] and from the node's
+/// actions, and delivers their messages to the other side.
+///
+/// A new message replaces a waiting one of its kind, whose information it includes. Neither side can therefore flood or
+/// block the other, and no information is lost. An empty mailbox takes one word.
 ///
 /// [`Connection::poll_node`]: crate::Connection::poll_node
 #[derive(Debug)]
 pub struct Mailbox<M>(Option<Box<[Option<M>; SLOTS]>>);
 
-// Each connection of a node has two, which are empty nearly always.
+// Each connection of a node has two, which are nearly always empty.
 const _: () = assert!(size_of::<Mailbox<ToNode>>() == size_of::<usize>());
 
-/// A message that has its slot in a [`Mailbox`].
+/// A message that has a slot in a [`Mailbox`].
 pub trait Slotted: sealed::Sealed {
-    /// Which of the [`SLOTS`].
+    /// Returns the index of the slot, less than [`SLOTS`].
     fn slot(&self) -> usize;
 }
 
@@ -44,7 +45,7 @@ impl<M> Default for Mailbox<M> {
 }
 
 impl<M: Slotted> Mailbox<M> {
-    /// Puts a message into its slot, in the place of one that waits there.
+    /// Puts a message into its slot, replacing any that is waiting there.
     pub fn put(&mut self, message: M) {
         let slots = self.0.get_or_insert_with(|| Box::new([const { None }; SLOTS]));
         if let Some(slot) = slots.get_mut(message.slot()) {
@@ -52,7 +53,7 @@ impl<M: Slotted> Mailbox<M> {
         }
     }
 
-    /// Takes the next message, in the order of a connection's life.
+    /// Takes the next message, in the order of a connection's life cycle.
     #[must_use]
     pub fn take(&mut self) -> Option<M> {
         let message = self.0.as_mut()?.iter_mut().find_map(Option::take);
@@ -62,63 +63,63 @@ impl<M: Slotted> Mailbox<M> {
         message
     }
 
-    /// Messages that wait, at most [`SLOTS`].
+    /// Returns the number of waiting messages, at most [`SLOTS`].
     pub fn len(&self) -> usize {
         self.0.iter().flat_map(|slots| slots.iter()).flatten().count()
     }
 
-    /// No message waits.
+    /// Whether no message is waiting.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }
 
-/// From a connection to its node. Opaque: drivers carry it.
+/// An opaque message that the driver carries from a connection to its node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ToNode(pub(crate) NodeMessage);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum NodeMessage {
-    /// The peer has proved who it is and waits for admission.
+    /// The peer is authenticated and waits for admission.
     Secured {
         peer: PeerId,
     },
-    /// Streams are possible; `is_ready` if the application's handshake is done too.
+    /// Streams can be opened; `is_ready` if the application's handshake is done too.
     Opened {
         is_ready: bool,
     },
     Report(Box<Report>),
-    /// Nothing follows.
+    /// The last message.
     Closed {
         reason: CloseReason,
         last: Box<Report>,
     },
 }
 
-/// What a connection says about itself. Cumulative.
+/// The cumulative status of a connection.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Report {
     pub(crate) stats: Stats,
     pub(crate) rtt: Option<Duration>,
-    /// The last probe behind which the peer was heard.
+    /// The last probe after which the peer sent a frame.
     pub(crate) probe: u32,
 }
 
-/// From a node to one of its connections. Opaque: drivers carry it.
+/// An opaque message that the driver carries from a node to one of its connections.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ToConnection(pub(crate) ConnectionMessage);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum ConnectionMessage {
     Admission(Result<(), DenyReason>),
-    /// What inbound streams may negotiate from now on.
+    /// Protocols that inbound streams can negotiate from now on.
     Policy(ProtocolSet),
     Query(Query),
-    /// Close in good order with this code, once no stream is left.
+    /// Close gracefully with this code, once no stream is left.
     Retire {
         code: u32,
     },
-    /// Close in good order with this code.
+    /// Close gracefully with this code.
     Close {
         code: u32,
     },
@@ -129,12 +130,12 @@ pub(crate) enum ConnectionMessage {
 /// A question to a connection, which answers with a [`Report`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Query {
-    /// Is the peer still there? The number goes into the report, which comes when the peer was heard.
+    /// Checks that the peer is alive. A report with this number follows once the peer has sent a frame.
     Probe(u32),
 }
 
 impl ToNode {
-    /// It is the last one of its connection.
+    /// Whether this is the connection's last message.
     pub fn is_last(&self) -> bool {
         matches!(self.0, NodeMessage::Closed { .. })
     }
@@ -152,7 +153,7 @@ impl Slotted for ToNode {
 }
 
 impl ToConnection {
-    /// It is the last one: the node knows that the connection is over.
+    /// Whether this is the last message: the node knows that the connection has closed.
     pub fn is_last(&self) -> bool {
         matches!(self.0, ConnectionMessage::Retired)
     }
@@ -161,7 +162,7 @@ impl ToConnection {
 impl Slotted for ToConnection {
     fn slot(&self) -> usize {
         match self.0 {
-            // Before the peer is let in: streams that it has opened by then are answered as soon as it is.
+            // Precedes admission, which at once answers the streams that the peer has already opened.
             ConnectionMessage::Policy(_) => 0,
             ConnectionMessage::Admission(_) => 1,
             ConnectionMessage::Query(_) => 2,

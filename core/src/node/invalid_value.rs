@@ -1,20 +1,20 @@
-//! What is wrong with the limits of a node.
+//! Errors in the configuration of a node.
 
 use core::time::Duration;
 
 use crate::validation::Checker;
 
-/// A limit that cannot work.
+/// An invalid value in the configuration of a node.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum InvalidValue {
-    /// Zero would refuse everything, or end before it begins.
+    /// A limit or duration is zero, so it would refuse everything or expire at once.
     #[error("{name} must be more than zero")]
     Zero {
-        /// The field.
+        /// The name of the field.
         name: &'static str,
     },
-    /// Two values in the wrong order.
+    /// A value exceeds another that bounds it.
     #[error("{lower} must not be more than {upper}")]
     Order {
         /// The field that must not be the larger one.
@@ -24,13 +24,13 @@ pub enum InvalidValue {
     },
 }
 
-/// Everything that is wrong with a set of limits.
+/// All errors in the configuration of a node, or in a part of it.
 #[derive(Clone, PartialEq, Eq, Debug, Default, thiserror::Error)]
 #[error("{0}")]
 pub struct InvalidValues(Checker<InvalidValue>);
 
 impl InvalidValues {
-    /// The errors, at least one.
+    /// Iterates over the errors, of which there is at least one.
     pub fn iter(&self) -> impl Iterator<Item = &InvalidValue> {
         self.0.iter()
     }

@@ -1,5 +1,7 @@
-//! Helpers for tests, simulations and fuzzers. Behind the feature `testing`, which may add but never
-//! weaken: everything here uses the same code as a release build.
+//! Helpers for tests, simulations and fuzzers.
+//!
+//! Requires the feature `testing`, which only adds items and weakens nothing: the helpers run the same code as a
+//! release build.
 #![allow(clippy::panic, reason = "a test helper reports a broken expectation by panicking")]
 
 #[cfg(feature = "testing")]
@@ -24,12 +26,12 @@ use crate::{
     noise::Credentials,
 };
 
-/// The identity whose private key is 32 times `number`.
+/// Returns the identity whose private key is the byte `number`, repeated 32 times.
 pub fn identity(number: u8) -> Identity {
     Identity::from_ed25519_seed([number; 32])
 }
 
-/// Every provider that is compiled in, [`RustCrypto`] first.
+/// Returns every provider that is compiled in, [`RustCrypto`] first.
 pub fn providers() -> Vec<Arc<dyn Provider>> {
     let rust_crypto: Arc<dyn Provider> = Arc::new(RustCrypto);
     Vec::from([
@@ -39,12 +41,12 @@ pub fn providers() -> Vec<Arc<dyn Provider>> {
     ])
 }
 
-/// Credentials of [`identity`]`(number)` with a static key that depends on `number` only.
+/// Returns credentials of [`identity`]`(number)` with a static key that depends on `number` only.
 pub fn credentials(number: u8) -> Arc<Credentials> {
     credentials_with(number, Arc::new(RustCrypto))
 }
 
-/// [`credentials`] that use this provider: the same keys, whichever it is.
+/// Returns [`credentials`] that use `provider`. The keys do not depend on the provider.
 pub fn credentials_with(number: u8, provider: Arc<dyn Provider>) -> Arc<Credentials> {
     let seed = Seed::from_bytes([number; 32]);
     Arc::new(Credentials::new(&identity(number), provider, seed))

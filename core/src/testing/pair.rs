@@ -33,8 +33,10 @@ impl End {
     }
 }
 
-/// How the transport cuts the byte stream: the room of one
-/// [`poll_transmit`](Connection::poll_transmit), at least [`MIN_TRANSMIT`], and what one read returns.
+/// How the transport splits the byte stream.
+///
+/// Determines the length of each read, and of the buffer for each [`poll_transmit`](Connection::poll_transmit), which
+/// is at least [`MIN_TRANSMIT`].
 #[derive(Debug)]
 pub enum Cuts {
     /// Everything at once.
@@ -43,7 +45,7 @@ pub enum Cuts {
     Every(usize),
     /// Between 1 and `max` bytes at a time, drawn from the seed.
     Random {
-        /// Where the sizes come from.
+        /// The seed of the lengths.
         seed: Seed,
         /// Longest piece in bytes.
         max: usize,
@@ -69,22 +71,22 @@ impl Cutter {
     }
 }
 
-/// What a [`Pair`] is made of.
+/// The configuration of a [`Pair`].
 #[derive(Debug)]
 pub struct PairConfig {
-    /// Limits of the dialing end.
+    /// Limits of the dialer. Default: [`Config::default`].
     pub dialer: Config,
-    /// Limits of the listening end.
+    /// Limits of the listener. Default: [`Config::default`].
     pub listener: Config,
-    /// Travel time of every byte.
+    /// One-way delay of the transport. Default: 0 s.
     pub latency: Duration,
-    /// How the transport cuts.
+    /// How the transport splits the byte stream. Default: [`Cuts::Whole`].
     pub cuts: Cuts,
-    /// Where both ends' randomness comes from.
+    /// The seed of both ends' randomness. Default: a fixed seed.
     pub seed: Seed,
-    /// The ends whose record side works beside the connection, as soon as it can be detached.
+    /// The ends that detach their record side as soon as they can. Default: none.
     pub detached: &'static [End],
-    /// The cryptography of both ends.
+    /// The cryptography provider of both ends. Default: [`RustCrypto`].
     pub provider: Arc<dyn Provider>,
 }
 
@@ -102,12 +104,12 @@ impl Default for PairConfig {
     }
 }
 
-/// One end of a [`Pair`] and what is on its way to it.
+/// One end of a [`Pair`], with the bytes in flight to it.
 #[derive(Debug)]
 pub struct Side {
     /// The connection; call it as an application would.
     pub connection: Connection,
-    /// Events in the order they came, until a test takes them.
+    /// Events that the test has not taken yet, oldest first.
     pub events: VecDeque<Event>,
     inbox: VecDeque<(Instant, Arrival)>,
     shut_down: bool,
@@ -152,7 +154,7 @@ enum Arrival {
 
 /// Two connections, joined by a lossless transport with latency and cuts, in virtual time.
 ///
-/// Every run with the same configuration and the same calls is the same run.
+/// It is deterministic: the same configuration and calls give the same run.
 pub struct Pair {
     /// The dialing end.
     pub dialer: Side,
@@ -166,7 +168,7 @@ pub struct Pair {
 }
 
 impl Pair {
-    /// Two ends that have not said a word yet: identity 1 dials identity 2.
+    /// Creates a pair that has exchanged no bytes yet. Identity 1 dials identity 2.
     pub fn new(config: PairConfig) -> Self {
         let PairConfig { dialer, listener, latency, cuts, mut seed, detached, provider } = config;
         let now = Instant::EPOCH.saturating_add(Duration::from_secs(1));
@@ -182,7 +184,7 @@ impl Pair {
         pair
     }
 
-    /// Joins two connections that were made at `now`.
+    /// Joins two connections that were created at `now`.
     pub fn join(dialer: Connection, listener: Connection, now: Instant, latency: Duration, cuts: Cuts) -> Self {
         let cutter = match cuts {
             Cuts::Whole => Cutter::Whole,
@@ -201,7 +203,7 @@ impl Pair {
         Self { dialer: side(dialer), listener: side(listener), now, latency, cutter, scratch }
     }
 
-    /// A pair that is open at both ends, with the events up to there taken.
+    /// Creates a pair that is open at both ends, and discards the events up to then.
     pub fn open(config: PairConfig) -> Self {
         let mut pair = Self::new(config);
         pair.run_until(|pair| pair.dialer.connection.is_open() && pair.listener.connection.is_open());
@@ -211,7 +213,7 @@ impl Pair {
         pair
     }
 
-    /// One end.
+    /// Returns one end.
     pub fn side(&mut self, end: End) -> &mut Side {
         match end {
             End::Dialer => &mut self.dialer,
@@ -219,7 +221,7 @@ impl Pair {
         }
     }
 
-    /// One end's connection.
+    /// Returns the connection of one end.
     pub fn connection(&mut self, end: End) -> &mut Connection {
         &mut self.side(end).connection
     }
@@ -236,8 +238,7 @@ impl Pair {
         }
     }
 
-    /// Settles, then moves time to the next arrival or timer and tells both ends. False if neither is
-    /// left.
+    /// Settles, then advances both ends to the next arrival or timer. Returns false if there is none.
     pub fn step(&mut self) -> bool {
         self.settle();
         let Some(next) = self.next_instant() else { return false };
@@ -250,7 +251,7 @@ impl Pair {
         true
     }
 
-    /// Steps until `done`; false if that did not happen within 100,000 steps or nothing was left to do.
+    /// Steps until `done` holds. Returns false after 100,000 steps, or if nothing is left to do.
     pub fn run_until(&mut self, done: impl Fn(&Self) -> bool) -> bool {
         self.settle();
         for _ in 0..100_000 {
@@ -264,7 +265,7 @@ impl Pair {
         false
     }
 
-    /// Lets `duration` pass.
+    /// Runs both ends for `duration` of virtual time.
     pub fn run_for(&mut self, duration: Duration) {
         let end = self.now.saturating_add(duration);
         self.settle();
@@ -273,7 +274,7 @@ impl Pair {
         self.settle();
     }
 
-    /// Bytes on the way to `end`, which a test may look at or change.
+    /// Returns the bytes in flight to `end`, for a test to inspect or change.
     pub fn in_flight(&mut self, end: End) -> impl Iterator<Item = &mut Vec<u8>> {
         self.side(end).inbox.iter_mut().filter_map(|(_, arrival)| match arrival {
             Arrival::Bytes(bytes) => Some(bytes),
@@ -281,7 +282,7 @@ impl Pair {
         })
     }
 
-    /// Hands out what `end` has to send, without delivering anything.
+    /// Moves the output of `end` into the transport, without delivering it.
     pub fn transmit(&mut self, end: End) -> bool {
         let (now, latency) = (self.now, self.latency);
         let arrival = now.saturating_add(latency);
@@ -312,7 +313,7 @@ impl Pair {
         moved
     }
 
-    /// Delivers to `end` what has arrived, cut as configured.
+    /// Delivers the bytes that have reached `end`, split as configured.
     pub fn deliver(&mut self, end: End) -> bool {
         let now = self.now;
         let mut moved = false;

@@ -1,4 +1,4 @@
-//! A peer that is honest through Noise and then says whatever a test wants.
+//! A peer that completes Noise correctly and then sends whatever a test wants.
 
 use alloc::{sync::Arc, vec, vec::Vec};
 
@@ -11,12 +11,13 @@ use crate::{
     noise::{Handshake, Opener, RECORD_HEADER_LEN, RECORD_OVERHEAD, Sealer},
 };
 
-/// One [`Connection`] under test and, at its other end, the bare pieces: multistream-select, a Noise
-/// handshake and the two cipher states. After [`upgrade`](Self::upgrade) the peer can
-/// [`send`](Self::send) any plaintext.
+/// A scripted peer and the [`Connection`] that it tests.
+///
+/// The peer has only multistream-select, a Noise handshake and the two cipher states. After [`upgrade`](Self::upgrade),
+/// it can [`send`](Self::send) any plaintext.
 ///
 /// # Panics
-/// Like every test helper it panics where an honest upgrade fails.
+/// Its methods panic if a correct upgrade fails.
 pub struct RawPeer {
     /// The connection under test.
     pub connection: Connection,
@@ -26,23 +27,23 @@ pub struct RawPeer {
     provider: Arc<dyn Provider>,
     muxers: Vec<ProtocolId>,
     keys: Option<(Sealer, Opener)>,
-    /// Bytes of the connection that were not understood yet.
+    /// Output of the connection that was not parsed yet.
     input: Vec<u8>,
     plaintext: Vec<u8>,
 }
 
 impl RawPeer {
-    /// A peer for a connection with the given `role`, which negotiates the muxer early.
+    /// Creates a connection with the given `role`, and a peer that negotiates the muxer early.
     pub fn new(role: Role, config: Config) -> Self {
         Self::with_provider(role, config, Arc::new(RustCrypto))
     }
 
-    /// [`new`](Self::new) with other cryptography at both ends.
+    /// Works like [`new`](Self::new), with `provider` at both ends.
     pub fn with_provider(role: Role, config: Config, provider: Arc<dyn Provider>) -> Self {
         Self::with_muxers(role, config, vec![YAMUX], provider)
     }
 
-    /// A peer like rust-libp2p, which offers no muxer inside the handshake.
+    /// Creates a peer that offers no muxer inside the handshake, like rust-libp2p.
     pub fn without_early_muxer(role: Role, config: Config) -> Self {
         Self::with_muxers(role, config, Vec::new(), Arc::new(RustCrypto))
     }
@@ -84,7 +85,7 @@ impl RawPeer {
         self.exchange_clear(&out);
     }
 
-    /// [`secure`](Self::secure), then agrees on Yamux unless that was done early.
+    /// Runs [`secure`](Self::secure), then agrees on Yamux unless that was done early.
     pub fn upgrade(&mut self) {
         self.secure();
         if self.muxers.is_empty() {
@@ -108,13 +109,13 @@ impl RawPeer {
         }
     }
 
-    /// Gives `bytes` to the connection as they are.
+    /// Passes `bytes` to the connection unchanged.
     pub fn send_raw(&mut self, bytes: &[u8]) {
         let mut bytes = bytes.to_vec();
         assert_eq!(self.connection.handle_recv(self.now, &mut bytes), Ok(()));
     }
 
-    /// All plaintext that the connection has to say now.
+    /// Takes and decrypts all pending output of the connection.
     pub fn receive(&mut self) -> Vec<u8> {
         self.exchange_clear(&[]);
         let mut plaintext = core::mem::take(&mut self.plaintext);

@@ -1,4 +1,4 @@
-//! What a connection would tell its node, for those who drive a node without connections.
+//! Messages from a connection to its node, for tests that drive a node without connections.
 
 use alloc::boxed::Box;
 
@@ -8,22 +8,22 @@ use crate::{
     link::{NodeMessage, ToNode},
 };
 
-/// The peer has proved who it is and waits for admission.
+/// Reports that the peer is authenticated and waits for admission.
 pub fn secured(peer: PeerId) -> ToNode {
     ToNode(NodeMessage::Secured { peer })
 }
 
-/// Streams are possible; `is_ready` if the application's handshake is done too.
+/// Reports that the connection is open, and whether the application handshake is done, too.
 pub fn opened(is_ready: bool) -> ToNode {
     ToNode(NodeMessage::Opened { is_ready })
 }
 
-/// A sign of life, with nothing counted.
+/// Reports a sign of life, with all counters at zero.
 pub fn report() -> ToNode {
     ToNode(NodeMessage::Report(Box::default()))
 }
 
-/// It is over; the last message.
+/// Reports that the connection has closed. This is its last message.
 pub fn closed(reason: CloseReason) -> ToNode {
     ToNode(NodeMessage::Closed { reason, last: Box::default() })
 }

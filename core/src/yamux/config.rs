@@ -191,7 +191,7 @@ pub enum ConfigError {
     #[error("max_window must be at least 256 KiB")]
     WindowTooSmall,
     /// The memory budget has no room for one window of `max_window` in addition to the initial ones.
-    #[error("max_window exceeds what memory_budget leaves beside max_streams times 256 KiB")]
+    #[error("memory_budget has no room for max_window in addition to max_streams times 256 KiB")]
     WindowOverBudget,
     /// The pool could not hold the initial window of a single stream.
     #[error("the hard cap of the memory pool must be at least 272 KiB")]

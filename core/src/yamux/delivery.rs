@@ -13,21 +13,21 @@ const RECHECK: Duration = Duration::from_secs(1);
 /// How long data can stay in flight. Stops a remote that answers no pings from holding streams.
 const MAX_DELIVERY: Duration = Duration::from_secs(60);
 
-/// How far something that was sent is known to have got.
+/// The known progress of sent data.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) enum Delivery {
     /// It was sent; nothing else is known.
     #[default]
     Sent,
     /// It has arrived once `ping` is answered. The wait ends at `until`.
-    Behind { ping: PingId, until: Instant },
+    AwaitingPong { ping: PingId, until: Instant },
     /// The remote has it.
     Arrived,
 }
 
-/// The result of [`Delivery::look`].
+/// The result of [`Delivery::check`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Look {
+pub(crate) enum DeliveryStatus {
     /// It may still be in flight: check again at this time.
     Again(Instant),
     /// It has arrived since the last check.
@@ -38,20 +38,20 @@ pub(crate) enum Look {
 
 impl Delivery {
     /// Checks whether the remote has received it. Sends a ping if that is not known.
-    pub(super) fn look(&mut self, pinger: &mut Pinger, now: Instant) -> Look {
+    pub(super) fn check(&mut self, pinger: &mut Pinger, now: Instant) -> DeliveryStatus {
         match *self {
             Self::Sent => match pinger.next_ping() {
-                Some(ping) => *self = Self::Behind { ping, until: now.saturating_add(MAX_DELIVERY) },
-                None => return Look::Over,
+                Some(ping) => *self = Self::AwaitingPong { ping, until: now.saturating_add(MAX_DELIVERY) },
+                None => return DeliveryStatus::Over,
             },
-            Self::Behind { ping, .. } if pinger.is_answered(ping) => {
+            Self::AwaitingPong { ping, .. } if pinger.is_answered(ping) => {
                 *self = Self::Arrived;
-                return Look::Arrived;
+                return DeliveryStatus::Arrived;
             }
-            Self::Behind { until, .. } if now < until => {}
-            Self::Behind { .. } | Self::Arrived => return Look::Over,
+            Self::AwaitingPong { until, .. } if now < until => {}
+            Self::AwaitingPong { .. } | Self::Arrived => return DeliveryStatus::Over,
         }
         pinger.probe();
-        Look::Again(now.saturating_add(RECHECK))
+        DeliveryStatus::Again(now.saturating_add(RECHECK))
     }
 }

@@ -1,7 +1,8 @@
-//! What can go wrong, by whose fault.
+//! Errors of a session: violations by the remote, and calls that cannot proceed.
 
-/// The remote broke a rule. The session is over: it takes no more input and sends nothing but a
-/// GoAway with code 1. Buffered data stays readable.
+/// A protocol violation by the remote, which ends the session.
+///
+/// The session takes no more input and sends only a GoAway with code 1. Buffered data stays readable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Violation {
@@ -14,7 +15,7 @@ pub enum Violation {
     /// A data frame or window update for stream 0, which is the session itself.
     #[error("the remote sent a stream frame for stream id 0")]
     ZeroStreamId,
-    /// The remote opened a stream with an id that only we may use.
+    /// The remote opened a stream with an id that is reserved for this end.
     #[error("the remote opened a stream with an id of the wrong parity")]
     WrongParity,
     /// The remote opened a stream that exists.
@@ -38,7 +39,7 @@ pub enum Violation {
     /// Streams opened to be refused or reset, beyond the limit.
     #[error("the remote opened and reset streams in rapid succession")]
     RapidReset,
-    /// Frames that move nothing, beyond the limit.
+    /// More frames without progress than the limit.
     #[error("the remote sent a flood of frames without content")]
     EmptyFrameFlood,
 }
@@ -48,17 +49,17 @@ pub enum Violation {
 #[error("the remote did not answer a keep-alive ping in time")]
 pub struct KeepAliveTimeout;
 
-/// No stream was opened; the session is unchanged unless the variant says otherwise.
+/// Why no stream was opened. The session is unchanged unless the variant says otherwise.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// Too many live or unacknowledged streams. `OpenUnblocked` follows once, when one may be opened.
+    /// Too many live or unacknowledged streams. `OpenUnblocked` follows once, when one can be opened.
     #[error("too many streams are open or unacknowledged")]
     Blocked,
     /// The remote is going away.
     #[error("the remote is going away")]
     GoneAway,
-    /// Every id was used; only a new connection helps.
+    /// All stream ids were used; make a new connection.
     #[error("all stream ids were used")]
     IdsExhausted,
     /// `go_away` was called, or the remote violated the protocol.
@@ -66,7 +67,7 @@ pub enum OpenError {
     Closing,
 }
 
-/// Nothing was read.
+/// Why nothing was read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReadError {
@@ -84,7 +85,7 @@ pub enum ReadError {
     Unknown,
 }
 
-/// Nothing was written.
+/// Why nothing was written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum WriteError {

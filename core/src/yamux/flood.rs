@@ -1,11 +1,11 @@
-//! Counters of traffic that costs us time and moves nothing.
+//! Counters of frames that cost processor time without making progress.
 
 use core::time::Duration;
 
 use super::{Config, Violation};
 use crate::Instant;
 
-/// How long the flood counters of a session add up before they start again.
+/// The interval after which the flood counters of a session restart from zero.
 pub const FLOOD_INTERVAL: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]
@@ -26,7 +26,7 @@ impl FloodGuard {
         }
     }
 
-    /// Data moved, either way.
+    /// Records that data was sent or received.
     pub(super) fn progress(&mut self) {
         self.empty_frames = 0;
     }

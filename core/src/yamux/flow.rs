@@ -5,7 +5,7 @@ use core::time::Duration;
 use super::{INITIAL_WINDOW, Violation};
 use crate::Instant;
 
-/// What we may send.
+/// The credit that the remote has granted.
 #[derive(Debug)]
 pub(super) struct SendWindow(u32);
 
@@ -37,11 +37,11 @@ impl SendWindow {
     }
 }
 
-/// What the remote may send.
+/// The credit granted to the remote.
 ///
-/// Invariant: `credit + received and not consumed + consumed = target`. So a remote that has used its
-/// credit up, to an application that has read everything, is always due an update: `consumed` is the
-/// whole target then, and no more than half of it is ever waited for.
+/// Invariant: `credit + received and not consumed + consumed = target`. If the remote has no credit and the application
+/// has read everything, `consumed` therefore equals the target. An update is then always due, because it never waits
+/// for more than half the target.
 #[derive(Debug)]
 pub(super) struct ReceiveWindow {
     target: u32,
@@ -71,7 +71,7 @@ impl ReceiveWindow {
         self.target
     }
 
-    /// What the window has grown by, in bytes.
+    /// Bytes by which the window has grown.
     pub(super) fn extra(&self) -> usize {
         usize::try_from(self.target.saturating_sub(INITIAL_WINDOW)).unwrap_or(usize::MAX)
     }
@@ -81,7 +81,7 @@ impl ReceiveWindow {
         self.consumed
     }
 
-    /// Takes a body of this length off the credit; false, and no change, if the credit is less.
+    /// Deducts a body of this length from the credit. Returns false and changes nothing if it exceeds the credit.
     #[must_use]
     pub(super) fn receive(&mut self, body: u32) -> bool {
         match self.credit.checked_sub(body) {
@@ -100,9 +100,11 @@ impl ReceiveWindow {
         self.pace.consumed = self.pace.consumed.saturating_add(bytes);
     }
 
-    /// Enough can be granted anew: half of an initial window, or an eighth of one that has grown, if that
-    /// is more. Less would cost a frame for little. More would stop the sender for a part of each round
-    /// trip: it needs what is under way and what is waited for here.
+    /// Whether enough was consumed for an update: half an initial window, or an eighth of the current one if that is
+    /// more.
+    ///
+    /// A lower threshold would waste frames. A higher one would stall the sender for part of each round trip, because
+    /// the window must cover both the data in flight and the credit withheld here.
     pub(super) fn update_due(&self) -> bool {
         self.consumed >= (self.target / 8).max(INITIAL_WINDOW / 2)
     }
@@ -114,7 +116,7 @@ impl ReceiveWindow {
         delta
     }
 
-    /// How long the application took for the last half of a window; `None` while it is not through.
+    /// Returns how long the application took to read half a window, or `None` if it has read less.
     pub(super) fn measure_pace(&mut self, now: Instant) -> Option<Duration> {
         if self.pace.consumed < self.target / 2 {
             return None;
@@ -130,7 +132,7 @@ impl ReceiveWindow {
         self.consumed = self.consumed.saturating_add(extra);
     }
 
-    /// The remote sends no more and all was read: forgets what the window has grown by and returns it.
+    /// Shrinks the window to its initial size and returns the difference. Called once all input has ended and was read.
     pub(super) fn give_up_extra(&mut self) -> usize {
         let extra = self.extra();
         self.target = self.target.min(INITIAL_WINDOW);

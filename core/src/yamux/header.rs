@@ -5,7 +5,7 @@ use super::{StreamId, Violation};
 /// Length of every frame header, in bytes.
 pub const HEADER_LEN: usize = 12;
 
-/// What a frame is.
+/// The type of a frame, with its number on the wire.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Kind {
     Data = 0,
@@ -14,7 +14,7 @@ pub(super) enum Kind {
     GoAway = 3,
 }
 
-/// The flag bits of a frame. Unknown bits are carried by nobody: ignored when read, never written.
+/// The flag bits of a frame. Unknown bits are ignored when read and never written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Flags(u16);
 
@@ -58,7 +58,7 @@ impl Header {
         Self { kind: Kind::WindowUpdate, flags, stream: id.get(), length: delta }
     }
 
-    /// A reset with its code. On a window update, because a data frame cannot carry one.
+    /// A reset with its code. Uses a window update, because a data frame cannot carry one.
     pub(super) fn reset(id: StreamId, code: u32) -> Self {
         Self { kind: Kind::WindowUpdate, flags: Flags::RST, stream: id.get(), length: code }
     }
@@ -100,7 +100,7 @@ impl Header {
     }
 }
 
-/// A GoAway as it is on the wire, for an owner of the transport that ends the session itself.
+/// Encodes a GoAway, for an owner of the transport that ends the session itself.
 pub(crate) fn go_away_frame(code: u32) -> [u8; HEADER_LEN] {
     Header::go_away(code).encode()
 }

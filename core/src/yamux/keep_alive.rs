@@ -60,12 +60,12 @@ impl Pinger {
     }
 
     /// Whether a ping leaves together with other frames, if there are any.
-    pub(super) fn may_ride(&self) -> bool {
+    pub(super) fn can_piggyback(&self) -> bool {
         matches!(self.state, State::Due | State::First { .. })
     }
 
     /// Makes the first ping due without waiting for other frames.
-    pub(super) fn hurry(&mut self) {
+    pub(super) fn ping_now(&mut self) {
         if let State::First { .. } = self.state {
             self.state = State::Due;
         }

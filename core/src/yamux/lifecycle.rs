@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, vec::Vec};
 
 use super::{
-    Delivery, Look, OpenError, Priority, Session, StreamId,
+    Delivery, DeliveryStatus, OpenError, Priority, Session, StreamId,
     memory::Account,
     scheduler::{Popped, Ready, Ring, Streams},
     session::OwnGoAway,
@@ -73,7 +73,7 @@ impl Session {
 
     /// Sends a keep-alive ping that waits for other frames without further delay.
     pub(crate) fn ping_now(&mut self) {
-        self.pinger.hurry();
+        self.pinger.ping_now();
     }
 
     /// Sends a ping now unless one is in flight, so that a live remote is heard from within a round trip. Returns
@@ -83,8 +83,8 @@ impl Session {
     }
 
     /// Checks whether the remote has received something that was sent to it.
-    pub(crate) fn look_at(&mut self, delivery: &mut Delivery, now: Instant) -> Look {
-        delivery.look(&mut self.pinger, now)
+    pub(crate) fn check_delivery(&mut self, delivery: &mut Delivery, now: Instant) -> DeliveryStatus {
+        delivery.check(&mut self.pinger, now)
     }
 
     /// Stops all output after the transport has closed, and drops what is queued for it. Received data stays readable
@@ -179,9 +179,9 @@ impl Session {
 
     /// Resets lingering streams that make no progress.
     pub(super) fn end_lingering(&mut self) {
-        let patience = self.config.linger_timeout;
+        let timeout = self.config.linger_timeout;
         let frames_sent = |id| self.streams.get(&id).map_or(0, |stream| stream.stats.frames_sent);
-        for id in self.lingering.take_stuck(self.now, patience, &mut self.pinger, frames_sent) {
+        for id in self.lingering.take_stuck(self.now, timeout, &mut self.pinger, frames_sent) {
             self.abort(id, 0);
         }
     }
@@ -247,7 +247,7 @@ impl Session {
         if self.can_flush() {
             self.owed.push_reset(id, code);
             // nim-libp2p takes the code for credit before it sees the reset, and sends the data that it had queued.
-            self.ghost_allowance = self.ghost_allowance.saturating_add(code.into());
+            self.closed_stream_credit = self.closed_stream_credit.saturating_add(code.into());
         }
     }
 
@@ -260,7 +260,7 @@ impl Session {
             self.unacknowledged = self.unacknowledged.saturating_sub(1);
         }
         if stream.opening != Opening::Unsent && stream.recv_half == RecvHalf::Open {
-            self.ghost_allowance = self.ghost_allowance.saturating_add(stream.recv_window.credit().into());
+            self.closed_stream_credit = self.closed_stream_credit.saturating_add(stream.recv_window.credit().into());
         }
         self.account.give_back(stream.recv_window.extra());
         self.account.recount(stream.recv.capacity(), 0);
@@ -285,17 +285,17 @@ impl Session {
         }
     }
 
-    /// Applies [`tell_readable`] to the stream `id`.
+    /// Applies [`queue_readable`] to the stream `id`.
     pub(super) fn notify_readable(&mut self, id: StreamId) {
         if let Some(stream) = self.streams.get_mut(&id) {
-            tell_readable(id, stream, &mut self.events);
+            queue_readable(id, stream, &mut self.events);
         }
     }
 
-    /// Applies [`tell_writable`] to the stream `id`.
+    /// Applies [`queue_writable`] to the stream `id`.
     pub(super) fn notify_writable(&mut self, id: StreamId) {
         if let Some(stream) = self.streams.get_mut(&id) {
-            tell_writable(id, stream, &mut self.events, self.config.send_quota);
+            queue_writable(id, stream, &mut self.events, self.config.send_quota);
         }
     }
 }
@@ -325,7 +325,7 @@ pub(super) fn place(id: StreamId, stream: &mut Stream, control: &mut Ring, ready
 }
 
 /// Emits an event if the application waits to read and the stream has become readable.
-pub(super) fn tell_readable(id: StreamId, stream: &mut Stream, events: &mut Ring) {
+pub(super) fn queue_readable(id: StreamId, stream: &mut Stream, events: &mut Ring) {
     let known = stream.opening != Opening::Unaccepted && !stream.stopped;
     if known && stream.is_readable() && core::mem::take(&mut stream.read_armed) {
         stream.readable = true;
@@ -334,7 +334,7 @@ pub(super) fn tell_readable(id: StreamId, stream: &mut Stream, events: &mut Ring
 }
 
 /// Emits an event if the application waits to write and now can, or never will be able to.
-pub(super) fn tell_writable(id: StreamId, stream: &mut Stream, events: &mut Ring, quota: usize) {
+pub(super) fn queue_writable(id: StreamId, stream: &mut Stream, events: &mut Ring, quota: usize) {
     let changed = stream.is_reset() || stream.send.len() <= quota / 2;
     if changed && !stream.released && core::mem::take(&mut stream.write_armed) {
         stream.writable = true;

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use super::{
     StreamId,
-    delivery::{Delivery, Look},
+    delivery::{Delivery, DeliveryStatus},
     keep_alive::Pinger,
 };
 use crate::Instant;
@@ -66,7 +66,7 @@ impl Lingering {
             .is_some_and(|stream| bytes_received > stream.max_received)
     }
 
-    /// Removes and returns the streams that have made no progress for `patience` after the remote received what they
+    /// Removes and returns the streams that have made no progress for `timeout` after the remote received what they
     /// sent.
     ///
     /// While frames are in flight, on a slow or stalled transport, a reset would destroy them. `frames_sent` returns
@@ -74,7 +74,7 @@ impl Lingering {
     pub(super) fn take_stuck(
         &mut self,
         now: Instant,
-        patience: Duration,
+        timeout: Duration,
         pinger: &mut Pinger,
         frames_sent: impl Fn(StreamId) -> u64,
     ) -> Vec<StreamId> {
@@ -87,13 +87,13 @@ impl Lingering {
             let sent = frames_sent(*id);
             if sent != stream.frames_sent {
                 (stream.frames_sent, stream.delivery) = (sent, Delivery::Sent);
-                stream.due = now.saturating_add(patience);
+                stream.due = now.saturating_add(timeout);
                 return true;
             }
-            match stream.delivery.look(pinger, now) {
-                Look::Arrived => stream.due = now.saturating_add(patience),
-                Look::Again(at) => stream.due = at,
-                Look::Over => {
+            match stream.delivery.check(pinger, now) {
+                DeliveryStatus::Arrived => stream.due = now.saturating_add(timeout),
+                DeliveryStatus::Again(at) => stream.due = at,
+                DeliveryStatus::Over => {
                     stuck.push(*id);
                     return false;
                 }

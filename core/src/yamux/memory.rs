@@ -11,17 +11,19 @@ use crate::buf::BLOCK_LEN;
 /// The limits of a [`MemoryPool`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MemoryLimits {
-    /// Bytes by which the receive windows of all streams together may exceed
-    /// [`INITIAL_WINDOW`](super::INITIAL_WINDOW). Stops remotes with long round trips, real or pretended,
-    /// from being promised more than the node has; windows beyond it do not grow.
+    /// Maximum number of bytes by which all receive windows together can grow beyond
+    /// [`INITIAL_WINDOW`](super::INITIAL_WINDOW). Stops remotes with long round trips, real or faked, from getting more
+    /// credit than the node has memory. At the limit, windows stop growing. Default: 256 MiB.
     pub window_loans: usize,
-    /// Bytes that blocks of received and unread data of all streams together may occupy. Windows promise
-    /// more than a node has to hold at once; this stops remotes that use them all, on many connections,
-    /// to applications that do not read. At this bound a session that takes more resets its stream with
-    /// the most unread bytes, with code 0x1002; from 7/8 of it on, so do sessions that have more than the
-    /// bound divided by the number of sessions. Threads that receive at the same moment can exceed it by
-    /// what each takes in one call. What a connection that has ended has left for the application to read
-    /// counts until that lets go of it, but is not taken away.
+    /// Maximum number of bytes in blocks of unread data, for all streams together.
+    ///
+    /// Windows grant more credit than a node normally holds at once. This stops remotes that fill them all, on many
+    /// connections, while the application does not read.
+    ///
+    /// At the limit, a session that receives more resets its stream with the most unread bytes, with code 0x1002. Above
+    /// 7/8 of the limit, so does any session that holds more than the limit divided by the number of sessions. Threads
+    /// that receive concurrently can exceed the limit by the input of one call each. Unread data of a closed connection
+    /// counts until the application releases it, but is never dropped. Default: 512 MiB.
     pub hard_cap: usize,
 }
 
@@ -31,12 +33,13 @@ impl Default for MemoryLimits {
     }
 }
 
-/// The receive memory that all sessions of a node share: what windows may borrow to grow, and what
-/// received and unread data occupies.
+/// The receive memory that all sessions of a node share.
 ///
-/// A handle: clones are the same pool, and so are the pools of a cloned [`Config`](super::Config).
-/// Sessions may live on different threads. What a session has of it comes back stream by stream, at the
-/// latest when the session is dropped.
+/// It accounts for the growth of windows and for unread data. A session returns its share stream by stream, and the
+/// rest when it is dropped.
+///
+/// This is a handle: clones refer to the same pool, including those in a cloned [`Config`](super::Config). The sessions
+/// can run on different threads.
 #[derive(Clone)]
 pub struct MemoryPool(Arc<Pool>);
 
@@ -48,13 +51,13 @@ struct Pool {
 }
 
 impl MemoryPool {
-    /// A pool of which nothing is in use.
+    /// Creates an empty pool.
     pub fn new(limits: MemoryLimits) -> Self {
         let zero = AtomicUsize::default;
         Self(Arc::new(Pool { limits, lent: zero(), used: zero(), sessions: zero() }))
     }
 
-    /// The limits it was made with.
+    /// Returns the limits of the pool.
     pub fn limits(&self) -> MemoryLimits {
         self.0.limits
     }
@@ -69,13 +72,13 @@ impl MemoryPool {
         self.0.used.load(Relaxed)
     }
 
-    /// Less than an eighth of the hard cap is free.
+    /// Whether less than an eighth of the hard cap is free.
     fn is_short(&self) -> bool {
         let cap = self.0.limits.hard_cap;
         self.used() > cap.saturating_sub(cap / 8)
     }
 
-    /// What each session may have when memory is short.
+    /// Bytes that each session can keep when memory is short.
     fn fair_share(&self) -> usize {
         self.0.limits.hard_cap.checked_div(self.0.sessions.load(Relaxed)).unwrap_or_default()
     }
@@ -87,7 +90,7 @@ impl MemoryPool {
 }
 
 impl Default for MemoryPool {
-    /// A pool of its own with the default limits.
+    /// Creates a new pool with the default limits.
     fn default() -> Self {
         Self::new(MemoryLimits::default())
     }
@@ -112,7 +115,7 @@ impl fmt::Debug for MemoryPool {
     }
 }
 
-/// What one session has of the pool. It all goes back when the account is dropped.
+/// One session's usage of the pool, which is returned when the account is dropped.
 #[derive(Debug)]
 pub(super) struct Account {
     pool: MemoryPool,
@@ -126,8 +129,7 @@ impl Account {
         Self { pool, lent: 0, used: 0 }
     }
 
-    /// Borrows as long as the session has no more than `limit` of the pool and memory is not short; all
-    /// or nothing.
+    /// Borrows all of `bytes` or nothing. Fails if the session would exceed `limit`, or if memory is short.
     #[must_use]
     pub(super) fn borrow(&mut self, bytes: usize, limit: usize) -> bool {
         let Some(lent) = self.lent.checked_add(bytes).filter(|lent| *lent <= limit) else { return false };
@@ -158,12 +160,12 @@ impl Account {
         }
     }
 
-    /// Blocks for `more` bytes fit under the hard cap.
+    /// Whether blocks for `more` bytes fit under the hard cap.
     pub(super) fn has_room(&self, more: usize) -> bool {
         self.pool.used().saturating_add(more).saturating_add(BLOCK_LEN) <= self.pool.limits().hard_cap
     }
 
-    /// Memory is short and this session has more of it than its share.
+    /// Whether memory is short and this session exceeds its share.
     pub(super) fn is_above_share(&self) -> bool {
         self.pool.is_short() && self.used > self.pool.fair_share()
     }

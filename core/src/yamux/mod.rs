@@ -26,7 +26,7 @@ mod tests;
 mod transmit;
 
 pub use config::{Config, ConfigError, ConfigErrors, INITIAL_WINDOW, KeepAlive};
-pub(crate) use delivery::{Delivery, Look};
+pub(crate) use delivery::{Delivery, DeliveryStatus};
 pub use error::{KeepAliveTimeout, OpenError, ReadError, Violation, WriteError};
 pub use flood::FLOOD_INTERVAL;
 pub use header::HEADER_LEN;

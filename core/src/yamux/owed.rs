@@ -6,9 +6,9 @@ use super::StreamId;
 
 /// Pongs and resets that wait for room in the output, each kind in order. Bounded by
 /// [`Config::max_pending_pongs`](super::Config::max_pending_pongs) and
-/// [`Config::max_pending_resets`](super::Config::max_pending_resets), which those who push look at.
+/// [`Config::max_pending_resets`](super::Config::max_pending_resets), which callers check before they push.
 ///
-/// Mostly nothing is owed, and then it takes a word.
+/// Usually empty, and then takes one word.
 #[derive(Debug, Default)]
 pub(super) struct Owed(Option<Box<Queues>>);
 
@@ -23,12 +23,12 @@ impl Owed {
         self.0.is_none()
     }
 
-    /// Pongs that wait.
+    /// Number of queued pongs.
     pub(super) fn pongs(&self) -> usize {
         self.0.as_ref().map_or(0, |queues| queues.pongs.len())
     }
 
-    /// Resets that wait.
+    /// Number of queued resets.
     pub(super) fn resets(&self) -> usize {
         self.0.as_ref().map_or(0, |queues| queues.resets.len())
     }
@@ -49,7 +49,7 @@ impl Owed {
         self.0.as_ref()?.resets.front().copied()
     }
 
-    /// The next pong was framed.
+    /// Removes the first pong after it was framed.
     pub(super) fn pop_pong(&mut self) {
         if let Some(queues) = &mut self.0 {
             queues.pongs.pop_front();
@@ -57,7 +57,7 @@ impl Owed {
         self.give_back_if_empty();
     }
 
-    /// The next reset was framed.
+    /// Removes the first reset after it was framed.
     pub(super) fn pop_reset(&mut self) {
         if let Some(queues) = &mut self.0 {
             queues.resets.pop_front();
@@ -65,7 +65,7 @@ impl Owed {
         self.give_back_if_empty();
     }
 
-    /// Nothing is framed any more.
+    /// Drops all frames, because the session sends no more.
     pub(super) fn clear(&mut self) {
         self.0 = None;
     }

@@ -5,7 +5,7 @@ use alloc::boxed::Box;
 use super::{
     INITIAL_WINDOW, Session, StreamId, Violation,
     header::{Flags, HEADER_LEN, Header, Kind},
-    lifecycle::tell_readable,
+    lifecycle::queue_readable,
     session::OwnGoAway,
     stream::{Opening, RecvHalf, SendHalf, Stream},
 };
@@ -230,7 +230,7 @@ impl Session {
             self.stats.streams_refused = self.stats.streams_refused.saturating_add(1);
             self.stats.bytes_discarded = self.stats.bytes_discarded.saturating_add(body.into());
             if !flags.has(Flags::FIN) {
-                self.ghost_allowance = self.ghost_allowance.saturating_add(credit_left.into());
+                self.closed_stream_credit = self.closed_stream_credit.saturating_add(credit_left.into());
             }
             // A remote that reads its resets could otherwise open such streams forever.
             self.flood.empty_frame(&self.config)?;
@@ -308,7 +308,7 @@ impl Session {
         }
         let was_open = stream.recv_half == RecvHalf::Open;
         if was_open {
-            self.ghost_allowance = self.ghost_allowance.saturating_add(stream.recv_window.credit().into());
+            self.closed_stream_credit = self.closed_stream_credit.saturating_add(stream.recv_window.credit().into());
         }
         if was_open || recv_half == RecvHalf::Shed {
             stream.recv_half = recv_half;
@@ -370,7 +370,7 @@ impl Session {
             stream.recv.append_received(part, usize::try_from(limit).unwrap_or(usize::MAX), &mut self.spares);
             self.account.recount(occupied, stream.recv.capacity());
             // Receiving data does not change what the stream has to send.
-            tell_readable(id, stream, &mut self.events);
+            queue_readable(id, stream, &mut self.events);
         }
     }
 
@@ -386,8 +386,8 @@ impl Session {
         if body == 0 {
             return self.flood.empty_frame(&self.config);
         }
-        let left = self.ghost_allowance.checked_sub(body.into()).ok_or(Violation::UnknownStreamData)?;
-        self.ghost_allowance = left;
+        let left = self.closed_stream_credit.checked_sub(body.into()).ok_or(Violation::UnknownStreamData)?;
+        self.closed_stream_credit = left;
         self.stats.bytes_discarded = self.stats.bytes_discarded.saturating_add(body.into());
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Rings: the order in which streams get their turn, and the turns of those that have data.
+//! Round-robin queues of streams, and the scheduling of their data.
 
 use alloc::{boxed::Box, collections::BTreeMap, collections::VecDeque};
 
@@ -10,11 +10,10 @@ use super::{
 
 pub(super) type Streams = BTreeMap<StreamId, Box<Stream>>;
 
-/// A queue of streams in which each stands at most once, by a flag inside the stream.
+/// A queue that holds each stream at most once, tracked by a flag in the stream.
 ///
-/// Withdrawing only clears the flag and leaves a stale entry, which is skipped later, so that it
-/// costs no search. When more entries are stale than not the ring is rebuilt: a remote that opens and
-/// resets streams in a loop cannot grow it.
+/// To avoid a search, withdrawing only clears the flag and leaves a stale entry, which is skipped later. The ring is
+/// rebuilt when most entries are stale, so a remote that opens and resets streams in a loop cannot grow it.
 #[derive(Debug)]
 pub(super) struct Ring {
     queue: VecDeque<StreamId>,
@@ -27,7 +26,7 @@ impl Ring {
         Self { queue: VecDeque::new(), live: 0, name }
     }
 
-    /// Streams that stand in the ring.
+    /// Number of streams in the ring.
     pub(super) fn len(&self) -> usize {
         self.live as usize
     }
@@ -42,7 +41,7 @@ impl Ring {
         self.queue.len()
     }
 
-    /// Puts the stream at the end, unless it stands in the ring already.
+    /// Appends the stream, unless it is in the ring already.
     pub(super) fn insert(&mut self, id: StreamId, stream: &mut Stream) {
         if stream.rings.set(self.name) {
             self.live = self.live.saturating_add(1);
@@ -90,7 +89,7 @@ impl Ring {
         self.live = u32::try_from(self.queue.len()).unwrap_or(u32::MAX);
     }
 
-    /// Gives back the memory of an empty ring.
+    /// Frees the memory of an empty ring.
     pub(super) fn shrink(&mut self) {
         if self.live == 0 {
             self.queue = VecDeque::new();
@@ -98,11 +97,11 @@ impl Ring {
     }
 }
 
-/// What came out of a ring.
+/// The result of [`Ring::pop`].
 pub(super) enum Popped<'s> {
-    /// It is empty.
+    /// The ring is empty.
     Nothing,
-    /// An entry whose stream does not stand in the ring any more: try again.
+    /// The entry's stream was withdrawn; pop again.
     Stale,
     Stream(StreamId, &'s mut Stream),
 }
@@ -110,16 +109,15 @@ pub(super) enum Popped<'s> {
 /// Stale entries that are tolerated beyond one for each live one.
 const MAX_STALE: usize = 32;
 
-/// How much of the way out a stream gets beside the other streams that have something to send.
+/// A stream's share of the outgoing bandwidth, relative to other streams with data to send.
 ///
-/// Streams that always have data get bytes in the proportion 16 to 4 to 1, each stream for itself: two
-/// streams of one priority get as much as each other, and together twice as much as one. A stream with
-/// nothing to send takes no share, and none saves its share up.
+/// Busy streams send bytes in the ratio 16 : 4 : 1. The weight applies to each stream, so two streams of one priority
+/// get equal shares, and together twice as much as one. An idle stream takes no share and cannot save it for later.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub enum Priority {
-    /// Work in the background: a sixteenth of [`High`](Self::High), and never nothing.
+    /// For background work: a sixteenth of [`High`](Self::High), but never starved.
     Low,
-    /// What every stream begins with.
+    /// The initial priority of every stream.
     #[default]
     Normal,
     /// Four times as much as [`Normal`](Self::Normal).
@@ -138,18 +136,18 @@ impl Priority {
     }
 }
 
-/// The streams that have data or a FIN to send and take turns: deficit round robin (Shreedhar and
-/// Varghese, 1995) by bytes, headers included.
+/// Schedules the streams that have data or a FIN to send.
 ///
-/// In its turn a stream may send [`QUANTUM`] bytes if no stream of a higher priority is ready, and its
-/// proportion of that if one is. So one round, which is the longest wait for a turn, is at most a full
-/// frame of each ready stream, and short turns are given only where they are needed. What is left of a
-/// turn when the output is full is the deficit: the stream goes on with it. A stream that has nothing
-/// left to send loses it. One that is alone has no use for turns.
+/// Uses deficit round robin (Shreedhar and Varghese, 1995) by bytes, headers included. A turn is [`QUANTUM`] bytes,
+/// reduced in proportion only while a stream of a higher priority is ready. A stream therefore waits for at most one
+/// full frame of each ready stream.
+///
+/// If the output fills during a turn, the rest is the deficit, with which the stream continues. A stream that runs out
+/// of data loses its deficit. Turns do not limit a stream that is the only ready one.
 #[derive(Debug)]
 pub(super) struct Ready {
     ring: Ring,
-    /// How many streams of each priority stand in the ring.
+    /// Number of streams of each priority in the ring.
     by_priority: [u32; Priority::DESCENDING.len()],
 }
 
@@ -162,7 +160,7 @@ impl Ready {
         self.ring.is_empty()
     }
 
-    /// Puts the stream behind all others, or in front if its turn is not over, unless it is there.
+    /// Queues the stream unless it is queued already: at the front if its turn continues, otherwise at the back.
     pub(super) fn insert(&mut self, id: StreamId, stream: &mut Stream) {
         if stream.rings.has(RingName::Ready) {
             return;
@@ -175,7 +173,7 @@ impl Ready {
         self.count(stream.priority, 1);
     }
 
-    /// Takes the stream out: it has nothing to send.
+    /// Removes a stream that has nothing to send.
     pub(super) fn withdraw(&mut self, stream: &mut Stream) {
         stream.deficit = 0;
         if stream.rings.has(RingName::Ready) {
@@ -184,7 +182,7 @@ impl Ready {
         }
     }
 
-    /// Takes out the stream whose turn it is, with the deficit that it may use up.
+    /// Removes and returns the next stream, with the deficit for its turn.
     pub(super) fn pop<'s>(&mut self, streams: &'s mut Streams) -> Popped<'s> {
         let mut popped = self.ring.pop(streams);
         if let Popped::Stream(_, stream) = &mut popped {
@@ -196,7 +194,7 @@ impl Ready {
         popped
     }
 
-    /// Changes the priority; the turn that the stream is in ends as it began.
+    /// Changes the priority, starting with the stream's next turn.
     pub(super) fn set_priority(&mut self, stream: &mut Stream, priority: Priority) {
         if stream.rings.has(RingName::Ready) {
             self.count(stream.priority, -1);
@@ -220,7 +218,7 @@ impl Ready {
         &self.ring
     }
 
-    /// The counts are those of the streams that stand in the ring, and only those have a deficit.
+    /// Whether the counts match the streams in the ring, and only those streams have a deficit.
     #[cfg(test)]
     pub(super) fn is_consistent(&self, streams: &Streams) -> bool {
         let standing = |priority| {
@@ -252,7 +250,7 @@ impl Ready {
 }
 
 impl Stream {
-    /// Takes a frame off the stream's turn. What is left must hold a header and a byte to be of use.
+    /// Deducts a frame from the stream's turn. The turn ends unless a header and a byte still fit.
     pub(super) fn spend_turn(&mut self, body: usize) {
         let frame = u32::try_from(body.saturating_add(HEADER_LEN)).unwrap_or(u32::MAX);
         self.deficit = self.deficit.saturating_sub(frame);
@@ -267,6 +265,6 @@ impl Stream {
     }
 }
 
-/// What a stream of the highest ready priority may send in one turn, in bytes: one frame of 16 KiB.
+/// Bytes in one turn of a stream of the highest ready priority: one frame of 16 KiB.
 #[allow(clippy::arithmetic_side_effects, clippy::cast_possible_truncation)]
 const QUANTUM: u32 = 16 * 1024 + HEADER_LEN as u32;

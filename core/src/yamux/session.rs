@@ -49,7 +49,7 @@ pub struct Session {
     pub(super) account: Account,
     pub(super) spares: SpareBlocks,
     /// Body bytes that may be in flight for streams that we forgot.
-    pub(super) ghost_allowance: u64,
+    pub(super) closed_stream_credit: u64,
     /// Code with which inbound streams are refused, if they are.
     pub(super) refusing: Option<u32>,
     pub(super) own_go_away: OwnGoAway,
@@ -165,7 +165,7 @@ impl Session {
             parser: Parser::default(),
             lingering: Lingering::default(),
             flood: FloodGuard::new(now),
-            ghost_allowance: 0,
+            closed_stream_credit: 0,
             refusing: None,
             own_go_away: OwnGoAway::None,
             remote_go_away: None,
@@ -199,7 +199,7 @@ impl Session {
         }
         self.end_lingering();
         if self.pinger.handle_timeout(self.now)? {
-            self.give_back_idle_memory();
+            self.free_idle_memory();
         }
         Ok(())
     }
@@ -313,11 +313,11 @@ impl Session {
     }
 
     /// Whether [`poll_event`](Self::poll_event) or [`violation`](Self::violation) has something to report.
-    pub(crate) fn has_news(&self) -> bool {
+    pub(crate) fn has_events(&self) -> bool {
         self.pending.is_any() || self.failed.is_some() || !self.events.is_empty()
     }
 
-    fn give_back_idle_memory(&mut self) {
+    fn free_idle_memory(&mut self) {
         if self.ready.is_empty() {
             self.spares.drop_all();
         }

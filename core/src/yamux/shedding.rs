@@ -1,4 +1,4 @@
-//! What goes when the receive memory of the node is short: the stream with the most unread bytes.
+//! Resets the streams with the most unread bytes when the node's receive memory is short.
 
 use super::{
     Session, StreamId,
@@ -7,26 +7,26 @@ use super::{
 };
 
 impl Session {
-    /// When memory is getting short, a session with more than its share loses its fattest streams, so that
-    /// those with less need not. Looks at every stream for each that goes, but only then.
+    /// Resets the largest streams while memory is short and this session exceeds its share, which spares smaller
+    /// sessions. Scans all streams once for each reset.
     pub(super) fn shed_above_share(&mut self) {
-        while self.account.is_above_share() && self.shed_fattest() {}
+        while self.account.is_above_share() && self.shed_largest() {}
     }
 
-    /// Makes room for `more` bytes of this stream when memory is exhausted: something of this session's goes, at
-    /// last the stream itself. Looks at every stream.
+    /// Makes room for `more` bytes of a stream when memory is exhausted. Resets streams of this session, and as a last
+    /// resort the stream itself. Scans all streams.
     pub(super) fn make_room(&mut self, id: StreamId, more: usize) {
-        self.shed_fattest();
+        self.shed_largest();
         if !self.account.has_room(more) {
             self.shed(id);
         }
     }
 
-    /// False if there is none with unread bytes.
-    fn shed_fattest(&mut self) -> bool {
+    /// Resets the stream with the most unread bytes. Returns false if no stream has any.
+    fn shed_largest(&mut self) -> bool {
         let unread = self.streams.iter().filter(|(_, stream)| stream.recv.capacity() > 0);
-        let fattest = unread.max_by_key(|(_, stream)| stream.recv.capacity()).map(|(id, _)| *id);
-        fattest.map(|id| self.shed(id)).is_some()
+        let largest = unread.max_by_key(|(_, stream)| stream.recv.capacity()).map(|(id, _)| *id);
+        largest.map(|id| self.shed(id)).is_some()
     }
 
     /// Resets the stream and drops what it has received. An application that holds it is told why.

@@ -20,12 +20,12 @@ impl StreamId {
         NonZeroU32::new(id).map(Self)
     }
 
-    /// The number on the wire.
+    /// Returns the number on the wire.
     pub const fn get(self) -> u32 {
         self.0.get()
     }
 
-    /// True if the connection's dialer opened it: those ids are odd.
+    /// Whether the connection's dialer opened the stream, which makes its id odd.
     pub const fn is_dialer_initiated(self) -> bool {
         self.get() & 1 == 1
     }
@@ -43,7 +43,7 @@ impl fmt::Display for StreamId {
     }
 }
 
-/// What a stream has moved so far.
+/// Traffic counters of a stream.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct StreamStats {
     /// Body bytes framed.
@@ -56,12 +56,12 @@ pub struct StreamStats {
     pub frames_received: u64,
 }
 
-/// How far the opening of a stream has come.
+/// Progress of a stream's SYN and ACK.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Opening {
     /// Opened here, and nothing sent: the remote does not know it. SYN rides on the first frame.
     Unsent,
-    /// Our SYN left and the remote has not answered.
+    /// Our SYN was sent and the remote has not answered.
     SynSent,
     /// Opened by the remote and not accepted yet.
     Unaccepted,
@@ -77,7 +77,7 @@ pub(super) enum SendHalf {
     Finishing,
     /// The FIN was framed.
     Finished,
-    /// The application reset the stream while output was corked; that is still to be framed, then the reset.
+    /// The application reset the stream while output was corked. That output is framed first, then the reset.
     Aborting,
     /// The remote reset the stream.
     Reset(u32),
@@ -109,14 +109,14 @@ pub(super) struct Stream {
     pub(super) stopped: bool,
     /// The application's handle is gone; the entry lives until its last frame is framed.
     pub(super) released: bool,
-    /// Reset with this code once our FIN is framed, unless the remote has finished by then, or once what was
-    /// corked is framed.
+    /// Reset with this code once our FIN is framed, unless the remote has finished by then, or once the corked output
+    /// is framed.
     pub(super) reset_after_fin: Option<u32>,
     /// A window update is to be sent.
     pub(super) update_due: bool,
-    /// What is queued waits for more to be written, so that it leaves in the same frame.
+    /// Queued output waits for the next write, so that both share a frame.
     pub(super) corked: bool,
-    /// The next change of the condition is to be told.
+    /// The next change of the condition emits an event.
     pub(super) read_armed: bool,
     pub(super) write_armed: bool,
     /// Events that wait to be polled.
@@ -124,12 +124,12 @@ pub(super) struct Stream {
     pub(super) writable: bool,
     pub(super) rings: RingFlags,
     pub(super) priority: Priority,
-    /// Bytes that the stream may still send in its turn; 0 while it waits for one.
+    /// Bytes that the stream can still send in its turn; 0 while it waits for one.
     pub(super) deficit: u32,
     pub(super) stats: StreamStats,
 }
 
-/// In which rings the stream stands, a bit for each.
+/// The rings that hold the stream, one bit each.
 #[derive(Debug, Default)]
 pub(super) struct RingFlags(u8);
 
@@ -188,32 +188,32 @@ impl Stream {
         }
     }
 
-    /// We opened it and the remote has not answered.
+    /// Whether this end opened the stream and the remote has not answered.
     pub(super) fn is_unacknowledged(&self) -> bool {
         matches!(self.opening, Opening::Unsent | Opening::SynSent)
     }
 
-    /// The application knows it and has not let go of it.
+    /// Whether the application has the stream and has not released it.
     pub(super) fn is_held(&self) -> bool {
         self.opening != Opening::Unaccepted && !self.released
     }
 
-    /// The remote reset it, or we did while the application holds it.
+    /// Whether the remote reset the stream, or the session did while the application holds it.
     pub(super) fn is_reset(&self) -> bool {
         matches!(self.send_half, SendHalf::Reset(_) | SendHalf::Shed)
     }
 
-    /// Both ends have finished.
+    /// Whether both ends have finished.
     pub(super) fn is_closed(&self) -> bool {
         self.send_half == SendHalf::Finished && self.recv_half == RecvHalf::Finished
     }
 
-    /// A read would return something other than `Blocked`.
+    /// Whether a read would return something other than `Blocked`.
     pub(super) fn is_readable(&self) -> bool {
         !self.recv.is_empty() || self.recv_half != RecvHalf::Open
     }
 
-    /// A data frame or a FIN can be framed now.
+    /// Whether a data frame or a FIN can be framed now.
     pub(super) fn is_ready(&self) -> bool {
         !self.corked && (self.has_sendable_data() || (self.send_half == SendHalf::Finishing && self.send.is_empty()))
     }
@@ -222,23 +222,23 @@ impl Stream {
         !self.send.is_empty() && self.send_window.credit() > 0
     }
 
-    /// There are bytes to send, and credit for all of them.
+    /// Whether there are bytes to send, and credit for all of them.
     pub(super) fn can_send_all(&self) -> bool {
         let credit = usize::try_from(self.send_window.credit()).unwrap_or(usize::MAX);
         !self.send.is_empty() && self.send.len() <= credit
     }
 
-    /// Written bytes or a FIN are still to be framed.
+    /// Whether written bytes or a FIN are still to be framed.
     pub(super) fn is_unflushed(&self) -> bool {
         !self.send.is_empty() || self.send_half == SendHalf::Finishing
     }
 
-    /// The remote sends nothing more and everything was read: the window is of no more use.
+    /// Whether all input has ended and was read, so that the window is no longer needed.
     pub(super) fn is_drained(&self) -> bool {
         self.recv_half != RecvHalf::Open && self.recv.is_empty()
     }
 
-    /// A frame other than data is to be sent.
+    /// Whether a frame other than data is to be sent.
     pub(super) fn has_control(&self) -> bool {
         self.update_due || (self.opening == Opening::AckDue && !self.corked)
     }

@@ -3,7 +3,7 @@
 use super::{
     Session, StreamId,
     header::{Flags, HEADER_LEN, Header},
-    lifecycle::{place, tell_writable},
+    lifecycle::{place, queue_writable},
     scheduler::Popped,
     session::OwnGoAway,
     stream::{Opening, RecvHalf, SendHalf, Stream},
@@ -46,7 +46,7 @@ impl Session {
 
     /// Whether frames other than stream data may be due.
     pub(crate) fn may_frame_control(&self) -> bool {
-        self.pinger.may_ride() || !(self.owed.is_empty() && self.control.is_empty())
+        self.pinger.can_piggyback() || !(self.owed.is_empty() && self.control.is_empty())
     }
 
     fn fill(&mut self, frames: &mut Frames<'_>) {
@@ -82,7 +82,7 @@ impl Session {
             }
             self.owed.pop_pong();
         }
-        if self.pinger.may_ride() {
+        if self.pinger.can_piggyback() {
             if !frames.has_room() {
                 return false;
             }
@@ -152,7 +152,7 @@ impl Session {
                     self.flood.progress();
                     // The FIN does not wait for another turn. If it does not fit, it stays due.
                     frames.fill_fin(id, stream);
-                    tell_writable(id, stream, &mut self.events, self.config.send_quota);
+                    queue_writable(id, stream, &mut self.events, self.config.send_quota);
                     // Back into the ring if there is more data. The ACK may have left with this frame.
                     place(id, stream, &mut self.control, &mut self.ready, &mut self.account);
                 }

@@ -6,25 +6,27 @@ use super::super::{ConfigErrors, Watermarks};
 /// [`validate`](Self::validate).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Config {
-    /// Longest body of a request or answer in bytes, at most
-    /// [`MAX_MESSAGE_LEN`](crate::channel::MAX_MESSAGE_LEN). A longer one is refused from its length alone.
+    /// Longest body of a request or answer in bytes, at most [`MAX_MESSAGE_LEN`](crate::channel::MAX_MESSAGE_LEN). A
+    /// longer one is refused by its length prefix. Default: 1 MiB.
     pub max_message_len: usize,
-    /// When those who ask have to wait, and when the answering end takes no further requests.
+    /// The queue levels at which callers wait, and at which the server stops taking requests.
+    /// Default: [`Watermarks::default`].
     pub watermarks: Watermarks,
-    /// Requests without an answer, for each stream. Stops a peer that never answers from making this end remember ever
-    /// more. From it on those who ask wait.
+    /// Maximum number of unanswered outbound requests, per stream. At the limit, callers wait. Stops a peer that never
+    /// answers from filling memory. Default: 1000.
     pub max_pending: usize,
-    /// Requests that are being answered, for each stream. Stops a peer that asks faster than we answer; the
-    /// rest of its requests waits.
+    /// Maximum number of requests being answered, per stream. Further ones are held. Stops a peer that sends requests
+    /// faster than the application answers them. Default: 64.
     pub max_answering: usize,
-    /// Requests that wait until others are answered, for each stream; further ones stay in the stream's window, and
-    /// cancellations behind them. Stops a peer that asks faster than we answer from filling memory. As many as
-    /// `max_pending` of the peer let it cancel all that it asks.
+    /// Maximum number of requests held until others are answered, per stream. Stops a fast peer from filling memory.
+    /// Further requests stay in the stream's window, as do cancellations sent after them. If this is at least the
+    /// peer's `max_pending`, the peer can cancel all its requests. Default: 1000.
     pub max_held: usize,
-    /// Their bytes; the one that reaches this is still taken.
+    /// Maximum number of bytes in held requests, per stream. The request that reaches the limit is still accepted.
+    /// Default: 1 MiB.
     pub max_held_bytes: usize,
-    /// Callers that may wait to ask. Stops a peer that does not read from gathering every task that would
-    /// ask it something.
+    /// Maximum number of callers that wait to send a request. Stops a peer that does not read from blocking an
+    /// unbounded number of tasks. Default: 4096.
     pub max_waiting: usize,
 }
 
@@ -43,7 +45,7 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Checks every value and reports all that are wrong at once.
+    /// Checks every value and reports all errors at once.
     pub fn validate(&self) -> Result<(), ConfigErrors> {
         let limits = [
             ("max_message_len", self.max_message_len),

@@ -34,7 +34,7 @@ pub enum CloseReason {
     #[error("the connection was cut off in the middle of a message")]
     Truncated,
     /// The transport failed or was reset, and data in flight is lost.
-    #[error("the connection was cut off by the peer or the network; what was under way is lost")]
+    #[error("the connection was cut off by the peer or the network; data in flight is lost")]
     Io,
     /// The transport failed, and the operating system reported a cause.
     #[error("the network failed: {cause}")]

@@ -1,4 +1,4 @@
-//! When what takes time on a stream must be over.
+//! Deadlines of streams.
 
 use alloc::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use crate::{Instant, room::GiveBack, yamux::StreamId};
 
 /// Streams in the order of their deadlines. Bounded by the session's stream limit.
 ///
-/// Most of the time no stream has one, and then it takes no room.
+/// Usually empty, and then holds no memory.
 #[derive(Debug, Default)]
 pub(super) struct Deadlines(BTreeSet<(Instant, StreamId)>);
 
@@ -29,7 +29,7 @@ impl Deadlines {
         self.0.first().map(|(deadline, _)| *deadline)
     }
 
-    /// Takes out a stream whose deadline has come.
+    /// Removes and returns a stream whose deadline has passed.
     pub(super) fn pop_due(&mut self, now: Instant) -> Option<StreamId> {
         let (deadline, id) = self.0.first().copied().filter(|(deadline, _)| *deadline <= now)?;
         self.remove(deadline, id);

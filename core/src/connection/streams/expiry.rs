@@ -1,25 +1,25 @@
 //! Expired deadlines of streams.
 
-use super::{Entry, EntryState, Streams, Surroundings};
+use super::{Context, Entry, EntryState, Streams};
 use crate::{
     Instant,
     connection::{RefuseReason, codes},
-    yamux::{Delivery, Look, StreamId},
+    yamux::{Delivery, DeliveryStatus, StreamId},
 };
 
 impl Streams {
     /// Refuses streams whose negotiation took too long, and sends answers that were held back long enough.
-    pub(in crate::connection) fn expire_negotiations(&mut self, now: Instant, around: &mut Surroundings<'_>) {
+    pub(in crate::connection) fn expire_negotiations(&mut self, now: Instant, cx: &mut Context<'_>) {
         while let Some(id) = self.deadlines.pop_due(now) {
             if self.internal(id).is_some() {
                 self.reset_internal(id, codes::stream::NO_ERROR);
             } else if let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.is_agreed()) {
                 entry.answer_held = false;
-                self.let_answer_leave(id);
-            } else if let Some(deadline) = self.later_deadline(id, now, around) {
+                self.flush_answer(id);
+            } else if let Some(deadline) = self.later_deadline(id, now, cx) {
                 self.deadlines.insert(deadline, id);
             } else {
-                self.refuse(id, RefuseReason::TimedOut, around);
+                self.refuse(id, RefuseReason::TimedOut, cx);
             }
         }
     }
@@ -28,17 +28,16 @@ impl Streams {
     ///
     /// The time for the answer counts from when the peer has the proposal. Only a transport that has refused bytes in
     /// the meantime can delay it for that long.
-    fn later_deadline(&mut self, id: StreamId, now: Instant, around: &Surroundings<'_>) -> Option<Instant> {
+    fn later_deadline(&mut self, id: StreamId, now: Instant, cx: &Context<'_>) -> Option<Instant> {
         let entry = self.entries.get_mut(&id).filter(|entry| entry.is_proposal())?;
-        let was_blocked =
-            around.blocked_at.is_some_and(|at| at.saturating_add(around.negotiation_timeout) >= entry.deadline);
+        let was_blocked = cx.blocked_at.is_some_and(|at| at.saturating_add(cx.negotiation_timeout) >= entry.deadline);
         if matches!(entry.delivery, Delivery::Sent) && !was_blocked {
             return None;
         }
-        entry.deadline = match self.session.look_at(&mut entry.delivery, now) {
-            Look::Again(at) => at,
-            Look::Arrived => around.negotiation_deadline(),
-            Look::Over => return None,
+        entry.deadline = match self.session.check_delivery(&mut entry.delivery, now) {
+            DeliveryStatus::Again(at) => at,
+            DeliveryStatus::Arrived => cx.negotiation_deadline(),
+            DeliveryStatus::Over => return None,
         };
         Some(entry.deadline)
     }

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Entry, EntryState, Streams, Surroundings};
+use super::{Context, Entry, EntryState, Streams};
 use crate::{
     connection::{RefuseReason, negotiation::Negotiation},
     multistream::Progress,
@@ -14,9 +14,9 @@ impl Streams {
     pub(in crate::connection) fn open_internal(
         &mut self,
         negotiation: Negotiation,
-        around: &mut Surroundings<'_>,
+        cx: &mut Context<'_>,
     ) -> Result<StreamId, yamux::OpenError> {
-        let id = self.open(negotiation, around)?;
+        let id = self.open(negotiation, cx)?;
         if let Some(entry) = self.entries.get_mut(&id) {
             entry.internal = true;
             self.deadlines.remove(entry.deadline, id);
@@ -32,12 +32,12 @@ impl Streams {
 
     /// Finishes our half of the connection's own stream. The peer must end its half within the negotiation timeout, or
     /// it could hold the stream forever.
-    pub(in crate::connection) fn finish_internal(&mut self, id: StreamId, around: &Surroundings<'_>) {
+    pub(in crate::connection) fn finish_internal(&mut self, id: StreamId, cx: &Context<'_>) {
         let Some((session, entry)) = self.internal(id) else { return };
         // If the peer has reset it, reading reports that.
         let _ = session.finish(id);
-        entry.deadline = around.negotiation_deadline();
-        self.deadlines.insert(around.negotiation_deadline(), id);
+        entry.deadline = cx.negotiation_deadline();
+        self.deadlines.insert(cx.negotiation_deadline(), id);
     }
 
     /// Resets the connection's own stream.
@@ -60,22 +60,22 @@ impl Streams {
     }
 
     /// Answers the streams that were held, as all protocols are served now.
-    pub(in crate::connection) fn release_held(&mut self, around: &mut Surroundings<'_>) {
+    pub(in crate::connection) fn release_held(&mut self, cx: &mut Context<'_>) {
         let early = |entry: &Entry| entry.unaccepted && matches!(entry.state, EntryState::Negotiating(_));
         let ids: Vec<StreamId> = self.entries.iter().filter(|(_, entry)| early(entry)).map(|(id, _)| *id).collect();
         for id in ids {
             let Some(entry) = self.entries.get_mut(&id) else { continue };
             if entry.is_waiting_for_ready() {
-                entry.deadline = around.negotiation_deadline();
+                entry.deadline = cx.negotiation_deadline();
                 self.deadlines.insert(entry.deadline, id);
             }
             let EntryState::Negotiating(negotiation) = &mut entry.state else { continue };
-            let progress = negotiation.release(around.served.clone());
+            let progress = negotiation.release(cx.served.clone());
             entry.transmit_negotiation(id, &mut self.session);
             match progress {
-                Ok(Progress::Agreed(protocol)) => self.agree(id, protocol, around),
-                Ok(_) => self.drive_negotiation(id, around),
-                Err(error) => self.refuse(id, RefuseReason::Protocol(error), around),
+                Ok(Progress::Agreed(protocol)) => self.agree(id, protocol, cx),
+                Ok(_) => self.drive_negotiation(id, cx),
+                Err(error) => self.refuse(id, RefuseReason::Protocol(error), cx),
             }
         }
     }

@@ -265,7 +265,7 @@ impl World {
     }
 
     /// Everybody closes, reads what is left and lets go: nothing is left over.
-    fn wind_up(&mut self) {
+    fn tear_down(&mut self) {
         for end in End::BOTH {
             let now = self.pair.now;
             self.pair.connection(end).close(now, 0);
@@ -331,6 +331,6 @@ proptest! {
             }
             world.check();
         }
-        world.wind_up();
+        world.tear_down();
     }
 }

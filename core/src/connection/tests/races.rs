@@ -24,7 +24,7 @@ fn taken(connection: &mut Connection) -> Vec<Event> {
     core::iter::from_fn(|| connection.poll_event()).collect()
 }
 
-fn id(number: u8) -> StreamId {
+fn id(number: u32) -> StreamId {
     let mut pair = open_pair();
     let end = if number % 2 == 1 { End::Dialer } else { End::Listener };
     let now = pair.now;
@@ -146,10 +146,9 @@ fn streams_reset_for_data_after_fin_count_as_streams_until_they_are_accepted_and
     let mut peer = listening_to_raw_peer();
     let limit = Config::default().yamux.max_streams;
     for number in 0..2 * u32::try_from(limit).unwrap() {
-        let mut frames = [data(SYN, 1, &proposal(b"")), data(FIN, 1, b""), data(0, 1, b"more")];
-        for frame in &mut frames {
-            frame.splice(4..8, (2 * number + 1).to_be_bytes());
-            peer.send(frame);
+        let id = 2 * number + 1;
+        for frame in [data(SYN, id, &proposal(b"")), data(FIN, id, b""), data(NONE, id, b"more")] {
+            peer.send(&frame);
         }
         peer.receive();
     }

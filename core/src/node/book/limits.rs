@@ -1,32 +1,34 @@
-//! Limits of a [`Book`](super::Book), and what an entry counts.
+//! Limits of a [`Book`](super::Book), and the cost of its entries.
 
 use crate::{
     multiaddr,
     node::{InvalidValue, InvalidValues},
 };
 
-/// What a peer counts towards [`BookLimits::max_bytes`] with nothing known about it.
+/// Bytes that a peer without addresses or metadata counts towards [`BookLimits::max_bytes`].
 pub const PEER_COST: usize = 256;
-/// What an address counts beside its bytes.
+/// Bytes that an address counts in addition to its length.
 pub const ADDR_COST: usize = 64;
-/// What a piece of metadata counts beside its bytes.
+/// Bytes that a metadata entry counts in addition to its length.
 pub const METADATA_COST: usize = 64;
 
 /// Limits of a [`Book`](super::Book). The book never exceeds them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BookLimits {
-    /// Peers. Stops strangers from filling memory with identities, which cost nothing to make.
+    /// Maximum number of peers. Stops attackers from filling memory with identities, which cost nothing to create.
+    /// Default: 100,000.
     pub max_peers: usize,
-    /// Addresses of one peer. Stops a peer from making us dial thousands of hosts that are not it.
+    /// Maximum number of addresses per peer. Stops a peer from making the node dial thousands of unrelated hosts.
+    /// Default: 16.
     pub max_addrs: usize,
-    /// Metadata of one peer, keys and values together, in bytes. Stops an application that notes what peers
-    /// tell from noting without end.
+    /// Maximum number of bytes in the metadata keys and values of one peer. Bounds an application that stores data
+    /// supplied by peers. Default: 4 KiB.
     pub max_metadata_bytes: usize,
-    /// Metadata keys of one peer. As above, for keys with tiny values.
+    /// Maximum number of metadata keys per peer. Bounds the overhead of many tiny entries. Default: 64.
     pub max_metadata_keys: usize,
-    /// All peers together, in bytes of addresses and metadata plus [`PEER_COST`], [`ADDR_COST`] and
-    /// [`METADATA_COST`] for each of them. Stops strangers who each stay within the limits above from
-    /// filling memory and disk all the same.
+    /// Maximum size of the whole book, in bytes. Counts addresses and metadata, plus [`PEER_COST`], [`ADDR_COST`] and
+    /// [`METADATA_COST`] for each entry. Stops many peers that each stay within their limits from filling memory and
+    /// disk together. Default: 64 MiB.
     pub max_bytes: usize,
 }
 
@@ -43,17 +45,17 @@ impl Default for BookLimits {
 }
 
 impl BookLimits {
-    /// Checks every value and reports all that are wrong.
+    /// Checks every value and reports all errors at once.
     pub fn validate(&self) -> Result<(), InvalidValues> {
         let mut errors = InvalidValues::default();
         for (name, limit) in [("book.max_peers", self.max_peers), ("book.max_addrs", self.max_addrs)] {
             errors.refuse(limit == 0, InvalidValue::Zero { name });
         }
-        errors.not_more("what the book may hold of one peer", "book.max_bytes", self.largest_peer() <= self.max_bytes);
+        errors.not_more("the maximum size of one peer", "book.max_bytes", self.largest_peer() <= self.max_bytes);
         errors.into_result()
     }
 
-    /// What a peer with everything it may have counts.
+    /// The cost of a peer that reaches all its limits.
     pub(super) fn largest_peer(&self) -> usize {
         let addrs = self.max_addrs.saturating_mul(ADDR_COST.saturating_add(multiaddr::MAX_LEN));
         let metadata = self.max_metadata_keys.saturating_mul(METADATA_COST).saturating_add(self.max_metadata_bytes);

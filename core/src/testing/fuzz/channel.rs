@@ -1,4 +1,4 @@
-//! Message channels and requests: what a peer may make of them with bytes.
+//! Message channels and requests against arbitrary input.
 
 use alloc::{
     collections::{BTreeSet, VecDeque},
@@ -18,10 +18,12 @@ use crate::{
     varint,
 };
 
-/// Input: the limits, the order of reading and receiving, then messages, each with its length or as they are.
+/// Fuzzes the inbox of a channel.
 ///
-/// Asserts that it does not matter where the input is cut and when the application reads, that no more is held
-/// than the limits allow, that a verdict is final, and that what an outbox sends again reads the same.
+/// Input: the limits, the order of reading and receiving, then messages with or without length prefixes.
+///
+/// Asserts that the result depends neither on how the input is split nor on when the application reads. Limits must
+/// hold, a verdict must be final, and messages must survive a round trip through an outbox.
 pub fn channel_inbox(data: &[u8]) {
     let mut input = Input::new(data);
     let config = Config {
@@ -58,7 +60,7 @@ pub fn channel_inbox(data: &[u8]) {
     assert_eq!(read_in_pieces(&config, &sent, &mut cuts), (messages, RecvError::Ended));
 }
 
-/// Messages with true lengths: the fuzzer need not find them.
+/// Returns messages with correct length prefixes, so that the fuzzer need not find them.
 fn framed_messages(input: &mut Input<'_>) -> Vec<u8> {
     let mut stream = Vec::new();
     while !input.is_empty() {
@@ -99,11 +101,12 @@ fn read_in_pieces(config: &Config, stream: &[u8], cuts: &mut Input<'_>) -> (Vec<
     }
 }
 
-/// Input: which end, what it does before, and then the other end's messages, each with its length or as they are.
+/// Fuzzes the client or the server of requests.
 ///
-/// Asserts of a client that each request ends exactly once, whatever comes, and of both ends that it does not
-/// matter where the input is cut, that limits hold and that a failure is final. (Where it is cut decides whether a
-/// server hears of a request before it is cancelled.)
+/// Input: the end to test, its initial calls, then the other end's messages with or without length prefixes.
+///
+/// Asserts that each request of a client ends exactly once. At both ends, limits must hold and a failure must be final.
+/// The way the input is split can affect only whether a server sees a request before its cancellation.
 pub fn channel_rpc(data: &[u8]) {
     let mut input = Input::new(data);
     let is_client = input.bool();
@@ -167,8 +170,8 @@ fn run_client(count: usize, stream: &[u8], cuts: &mut Input<'_>) -> (Vec<Outcome
     (outcomes, client.failure())
 }
 
-/// Answers all requests but the last `kept` at any time, and returns how many came, taken or cancelled before. (Those that
-/// waited when the peer broke a rule are neither.)
+/// Answers all but the latest `kept` requests, and returns how many were taken or cancelled. Excludes those that were
+/// waiting when the peer broke a rule.
 fn run_server(kept: usize, stream: &[u8], cuts: &mut Input<'_>) -> Result<u64, rpc::Error> {
     let mut server = Server::new(&rpc_config());
     let (mut answering, mut next, mut told) = (VecDeque::new(), 0, 0);

@@ -1,4 +1,4 @@
-//! One connection against bytes: in the clear, or behind an honest Noise handshake.
+//! One connection against arbitrary input, unencrypted or after a correct Noise handshake.
 
 use alloc::{boxed::Box, sync::Arc, vec, vec::Vec};
 use core::time::Duration;
@@ -9,17 +9,19 @@ use crate::{
     connection::{Admission, Config, DenyReason, Event, MAX_RECV, StreamId, TRANSMIT_BUFFER},
     testing::{RawPeer, credentials_with},
     varint,
-    yamux::INITIAL_WINDOW,
-    yamux::raw,
+    yamux::{INITIAL_WINDOW, raw},
 };
 
-/// Input: role and limits, then a list of operations: bytes from the peer, calls of the application, and
-/// time. In the second mode the bytes are sealed as an authenticated peer seals them, and may be frames,
-/// negotiation messages or anything else.
+/// Fuzzes one connection with a hostile peer.
 ///
-/// Asserts that whatever comes, input is taken, memory keeps to its bound, events are bounded and `Closed`
-/// is the last of them; that with the clock run forward the connection ends or is open and waits for its
-/// peer; and that a closed one says and wants nothing more.
+/// Input: role and limits, then operations: bytes from the peer, calls of the application, and time. In the second
+/// mode, an authenticated peer seals the bytes, which can be frames, negotiation messages or anything else.
+///
+/// Asserts that:
+///
+/// * input is always accepted, and memory and events stay bounded;
+/// * `Closed` is the last event, after which the connection has no output and needs nothing;
+/// * as time passes, the connection either ends or is open and waits for its peer.
 pub fn connection_bytes(data: &[u8]) {
     let mut input = Input::new(data);
     let choice = input.byte();
@@ -41,7 +43,7 @@ pub fn connection_bytes(data: &[u8]) {
         world.step(&mut input);
         world.check();
     }
-    world.wind_up();
+    world.tear_down();
 }
 
 const SERVED: ProtocolId = ProtocolId::from_static("/fuzz/1");
@@ -52,11 +54,11 @@ const MAX_WINDOW: u32 = 4 * INITIAL_WINDOW;
 const MAX_GRANTED: usize = (MAX_STREAMS + 3) * INITIAL_WINDOW as usize;
 const SEND_QUOTA: usize = 16 * 1024;
 
-/// Who is at the other end.
+/// The other end of the connection.
 enum Peer {
     /// Its bytes arrive as they are.
     Stranger(Box<Connection>),
-    /// It has completed the handshake and seals what it says.
+    /// It has completed the handshake and seals its output.
     Sealing(Box<RawPeer>),
 }
 
@@ -126,7 +128,7 @@ impl World {
             215..225 => drop(self.transmit()),
             225..235 => {
                 self.now = now.saturating_add(Duration::from_millis(input.u16().into()));
-                self.tell_time();
+                self.handle_timeout();
             }
             235..240 => self.connection().admit(now),
             240 => self.connection().deny(now, DenyReason::Banned),
@@ -138,7 +140,7 @@ impl World {
             248.. => {
                 let Some(due) = self.connection().poll_timeout() else { return };
                 self.now = now.max(due);
-                self.tell_time();
+                self.handle_timeout();
             }
         }
         self.take_events();
@@ -173,7 +175,7 @@ impl World {
     }
 
     fn drain(&mut self) {
-        // At most what all streams may send, and a pong, reset or goodbye for each thing received.
+        // Bounded by the data of all streams, plus a pong, reset or GoAway for each input.
         let mut most = 1000;
         while self.transmit() > 0 {
             most -= 1;
@@ -181,7 +183,7 @@ impl World {
         }
     }
 
-    fn tell_time(&mut self) {
+    fn handle_timeout(&mut self) {
         let now = self.now;
         self.connection().handle_timeout(now);
         assert!(self.connection().poll_timeout().is_none_or(|due| due > now), "a timer in the past");
@@ -222,8 +224,8 @@ impl World {
         assert!(connection.stats().streams <= MAX_STREAMS);
     }
 
-    /// Runs the clock with a peer that says nothing more, then closes.
-    fn wind_up(&mut self) {
+    /// Runs the clock with a silent peer, then closes.
+    fn tear_down(&mut self) {
         let mut steps = 0;
         self.drain();
         self.take_events();
@@ -231,7 +233,7 @@ impl World {
             steps += 1;
             assert!(steps < 64, "timers without end");
             self.now = self.now.max(due);
-            self.tell_time();
+            self.handle_timeout();
             self.drain();
             self.take_events();
             self.check();
@@ -273,7 +275,7 @@ fn frame(input: &mut Input<'_>) -> Vec<u8> {
     frame
 }
 
-/// What opens a connection or a stream, in a data frame of its own stream if it is to.
+/// Returns the first negotiation messages of a connection or a stream, optionally in a data frame.
 fn negotiation_message(input: &mut Input<'_>) -> Vec<u8> {
     let choice = input.byte();
     let mut body = Vec::new();

@@ -21,15 +21,20 @@ use crate::{
     yamux::{INITIAL_WINDOW, Priority},
 };
 
-/// Input: limits, which end's application takes part in the handshake, and the transport, then a list of operations:
-/// open, accept, write, read, finish, reset, stop, release, close, the steps of the application's handshake, move one
-/// direction or both, time, and faults of the transport.
+/// Fuzzes two connected ends against a model.
 ///
-/// Asserts that what is read is a prefix of what was written; that all of it arrives, and that nobody
-/// stalls, unless the stream or the connection was cut off; that a handshake is done where both applications want it
-/// and what they say in it arrives; that each event is true, comes once and is not missing; that
-/// memory keeps to what streams may hold; and that in the end each side has closed exactly once and
-/// nothing is left of it.
+/// Input: limits, the applications that take part in the handshake, and the transport. Then operations: open, accept,
+/// write, read, finish, reset, stop, release, close, handshake steps, delivery in one or both directions, time, and
+/// transport faults.
+///
+/// Asserts that:
+///
+/// * the bytes read are a prefix of those written;
+/// * all bytes arrive and neither end stalls, unless the stream or the connection was cut off;
+/// * the handshake completes if both applications accept, and its messages arrive;
+/// * events are accurate, and none is repeated or missing;
+/// * memory stays within the limits of the streams;
+/// * each end finally closes exactly once and keeps no state.
 pub fn connection_pair(data: &[u8]) {
     let mut input = Input::new(data);
     let mut world = World::new(&mut input);
@@ -41,7 +46,7 @@ pub fn connection_pair(data: &[u8]) {
         world.check();
     }
     world.deliver_everything();
-    world.wind_up();
+    world.tear_down();
 }
 
 const SERVED: ProtocolId = ProtocolId::from_static("/fuzz/1");
@@ -52,7 +57,7 @@ const MAX_WINDOW: u32 = 4 * INITIAL_WINDOW;
 const MAX_GRANTED: usize = (MAX_STREAMS + 3) * INITIAL_WINDOW as usize;
 const SEND_QUOTA: usize = 32 * 1024;
 
-/// One direction of a stream, in counts of bytes: their values follow from their places.
+/// One direction of a stream, as byte counts. The value of a byte follows from its offset.
 #[derive(Default)]
 struct Direction {
     written: usize,
@@ -65,14 +70,14 @@ struct World {
     held: [Vec<StreamId>; 2],
     /// By stream and the end that writes.
     directions: BTreeMap<(StreamId, usize), Direction>,
-    /// Streams that somebody reset, stopped or let go of, or that were refused.
+    /// Streams that were reset, stopped, released or refused.
     cut: BTreeSet<StreamId>,
-    /// Streams for which `Readable` is owed, by stream and end. A new one waits only for data and only while
-    /// the connection is open, one whose read was blocked, which is true here, for anything.
+    /// Streams that are due a `Readable`, by stream and end. True after a blocked read, which any change must wake.
+    /// False for a new stream, which waits only for data and only while the connection is open.
     readers: BTreeMap<(StreamId, usize), bool>,
     /// Writers that wait for `Writable`.
     writers: BTreeSet<(StreamId, usize)>,
-    /// Somebody closed the connection, denied the peer or broke the transport, or a timer may have.
+    /// An operation closed the connection, denied the peer or broke the transport, or a timer may have.
     disturbed: bool,
     closed: [usize; 2],
     handshakes: Handshakes,
@@ -127,7 +132,7 @@ impl World {
             cut: BTreeSet::new(),
             readers: BTreeMap::new(),
             writers: BTreeSet::new(),
-            // Of two that do not agree on how to shake hands one gives up.
+            // If the ends disagree on the kind of handshake, one gives up.
             disturbed: by_application[0] != by_application[1],
             closed: [0; 2],
             handshakes: Handshakes::new(by_application),
@@ -182,17 +187,17 @@ impl World {
             89..99 => self.pair.settle(),
             99..105 => {
                 // A peer that is not admitted in time is given up, and so is a handshake.
-                self.disturbed |= !self.is_open() || self.is_shaking();
+                self.disturbed |= !self.is_open() || self.is_handshaking();
                 self.pair.step();
             }
             105..109 => {
                 self.disturbed = true;
                 self.pair.now = now.saturating_add(Duration::from_millis(u64::from(input.u16()) / 8));
-                self.tell_time(end);
+                self.handle_timeout(end);
             }
             109..111 => {
                 self.pair.connection(end).handle_timeout(Instant::EPOCH);
-                self.tell_time(end);
+                self.handle_timeout(end);
             }
             111..114 => self.pair.connection(end).admit(now),
             114 => self.pair.connection(end).handle_transmitted(now),
@@ -219,7 +224,7 @@ impl World {
         }
     }
 
-    /// What ends a connection.
+    /// Performs an operation that ends the connection.
     fn disturb(&mut self, end: End, op: u8) {
         self.disturbed = true;
         let now = self.pair.now;
@@ -237,7 +242,7 @@ impl World {
         self.pair.dialer.connection.is_open() && self.pair.listener.connection.is_open()
     }
 
-    fn tell_time(&mut self, end: End) {
+    fn handle_timeout(&mut self, end: End) {
         let now = self.pair.now;
         let connection = self.pair.connection(end);
         connection.handle_timeout(now);
@@ -328,7 +333,7 @@ impl World {
         self.pair.connection(end).stream(id).release();
     }
 
-    /// Takes all events of one end, also those that acting on them makes, and checks that each is true.
+    /// Takes and verifies all events of one end, including those caused by handling others.
     fn handle_events(&mut self, end: End) {
         let mut most = 1000;
         loop {
@@ -387,7 +392,7 @@ impl World {
             let held = self.held[end as usize].len();
             let handshake = self.handshakes.memory(end);
             let connection = self.pair.connection(end);
-            // Beside what windows grant every stream holds its quota, in blocks that are at most full size.
+            // In addition to its window, every stream holds its quota, in blocks that are at most full size.
             let each = SEND_QUOTA + 2 * 17 * 1024;
             let bound = MAX_GRANTED + (connection.stats().streams.max(held) + 1) * each + 3 * MAX_RECV + handshake;
             assert!(connection.memory_used() <= bound, "{} bytes with {held} streams", connection.memory_used());
@@ -399,7 +404,7 @@ impl World {
         }
     }
 
-    /// Lets both ends read everything, and then finish: nobody may wait for ever.
+    /// Lets both ends read everything and then finish. Neither must stall.
     fn deliver_everything(&mut self) {
         self.exchange(false);
         if self.is_open() {
@@ -413,7 +418,7 @@ impl World {
         if !self.is_open() {
             return;
         }
-        assert!(self.disturbed || !self.is_shaking(), "the handshake stalls");
+        assert!(self.disturbed || !self.is_handshaking(), "the handshake stalls");
         for ((id, writer), direction) in &self.directions {
             let both_hold = self.held.iter().all(|held| held.contains(id));
             let whole = direction.read == direction.written && direction.finished;
@@ -452,8 +457,8 @@ impl World {
         }
     }
 
-    /// Everybody closes, reads what is left and lets go: nothing is left over.
-    fn wind_up(&mut self) {
+    /// Closes both ends, reads and releases all streams, and checks that no state is left.
+    fn tear_down(&mut self) {
         self.disturbed = true;
         for end in End::BOTH {
             let now = self.pair.now;
@@ -481,7 +486,7 @@ impl World {
     }
 }
 
-/// What stands at `at` in the bytes that `end` writes on `id`.
+/// The byte that `end` writes at offset `at` of stream `id`.
 fn byte_at(id: StreamId, end: End, at: usize) -> u8 {
     let [low, high, ..] = at.to_le_bytes();
     let [id, ..] = id.get().to_le_bytes();

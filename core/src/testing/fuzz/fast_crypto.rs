@@ -1,4 +1,4 @@
-//! A provider that is fast and protects nothing, for targets that are about what lies above the records.
+//! A fast, insecure provider, for targets that test the layers above the records.
 
 use alloc::boxed::Box;
 

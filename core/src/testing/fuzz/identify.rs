@@ -1,4 +1,4 @@
-//! identify: messages of a stranger, and our own read back.
+//! Identify against arbitrary messages, and round trips of its own.
 
 use alloc::vec::Vec;
 
@@ -13,12 +13,17 @@ use crate::{
     varint,
 };
 
-/// Input: how to end and where to cut, then messages, each with its length or as they are.
+/// Fuzzes the receiving side of identify.
 ///
-/// Asserts that it does not matter where the input is cut, that a result comes exactly once, that the
-/// clock alone ends what the peer leaves open, that nothing in a result is past its limit, that keys,
-/// records and addresses are reported only if they are the authenticated peer's, that a result can be sent
-/// and read again, and that a push that says the same again changes nothing.
+/// Input: how the stream ends and where it is split, then messages with or without length prefixes.
+///
+/// Asserts that:
+///
+/// * there is exactly one result, however the input is split;
+/// * a stream that the peer leaves open times out;
+/// * every field of the result is within its limit;
+/// * keys, records and addresses are reported only if they belong to the authenticated peer;
+/// * the result survives a round trip, and a push that repeats it changes nothing.
 pub fn identify(data: &[u8]) {
     let mut input = Input::new(data);
     let choice = input.byte();
@@ -40,7 +45,7 @@ pub fn identify(data: &[u8]) {
     }
 }
 
-/// Messages with true lengths: the fuzzer need not find them.
+/// Returns messages with correct length prefixes, so that the fuzzer need not find them.
 fn framed_messages(input: &mut Input<'_>) -> Vec<u8> {
     let mut stream = Vec::new();
     while !input.is_empty() {
@@ -52,7 +57,7 @@ fn framed_messages(input: &mut Input<'_>) -> Vec<u8> {
     stream
 }
 
-/// A dialer and the outcome that it came to.
+/// A dialer and its outcome.
 struct Reading {
     dialer: Dialer,
     outcome: Option<Result<Received, Error>>,

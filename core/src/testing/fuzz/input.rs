@@ -1,7 +1,7 @@
 //! Choices read off the front of the fuzzer's bytes.
 
-/// What is left of an input. Past its end everything is zero and empty, so that every input means something
-/// and a longer one begins like its prefix.
+/// The unread part of an input. Reads past the end return zeros or empty slices, so every input is valid and a longer
+/// one starts like its prefix.
 pub(super) struct Input<'a> {
     rest: &'a [u8],
 }
@@ -20,7 +20,7 @@ impl<'a> Input<'a> {
         core::mem::take(&mut self.rest)
     }
 
-    /// The next `len` bytes, or what there is of them.
+    /// The next `len` bytes, or all that remain.
     pub(super) fn bytes(&mut self, len: usize) -> &'a [u8] {
         let (head, rest) = self.rest.split_at(len.min(self.rest.len()));
         self.rest = rest;

@@ -1,9 +1,8 @@
-//! Bodies of the fuzz targets: one function each from bytes to nothing, which panics where a promise is
-//! broken.
+//! Bodies of the fuzz targets: functions that take bytes and panic if an invariant is broken.
 //!
-//! The harness around them, in `fuzz/` and in the test that replays the corpora, calls [`check`]: it knows
-//! how to count the heap, which this crate may not. Every state machine is drained after its input, with
-//! its clock run forward until no timer is left.
+//! The harnesses, in `fuzz/` and in the test that replays the corpora, call [`check`]. They supply the heap counter,
+//! which this crate cannot implement. After its input, every state machine is drained and its clock advanced until no
+//! timer is left.
 #![allow(
     clippy::arithmetic_side_effects,
     clippy::expect_used,
@@ -44,17 +43,17 @@ pub use yamux_session::yamux_session;
 
 use input::Input;
 
-/// Most bytes of an input that count; what is behind them is ignored.
+/// Maximum length of an input, in bytes. The rest is ignored.
 pub const MAX_INPUT: usize = 4096;
 
 /// One fuzz target.
 #[derive(Debug)]
 pub struct Target {
-    /// Its name: that of its function, its file in `fuzz/fuzz_targets` and its corpus.
+    /// The name of the function, of its file in `fuzz/fuzz_targets` and of its corpus.
     pub name: &'static str,
-    /// Its body.
+    /// The function to fuzz.
     pub run: fn(&[u8]),
-    /// Most bytes of heap that the body may hold at any time, its own buffers and models included.
+    /// Maximum heap usage in bytes, including the target's own buffers and models.
     pub max_heap: usize,
 }
 
@@ -82,21 +81,20 @@ pub const TARGETS: &[Target] = &[
 
 const KIB: usize = 1024;
 
-/// Counts what the current thread holds in the heap.
+/// Measures the heap usage of the current thread.
 pub trait Heap {
-    /// Bytes that are allocated now.
+    /// Returns the number of bytes currently allocated.
     fn live(&self) -> isize;
-    /// Takes the bytes that are allocated now for the highest so far.
+    /// Resets the peak to the current usage.
     fn restart_peak(&self);
-    /// The highest that [`live`](Self::live) has been since [`restart_peak`](Self::restart_peak).
+    /// Returns the maximum of [`live`](Self::live) since [`restart_peak`](Self::restart_peak).
     fn peak(&self) -> isize;
 }
 
 /// Runs the target called `name` on `data`.
 ///
 /// # Panics
-/// If the target finds a fault, holds more heap than its bound at any time, keeps any at the end, or does
-/// not exist.
+/// If the target finds a fault, exceeds its heap limit, leaks memory, or does not exist.
 pub fn check(name: &str, data: &[u8], heap: &dyn Heap) {
     let Some(target) = TARGETS.iter().find(|target| target.name == name) else { panic!("no target is called {name}") };
     let before = heap.live();

@@ -8,12 +8,17 @@ use crate::{
     multistream::{Dialer, Error, Listener, MAX_NEGOTIATION_LEN, MAX_PROPOSALS, Progress},
 };
 
-/// Input: what the dialer proposes, where the answer is cut, the answer as tokens, and
-/// what a real listener supports.
+/// Fuzzes the dialer of multistream-select.
 ///
-/// Asserts that it does not matter where the answer is cut, that an outcome is final and leaves what
-/// follows to the caller, that an end of stream makes one, that nothing else is agreed on and no more sent
-/// than was to be proposed, and that against a real listener both ends agree on the first common proposal.
+/// Input: the proposals, where the answer is split, the answer as tokens, and the protocols of a real listener.
+///
+/// Asserts that:
+///
+/// * the outcome does not depend on how the answer is split;
+/// * an outcome is final and leaves later bytes to the caller;
+/// * the end of the stream produces an outcome;
+/// * only the proposals are sent or agreed;
+/// * with a real listener, both ends agree on the first common proposal.
 pub fn multistream_dialer(data: &[u8]) {
     let mut input = Input::new(data);
     let kind = input.byte();
@@ -35,10 +40,11 @@ pub fn multistream_dialer(data: &[u8]) {
     check_pair(make(), tried, supported, &mut cuts);
 }
 
-/// Input: what the listener supports, where the proposals are cut, the proposals as
-/// tokens.
+/// Fuzzes the listener of multistream-select.
 ///
-/// Asserts the same as [`multistream_dialer`] without the pair, and that what is agreed on is supported.
+/// Input: the supported protocols, where the proposals are split, and the proposals as tokens.
+///
+/// Asserts the same as [`multistream_dialer`] does for one end, and that the agreed protocol is supported.
 pub fn multistream_listener(data: &[u8]) {
     let mut input = Input::new(data);
     let supported: ProtocolSet = names(&mut input).into_iter().collect();
@@ -77,7 +83,7 @@ fn cuts<'a>(input: &mut Input<'a>) -> Input<'a> {
     Input::new(input.bytes(len))
 }
 
-/// What the other end says: messages that a negotiation has, perhaps repeated, and bytes of any kind.
+/// Returns the other end's output: negotiation messages, possibly repeated, and arbitrary bytes.
 fn remote_bytes(input: &mut Input<'_>) -> Vec<u8> {
     // Twice what a negotiation takes, and one token more.
     let mut out = Vec::with_capacity(2 * MAX_NEGOTIATION_LEN + 2048);
@@ -157,8 +163,8 @@ fn drain(machine: &mut impl Machine, room: usize) -> Vec<u8> {
 
 /// Feeds `data` whole to one machine and cut to another, and returns the outcome that both must have.
 ///
-/// What the machines have to say first is taken first, and the rest after all input: an answer in the same
-/// piece as the refusal before it is too early, and one in the next piece would not be.
+/// The initial output is taken first, and the rest after all input: an answer in the same piece as the refusal before
+/// it is too early, and one in the next piece would not be.
 fn check_splits<M: Machine>(
     make: &impl Fn() -> M,
     cuts: &mut Input<'_>,
@@ -183,7 +189,7 @@ fn check_splits<M: Machine>(
     match (&outcome, &cut_outcome) {
         (Ok((count, progress)), Ok((_, cut_progress))) => {
             assert_eq!(progress, cut_progress);
-            // After a refusal what follows is worthless, and so is how much of it was looked at.
+            // After a refusal, it does not matter how much of the remaining input was consumed.
             assert!(*count == taken || *progress == Progress::Unsupported, "{count} and {taken} bytes are taken");
         }
         (outcome, cut_outcome) => assert_eq!(outcome, cut_outcome),

@@ -20,6 +20,8 @@ use crate::{
     yamux::Violation,
 };
 
+/// Fuzzes a node without connections.
+///
 /// Input: limits, a snapshot that can be nonsensical, then a list of operations.
 ///
 /// The operations are commands, results of dials and messages of connections, also late ones and ones about nothing,
@@ -45,7 +47,7 @@ pub fn node_operations(data: &[u8]) {
             world.drain();
         }
     }
-    world.wind_up();
+    world.tear_down();
 }
 
 const PEERS: u8 = 12;
@@ -479,7 +481,7 @@ impl World {
     }
 
     /// Lets time pass without an answer of any peer, then shuts down and checks that nothing is left.
-    fn wind_up(&mut self) {
+    fn tear_down(&mut self) {
         self.drain();
         self.wake();
         self.drain();

@@ -1,5 +1,4 @@
-//! The Noise handshake: bytes of anybody, an attacker between two honest ends, and a peer that holds its
-//! keys and lies.
+//! The Noise handshake against arbitrary bytes, a man in the middle, and a lying peer with valid keys.
 
 use alloc::vec::Vec;
 
@@ -14,15 +13,17 @@ use crate::{
     testing::credentials,
 };
 
-/// Input: a choice of one of three attacks, role and expectation of this end, the muxers of both ends, then what the attack needs.
+/// Fuzzes the Noise handshake.
 ///
-/// * Bytes as they are, whole and cut: both give the same.
-/// * A handshake of two honest ends, cut anywhere, with one message changed. Unchanged it must succeed at
-///   both ends with one hash, one muxer and keys that fit; changed, who receives the message must not.
-/// * A true message 2 or 3 whose payload the input makes. It succeeds only with the identity that signed
-///   the static key, and agrees on nothing that this end does not offer.
+/// Input: one of three attacks, this end's role and expected peer, the muxers of both ends, then the attack's data.
 ///
-/// Always: a failure is final and takes its output with it, and nothing behind the handshake is consumed.
+/// * Arbitrary bytes must give the same result whole and split.
+/// * Two honest ends exchange messages that are split anywhere. They must agree on the hash, the muxer and the keys. If
+///   a message is changed, its receiver must not succeed.
+/// * A valid message 2 or 3 carries an arbitrary payload. It must succeed only with the identity that signed the static
+///   key, and agree on nothing that this end does not offer.
+///
+/// In all cases, a failure is final and discards pending output, and no bytes after the handshake are consumed.
 pub fn noise_handshake(data: &[u8]) {
     let mut input = Input::new(data);
     let attack = input.below(3);
@@ -37,7 +38,7 @@ pub fn noise_handshake(data: &[u8]) {
     }
 }
 
-/// Ours in every handshake; the peer is 2.
+/// The identity of this end in every handshake; the peer's is 2.
 const US: u8 = 1;
 const PEER: u8 = 2;
 
@@ -72,7 +73,7 @@ fn drain(handshake: &mut Handshake, room: usize) -> Vec<u8> {
 }
 
 /// Feeds `data` in pieces and returns what was not consumed.
-fn feed(handshake: &mut Handshake, data: &[u8], cuts: &mut Input<'_>) -> Result<Vec<u8>, Error> {
+fn deliver(handshake: &mut Handshake, data: &[u8], cuts: &mut Input<'_>) -> Result<Vec<u8>, Error> {
     let (mut outcome, mut rest) = (Ok(()), Vec::new());
     cuts.cut(data, |piece| match handshake.handle_recv(piece) {
         Ok(taken) => {
@@ -95,8 +96,8 @@ fn strange_bytes(role: Role, expected: ExpectedPeer, ours: &[ProtocolId], input:
     let first = drain(&mut whole, 7);
     assert_eq!(drain(&mut split, 1024), first);
     let data = input.rest();
-    let outcome = feed(&mut whole, data, &mut Input::new(&[]));
-    assert_eq!(feed(&mut split, data, &mut cuts), outcome);
+    let outcome = deliver(&mut whole, data, &mut Input::new(&[]));
+    assert_eq!(deliver(&mut split, data, &mut cuts), outcome);
     assert_eq!(drain(&mut whole, 7), drain(&mut split, 1024));
     assert!(whole.finish().is_err(), "nobody has proved anything");
     assert!(split.finish().is_err(), "nobody has proved anything");
@@ -117,7 +118,7 @@ fn attacker_between(expected: ExpectedPeer, ours: &[ProtocolId], theirs: &[Proto
             change.apply(&mut message);
         }
         changed |= message != honest;
-        *outcome = feed(to, &message, input);
+        *outcome = deliver(to, &message, input);
     }
     let [_, second, third] = outcomes;
     let (initiator, responder) = (initiator.finish(), responder.finish());
@@ -130,7 +131,7 @@ fn attacker_between(expected: ExpectedPeer, ours: &[ProtocolId], theirs: &[Proto
         assert_eq!(second, Err(Error::NoMuxerInCommon));
         assert!(initiator.is_err() && responder.is_err());
     } else {
-        // More bytes behind a whole message are no change of it, but of what follows.
+        // Bytes appended to a whole message change only the data after it.
         let only_longer = matches!(change, Change::Append(_));
         assert!(only_longer || responder.is_err(), "the responder takes a changed handshake for good");
         assert!(target == 2 || only_longer || initiator.is_err(), "the initiator takes a changed answer for good");
@@ -211,7 +212,7 @@ fn lying_peer(role: Role, expected: ExpectedPeer, ours: &[ProtocolId], theirs: &
     };
     let last = last.expect("the peer follows the pattern");
     assert!(last.len() > RECORD_HEADER_LEN);
-    let outcome = feed(&mut victim, &last, &mut Input::new(&[]));
+    let outcome = deliver(&mut victim, &last, &mut Input::new(&[]));
     assert!(payload.len() <= crate::noise::MAX_PAYLOAD_LEN || outcome == Err(Error::PayloadTooLarge));
     drain(&mut victim, 64);
     match victim.finish() {

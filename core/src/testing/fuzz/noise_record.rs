@@ -8,12 +8,18 @@ use crate::{
     noise::{Error, MAX_RECORD_PLAINTEXT, RECORD_OVERHEAD, SealError, Sealer, scripted::record_ends},
 };
 
-/// Input: a list of operations: seal, deliver, and change, drop, swap, repeat or invent a record.
+/// Fuzzes Noise records with a man in the middle.
 ///
-/// Asserts that the opener gives exactly the plaintexts sealed, in order, as long as each record arrives
-/// as it was sent; that the first one that does not is refused, and everything after it for the same reason;
-/// and that a mistake of the caller changes nothing. A fuzzer watches the tags being compared, and has written a
-/// right one: what is opened although nobody has sent it must be what the sealer would have made.
+/// Input: operations that seal, deliver, change, drop, swap, repeat or invent a record.
+///
+/// Asserts that:
+///
+/// * unchanged records yield exactly their plaintexts, in order;
+/// * the first changed record is refused, and all later ones with the same error;
+/// * a mistake of the caller changes nothing.
+///
+/// A fuzzer can observe the comparison of tags and so forge one. A forged record that opens must equal the one that the
+/// sealer would have produced.
 pub fn noise_record(data: &[u8]) {
     let mut input = Input::new(data);
     let (mut sealer, mut opener) = record_ends(Arc::new(RustCrypto), &[7; 32]);
@@ -83,7 +89,7 @@ pub fn noise_record(data: &[u8]) {
     }
 }
 
-/// What the sealer makes of `plaintext` as its record `number`.
+/// Seals `plaintext` as record `number`.
 fn sealed_as(number: usize, plaintext: &[u8]) -> Vec<u8> {
     let (mut sealer, _) = record_ends(Arc::new(RustCrypto), &[7; 32]);
     let mut record = alloc::vec![0; plaintext.len() + RECORD_OVERHEAD];

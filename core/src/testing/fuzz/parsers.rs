@@ -15,6 +15,8 @@ use crate::{
     varint,
 };
 
+/// Fuzzes the varint codec.
+///
 /// Input: a choice of the maximum value, then the bytes to decode.
 ///
 /// Asserts that a varint is decoded exactly if a simple implementation of the multiformats profile allows it, that the
@@ -51,6 +53,8 @@ fn plain_varint(data: &[u8]) -> Option<(u64, usize)> {
     (len <= 9 && minimal).then_some((value, len))
 }
 
+/// Fuzzes the protobuf reader and writer.
+///
 /// Input: where to cut, then a message.
 ///
 /// Asserts that reading ends, that nothing follows an error, and that the fields are the same after they were written
@@ -117,6 +121,8 @@ fn write_fixed(out: &mut Vec<u8>, number: u32, wire_type: u8, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
+/// Fuzzes the parsers of addresses.
+///
 /// Input: an address, as bytes or as text.
 ///
 /// Asserts that binary form, components and text lead back to the same address, that the bytes stay the same unless
@@ -159,10 +165,12 @@ fn check_address(address: &Multiaddr) {
     assert_eq!(with_peer.without_peer(), address.without_peer());
 }
 
+/// Fuzzes the parsers of peer ids and public keys.
+///
 /// Input: a peer id, a public key, or the text of a peer id.
 ///
-/// Asserts that an id can be parsed from its bytes and its texts, that an id that contains a key is the id of that
-/// key, and that a key has one encoding and one id, however it was encoded.
+/// Asserts that an id can be parsed from its bytes and its texts, that an id that contains a key is the id of that key,
+/// and that a key has one encoding and one id, however it was encoded.
 pub fn peer_id(data: &[u8]) {
     if let Ok(id) = PeerId::from_bytes(data) {
         assert_eq!(id.as_bytes(), data);

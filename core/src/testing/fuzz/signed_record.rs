@@ -1,4 +1,4 @@
-//! Signed envelopes and peer records: of a stranger, of a peer that lies, and our own.
+//! Signed envelopes and peer records: arbitrary, dishonest and valid ones.
 
 use alloc::vec::Vec;
 
@@ -12,12 +12,16 @@ use crate::{
     testing::identity,
 };
 
-/// Input: a choice, then one of an envelope, a payload that identity 1 signs as a record, and addresses with
-/// a change of the envelope around them.
+/// Fuzzes signed envelopes and peer records.
 ///
-/// Asserts that a record is read only if its signer signed it for itself, that nothing in it is past its
-/// limit or names another peer, that it is kept as it came, that what was read can be sealed and read
-/// again, and that an envelope with any byte changed or cut off is refused.
+/// Input: a choice, then an envelope, a payload for identity 1 to sign, or addresses and a change to their envelope.
+///
+/// Asserts that:
+///
+/// * a record is accepted only if it describes its signer;
+/// * no field exceeds its limit or names another peer;
+/// * a record keeps its original bytes, and its content can be sealed and read again;
+/// * a changed or truncated envelope is refused.
 pub fn signed_record(data: &[u8]) {
     let mut input = Input::new(data);
     match input.below(3) {
@@ -46,7 +50,7 @@ pub fn signed_record(data: &[u8]) {
     }
 }
 
-/// The field of a record that says whose it is (RFC 0003).
+/// The field of a record that names its peer (RFC 0003).
 const PEER_ID: u32 = 1;
 
 fn format(input: &mut Input<'_>) -> Format {
@@ -68,7 +72,7 @@ fn check_record(record: &SignedPeerRecord, envelope: &[u8]) {
     assert_eq!(record.public_key().peer_id(), own);
     assert!(record.addrs().iter().all(|addr| addr.peer_id().is_none_or(|peer| peer == own)));
     assert!(!record.is_newer_than(record));
-    // Nobody but identity 1 signs here; a stranger's record cannot be made again.
+    // Only the key of identity 1 is available, so other records cannot be signed again.
     if own == identity(1).peer_id() {
         let Ok(again) = seal(Format::Common, record.seq(), record.addrs()) else { return };
         assert_eq!((again.seq(), again.addrs()), (record.seq(), record.addrs()));

@@ -6,11 +6,12 @@ use crate::{
     yamux::{Config, HEADER_LEN, Session, Violation, recode_header},
 };
 
-/// Input: headers, 12 bytes each.
+/// Fuzzes the Yamux frame header.
 ///
-/// Asserts that exactly those of another version or an unknown type are refused, that a header written
-/// again has the same bytes but for flags that have no meaning, and that a session takes a header that
-/// comes byte by byte for the same as a whole one.
+/// Input: headers of 12 bytes each.
+///
+/// Asserts that a header is refused exactly if its version or type is unknown. Encoding it again must give the same
+/// bytes, except for unknown flags. A session must treat it the same whether it arrives whole or byte by byte.
 pub fn yamux_header(data: &[u8]) {
     let mut input = Input::new(data);
     let config = Config { keep_alive: None, ..Config::default() };
@@ -33,7 +34,7 @@ pub fn yamux_header(data: &[u8]) {
         let outcome = whole.handle_recv(Instant::EPOCH, &header);
         let cut = header.iter().try_for_each(|byte| split.handle_recv(Instant::EPOCH, &[*byte]));
         assert_eq!(outcome, cut);
-        // A violation stays; what comes after it is refused for the same reason.
+        // A violation is final: later input is refused with the same error.
         assert!(outcome.is_ok() || whole.violation() == outcome.err());
         assert_eq!((whole.violation(), whole.stats()), (split.violation(), split.stats()));
     }

@@ -17,14 +17,22 @@ use crate::{
     },
 };
 
-/// Input: limits, then a list of operations of both applications, of the transport and of the clock, in the
-/// second mode also frames that the remote makes up.
+/// Fuzzes a Yamux session with an honest or a hostile remote.
 ///
-/// Asserts for two honest ends that what is read is a prefix of what was written, and all of it in the end
-/// unless the stream was cut off, that Readable and Writable are true and no reader is left asleep, and that
-/// nothing is left when everybody has let go. Against any remote: that memory keeps to budget and hard cap,
-/// frames to their length and to the credit, that a violation is final, that the session speaks well-formed
-/// frames, and that a silent remote is noticed.
+/// Input: limits, then operations of both applications, the transport and the clock. In the second mode, the remote
+/// also sends arbitrary frames.
+///
+/// Asserts for two honest ends that:
+///
+/// * the bytes read are a prefix of those written, and all arrive unless the stream was cut off;
+/// * `Readable` and `Writable` are accurate, and no reader misses a wake-up;
+/// * no state is left once all streams are released.
+///
+/// Asserts for any remote that:
+///
+/// * memory stays within the budget and the hard cap;
+/// * the session's frames are well formed and respect the maximum length and the credit;
+/// * a violation is final, and a silent remote is detected.
 pub fn yamux_session(data: &[u8]) {
     let mut input = Input::new(data);
     let mut world = World::new(&mut input);
@@ -32,13 +40,13 @@ pub fn yamux_session(data: &[u8]) {
         world.step(&mut input);
         world.check();
     }
-    world.wind_up();
+    world.tear_down();
 }
 
 const SPARE_BLOCKS: usize = 16;
 /// Inbound streams that a remote may reset before they are accepted.
 const MAX_UNACCEPTED_RESETS: u32 = 8;
-/// Frames that move nothing, in a row.
+/// Successive frames without progress.
 const MAX_EMPTY_FRAMES: u32 = 64;
 /// An ACK, a FIN or a window update, and a reset.
 const EMPTY_FRAMES_OF_A_STREAM: usize = 3;
@@ -51,7 +59,7 @@ const BY_STOP: u32 = 2;
 const BY_LIMIT: u32 = 0x1002;
 const BY_SHUTDOWN: u32 = 0x1007;
 
-/// One direction of a stream, in counts of bytes: their values follow from their places.
+/// One direction of a stream, as byte counts. The value of a byte follows from its offset.
 #[derive(Default)]
 struct Direction {
     written: usize,
@@ -66,7 +74,7 @@ struct World {
     held: [Vec<StreamId>; 2],
     /// By stream and the side that writes.
     directions: BTreeMap<(StreamId, usize), Direction>,
-    /// Streams that somebody reset, stopped or let go of early.
+    /// Streams that were reset, stopped or released early.
     cut: BTreeSet<StreamId>,
     /// Readers that wait for `Readable`, by stream and side; every stream begins with one.
     waiting: BTreeSet<(StreamId, usize)>,
@@ -168,7 +176,7 @@ impl World {
                 let Some(id) = self.pick(side, input) else { return };
                 self.cut.insert(id);
                 self.sides[side].stop(id, BY_STOP);
-                // A stream that was finished is gone with that; releasing what is not there does nothing.
+                // That frees a finished stream. Releasing an unknown stream does nothing.
                 self.release(side, id);
             }
             63..68 => {
@@ -186,7 +194,7 @@ impl World {
             100..106 => self.settle(),
             106..110 => {
                 self.now = self.now.saturating_add(Duration::from_millis(input.u16().into()));
-                self.tell_time();
+                self.handle_timeout();
             }
             110..112 => {
                 self.leaving = true;
@@ -215,7 +223,7 @@ impl World {
         }
     }
 
-    /// A frame of the remote's choice; in a world of honest ends nothing.
+    /// Injects an arbitrary frame of the remote, unless both ends are honest.
     fn make_up_frame(&mut self, input: &mut Input<'_>) {
         if !self.made_up {
             return;
@@ -260,7 +268,7 @@ impl World {
         self.held[side].push(id);
         self.waiting.insert((id, side));
         if self.made_up {
-            // Only a made-up remote uses the id of a stream that is over again.
+            // Only a hostile remote reuses the id of a closed stream.
             self.directions.remove(&(id, side));
             *self.credit.entry(id.get()).or_default() += u64::from(INITIAL_WINDOW);
         }
@@ -395,8 +403,8 @@ impl World {
         let refused = usize::try_from(session.stats().streams_refused).unwrap_or(usize::MAX);
         assert_eq!(outcome.err(), session.violation());
         assert!(before.is_none() || before == session.violation(), "a violation is final");
-        // Those who cut many streams off, before they are accepted or without any data, or open many for which there is
-        // no room, look like an attacker.
+        // An honest end looks like an attacker if it resets many unaccepted or empty streams, or opens many beyond the
+        // limit.
         let hasty = match outcome {
             Err(Violation::RapidReset) => self.cut.len() > MAX_UNACCEPTED_RESETS as usize,
             Err(Violation::EmptyFrameFlood) => {
@@ -424,7 +432,7 @@ impl World {
         }
     }
 
-    fn tell_time(&mut self) {
+    fn handle_timeout(&mut self) {
         for side in self.live() {
             let late = self.sides[side].handle_timeout(self.now).is_err();
             assert!(!late || self.config.keep_alive.is_some());
@@ -434,7 +442,7 @@ impl World {
         }
     }
 
-    /// Takes all events and checks that what they announce is so.
+    /// Takes and verifies all events.
     fn take_events(&mut self) {
         for side in self.live() {
             let mut most = 3 + 2 * self.config.max_streams;
@@ -472,14 +480,14 @@ impl World {
         }
     }
 
-    /// Delivers and reads what is left, lets go of everything, and runs the clock to its end.
-    fn wind_up(&mut self) {
+    /// Delivers and reads the remaining data, releases all streams, and runs all timers.
+    fn tear_down(&mut self) {
         if !self.over {
             self.deliver_everything();
         }
         for side in self.live() {
             while self.accept(side).is_some() {}
-            // Letting go unblocks an `open` that waits, and so makes one more stream to let go of.
+            // Releasing a stream unblocks a waiting `open`, which creates another one to release.
             while !self.held[side].is_empty() {
                 self.held[side].clone().into_iter().for_each(|id| self.release(side, id));
                 self.take_events();
@@ -547,13 +555,13 @@ impl World {
         }
     }
 
-    /// The remote says nothing more: every timer comes to its end.
+    /// Runs all timers while the remote stays silent.
     fn run_clock(&mut self) {
         for side in self.live() {
             let mut steps = 0;
             while let Some(due) = self.sides[side].poll_timeout() {
                 steps += 1;
-                // Each second a stream that was let go of is looked at, for a minute at most.
+                // A released stream is checked every second, for at most a minute.
                 assert!(steps < 100, "timers without end");
                 self.now = self.now.max(due);
                 if self.sides[side].handle_timeout(self.now).is_err() {
@@ -567,7 +575,7 @@ impl World {
     }
 }
 
-/// What stands at `at` in the bytes that `side` writes on `id`.
+/// The byte that `side` writes at offset `at` of stream `id`.
 fn byte_at(id: StreamId, side: usize, at: usize) -> u8 {
     let [low, high, ..] = at.to_le_bytes();
     let [id, ..] = id.get().to_le_bytes();

@@ -46,7 +46,7 @@ fn unread(session: &Session, stream: u32) -> Option<usize> {
 }
 
 #[test]
-fn memory_is_used_up_to_the_cap_and_past_it_the_fattest_stream_goes() {
+fn memory_is_used_up_to_the_cap_and_past_it_the_largest_stream_goes() {
     let config = capped(512 * KIB);
     let mut session = serving(&config, &[1, 3, 5]);
     fill(&mut session, 1, 128 * KIB);
@@ -202,7 +202,7 @@ fn a_flood_on_one_connection_costs_honest_ones_nothing() {
 }
 
 #[test]
-fn a_silent_hoarder_loses_its_fattest_stream_at_the_next_tick() {
+fn a_silent_hoarder_loses_its_largest_stream_at_the_next_tick() {
     let config = Config { keep_alive: Config::default().keep_alive, ..capped(MIB) };
     let mut hoarder = serving(&config, &[1, 3, 5, 7]);
     let mut honest = [serving(&config, &[1]), serving(&config, &[1])];

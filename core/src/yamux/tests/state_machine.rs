@@ -395,7 +395,7 @@ fn data_that_was_in_flight_behind_the_remotes_reset_drains() {
     recv(&mut session, &[update(RST, 1, 0), data(NONE, 1, &[0; 1000]), update(FIN, 1, 0)]).unwrap();
     session.release(id(1));
     recv(&mut session, &[data(NONE, 1, &vec![0; 256 * 1024 - 1000])]).unwrap();
-    assert_eq!((session.ghost_allowance, session.memory_used()), (0, 0));
+    assert_eq!((session.closed_stream_credit, session.memory_used()), (0, 0));
 }
 
 #[test]

@@ -204,7 +204,7 @@ fn a_stream_that_the_remote_finished_adds_nothing_to_the_allowance() {
     let mut session = accepted();
     recv(&mut session, &[update(FIN, 1, 0)]).unwrap();
     session.reset(id(1), 0);
-    assert_eq!(session.ghost_allowance, 0);
+    assert_eq!(session.closed_stream_credit, 0);
 }
 
 #[test]

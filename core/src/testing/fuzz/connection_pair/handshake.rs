@@ -55,7 +55,7 @@ fn message(end: End, number: usize, len: usize) -> Vec<u8> {
 
 impl World {
     /// Whether an application takes part and the handshake is not done, so that a timeout can end it.
-    pub(super) fn is_shaking(&self) -> bool {
+    pub(super) fn is_handshaking(&self) -> bool {
         self.handshakes.by_application != [false; 2] && !self.handshakes.ready.iter().all(|ready| *ready)
     }
 
