@@ -62,7 +62,7 @@ impl HandshakeMode {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct OwnHandshake {
-    /// The protocol of the handshake.
+    /// The protocol of the handshake. Required.
     pub protocol: ProtocolId,
     /// Longest time from [`Event::Open`](super::Event::Open) to the verdict. Stops a peer that holds a connection and
     /// never completes the handshake. Default: 30 s.

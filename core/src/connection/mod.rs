@@ -407,6 +407,11 @@ impl Connection {
         self.streams()?.session.rtt()
     }
 
+    /// When the last authenticated bytes arrived, or when the connection opened. `None` before [`Event::Open`].
+    pub fn last_received(&self) -> Option<Instant> {
+        Some(self.streams()?.session.last_received)
+    }
+
     /// Counters since the connection was created.
     pub fn stats(&self) -> Stats {
         let session = self.streams().map(|streams| &streams.session);

@@ -46,6 +46,7 @@ impl Session {
         }
         self.shed_above_share();
         if !plaintext.is_empty() {
+            self.last_received = self.now;
             self.pinger.heard(self.now, self.config.keep_alive);
         }
         self.parse(plaintext).inspect_err(|violation| self.fail(*violation))

@@ -32,6 +32,8 @@ pub struct Session {
     pub(super) config: Arc<Config>,
     pub(super) role: Role,
     pub(super) now: Instant,
+    /// When the last input arrived; initially when the session was created.
+    pub(crate) last_received: Instant,
     pub(super) streams: Streams,
     /// Id of the next stream that we open; `None` once all are used.
     pub(super) next_id: Option<StreamId>,
@@ -151,6 +153,7 @@ impl Session {
             config,
             role,
             now,
+            last_received: now,
             streams: Streams::new(),
             next_id: StreamId::new(match role {
                 Role::Dialer => 1,

@@ -16,7 +16,7 @@ use crate::{
 pub struct StreamId(NonZeroU32);
 
 impl StreamId {
-    pub(super) fn new(id: u32) -> Option<Self> {
+    pub(crate) fn new(id: u32) -> Option<Self> {
         NonZeroU32::new(id).map(Self)
     }
 

@@ -29,7 +29,7 @@ fn id(number: u32) -> StreamId {
     let end = if number % 2 == 1 { End::Dialer } else { End::Listener };
     let now = pair.now;
     let open = || pair.connection(end).open(now, &[ECHO]).unwrap();
-    core::iter::repeat_with(open).find(|id| id.get() == u32::from(number)).unwrap()
+    core::iter::repeat_with(open).find(|id| id.get() == number).unwrap()
 }
 
 #[test]

@@ -92,3 +92,18 @@ fn over_a_transport_that_takes_everything_the_question_is_with_the_peer_at_once(
     assert_eq!(pass(&mut peer, &mut pings, 9, false), []);
     assert_eq!(pass(&mut peer, &mut pings, 1, false), refused(id));
 }
+
+#[test]
+fn only_authenticated_input_is_a_sign_of_life() {
+    assert_eq!(RawPeer::new(Role::Dialer, Config::default()).connection.last_received(), None);
+    let (mut peer, _) = proposing();
+    assert_eq!(peer.connection.last_received(), Some(peer.now));
+    let heard_at = peer.now.saturating_add(Duration::from_secs(1));
+    peer.now = heard_at;
+    peer.send(&header(PING, SYN, 0, 7));
+    peer.now = heard_at.saturating_add(Duration::from_secs(1));
+    peer.receive();
+    // The start of a record, which anyone on the path could send.
+    peer.send_raw(&[0, 40, 1]);
+    assert_eq!(peer.connection.last_received(), Some(heard_at));
+}
