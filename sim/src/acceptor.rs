@@ -9,7 +9,7 @@ use std::{
 
 use septa_driver::runtime::{Acceptor, Socket};
 
-use crate::network::{HostId, Network};
+use crate::{ids::HostId, network::Network};
 
 /// A listening socket. Dropping it drops the connections that wait to be accepted.
 pub(crate) struct SimAcceptor {

@@ -11,12 +11,11 @@ use septa_core::Instant;
 
 use crate::{
     draws::Draws,
-    fired::Fired,
-    network::HostId,
+    event::Event,
+    ids::{HostId, NO_HOST},
     plan::FaultKind,
     schedule::{Alarm, AlarmId, Schedule},
-    stats::Counters,
-    world::NOBODY,
+    sink::Sink,
 };
 
 const MILLION: u128 = 1_000_000;
@@ -26,8 +25,7 @@ const CALENDAR: Duration = Duration::from_secs(1_577_836_800);
 /// What a host takes for the time. It goes with true time until a fault touches it.
 pub(crate) struct Clock {
     schedule: Arc<Schedule>,
-    fired: Arc<Fired>,
-    counters: Arc<Counters>,
+    sink: Arc<Sink>,
     host: HostId,
     state: Mutex<State>,
 }
@@ -73,13 +71,7 @@ enum Rate {
 }
 
 impl Clock {
-    pub(crate) fn new(
-        schedule: Arc<Schedule>,
-        fired: Arc<Fired>,
-        counters: Arc<Counters>,
-        host: HostId,
-        luck: Draws,
-    ) -> Self {
+    pub(crate) fn new(schedule: Arc<Schedule>, sink: Arc<Sink>, host: HostId, luck: Draws) -> Self {
         let state = State {
             luck,
             since: (Instant::EPOCH, Instant::EPOCH),
@@ -91,7 +83,7 @@ impl Clock {
             lateness: Vec::new(),
             unseen: None,
         };
-        Self { schedule, fired, counters, host, state: Mutex::new(state) }
+        Self { schedule, sink, host, state: Mutex::new(state) }
     }
 
     pub(crate) fn schedule(&self) -> &Schedule {
@@ -100,8 +92,8 @@ impl Clock {
 
     /// A timer has fired. Those by which the simulator itself waits are no part of what a run does.
     pub(crate) fn count_timer(&self) {
-        if self.host != NOBODY {
-            self.counters.add_timer();
+        if self.host != NO_HOST {
+            self.sink.emit(Event::TimerExpired);
         }
     }
 
@@ -122,15 +114,15 @@ impl Clock {
         });
         // Those that take back each other before somebody looks change nothing.
         if jumps.1 != 0 {
-            (0..jumps.0).for_each(|_| self.fired.add(FaultKind::CalendarJump, self.host));
+            (0..jumps.0).for_each(|_| self.sink.fired(FaultKind::CalendarJump, self.host));
         }
         let by = Duration::from_secs(ahead.unsigned_abs());
         if ahead < 0 { ran.saturating_sub(by) } else { ran.saturating_add(by) }
     }
 
     fn count(&self, seen: Seen) {
-        (0..seen.pauses).for_each(|_| self.fired.add(FaultKind::ClockPause, self.host));
-        (0..seen.drifts).for_each(|_| self.fired.add(FaultKind::ClockDrift, self.host));
+        (0..seen.pauses).for_each(|_| self.sink.fired(FaultKind::ClockPause, self.host));
+        (0..seen.drifts).for_each(|_| self.sink.fired(FaultKind::ClockDrift, self.host));
     }
 
     /// Stands still until each fault that wants it so is [over](Self::resume).

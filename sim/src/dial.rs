@@ -19,21 +19,18 @@ use septa_core::Instant;
 use septa_driver::runtime::Socket;
 
 use crate::{
-    network::{Held, HostId, Network},
-    observer::Event,
+    event::Event,
+    ids::{HostId, NO_HOST},
+    network::{Held, Network},
     plan::DialFault,
     schedule::{Alarm, AlarmId},
-    trace::Kind,
-    world::NOBODY,
 };
 
 /// Dials from a host.
 pub(crate) async fn dial(network: Arc<Network>, host: HostId, remote: SocketAddr) -> io::Result<Socket> {
     let dialed = go(&network, host, remote).await;
     if let Err(error) = &dialed {
-        let entry = format!("{remote} {:?}", error.kind());
-        network.trace.record(Kind::Dial, network.now(), host.into(), entry.as_bytes());
-        network.observer.tell(Event::DialFailed { dialer: host, remote, why: error.kind() });
+        network.sink.emit(Event::DialFailed { dialer: host, remote, why: error.kind() });
     }
     dialed
 }
@@ -95,7 +92,7 @@ impl Future for Passage<'_> {
             if !this.alarm.as_ref().is_some_and(|id| schedule.keep(id, cx.waker())) {
                 this.stop_alarm();
                 let (waker, deadline) = (cx.waker().clone(), this.arrives);
-                let alarm = Alarm { waker, host: NOBODY, deadline, is_late: false };
+                let alarm = Alarm { waker, host: NO_HOST, deadline, is_late: false };
                 this.alarm = Some(schedule.set(Some(deadline), alarm));
             }
             return Poll::Pending;

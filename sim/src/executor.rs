@@ -13,13 +13,10 @@ use std::{
 
 use septa_driver::runtime::BoxFuture;
 
-use crate::{network::HostId, schedule::Schedule};
-
-/// The task that [`Simulation::block_on`](crate::Simulation::block_on) waits for.
-pub(crate) const MAIN: TaskId = 0;
-
-/// Counted from 1; 0 is [`MAIN`].
-pub(crate) type TaskId = u32;
+use crate::{
+    ids::{HostId, MAIN, NO_HOST, TaskId},
+    schedule::Schedule,
+};
 
 pub(crate) struct Executor {
     schedule: Arc<Schedule>,
@@ -144,7 +141,7 @@ impl Executor {
     /// Whose a task is, and what it is called.
     pub(crate) fn describe(&self, id: TaskId) -> Option<(HostId, String)> {
         match id {
-            MAIN => Some((0, "what the scenario waits for".to_owned())),
+            MAIN => Some((NO_HOST, "what the scenario waits for".to_owned())),
             _ => self.lock(|tasks| tasks.live.get(&id).map(|task| (task.host, task.name.to_string()))),
         }
     }

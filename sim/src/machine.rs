@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError, Weak},
 };
 
-use septa_core::{Identity, Instant, Seed};
+use septa_core::{Identity, Seed};
 use septa_driver::{
     runtime::{BoxFuture, Runtime},
     storage::Storage,
@@ -14,12 +14,11 @@ use septa_driver::{
 
 use crate::{
     clock::Clock,
+    event::Event,
     host::Host,
-    network::{HostId, ip_of},
-    observer::Event,
+    ids::{HostId, ip_of},
     plan::Restart,
     storage::SimStorage,
-    trace::Kind,
     world::World,
 };
 
@@ -133,15 +132,14 @@ impl Machine {
     }
 
     /// False if it is down already: then it stays so for one start more.
-    pub(crate) fn crash(&self, world: &World, now: Instant) -> bool {
+    pub(crate) fn crash(&self, world: &World) -> bool {
         let was_up = self.lock(|state| {
             state.downs += 1;
             state.life += u32::from(state.downs == 1);
             state.downs == 1
         });
         if was_up {
-            world.trace.record(Kind::Crash, now, self.id.into(), &[]);
-            world.observer.tell(Event::Crash { host: self.id });
+            world.sink.emit(Event::Crash { host: self.id });
             world.executor.end_host(self.id);
         }
         was_up
@@ -169,8 +167,7 @@ impl Machine {
     /// Runs the program, if there is one.
     pub(crate) fn boot(&self, world: &Arc<World>) {
         let Some((program, life)) = self.lock(|state| Some((state.program.clone()?, state.life))) else { return };
-        world.trace.record(Kind::Boot, world.schedule.now(), self.id.into(), &life.to_be_bytes());
-        world.observer.tell(Event::Boot { host: self.id });
+        world.sink.emit(Event::Boot { host: self.id, life });
         let runtime = Host::new(world.clone(), world.machine(self.id), life);
         let boot = Boot {
             runtime: Arc::new(runtime),

@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     io,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    net::{IpAddr, SocketAddr},
     sync::{Arc, Mutex, PoisonError, Weak},
     task::{Context, Poll, Waker},
 };
@@ -14,34 +14,26 @@ use septa_driver::runtime::Socket;
 use crate::{
     acceptor::SimAcceptor,
     draws::Draws,
-    fired::Fired,
+    event::Event,
     growth,
+    ids::{HostId, host_at, ip_of},
     link::LinkOptions,
-    observer::{Event, Observer},
     pipe::{Common, Pipe, StallId},
     plan::{DialFault, FaultKind},
     schedule::Schedule,
+    sink::Sink,
     socket::{Direction, Wire},
-    stats::Counters,
-    trace::{Kind, Trace},
 };
 
 /// Maximum number of connections that wait for an accept, per listener; further ones are refused.
 const BACKLOG: usize = 128;
-/// Maximum number of hosts: the number of addresses.
-pub(crate) const MAX_HOSTS: u32 = 65_535;
 /// The first of the ports that are chosen when port 0 is requested.
 const FIRST_FREE_PORT: u16 = 49152;
-
-pub(crate) type HostId = u32;
 
 pub(crate) struct Network {
     /// True time, which all data in transit uses, unlike the clocks of hosts.
     schedule: Arc<Schedule>,
-    pub(crate) trace: Arc<Trace>,
-    pub(crate) observer: Arc<Observer>,
-    pub(crate) fired: Arc<Fired>,
-    pub(crate) counters: Arc<Counters>,
+    pub(crate) sink: Arc<Sink>,
     state: Mutex<State>,
 }
 
@@ -99,16 +91,9 @@ struct Listening {
 }
 
 impl Network {
-    pub(crate) fn new(
-        schedule: Arc<Schedule>,
-        trace: Arc<Trace>,
-        observer: Arc<Observer>,
-        fired: Arc<Fired>,
-        counters: Arc<Counters>,
-        mut seed: Seed,
-    ) -> Self {
+    pub(crate) fn new(schedule: Arc<Schedule>, sink: Arc<Sink>, mut seed: Seed) -> Self {
         let luck = Draws::new(seed.child("dials"));
-        let common = Common { schedule: schedule.clone(), fired: fired.clone(), options: LinkOptions::default() };
+        let common = Common { schedule: schedule.clone(), sink: sink.clone(), options: LinkOptions::default() };
         let state = State {
             seed,
             common: Arc::new(common),
@@ -124,7 +109,7 @@ impl Network {
             last_held_dial: 0,
             luck,
         };
-        Self { schedule, trace, observer, fired, counters, state: Mutex::new(state) }
+        Self { schedule, sink, state: Mutex::new(state) }
     }
 
     pub(crate) fn schedule(&self) -> &Schedule {
@@ -137,7 +122,7 @@ impl Network {
     }
 
     pub(crate) fn set_options(&self, options: LinkOptions) {
-        let common = Common { schedule: self.schedule.clone(), fired: self.fired.clone(), options };
+        let common = Common { schedule: self.schedule.clone(), sink: self.sink.clone(), options };
         self.lock(|state| state.common = Arc::new(common));
     }
 
@@ -310,7 +295,7 @@ impl Network {
             }
             held_by
                 .filter(|stall| held.counted.insert(stall.why.kind))
-                .for_each(|stall| self.fired.add_between(stall.why.kind, stall.from, stall.to));
+                .for_each(|stall| self.sink.fired_between(stall.why.kind, stall.from, stall.to));
             let place = held.place.get_or_insert_with(|| {
                 state.last_held_dial += 1;
                 state.last_held_dial
@@ -343,7 +328,7 @@ impl Network {
         match fault {
             // The dial would be refused anyway.
             DialFault::Refused | DialFault::BacklogFull if !is_accepting => {}
-            _ => self.fired.add_between(fault.kind(), host, to),
+            _ => self.sink.fired_between(fault.kind(), host, to),
         }
         Some(fault)
     }
@@ -355,7 +340,7 @@ impl Network {
 
     /// Creates a connection. If the listener's queue is full, the listener resets it.
     pub(crate) fn connect(
-        self: &Arc<Self>,
+        &self,
         (host, to): (HostId, HostId),
         remote: SocketAddr,
         is_full: bool,
@@ -408,26 +393,27 @@ impl State {
 
     fn pair(
         &mut self,
-        network: &Arc<Network>,
+        network: &Network,
         (from, local): (HostId, SocketAddr),
         (to, remote): (HostId, SocketAddr),
         is_reset: bool,
     ) -> (Socket, Socket) {
         self.last_connection += 2;
-        network.counters.add_connection();
         let (there, mut back) = (self.pipe(from, to), self.pipe(to, from));
         let id = self.last_connection;
         if is_reset {
             back.reset(network.now());
         }
-        let wire = Wire::new(network.clone(), id, there, back);
+        let wire = Wire::new(network.sink.clone(), id, there, back);
         self.connections.retain(|between| between.wire.strong_count() > 0);
         growth::make_room(&mut self.connections);
         self.connections.push(Between { dialer: from, listener: to, wire: Arc::downgrade(&wire) });
-        let joined = [id, from.into(), to.into(), local.port().into(), remote.port().into()];
-        let entry: Vec<u8> = joined.iter().flat_map(|number: &u64| number.to_be_bytes()).collect();
-        network.trace.record(Kind::Dial, network.now(), from.into(), &entry);
-        network.observer.tell(Event::Connected { socket: id, dialer: from, listener: to });
+        network.sink.emit(Event::Connected {
+            socket: id,
+            dialer: from,
+            listener: to,
+            ports: [local.port(), remote.port()],
+        });
         wire.sockets(local, remote)
     }
 
@@ -448,27 +434,4 @@ type Port = (HostId, u16, bool);
 
 fn port_of(host: HostId, addr: SocketAddr) -> Port {
     (host, addr.port(), addr.is_ipv6())
-}
-
-/// The address of a host: `10.0.x.y` or `fd00::x`.
-pub(crate) fn ip_of(host: HostId, v6: bool) -> IpAddr {
-    let [_, _, high, low] = host.to_be_bytes();
-    if v6 {
-        IpAddr::V6(Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, u16::from_be_bytes([high, low])))
-    } else {
-        IpAddr::V4(Ipv4Addr::new(10, 0, high, low))
-    }
-}
-
-fn host_at(ip: IpAddr) -> Option<HostId> {
-    match ip {
-        IpAddr::V4(ip) => match ip.octets() {
-            [10, 0, high, low] => Some(u32::from_be_bytes([0, 0, high, low])),
-            _ => None,
-        },
-        IpAddr::V6(ip) => match ip.segments() {
-            [0xfd00, 0, 0, 0, 0, 0, 0, host] => Some(u32::from(host)),
-            _ => None,
-        },
-    }
 }

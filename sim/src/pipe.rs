@@ -18,12 +18,11 @@ use septa_core::Instant;
 
 use crate::{
     draws::Draws,
-    fired::{Fired, FiredBetween},
+    ids::{HostId, NO_HOST},
     link::LinkOptions,
-    network::HostId,
     plan::{FaultKind, Tamper},
     schedule::{Alarm, AlarmId, Schedule},
-    world::NOBODY,
+    sink::Sink,
 };
 use ending::Ending;
 use faults::Faults;
@@ -33,7 +32,7 @@ use under_way::UnderWay;
 /// What pipes have in common that were made under the same options.
 pub(crate) struct Common {
     pub(crate) schedule: Arc<Schedule>,
-    pub(crate) fired: Arc<Fired>,
+    pub(crate) sink: Arc<Sink>,
     pub(crate) options: LinkOptions,
 }
 
@@ -230,9 +229,9 @@ impl Pipe {
         // What nobody can read any more is not worth changing, and would not count.
         let is_read = !self.has_reset() && !self.is_abandoned;
         let tampering = &mut self.faults.as_mut()?.tampering;
-        let fired = self.common.fired_between(self.from, self.to);
+        let fired = |kind| self.common.sink.fired_between(kind, self.from, self.to);
         let strikes = is_read && tampering.strikes(begin + written.len() as u64);
-        strikes.then(|| tampering.apply(begin, written, &mut self.luck, &fired))
+        strikes.then(|| tampering.apply(begin, written, &mut self.luck, fired))
     }
 
     /// Has `waker` woken when the reader's end is told that whatever it sends is lost.
@@ -354,7 +353,7 @@ impl Pipe {
         }
         let is_new = self.reset(now);
         if is_new && is_planned {
-            self.common.fired_between(self.from, self.to).add(FaultKind::Reset);
+            self.common.sink.fired_between(FaultKind::Reset, self.from, self.to);
         }
         is_new
     }
@@ -363,7 +362,7 @@ impl Pipe {
     pub(crate) fn cut_short(&mut self, now: Instant) {
         if !self.has_ended() && !self.has_reset() && !self.is_abandoned {
             self.finish(now);
-            self.common.fired_between(self.from, self.to).add(FaultKind::Fin);
+            self.common.sink.fired_between(FaultKind::Fin, self.from, self.to);
         }
     }
 
@@ -383,9 +382,9 @@ impl Pipe {
         let other_waits = self.other_writer.as_ref().is_some_and(|other| other.waker.is_some());
         let writer_waits = other_waits && is_due(self.news_arrive());
         if reader_waits || writer_waits {
-            let fired = self.common.fired_between(self.from, self.to);
+            let fired = |kind| self.common.sink.fired_between(kind, self.from, self.to);
             let idle = self.faults.iter_mut().flat_map(|faults| faults.idle_stalls.drain(..));
-            idle.for_each(|stall| fired.add(stall.kind));
+            idle.for_each(|stall| fired(stall.kind));
         }
     }
 
@@ -420,12 +419,6 @@ impl Pipe {
     }
 }
 
-impl Common {
-    fn fired_between(&self, from: HostId, to: HostId) -> FiredBetween<'_> {
-        FiredBetween { fired: &self.fired, from, to }
-    }
-}
-
 /// Has `waker` woken at an instant, by the alarm that is there if it has not gone off.
 fn set_alarm(schedule: &Schedule, alarm: &mut Option<AlarmId>, waker: &Waker, at: Instant) {
     if alarm.as_ref().is_some_and(|id| schedule.keep(id, waker)) {
@@ -434,6 +427,6 @@ fn set_alarm(schedule: &Schedule, alarm: &mut Option<AlarmId>, waker: &Waker, at
     if let Some(id) = alarm.take() {
         schedule.stop(id);
     }
-    let new = Alarm { waker: waker.clone(), host: NOBODY, deadline: at, is_late: false };
+    let new = Alarm { waker: waker.clone(), host: NO_HOST, deadline: at, is_late: false };
     *alarm = Some(schedule.set(Some(at), new));
 }

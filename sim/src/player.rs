@@ -11,13 +11,13 @@ use septa_core::{Instant, SeedStream};
 use septa_driver::runtime::Timer as _;
 
 use crate::{
-    network::{HostId, Stall},
-    observer::Event,
+    event::Event,
+    ids::{HostId, NO_HOST},
+    network::Stall,
     pipe::StallId,
     plan::{Fault, FaultKind, Timed},
     timer::SimTimer,
-    trace::Kind,
-    world::{NOBODY, World},
+    world::World,
 };
 
 /// How often tasks are woken for nothing, at most and at least.
@@ -96,14 +96,13 @@ impl Player {
 
     fn begin(self: &Arc<Self>, timed: &Timed) {
         let Some(world) = self.world.upgrade() else { return };
-        world.trace.record(Kind::Fault, world.schedule.now(), 0, timed.fault.to_string().as_bytes());
-        world.observer.tell(Event::FaultBegins { fault: timed.fault });
+        world.sink.emit(Event::FaultBegins { fault: timed.fault });
         let number = world.number_fault();
         self.lock(|state| state.active.push((number, timed.clone())));
         begin(&world, number, timed);
         if let Fault::SpuriousWakes { host } = timed.fault {
             let task = self.clone().wake_for_nothing(host.get(), timed.clone());
-            world.executor.spawn(NOBODY, "spurious wakes".to_owned(), Box::pin(task));
+            world.executor.spawn(NO_HOST, "spurious wakes".to_owned(), Box::pin(task));
         }
     }
 
@@ -115,10 +114,9 @@ impl Player {
             Some(state.active.remove(place))
         });
         if let Some((number, _)) = was_active {
-            world.trace.record(Kind::FaultEnd, world.schedule.now(), 0, timed.fault.to_string().as_bytes());
+            world.sink.emit(Event::FaultEnding { fault: timed.fault });
             end(&world, number, timed.fault);
-            // What counts as it ends is its doing.
-            world.observer.tell(Event::FaultEnds { fault: timed.fault });
+            world.sink.emit(Event::FaultEnded { fault: timed.fault });
         }
     }
 
@@ -127,7 +125,7 @@ impl Player {
         while self.lock(|state| state.active.iter().any(|(_, active)| *active == timed)) {
             let Some(world) = self.world.upgrade() else { return };
             for _ in 0..world.executor.wake_host(host) {
-                world.fired.add(FaultKind::SpuriousWakes, host);
+                world.sink.fired(FaultKind::SpuriousWakes, host);
             }
             let range = u64::try_from((most - least).as_nanos()).unwrap_or(u64::MAX);
             let drawn = self.lock(|state| state.luck.next_u64() % range);
@@ -162,8 +160,8 @@ fn begin(world: &Arc<World>, number: u64, timed: &Timed) {
         }
         Fault::Dial { to, how } => network.fail_dials(to.get(), how),
         Fault::Crash { host, .. } => {
-            if world.machine(host.get()).crash(world, now) {
-                world.fired.add(FaultKind::Crash, host.get());
+            if world.machine(host.get()).crash(world) {
+                world.sink.fired(FaultKind::Crash, host.get());
             }
         }
         Fault::TornStore { host, restart } => world.tear_next_store(host.get(), timed.length, restart),

@@ -11,8 +11,8 @@ use std::{
 use septa_core::Instant;
 
 use crate::{
-    network::HostId,
-    observer::Event,
+    event::Event,
+    ids::HostId,
     plan::{Fault, FaultKind},
     report::{ConnectionBar, FaultBar, HostLane, Level, Note, Report, Span},
     trace::TraceHash,
@@ -85,16 +85,16 @@ impl Recorder {
     pub(crate) fn hear(&mut self, now: Instant, event: Event<'_>) {
         match event {
             Event::Host { name } => self.add_host(now, name, true),
-            Event::Boot { host } => self.boot(now, host),
+            Event::Boot { host, .. } => self.boot(now, host),
             Event::Crash { host } => {
                 if let Some(life) = self.life(host) {
                     life.to.get_or_insert(now);
                 }
             }
             // The size of a report does not grow with the steps of a run.
-            Event::Ran { .. } | Event::Alarm { .. } | Event::DialFailed { .. } => {}
-            Event::Connected { socket, dialer, listener } => self.connect(now, socket, dialer, listener),
-            Event::Sent { socket, bytes } => {
+            Event::Polled { .. } | Event::TimerExpired | Event::Alarm { .. } | Event::DialFailed { .. } => {}
+            Event::Connected { socket, dialer, listener, .. } => self.connect(now, socket, dialer, listener),
+            Event::Sent { socket, bytes, .. } => {
                 if let Some((connection, end)) = self.connection(socket) {
                     connection.add_sent(end, bytes.len());
                 }
@@ -106,7 +106,7 @@ impl Recorder {
             }
             // Somebody has ended that direction, which is told where it happens. The other one may live on.
             Event::Failed { why: io::ErrorKind::BrokenPipe, .. } => {}
-            Event::Failed { socket, why } => self.close(now, socket, |name| format!("{why}, as {name} finds")),
+            Event::Failed { socket, why, .. } => self.close(now, socket, |name| format!("{why}, as {name} finds")),
             Event::Ended { socket } => {
                 if let Some((connection, end)) = self.connection(socket) {
                     connection.ends[end].has_ended = true;
@@ -120,7 +120,9 @@ impl Recorder {
                 let struck = Struck { fault, from: now, to: None, fired: 0 };
                 push(&mut self.faults, struck, MAX_FAULTS, &mut self.omitted);
             }
-            Event::FaultEnds { fault } => {
+            // Effects of the end still count for the fault.
+            Event::FaultEnding { .. } => {}
+            Event::FaultEnded { fault } => {
                 let lasting = self.faults.iter_mut().find(|struck| struck.fault == fault && struck.to.is_none());
                 lasting.into_iter().for_each(|struck| struck.to = Some(now));
             }

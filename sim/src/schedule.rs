@@ -13,7 +13,10 @@ use std::{
 
 use septa_core::{Instant, Seed, SeedStream};
 
-use crate::{executor::TaskId, growth, network::HostId};
+use crate::{
+    growth,
+    ids::{HostId, TaskId},
+};
 
 /// Which of the things that happen at one instant happens first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

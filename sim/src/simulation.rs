@@ -15,21 +15,20 @@ use septa_core::{Instant, Seed, crypto::Provider};
 use septa_driver::runtime::Runtime;
 
 use crate::{
-    executor::MAIN,
+    event::Event,
     export::Exported,
     host::Host,
+    ids::{MAIN, NO_HOST, ip_of},
     invariant::{Broken, Invariant, Referee},
     link::LinkOptions,
     machine::Boot,
-    network::ip_of,
-    observer::Event,
     plan::{FaultKind, Plan, Timed},
     player::{Player, Unplayable},
     report::Report,
     schedule::{Due, Order},
     stats::Stats,
-    trace::{Kind, TraceHash},
-    world::{NOBODY, World},
+    trace::TraceHash,
+    world::World,
 };
 
 /// Steps after which [`Simulation::block_on`] gives up, unless it is told otherwise: tasks that wake each other for ever
@@ -157,18 +156,17 @@ impl Simulation {
                 self.check(self.stats().steps, true)?;
                 return Err(Stalled::Deadlock { tasks: self.live_tasks() });
             };
-            let step = self.world.counters.add_step();
+            let step = self.world.sink.begin_step();
             match due {
                 Due::Alarm(alarm) => {
                     if alarm.is_late {
-                        self.world.fired.add(FaultKind::LateTimers, alarm.host);
+                        self.world.sink.fired(FaultKind::LateTimers, alarm.host);
                     }
-                    self.world.observer.tell(Event::Alarm { host: alarm.host, is_late: alarm.is_late });
+                    self.world.sink.emit(Event::Alarm { host: alarm.host, is_late: alarm.is_late });
                     alarm.waker.wake();
                 }
                 Due::Task(id) => {
-                    self.world.trace.record(Kind::Run, self.now(), id.into(), &[]);
-                    self.world.tell_run(id);
+                    self.world.emit_polled(id);
                     if id == MAIN {
                         self.world.executor.begin_main();
                         let polled = future.as_mut().poll(&mut Context::from_waker(&waker));
@@ -301,7 +299,7 @@ impl Simulation {
 
     /// Spawns an application task.
     pub fn spawn(&self, name: &str, future: impl Future<Output = ()> + Send + 'static) {
-        self.world.executor.spawn(NOBODY, name.to_owned(), Box::pin(future));
+        self.world.executor.spawn(NO_HOST, name.to_owned(), Box::pin(future));
     }
 
     /// The names of the tasks that have not ended.
@@ -362,17 +360,17 @@ impl Simulation {
         let players = self.lock(|state| std::mem::take(&mut state.players));
         players.iter().for_each(|player| player.stop());
         self.world.call_off();
-        self.world.observer.tell(Event::Healed);
+        self.world.sink.emit(Event::Healed);
     }
 
     /// How often faults of each kind have changed something until now.
     pub fn faults_fired(&self) -> BTreeMap<FaultKind, u64> {
-        self.world.fired.counts()
+        self.world.sink.faults_fired()
     }
 
     /// How much has happened until now.
     pub fn stats(&self) -> Stats {
-        self.world.counters.stats()
+        self.world.sink.stats()
     }
 
     /// The cryptography of those who do not choose one. Pure Rust unless it is set.
@@ -392,7 +390,7 @@ impl Simulation {
 
     /// A hash over everything that ran and was sent until now, in order. Equal for equal seeds.
     pub fn trace(&self) -> TraceHash {
-        self.world.trace.value()
+        self.world.sink.hash()
     }
 
     /// Writes down from now on what happens, in memory, for a [recording](Self::recording). That changes nothing in the
@@ -405,7 +403,7 @@ impl Simulation {
     /// What has happened since [`record`](Self::record), in true time, if that was called. The scenario, its seed, plan,
     /// command and failure are not known here: whoever has them fills them in.
     pub fn recording(&self) -> Option<Report> {
-        self.world.observer.report(self.trace())
+        self.world.sink.report()
     }
 
     /// Writes down from now on everything that happens, one line each: what runs, what is sent and what it says. That
@@ -431,13 +429,13 @@ impl Simulation {
     }
 
     pub(crate) fn take_export(&self) -> io::Result<Option<(Exported, Box<dyn io::Write + Send>)>> {
-        self.world.observer.end_export()
+        self.world.sink.end_export()
     }
 
     /// The same cryptography, so that an export of this world, if there is one, shows what is sealed with it. Those that
     /// its hosts [are given](Runtime::provider) are so already.
     pub fn readable(&self, provider: Arc<dyn Provider>) -> Arc<dyn Provider> {
-        self.world.observer.watch(provider)
+        self.world.sink.watch(provider)
     }
 
     fn lock<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {

@@ -13,16 +13,15 @@ use std::{
 use septa_driver::runtime::{Socket, SocketReader, SocketWriter};
 
 use crate::{
-    network::Network,
-    observer::Event,
+    event::Event,
     pipe::{Pipe, Written},
-    trace::Kind,
+    sink::Sink,
 };
 
 /// A connection: the socket of its dialer, that of its listener, and the two pipes between them. All of it is in one
 /// place, as there are thousands.
 pub(crate) struct Wire {
-    network: Arc<Network>,
+    sink: Arc<Sink>,
     /// Of the dialer's socket. That of the listener has the next number.
     id: u64,
     /// From the dialer to the listener, and back.
@@ -48,9 +47,9 @@ struct SimReader(Half);
 struct SimWriter(Half);
 
 impl Wire {
-    pub(crate) fn new(network: Arc<Network>, id: u64, there: Pipe, back: Pipe) -> Arc<Self> {
+    pub(crate) fn new(sink: Arc<Sink>, id: u64, there: Pipe, back: Pipe) -> Arc<Self> {
         let halves = [AtomicU8::new(2), AtomicU8::new(2)];
-        Arc::new(Self { network, id, pipes: [there, back].map(Mutex::new), halves })
+        Arc::new(Self { sink, id, pipes: [there, back].map(Mutex::new), halves })
     }
 
     /// The sockets of the dialer and of the listener. Each is made once.
@@ -86,8 +85,8 @@ impl Direction {
 }
 
 impl Half {
-    fn network(&self) -> &Network {
-        &self.wire.network
+    fn sink(&self) -> &Sink {
+        &self.wire.sink
     }
 
     /// The number of the socket.
@@ -106,11 +105,10 @@ impl Half {
     /// Like close(2): a reset if input is thrown away that has arrived, else an end of the output. Either takes its time to
     /// the other end, which can write nothing any more once it is there.
     fn close(&self) {
-        let (network, id) = (self.network(), self.id());
-        let now = network.now();
+        let (sink, id) = (self.sink(), self.id());
+        let now = sink.now();
         let unread = self.input(|pipe| pipe.has_unread(now));
-        network.trace.record(Kind::End, now, id, &[u8::from(unread)]);
-        network.observer.tell(Event::Closed { socket: id, has_unread: unread });
+        sink.emit(Event::Closed { socket: id, has_unread: unread });
         self.output(|pipe| {
             if unread {
                 pipe.reset(now);
@@ -134,20 +132,15 @@ impl SocketReader for SimReader {
         if buffer.is_empty() {
             return Poll::Ready(Ok(0));
         }
-        let (half, network, id) = (&self.0, self.0.network(), self.0.id());
-        let now = network.now();
+        let (half, sink, id) = (&self.0, self.0.sink(), self.0.id());
+        let now = sink.now();
         let read = half.input(|pipe| pipe.read(cx, now, buffer));
         match &read {
             Poll::Ready(Ok(count)) => {
-                if *count > 0 {
-                    network.counters.add_delivery(*count);
-                }
-                network.trace.count(Kind::Read, now, id, *count as u64);
-                network.observer.tell(Event::Read { socket: id, count: *count });
+                sink.emit(Event::Read { socket: id, count: *count });
             }
             Poll::Ready(Err(error)) => {
-                network.trace.count(Kind::Fail, now, id, 0);
-                network.observer.tell(Event::Failed { socket: id, why: error.kind() });
+                sink.emit(Event::Failed { socket: id, why: error.kind(), is_write: false });
             }
             Poll::Pending => {}
         }
@@ -157,8 +150,8 @@ impl SocketReader for SimReader {
 
 impl SocketWriter for SimWriter {
     fn poll_write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
-        let (half, network, id) = (&self.0, self.0.network(), self.0.id());
-        let now = network.now();
+        let (half, sink, id) = (&self.0, self.0.sink(), self.0.id());
+        let now = sink.now();
         let written = match half.input(|pipe| pipe.is_told(now)) {
             true => Poll::Ready(Err(io::ErrorKind::BrokenPipe.into())),
             false => half.output(|pipe| pipe.write(cx, now, data)),
@@ -168,9 +161,7 @@ impl SocketWriter for SimWriter {
         }
         match written {
             Poll::Ready(Ok(Written { count, changed })) => {
-                let sent = changed.as_deref().unwrap_or(&data[..count]);
-                network.trace.record(Kind::Send, now, id, sent);
-                network.observer.tell(Event::Sent { socket: id, bytes: &data[..count] });
+                sink.emit(Event::Sent { socket: id, bytes: &data[..count], tampered: changed.as_deref() });
                 if half.output(|pipe| pipe.reset_if_exhausted(now)) {
                     half.input(|pipe| {
                         pipe.forget_planned_reset();
@@ -180,8 +171,7 @@ impl SocketWriter for SimWriter {
                 Poll::Ready(Ok(count))
             }
             Poll::Ready(Err(error)) => {
-                network.trace.count(Kind::Fail, now, id, 1);
-                network.observer.tell(Event::Failed { socket: id, why: error.kind() });
+                sink.emit(Event::Failed { socket: id, why: error.kind(), is_write: true });
                 Poll::Ready(Err(error))
             }
             Poll::Pending => {
@@ -192,10 +182,9 @@ impl SocketWriter for SimWriter {
     }
 
     fn poll_shutdown(&mut self, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let (half, network, id) = (&self.0, self.0.network(), self.0.id());
-        let now = network.now();
-        network.trace.record(Kind::End, now, id, &[]);
-        network.observer.tell(Event::Ended { socket: id });
+        let (half, sink, id) = (&self.0, self.0.sink(), self.0.id());
+        let now = sink.now();
+        sink.emit(Event::Ended { socket: id });
         half.output(|pipe| pipe.finish(now));
         Poll::Ready(Ok(()))
     }

@@ -2,7 +2,6 @@
 
 use crate::{
     draws::Draws,
-    fired::FiredBetween,
     plan::{FaultKind, Tamper},
 };
 
@@ -33,7 +32,7 @@ impl Tampering {
     }
 
     /// What goes on its way of bytes that are written at this place.
-    pub(crate) fn apply(&mut self, begin: u64, written: &[u8], luck: &mut Draws, fired: &FiredBetween<'_>) -> Vec<u8> {
+    pub(crate) fn apply(&mut self, begin: u64, written: &[u8], luck: &mut Draws, fired: impl Fn(FaultKind)) -> Vec<u8> {
         let end = begin + written.len() as u64;
         let due = self.due.partition_point(|(position, _)| *position < end);
         let due: Vec<(u64, Tamper)> = self.due.drain(..due).collect();
@@ -64,7 +63,7 @@ impl Tampering {
                     }
                 };
                 if has_changed {
-                    fired.add(how.kind());
+                    fired(how.kind());
                 }
             }
             if self.swallows > 0 {
@@ -73,7 +72,7 @@ impl Tampering {
                 sent.push(byte);
                 // Two of the same bit take back each other.
                 let flips = if byte == original { 0 } else { flips };
-                (0..flips).for_each(|_| fired.add(FaultKind::Flip));
+                (0..flips).for_each(|_| fired(FaultKind::Flip));
             }
         }
         sent

@@ -8,6 +8,8 @@ use std::{
 use septa_core::Instant;
 use sha2::{Digest, Sha256};
 
+use crate::event::Event;
+
 /// A hash over a run: equal for runs in which the same happened at the same times in the same order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TraceHash([u8; 32]);
@@ -34,7 +36,7 @@ impl fmt::Debug for TraceHash {
 
 /// What is recorded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Kind {
+enum Kind {
     /// A task runs.
     Run = 1,
     /// A socket sends. The bytes are those that go on the line.
@@ -72,7 +74,38 @@ impl Trace {
         TraceHash(self.lock(|hash| hash.clone().finalize()).into())
     }
 
-    pub(crate) fn record(&self, kind: Kind, now: Instant, subject: u64, bytes: &[u8]) {
+    /// Hashes an event. Any change to this encoding changes the golden hashes.
+    #[inline(always)]
+    pub(crate) fn add(&self, now: Instant, event: Event<'_>) {
+        match event {
+            Event::Polled { task, .. } => self.record(Kind::Run, now, task.into(), &[]),
+            Event::Sent { socket, bytes, tampered } => self.record(Kind::Send, now, socket, tampered.unwrap_or(bytes)),
+            Event::Read { socket, count } => self.count(Kind::Read, now, socket, count as u64),
+            Event::Failed { socket, is_write, .. } => self.count(Kind::Fail, now, socket, is_write.into()),
+            Event::Ended { socket } => self.record(Kind::End, now, socket, &[]),
+            Event::Closed { socket, has_unread } => self.record(Kind::End, now, socket, &[has_unread.into()]),
+            Event::Boot { host, life } => self.record(Kind::Boot, now, host.into(), &life.to_be_bytes()),
+            Event::Crash { host } => self.record(Kind::Crash, now, host.into(), &[]),
+            Event::FaultBegins { fault } => self.record(Kind::Fault, now, 0, fault.to_string().as_bytes()),
+            Event::FaultEnding { fault } => self.record(Kind::FaultEnd, now, 0, fault.to_string().as_bytes()),
+            Event::Note { host, text } => self.record(Kind::Note, now, host.into(), text.as_bytes()),
+            Event::DialFailed { dialer, remote, why } => {
+                self.record(Kind::Dial, now, dialer.into(), format!("{remote} {why:?}").as_bytes());
+            }
+            Event::Connected { socket, dialer, listener, ports: [local, remote] } => {
+                let numbers = [socket, dialer.into(), listener.into(), local.into(), remote.into()];
+                self.record(Kind::Dial, now, dialer.into(), numbers.map(u64::to_be_bytes).as_flattened());
+            }
+            Event::Host { .. }
+            | Event::Alarm { .. }
+            | Event::TimerExpired
+            | Event::FaultEnded { .. }
+            | Event::Fired { .. }
+            | Event::Healed => {}
+        }
+    }
+
+    fn record(&self, kind: Kind, now: Instant, subject: u64, bytes: &[u8]) {
         let head = head(kind, now, subject, bytes.len() as u64);
         self.lock(|hash| {
             hash.update(head);
@@ -81,7 +114,7 @@ impl Trace {
     }
 
     /// An entry of a number and no bytes: cheap, as there are many. Its kind tells it from one with as many bytes.
-    pub(crate) fn count(&self, kind: Kind, now: Instant, subject: u64, count: u64) {
+    fn count(&self, kind: Kind, now: Instant, subject: u64, count: u64) {
         let head = head(kind, now, subject, count);
         self.lock(|hash| hash.update(head));
     }

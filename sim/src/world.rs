@@ -16,32 +16,25 @@ use septa_driver::runtime::Timer as _;
 use crate::{
     clock::Clock,
     draws::Draws,
-    executor::{Executor, TaskId},
-    fired::Fired,
+    event::Event,
+    executor::Executor,
+    ids::{HostId, MAX_HOSTS, NO_HOST, TaskId},
     machine::Machine,
-    network::{HostId, MAX_HOSTS, Network},
-    observer::{Event, Observer},
+    network::Network,
     plan::{FaultKind, Restart},
     schedule::{Order, Schedule},
-    stats::Counters,
+    sink::Sink,
     storage::SimStorage,
     timer::SimTimer,
-    trace::{Kind, Trace},
 };
-
-/// Whose tasks a crash does not end.
-pub(crate) const NOBODY: HostId = 0;
 
 pub(crate) struct World {
     pub(crate) schedule: Arc<Schedule>,
     /// True time.
     pub(crate) clock: Arc<Clock>,
-    pub(crate) trace: Arc<Trace>,
-    pub(crate) observer: Arc<Observer>,
+    pub(crate) sink: Arc<Sink>,
     pub(crate) network: Arc<Network>,
     pub(crate) executor: Executor,
-    pub(crate) fired: Arc<Fired>,
-    pub(crate) counters: Arc<Counters>,
     state: Mutex<State>,
 }
 
@@ -63,21 +56,11 @@ struct State {
 
 impl World {
     pub(crate) fn new(order: Order, mut root: Seed) -> Self {
-        let trace = Arc::new(Trace::new());
-        let counters = Arc::new(Counters::default());
         let schedule = Arc::new(Schedule::new(order, root.child("schedule")));
-        let observer = Arc::new(Observer::new(schedule.clone(), counters.clone()));
-        let fired = Arc::new(Fired::new(observer.clone()));
+        let sink = Arc::new(Sink::new(schedule.clone()));
         let luck = Draws::new(root.child("clock"));
-        let clock = Arc::new(Clock::new(schedule.clone(), fired.clone(), counters.clone(), NOBODY, luck));
-        let network = Network::new(
-            schedule.clone(),
-            trace.clone(),
-            observer.clone(),
-            fired.clone(),
-            counters.clone(),
-            root.child("network"),
-        );
+        let clock = Arc::new(Clock::new(schedule.clone(), sink.clone(), NO_HOST, luck));
+        let network = Network::new(schedule.clone(), sink.clone(), root.child("network"));
         let state = State {
             seed: root,
             machines: BTreeMap::new(),
@@ -91,7 +74,7 @@ impl World {
         };
         let executor = Executor::new(schedule.clone());
         let network = Arc::new(network);
-        Self { schedule, clock, trace, observer, network, executor, fired, counters, state: Mutex::new(state) }
+        Self { schedule, clock, sink, network, executor, state: Mutex::new(state) }
     }
 
     /// A host more.
@@ -104,13 +87,12 @@ impl World {
             let id = HostId::try_from(state.machines.len()).unwrap_or(HostId::MAX).saturating_add(1);
             assert!(id <= MAX_HOSTS, "there are no more than {MAX_HOSTS} addresses for hosts");
             let mut seed = state.seed.child(name);
-            let (schedule, fired, counters) = (self.schedule.clone(), self.fired.clone(), self.counters.clone());
-            let clock = Clock::new(schedule, fired, counters, id, Draws::new(seed.child("clock")));
+            let clock = Clock::new(self.schedule.clone(), self.sink.clone(), id, Draws::new(seed.child("clock")));
             let on_torn = move || world.upgrade().into_iter().for_each(|world: Arc<Self>| world.doom(id));
             let storage = SimStorage::new(Draws::new(seed.child("storage")), Arc::new(on_torn));
             let machine = Arc::new(Machine::new(id, name, seed, Arc::new(clock), Arc::new(storage)));
             state.machines.insert(id, machine.clone());
-            self.observer.tell(Event::Host { name });
+            self.sink.emit(Event::Host { name });
             machine
         })
     }
@@ -139,22 +121,20 @@ impl World {
     /// Keeps a record from now on.
     pub(crate) fn record(&self) {
         let machines = self.machines();
-        self.observer.record(machines.iter().map(|machine| (&*machine.name, machine.is_up())));
+        self.sink.record(machines.iter().map(|machine| (&*machine.name, machine.is_up())));
     }
 
     /// Writes everything down from now on.
     pub(crate) fn export(&self, out: Box<dyn io::Write + Send>) {
         let machines = self.machines();
-        self.observer.export(out, machines.iter().map(|machine| &*machine.name));
+        self.sink.export(out, machines.iter().map(|machine| &*machine.name));
     }
 
     /// A task is about to run.
-    pub(crate) fn tell_run(&self, task: TaskId) {
-        if self.observer.is_exporting()
-            && let Some((host, name)) = self.executor.describe(task)
-        {
-            self.observer.tell(Event::Ran { host, task: &name });
-        }
+    pub(crate) fn emit_polled(&self, task: TaskId) {
+        let description = if self.sink.is_exporting() { self.executor.describe(task) } else { None };
+        let description = description.as_ref().map(|(host, name)| (*host, name.as_str()));
+        self.sink.emit(Event::Polled { task, description });
     }
 
     fn machines(&self) -> Vec<Arc<Machine>> {
@@ -166,7 +146,7 @@ impl World {
     }
 
     pub(crate) fn provider(&self) -> Arc<dyn Provider> {
-        self.observer.watch(self.lock(|state| state.provider.clone()))
+        self.sink.watch(self.lock(|state| state.provider.clone()))
     }
 
     pub(crate) fn set_provider(&self, provider: Arc<dyn Provider>) {
@@ -174,8 +154,7 @@ impl World {
     }
 
     pub(crate) fn note(&self, host: HostId, text: &str) {
-        self.trace.record(Kind::Note, self.schedule.now(), host.into(), text.as_bytes());
-        self.observer.tell(Event::Note { host, text });
+        self.sink.emit(Event::Note { host, text });
     }
 
     /// The number of a fault that begins: never twice the same.
@@ -207,7 +186,7 @@ impl World {
     }
 
     fn doom(&self, host: HostId) {
-        self.fired.add(FaultKind::TornStore, host);
+        self.sink.fired(FaultKind::TornStore, host);
         self.lock(|state| state.doomed.push(host));
     }
 
@@ -219,7 +198,7 @@ impl World {
                 Some((host, state.tears.remove(&host).unwrap_or((Duration::ZERO, Restart::Same))))
             });
             let Some((host, (length, restart))) = doomed else { return };
-            self.machine(host).crash(self, self.schedule.now());
+            self.machine(host).crash(self);
             let (world, sleep) = (Arc::downgrade(self), self.sleep(length));
             let place = self.lock(|state| {
                 state.last_restart += 1;
@@ -227,7 +206,7 @@ impl World {
                 state.last_restart
             });
             self.executor.spawn(
-                NOBODY,
+                NO_HOST,
                 "restart".to_owned(),
                 Box::pin(async move {
                     sleep.await;

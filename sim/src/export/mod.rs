@@ -18,7 +18,7 @@ use septa_core::Instant;
 pub(crate) use sealed::Sealed;
 use wire::Wire;
 
-use crate::{network::HostId, observer::Event, report::escape, stats::Counters};
+use crate::{event::Event, ids::HostId, report::escape, stats::Counters};
 
 /// Bytes of text that are written. What comes later is counted: a file that fills the disk shows nobody anything.
 const MAX_LEN: u64 = 1 << 30;
@@ -108,9 +108,10 @@ impl Exporter {
                 let host = HostId::try_from(self.hosts.len()).unwrap_or(HostId::MAX);
                 self.say(moment, host, format_args!("is there"));
             }
-            Event::Boot { host } => self.say(moment, host, format_args!("starts")),
+            Event::Boot { host, .. } => self.say(moment, host, format_args!("starts")),
             Event::Crash { host } => self.say(moment, host, format_args!("goes down")),
-            Event::Ran { host, task } => {
+            Event::Polled { description: None, .. } | Event::TimerExpired | Event::FaultEnding { .. } => {}
+            Event::Polled { description: Some((host, task)), .. } => {
                 let task = escape::line(task, MAX_TEXT);
                 self.say(moment, host, format_args!("runs {task}"));
             }
@@ -120,11 +121,11 @@ impl Exporter {
             Event::DialFailed { dialer, remote, why } => {
                 self.say(moment, dialer, format_args!("cannot dial {remote}: {why}"));
             }
-            Event::Connected { socket, dialer, listener } => self.connected(moment, socket, dialer, listener),
-            Event::Sent { socket, bytes } => self.sent(moment, socket, bytes),
+            Event::Connected { socket, dialer, listener, .. } => self.connected(moment, socket, dialer, listener),
+            Event::Sent { socket, bytes, .. } => self.sent(moment, socket, bytes),
             Event::Read { socket, count: 0 } => self.say_of(moment, socket, format_args!("reads the end")),
             Event::Read { socket, count } => self.say_of(moment, socket, format_args!("reads {count} bytes")),
-            Event::Failed { socket, why } => self.say_of(moment, socket, format_args!("fails: {why}")),
+            Event::Failed { socket, why, .. } => self.say_of(moment, socket, format_args!("fails: {why}")),
             Event::Ended { socket } => self.say_of(moment, socket, format_args!("ends its output")),
             Event::Closed { socket, has_unread } => {
                 let unread = if has_unread { " with unread input" } else { "" };
@@ -132,7 +133,7 @@ impl Exporter {
                 self.sockets.remove(&socket);
             }
             Event::FaultBegins { fault } => self.say(moment, 0, format_args!("fault '{fault}' begins")),
-            Event::FaultEnds { fault } => self.say(moment, 0, format_args!("fault '{fault}' is over")),
+            Event::FaultEnded { fault } => self.say(moment, 0, format_args!("fault '{fault}' is over")),
             Event::Fired { kind, from, to } if from == to => {
                 self.say(moment, to, format_args!("a fault changes something: {kind}"));
             }

@@ -42,7 +42,7 @@ fn a_line_says_when_and_where_and_what() {
     let kind = FaultKind::Stall;
     let events = [
         note("a line\nor two"),
-        Event::Ran { host: 0, task: "the scenario" },
+        Event::Polled { task: 0, description: Some((0, "the scenario")) },
         Event::Fired { kind, from: 1, to: 2 },
         Event::Fired { kind, from: 1, to: 1 },
         Event::DialFailed { dialer: 2, remote: ([10, 0, 0, 7], 4001).into(), why: io::ErrorKind::ConnectionRefused },
@@ -110,7 +110,8 @@ fn a_file_that_cannot_be_written_is_told_at_the_end() {
 #[test]
 fn of_too_many_sockets_the_last_are_not_taken_apart() {
     let (mut exporter, page) = exporter();
-    let connected = |number: usize| Event::Connected { socket: 2 * number as u64, dialer: 1, listener: 2 };
+    let connected =
+        |number: usize| Event::Connected { socket: 2 * number as u64, dialer: 1, listener: 2, ports: [1, 2] };
     for number in 1..=MAX_SOCKETS / 2 {
         exporter.hear(Instant::EPOCH, connected(number));
     }
@@ -119,13 +120,13 @@ fn of_too_many_sockets_the_last_are_not_taken_apart() {
     exporter.hear(Instant::EPOCH, connected(number));
     assert_eq!(exporter.sockets.len(), MAX_SOCKETS);
     let socket = 2 * number as u64;
-    exporter.hear(Instant::EPOCH, Event::Sent { socket, bytes: b"\x07/noise\n" });
+    exporter.hear(Instant::EPOCH, Event::Sent { socket, bytes: b"\x07/noise\n", tampered: None });
     assert!(page.text().ends_with(&format!("connection {number} sends 8 bytes\n")), "{}", page.text());
     // One that is closed makes room.
     exporter.hear(Instant::EPOCH, Event::Closed { socket: 2, has_unread: true });
     assert!(page.text().ends_with("connection 1 is closed with unread input\n"));
     exporter.hear(Instant::EPOCH, connected(number + 1));
-    exporter.hear(Instant::EPOCH, Event::Sent { socket: socket + 2, bytes: b"\x07/noise\n" });
+    exporter.hear(Instant::EPOCH, Event::Sent { socket: socket + 2, bytes: b"\x07/noise\n", tampered: None });
     assert!(page.text().ends_with(&format!("connection {} > multistream /noise\n", number + 1)), "{}", page.text());
 }
 

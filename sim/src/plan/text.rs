@@ -2,7 +2,7 @@
 
 use std::{fmt, num::NonZeroU32, str::SplitWhitespace, time::Duration};
 
-use crate::{Cut, LinkOptions, network::MAX_HOSTS};
+use crate::{Cut, LinkOptions, ids::MAX_HOSTS};
 
 /// The words of a line that were not read yet.
 pub(super) struct Words<'t>(SplitWhitespace<'t>);

@@ -27,10 +27,10 @@ fn note(text: &str) -> Event<'_> {
 fn a_host_has_one_life_after_the_other() {
     let mut recorder = recorder();
     recorder.hear(at(1), Event::Crash { host: 1 });
-    recorder.hear(at(2), Event::Boot { host: 1 });
-    recorder.hear(at(3), Event::Boot { host: 3 });
+    recorder.hear(at(2), Event::Boot { host: 1, life: 0 });
+    recorder.hear(at(3), Event::Boot { host: 3, life: 0 });
     recorder.hear(at(4), Event::Host { name: "dave" });
-    recorder.hear(at(4), Event::Boot { host: 4 });
+    recorder.hear(at(4), Event::Boot { host: 4, life: 0 });
     let span = |from, to: Option<u64>| Span { from: at(from), to: to.map(at) };
     let lives: Vec<_> = report(&recorder).hosts.into_iter().map(|lane| (lane.name, lane.lives)).collect();
     let expected = [
@@ -47,11 +47,11 @@ fn the_oldest_life_makes_room_for_the_next() {
     let mut recorder = recorder();
     for time in 1..MAX_LIVES as u64 {
         recorder.hear(at(time), Event::Crash { host: 1 });
-        recorder.hear(at(time), Event::Boot { host: 1 });
+        recorder.hear(at(time), Event::Boot { host: 1, life: 0 });
     }
     assert_eq!((report(&recorder).hosts[0].lives.len(), recorder.omitted), (MAX_LIVES, 0));
     recorder.hear(at(5000), Event::Crash { host: 1 });
-    recorder.hear(at(5001), Event::Boot { host: 1 });
+    recorder.hear(at(5001), Event::Boot { host: 1, life: 0 });
     let lives = &report(&recorder).hosts[0].lives;
     assert_eq!((lives.len(), lives[0].from, recorder.omitted), (MAX_LIVES, at(1), 1));
 }
@@ -66,7 +66,7 @@ fn hosts_past_the_limit_are_left_out_with_all_that_happens_to_them() {
     recorder.hear(at(1), Event::Host { name: "one too many" });
     let host = u32::try_from(MAX_HOSTS).unwrap() + 1;
     recorder.hear(at(2), Event::Crash { host });
-    recorder.hear(at(2), Event::Boot { host });
+    recorder.hear(at(2), Event::Boot { host, life: 0 });
     assert_eq!((recorder.hosts.len(), recorder.omitted), (MAX_HOSTS, 1));
 }
 
@@ -87,7 +87,7 @@ fn the_oldest_note_makes_room_for_the_next_and_a_long_one_is_cut() {
 #[test]
 fn the_oldest_connection_makes_room_for_the_next() {
     let mut recorder = recorder();
-    let connect = |number: u64| Event::Connected { socket: 2 * number, dialer: 1, listener: 2 };
+    let connect = |number: u64| Event::Connected { socket: 2 * number, dialer: 1, listener: 2, ports: [1, 2] };
     for number in 1..=MAX_CONNECTIONS as u64 {
         recorder.hear(at(1), connect(number));
     }
@@ -158,14 +158,14 @@ fn of_several_faults_it_was_the_last_that_still_lasts() {
     recorder.hear(at(2), fired);
     assert_eq!(counts(&recorder), [0, 1]);
     // The first of them is over.
-    recorder.hear(at(3), Event::FaultEnds { fault });
+    recorder.hear(at(3), Event::FaultEnded { fault });
     recorder.hear(at(3), fired);
     assert_eq!(counts(&recorder), [0, 2]);
     recorder.hear(at(4), Event::FaultBegins { fault: Fault::SpuriousWakes { host: host(2) } });
     recorder.hear(at(4), fired);
     assert_eq!(counts(&recorder), [0, 3, 0]);
     // Now both are, and what comes late is counted for the last of them.
-    recorder.hear(at(5), Event::FaultEnds { fault });
+    recorder.hear(at(5), Event::FaultEnded { fault });
     recorder.hear(at(6), fired);
     assert_eq!(counts(&recorder), [0, 4, 0]);
     let spans: Vec<_> = report(&recorder).faults.iter().map(|bar| (bar.from, bar.to)).collect();
@@ -177,9 +177,9 @@ fn of_several_faults_it_was_the_last_that_still_lasts() {
 #[test]
 fn a_broken_pipe_is_no_end_of_a_connection() {
     let mut recorder = recorder();
-    recorder.hear(at(1), Event::Connected { socket: 2, dialer: 1, listener: 2 });
-    recorder.hear(at(2), Event::Failed { socket: 2, why: io::ErrorKind::BrokenPipe });
+    recorder.hear(at(1), Event::Connected { socket: 2, dialer: 1, listener: 2, ports: [1, 2] });
+    recorder.hear(at(2), Event::Failed { socket: 2, why: io::ErrorKind::BrokenPipe, is_write: true });
     assert_eq!(report(&recorder).connections[0].closed, None);
-    recorder.hear(at(3), Event::Failed { socket: 2, why: io::ErrorKind::ConnectionReset });
+    recorder.hear(at(3), Event::Failed { socket: 2, why: io::ErrorKind::ConnectionReset, is_write: true });
     assert_eq!(report(&recorder).connections[0].closed, Some(at(3)));
 }

@@ -14,7 +14,7 @@ use super::{
     siege::{Siege, Victim},
     wire::Wire,
 };
-use crate::network::ip_of;
+use crate::ids::ip_of;
 
 /// Maximum number of connections that a victim accepts from one peer. An honest peer needs several if it reconnects
 /// before its old connections have ended.

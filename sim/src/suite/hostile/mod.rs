@@ -41,7 +41,7 @@ use super::{
 };
 use crate::{
     Boot, Failed, Menu, Run, Scenario,
-    network::ip_of,
+    ids::ip_of,
     plan::FaultKind::{Crash, Reset, Stall},
 };
 

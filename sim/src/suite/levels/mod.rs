@@ -23,7 +23,7 @@ use super::{
 use crate::{
     Failed, Menu, Run, Scenario,
     direct::{Direct, Setup},
-    network::ip_of,
+    ids::ip_of,
     plan::{
         Fault,
         FaultKind::{Crash, DialRefused, Fin, Flip, Partition, Reset, Stall},

@@ -24,7 +24,7 @@ pub(super) use self::{member::Member, options::Options};
 use super::setup;
 use crate::{
     Referee, Run, Sights,
-    network::ip_of,
+    ids::ip_of,
     plan::{DialFault, Fault},
 };
 

@@ -1,0 +1,166 @@
+//! The sink that receives every event of a run.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use septa_core::{Instant, crypto::Provider};
+
+use crate::{
+    event::Event,
+    export::{Exported, Exporter},
+    ids::HostId,
+    plan::FaultKind,
+    recorder::Recorder,
+    report::Report,
+    schedule::Schedule,
+    stats::{Counters, Stats},
+    trace::{Trace, TraceHash},
+};
+
+/// Turns events into the trace hash, the counters and, on request, a recording and an export.
+///
+/// It changes nothing in the simulation and only reads its time, so callers can emit while they hold a lock.
+pub(crate) struct Sink {
+    schedule: Arc<Schedule>,
+    trace: Trace,
+    counters: Arc<Counters>,
+    fired: Mutex<BTreeMap<FaultKind, u64>>,
+    /// Saves a lock per event in runs without observers.
+    is_observed: AtomicBool,
+    observers: Mutex<Observers>,
+}
+
+#[derive(Default)]
+struct Observers {
+    recorder: Option<Recorder>,
+    exporter: Option<Exporter>,
+}
+
+impl Sink {
+    pub(crate) fn new(schedule: Arc<Schedule>) -> Self {
+        Self {
+            schedule,
+            trace: Trace::new(),
+            counters: Arc::default(),
+            fired: Mutex::default(),
+            is_observed: AtomicBool::new(false),
+            observers: Mutex::default(),
+        }
+    }
+
+    /// Takes an event that happens now.
+    // Each caller passes a fixed variant, so inlining leaves only that arm of each match.
+    #[inline(always)]
+    pub(crate) fn emit(&self, event: Event<'_>) {
+        let now = self.now();
+        self.trace.add(now, event);
+        match event {
+            Event::Read { count: count @ 1.., .. } => self.counters.add_delivery(count),
+            Event::TimerExpired => self.counters.add_timer(),
+            Event::Connected { .. } => self.counters.add_connection(),
+            Event::Fired { kind, .. } => {
+                *self.fired.lock().unwrap_or_else(PoisonError::into_inner).entry(kind).or_default() += 1;
+            }
+            _ => {}
+        }
+        if self.is_observed.load(Ordering::Relaxed) {
+            self.notify_observers(now, event);
+        }
+    }
+
+    /// Emits that a fault had an effect on one host.
+    pub(crate) fn fired(&self, kind: FaultKind, host: HostId) {
+        self.fired_between(kind, host, host);
+    }
+
+    /// Emits that a fault had an effect on traffic from one host to another.
+    pub(crate) fn fired_between(&self, kind: FaultKind, from: HostId, to: HostId) {
+        self.emit(Event::Fired { kind, from, to });
+    }
+
+    /// Starts the step that the following events belong to, and returns its number.
+    #[inline]
+    pub(crate) fn begin_step(&self) -> u64 {
+        self.counters.add_step()
+    }
+
+    /// True time.
+    #[inline]
+    pub(crate) fn now(&self) -> Instant {
+        self.schedule.now()
+    }
+
+    pub(crate) fn hash(&self) -> TraceHash {
+        self.trace.value()
+    }
+
+    pub(crate) fn stats(&self) -> Stats {
+        self.counters.stats()
+    }
+
+    /// How often faults of each kind had an effect, such as delayed bytes or a failed dial.
+    ///
+    /// A fault on an idle link or host does not count.
+    pub(crate) fn faults_fired(&self) -> BTreeMap<FaultKind, u64> {
+        self.fired.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Records from now on, in a world with these hosts, each of which is up or not.
+    pub(crate) fn record<'n>(&self, hosts: impl Iterator<Item = (&'n str, bool)>) {
+        let recorder = Recorder::new(self.schedule.now(), hosts);
+        self.lock(|observers| observers.recorder = Some(recorder));
+        self.is_observed.store(true, Ordering::Relaxed);
+    }
+
+    /// Writes down everything from now on, in a world with these hosts.
+    pub(crate) fn export<'n>(&self, out: Box<dyn io::Write + Send>, hosts: impl Iterator<Item = &'n str>) {
+        let exporter = Exporter::new(out, self.counters.clone(), hosts);
+        self.lock(|observers| observers.exporter = Some(exporter));
+        self.is_observed.store(true, Ordering::Relaxed);
+    }
+
+    /// Gives the writer back, if there is one.
+    pub(crate) fn end_export(&self) -> io::Result<Option<(Exported, Box<dyn io::Write + Send>)>> {
+        self.lock(|observers| observers.exporter.take()).map(Exporter::finish).transpose()
+    }
+
+    /// Whether somebody wants to know which tasks run.
+    pub(crate) fn is_exporting(&self) -> bool {
+        self.is_observed.load(Ordering::Relaxed) && self.lock(|observers| observers.exporter.is_some())
+    }
+
+    /// The same cryptography. If there is an export, it shows what is sealed with it.
+    pub(crate) fn watch(&self, provider: Arc<dyn Provider>) -> Arc<dyn Provider> {
+        let sealed = self.lock(|observers| observers.exporter.as_ref().map(|exporter| exporter.sealed().clone()));
+        match sealed {
+            Some(sealed) => sealed.watch(provider),
+            None => provider,
+        }
+    }
+
+    pub(crate) fn report(&self) -> Option<Report> {
+        let (now, hash) = (self.now(), self.hash());
+        self.lock(|observers| observers.recorder.as_ref().map(|recorder| recorder.report(now, hash)))
+    }
+
+    fn notify_observers(&self, now: Instant, event: Event<'_>) {
+        self.lock(|Observers { recorder, exporter }| {
+            if let Some(recorder) = recorder {
+                recorder.hear(now, event);
+            }
+            if let Some(exporter) = exporter {
+                exporter.hear(now, event);
+            }
+        });
+    }
+
+    fn lock<T>(&self, f: impl FnOnce(&mut Observers) -> T) -> T {
+        f(&mut self.observers.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
