@@ -91,6 +91,26 @@ impl Summary {
     }
 }
 
+/// The result of [`Campaign::run_all`].
+#[derive(Clone, Debug, Default)]
+pub struct Findings {
+    /// The totals of all runs of all scenarios.
+    pub summary: Summary,
+    /// The failed run with the lowest seed. If several scenarios fail with that seed, the first of them.
+    pub first_failure: Option<Outcome>,
+    /// The position of that run in the order of starting.
+    failed_turn: u64,
+}
+
+impl Findings {
+    fn add(&mut self, turn: u64, outcome: Outcome) {
+        self.summary.add(&outcome);
+        if outcome.result.is_err() && (self.first_failure.is_none() || turn < self.failed_turn) {
+            (self.first_failure, self.failed_turn) = (Some(outcome), turn);
+        }
+    }
+}
+
 impl Campaign {
     /// As many runs at once as there are cores.
     pub fn new(seeds: Range<u64>) -> Self {
@@ -109,44 +129,108 @@ impl Campaign {
         self.len() == 0
     }
 
-    /// Plays all seeds, and tells `on_outcome` of each as it ends, in no certain order, and how much real time it took.
-    /// Stops when that says so, or when a seed fails, unless it is to keep going.
+    /// Runs all seeds of a scenario.
+    ///
+    /// After each run, `on_outcome` receives its outcome and the real time that it took, in no particular order. No
+    /// further run starts once it returns false, or once a seed fails without [`keep_going`](Self::keep_going).
+    pub fn run(&self, scenario: &dyn Scenario, on_outcome: impl FnMut(&Outcome, Duration) -> bool + Send) -> Summary {
+        self.run_all(&[scenario], on_outcome).summary
+    }
+
+    /// Runs the first seed of each scenario, then the second of each, and so on, and keeps the first failure.
+    ///
+    /// It calls `on_outcome` and stops as [`run`](Self::run) does.
     #[allow(clippy::disallowed_methods, reason = "nothing in a run sees the real clock that measures it")]
-    pub fn run(
+    pub fn run_all(
         &self,
-        scenario: &dyn Scenario,
-        mut on_outcome: impl FnMut(&Outcome, Duration) -> bool + Send,
-    ) -> Summary {
-        let (index, of) = self.shard;
-        let (next, is_over) = (AtomicU64::new(self.seeds.start.saturating_add(index)), AtomicBool::new(false));
-        let gathered = Mutex::new((Summary::default(), &mut on_outcome));
+        scenarios: &[&dyn Scenario],
+        on_outcome: impl FnMut(&Outcome, Duration) -> bool + Send,
+    ) -> Findings {
+        let (first, stride) = (self.seeds.start.saturating_add(self.shard.0), self.shard.1.max(1));
+        let per_seed = scenarios.len() as u64;
+        let runs = self.len().saturating_mul(per_seed);
+        let (next, is_stopped) = (AtomicU64::new(0), AtomicBool::new(false));
+        let shared = Mutex::new((Findings::default(), on_outcome));
         let work = || {
-            while !is_over.load(Ordering::Relaxed) {
-                let seed = next.fetch_add(of.max(1), Ordering::Relaxed);
-                if !self.seeds.contains(&seed) {
+            while !is_stopped.load(Ordering::Relaxed) {
+                let turn = next.fetch_add(1, Ordering::Relaxed);
+                if turn >= runs {
                     return;
                 }
+                let (seed, scenario) = (first + turn / per_seed * stride, scenarios[(turn % per_seed) as usize]);
                 let began = Instant::now();
                 let outcome = play(scenario, &plan_of(scenario, seed, self.nodes));
                 let real = began.elapsed();
-                let mut gathered = gathered.lock().unwrap_or_else(PoisonError::into_inner);
-                gathered.0.add(&outcome);
-                let goes_on = (gathered.1)(&outcome, real);
-                if !goes_on || (outcome.result.is_err() && !self.keep_going) {
-                    is_over.store(true, Ordering::Relaxed);
+                let (findings, on_outcome) = &mut *shared.lock().unwrap_or_else(PoisonError::into_inner);
+                if !on_outcome(&outcome, real) || (outcome.result.is_err() && !self.keep_going) {
+                    is_stopped.store(true, Ordering::Relaxed);
                 }
+                findings.add(turn, outcome);
             }
         };
-        let threads = u64::try_from(self.threads.get()).unwrap_or(u64::MAX).min(self.len());
+        let threads = u64::try_from(self.threads.get()).unwrap_or(u64::MAX).min(runs);
         thread::scope(|scope| {
             for _ in 1..threads {
-                // With the threads that the system allows, it only takes longer.
+                // If the system refuses a thread, the campaign only takes longer.
                 if thread::Builder::new().spawn_scoped(scope, work).is_err() {
                     break;
                 }
             }
             work();
         });
-        gathered.into_inner().unwrap_or_else(PoisonError::into_inner).0
+        shared.into_inner().unwrap_or_else(PoisonError::into_inner).0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Failed, Menu, Run};
+
+    /// Has this name, and fails from this seed on.
+    struct FailsFrom(&'static str, u64);
+
+    impl Scenario for FailsFrom {
+        fn name(&self) -> &str {
+            self.0
+        }
+
+        fn nodes(&self) -> u32 {
+            0
+        }
+
+        fn menu(&self, _: u32) -> Menu {
+            Menu::calm()
+        }
+
+        fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
+            if run.plan.seed < self.1 { Ok(()) } else { Err(Failed::Panicked(String::new())) }
+        }
+    }
+
+    fn label(outcome: &Outcome) -> String {
+        format!("{}{}", outcome.plan.scenario.as_deref().unwrap(), outcome.plan.seed)
+    }
+
+    #[test]
+    fn scenarios_take_turns_until_one_fails() {
+        let campaign = Campaign { shard: (1, 3), threads: NonZeroUsize::MIN, ..Campaign::new(10..30) };
+        let mut order = Vec::new();
+        let findings = campaign.run_all(&[&FailsFrom("a", 15), &FailsFrom("b", 15)], |outcome, _| {
+            order.push(label(outcome));
+            true
+        });
+        assert_eq!(order, ["a11", "b11", "a14", "b14", "a17"]);
+        assert_eq!((findings.summary.runs, &*label(&findings.first_failure.unwrap())), (5, "a17"));
+        assert_eq!(campaign.run_all(&[], |_, _| true).summary.runs, 0);
+    }
+
+    #[test]
+    fn the_first_failure_does_not_depend_on_which_run_ends_first() {
+        let (scenario, mut findings) = (FailsFrom("a", 1), Findings::default());
+        for turn in [2, 1, 3, 0] {
+            findings.add(turn, play(&scenario, &plan_of(&scenario, turn, None)));
+        }
+        assert_eq!(label(&findings.first_failure.unwrap()), "a1");
     }
 }

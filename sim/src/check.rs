@@ -5,7 +5,7 @@ use std::{env, fs, ops::Range, thread};
 use septa_driver::text_file;
 
 use crate::{
-    campaign::Campaign,
+    campaign::{Campaign, Findings},
     failure::Failure,
     plan::Plan,
     scenario::{Outcome, Scenario, plan_of, play},
@@ -60,15 +60,8 @@ fn read(file: &str, scenario: &dyn Scenario) -> Plan {
 
 fn check_all(seeds: Range<u64>, scenario: &dyn Scenario) {
     assert!(!seeds.is_empty(), "{}: there are no seeds in {seeds:?}", scenario.name());
-    let mut failed: Option<Outcome> = None;
-    let summary = Campaign::new(seeds).run(scenario, |outcome, _| {
-        let is_first = failed.as_ref().is_none_or(|other| outcome.plan.seed < other.plan.seed);
-        if outcome.result.is_err() && is_first {
-            failed = Some(outcome.clone());
-        }
-        true
-    });
-    if let Some(outcome) = failed {
+    let Findings { summary, first_failure, .. } = Campaign::new(seeds).run_all(&[scenario], |_, _| true);
+    if let Some(outcome) = first_failure {
         accept_seed(scenario, outcome);
     }
     let idle = summary.never_fired();

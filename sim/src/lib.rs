@@ -59,7 +59,7 @@ mod timer;
 mod trace;
 mod world;
 
-pub use campaign::{Campaign, RUNS_THAT_PROVE, Summary};
+pub use campaign::{Campaign, Findings, RUNS_THAT_PROVE, Summary};
 pub use check::{PLAN_VARIABLE, SEED_VARIABLE, check};
 pub use crypto::Crypto;
 pub use export::Exported;

@@ -17,7 +17,7 @@ use std::{
 use indicatif::{ProgressBar, ProgressStyle};
 use septa_driver::text_file;
 use septa_sim::{
-    Campaign, Failure as Found, Outcome, Scenario, Summary,
+    Campaign, Failure as Found, Findings, Scenario, Summary,
     plan::{FaultKind, Plan},
     play, suite,
 };
@@ -140,22 +140,19 @@ fn campaign(scenario: &dyn Scenario, args: &SimArgs, deadline: Option<Instant>, 
     campaign.threads = args.threads.unwrap_or(campaign.threads);
     let progress = progress(scenario.name(), campaign.len(), output);
     let began = Instant::now();
-    let (mut failed, mut first): (Option<Outcome>, Option<Plan>) = (None, None);
-    let summary = campaign.run(scenario, |outcome, real| {
+    let mut first: Option<Plan> = None;
+    let Findings { summary, first_failure, .. } = campaign.run_all(&[scenario], |outcome, real| {
         output.json_only(|| json::seed(outcome, real));
         progress.inc(1);
         let seed = outcome.plan.seed;
         if first.as_ref().is_none_or(|first| seed < first.seed) {
             first = Some(outcome.plan.clone());
         }
-        if outcome.result.is_err() && failed.as_ref().is_none_or(|failed| seed < failed.plan.seed) {
-            failed = Some(outcome.clone());
-        }
         deadline.is_none_or(|deadline| Instant::now() < deadline)
     });
     progress.finish_and_clear();
     let row = Row { scenario: scenario.name().to_owned(), summary, real: began.elapsed() };
-    Played { row, found: failed.map(|outcome| Found::shrink(scenario, outcome)), first }
+    Played { row, found: first_failure.map(|outcome| Found::shrink(scenario, outcome)), first }
 }
 
 fn progress(name: &str, seeds: u64, output: Output) -> ProgressBar {
