@@ -17,7 +17,7 @@ fn ends(order: Order, link: LinkOptions) -> Ends {
 }
 
 mod in_order {
-    septa_driver::contract!(crate::ends(septa_sim::Order::Fifo, septa_sim::LinkOptions::default()));
+    septa_driver::contract!(crate::contract::ends(septa_sim::Order::Fifo, septa_sim::LinkOptions::default()));
 }
 
 fn at_random() -> Ends {
@@ -26,5 +26,5 @@ fn at_random() -> Ends {
 }
 
 mod at_random {
-    septa_driver::contract!(crate::at_random());
+    septa_driver::contract!(crate::contract::at_random());
 }

@@ -96,7 +96,7 @@ fn a_test_that_checks_says_all_that_is_needed_to_see_it_again() {
         "\n  scenario fragile\n  seed ",
         " clock-pause ",
         "SEPTA_SEED=",
-        "cargo test -p septa-sim a_test_that_checks_says_all_that_is_needed_to_see_it_again",
+        "cargo test -p septa-sim campaign::a_test_that_checks_says_all_that_is_needed_to_see_it_again",
     ] {
         assert!(message.contains(part), "{part} is not in:\n{message}");
     }

@@ -1,7 +1,7 @@
 //! Runs that must stay the same, byte for byte and step for step: in debug and release builds, on every machine.
 //!
 //! A hash that changes says that what is sent, or when, or in which order, has changed. If that was meant, write the
-//! file anew with `SEPTA_GOLDEN=write cargo test -p septa-sim --test golden`, and say in CHANGELOG.md what behaves
+//! file anew with `SEPTA_GOLDEN=write cargo test -p septa-sim --test it golden`, and say in CHANGELOG.md what behaves
 //! differently.
 
 use std::{env, fs, path::Path};

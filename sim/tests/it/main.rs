@@ -1,0 +1,11 @@
+//! Tests of the simulator through its public API, in one binary to save link time.
+
+mod campaign;
+mod contract;
+mod export;
+mod faults;
+mod golden;
+mod hosts;
+mod recording;
+mod simulation;
+mod suite;
