@@ -65,12 +65,17 @@ impl Summary {
         for (kind, fired) in &outcome.fired {
             self.faults.entry(*kind).or_default().1 += fired;
         }
-        for (sight, seen) in &outcome.seen {
-            *self.sights.entry(sight).or_default() += seen;
+        for (situation, seen) in &outcome.seen {
+            *self.sights.entry(situation).or_default() += seen;
         }
         if outcome.result.is_err() {
             self.failed.insert(outcome.plan.seed);
         }
+    }
+
+    /// Returns how often the runs met each [situation](Scenario::coverage).
+    pub fn coverage(&self) -> &BTreeMap<&'static str, u64> {
+        &self.sights
     }
 
     /// The kinds of faults that were declared and never changed anything: a test of nothing. With fewer than
@@ -87,7 +92,7 @@ impl Summary {
         if self.runs < RUNS_THAT_PROVE {
             return Vec::new();
         }
-        self.sights.iter().filter(|(_, seen)| **seen == 0).map(|(sight, _)| *sight).collect()
+        self.sights.iter().filter(|(_, seen)| **seen == 0).map(|(situation, _)| *situation).collect()
     }
 }
 

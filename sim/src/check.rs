@@ -31,10 +31,10 @@ pub const PLAN_VARIABLE: &str = "SEPTA_PLAN";
 /// Panics if there is nothing to run: no seeds, or a plan of another scenario.
 pub fn check(seeds: Range<u64>, scenario: &dyn Scenario) {
     let (plan, seed) = (env::var(PLAN_VARIABLE).ok(), env::var(SEED_VARIABLE).ok());
-    check_what(seeds, scenario, plan.as_deref(), seed.as_deref());
+    check_with(seeds, scenario, plan.as_deref(), seed.as_deref());
 }
 
-fn check_what(seeds: Range<u64>, scenario: &dyn Scenario, plan: Option<&str>, seed: Option<&str>) {
+fn check_with(seeds: Range<u64>, scenario: &dyn Scenario, plan: Option<&str>, seed: Option<&str>) {
     match (plan, seed) {
         (Some(file), _) => accept(scenario, play(scenario, &read(file, scenario)), &format!("{PLAN_VARIABLE}={file}")),
         (None, Some(seed)) => {
@@ -127,7 +127,7 @@ mod tests {
 
     /// What a check says, if it fails.
     fn failure(seeds: Range<u64>, plan: Option<&str>, seed: Option<&str>) -> Option<String> {
-        let checked = catch_unwind(AssertUnwindSafe(|| check_what(seeds, &Last, plan, seed)));
+        let checked = catch_unwind(AssertUnwindSafe(|| check_with(seeds, &Last, plan, seed)));
         checked.err().map(|panic| crate::executor::message(&*panic))
     }
 

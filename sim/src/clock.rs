@@ -10,10 +10,10 @@ use std::{
 use septa_core::Instant;
 
 use crate::{
-    draws::Draws,
     event::Event,
     ids::{HostId, NO_HOST},
     plan::FaultKind,
+    rng::LazyRng,
     schedule::{Alarm, AlarmId, Schedule},
     sink::Sink,
 };
@@ -31,7 +31,7 @@ pub(crate) struct Clock {
 }
 
 struct State {
-    luck: Draws,
+    rng: LazyRng,
     /// At this true time the clock showed that, and it has gone at one rate since.
     since: (Instant, Instant),
     rate: Rate,
@@ -65,15 +65,15 @@ struct Unseen {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Rate {
     True,
-    Standing,
+    Paused,
     /// So many millionths of true time. Small, as each host has a clock.
     Millionths(u64),
 }
 
 impl Clock {
-    pub(crate) fn new(schedule: Arc<Schedule>, sink: Arc<Sink>, host: HostId, luck: Draws) -> Self {
+    pub(crate) fn new(schedule: Arc<Schedule>, sink: Arc<Sink>, host: HostId, rng: LazyRng) -> Self {
         let state = State {
-            luck,
+            rng,
             since: (Instant::EPOCH, Instant::EPOCH),
             rate: Rate::True,
             pauses: 0,
@@ -180,12 +180,12 @@ impl Clock {
     }
 
     /// Alarms that are set from now on go off late, by a time drawn up to this.
-    pub(crate) fn be_late(&self, by: Duration) {
+    pub(crate) fn start_lateness(&self, by: Duration) {
         self.lock(|state| state.lateness.push(by));
     }
 
     /// What [`be_late`](Self::be_late) has done is over. When all of it is, no alarm is late any more that was set before.
-    pub(crate) fn be_punctual(&self, by: Duration) {
+    pub(crate) fn stop_lateness(&self, by: Duration) {
         let (since, rate, is_over) = self.lock(|state| {
             if let Some(place) = state.lateness.iter().position(|other| *other == by) {
                 state.lateness.remove(place);
@@ -199,21 +199,21 @@ impl Clock {
 
     fn set(&self, change: impl FnOnce(&mut State, Instant)) {
         let now = self.schedule.now();
-        let (since, rate, was_standing) = self.lock(|state| {
-            let was_standing = state.pauses > 0;
+        let (since, rate, was_paused) = self.lock(|state| {
+            let was_paused = state.pauses > 0;
             let is_drifting = state.is_drifting(now);
             state.unseen().has_drifted |= is_drifting;
             state.since = (now, state.shown_at(now));
             change(state, now);
             state.rate = state.rate();
-            (state.since, state.rate, was_standing && state.pauses == 0)
+            (state.since, state.rate, was_paused && state.pauses == 0)
         });
         let is_overdue = Cell::new(false);
         self.schedule.move_alarms(self.host, |deadline| {
             is_overdue.set(is_overdue.get() || deadline < since.1);
             true_time(since, rate, deadline)
         });
-        if was_standing {
+        if was_paused {
             // Nobody who looks from now on sees that it ever stood still: but some have waited for it.
             let unseen = self.lock(|state| std::mem::take(&mut state.unseen().pauses));
             let pauses = if is_overdue.get() { unseen.len() } else { 0 };
@@ -277,7 +277,7 @@ impl State {
             (0, 0) => Rate::True,
             // A clock that runs backwards, or a thousand times too slow, is not one that drifts.
             (0, ppm) => Rate::Millionths(u64::try_from(ppm.saturating_add(1_000_000)).unwrap_or(0).max(1_000)),
-            _ => Rate::Standing,
+            _ => Rate::Paused,
         }
     }
 
@@ -286,7 +286,7 @@ impl State {
         let passed = now.saturating_duration_since(self.since.0);
         match self.rate {
             Rate::True => self.since.1.saturating_add(passed),
-            Rate::Standing => self.since.1,
+            Rate::Paused => self.since.1,
             Rate::Millionths(rate) => {
                 self.since.1.saturating_add(nanos(passed.as_nanos().saturating_mul(rate.into()) / MILLION))
             }
@@ -296,7 +296,7 @@ impl State {
     fn draw_lateness(&mut self) -> Duration {
         match self.lateness.iter().max().map_or(0, Duration::as_nanos) {
             0 => Duration::ZERO,
-            most => nanos(u128::from(self.luck.next_u64()) % (most + 1)),
+            most => nanos(u128::from(self.rng.next_u64()) % (most + 1)),
         }
     }
 }
@@ -306,8 +306,8 @@ fn true_time(since: (Instant, Instant), rate: Rate, deadline: Instant) -> Option
     let left = deadline.saturating_duration_since(since.1);
     let takes = match rate {
         Rate::True => left,
-        Rate::Standing if left.is_zero() => left,
-        Rate::Standing => return None,
+        Rate::Paused if left.is_zero() => left,
+        Rate::Paused => return None,
         Rate::Millionths(rate) => nanos((left.as_nanos().saturating_mul(MILLION)).div_ceil(rate.into())),
     };
     Some(since.0.saturating_add(takes))

@@ -37,14 +37,14 @@ pub(crate) async fn dial(network: Arc<Network>, host: HostId, remote: SocketAddr
 
 async fn go(network: &Arc<Network>, host: HostId, remote: SocketAddr) -> io::Result<Socket> {
     let to = network.host_of(host, remote.ip()).ok_or(io::ErrorKind::HostUnreachable)?;
-    Passage::new(network, host, to, false).await;
-    let fault = network.strike_dial(host, to, remote);
+    Transit::new(network, host, to, false).await;
+    let fault = network.dial_fault(host, to, remote);
     if matches!(fault, Some(DialFault::Hanging | DialFault::Nat)) {
         return std::future::pending().await;
     }
     // Decided when the request arrives. A host that stops before its answer is back does not accept the connection.
     let is_accepted = network.is_accepting(to, remote);
-    Passage::new(network, host, to, true).await;
+    Transit::new(network, host, to, true).await;
     match fault {
         Some(DialFault::Unreachable) => Err(io::ErrorKind::HostUnreachable.into()),
         _ if !is_accepted || fault == Some(DialFault::Refused) => Err(io::ErrorKind::ConnectionRefused.into()),
@@ -53,7 +53,7 @@ async fn go(network: &Arc<Network>, host: HostId, remote: SocketAddr) -> io::Res
 }
 
 /// A dial on its way there, or back. Nothing is in the way of a host to itself.
-struct Passage<'n> {
+struct Transit<'n> {
     network: &'n Arc<Network>,
     dialer: HostId,
     to: HostId,
@@ -63,7 +63,7 @@ struct Passage<'n> {
     held: Held,
 }
 
-impl<'n> Passage<'n> {
+impl<'n> Transit<'n> {
     fn new(network: &'n Arc<Network>, dialer: HostId, to: HostId, is_back: bool) -> Self {
         let arrives = if dialer == to { network.now() } else { network.draw_arrival() };
         Self { network, dialer, to, is_back, arrives, alarm: None, held: Held::default() }
@@ -82,7 +82,7 @@ impl<'n> Passage<'n> {
     }
 }
 
-impl Future for Passage<'_> {
+impl Future for Transit<'_> {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
@@ -106,7 +106,7 @@ impl Future for Passage<'_> {
     }
 }
 
-impl Drop for Passage<'_> {
+impl Drop for Transit<'_> {
     fn drop(&mut self) {
         self.stop_alarm();
         if let Some(place) = self.held.place.take() {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::draws::Draws;
+use crate::rng::LazyRng;
 
 /// How many bytes one read or write moves at most.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -16,12 +16,12 @@ pub enum Cut {
 }
 
 impl Cut {
-    pub(crate) fn limit(self, luck: &mut Draws) -> usize {
+    pub(crate) fn limit(self, rng: &mut LazyRng) -> usize {
         match self {
             Self::Whole => usize::MAX,
             Self::Fixed(limit) => limit.max(1),
             Self::Random(limit) => {
-                let drawn = luck.next_u64() % (limit.max(1) as u64);
+                let drawn = rng.next_u64() % (limit.max(1) as u64);
                 usize::try_from(drawn).unwrap_or(0) + 1
             }
         }
@@ -52,10 +52,10 @@ pub struct LinkOptions {
 
 impl LinkOptions {
     /// How long something is on its way that leaves now.
-    pub(crate) fn draw_latency(&self, luck: &mut Draws) -> Duration {
+    pub(crate) fn draw_latency(&self, rng: &mut LazyRng) -> Duration {
         let jitter = match u64::try_from(self.jitter.as_nanos()).unwrap_or(u64::MAX) {
             0 => Duration::ZERO,
-            most => Duration::from_nanos(luck.next_u64() % most.saturating_add(1).max(1)),
+            most => Duration::from_nanos(rng.next_u64() % most.saturating_add(1).max(1)),
         };
         self.latency.saturating_add(jitter)
     }

@@ -52,18 +52,18 @@ impl Menu {
     pub fn draw(&self, seed: u64) -> Plan {
         let mut bytes = [1; 32];
         bytes[..8].copy_from_slice(&seed.to_be_bytes());
-        let mut luck = Luck(Seed::from_bytes(bytes).child("plan").public_stream());
+        let mut rng = PlanRng(Seed::from_bytes(bytes).child("plan").public_stream());
         let mut plan = Plan { heal: self.length, ..Plan::calm(seed) };
-        plan.order = if luck.one_in(4) { Order::Fifo } else { Order::Seeded };
+        plan.order = if rng.one_in(4) { Order::Fifo } else { Order::Seeded };
         let of_seed = if seed.is_multiple_of(REAL_CRYPTO) { Crypto::Real } else { Crypto::Fast };
         plan.crypto = self.crypto.unwrap_or(of_seed);
         if self.links {
-            plan.link = luck.link();
+            plan.link = rng.link();
         }
         for kind in &self.faults {
-            if luck.one_in(2) {
-                for _ in 0..=luck.below(self.most.max(1).into()) {
-                    self.add(*kind, &mut plan, &mut luck);
+            if rng.one_in(2) {
+                for _ in 0..=rng.below(self.most.max(1).into()) {
+                    self.add(*kind, &mut plan, &mut rng);
                 }
             }
         }
@@ -71,10 +71,10 @@ impl Menu {
         plan
     }
 
-    fn add(&self, kind: FaultKind, plan: &mut Plan, luck: &mut Luck) {
-        let Some(fault) = self.fault(kind, luck) else { return };
-        let at = luck.duration_below(self.length * 3 / 4);
-        let length = if fault.lasts() { luck.length(self.length / 4) } else { Duration::ZERO };
+    fn add(&self, kind: FaultKind, plan: &mut Plan, rng: &mut PlanRng) {
+        let Some(fault) = self.fault(kind, rng) else { return };
+        let at = rng.duration_below(self.length * 3 / 4);
+        let length = if fault.lasts() { rng.length(self.length / 4) } else { Duration::ZERO };
         match fault {
             // Nobody dials who is connected. So the host loses a connection first, and the others have time to come back.
             Fault::Dial { to, .. } => {
@@ -93,14 +93,14 @@ impl Menu {
     }
 
     /// `None` if there is nobody whom it could strike.
-    fn fault(&self, kind: FaultKind, luck: &mut Luck) -> Option<Fault> {
-        let pair = luck.choose(&self.pairs).copied();
-        let direction = pair.map(|(one, other)| if luck.one_in(2) { (one, other) } else { (other, one) });
-        let host = luck.choose(&self.hosts).copied();
-        let (after, len) = (luck.size(1 << 16), u16::try_from(luck.size(1 << 12)).unwrap_or(1));
+    fn fault(&self, kind: FaultKind, rng: &mut PlanRng) -> Option<Fault> {
+        let pair = rng.choose(&self.pairs).copied();
+        let direction = pair.map(|(one, other)| if rng.one_in(2) { (one, other) } else { (other, one) });
+        let host = rng.choose(&self.hosts).copied();
+        let (after, len) = (rng.size(1 << 16), u16::try_from(rng.size(1 << 12)).unwrap_or(1));
         let tamper = |how| direction.map(|(from, to)| Fault::Tamper { from, to, how, after });
         let dial = |how| host.map(|to| Fault::Dial { to, how });
-        let restart = if luck.one_in(3) { Restart::New } else { Restart::Same };
+        let restart = if rng.one_in(3) { Restart::New } else { Restart::Same };
         match kind {
             FaultKind::Stall => direction.map(|(from, to)| Fault::Stall { from, to }),
             FaultKind::Partition => pair.map(|(one, other)| Fault::Partition { one, other }),
@@ -119,15 +119,15 @@ impl Menu {
             FaultKind::TornStore => host.map(|host| Fault::TornStore { host, restart: Restart::Same }),
             FaultKind::ClockPause => host.map(|host| Fault::ClockPause { host }),
             FaultKind::CalendarJump => {
-                let seconds = i64::try_from(luck.size(1 << 26)).unwrap_or(1);
-                host.map(|host| Fault::CalendarJump { host, seconds: if luck.one_in(2) { seconds } else { -seconds } })
+                let seconds = i64::try_from(rng.size(1 << 26)).unwrap_or(1);
+                host.map(|host| Fault::CalendarJump { host, seconds: if rng.one_in(2) { seconds } else { -seconds } })
             }
             FaultKind::ClockDrift => {
-                let ppm = i32::try_from(luck.size(1 << 19)).unwrap_or(1);
-                host.map(|host| Fault::ClockDrift { host, ppm: if luck.one_in(2) { ppm } else { -ppm } })
+                let ppm = i32::try_from(rng.size(1 << 19)).unwrap_or(1);
+                host.map(|host| Fault::ClockDrift { host, ppm: if rng.one_in(2) { ppm } else { -ppm } })
             }
             FaultKind::LateTimers => {
-                let by = luck.length(Duration::from_secs(1));
+                let by = rng.length(Duration::from_secs(1));
                 host.map(|host| Fault::LateTimers { host, by })
             }
             FaultKind::SpuriousWakes => host.map(|host| Fault::SpuriousWakes { host }),
@@ -136,9 +136,9 @@ impl Menu {
 }
 
 /// What is drawn.
-struct Luck(SeedStream);
+struct PlanRng(SeedStream);
 
-impl Luck {
+impl PlanRng {
     fn below(&mut self, bound: u64) -> u64 {
         self.0.next_u64() % bound.max(1)
     }

@@ -13,13 +13,13 @@ use septa_driver::runtime::Socket;
 
 use crate::{
     acceptor::SimAcceptor,
-    draws::Draws,
     event::Event,
     growth,
     ids::{HostId, host_at, ip_of},
     link::LinkOptions,
     pipe::{Common, Pipe, StallId},
     plan::{DialFault, FaultKind},
+    rng::LazyRng,
     schedule::Schedule,
     sink::Sink,
     socket::{Direction, Wire},
@@ -44,7 +44,7 @@ struct State {
     listeners: BTreeMap<Port, Listening>,
     names: BTreeMap<String, Vec<IpAddr>>,
     next_port: BTreeMap<HostId, u16>,
-    connections: Vec<Between>,
+    connections: Vec<Connection>,
     last_connection: u64,
     is_cut: bool,
     /// Blocked directions between hosts, one entry for each fault.
@@ -55,11 +55,11 @@ struct State {
     held_dials: BTreeMap<u64, Waker>,
     last_held_dial: u64,
     /// The randomness of dials.
-    luck: Draws,
+    rng: LazyRng,
 }
 
 /// A connection between two hosts.
-struct Between {
+struct Connection {
     dialer: HostId,
     listener: HostId,
     wire: Weak<Wire>,
@@ -92,7 +92,7 @@ struct Listening {
 
 impl Network {
     pub(crate) fn new(schedule: Arc<Schedule>, sink: Arc<Sink>, mut seed: Seed) -> Self {
-        let luck = Draws::new(seed.child("dials"));
+        let rng = LazyRng::new(seed.child("dials"));
         let common = Common { schedule: schedule.clone(), sink: sink.clone(), options: LinkOptions::default() };
         let state = State {
             seed,
@@ -107,7 +107,7 @@ impl Network {
             dial_faults: Vec::new(),
             held_dials: BTreeMap::new(),
             last_held_dial: 0,
-            luck,
+            rng,
         };
         Self { schedule, sink, state: Mutex::new(state) }
     }
@@ -196,7 +196,7 @@ impl Network {
         self.lock(|state| {
             state.connections.retain(|between| between.wire.strong_count() > 0);
             let mut directions = Vec::new();
-            for Between { dialer, listener, wire } in &state.connections {
+            for Connection { dialer, listener, wire } in &state.connections {
                 if which((*dialer, *listener)) {
                     directions.extend(wire.upgrade().map(Wire::there));
                 }
@@ -209,8 +209,8 @@ impl Network {
     }
 
     /// Cancels everything that faults were still to do to connections.
-    pub(crate) fn call_off(&self) {
-        self.directions(|_| true).iter().for_each(|way| way.with(Pipe::call_off));
+    pub(crate) fn cancel_faults(&self) {
+        self.directions(|_| true).iter().for_each(|way| way.with(Pipe::cancel_faults));
     }
 
     /// Makes the next `count` accepts on `addr` fail with `kind`. False if there is no listener.
@@ -279,7 +279,7 @@ impl Network {
 
     /// When a dial that starts now arrives.
     pub(crate) fn draw_arrival(&self) -> Instant {
-        let latency = self.lock(|state| state.common.options.draw_latency(&mut state.luck));
+        let latency = self.lock(|state| state.common.options.draw_latency(&mut state.rng));
         self.now().saturating_add(latency)
     }
 
@@ -317,11 +317,11 @@ impl Network {
     }
 
     /// Returns the fault that a dial meets, if any. Counts the fault if it changes the result of the dial.
-    pub(crate) fn strike_dial(&self, host: HostId, to: HostId, remote: SocketAddr) -> Option<DialFault> {
+    pub(crate) fn dial_fault(&self, host: HostId, to: HostId, remote: SocketAddr) -> Option<DialFault> {
         let (fault, is_accepting) = self.lock(|state| {
             // Faults do not affect connections of a host to itself.
-            let strikes = |(faulty, _): &&(HostId, DialFault)| *faulty == to && host != to;
-            let fault = state.dial_faults.iter().find(strikes).map(|(_, how)| *how);
+            let affects = |(faulty, _): &&(HostId, DialFault)| *faulty == to && host != to;
+            let fault = state.dial_faults.iter().find(affects).map(|(_, how)| *how);
             (fault, state.is_accepting(to, remote))
         });
         let fault = fault?;
@@ -407,7 +407,7 @@ impl State {
         let wire = Wire::new(network.sink.clone(), id, there, back);
         self.connections.retain(|between| between.wire.strong_count() > 0);
         growth::make_room(&mut self.connections);
-        self.connections.push(Between { dialer: from, listener: to, wire: Arc::downgrade(&wire) });
+        self.connections.push(Connection { dialer: from, listener: to, wire: Arc::downgrade(&wire) });
         network.sink.emit(Event::Connected {
             socket: id,
             dialer: from,
@@ -418,7 +418,7 @@ impl State {
     }
 
     fn pipe(&mut self, from: HostId, to: HostId) -> Pipe {
-        let mut pipe = Pipe::new(self.common.clone(), (from, to), Draws::new(self.seed.child("pipe")));
+        let mut pipe = Pipe::new(self.common.clone(), (from, to), LazyRng::new(self.seed.child("pipe")));
         if self.is_cut {
             pipe.stall(None);
         }

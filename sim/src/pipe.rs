@@ -2,7 +2,8 @@
 
 mod ending;
 mod faults;
-mod under_way;
+mod in_flight;
+mod tampering;
 
 #[cfg(test)]
 mod tests;
@@ -17,17 +18,17 @@ use std::{
 use septa_core::Instant;
 
 use crate::{
-    draws::Draws,
     ids::{HostId, NO_HOST},
     link::LinkOptions,
     plan::{FaultKind, Tamper},
+    rng::LazyRng,
     schedule::{Alarm, AlarmId, Schedule},
     sink::Sink,
 };
 use ending::Ending;
 use faults::Faults;
 pub(crate) use faults::StallId;
-use under_way::UnderWay;
+use in_flight::InFlight;
 
 /// What pipes have in common that were made under the same options.
 pub(crate) struct Common {
@@ -46,8 +47,8 @@ pub(crate) struct Pipe {
     /// The hosts at its ends.
     from: HostId,
     to: HostId,
-    luck: Draws,
-    under_way: Option<Box<UnderWay>>,
+    rng: LazyRng,
+    in_flight: Option<Box<InFlight>>,
     carried: u64,
     /// When the line has sent everything that was written.
     line_free: Instant,
@@ -71,7 +72,7 @@ struct OtherWriter {
     /// None once it is woken.
     waker: Option<Waker>,
     /// It may have gone off.
-    news: Option<AlarmId>,
+    alarm: Option<AlarmId>,
 }
 
 /// What a pipe has taken.
@@ -83,13 +84,13 @@ pub(crate) struct Written {
 }
 
 impl Pipe {
-    pub(crate) fn new(common: Arc<Common>, (from, to): (HostId, HostId), luck: Draws) -> Self {
+    pub(crate) fn new(common: Arc<Common>, (from, to): (HostId, HostId), rng: LazyRng) -> Self {
         Self {
             common,
             from,
             to,
-            luck,
-            under_way: None,
+            rng,
+            in_flight: None,
             carried: 0,
             line_free: Instant::EPOCH,
             last_arrival: Instant::EPOCH,
@@ -108,7 +109,7 @@ impl Pipe {
         if self.is_reset(now) {
             self.ending().has_failed = true;
             self.stop_waiting();
-            self.under_way = None;
+            self.in_flight = None;
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         }
         match self.next_arrival() {
@@ -118,9 +119,9 @@ impl Pipe {
                 return Poll::Pending;
             }
         }
-        let limit = self.common.options.read_cut.limit(&mut self.luck).min(out.len());
-        let count = self.under_way.as_mut().map_or(0, |under_way| under_way.take(now, &mut out[..limit]));
-        self.under_way.take_if(|under_way| under_way.len() == 0);
+        let limit = self.common.options.read_cut.limit(&mut self.rng).min(out.len());
+        let count = self.in_flight.as_mut().map_or(0, |in_flight| in_flight.take(now, &mut out[..limit]));
+        self.in_flight.take_if(|in_flight| in_flight.len() == 0);
         if count > 0
             && let Some(writer) = self.writer.take()
         {
@@ -131,7 +132,7 @@ impl Pipe {
 
     /// When the first of what the reader has not seen arrives: bytes, or their end behind them, or a reset.
     fn next_arrival(&self) -> Option<Instant> {
-        let bytes = self.under_way.as_ref().and_then(|under_way| under_way.next_arrival());
+        let bytes = self.in_flight.as_ref().and_then(|in_flight| in_flight.next_arrival());
         let Some(ending) = &self.ending else { return bytes };
         [bytes.or(ending.end), ending.reset].into_iter().flatten().min()
     }
@@ -159,15 +160,15 @@ impl Pipe {
     }
 
     /// Whether it is known at the reader's end that whatever it sends is lost.
-    pub(crate) fn is_told(&mut self, now: Instant) -> bool {
+    pub(crate) fn is_write_broken(&mut self, now: Instant) -> bool {
         let is_stalled = self.is_stalled();
         let Some(ending) = &mut self.ending else { return false };
-        ending.is_told |= !is_stalled && ending.news_arrive().is_some_and(|at| at <= now);
-        ending.is_told
+        ending.is_write_broken |= !is_stalled && ending.hangup_arrival().is_some_and(|at| at <= now);
+        ending.is_write_broken
     }
 
-    fn news_arrive(&self) -> Option<Instant> {
-        self.ending.as_ref()?.news_arrive()
+    fn hangup_arrival(&self) -> Option<Instant> {
+        self.ending.as_ref()?.hangup_arrival()
     }
 
     fn wait(&mut self, waker: &Waker, next: Option<Instant>, now: Instant) {
@@ -205,22 +206,22 @@ impl Pipe {
         if self.has_ended() {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
-        let held = self.under_way.as_ref().map_or(0, |under_way| under_way.len());
+        let held = self.in_flight.as_ref().map_or(0, |in_flight| in_flight.len());
         let room = self.common.options.capacity.max(1).saturating_sub(held);
         if room == 0 && !data.is_empty() {
             self.writer = Some(cx.waker().clone());
             return Poll::Pending;
         }
-        let count = data.len().min(room).min(self.common.options.write_cut.limit(&mut self.luck));
+        let count = data.len().min(room).min(self.common.options.write_cut.limit(&mut self.rng));
         let arrives = self.occupy_line(now, count);
         let begin = self.carried;
         self.carried += count as u64;
         let changed = self.tamper_with(begin, &data[..count]);
         let sent = changed.as_deref().unwrap_or(&data[..count]);
         if !sent.is_empty() {
-            self.under_way.get_or_insert_default().push(arrives, sent);
+            self.in_flight.get_or_insert_default().push(arrives, sent);
         }
-        self.tell_reader(now);
+        self.notify_reader(now);
         Poll::Ready(Ok(Written { count, changed }))
     }
 
@@ -230,22 +231,22 @@ impl Pipe {
         let is_read = !self.has_reset() && !self.is_abandoned;
         let tampering = &mut self.faults.as_mut()?.tampering;
         let fired = |kind| self.common.sink.fired_between(kind, self.from, self.to);
-        let strikes = is_read && tampering.strikes(begin + written.len() as u64);
-        strikes.then(|| tampering.apply(begin, written, &mut self.luck, fired))
+        let affects = is_read && tampering.affects(begin + written.len() as u64);
+        affects.then(|| tampering.apply(begin, written, &mut self.rng, fired))
     }
 
     /// Has `waker` woken when the reader's end is told that whatever it sends is lost.
-    pub(crate) fn await_news(&mut self, waker: &Waker, now: Instant) {
+    pub(crate) fn await_hangup(&mut self, waker: &Waker, now: Instant) {
         match &mut self.other_writer.get_or_insert_default().waker {
             Some(writer) => writer.clone_from(waker),
             writer => *writer = Some(waker.clone()),
         }
-        self.tell_writer(now);
+        self.notify_writer(now);
     }
 
     /// Nobody waits at the reader's end for room in the other direction any more.
     pub(crate) fn forget_writer(&mut self) {
-        if let Some(id) = self.other_writer.take().and_then(|other| other.news) {
+        if let Some(id) = self.other_writer.take().and_then(|other| other.alarm) {
             self.common.schedule.stop(id);
         }
     }
@@ -256,7 +257,7 @@ impl Pipe {
         let takes = self.common.options.bandwidth.map_or(0, nanos);
         let takes = Duration::from_nanos(u64::try_from(takes).unwrap_or(u64::MAX));
         self.line_free = self.line_free.max(now).saturating_add(takes);
-        let arrives = self.line_free.saturating_add(self.common.options.draw_latency(&mut self.luck));
+        let arrives = self.line_free.saturating_add(self.common.options.draw_latency(&mut self.rng));
         self.last_arrival = self.last_arrival.max(arrives);
         self.last_arrival
     }
@@ -264,7 +265,7 @@ impl Pipe {
     pub(crate) fn finish(&mut self, now: Instant) {
         if !self.has_ended() && !self.has_reset() {
             self.ending().end = Some(self.occupy_line(now, 0));
-            self.tell_reader(now);
+            self.notify_reader(now);
         }
     }
 
@@ -274,7 +275,7 @@ impl Pipe {
         self.finish(now);
         let told = self.ending().end.filter(|_| was_open);
         self.ending().closed = Some(told.unwrap_or_else(|| self.occupy_line(now, 0)));
-        self.tell_writer(now);
+        self.notify_writer(now);
     }
 
     /// The reader's end fails once this arrives, behind all that was sent before: what it has not read by then is lost.
@@ -284,8 +285,8 @@ impl Pipe {
             return false;
         }
         self.ending().reset = Some(self.occupy_line(now, 0));
-        self.tell_reader(now);
-        self.tell_writer(now);
+        self.notify_reader(now);
+        self.notify_writer(now);
         !self.is_abandoned
     }
 
@@ -293,8 +294,8 @@ impl Pipe {
     pub(crate) fn reset_at_once(&mut self, now: Instant) {
         let reset = &mut self.ending().reset;
         *reset = Some(reset.map_or(now, |at| at.min(now)));
-        self.tell_reader(now);
-        self.tell_writer(now);
+        self.notify_reader(now);
+        self.notify_writer(now);
     }
 
     /// The reader's end is closed. What is under way is for nobody.
@@ -319,8 +320,8 @@ impl Pipe {
             faults.idle_stalls.retain(|idle| Some(*idle) != why);
             faults.stalls = faults.stalls.saturating_sub(1);
         }
-        self.tell_reader(now);
-        self.tell_writer(now);
+        self.notify_reader(now);
+        self.notify_writer(now);
     }
 
     /// The connection is reset so many bytes later, or before if that is asked for already.
@@ -331,9 +332,9 @@ impl Pipe {
     }
 
     /// No plan does anything to what comes from now on.
-    pub(crate) fn call_off(&mut self) {
+    pub(crate) fn cancel_faults(&mut self) {
         if let Some(faults) = &mut self.faults {
-            faults.tampering.call_off();
+            faults.tampering.cancel_faults();
             faults.planned_reset = None;
         }
     }
@@ -380,7 +381,7 @@ impl Pipe {
         let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= now);
         let reader_waits = self.reader.is_some() && is_due(self.next_arrival());
         let other_waits = self.other_writer.as_ref().is_some_and(|other| other.waker.is_some());
-        let writer_waits = other_waits && is_due(self.news_arrive());
+        let writer_waits = other_waits && is_due(self.hangup_arrival());
         if reader_waits || writer_waits {
             let fired = |kind| self.common.sink.fired_between(kind, self.from, self.to);
             let idle = self.faults.iter_mut().flat_map(|faults| faults.idle_stalls.drain(..));
@@ -390,12 +391,12 @@ impl Pipe {
 
     /// Whether bytes have arrived that nobody has read.
     pub(crate) fn has_unread(&self, now: Instant) -> bool {
-        let arrival = self.under_way.as_ref().and_then(|under_way| under_way.next_arrival());
+        let arrival = self.in_flight.as_ref().and_then(|in_flight| in_flight.next_arrival());
         arrival.is_some_and(|arrives| arrives <= now) && !self.is_stalled() && !self.is_reset(now)
     }
 
     /// Something is under way, or nothing holds it up any more: the reader hears of it when it arrives.
-    fn tell_reader(&mut self, now: Instant) {
+    fn notify_reader(&mut self, now: Instant) {
         if self.is_stalled() {
             return self.count_held_back(now);
         }
@@ -407,13 +408,13 @@ impl Pipe {
     }
 
     /// The same for who writes in the other direction.
-    fn tell_writer(&mut self, now: Instant) {
+    fn notify_writer(&mut self, now: Instant) {
         if self.is_stalled() {
             return self.count_held_back(now);
         }
-        let (Some(arrives), Some(other)) = (self.news_arrive(), &mut self.other_writer) else { return };
+        let (Some(arrives), Some(other)) = (self.hangup_arrival(), &mut self.other_writer) else { return };
         match &other.waker {
-            Some(writer) if arrives > now => set_alarm(&self.common.schedule, &mut other.news, writer, arrives),
+            Some(writer) if arrives > now => set_alarm(&self.common.schedule, &mut other.alarm, writer, arrives),
             _ => other.waker.take().into_iter().for_each(Waker::wake),
         }
     }

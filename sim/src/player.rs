@@ -35,7 +35,7 @@ pub(crate) struct Player {
 }
 
 struct State {
-    luck: SeedStream,
+    rng: SeedStream,
     /// What happens, in order; the next one last.
     cues: Vec<Cue>,
     /// Those that have begun and last, with their numbers.
@@ -53,7 +53,7 @@ impl Player {
         let start = world.schedule.now();
         let mut cues = Vec::with_capacity(2 * faults.len());
         for timed in faults {
-            if timed.fault.hosts().any(|host| world.find_machine(host.get()).is_none()) {
+            if timed.fault.hosts().any(|host| world.find_host(host.get()).is_none()) {
                 return Err(Unplayable(timed.fault));
             }
             let begin = start.saturating_add(timed.at);
@@ -63,8 +63,8 @@ impl Player {
         // Stable: what strikes at once does so in the order of the plan.
         cues.sort_by_key(|cue| cue.at);
         cues.reverse();
-        let luck = world.draw_seed("faults").public_stream();
-        let state = Mutex::new(State { luck, cues, active: Vec::new() });
+        let rng = world.draw_seed("faults").public_stream();
+        let state = Mutex::new(State { rng, cues, active: Vec::new() });
         Ok(Arc::new(Self { world: Arc::downgrade(world), state }))
     }
 
@@ -97,11 +97,11 @@ impl Player {
     fn begin(self: &Arc<Self>, timed: &Timed) {
         let Some(world) = self.world.upgrade() else { return };
         world.sink.emit(Event::FaultBegins { fault: timed.fault });
-        let number = world.number_fault();
+        let number = world.next_fault_id();
         self.lock(|state| state.active.push((number, timed.clone())));
         begin(&world, number, timed);
         if let Fault::SpuriousWakes { host } = timed.fault {
-            let task = self.clone().wake_for_nothing(host.get(), timed.clone());
+            let task = self.clone().wake_spuriously(host.get(), timed.clone());
             world.executor.spawn(NO_HOST, "spurious wakes".to_owned(), Box::pin(task));
         }
     }
@@ -120,7 +120,7 @@ impl Player {
         }
     }
 
-    async fn wake_for_nothing(self: Arc<Self>, host: HostId, timed: Timed) {
+    async fn wake_spuriously(self: Arc<Self>, host: HostId, timed: Timed) {
         let (least, most) = SPURIOUS_WAKES;
         while self.lock(|state| state.active.iter().any(|(_, active)| *active == timed)) {
             let Some(world) = self.world.upgrade() else { return };
@@ -128,7 +128,7 @@ impl Player {
                 world.sink.fired(FaultKind::SpuriousWakes, host);
             }
             let range = u64::try_from((most - least).as_nanos()).unwrap_or(u64::MAX);
-            let drawn = self.lock(|state| state.luck.next_u64() % range);
+            let drawn = self.lock(|state| state.rng.next_u64() % range);
             let sleep = world.sleep(least + Duration::from_nanos(drawn));
             drop(world);
             sleep.await;
@@ -160,15 +160,15 @@ fn begin(world: &Arc<World>, number: u64, timed: &Timed) {
         }
         Fault::Dial { to, how } => network.fail_dials(to.get(), how),
         Fault::Crash { host, .. } => {
-            if world.machine(host.get()).crash(world) {
+            if world.host(host.get()).crash(world) {
                 world.sink.fired(FaultKind::Crash, host.get());
             }
         }
         Fault::TornStore { host, restart } => world.tear_next_store(host.get(), timed.length, restart),
-        Fault::ClockPause { host } => world.machine(host.get()).clock.pause(number),
-        Fault::CalendarJump { host, seconds } => world.machine(host.get()).clock.jump(seconds),
-        Fault::ClockDrift { host, ppm } => world.machine(host.get()).clock.drift(number, ppm),
-        Fault::LateTimers { host, by } => world.machine(host.get()).clock.be_late(by),
+        Fault::ClockPause { host } => world.host(host.get()).clock.pause(number),
+        Fault::CalendarJump { host, seconds } => world.host(host.get()).clock.jump(seconds),
+        Fault::ClockDrift { host, ppm } => world.host(host.get()).clock.drift(number, ppm),
+        Fault::LateTimers { host, by } => world.host(host.get()).clock.start_lateness(by),
         Fault::SpuriousWakes { .. } => {}
     }
 }
@@ -178,10 +178,10 @@ fn end(world: &Arc<World>, number: u64, fault: Fault) {
     match fault {
         Fault::Stall { .. } | Fault::Partition { .. } => stalls(number, fault).for_each(|stall| network.resume(stall)),
         Fault::Dial { to, how } => network.heal_dials(to.get(), how),
-        Fault::Crash { host, restart } => world.machine(host.get()).start(world, restart),
-        Fault::ClockPause { host } => world.machine(host.get()).clock.resume(number),
-        Fault::ClockDrift { host, ppm } => world.machine(host.get()).clock.stop_drift(number, ppm),
-        Fault::LateTimers { host, by } => world.machine(host.get()).clock.be_punctual(by),
+        Fault::Crash { host, restart } => world.host(host.get()).start(world, restart),
+        Fault::ClockPause { host } => world.host(host.get()).clock.resume(number),
+        Fault::ClockDrift { host, ppm } => world.host(host.get()).clock.stop_drift(number, ppm),
+        Fault::LateTimers { host, by } => world.host(host.get()).clock.stop_lateness(by),
         Fault::TornStore { .. }
         | Fault::Reset { .. }
         | Fault::Fin { .. }

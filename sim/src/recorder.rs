@@ -42,7 +42,7 @@ pub(crate) struct Recorder {
     hosts: Vec<HostLane>,
     /// By their numbers, which only grow.
     connections: BTreeMap<u64, Connection>,
-    faults: VecDeque<Struck>,
+    faults: VecDeque<RecordedFault>,
     notes: VecDeque<Note>,
     omitted: u64,
 }
@@ -60,7 +60,7 @@ struct End {
     has_ended: bool,
 }
 
-struct Struck {
+struct RecordedFault {
     fault: Fault,
     from: Instant,
     to: Option<Instant>,
@@ -82,7 +82,7 @@ impl Recorder {
         recorder
     }
 
-    pub(crate) fn hear(&mut self, now: Instant, event: Event<'_>) {
+    pub(crate) fn handle(&mut self, now: Instant, event: Event<'_>) {
         match event {
             Event::Host { name } => self.add_host(now, name, true),
             Event::Boot { host, .. } => self.boot(now, host),
@@ -117,14 +117,14 @@ impl Recorder {
                 false => format!("closed by {name}"),
             }),
             Event::FaultBegins { fault } => {
-                let struck = Struck { fault, from: now, to: None, fired: 0 };
-                push(&mut self.faults, struck, MAX_FAULTS, &mut self.omitted);
+                let recorded = RecordedFault { fault, from: now, to: None, fired: 0 };
+                push(&mut self.faults, recorded, MAX_FAULTS, &mut self.omitted);
             }
             // Effects of the end still count for the fault.
             Event::FaultEnding { .. } => {}
             Event::FaultEnded { fault } => {
-                let lasting = self.faults.iter_mut().find(|struck| struck.fault == fault && struck.to.is_none());
-                lasting.into_iter().for_each(|struck| struck.to = Some(now));
+                let lasting = self.faults.iter_mut().find(|recorded| recorded.fault == fault && recorded.to.is_none());
+                lasting.into_iter().for_each(|recorded| recorded.to = Some(now));
             }
             Event::Fired { kind, from, to } => self.fired(kind, from, to),
             Event::Healed => self.heal = Some(now),
@@ -149,7 +149,7 @@ impl Recorder {
             heal: self.heal,
             hosts: self.hosts.clone(),
             connections: self.connections.values().map(|connection| connection.bar.clone()).collect(),
-            faults: self.faults.iter().map(|struck| struck.bar(now)).collect(),
+            faults: self.faults.iter().map(|recorded| recorded.bar(now)).collect(),
             notes: self.notes.iter().cloned().collect(),
             failure: None,
             omitted: self.omitted,
@@ -228,11 +228,12 @@ impl Recorder {
     /// Of several faults that may have done it, it was the last that has begun and is not over. Some strike only
     /// when they are over, such as a reset behind so many bytes.
     fn fired(&mut self, kind: FaultKind, from: HostId, to: HostId) {
-        let may_be = |struck: &&mut Struck| struck.fault.kind() == kind && strikes(&struck.fault, from, to);
+        let may_be =
+            |recorded: &&mut RecordedFault| recorded.fault.kind() == kind && affects(&recorded.fault, from, to);
         let candidates = self.faults.iter_mut().rev().filter(may_be);
         // Stable, so that the last is the first of those that last, and of those that are over.
-        if let Some(struck) = candidates.min_by_key(|struck| struck.to.is_some()) {
-            struck.fired += 1;
+        if let Some(recorded) = candidates.min_by_key(|recorded| recorded.to.is_some()) {
+            recorded.fired += 1;
         }
     }
 }
@@ -255,7 +256,7 @@ impl Connection {
     }
 }
 
-impl Struck {
+impl RecordedFault {
     fn bar(&self, now: Instant) -> FaultBar {
         FaultBar {
             from: self.from,
@@ -268,7 +269,7 @@ impl Struck {
 }
 
 /// Whether a fault has to do with what goes from one host to another. Those of one host have to do with what is done to it.
-fn strikes(fault: &Fault, from: HostId, to: HostId) -> bool {
+fn affects(fault: &Fault, from: HostId, to: HostId) -> bool {
     let mut hosts = fault.hosts().map(std::num::NonZeroU32::get);
     match (fault, hosts.next(), hosts.next()) {
         (Fault::Partition { .. } | Fault::Reset { .. }, Some(one), Some(other)) => {

@@ -12,7 +12,7 @@ use std::{
 use septa_core::Instant;
 
 use crate::{
-    Broken, Menu, Panicked, Sights, Simulation, Stalled, Stats, TraceHash,
+    Broken, Coverage, Menu, Panicked, Simulation, Stalled, Stats, TraceHash,
     export::Exported,
     invariant::gist,
     plan::{FaultKind, Plan},
@@ -45,6 +45,13 @@ pub trait Scenario: Sync {
     /// The situations that its runs are expected to [meet](Sights::note). Default: none.
     ///
     /// Each must occur at least once in many seeds: otherwise the scenario tests less than it seems to.
+    fn coverage(&self) -> &'static [&'static str] {
+        #[allow(deprecated)]
+        self.sights()
+    }
+
+    /// The former name of [`coverage`](Self::coverage), which calls it by default.
+    #[deprecated(note = "renamed to `coverage`")]
     fn sights(&self) -> &'static [&'static str] {
         &[]
     }
@@ -66,7 +73,10 @@ pub struct Run<'p> {
     /// The number of hosts to create.
     pub nodes: u32,
     /// Records the situations that the run has met.
-    pub sights: Sights,
+    pub coverage: Coverage,
+    /// The former name of [`coverage`](Self::coverage), with the same counts.
+    #[deprecated(note = "renamed to `coverage`")]
+    pub sights: Coverage,
     /// How often the faults of the plan had an effect before it healed.
     fired: OnceLock<BTreeMap<FaultKind, u64>>,
 }
@@ -153,8 +163,10 @@ impl Failed {
 
 impl<'p> Run<'p> {
     /// Creates a run in a simulation where nothing has happened yet.
-    pub(crate) fn new(simulation: Simulation, plan: &'p Plan, nodes: u32, sights: &[&'static str]) -> Self {
-        Self { simulation, plan, nodes, sights: Sights::of(sights), fired: OnceLock::new() }
+    pub(crate) fn new(simulation: Simulation, plan: &'p Plan, nodes: u32, coverage: &[&'static str]) -> Self {
+        let coverage = Coverage::of(coverage);
+        #[allow(deprecated)]
+        Self { simulation, plan, nodes, sights: coverage.clone(), coverage, fired: OnceLock::new() }
     }
 
     /// Checks safety: lets the faults of the plan occur until it heals.
@@ -178,21 +190,26 @@ impl<'p> Run<'p> {
     ///
     /// # Errors
     /// It did not succeed in time, or an invariant was broken.
-    pub fn comes(
+    pub fn eventually(
         &self,
-        wish: &str,
+        name: &str,
         within: Duration,
         mut holds: impl FnMut() -> Result<(), String>,
     ) -> Result<(), Failed> {
         let mut why = String::new();
-        let came = self.simulation.run_until(within, Duration::from_millis(100), || match holds() {
+        let is_met = self.simulation.run_until(within, Duration::from_millis(100), || match holds() {
             Ok(()) => true,
             Err(missing) => {
                 why = missing;
                 false
             }
         })?;
-        if came { Ok(()) } else { Err(Failed::Unmet { wish: wish.to_owned(), why }) }
+        if is_met { Ok(()) } else { Err(Failed::Unmet { wish: name.to_owned(), why }) }
+    }
+
+    /// The former name of [`eventually`](Self::eventually).
+    pub fn comes(&self, name: &str, within: Duration, holds: impl FnMut() -> Result<(), String>) -> Result<(), Failed> {
+        self.eventually(name, within, holds)
     }
 }
 
@@ -233,7 +250,7 @@ pub fn plan_of(scenario: &dyn Scenario, seed: u64, nodes: Option<u32>) -> Plan {
 /// Runs a plan once. Its simulation is dropped afterwards.
 pub fn play(scenario: &dyn Scenario, plan: &Plan) -> Outcome {
     let (mut outcome, simulation) = play_in(Simulation::of_plan(plan), scenario, plan);
-    bury(simulation, &mut outcome);
+    tear_down(simulation, &mut outcome);
     outcome
 }
 
@@ -245,7 +262,7 @@ pub fn play_recorded(scenario: &dyn Scenario, plan: &Plan, command: &str) -> (Ou
     simulation.record();
     let (mut outcome, simulation) = play_in(simulation, scenario, plan);
     let recording = simulation.recording().expect("it records since it was made");
-    bury(simulation, &mut outcome);
+    tear_down(simulation, &mut outcome);
     let report = Report {
         scenario: scenario.name().to_owned(),
         seed: plan.seed,
@@ -274,7 +291,7 @@ pub fn play_exported(
     simulation.export(out);
     let (mut outcome, simulation) = play_in(simulation, scenario, plan);
     let ended = simulation.take_export();
-    bury(simulation, &mut outcome);
+    tear_down(simulation, &mut outcome);
     let (exported, mut out) = ended?.expect("it exports since it was made");
     match &outcome.result {
         Ok(()) => writeln!(out, "# it came right")?,
@@ -287,18 +304,18 @@ pub fn play_exported(
 
 fn play_in(simulation: Simulation, scenario: &dyn Scenario, plan: &Plan) -> (Outcome, Simulation) {
     let nodes = plan.nodes.unwrap_or_else(|| scenario.nodes());
-    let run = Run::new(simulation, plan, nodes, scenario.sights());
+    let run = Run::new(simulation, plan, nodes, scenario.coverage());
     run.simulation.forbid_panics();
     let result = catch_unwind(AssertUnwindSafe(|| scenario.play(&run)));
     let result = result.unwrap_or_else(|payload| Err(Failed::Panicked(crate::executor::message(&*payload))));
-    let Run { simulation, sights, fired, .. } = run;
+    let Run { simulation, coverage, fired, .. } = run;
     let outcome = Outcome {
         plan: plan.clone(),
         hash: simulation.trace(),
         stats: simulation.stats(),
         took: simulation.now().saturating_duration_since(Instant::EPOCH),
         fired: fired.into_inner().unwrap_or_else(|| simulation.faults_fired()),
-        seen: sights.counts(),
+        seen: coverage.counts(),
         result,
     };
     (outcome, simulation)
@@ -306,7 +323,7 @@ fn play_in(simulation: Simulation, scenario: &dyn Scenario, plan: &Plan) -> (Out
 
 /// Drops the simulation of a run. If that causes a panic or breaks an invariant, the run has failed, unless it had
 /// failed before.
-fn bury(simulation: Simulation, outcome: &mut Outcome) {
+fn tear_down(simulation: Simulation, outcome: &mut Outcome) {
     let (step, at) = (simulation.stats().steps, simulation.now());
     let no_panics = |why| (NO_PANICS.to_owned(), why);
     let dropped = catch_unwind(AssertUnwindSafe(|| {

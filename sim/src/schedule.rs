@@ -47,7 +47,7 @@ pub(crate) struct Schedule {
 struct State {
     heap: BinaryHeap<Reverse<Entry>>,
     sequence: u64,
-    luck: Option<SeedStream>,
+    rng: Option<SeedStream>,
     /// Entries of the heap for alarms that were stopped or moved.
     stale: usize,
     alarms: Vec<Slot>,
@@ -60,14 +60,14 @@ struct Entry {
     tie: u64,
     /// Never twice the same.
     sequence: u64,
-    what: What,
+    what: Target,
 }
 
 // There are thousands of them.
 const _: () = assert!(size_of::<Entry>() == 32);
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum What {
+enum Target {
     Task(TaskId),
     /// This alarm, if its sequence number is still that of the entry.
     Alarm(AlarmId),
@@ -119,9 +119,8 @@ pub(crate) enum Due {
 
 impl Schedule {
     pub(crate) fn new(order: Order, mut seed: Seed) -> Self {
-        let luck = (order == Order::Seeded).then(|| seed.public_stream());
-        let state =
-            State { heap: BinaryHeap::new(), sequence: 0, luck, stale: 0, alarms: Vec::new(), free: Vec::new() };
+        let rng = (order == Order::Seeded).then(|| seed.public_stream());
+        let state = State { heap: BinaryHeap::new(), sequence: 0, rng, stale: 0, alarms: Vec::new(), free: Vec::new() };
         Self { now: AtomicU64::new(Instant::EPOCH.as_nanos()), state: Mutex::new(state) }
     }
 
@@ -132,7 +131,7 @@ impl Schedule {
 
     /// Lets a task run at this instant. The caller sees to it that it is in here only once.
     pub(crate) fn run(&self, task: TaskId) {
-        self.lock(|state| state.push(self.now(), What::Task(task)));
+        self.lock(|state| state.push(self.now(), Target::Task(task)));
     }
 
     /// The next thing that happens, to whose time the clock moves on. `None` if nothing is to happen.
@@ -140,8 +139,8 @@ impl Schedule {
         self.lock(|state| {
             while let Some(Reverse(entry)) = state.heap.pop() {
                 let due = match entry.what {
-                    What::Task(task) => Due::Task(task),
-                    What::Alarm(id) => match state.go_off(id.slot(), entry.sequence) {
+                    Target::Task(task) => Due::Task(task),
+                    Target::Alarm(id) => match state.fire(id.slot(), entry.sequence) {
                         Some(alarm) => Due::Alarm(alarm),
                         None => {
                             state.stale = state.stale.saturating_sub(1);
@@ -189,7 +188,7 @@ impl Schedule {
             state.leave(slot);
             let alarm = state.alarms[slot].alarm.take();
             state.free.push(slot);
-            state.tidy();
+            state.compact();
             alarm
         });
     }
@@ -206,7 +205,7 @@ impl Schedule {
                     state.enter(slot, at);
                 }
             }
-            state.tidy();
+            state.compact();
         });
     }
 
@@ -224,7 +223,7 @@ impl Schedule {
                     state.enter(slot, at.map(|at| at.max(now)));
                 }
             }
-            state.tidy();
+            state.compact();
         });
     }
 
@@ -234,9 +233,9 @@ impl Schedule {
 }
 
 impl State {
-    fn push(&mut self, at: Instant, what: What) -> u64 {
+    fn push(&mut self, at: Instant, what: Target) -> u64 {
         self.sequence += 1;
-        let delay = self.luck.as_mut().map_or(0, |luck| luck.next_u64() % MAX_DELAY);
+        let delay = self.rng.as_mut().map_or(0, |rng| rng.next_u64() % MAX_DELAY);
         let tie = self.sequence + delay;
         if self.heap.len() == self.heap.capacity() {
             self.heap.reserve_exact(growth::step(self.heap.len()));
@@ -254,23 +253,23 @@ impl State {
     /// Gives the alarm in a slot another entry, or none.
     fn enter(&mut self, slot: usize, at: Option<Instant>) {
         self.leave(slot);
-        self.alarms[slot].sequence = at.map_or(0, |at| self.push(at, What::Alarm(AlarmId::new(slot))));
+        self.alarms[slot].sequence = at.map_or(0, |at| self.push(at, Target::Alarm(AlarmId::new(slot))));
     }
 
     /// The slot is free only when the alarm is [stopped](Schedule::stop), which its owner does.
-    fn go_off(&mut self, slot: usize, sequence: u64) -> Option<Alarm> {
+    fn fire(&mut self, slot: usize, sequence: u64) -> Option<Alarm> {
         let slot = self.alarms.get_mut(slot).filter(|slot| slot.sequence == sequence)?;
         slot.sequence = 0;
         slot.alarm.take()
     }
 
-    fn tidy(&mut self) {
+    fn compact(&mut self) {
         let live = self.heap.len().saturating_sub(self.stale);
         if self.stale > live.max(MAX_STALE) {
             let Self { heap, alarms, .. } = self;
             heap.retain(|Reverse(entry)| match &entry.what {
-                What::Task(_) => true,
-                What::Alarm(id) => alarms[id.slot()].sequence == entry.sequence,
+                Target::Task(_) => true,
+                Target::Alarm(id) => alarms[id.slot()].sequence == entry.sequence,
             });
             self.stale = 0;
         }

@@ -17,14 +17,14 @@ use septa_driver::runtime::Runtime;
 use crate::{
     event::Event,
     export::Exported,
-    host::Host,
+    host::Boot,
     ids::{MAIN, NO_HOST, ip_of},
     invariant::{Broken, Invariant, Referee},
     link::LinkOptions,
-    machine::Boot,
     plan::{FaultKind, Plan, Timed},
     player::{Player, Unplayable},
     report::Report,
+    runtime::SimRuntime,
     schedule::{Due, Order},
     stats::Stats,
     trace::TraceHash,
@@ -113,7 +113,7 @@ impl Simulation {
     /// # Panics
     /// There are 65,535 already: there are no more addresses.
     pub fn host(&self, name: &str) -> Arc<dyn Runtime> {
-        Arc::new(Host::new(self.world.clone(), self.world.add_machine(name), 0))
+        Arc::new(SimRuntime::new(self.world.clone(), self.world.add_host(name), 0))
     }
 
     /// A new host, on which `program` runs now and whenever the host starts again behind a crash. Returns its number.
@@ -124,10 +124,10 @@ impl Simulation {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let machine = self.world.add_machine(name);
-        machine.set_program(Arc::new(move |boot| Box::pin(program(boot))));
-        machine.boot(&self.world);
-        NonZeroU32::MIN.saturating_add(machine.id.saturating_sub(1))
+        let host = self.world.add_host(name);
+        host.set_program(Arc::new(move |boot| Box::pin(program(boot))));
+        host.boot(&self.world);
+        NonZeroU32::MIN.saturating_add(host.id.saturating_sub(1))
     }
 
     /// The IPv4 address of the `number`-th host, from 1 to 65,535.
@@ -189,7 +189,7 @@ impl Simulation {
 
     /// What a task has left to do behind it.
     fn clean_up(&self, is_panic_fatal: bool) {
-        self.world.crash_doomed();
+        self.world.run_pending_crashes();
         if is_panic_fatal && self.world.executor.has_panics() {
             self.blame_panics();
         }
@@ -359,7 +359,7 @@ impl Simulation {
     pub fn heal(&self) {
         let players = self.lock(|state| std::mem::take(&mut state.players));
         players.iter().for_each(|player| player.stop());
-        self.world.call_off();
+        self.world.cancel_faults();
         self.world.sink.emit(Event::Healed);
     }
 

@@ -152,10 +152,10 @@ impl Sink {
     fn notify_observers(&self, now: Instant, event: Event<'_>) {
         self.lock(|Observers { recorder, exporter }| {
             if let Some(recorder) = recorder {
-                recorder.hear(now, event);
+                recorder.handle(now, event);
             }
             if let Some(exporter) = exporter {
-                exporter.hear(now, event);
+                exporter.handle(now, event);
             }
         });
     }

@@ -152,7 +152,7 @@ impl SocketWriter for SimWriter {
     fn poll_write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
         let (half, sink, id) = (&self.0, self.0.sink(), self.0.id());
         let now = sink.now();
-        let written = match half.input(|pipe| pipe.is_told(now)) {
+        let written = match half.input(|pipe| pipe.is_write_broken(now)) {
             true => Poll::Ready(Err(io::ErrorKind::BrokenPipe.into())),
             false => half.output(|pipe| pipe.write(cx, now, data)),
         };
@@ -175,7 +175,7 @@ impl SocketWriter for SimWriter {
                 Poll::Ready(Err(error))
             }
             Poll::Pending => {
-                half.input(|pipe| pipe.await_news(cx.waker(), now));
+                half.input(|pipe| pipe.await_hangup(cx.waker(), now));
                 Poll::Pending
             }
         }

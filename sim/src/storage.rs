@@ -8,7 +8,7 @@ use std::{
 use septa_core::node::{Changes, Snapshot};
 use septa_driver::storage::{Loaded, Storage, StorageError, Update};
 
-use crate::draws::Draws;
+use crate::rng::LazyRng;
 
 /// A disk that stores one snapshot, and that can fail during a write.
 pub(crate) struct SimStorage {
@@ -16,7 +16,7 @@ pub(crate) struct SimStorage {
 }
 
 struct State {
-    luck: Draws,
+    rng: LazyRng,
     content: Content,
     /// The next store is interrupted.
     is_to_tear: bool,
@@ -34,8 +34,8 @@ enum Content {
 
 impl SimStorage {
     /// Creates an empty disk. `on_torn` is called for an interrupted store, while the host's code runs.
-    pub(crate) fn new(luck: Draws, on_torn: Arc<dyn Fn() + Send + Sync>) -> Self {
-        let state = State { luck, content: Content::Nothing, is_to_tear: false, corrupt: 0, on_torn };
+    pub(crate) fn new(rng: LazyRng, on_torn: Arc<dyn Fn() + Send + Sync>) -> Self {
+        let state = State { rng, content: Content::Nothing, is_to_tear: false, corrupt: 0, on_torn };
         Self { state: Mutex::new(state) }
     }
 
@@ -44,7 +44,7 @@ impl SimStorage {
         self.lock(|state| state.is_to_tear = true);
     }
 
-    pub(crate) fn tear_no_more(&self) {
+    pub(crate) fn cancel_tear(&self) {
         self.lock(|state| state.is_to_tear = false);
     }
 
@@ -79,7 +79,7 @@ impl Storage for SimStorage {
                 state.content = Content::Snapshot(Box::new(snapshot.clone()));
                 return None;
             }
-            match state.luck.next_u64() % 3 {
+            match state.rng.next_u64() % 3 {
                 0 => {}
                 1 => state.content = Content::Snapshot(Box::new(snapshot.clone())),
                 _ => state.content = Content::Torn,
@@ -97,7 +97,7 @@ impl Storage for SimStorage {
                 snapshot.apply(changes);
                 return Ok(None);
             }
-            match state.luck.next_u64() % 3 {
+            match state.rng.next_u64() % 3 {
                 0 => {}
                 1 => snapshot.apply(changes),
                 _ => snapshot.apply(&without_peers(changes)),
@@ -138,7 +138,7 @@ mod tests {
     fn storage(seed: u8, torn: &Arc<Mutex<u32>>) -> SimStorage {
         let torn = torn.clone();
         let on_torn = Arc::new(move || *torn.lock().unwrap() += 1);
-        SimStorage::new(Draws::new(Seed::from_bytes([seed; 32])), on_torn)
+        SimStorage::new(LazyRng::new(Seed::from_bytes([seed; 32])), on_torn)
     }
 
     #[test]

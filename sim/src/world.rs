@@ -15,13 +15,13 @@ use septa_driver::runtime::Timer as _;
 
 use crate::{
     clock::Clock,
-    draws::Draws,
     event::Event,
     executor::Executor,
+    host::SimHost,
     ids::{HostId, MAX_HOSTS, NO_HOST, TaskId},
-    machine::Machine,
     network::Network,
     plan::{FaultKind, Restart},
+    rng::LazyRng,
     schedule::{Order, Schedule},
     sink::Sink,
     storage::SimStorage,
@@ -40,12 +40,12 @@ pub(crate) struct World {
 
 struct State {
     seed: Seed,
-    machines: BTreeMap<HostId, Arc<Machine>>,
+    hosts: BTreeMap<HostId, Arc<SimHost>>,
     provider: Arc<dyn Provider>,
     /// For how long a machine is down whose next store is torn, and as whom it comes back.
     tears: BTreeMap<HostId, (Duration, Restart)>,
     /// Those whose store was just torn.
-    doomed: Vec<HostId>,
+    pending_crashes: Vec<HostId>,
     /// Those that are down for that, and as whom they come back. Whoever takes one out starts it.
     restarts: BTreeMap<u64, (HostId, Restart)>,
     last_restart: u64,
@@ -58,15 +58,15 @@ impl World {
     pub(crate) fn new(order: Order, mut root: Seed) -> Self {
         let schedule = Arc::new(Schedule::new(order, root.child("schedule")));
         let sink = Arc::new(Sink::new(schedule.clone()));
-        let luck = Draws::new(root.child("clock"));
-        let clock = Arc::new(Clock::new(schedule.clone(), sink.clone(), NO_HOST, luck));
+        let rng = LazyRng::new(root.child("clock"));
+        let clock = Arc::new(Clock::new(schedule.clone(), sink.clone(), NO_HOST, rng));
         let network = Network::new(schedule.clone(), sink.clone(), root.child("network"));
         let state = State {
             seed: root,
-            machines: BTreeMap::new(),
+            hosts: BTreeMap::new(),
             provider: Arc::new(RustCrypto),
             tears: BTreeMap::new(),
-            doomed: Vec::new(),
+            pending_crashes: Vec::new(),
             restarts: BTreeMap::new(),
             last_restart: 0,
             last_fault: 0,
@@ -81,19 +81,19 @@ impl World {
     ///
     /// # Panics
     /// There are [`MAX_HOSTS`].
-    pub(crate) fn add_machine(self: &Arc<Self>, name: &str) -> Arc<Machine> {
+    pub(crate) fn add_host(self: &Arc<Self>, name: &str) -> Arc<SimHost> {
         let world = Arc::downgrade(self);
         self.lock(|state| {
-            let id = HostId::try_from(state.machines.len()).unwrap_or(HostId::MAX).saturating_add(1);
+            let id = HostId::try_from(state.hosts.len()).unwrap_or(HostId::MAX).saturating_add(1);
             assert!(id <= MAX_HOSTS, "there are no more than {MAX_HOSTS} addresses for hosts");
             let mut seed = state.seed.child(name);
-            let clock = Clock::new(self.schedule.clone(), self.sink.clone(), id, Draws::new(seed.child("clock")));
-            let on_torn = move || world.upgrade().into_iter().for_each(|world: Arc<Self>| world.doom(id));
-            let storage = SimStorage::new(Draws::new(seed.child("storage")), Arc::new(on_torn));
-            let machine = Arc::new(Machine::new(id, name, seed, Arc::new(clock), Arc::new(storage)));
-            state.machines.insert(id, machine.clone());
+            let clock = Clock::new(self.schedule.clone(), self.sink.clone(), id, LazyRng::new(seed.child("clock")));
+            let on_torn = move || world.upgrade().into_iter().for_each(|world: Arc<Self>| world.on_torn_store(id));
+            let storage = SimStorage::new(LazyRng::new(seed.child("storage")), Arc::new(on_torn));
+            let host = Arc::new(SimHost::new(id, name, seed, Arc::new(clock), Arc::new(storage)));
+            state.hosts.insert(id, host.clone());
             self.sink.emit(Event::Host { name });
-            machine
+            host
         })
     }
 
@@ -101,33 +101,33 @@ impl World {
     /// panics.
     pub(crate) fn end(&self) {
         self.executor.clear();
-        for machine in self.machines() {
-            let name = machine.name.clone();
-            let forget = Box::new(move || machine.forget_program());
+        for host in self.hosts() {
+            let name = host.name.clone();
+            let forget = Box::new(move || host.forget_program());
             self.executor.contain(|| format!("{name}, when it was ended"), forget);
         }
     }
 
     /// # Panics
     /// There is none with this number.
-    pub(crate) fn machine(&self, id: HostId) -> Arc<Machine> {
-        self.find_machine(id).expect("hosts are numbered from 1 in the order in which they were made")
+    pub(crate) fn host(&self, id: HostId) -> Arc<SimHost> {
+        self.find_host(id).expect("hosts are numbered from 1 in the order in which they were made")
     }
 
-    pub(crate) fn find_machine(&self, id: HostId) -> Option<Arc<Machine>> {
-        self.lock(|state| state.machines.get(&id).cloned())
+    pub(crate) fn find_host(&self, id: HostId) -> Option<Arc<SimHost>> {
+        self.lock(|state| state.hosts.get(&id).cloned())
     }
 
     /// Keeps a record from now on.
     pub(crate) fn record(&self) {
-        let machines = self.machines();
-        self.sink.record(machines.iter().map(|machine| (&*machine.name, machine.is_up())));
+        let hosts = self.hosts();
+        self.sink.record(hosts.iter().map(|host| (&*host.name, host.is_up())));
     }
 
     /// Writes everything down from now on.
     pub(crate) fn export(&self, out: Box<dyn io::Write + Send>) {
-        let machines = self.machines();
-        self.sink.export(out, machines.iter().map(|machine| &*machine.name));
+        let hosts = self.hosts();
+        self.sink.export(out, hosts.iter().map(|host| &*host.name));
     }
 
     /// A task is about to run.
@@ -137,8 +137,8 @@ impl World {
         self.sink.emit(Event::Polled { task, description });
     }
 
-    fn machines(&self) -> Vec<Arc<Machine>> {
-        self.lock(|state| state.machines.values().cloned().collect())
+    fn hosts(&self) -> Vec<Arc<SimHost>> {
+        self.lock(|state| state.hosts.values().cloned().collect())
     }
 
     pub(crate) fn draw_seed(&self, name: &str) -> Seed {
@@ -158,7 +158,7 @@ impl World {
     }
 
     /// The number of a fault that begins: never twice the same.
-    pub(crate) fn number_fault(&self) -> u64 {
+    pub(crate) fn next_fault_id(&self) -> u64 {
         self.lock(|state| {
             state.last_fault += 1;
             state.last_fault
@@ -167,38 +167,38 @@ impl World {
 
     /// The next store of a host is torn, and takes it down for so long.
     pub(crate) fn tear_next_store(&self, host: HostId, length: Duration, restart: Restart) {
-        if let Some(machine) = self.find_machine(host) {
-            self.lock(|state| state.tears.insert(host, (length, restart)));
-            machine.storage.tear_next();
+        if let Some(host) = self.find_host(host) {
+            self.lock(|state| state.tears.insert(host.id, (length, restart)));
+            host.storage.tear_next();
         }
     }
 
     /// What plans were to do later, to connections or to what is stored, does not happen. Whoever is down because of what
     /// was stored comes back.
-    pub(crate) fn call_off(self: &Arc<Self>) {
-        self.network.call_off();
+    pub(crate) fn cancel_faults(self: &Arc<Self>) {
+        self.network.cancel_faults();
         let (waiting, down) =
             self.lock(|state| (std::mem::take(&mut state.tears), std::mem::take(&mut state.restarts)));
-        for machine in waiting.keys().filter_map(|host| self.find_machine(*host)) {
-            machine.storage.tear_no_more();
+        for host in waiting.keys().filter_map(|host| self.find_host(*host)) {
+            host.storage.cancel_tear();
         }
-        down.into_values().for_each(|(host, restart)| self.machine(host).start(self, restart));
+        down.into_values().for_each(|(host, restart)| self.host(host).start(self, restart));
     }
 
-    fn doom(&self, host: HostId) {
+    fn on_torn_store(&self, host: HostId) {
         self.sink.fired(FaultKind::TornStore, host);
-        self.lock(|state| state.doomed.push(host));
+        self.lock(|state| state.pending_crashes.push(host));
     }
 
     /// Takes down those whose store was torn. Not while a task runs.
-    pub(crate) fn crash_doomed(self: &Arc<Self>) {
+    pub(crate) fn run_pending_crashes(self: &Arc<Self>) {
         loop {
-            let doomed = self.lock(|state| {
-                let host = state.doomed.pop()?;
+            let next = self.lock(|state| {
+                let host = state.pending_crashes.pop()?;
                 Some((host, state.tears.remove(&host).unwrap_or((Duration::ZERO, Restart::Same))))
             });
-            let Some((host, (length, restart))) = doomed else { return };
-            self.machine(host).crash(self);
+            let Some((host, (length, restart))) = next else { return };
+            self.host(host).crash(self);
             let (world, sleep) = (Arc::downgrade(self), self.sleep(length));
             let place = self.lock(|state| {
                 state.last_restart += 1;
@@ -212,7 +212,7 @@ impl World {
                     sleep.await;
                     let Some(world) = Weak::upgrade(&world) else { return };
                     if let Some((host, restart)) = world.lock(|state| state.restarts.remove(&place)) {
-                        world.machine(host).start(&world, restart);
+                        world.host(host).start(&world, restart);
                     }
                 }),
             );

@@ -100,7 +100,7 @@ impl Exporter {
         Ok((self.done, self.out))
     }
 
-    pub(crate) fn hear(&mut self, at: Instant, event: Event<'_>) {
+    pub(crate) fn handle(&mut self, at: Instant, event: Event<'_>) {
         let moment = Moment { at, step: self.counters.stats().steps };
         match event {
             Event::Host { name } => {

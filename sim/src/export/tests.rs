@@ -47,7 +47,7 @@ fn a_line_says_when_and_where_and_what() {
         Event::Fired { kind, from: 1, to: 1 },
         Event::DialFailed { dialer: 2, remote: ([10, 0, 0, 7], 4001).into(), why: io::ErrorKind::ConnectionRefused },
     ];
-    events.into_iter().for_each(|event| exporter.hear(Instant::from_nanos(1_000_000_002), event));
+    events.into_iter().for_each(|event| exporter.handle(Instant::from_nanos(1_000_000_002), event));
     let (done, _) = exporter.finish().unwrap();
     assert_eq!(done, Exported { lines: 5, omitted: 0 });
     let expected = [
@@ -63,15 +63,15 @@ fn a_line_says_when_and_where_and_what() {
 #[test]
 fn what_has_no_room_is_counted() {
     let (mut exporter, page) = exporter();
-    exporter.hear(Instant::EPOCH, note("a"));
+    exporter.handle(Instant::EPOCH, note("a"));
     let len = page.text().len() as u64;
     exporter.room = 2 * len;
     for _ in 0..2 {
-        exporter.hear(Instant::EPOCH, note("b"));
+        exporter.handle(Instant::EPOCH, note("b"));
     }
     assert_eq!((exporter.room, exporter.done), (0, Exported { lines: 3, omitted: 0 }));
-    exporter.hear(Instant::EPOCH, note("c"));
-    exporter.hear(Instant::EPOCH, note("d"));
+    exporter.handle(Instant::EPOCH, note("c"));
+    exporter.handle(Instant::EPOCH, note("d"));
     let (done, _) = exporter.finish().unwrap();
     assert_eq!(done, Exported { lines: 3, omitted: 2 });
     let text = page.text();
@@ -84,8 +84,8 @@ fn what_has_no_room_is_counted() {
 fn nothing_comes_behind_a_gap() {
     let (mut exporter, page) = exporter();
     exporter.room = 100;
-    exporter.hear(Instant::EPOCH, note(&"long".repeat(50)));
-    exporter.hear(Instant::EPOCH, note("short"));
+    exporter.handle(Instant::EPOCH, note(&"long".repeat(50)));
+    exporter.handle(Instant::EPOCH, note("short"));
     assert_eq!((page.text().as_str(), exporter.done.omitted), ("", 2));
 }
 
@@ -102,8 +102,8 @@ fn a_file_that_cannot_be_written_is_told_at_the_end() {
         }
     }
     let mut exporter = Exporter::new(Box::new(Full), Arc::default(), std::iter::empty());
-    exporter.hear(Instant::EPOCH, note("a"));
-    exporter.hear(Instant::EPOCH, note("b"));
+    exporter.handle(Instant::EPOCH, note("a"));
+    exporter.handle(Instant::EPOCH, note("b"));
     assert_eq!(exporter.finish().err().map(|error| error.kind()), Some(io::ErrorKind::StorageFull));
 }
 
@@ -113,20 +113,20 @@ fn of_too_many_sockets_the_last_are_not_taken_apart() {
     let connected =
         |number: usize| Event::Connected { socket: 2 * number as u64, dialer: 1, listener: 2, ports: [1, 2] };
     for number in 1..=MAX_SOCKETS / 2 {
-        exporter.hear(Instant::EPOCH, connected(number));
+        exporter.handle(Instant::EPOCH, connected(number));
     }
     assert_eq!(exporter.sockets.len(), MAX_SOCKETS);
     let number = MAX_SOCKETS / 2 + 1;
-    exporter.hear(Instant::EPOCH, connected(number));
+    exporter.handle(Instant::EPOCH, connected(number));
     assert_eq!(exporter.sockets.len(), MAX_SOCKETS);
     let socket = 2 * number as u64;
-    exporter.hear(Instant::EPOCH, Event::Sent { socket, bytes: b"\x07/noise\n", tampered: None });
+    exporter.handle(Instant::EPOCH, Event::Sent { socket, bytes: b"\x07/noise\n", tampered: None });
     assert!(page.text().ends_with(&format!("connection {number} sends 8 bytes\n")), "{}", page.text());
     // One that is closed makes room.
-    exporter.hear(Instant::EPOCH, Event::Closed { socket: 2, has_unread: true });
+    exporter.handle(Instant::EPOCH, Event::Closed { socket: 2, has_unread: true });
     assert!(page.text().ends_with("connection 1 is closed with unread input\n"));
-    exporter.hear(Instant::EPOCH, connected(number + 1));
-    exporter.hear(Instant::EPOCH, Event::Sent { socket: socket + 2, bytes: b"\x07/noise\n", tampered: None });
+    exporter.handle(Instant::EPOCH, connected(number + 1));
+    exporter.handle(Instant::EPOCH, Event::Sent { socket: socket + 2, bytes: b"\x07/noise\n", tampered: None });
     assert!(page.text().ends_with(&format!("connection {} > multistream /noise\n", number + 1)), "{}", page.text());
 }
 

@@ -14,12 +14,12 @@ pub(super) struct Ending {
     /// It has learned of the reset. That it does not forget, whatever stalls the pipe later.
     pub(super) has_failed: bool,
     /// It has learned that whatever it sends is lost, and does not forget that either.
-    pub(super) is_told: bool,
+    pub(super) is_write_broken: bool,
 }
 
 impl Ending {
     /// When the reader's end learns that whatever it sends is lost.
-    pub(super) fn news_arrive(&self) -> Option<Instant> {
+    pub(super) fn hangup_arrival(&self) -> Option<Instant> {
         [self.reset, self.closed].into_iter().flatten().min()
     }
 

@@ -1,6 +1,7 @@
 //! What faults do to a pipe.
 
-use crate::{plan::FaultKind, tampering::Tampering};
+use super::tampering::Tampering;
+use crate::plan::FaultKind;
 
 /// What faults do to a pipe now, and what they are to do later. Those that no fault has met have none of this.
 #[derive(Default)]

@@ -11,7 +11,7 @@ fn pipe() -> (Pipe, Arc<Sink>) {
     let schedule = Arc::new(Schedule::new(Order::Fifo, seed.child("schedule")));
     let sink = Arc::new(Sink::new(schedule.clone()));
     let common = Common { schedule, sink: sink.clone(), options: LinkOptions::default() };
-    (Pipe::new(Arc::new(common), (1, 2), Draws::new(seed.child("pipe"))), sink)
+    (Pipe::new(Arc::new(common), (1, 2), LazyRng::new(seed.child("pipe"))), sink)
 }
 
 fn stall(number: u64) -> Option<StallId> {
@@ -27,13 +27,13 @@ fn stalls(sink: &Sink) -> u64 {
 fn the_end_of_a_stall_does_not_make_another_one_forgotten() {
     let (mut pipe, sink) = pipe();
     pipe.stall(stall(1));
-    pipe.await_news(Waker::noop(), NOW);
+    pipe.await_hangup(Waker::noop(), NOW);
     pipe.close(NOW);
     assert_eq!(stalls(&sink), 1);
     pipe.forget_writer();
     pipe.stall(stall(2));
     pipe.resume(stall(1), NOW);
     assert_eq!(stalls(&sink), 1);
-    pipe.await_news(Waker::noop(), NOW);
+    pipe.await_hangup(Waker::noop(), NOW);
     assert_eq!(stalls(&sink), 2);
 }

@@ -118,7 +118,19 @@ pub(super) fn time(at: Instant) -> String {
     if at == Instant::EPOCH { "0s".to_owned() } else { format!("{:?}", Duration::from_nanos(at.as_nanos())) }
 }
 
-pub(super) fn text(report: &Report) -> String {
+impl Report {
+    /// The run as lines of text in the order of time, one for each event, with nothing left out. Lines that begin
+    /// with `#` tell what was run.
+    ///
+    /// ```text
+    ///     1.500000000s  alice  connection 3 to bob opened
+    /// ```
+    pub fn to_text(&self) -> String {
+        text(self)
+    }
+}
+
+fn text(report: &Report) -> String {
     let mut out = String::new();
     let _ = writeln!(out, "# {}, seed {}", escape::line(&report.scenario, TEXT_LIMIT), report.seed);
     for line in report.plan.lines() {

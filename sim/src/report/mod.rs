@@ -147,26 +147,6 @@ pub struct Failure {
 }
 
 impl Report {
-    /// One page of HTML that needs nothing else: it opens from disk, loads nothing and, by its content security policy,
-    /// cannot.
-    ///
-    /// It draws at most 250 hosts, 3,000 connections, 500 faults on 4,000 lanes together, 4,000 lives of hosts and 3,000
-    /// notes, and has the 5,000 lines of text: those nearest to the failure. It says how many it left out. Equal reports
-    /// give equal pages.
-    pub fn to_html(&self) -> String {
-        page::html(self)
-    }
-
-    /// The run as lines of text in the order of time, one for each event, with nothing left out. Lines that begin
-    /// with `#` tell what was run.
-    ///
-    /// ```text
-    ///     1.500000000s  alice  connection 3 to bob opened
-    /// ```
-    pub fn to_text(&self) -> String {
-        events::text(self)
-    }
-
     /// What to call a host. A plan counts them from 1.
     fn name(&self, host: usize) -> String {
         let name = self.hosts.get(host).map_or("", |host| &host.name);

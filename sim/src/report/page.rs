@@ -18,7 +18,19 @@ const SCRIPT: &str = include_str!("page.js");
 /// Characters of a text that has its own block: a plan, the message of a failure, the command.
 const BLOCK_LIMIT: usize = 64 * 1024;
 
-pub(super) fn html(report: &Report) -> String {
+impl Report {
+    /// One page of HTML that needs nothing else: it opens from disk, loads nothing and, by its content security policy,
+    /// cannot.
+    ///
+    /// It draws at most 250 hosts, 3,000 connections, 500 faults on 4,000 lanes together, 4,000 lives of hosts and 3,000
+    /// notes, and has the 5,000 lines of text: those nearest to the failure. It says how many it left out. Equal reports
+    /// give equal pages.
+    pub fn to_html(&self) -> String {
+        html(self)
+    }
+}
+
+fn html(report: &Report) -> String {
     let selection = Selection::new(report);
     let mut out = String::new();
     head(report, &mut out);

@@ -109,7 +109,7 @@ impl Crowd {
         };
         let hubs: Vec<PeerId> = (0..options.hubs).map(|number| identity(number).peer_id()).collect();
         for number in 0..options.hubs {
-            let setup = Setup { listen: vec![addr(number)], node: for_crowds(options.peers), ..setup(number) };
+            let setup = Setup { listen: vec![addr(number)], node: hub_config(options.peers), ..setup(number) };
             let host = simulation.host(&format!("hub {number}"));
             let member = Member { hub: None, hellos: hellos.clone(), held: held.clone(), ends };
             direct.start(&host, setup, member).expect("there is room");
@@ -133,9 +133,9 @@ impl Crowd {
 }
 
 /// Room for so many connections.
-fn for_crowds(peers: usize) -> node::Config {
+fn hub_config(peers: usize) -> node::Config {
     let all = peers.saturating_mul(2).max(1024);
-    let crowds = |limits: RateLimits| RateLimits {
+    let raised = |limits: RateLimits| RateLimits {
         overall: Rate { burst: u32::try_from(all).unwrap_or(u32::MAX), interval: Duration::from_millis(1) },
         max_prefixes: all,
         ..limits
@@ -148,8 +148,8 @@ fn for_crowds(peers: usize) -> node::Config {
         max_prefixes: all,
         high_watermark: all,
         low_watermark: all,
-        connect_rates: crowds(config.connect_rates),
-        handshake_rates: crowds(config.handshake_rates),
+        connect_rates: raised(config.connect_rates),
+        handshake_rates: raised(config.handshake_rates),
         ..config
     }
 }

@@ -84,7 +84,7 @@ pub fn run(simulation: &Simulation, options: &Options) -> Result<Outcome, Stalle
     while simulation.now() < until {
         simulation.run_for(SLICE.min(until.saturating_duration_since(simulation.now())))?;
     }
-    mesh.board.stop();
+    mesh.shared.stop();
     simulation.run_for(SLICE)?;
     Ok(mesh.outcome())
 }
@@ -93,18 +93,18 @@ pub fn run(simulation: &Simulation, options: &Options) -> Result<Outcome, Stalle
 #[derive(Debug)]
 pub struct Mesh {
     direct: Direct,
-    board: Arc<Board>,
+    shared: Arc<Shared>,
 }
 
 /// What all nodes write to.
 #[derive(Debug, Default)]
-struct Board {
+struct Shared {
     sent: AtomicU64,
     received: AtomicU64,
     has_stopped: AtomicBool,
 }
 
-impl Board {
+impl Shared {
     fn stop(&self) {
         self.has_stopped.store(true, Ordering::Relaxed);
     }
@@ -126,7 +126,7 @@ impl Mesh {
     /// Starts the nodes. They find each other as the world runs.
     pub fn start(simulation: &Simulation, options: &Options) -> Self {
         let direct = direct(simulation, options.is_checked);
-        let board = Arc::new(Board::default());
+        let shared = Arc::new(Shared::default());
         let hosts: Vec<_> = (0..options.nodes).map(|number| simulation.host(&format!("node {number}"))).collect();
         let addr = |number: usize| {
             let host = u32::try_from(number + 1).unwrap_or(u32::MAX);
@@ -149,19 +149,19 @@ impl Mesh {
                 // Not all at the same time.
                 next: simulation.now().saturating_add(options.interval.mul_f64(number as f64 / options.nodes as f64)),
                 targets: targets.collect(),
-                luck: Seed::from_bytes(seed).public_stream(),
+                rng: Seed::from_bytes(seed).public_stream(),
                 // Of the right size from the start, as there are thousands of nodes.
-                talks: Vec::with_capacity(options.degree),
-                board: board.clone(),
+                flows: Vec::with_capacity(options.degree),
+                shared: shared.clone(),
             };
             direct.start(host, setup, member).expect("the defaults are valid");
         }
-        Self { direct, board }
+        Self { direct, shared }
     }
 
     /// What has happened until now.
     pub fn outcome(&self) -> Outcome {
-        Outcome { sent: self.board.sent(), received: self.board.received(), counts: self.direct.counts() }
+        Outcome { sent: self.shared.sent(), received: self.shared.received(), counts: self.direct.counts() }
     }
 }
 
@@ -178,14 +178,14 @@ struct Member {
     interval: Duration,
     next: Instant,
     targets: Vec<(PeerId, Multiaddr)>,
-    luck: SeedStream,
+    rng: SeedStream,
     /// With those to whom messages can be sent: so few that looking through them is no effort.
-    talks: Vec<Talk>,
-    board: Arc<Board>,
+    flows: Vec<Flow>,
+    shared: Arc<Shared>,
 }
 
 /// What is said on one connection, both ways on one stream, which the dialer has opened.
-struct Talk {
+struct Flow {
     connection: ConnectionId,
     stream: StreamId,
     sent: u64,
@@ -197,16 +197,16 @@ struct Talk {
 
 impl Member {
     fn begin(&mut self, cx: &mut Context<'_>, id: ConnectionId, connection: &mut Connection, stream: StreamId) {
-        self.talks.push(Talk { connection: id, stream, sent: 0, received: 0, sender: 0, partial: Box::default() });
+        self.flows.push(Flow { connection: id, stream, sent: 0, received: 0, sender: 0, partial: Box::default() });
         self.read(cx, id, connection, stream);
     }
 
     fn read(&mut self, cx: &mut Context<'_>, id: ConnectionId, connection: &mut Connection, stream: StreamId) {
-        let Some(talk) = self.talks.iter_mut().find(|talk| talk.connection == id) else { return };
+        let Some(flow) = self.flows.iter_mut().find(|flow| flow.connection == id) else { return };
         let mut buffer = [0; 16 * MESSAGE_LEN];
         loop {
-            let kept = talk.partial.len();
-            buffer[..kept].copy_from_slice(&talk.partial);
+            let kept = flow.partial.len();
+            buffer[..kept].copy_from_slice(&flow.partial);
             let count = match connection.stream(stream).read(&mut buffer[kept..]) {
                 Ok(count @ 1..) => kept + count,
                 Err(ReadError::Blocked) => return,
@@ -215,27 +215,27 @@ impl Member {
             let (messages, rest) = buffer[..count].as_chunks::<MESSAGE_LEN>();
             for message in messages {
                 let claimed = u64::from_le_bytes(*message.first_chunk().unwrap_or(&[0; 8]));
-                if talk.received == 0 {
-                    talk.sender = claimed;
+                if flow.received == 0 {
+                    flow.sender = claimed;
                 }
-                talk.received += 1;
-                if *message != encode(talk.sender, talk.received) {
-                    cx.report(format!("message {} of a neighbour is another one: {message:?}", talk.received));
+                flow.received += 1;
+                if *message != encode(flow.sender, flow.received) {
+                    cx.report(format!("message {} of a neighbour is another one: {message:?}", flow.received));
                 }
             }
-            self.board.received.fetch_add(messages.len() as u64, Ordering::Relaxed);
-            talk.partial = rest.into();
+            self.shared.received.fetch_add(messages.len() as u64, Ordering::Relaxed);
+            flow.partial = rest.into();
         }
     }
 
     fn send(&mut self, cx: &mut Context<'_>) {
-        let Some(count) = (self.talks.len() as u64).checked_sub(1) else { return };
-        let chosen = usize::try_from(self.luck.next_u64() % (count + 1)).unwrap_or(0);
-        let talk = &mut self.talks[chosen];
-        let Some(connection) = cx.connection(talk.connection) else { return };
-        talk.sent += 1;
-        match connection.stream(talk.stream).write(&encode(self.number, talk.sent)) {
-            Ok(MESSAGE_LEN) => drop(self.board.sent.fetch_add(1, Ordering::Relaxed)),
+        let Some(count) = (self.flows.len() as u64).checked_sub(1) else { return };
+        let chosen = usize::try_from(self.rng.next_u64() % (count + 1)).unwrap_or(0);
+        let flow = &mut self.flows[chosen];
+        let Some(connection) = cx.connection(flow.connection) else { return };
+        flow.sent += 1;
+        match connection.stream(flow.stream).write(&encode(self.number, flow.sent)) {
+            Ok(MESSAGE_LEN) => drop(self.shared.sent.fetch_add(1, Ordering::Relaxed)),
             other => cx.report(format!("a message cannot be sent: {other:?}")),
         }
     }
@@ -280,7 +280,7 @@ impl Application for Member {
     }
 
     fn timer(&mut self, cx: &mut Context<'_>) {
-        if self.board.has_stopped() {
+        if self.shared.has_stopped() {
             return;
         }
         self.send(cx);

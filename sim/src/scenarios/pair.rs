@@ -177,7 +177,7 @@ struct Transfer {
 const UNANSWERED: u32 = codes::stream::NEGOTIATION_FAILED;
 
 /// Why a transfer cannot continue.
-enum Trouble {
+enum TransferError {
     /// Its connection was lost, or lost data.
     Lost,
     /// Something happened that must never happen.
@@ -213,12 +213,12 @@ impl End {
             .and_then(|()| transfer.read(&source, connection, stream, &mut self.buffer));
         match outcome {
             Ok(()) => {}
-            Err(Trouble::Lost) if self.goes_on => {
+            Err(TransferError::Lost) if self.goes_on => {
                 self.transfers.remove(&key);
                 return;
             }
-            Err(Trouble::Lost) => self.wrong.push(format!("stream {stream} was lost with its connection")),
-            Err(Trouble::Wrong(what)) => self.wrong.push(what),
+            Err(TransferError::Lost) => self.wrong.push(format!("stream {stream} was lost with its connection")),
+            Err(TransferError::Wrong(what)) => self.wrong.push(what),
         }
         self.wrong.extend(transfer.wrong_length(self.bytes).map(|what| format!("stream {stream} {what}")));
         if transfer.read >= self.bytes && transfer.written >= self.bytes && transfer.has_ended {
@@ -283,21 +283,23 @@ impl Transfer {
         connection: &mut Connection,
         id: StreamId,
         total: u64,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), TransferError> {
         while self.written < total {
             let data = source.from(self.written);
             let left = usize::try_from(total - self.written).unwrap_or(usize::MAX);
             match connection.stream(id).write(&data[..data.len().min(left)]) {
                 Ok(count) => self.written += count as u64,
                 Err(WriteError::Blocked) => return Ok(()),
-                Err(WriteError::ConnectionLost(_) | WriteError::Reset(UNANSWERED)) => return Err(Trouble::Lost),
-                Err(error) => return Err(Trouble::Wrong(format!("stream {id} cannot be written: {error}"))),
+                Err(WriteError::ConnectionLost(_) | WriteError::Reset(UNANSWERED)) => return Err(TransferError::Lost),
+                Err(error) => return Err(TransferError::Wrong(format!("stream {id} cannot be written: {error}"))),
             }
             if self.written == total {
                 match connection.stream(id).finish() {
                     Ok(()) => {}
-                    Err(WriteError::ConnectionLost(_) | WriteError::Reset(UNANSWERED)) => return Err(Trouble::Lost),
-                    Err(error) => return Err(Trouble::Wrong(format!("stream {id} cannot be ended: {error}"))),
+                    Err(WriteError::ConnectionLost(_) | WriteError::Reset(UNANSWERED)) => {
+                        return Err(TransferError::Lost);
+                    }
+                    Err(error) => return Err(TransferError::Wrong(format!("stream {id} cannot be ended: {error}"))),
                 }
             }
         }
@@ -310,13 +312,13 @@ impl Transfer {
         connection: &mut Connection,
         id: StreamId,
         buffer: &mut [u8],
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), TransferError> {
         while !self.has_ended {
             let count = match connection.stream(id).read(buffer) {
                 Ok(count) => count,
                 Err(ReadError::Blocked) => return Ok(()),
-                Err(ReadError::ConnectionLost(_) | ReadError::Reset(UNANSWERED)) => return Err(Trouble::Lost),
-                Err(error) => return Err(Trouble::Wrong(format!("stream {id} cannot be read: {error}"))),
+                Err(ReadError::ConnectionLost(_) | ReadError::Reset(UNANSWERED)) => return Err(TransferError::Lost),
+                Err(error) => return Err(TransferError::Wrong(format!("stream {id} cannot be read: {error}"))),
             };
             self.has_ended = count == 0;
             let mut rest = &buffer[..count];
@@ -324,7 +326,7 @@ impl Transfer {
                 let expected = source.from(self.read);
                 let len = rest.len().min(expected.len());
                 if rest[..len] != expected[..len] {
-                    return Err(Trouble::Wrong(format!("stream {id} brings other bytes behind {}", self.read)));
+                    return Err(TransferError::Wrong(format!("stream {id} brings other bytes behind {}", self.read)));
                 }
                 self.read += len as u64;
                 rest = &rest[len..];

@@ -13,8 +13,9 @@ use septa_core::{
 };
 
 use super::{
-    party::{Member, Options, Party, lock},
-    sights,
+    cluster::{Cluster, Member, Options},
+    coverage,
+    setup::lock,
 };
 use crate::Failed;
 
@@ -36,7 +37,7 @@ type Over = Arc<Mutex<BTreeSet<(usize, u32)>>>;
 pub(super) fn begin(options: &mut Options) {
     let over: Over = Arc::default();
     let seen = over.clone();
-    options.pastime = Arc::new(move |member: Member| {
+    options.on_start = Arc::new(move |member: Member| {
         let (node, now) = (&member.node, member.node.runtime().now());
         let is_new = node.bans().is_empty();
         if is_new {
@@ -62,7 +63,7 @@ pub(super) fn begin(options: &mut Options) {
     options.on_event = Arc::new(move |member, event| {
         let Event::Unbanned { ban } = event else { return };
         lock(&over).insert((member.place, member.life));
-        member.saw(sights::UNBANNED);
+        member.cover(coverage::UNBANNED);
         let now = member.node.runtime().now();
         if ban.ends.is_none_or(|ends| now < ends) {
             member.referee().blame(TOO_EARLY, format!("it is {now:?} on node {}: {ban:?}", member.place + 1));
@@ -84,8 +85,8 @@ async fn see_end(member: Member, ends: Instant, over: Over) {
 }
 
 /// No calendar has made one longer.
-pub(super) fn are_over(party: &Party<'_>) -> Result<(), Failed> {
-    match party.nodes().find(|node| !node.bans().is_empty()) {
+pub(super) fn are_over(cluster: &Cluster<'_>) -> Result<(), Failed> {
+    match cluster.nodes().find(|node| !node.bans().is_empty()) {
         Some(node) => {
             Err(Failed::Unmet { wish: OVER.to_owned(), why: format!("{} has {:?}", node.peer_id(), node.bans()) })
         }

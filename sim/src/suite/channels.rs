@@ -12,9 +12,10 @@ use septa_driver::{
 };
 
 use super::{
+    cluster::{Cluster, Member, Options},
+    coverage,
     flows::{self, FlowId, Flows},
-    party::{Member, Options, Party, draw, draw_length, lock},
-    setup, sights,
+    setup::{self, draw, draw_length, lock},
     waiting::within,
 };
 use crate::{
@@ -45,8 +46,12 @@ impl Scenario for Channels {
         setup::menu(nodes, setup::once_each(nodes), &[Stall, Partition, Reset, Fin, Crash], 8, Duration::from_secs(30))
     }
 
+    fn coverage(&self) -> &'static [&'static str] {
+        &[coverage::EPOCH, coverage::PRESSURE]
+    }
+
     fn sights(&self) -> &'static [&'static str] {
-        &[sights::EPOCH, sights::PRESSURE]
+        self.coverage()
     }
 
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
@@ -55,55 +60,58 @@ impl Scenario for Channels {
         options.exchange_every = Duration::from_secs(3);
         // One each way, and what was left for the peer to end.
         options.lasting_streams = 4;
-        let hall = Arc::new(Hall { seats: (0..nodes).map(|_| Mutex::default()).collect(), flows: Mutex::default() });
-        let begun = hall.clone();
-        options.pastime = Arc::new(move |member| begin(&begun, member));
-        let looked_at = hall.clone();
+        let workload =
+            Arc::new(Workload { endpoints: (0..nodes).map(|_| Mutex::default()).collect(), flows: Mutex::default() });
+        let begun = workload.clone();
+        options.on_start = Arc::new(move |member| begin(&begun, member));
+        let checked = workload.clone();
         run.simulation.add_invariant("a channel keeps within its limits", 200, move |_| {
-            looked_at.seats().try_for_each(|seat| seat.within_limits())
+            checked.endpoints().try_for_each(|endpoint| endpoint.within_limits())
         });
         run.simulation.set_max_steps(100_000_000);
-        let party = Party::start(run, options);
+        let cluster = Cluster::start(run, options);
         run.chaos()?;
-        party.come_together()?;
-        hall.moves_on(run)?;
-        party.come_to_rest()?;
-        run.comes("nothing waits on a channel, and what was sent last has come", OPENING, || hall.is_at_rest())?;
-        hall.adds_up()?;
-        party.shut_down()
+        cluster.reconnect()?;
+        workload.makes_progress(run)?;
+        cluster.quiesce()?;
+        run.eventually("nothing waits on a channel, and what was sent last has come", OPENING, || {
+            workload.is_at_rest()
+        })?;
+        workload.adds_up()?;
+        cluster.shut_down()
     }
 }
 
 /// The channels of the latest life of each node, and what went through them.
-struct Hall {
-    seats: Vec<Mutex<Option<Seat>>>,
+struct Workload {
+    endpoints: Vec<Mutex<Option<Endpoint>>>,
     flows: Mutex<Flows>,
 }
 
 #[derive(Clone)]
-struct Seat {
+struct Endpoint {
     member: Member,
     channel: Channel,
     options: ChannelOptions,
 }
 
-impl Hall {
-    fn seats(&self) -> impl Iterator<Item = Seat> {
-        self.seats.iter().filter_map(|seat| lock(seat).clone())
+impl Workload {
+    fn endpoints(&self) -> impl Iterator<Item = Endpoint> {
+        self.endpoints.iter().filter_map(|endpoint| lock(endpoint).clone())
     }
 
     /// The flows between those that are there.
     fn live_flows(&self) -> Vec<FlowId> {
-        let seats: Vec<Seat> = self.seats().collect();
-        let flows = seats.iter().flat_map(|from| {
-            let others = seats.iter().filter(|to| to.member.place != from.member.place);
+        let endpoints: Vec<Endpoint> = self.endpoints().collect();
+        let flows = endpoints.iter().flat_map(|from| {
+            let others = endpoints.iter().filter(|to| to.member.place != from.member.place);
             others.map(|to| from.flow_to(to.member.node.peer_id()))
         });
         flows.collect()
     }
 
     /// No place in a line is lost for ever: messages of everybody come to everybody.
-    fn moves_on(&self, run: &Run<'_>) -> Result<(), Failed> {
+    fn makes_progress(&self, run: &Run<'_>) -> Result<(), Failed> {
         let received = |id: FlowId| lock(&self.flows).of(id).map_or(0, |flow| flow.received);
         let before: Vec<_> = self.live_flows().into_iter().map(|id| (id, received(id))).collect();
         let wanted = setup::all_pairs(run.nodes).count();
@@ -111,11 +119,13 @@ impl Hall {
             let why = format!("{} of {wanted}", before.len());
             return Err(Failed::Unmet { wish: "everybody has a channel to everybody".to_owned(), why });
         }
-        run.comes("new messages arrive", OPENING, || {
+        run.eventually("new messages arrive", OPENING, || {
             match before.iter().find(|(id, count)| received(*id) < count + 5) {
                 Some((id, count)) => {
-                    let stats = |seat: Seat| (seat.place() + 1, seat.channel.totals(), seat.channel.stats(&id.to));
-                    let all: Vec<_> = self.seats().map(stats).collect();
+                    let stats = |endpoint: Endpoint| {
+                        (endpoint.place() + 1, endpoint.channel.totals(), endpoint.channel.stats(&id.to))
+                    };
+                    let all: Vec<_> = self.endpoints().map(stats).collect();
                     Err(format!("{} have on {id:?}: {all:?}", received(*id) - count))
                 }
                 None => Ok(()),
@@ -124,10 +134,10 @@ impl Hall {
     }
 
     fn is_at_rest(&self) -> Result<(), String> {
-        for seat in self.seats() {
-            let (sent, received) = seat.channel.totals();
+        for endpoint in self.endpoints() {
+            let (sent, received) = endpoint.channel.totals();
             if (sent.messages, sent.bytes, sent.waiting, received.messages, received.bytes) != (0, 0, 0, 0, 0) {
-                return Err(format!("node {}: {sent:?} {received:?}", seat.member.place + 1));
+                return Err(format!("node {}: {sent:?} {received:?}", endpoint.member.place + 1));
             }
         }
         let flows = lock(&self.flows);
@@ -139,12 +149,12 @@ impl Hall {
 
     /// Each message that a channel has taken was sent or dropped, and was told lost if a stream took its beginning along.
     fn adds_up(&self) -> Result<(), Failed> {
-        for seat in self.seats() {
-            let (stats, _) = seat.channel.totals();
-            let (sent, lost) = lock(&self.flows).sums(seat.place(), seat.member.life);
+        for endpoint in self.endpoints() {
+            let (stats, _) = endpoint.channel.totals();
+            let (sent, lost) = lock(&self.flows).sums(endpoint.place(), endpoint.member.life);
             let counted = (stats.sent_messages + stats.dropped.total(), stats.dropped.get(DropReason::StreamLost));
             if counted != (sent, lost) {
-                let why = format!("node {}: {sent} taken, {lost} told lost, {stats:?}", seat.member.place + 1);
+                let why = format!("node {}: {sent} taken, {lost} told lost, {stats:?}", endpoint.member.place + 1);
                 return Err(Failed::Unmet { wish: "the counts of a channel add up".to_owned(), why });
             }
         }
@@ -152,7 +162,7 @@ impl Hall {
     }
 }
 
-impl Seat {
+impl Endpoint {
     fn place(&self) -> u32 {
         u32::try_from(self.member.place).unwrap_or(u32::MAX)
     }
@@ -167,11 +177,11 @@ impl Seat {
         // Where the limit is reached, one whole message may have come that goes beyond.
         let longest = max_message_len + 3;
         // What has come from those who are gone counts, too.
-        for peer in self.member.everybody() {
+        for peer in self.member.all_peers() {
             let (sent, received) =
                 (self.channel.stats(&peer).unwrap_or_default(), self.channel.received(&peer).unwrap_or_default());
             if sent.waiting > 0 {
-                self.member.saw(sights::PRESSURE);
+                self.member.cover(coverage::PRESSURE);
             }
             let counts = [
                 ("messages", sent.messages, watermarks.high_messages),
@@ -196,8 +206,8 @@ impl Seat {
 }
 
 /// Small limits, other ones for each life.
-fn tiny(luck: &mut SeedStream) -> ChannelOptions {
-    let mut up_to = |most: u64| 1 + draw(luck, most) as usize;
+fn tiny(rng: &mut SeedStream) -> ChannelOptions {
+    let mut up_to = |most: u64| 1 + draw(rng, most) as usize;
     let (high_messages, high_bytes) = (1 + up_to(6), 1 + up_to(20_000));
     let mut options = ChannelOptions {
         max_peers: 6,
@@ -222,74 +232,76 @@ fn tiny(luck: &mut SeedStream) -> ChannelOptions {
     options
 }
 
-fn begin(hall: &Arc<Hall>, member: Member) {
-    let mut luck = member.node.runtime().seed().public_stream();
-    let options = tiny(&mut luck);
+fn begin(workload: &Arc<Workload>, member: Member) {
+    let mut rng = member.node.runtime().seed().public_stream();
+    let options = tiny(&mut rng);
     let channel = match member.node.channel_with(NAME, options.clone()) {
         Ok(channel) => channel,
         // It was shut down meanwhile.
         Err(_) if member.is_quiet() => return,
         Err(error) => return member.referee().blame("a node can have a channel", error.to_string()),
     };
-    let seat = Seat { member: member.clone(), channel, options };
-    *lock(&hall.seats[member.place]) = Some(seat.clone());
+    let endpoint = Endpoint { member: member.clone(), channel, options };
+    *lock(&workload.endpoints[member.place]) = Some(endpoint.clone());
     for partner in member.partners() {
         for _ in 0..SENDERS {
-            let luck = member.node.runtime().seed().public_stream();
-            member.spawn("sender", send(hall.clone(), seat.clone(), partner, luck));
+            let rng = member.node.runtime().seed().public_stream();
+            member.spawn("sender", send(workload.clone(), endpoint.clone(), partner, rng));
         }
     }
-    member.spawn("receiver", receive(hall.clone(), seat, luck));
+    member.spawn("receiver", receive(workload.clone(), endpoint, rng));
 }
 
 /// Sends, and gives up at random.
-async fn send(hall: Arc<Hall>, seat: Seat, partner: usize, mut luck: SeedStream) {
-    let member = &seat.member;
+async fn send(workload: Arc<Workload>, endpoint: Endpoint, partner: usize, mut rng: SeedStream) {
+    let member = &endpoint.member;
     while !member.is_quiet() {
-        member.sleep(Duration::from_millis(1 + draw(&mut luck, 400))).await;
+        member.sleep(Duration::from_millis(1 + draw(&mut rng, 400))).await;
         let Some(peer) = member.peer_at(partner) else { continue };
-        let patience = Duration::from_millis(if draw(&mut luck, 3) == 0 { draw(&mut luck, 30) } else { 10_000 });
+        let max_wait = Duration::from_millis(if draw(&mut rng, 3) == 0 { draw(&mut rng, 30) } else { 10_000 });
         let runtime = &**member.node.runtime();
-        let (length, id) = (draw_length(&mut luck, MAX_LEN), seat.flow_to(peer));
-        let is_ready = match draw(&mut luck, 8) {
-            0 => within(runtime, patience, seat.channel.ready(peer)).await.is_some(),
+        let (length, id) = (draw_length(&mut rng, MAX_LEN), endpoint.flow_to(peer));
+        let is_ready = match draw(&mut rng, 8) {
+            0 => within(runtime, max_wait, endpoint.channel.ready(peer)).await.is_some(),
             way => way == 1,
         };
         // Its place in the line is where it is first polled, which is at once.
-        let number = lock(&hall.flows).begin(id, member.node.peer_id());
+        let number = lock(&workload.flows).begin(id, member.node.peer_id());
         let message = flows::write(id, number, length as usize);
         let is_sent = if is_ready {
-            seat.channel.try_send(peer, &message).is_ok()
+            endpoint.channel.try_send(peer, &message).is_ok()
         } else {
-            matches!(within(runtime, patience, seat.channel.send(peer, &message)).await, Some(Ok(_)))
+            matches!(within(runtime, max_wait, endpoint.channel.send(peer, &message)).await, Some(Ok(_)))
         };
-        lock(&hall.flows).end(id, number, is_sent);
+        lock(&workload.flows).end(id, number, is_sent);
     }
 }
 
 /// Takes what comes, slowly at times.
-async fn receive(hall: Arc<Hall>, seat: Seat, mut luck: SeedStream) {
-    let Seat { member, channel, .. } = &seat;
+async fn receive(workload: Arc<Workload>, endpoint: Endpoint, mut rng: SeedStream) {
+    let Endpoint { member, channel, .. } = &endpoint;
     let (own, referee) = ((member.node.peer_id(), member.life), member.referee());
     loop {
-        let patience = Duration::from_millis(1 + draw(&mut luck, 500));
-        match within(&**member.node.runtime(), patience, channel.recv()).await {
+        let max_wait = Duration::from_millis(1 + draw(&mut rng, 500));
+        match within(&**member.node.runtime(), max_wait, channel.recv()).await {
             Some(Some(Received::Message { peer, epoch, body })) => {
-                let is_new = lock(&hall.flows).receive(own, peer, epoch, &body, referee);
-                is_new.then(|| member.saw(sights::EPOCH));
+                let is_new = lock(&workload.flows).receive(own, peer, epoch, &body, referee);
+                is_new.then(|| member.cover(coverage::EPOCH));
             }
-            Some(Some(Received::Lost { peer, epoch })) => lock(&hall.flows).lose(seat.flow_to(peer), epoch, referee),
+            Some(Some(Received::Lost { peer, epoch })) => {
+                lock(&workload.flows).lose(endpoint.flow_to(peer), epoch, referee)
+            }
             Some(None) => return,
             // Whoever gives up waiting loses nothing. Nor does `Received` have other news.
             _ => {}
         }
         if !member.is_healed() {
-            let pause = match draw(&mut luck, 60) {
+            let pause = match draw(&mut rng, 60) {
                 0 => 4000,
                 1..=20 => 100,
                 _ => 0,
             };
-            member.sleep(Duration::from_millis(draw(&mut luck, pause + 1))).await;
+            member.sleep(Duration::from_millis(draw(&mut rng, pause + 1))).await;
         }
     }
 }

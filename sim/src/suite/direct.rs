@@ -52,24 +52,24 @@ impl Scenario for Transfer {
     }
 
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
-        let mut luck = run.simulation.draw_seed("pair").public_stream();
+        let mut rng = run.simulation.draw_seed("pair").public_stream();
         let mut options = Options {
-            streams: 1 + (luck.next_u64() % 4) as usize,
+            streams: 1 + (rng.next_u64() % 4) as usize,
             bytes: 1,
             provider: run.plan.crypto.provider(),
             is_checked: true,
         };
         // In one seed of four a stream carries more than its window, which must be granted again and again.
-        let is_much = luck.next_u64().is_multiple_of(4) && !chops(run.plan.link);
+        let is_much = rng.next_u64().is_multiple_of(4) && !chops(run.plan.link);
         let most = if is_much { MANY / options.streams as u64 } else { FEW };
-        options.bytes += (luck.next_u64() % most) >> (luck.next_u64() % if most > FEW { 2 } else { 8 });
+        options.bytes += (rng.next_u64() % most) >> (rng.next_u64() % if most > FEW { 2 } else { 8 });
         let in_all = options.streams as u64 * options.bytes;
         let recovery = RECOVERY + Duration::from_secs(ROUNDS * in_all / LEAST_RATE);
         run.simulation.set_max_steps(100_000_000);
         let pair = Pair::start(&run.simulation, &options);
         run.chaos()?;
         let (before, finished) = (pair.rounds(), pair.finished());
-        run.comes("transfers are whole", recovery, || {
+        run.eventually("transfers are whole", recovery, || {
             let rounds = pair.rounds() - before;
             let [dialer, listener] = [0, 1].map(|end| (pair.finished()[end] - finished[end]) / options.streams as u64);
             match rounds.min(dialer).min(listener) {
@@ -78,7 +78,7 @@ impl Scenario for Transfer {
             }
         })?;
         pair.end();
-        run.comes("no task outlives its node", Duration::from_secs(60), || {
+        run.eventually("no task outlives its node", Duration::from_secs(60), || {
             match run.simulation.tasks_of(DIALER) + run.simulation.tasks_of(LISTENER) {
                 0 => Ok(()),
                 _ => Err(run.simulation.live_tasks().join(", ")),
@@ -142,9 +142,11 @@ impl Scenario for IdlePeers {
             (0, 0) => {}
             (used, lent) => return unmet("idle memory returns", format!("{used} bytes are used, {lent} lent")),
         }
-        run.comes("no task outlives its node", Duration::from_secs(60), || match run.simulation.live_tasks().len() {
-            0 => Ok(()),
-            left => Err(format!("{left} are left")),
+        run.eventually("no task outlives its node", Duration::from_secs(60), || {
+            match run.simulation.live_tasks().len() {
+                0 => Ok(()),
+                left => Err(format!("{left} are left")),
+            }
         })?;
         match (crowd.outcome().held, 2 * options.peers * IDLE) {
             (0, _) => unmet("idle connections are looked at", "none was".to_owned()),

@@ -13,7 +13,7 @@ use septa_core::{
 };
 use septa_driver::node::Subscription;
 
-use super::{party::Member, sights};
+use super::{cluster::Member, coverage};
 use crate::Journal;
 
 const ONE_CLOSED: &str = "exactly one Closed for each connection";
@@ -29,23 +29,23 @@ pub(super) async fn watch(
     on_event: &(dyn Fn(&Member, &Event) + Send + Sync),
 ) {
     let (node, referee) = (&member.node, member.referee());
-    let mut told = Told::default();
+    let mut reported = Reported::default();
     while let Some(event) = events.next().await {
         note(journal, &event);
-        note_sight(member, &event);
+        note_coverage(member, &event);
         on_event(member, &event);
         let now = node.runtime().now();
         let was_right = match &event {
             Event::Opened { connection, peer, .. } => {
-                set_witnesses(member, peer);
-                told.open(*connection, now)
+                spawn_close_waiters(member, peer);
+                reported.open(*connection, now)
             }
             Event::Closed { connection, was_open, peer, reason, .. } => {
                 if let Some(peer) = peer {
-                    let since = told.open.get(connection);
+                    let since = reported.open.get(connection);
                     judge(member, peer, reason, since.map(|since| now.saturating_duration_since(*since)));
                 }
-                told.close(*connection, *was_open)
+                reported.close(*connection, *was_open)
             }
             _ => true,
         };
@@ -56,15 +56,15 @@ pub(super) async fn watch(
     }
     let counters = node.stats().counters;
     let counted = [counters.connections_opened, counters.connections_closed, counters.connections_failed];
-    if events.lost_events() == 0 && (counted != told.counts || !told.open.is_empty()) {
-        let why = format!("{:?} ended with {counted:?}, and has told {:?}", node.peer_id(), told.counts);
-        referee.blame(ONE_CLOSED, format!("{why}, and {} are open", told.open.len()));
+    if events.lost_events() == 0 && (counted != reported.counts || !reported.open.is_empty()) {
+        let why = format!("{:?} ended with {counted:?}, and has told {:?}", node.peer_id(), reported.counts);
+        referee.blame(ONE_CLOSED, format!("{why}, and {} are open", reported.open.len()));
     }
 }
 
 /// The connections of which a node has told.
 #[derive(Default)]
-struct Told {
+struct Reported {
     /// Those that are open, and since when.
     open: BTreeMap<ConnectionId, Instant>,
     over: BTreeSet<ConnectionId>,
@@ -72,7 +72,7 @@ struct Told {
     counts: [u64; 3],
 }
 
-impl Told {
+impl Reported {
     /// False if that cannot be.
     fn open(&mut self, id: ConnectionId, now: Instant) -> bool {
         self.counts[0] += 1;
@@ -90,7 +90,9 @@ impl Told {
 /// Whether a connection that was open for so long, if it was, may have ended so.
 fn judge(member: &Member, peer: &PeerId, reason: &CloseReason, lasted: Option<Duration>) {
     let invariant = match reason {
-        CloseReason::Protocol(error) if member.knows(peer) && is_unjust(error, member.is_tampered()) => ACCUSED,
+        CloseReason::Protocol(error) if member.knows(peer) && is_false_accusation(error, member.is_tampered()) => {
+            ACCUSED
+        }
         CloseReason::Remote { code: codes::SUPPLANTED }
             if member.node.peer_id() > *peer
                 && member.is_punctual()
@@ -98,14 +100,14 @@ fn judge(member: &Member, peer: &PeerId, reason: &CloseReason, lasted: Option<Du
         {
             DECIDES
         }
-        _ if lasted.is_some() && member.is_well() && member.is_there(peer) => LASTING,
+        _ if lasted.is_some() && member.is_stable() && member.is_present(peer) => LASTING,
         _ => return,
     };
     member.referee().blame(invariant, format!("{} has lost {peer} behind {lasted:?}: {reason}", member.node.peer_id()));
 }
 
 /// Two wait for the end of the connection and must both hear of it: their tasks are not to outlive the node.
-fn set_witnesses(member: &Member, peer: &PeerId) {
+fn spawn_close_waiters(member: &Member, peer: &PeerId) {
     for connection in std::iter::repeat_n(member.node.connection(peer), 2).flatten() {
         member.spawn("witness", async move {
             let _reason = connection.closed().await;
@@ -113,16 +115,16 @@ fn set_witnesses(member: &Member, peer: &PeerId) {
     }
 }
 
-fn note_sight(member: &Member, event: &Event) {
+fn note_coverage(member: &Member, event: &Event) {
     match event {
         Event::Closed { was_open: true, reason: CloseReason::KeepAliveTimeout | CloseReason::WriteStall, .. } => {
-            member.saw(sights::SILENT);
+            member.cover(coverage::SILENT);
         }
         Event::Closed { was_open: true, reason: CloseReason::Remote { code: codes::SUPPLANTED }, .. } => {
-            member.saw(sights::SUPPLANTED);
+            member.cover(coverage::SUPPLANTED);
         }
         Event::LimitReached { name: LimitName::Connections | LimitName::Inbound | LimitName::PendingInbound } => {
-            member.saw(sights::LIMIT);
+            member.cover(coverage::LIMIT);
         }
         _ => {}
     }
@@ -130,7 +132,7 @@ fn note_sight(member: &Member, event: &Event) {
 
 /// Of nodes that keep the rules. Noise lets nothing pass that was changed; and at the address of a node that has come back
 /// as another one, its peers find somebody else.
-pub(super) fn is_unjust(error: &ProtocolError, is_tampered: bool) -> bool {
+pub(super) fn is_false_accusation(error: &ProtocolError, is_tampered: bool) -> bool {
     match error {
         ProtocolError::Yamux(_) => true,
         ProtocolError::Noise(noise::Error::WrongPeer { .. }) => false,

@@ -30,7 +30,7 @@ pub(super) struct Flows(BTreeMap<FlowId, Flow>);
 pub(super) struct Flow {
     from: PeerId,
     /// By number.
-    fates: Vec<Fate>,
+    states: Vec<SendState>,
     /// The number behind the highest that has come.
     next: usize,
     /// The numbers of the first and of the last that have come in each epoch of each life of the receiver.
@@ -42,7 +42,7 @@ pub(super) struct Flow {
 
 /// What became of a message, as its sender sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Fate {
+enum SendState {
     Pending,
     Sent,
     NotSent,
@@ -52,14 +52,14 @@ impl Flows {
     /// Takes the next number.
     pub(super) fn begin(&mut self, id: FlowId, from: PeerId) -> usize {
         let flow = self.0.entry(id).or_insert_with(|| Flow::new(from));
-        flow.fates.push(Fate::Pending);
-        flow.fates.len() - 1
+        flow.states.push(SendState::Pending);
+        flow.states.len() - 1
     }
 
     /// The sender has said that it takes the message, or not.
     pub(super) fn end(&mut self, id: FlowId, number: usize, is_sent: bool) {
-        let place = self.0.get_mut(&id).and_then(|flow| flow.fates.get_mut(number));
-        place.into_iter().for_each(|place| *place = if is_sent { Fate::Sent } else { Fate::NotSent });
+        let place = self.0.get_mut(&id).and_then(|flow| flow.states.get_mut(number));
+        place.into_iter().for_each(|place| *place = if is_sent { SendState::Sent } else { SendState::NotSent });
     }
 
     /// A message came to `to`, which lives for the `life`-th time. True if others of its flow came on another connection.
@@ -75,7 +75,7 @@ impl Flows {
             referee.blame(CONTENT, format!("{} bytes from {from} to {to}", body.len()));
             return false;
         };
-        let Some(flow) = self.0.get_mut(&id).filter(|flow| flow.from == from && number < flow.fates.len()) else {
+        let Some(flow) = self.0.get_mut(&id).filter(|flow| flow.from == from && number < flow.states.len()) else {
             referee.blame(CONTENT, format!("number {number} of {id:?} came from {from}"));
             return false;
         };
@@ -109,14 +109,14 @@ impl Flows {
 
 impl Flow {
     fn new(from: PeerId) -> Self {
-        Self { from, fates: Vec::new(), next: 0, spans: BTreeMap::new(), received: 0, lost: BTreeSet::new() }
+        Self { from, states: Vec::new(), next: 0, spans: BTreeMap::new(), received: 0, lost: BTreeSet::new() }
     }
 
     fn receive(&mut self, number: usize, epoch: (u32, Epoch)) -> Result<(), (&'static str, String)> {
-        if self.fates[number] != Fate::Sent {
-            return Err((CANCELLED, format!("it is {:?}", self.fates[number])));
+        if self.states[number] != SendState::Sent {
+            return Err((CANCELLED, format!("it is {:?}", self.states[number])));
         }
-        if self.fates[self.next.min(number)..number].contains(&Fate::Pending) {
+        if self.states[self.next.min(number)..number].contains(&SendState::Pending) {
             return Err((ORDER, "one that began to wait before it still does".to_owned()));
         }
         // One stream is sent on at a time, but of two connections that were made at once the one that gives way may be the
@@ -129,7 +129,7 @@ impl Flow {
             if number < last {
                 return Err((ORDER, format!("{last} had come")));
             }
-            let missing = self.fates[last + 1..number].iter().filter(|fate| **fate == Fate::Sent).count();
+            let missing = self.states[last + 1..number].iter().filter(|state| **state == SendState::Sent).count();
             if missing > 0 {
                 return Err((GAPS, format!("{missing} are missing behind {last}")));
             }
@@ -141,15 +141,15 @@ impl Flow {
     }
 
     fn sent(&self) -> u64 {
-        self.fates.iter().filter(|fate| **fate == Fate::Sent).count() as u64
+        self.states.iter().filter(|state| **state == SendState::Sent).count() as u64
     }
 
     /// Nothing is under way, what was sent last has come, and no more losses were told than there are.
     pub(super) fn is_at_rest(&self) -> Result<(), String> {
-        if self.fates.contains(&Fate::Pending) {
+        if self.states.contains(&SendState::Pending) {
             return Err("somebody still sends".to_owned());
         }
-        let last = self.fates.iter().rposition(|fate| *fate == Fate::Sent);
+        let last = self.states.iter().rposition(|state| *state == SendState::Sent);
         if last.is_some_and(|last| last + 1 != self.next) {
             return Err(format!("{last:?} was sent last, and came as far as {}", self.next));
         }
@@ -179,7 +179,7 @@ mod tests {
     /// Of messages that all were sent, the numbers that come and in which epochs. What becomes of the last.
     fn receive(come: &[(usize, u64)]) -> Result<(), &'static str> {
         let mut flow = Flow::new(Identity::from_ed25519_seed([7; 32]).peer_id());
-        flow.fates = vec![Fate::Sent; 10];
+        flow.states = vec![SendState::Sent; 10];
         let mut last = Ok(());
         for (number, epoch) in come {
             assert_eq!(last, Ok(()), "only the last may be wrong");

@@ -15,8 +15,9 @@ use septa_core::{
 use septa_driver::{Connection, node::InboundStream};
 
 use super::{
-    party::{Member, Options, Party, draw, lock},
-    setup, sights,
+    cluster::{Cluster, Member, Options},
+    coverage,
+    setup::{self, draw, lock},
     waiting::within,
 };
 use crate::{
@@ -57,8 +58,12 @@ impl Scenario for HandshakeRaces {
         )
     }
 
+    fn coverage(&self) -> &'static [&'static str] {
+        &[coverage::REJECTED, coverage::BANNED]
+    }
+
     fn sights(&self) -> &'static [&'static str] {
-        &[sights::REJECTED, sights::BANNED]
+        self.coverage()
     }
 
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
@@ -70,36 +75,36 @@ impl Scenario for HandshakeRaces {
         options.config.bans.base = Duration::from_secs(1);
         options.config.bans.max = Duration::from_secs(1);
         options.connection.drain_timeout = DRAIN;
-        let register: Arc<Mutex<Register>> = Arc::default();
-        let begun = register.clone();
-        options.pastime = Arc::new(move |member| {
-            let guests = receive_guests(begun.clone(), member.clone());
-            member.spawn("handshakes", guests);
+        let ledger: Arc<Mutex<Ledger>> = Arc::default();
+        let begun = ledger.clone();
+        options.on_start = Arc::new(move |member| {
+            let task = accept_handshakes(begun.clone(), member.clone());
+            member.spawn("handshakes", task);
         });
-        let failed = register.clone();
+        let failed = ledger.clone();
         options.on_event = Arc::new(move |member, event| {
             if let Event::Banned { .. } = event {
-                member.saw(sights::BANNED);
+                member.cover(coverage::BANNED);
             }
             // Of a connection that ends as soon as it opens the application does not hear.
             if let Event::Closed { peer: Some(peer), reason, .. } = event
-                && is_to_blame(reason)
+                && starts_cooldown(reason)
             {
                 let now = member.node.runtime().now();
                 lock(&failed).cool((member.place, member.life, *peer), now);
             }
         });
-        options.on_stream = Arc::new(move |member, stream| lock(&register).check_stream(member, stream));
+        options.on_stream = Arc::new(move |member, stream| lock(&ledger).check_stream(member, stream));
         run.simulation.set_max_steps(100_000_000);
-        let party = Party::start(run, options);
+        let cluster = Cluster::start(run, options);
         run.chaos()?;
-        party.settle()
+        cluster.settle()
     }
 }
 
 /// Who has accepted whom. Each end of each connection has a token, which it tells the other one.
 #[derive(Default)]
-struct Register {
+struct Ledger {
     accepted: BTreeSet<u64>,
     /// With which code and words somebody has rejected the other end of a connection.
     rejected: BTreeMap<([u8; 32], PeerId), (u8, &'static str)>,
@@ -109,7 +114,7 @@ struct Register {
     ends: BTreeMap<(usize, u32, ConnectionId), (u64, u64)>,
     /// The connections that this end has left in its own words.
     left: BTreeSet<(usize, u32, ConnectionId)>,
-    meetings: BTreeMap<Pair, Meetings>,
+    handshakes: BTreeMap<Pair, Handshakes>,
 }
 
 /// A life of a node, and a peer.
@@ -117,15 +122,15 @@ type Pair = (usize, u32, PeerId);
 
 /// The connections of a pair on which handshakes were begun.
 #[derive(Default)]
-struct Meetings {
+struct Handshakes {
     begun: u64,
     live: u64,
 }
 
-impl Register {
+impl Ledger {
     /// A handshake begins. Its number, if there is no other connection.
     fn begin(&mut self, pair: Pair) -> Option<u64> {
-        let Meetings { begun, live } = self.meetings.entry(pair).or_default();
+        let Handshakes { begun, live } = self.handshakes.entry(pair).or_default();
         (*begun, *live) = (*begun + 1, *live + 1);
         (*live == 1).then_some(*begun)
     }
@@ -144,12 +149,12 @@ impl Register {
     }
 
     fn end(&mut self, pair: Pair) {
-        self.meetings.entry(pair).or_default().live -= 1;
+        self.handshakes.entry(pair).or_default().live -= 1;
     }
 
     /// There was no other connection beside that of this handshake, nor has one come.
     fn was_alone(&self, pair: Pair, number: Option<u64>) -> bool {
-        number.is_some() && self.meetings.get(&pair).map(|meetings| meetings.begun) == number
+        number.is_some() && self.handshakes.get(&pair).map(|handshakes| handshakes.begun) == number
     }
 
     fn check_stream(&self, member: &Member, stream: &InboundStream) {
@@ -160,21 +165,21 @@ impl Register {
     }
 }
 
-async fn receive_guests(register: Arc<Mutex<Register>>, member: Member) {
-    let mut luck = member.node.runtime().seed().public_stream();
+async fn accept_handshakes(ledger: Arc<Mutex<Ledger>>, member: Member) {
+    let mut rng = member.node.runtime().seed().public_stream();
     while let Ok(connection) = member.node.next_handshake().await {
-        let manner = if member.is_healed() { Manner::Polite } else { Manner::draw(&mut luck) };
+        let behaviour = if member.is_healed() { Behaviour::Accepts } else { Behaviour::draw(&mut rng) };
         let own = member.node.runtime().seed().public_stream();
-        member.spawn("cooldown", stay_away(register.clone(), member.clone(), connection.clone()));
-        member.spawn("handshake", meet(register.clone(), member.clone(), connection, manner, own));
+        member.spawn("cooldown", check_close(ledger.clone(), member.clone(), connection.clone()));
+        member.spawn("handshake", run_handshake(ledger.clone(), member.clone(), connection, behaviour, own));
     }
 }
 
 /// What one end makes of a handshake.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Manner {
+enum Behaviour {
     /// It accepts.
-    Polite,
+    Accepts,
     /// It accepts when it is nearly too late, or is.
     Slow,
     Rejects,
@@ -187,56 +192,56 @@ enum Manner {
     Talks,
 }
 
-impl Manner {
-    fn draw(luck: &mut SeedStream) -> Self {
-        match draw(luck, 12) {
+impl Behaviour {
+    fn draw(rng: &mut SeedStream) -> Self {
+        match draw(rng, 12) {
             0 => Self::Slow,
             1 => Self::Rejects,
             2 => Self::ChangesItsMind,
             3 => Self::Silent,
             4 => Self::Leaves,
             5 => Self::Talks,
-            _ => Self::Polite,
+            _ => Self::Accepts,
         }
     }
 }
 
 /// One end of one handshake.
-async fn meet(
-    register: Arc<Mutex<Register>>,
+async fn run_handshake(
+    ledger: Arc<Mutex<Ledger>>,
     member: Member,
     connection: Connection,
-    manner: Manner,
-    mut luck: SeedStream,
+    behaviour: Behaviour,
+    mut rng: SeedStream,
 ) {
-    member.sleep(Duration::from_millis(draw(&mut luck, 300) >> draw(&mut luck, 8))).await;
-    match manner {
-        Manner::Silent => return,
-        Manner::Leaves => {
-            lock(&register).left.extend(connection.id().map(|id| (member.place, member.life, id)));
+    member.sleep(Duration::from_millis(draw(&mut rng, 300) >> draw(&mut rng, 8))).await;
+    match behaviour {
+        Behaviour::Silent => return,
+        Behaviour::Leaves => {
+            lock(&ledger).left.extend(connection.id().map(|id| (member.place, member.life, id)));
             return connection.close(0);
         }
-        Manner::Rejects => return reject(&register, &member, &connection, (7, "no")).await,
-        Manner::Slow => member.sleep(Duration::from_millis(4500 + draw(&mut luck, 600))).await,
-        Manner::Polite | Manner::Talks | Manner::ChangesItsMind => {}
+        Behaviour::Rejects => return reject(&ledger, &member, &connection, (7, "no")).await,
+        Behaviour::Slow => member.sleep(Duration::from_millis(4500 + draw(&mut rng, 600))).await,
+        Behaviour::Accepts | Behaviour::Talks | Behaviour::ChangesItsMind => {}
     }
-    let token = luck.next_u64();
+    let token = rng.next_u64();
     let greets = connection.handshake_send(&token.to_be_bytes()).is_ok();
-    while manner == Manner::Talks && connection.handshake_send(&token.to_be_bytes()).is_ok() {}
+    while behaviour == Behaviour::Talks && connection.handshake_send(&token.to_be_bytes()).is_ok() {}
     let Ok(Some(answer)) = connection.handshake_recv().await else { return };
     let (Some(id), Ok(other), true) = (connection.id(), <[u8; 8]>::try_from(&answer[..]), greets) else {
         return;
     };
     let other = u64::from_be_bytes(other);
-    lock(&register).ends.insert((member.place, member.life, id), (token, other));
-    member.sleep(Duration::from_millis(draw(&mut luck, 100) >> draw(&mut luck, 8))).await;
-    lock(&register).accepted.insert(token);
-    if manner == Manner::ChangesItsMind {
+    lock(&ledger).ends.insert((member.place, member.life, id), (token, other));
+    member.sleep(Duration::from_millis(draw(&mut rng, 100) >> draw(&mut rng, 8))).await;
+    lock(&ledger).accepted.insert(token);
+    if behaviour == Behaviour::ChangesItsMind {
         let _ = within(&**member.node.runtime(), Duration::ZERO, connection.finalize()).await;
-        return reject(&register, &member, &connection, (8, "after all")).await;
+        return reject(&ledger, &member, &connection, (8, "after all")).await;
     }
     match connection.finalize().await {
-        Ok(()) if !lock(&register).accepted.contains(&other) => {
+        Ok(()) if !lock(&ledger).accepted.contains(&other) => {
             member.referee().blame(BOTH, format!("node {} is ready with {}", member.place + 1, connection.peer_id()));
         }
         // It was too late.
@@ -246,13 +251,13 @@ async fn meet(
 }
 
 /// Whatever happens to the connection from then on, this is why it ends.
-async fn reject(register: &Mutex<Register>, member: &Member, connection: &Connection, words: (u8, &'static str)) {
+async fn reject(ledger: &Mutex<Ledger>, member: &Member, connection: &Connection, words: (u8, &'static str)) {
     let binding = connection.channel_binding();
     if connection.reject(words.0, words.1).is_err() {
         return;
     }
     if let Some(binding) = binding {
-        lock(register).rejected.insert((binding, member.node.peer_id()), words);
+        lock(ledger).rejected.insert((binding, member.node.peer_id()), words);
     }
     let reason = connection.closed().await;
     if reason != (CloseReason::HandshakeRejected { by: RejectedBy::Local, code: words.0 }) {
@@ -262,7 +267,7 @@ async fn reject(register: &Mutex<Register>, member: &Member, connection: &Connec
 }
 
 /// Behind a connection that ends so there is none for a while.
-fn is_to_blame(reason: &CloseReason) -> bool {
+fn starts_cooldown(reason: &CloseReason) -> bool {
     matches!(
         reason,
         CloseReason::HandshakeRejected { .. } | CloseReason::HandshakeRefused(_) | CloseReason::HandshakeTimeout
@@ -280,23 +285,23 @@ fn is_of_peer(reason: &CloseReason) -> bool {
 
 /// Of two connections the node may have left one by itself, just before it would have heard. The task that is told of the
 /// other one may not have run yet.
-async fn blame_if_alone(register: Arc<Mutex<Register>>, member: Member, pair: Pair, number: Option<u64>, why: String) {
+async fn blame_if_alone(ledger: Arc<Mutex<Ledger>>, member: Member, pair: Pair, number: Option<u64>, why: String) {
     member.sleep(MOMENT).await;
-    if lock(&register).was_alone(pair, number) {
+    if lock(&ledger).was_alone(pair, number) {
         member.referee().blame(HEARD, why);
     }
 }
 
 /// If the handshake is to blame for the end of the connection, there is none for as long as it is said.
-async fn stay_away(register: Arc<Mutex<Register>>, member: Member, connection: Connection) {
+async fn check_close(ledger: Arc<Mutex<Ledger>>, member: Member, connection: Connection) {
     let (own, peer, binding) = (member.node.peer_id(), connection.peer_id(), connection.channel_binding());
     let pair = (member.place, member.life, peer);
-    let number = lock(&register).begin(pair);
+    let number = lock(&ledger).begin(pair);
     let reason = connection.closed().await;
-    lock(&register).end(pair);
-    let said_by = |who| binding.and_then(|binding| lock(&register).rejected.get(&(binding, who)).copied());
+    lock(&ledger).end(pair);
+    let said_by = |who| binding.and_then(|binding| lock(&ledger).rejected.get(&(binding, who)).copied());
     if let CloseReason::HandshakeRejected { by, code } = reason {
-        member.saw(sights::REJECTED);
+        member.cover(coverage::REJECTED);
         let who = if by == RejectedBy::Local { own } else { peer };
         let heard = connection.rejection().map(|heard| (heard.code, heard.by, heard.reason));
         let said = said_by(who);
@@ -308,25 +313,25 @@ async fn stay_away(register: Arc<Mutex<Register>>, member: Member, connection: C
         && let Some(said) = said_by(peer)
         && let Some(place) = member.partners().into_iter().find(|place| member.peer_at(*place) == Some(peer))
         && member.is_undisturbed(place)
-        && !connection.id().is_some_and(|id| lock(&register).left.contains(&(member.place, member.life, id)))
+        && !connection.id().is_some_and(|id| lock(&ledger).left.contains(&(member.place, member.life, id)))
     {
         let why = format!("node {} hears {reason}, and {peer} has said {said:?}", member.place + 1);
-        member.spawn("deaf", blame_if_alone(register.clone(), member.clone(), pair, number, why));
+        member.spawn("deaf", blame_if_alone(ledger.clone(), member.clone(), pair, number, why));
     }
-    if !is_to_blame(&reason) {
+    if !starts_cooldown(&reason) {
         return;
     }
     for wait in [MOMENT, 2 * DRAIN - MOMENT, COOLING - 2 * DRAIN - MOMENT] {
         member.sleep(wait).await;
         let now = member.node.runtime().now();
-        if !lock(&register).cools(pair, now) {
+        if !lock(&ledger).cools(pair, now) {
             return;
         }
         // Who is gone for good is forgotten, and with it that it failed.
         let is_known = member.partners().into_iter().any(|place| member.peer_at(place) == Some(peer));
         let Some(info) = member.node.peer_info(&peer).filter(|_| is_known && !member.is_quiet()) else { continue };
-        let is_there = matches!(info.state, PeerState::Connected | PeerState::Established);
-        if is_there || !info.dialing.is_empty() {
+        let is_present = matches!(info.state, PeerState::Connected | PeerState::Established);
+        if is_present || !info.dialing.is_empty() {
             return member.referee().blame(COOLDOWN, format!("{info:?} on node {}", member.place + 1));
         }
     }

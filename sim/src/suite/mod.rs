@@ -2,6 +2,8 @@
 
 mod bans;
 mod channels;
+mod cluster;
+mod coverage;
 mod direct;
 mod events;
 mod exchange;
@@ -11,10 +13,8 @@ mod hostile;
 mod label;
 mod levels;
 mod networks;
-mod party;
 mod requests;
 mod setup;
-mod sights;
 mod waiting;
 
 use crate::Scenario;
@@ -23,7 +23,7 @@ use crate::Scenario;
 pub fn all() -> Vec<Box<dyn Scenario>> {
     let mut all = networks::all();
     all.push(Box::new(channels::Channels));
-    all.push(Box::new(requests::Asked));
+    all.push(Box::new(requests::RequestTraffic));
     all.push(Box::new(handshakes::HandshakeRaces));
     all.push(Box::new(hostile::Hostile));
     all.push(Box::new(direct::Transfer));

@@ -9,8 +9,8 @@ use septa_core::{
 
 use super::{
     bans,
-    party::{Options, Party},
-    setup, sights,
+    cluster::{Cluster, Options},
+    coverage, setup,
 };
 use crate::{
     Failed, LinkOptions, Menu, Run, Scenario,
@@ -37,8 +37,8 @@ const USUAL: Network = Network {
     most: 0,
     length: Duration::from_secs(40),
     adapt: |_, _| {},
-    sights: &[],
-    behind_chaos: |_| Ok(()),
+    coverage: &[],
+    after_chaos: |_| Ok(()),
     at_rest: |_| Ok(()),
 };
 
@@ -58,7 +58,7 @@ const NETWORKS: [Network; 8] = [
             (config.max_connections, config.max_inbound, config.max_pending_inbound) = (5, 3, 1);
             (config.high_watermark, config.low_watermark) = (5, 5);
         },
-        sights: &[sights::LIMIT],
+        coverage: &[coverage::LIMIT],
         ..USUAL
     },
     Network {
@@ -71,9 +71,9 @@ const NETWORKS: [Network; 8] = [
             options.exchange_every = Duration::from_secs(2);
             options.exchange_bytes = 600_000;
             Arc::make_mut(&mut options.connection.yamux).memory = MemoryPool::new(LITTLE_MEMORY);
-            lose_patience(options, run.plan.link);
+            shorten_timeouts(options, run.plan.link);
         },
-        sights: &[sights::SILENT],
+        coverage: &[coverage::SILENT],
         ..USUAL
     },
     Network {
@@ -84,9 +84,9 @@ const NETWORKS: [Network; 8] = [
         adapt: |options, run| {
             options.exchange_every = Duration::from_millis(100);
             options.exchange_bytes = 10_000;
-            leave_little_room(options, run);
+            tighten_limits(options, run);
         },
-        sights: &[sights::SUPPLANTED, sights::LIMIT],
+        coverage: &[coverage::SUPPLANTED, coverage::LIMIT],
         ..USUAL
     },
     Network {
@@ -98,7 +98,7 @@ const NETWORKS: [Network; 8] = [
             options.exchange_bytes = 500_000;
             Arc::make_mut(&mut options.connection.yamux).memory = MemoryPool::new(LITTLE_MEMORY);
         },
-        sights: &[sights::UNREAD],
+        coverage: &[coverage::UNREAD],
         ..USUAL
     },
     Network {
@@ -106,17 +106,17 @@ const NETWORKS: [Network; 8] = [
         nodes: 4,
         faults: &[Crash, DialRefused],
         most: 8,
-        adapt: leave_little_room,
-        sights: &[sights::SAME, sights::OTHER, sights::LIMIT],
+        adapt: tighten_limits,
+        coverage: &[coverage::SAME, coverage::OTHER, coverage::LIMIT],
         ..USUAL
     },
-    Network { name: "nat", nodes: 4, faults: &[Nat, Reset], most: 4, behind_chaos: meet_behind_nat, ..USUAL },
+    Network { name: "nat", nodes: 4, faults: &[Nat, Reset], most: 4, after_chaos: reconnect_behind_nat, ..USUAL },
     Network {
         name: "clock-trouble",
         faults: &[ClockPause, CalendarJump, ClockDrift, LateTimers, SpuriousWakes, Crash],
         most: 5,
         adapt: |options, _| bans::begin(options),
-        sights: &[sights::UNBANNED],
+        coverage: &[coverage::UNBANNED],
         at_rest: bans::are_over,
         ..USUAL
     },
@@ -144,7 +144,7 @@ enum Shape {
 }
 
 impl Shape {
-    fn wishes(self, nodes: u32) -> Vec<(usize, usize)> {
+    fn edges(self, nodes: u32) -> Vec<(usize, usize)> {
         let places = nodes as usize;
         setup::all_pairs(nodes).filter(|(one, other)| self.has((other + places - one) % places, places)).collect()
     }
@@ -168,11 +168,11 @@ struct Network {
     length: Duration,
     /// Changes the options for a run.
     adapt: fn(&mut Options, &Run<'_>),
-    sights: &'static [&'static str],
+    coverage: &'static [&'static str],
     /// Strikes once more, when everything must come right.
-    behind_chaos: fn(&Run<'_>) -> Result<(), Failed>,
+    after_chaos: fn(&Run<'_>) -> Result<(), Failed>,
     /// What else must be so when everything rests.
-    at_rest: fn(&Party<'_>) -> Result<(), Failed>,
+    at_rest: fn(&Cluster<'_>) -> Result<(), Failed>,
 }
 
 impl Scenario for Network {
@@ -185,36 +185,40 @@ impl Scenario for Network {
     }
 
     fn menu(&self, nodes: u32) -> Menu {
-        setup::menu(nodes, self.shape.wishes(nodes), self.faults, self.most, self.length)
+        setup::menu(nodes, self.shape.edges(nodes), self.faults, self.most, self.length)
+    }
+
+    fn coverage(&self) -> &'static [&'static str] {
+        self.coverage
     }
 
     fn sights(&self) -> &'static [&'static str] {
-        self.sights
+        self.coverage()
     }
 
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
-        let mut options = Options::new(self.shape.wishes(run.nodes));
+        let mut options = Options::new(self.shape.edges(run.nodes));
         (self.adapt)(&mut options, run);
         run.simulation.set_max_steps(100_000_000);
-        let party = Party::start(run, options);
+        let cluster = Cluster::start(run, options);
         run.chaos()?;
-        (self.behind_chaos)(run)?;
-        party.come_together()?;
-        party.come_to_rest()?;
-        (self.at_rest)(&party)?;
-        party.shut_down()
+        (self.after_chaos)(run)?;
+        cluster.reconnect()?;
+        cluster.quiesce()?;
+        (self.at_rest)(&cluster)?;
+        cluster.shut_down()
     }
 }
 
 /// Whoever is silent for longer than the link explains is given up: the longest faults outlast that.
-fn lose_patience(options: &mut Options, link: LinkOptions) {
-    let timeout = Duration::from_secs(2) + 3 * longest_way(link);
+fn shorten_timeouts(options: &mut Options, link: LinkOptions) {
+    let timeout = Duration::from_secs(2) + 3 * max_delay(link);
     Arc::make_mut(&mut options.connection.yamux).keep_alive = Some(KeepAlive { interval: PING_EVERY, timeout });
     options.connection.write_stall_timeout = timeout;
 }
 
 /// How long what is said now takes to arrive at most: behind all that the link and its writer hold.
-fn longest_way(link: LinkOptions) -> Duration {
+fn max_delay(link: LinkOptions) -> Duration {
     let held = link.capacity.saturating_add(TRANSMIT_BUFFER) as f64;
     let line = link.bandwidth.map_or(0.0, |bandwidth| held / bandwidth as f64);
     // One capacity for each latency.
@@ -223,7 +227,7 @@ fn longest_way(link: LinkOptions) -> Duration {
 }
 
 /// Hardly more connections and dials than are wanted.
-fn leave_little_room(options: &mut Options, run: &Run<'_>) {
+fn tighten_limits(options: &mut Options, run: &Run<'_>) {
     let (config, nodes) = (&mut options.config, run.nodes as usize);
     (config.max_connections, config.high_watermark, config.low_watermark) = (nodes, nodes, nodes);
     (config.max_inbound, config.max_pending_inbound) = (nodes - 1, 2);
@@ -231,7 +235,7 @@ fn leave_little_room(options: &mut Options, run: &Run<'_>) {
 }
 
 /// Whoever is behind a NAT finds its way by itself: it stays there, and all connections are lost.
-fn meet_behind_nat(run: &Run<'_>) -> Result<(), Failed> {
+fn reconnect_behind_nat(run: &Run<'_>) -> Result<(), Failed> {
     let of_plan = run.plan.faults.iter().map(|timed| timed.fault);
     let is_nat = |fault: &Fault| matches!(fault, Fault::Dial { how: DialFault::Nat, .. });
     let fault = of_plan.into_iter().find(is_nat).unwrap_or(Fault::Dial { to: setup::number(0), how: DialFault::Nat });

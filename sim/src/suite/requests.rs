@@ -13,10 +13,10 @@ use septa_driver::{
 };
 
 use super::{
+    cluster::{Cluster, Member, Options},
     exchange::fill,
     label::{self, Label, hash},
-    party::{Member, Options, Party, draw, draw_length, lock},
-    setup,
+    setup::{self, draw, draw_length, lock},
     waiting::within,
 };
 use crate::{
@@ -37,9 +37,9 @@ const LONGEST: usize = MAX_LEN as usize + 16;
 /// Those that ask one peer at once, in each mode: more than any limit lets through.
 const ASKERS: usize = 6;
 
-pub(super) struct Asked;
+pub(super) struct RequestTraffic;
 
-impl Scenario for Asked {
+impl Scenario for RequestTraffic {
     fn name(&self) -> &str {
         "requests"
     }
@@ -64,22 +64,22 @@ impl Scenario for Asked {
         options.exchange_every = Duration::from_secs(3);
         // That of all requests, each way.
         options.lasting_streams = 2;
-        let office =
-            Arc::new(Office { desks: (0..nodes).map(|_| Mutex::default()).collect(), books: Mutex::default() });
-        let begun = office.clone();
-        options.pastime = Arc::new(move |member| begin(&begun, &member));
-        let looked_at = office.clone();
+        let workload =
+            Arc::new(Workload { endpoints: (0..nodes).map(|_| Mutex::default()).collect(), ledger: Mutex::default() });
+        let begun = workload.clone();
+        options.on_start = Arc::new(move |member| begin(&begun, &member));
+        let checked = workload.clone();
         run.simulation.add_invariant("requests keep within their limits", 200, move |_| {
-            looked_at.desks().try_for_each(|desk| desk.within_limits())
+            checked.endpoints().try_for_each(|endpoint| endpoint.within_limits())
         });
         run.simulation.set_max_steps(100_000_000);
-        let party = Party::start(run, options);
+        let cluster = Cluster::start(run, options);
         run.chaos()?;
-        party.come_together()?;
-        office.answers(run)?;
-        party.come_to_rest()?;
-        run.comes("nothing is asked any more", Duration::from_secs(10), || office.is_at_rest())?;
-        party.shut_down()
+        cluster.reconnect()?;
+        workload.answers(run)?;
+        cluster.quiesce()?;
+        run.eventually("nothing is asked any more", Duration::from_secs(10), || workload.is_at_rest())?;
+        cluster.shut_down()
     }
 }
 
@@ -96,13 +96,13 @@ const MODES: [Mode; 2] = [Mode::Multiplexed, Mode::Exchange];
 type Route = (usize, u32, PeerId, Mode);
 
 /// The requests of the latest life of each node, and what became of them.
-struct Office {
-    desks: Vec<Mutex<Vec<Desk>>>,
-    books: Mutex<Books>,
+struct Workload {
+    endpoints: Vec<Mutex<Vec<Endpoint>>>,
+    ledger: Mutex<Ledger>,
 }
 
 #[derive(Default)]
-struct Books {
+struct Ledger {
     /// Who asks, and of whom.
     begun: BTreeMap<Label, (PeerId, PeerId)>,
     /// Those that have come to whom they were for.
@@ -110,11 +110,11 @@ struct Books {
     answered: BTreeMap<Route, u64>,
     /// Requests that an application has taken, by its place and life, who asks, and how.
     held: BTreeMap<Route, usize>,
-    under_way: BTreeMap<(usize, u32), usize>,
+    in_flight: BTreeMap<(usize, u32), usize>,
 }
 
 #[derive(Clone)]
-struct Desk {
+struct Endpoint {
     member: Member,
     mode: Mode,
     requests: Requests,
@@ -123,18 +123,18 @@ struct Desk {
     connections: Arc<Mutex<BTreeMap<PeerId, usize>>>,
 }
 
-impl Office {
-    fn desks(&self) -> impl Iterator<Item = Desk> {
-        self.desks.iter().flat_map(|desks| lock(desks).clone())
+impl Workload {
+    fn endpoints(&self) -> impl Iterator<Item = Endpoint> {
+        self.endpoints.iter().flat_map(|endpoints| lock(endpoints).clone())
     }
 
     /// Everybody gets answers from everybody.
     fn answers(&self, run: &Run<'_>) -> Result<(), Failed> {
-        let answered = |route: &Route| lock(&self.books).answered.get(route).copied().unwrap_or(0);
-        let routes = self.desks().flat_map(|desk| {
-            let partners = desk.member.partners().into_iter();
-            let peers: Vec<PeerId> = partners.filter_map(|place| desk.member.peer_at(place)).collect();
-            peers.into_iter().map(move |peer| (desk.member.place, desk.member.life, peer, desk.mode))
+        let answered = |route: &Route| lock(&self.ledger).answered.get(route).copied().unwrap_or(0);
+        let routes = self.endpoints().flat_map(|endpoint| {
+            let partners = endpoint.member.partners().into_iter();
+            let peers: Vec<PeerId> = partners.filter_map(|place| endpoint.member.peer_at(place)).collect();
+            peers.into_iter().map(move |peer| (endpoint.member.place, endpoint.member.life, peer, endpoint.mode))
         });
         let before: Vec<(Route, u64)> = routes.map(|route| (route, answered(&route))).collect();
         let wanted = MODES.len() * setup::all_pairs(run.nodes).count();
@@ -143,7 +143,7 @@ impl Office {
             return Err(Failed::Unmet { wish: "everybody can ask everybody".to_owned(), why });
         }
         // A peer that did not take a stream is left alone for a minute at most.
-        run.comes("requests are answered", Duration::from_secs(65), || {
+        run.eventually("requests are answered", Duration::from_secs(65), || {
             match before.iter().find(|(route, count)| answered(route) < count + 3) {
                 Some((route, count)) => Err(format!("{} were on {route:?}", answered(route) - count)),
                 None => Ok(()),
@@ -152,19 +152,19 @@ impl Office {
     }
 
     fn is_at_rest(&self) -> Result<(), String> {
-        for desk in self.desks() {
-            let name = format!("node {}, {:?}", desk.member.place + 1, desk.mode);
-            let under_way = lock(&self.books).under_way.get(&(desk.member.place, desk.member.life)).copied();
-            if under_way.is_some_and(|count| count > 0) || desk.requests.answering() > 0 {
-                return Err(format!("{name}: asks {under_way:?}, answers {}", desk.requests.answering()));
+        for endpoint in self.endpoints() {
+            let name = format!("node {}, {:?}", endpoint.member.place + 1, endpoint.mode);
+            let in_flight = lock(&self.ledger).in_flight.get(&(endpoint.member.place, endpoint.member.life)).copied();
+            if in_flight.is_some_and(|count| count > 0) || endpoint.requests.answering() > 0 {
+                return Err(format!("{name}: asks {in_flight:?}, answers {}", endpoint.requests.answering()));
             }
-            for peer in desk.member.partners().into_iter().filter_map(|place| desk.member.peer_at(place)) {
-                if let Some(asks) = desk.requests.stats(&peer)
+            for peer in endpoint.member.partners().into_iter().filter_map(|place| endpoint.member.peer_at(place)) {
+                if let Some(asks) = endpoint.requests.stats(&peer)
                     && (asks.pending, asks.waiting, asks.queued_messages, asks.queued_bytes) != (0, 0, 0, 0)
                 {
                     return Err(format!("{name}: {asks:?}"));
                 }
-                if let Some(answers) = desk.requests.answering_stats(&peer)
+                if let Some(answers) = endpoint.requests.answering_stats(&peer)
                     && (answers.answering, answers.waiting, answers.queued_messages) != (0, 0, 0)
                 {
                     return Err(format!("{name}: {answers:?}"));
@@ -175,12 +175,12 @@ impl Office {
     }
 }
 
-impl Desk {
+impl Endpoint {
     fn within_limits(&self) -> Result<(), String> {
         let (options, config) = (&self.options, &self.options.config);
         let (mut waiting, mut all_streams) = (0, 0);
         // What has come from those who are gone counts, too.
-        for peer in self.member.everybody() {
+        for peer in self.member.all_peers() {
             let asks = self.requests.stats(&peer).unwrap_or_default();
             let answers = self.requests.answering_stats(&peer).unwrap_or_default();
             waiting += answers.waiting;
@@ -241,14 +241,14 @@ impl Desk {
     }
 }
 
-impl Books {
+impl Ledger {
     fn begin(&mut self, member: &Member, number: u64, to: PeerId) {
         self.begun.insert(label(member, number), (member.node.peer_id(), to));
-        *self.under_way.entry((member.place, member.life)).or_default() += 1;
+        *self.in_flight.entry((member.place, member.life)).or_default() += 1;
     }
 
     fn end(&mut self, member: &Member) {
-        self.under_way.entry((member.place, member.life)).and_modify(|count| *count -= 1);
+        self.in_flight.entry((member.place, member.life)).and_modify(|count| *count -= 1);
     }
 
     /// A request has come to `to`.
@@ -263,8 +263,8 @@ impl Books {
 }
 
 /// Small limits, other ones for each life.
-fn tiny(luck: &mut SeedStream) -> RequestOptions {
-    let mut up_to = |most: u64| 1 + draw(luck, most) as usize;
+fn tiny(rng: &mut SeedStream) -> RequestOptions {
+    let mut up_to = |most: u64| 1 + draw(rng, most) as usize;
     let (high_messages, high_bytes) = (1 + up_to(4), 1 + up_to(8000));
     RequestOptions {
         config: Config {
@@ -297,8 +297,8 @@ fn open(member: &Member, mode: Mode, options: RequestOptions) -> Result<Requests
     }
 }
 
-fn begin(office: &Arc<Office>, member: &Member) {
-    lock(&office.desks[member.place]).clear();
+fn begin(workload: &Arc<Workload>, member: &Member) {
+    lock(&workload.endpoints[member.place]).clear();
     for mode in MODES {
         let options = tiny(&mut member.node.runtime().seed().public_stream());
         let requests = match open(member, mode, options.clone()) {
@@ -307,36 +307,36 @@ fn begin(office: &Arc<Office>, member: &Member) {
             Err(_) if member.is_quiet() => return,
             Err(error) => return member.referee().blame("a node can ask and answer", error.to_string()),
         };
-        let desk = Desk { member: member.clone(), mode, requests, options, connections: Arc::default() };
-        lock(&office.desks[member.place]).push(desk.clone());
+        let endpoint = Endpoint { member: member.clone(), mode, requests, options, connections: Arc::default() };
+        lock(&workload.endpoints[member.place]).push(endpoint.clone());
         for partner in member.partners() {
             for asker in 0..ASKERS {
-                let luck = member.node.runtime().seed().public_stream();
+                let rng = member.node.runtime().seed().public_stream();
                 // No two askers of a life have a number in common.
                 let first = (((mode as usize * 256 + partner) * ASKERS + asker) as u64) << 32;
-                member.spawn("asker", ask(office.clone(), desk.clone(), partner, first, luck));
+                member.spawn("asker", ask(workload.clone(), endpoint.clone(), partner, first, rng));
             }
         }
-        let luck = member.node.runtime().seed().public_stream();
-        member.spawn("answerer", answer(office.clone(), desk, luck));
+        let rng = member.node.runtime().seed().public_stream();
+        member.spawn("answerer", answer(workload.clone(), endpoint, rng));
     }
 }
 
 /// Asks, and gives up at random.
-async fn ask(office: Arc<Office>, desk: Desk, partner: usize, first: u64, mut luck: SeedStream) {
-    let Desk { member, mode, requests, .. } = &desk;
+async fn ask(workload: Arc<Workload>, endpoint: Endpoint, partner: usize, first: u64, mut rng: SeedStream) {
+    let Endpoint { member, mode, requests, .. } = &endpoint;
     let (runtime, referee) = (&**member.node.runtime(), member.referee());
     let mut number = first;
     while !member.is_quiet() {
-        member.sleep(Duration::from_millis(1 + draw(&mut luck, 500))).await;
+        member.sleep(Duration::from_millis(1 + draw(&mut rng, 500))).await;
         let Some(peer) = member.peer_at(partner) else { continue };
-        let timeout = Duration::from_millis(5000 >> draw(&mut luck, 8));
-        let patience = if draw(&mut luck, 4) == 0 { timeout / 4 } else { 2 * timeout };
-        let body = label(member, number).write(draw_length(&mut luck, MAX_LEN) as usize);
+        let timeout = Duration::from_millis(5000 >> draw(&mut rng, 8));
+        let max_wait = if draw(&mut rng, 4) == 0 { timeout / 4 } else { 2 * timeout };
+        let body = label(member, number).write(draw_length(&mut rng, MAX_LEN) as usize);
         let begin = runtime.now();
-        lock(&office.books).begin(member, number, peer);
-        let outcome = within(runtime, patience, requests.request(peer, &body, timeout)).await;
-        lock(&office.books).end(member);
+        lock(&workload.ledger).begin(member, number, peer);
+        let outcome = within(runtime, max_wait, requests.request(peer, &body, timeout)).await;
+        lock(&workload.ledger).end(member);
         let took = runtime.now().saturating_duration_since(begin);
         if took > timeout {
             referee.blame(DEADLINE, format!("{took:?} of {timeout:?}, with {outcome:?}"));
@@ -347,7 +347,7 @@ async fn ask(office: Arc<Office>, desk: Desk, partner: usize, first: u64, mut lu
             }
             Some(Ok(_)) => {
                 let route = (member.place, member.life, peer, *mode);
-                *lock(&office.books).answered.entry(route).or_default() += 1;
+                *lock(&workload.ledger).answered.entry(route).or_default() += 1;
             }
             // Those of the node itself, when it shuts down or nobody wants to answer, begin otherwise.
             Some(Err(RequestError::Refused { why: Refusal::Reason(reason), .. }))
@@ -365,64 +365,64 @@ async fn ask(office: Arc<Office>, desk: Desk, partner: usize, first: u64, mut lu
 }
 
 /// Takes requests, and is slow to answer, or does not.
-async fn answer(office: Arc<Office>, desk: Desk, mut luck: SeedStream) {
-    let Desk { member, requests, .. } = &desk;
+async fn answer(workload: Arc<Workload>, endpoint: Endpoint, mut rng: SeedStream) {
+    let Endpoint { member, requests, .. } = &endpoint;
     let own = member.node.peer_id();
     while let Some(request) = requests.next().await {
-        if let Err(why) = lock(&office.books).ask(request.peer(), own, request.body()) {
+        if let Err(why) = lock(&workload.ledger).ask(request.peer(), own, request.body()) {
             return member.referee().blame(ONCE, why);
         }
-        let (reply, held) = (answer_to(request.body(), own), Held::new(&office, &desk, request.peer()));
-        let slowness = match draw(&mut luck, 16) {
+        let (reply, held) = (answer_to(request.body(), own), Held::new(&workload, &endpoint, request.peer()));
+        let slowness = match draw(&mut rng, 16) {
             _ if member.is_healed() => 0,
             0 => 8000,
             1..=4 => 300,
             _ => 0,
         };
-        match draw(&mut luck, 8) {
+        match draw(&mut rng, 8) {
             0 => drop(request),
             1 => refuse(request),
             _ if slowness == 0 => drop(request.respond(&reply)),
             _ => {
-                let pause = Duration::from_millis(draw(&mut luck, slowness));
+                let pause = Duration::from_millis(draw(&mut rng, slowness));
                 let member = member.clone();
                 let respond = async move {
                     member.sleep(pause).await;
                     let _ = request.respond(&reply);
                     drop(held);
                 };
-                desk.member.spawn("slow answer", respond);
+                endpoint.member.spawn("slow answer", respond);
             }
         }
-        if draw(&mut luck, 40) == 0 && !member.is_healed() {
-            member.sleep(Duration::from_millis(draw(&mut luck, 3000))).await;
+        if draw(&mut rng, 40) == 0 && !member.is_healed() {
+            member.sleep(Duration::from_millis(draw(&mut rng, 3000))).await;
         }
     }
 }
 
 /// A request of a peer that the application has.
 struct Held {
-    office: Arc<Office>,
+    workload: Arc<Workload>,
     route: Route,
 }
 
 impl Held {
-    fn new(office: &Arc<Office>, desk: &Desk, peer: PeerId) -> Self {
-        let (member, max) = (&desk.member, desk.options.config.max_answering);
-        let route = (member.place, member.life, peer, desk.mode);
-        let mut books = lock(&office.books);
-        let count = books.held.entry(route).or_default();
+    fn new(workload: &Arc<Workload>, endpoint: &Endpoint, peer: PeerId) -> Self {
+        let (member, max) = (&endpoint.member, endpoint.options.config.max_answering);
+        let route = (member.place, member.life, peer, endpoint.mode);
+        let mut ledger = lock(&workload.ledger);
+        let count = ledger.held.entry(route).or_default();
         *count += 1;
         if *count > max {
             member.referee().blame(AT_ONCE, format!("{count} of at most {max} on {route:?}"));
         }
-        Self { office: office.clone(), route }
+        Self { workload: workload.clone(), route }
     }
 }
 
 impl Drop for Held {
     fn drop(&mut self) {
-        lock(&self.office.books).held.entry(self.route).and_modify(|count| *count -= 1);
+        lock(&self.workload.ledger).held.entry(self.route).and_modify(|count| *count -= 1);
     }
 }
 

@@ -1,8 +1,16 @@
 //! What scenarios of several nodes have in common.
 
-use std::{num::NonZeroU32, time::Duration};
+use std::{
+    num::NonZeroU32,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
-use crate::{Menu, plan::FaultKind};
+use septa_core::{Multiaddr, SeedStream};
+
+use crate::{Menu, ids::ip_of, plan::FaultKind};
+
+pub(super) const PORT: u16 = 4001;
 
 /// Everybody and everybody else, by place: each pair twice, so that two dial each other.
 pub(super) fn all_pairs(nodes: u32) -> impl Iterator<Item = (usize, usize)> {
@@ -37,4 +45,40 @@ pub(super) fn menu(
         links: true,
         crypto: None,
     }
+}
+
+/// The other end of a wish that concerns the node at a place.
+pub(super) fn other_end((one, other): (usize, usize), place: usize) -> Option<usize> {
+    match place {
+        _ if one == place => Some(other),
+        _ if other == place => Some(one),
+        _ => None,
+    }
+}
+
+/// Less than `below`, or 0.
+pub(super) fn draw(rng: &mut SeedStream, below: u64) -> u64 {
+    rng.next_u64() % below.max(1)
+}
+
+/// Most are short.
+pub(super) fn draw_length(rng: &mut SeedStream, most: u64) -> u64 {
+    let bound = most >> draw(rng, 8);
+    draw(rng, bound.saturating_add(1))
+}
+
+/// Where the node at a place listens.
+pub(super) fn addr(place: usize) -> Multiaddr {
+    let host = number(place).get();
+    Multiaddr::from_socket_addr((ip_of(host, false), PORT).into())
+}
+
+/// Where it could be and does not listen, so that more than one address may be dialed.
+pub(super) fn closed_addr(place: usize) -> Multiaddr {
+    let host = number(place).get();
+    Multiaddr::from_socket_addr((ip_of(host, true), PORT).into())
+}
+
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

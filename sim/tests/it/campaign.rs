@@ -61,7 +61,7 @@ impl Scenario for Fragile {
             });
         }
         run.chaos()?;
-        run.comes("nobody is ill", Duration::from_secs(1), || {
+        run.eventually("nobody is ill", Duration::from_secs(1), || {
             let fired = run.simulation.faults_fired();
             let is_ill = [FaultKind::Crash, FaultKind::ClockPause].iter().all(|kind| fired.contains_key(kind));
             if is_ill { Err("everybody is".to_owned()) } else { Ok(()) }
@@ -126,15 +126,15 @@ impl Scenario for Traveller {
         Menu::calm()
     }
 
-    fn sights(&self) -> &'static [&'static str] {
+    fn coverage(&self) -> &'static [&'static str] {
         &["a bridge", "a castle"]
     }
 
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
-        let sights = run.sights.clone();
+        let coverage = run.coverage.clone();
         if run.plan.seed == self.0 {
             run.simulation.boot("on the way", move |_| {
-                sights.note("a bridge");
+                coverage.note("a bridge");
                 std::future::ready(())
             });
         }
@@ -151,6 +151,40 @@ fn what_is_never_met_fails_the_check_as_soon_as_that_proves_something() {
     assert_eq!(panic.downcast_ref::<String>().unwrap(), "traveller: no run has met this: a bridge, a castle");
     let outcome = play(&Traveller(3), &plan_of(&Traveller(3), 3, None));
     assert_eq!(outcome.seen.into_iter().collect::<Vec<_>>(), [("a bridge", 1), ("a castle", 0)]);
+}
+
+#[test]
+#[allow(deprecated)]
+fn the_former_names_of_coverage_still_count() {
+    struct Former;
+
+    impl Scenario for Former {
+        fn name(&self) -> &str {
+            "former"
+        }
+
+        fn nodes(&self) -> u32 {
+            0
+        }
+
+        fn menu(&self, _: u32) -> Menu {
+            Menu::calm()
+        }
+
+        fn sights(&self) -> &'static [&'static str] {
+            &["met", "missed"]
+        }
+
+        fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
+            septa_sim::Sights::note(&run.sights, "met");
+            run.comes("anything", Duration::ZERO, || Ok(()))
+        }
+    }
+
+    assert_eq!(*Campaign::new(0..2).run(&Former, |_, _| true).coverage(), [("met", 2), ("missed", 0)].into());
+    for scenario in suite::all() {
+        assert_eq!(scenario.sights(), scenario.coverage(), "{}", scenario.name());
+    }
 }
 
 #[test]

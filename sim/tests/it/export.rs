@@ -99,7 +99,7 @@ impl Scenario for Greeting {
             bob.shutdown(Duration::from_secs(1)).await;
         };
         run.simulation.block_on(talk)?;
-        run.comes("nothing", Duration::ZERO, || Err("there is\nsomething".to_owned()))
+        run.eventually("nothing", Duration::ZERO, || Err("there is\nsomething".to_owned()))
     }
 }
 

@@ -279,7 +279,7 @@ impl Scenario for Ill {
         let bob = run.simulation.ip(1);
         run.simulation.boot("alice", move |boot| ask(boot.runtime, bob));
         run.chaos()?;
-        run.comes("peace", Duration::from_secs(1), || Err("there is none".to_owned()))
+        run.eventually("peace", Duration::from_secs(1), || Err("there is none".to_owned()))
     }
 }
 

@@ -20,8 +20,8 @@ impl Scenario for Bounded {
         self.0.menu(nodes)
     }
 
-    fn sights(&self) -> &'static [&'static str] {
-        self.0.sights()
+    fn coverage(&self) -> &'static [&'static str] {
+        self.0.coverage()
     }
 
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {

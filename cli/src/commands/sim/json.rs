@@ -53,6 +53,6 @@ pub(super) fn unplayed(scenario: &str) -> Value {
 }
 
 /// What no run has met, though the scenario is about it.
-pub(super) fn unseen(scenario: &str, sights: &[&str]) -> Value {
-    json!({ "kind": "never_seen", "scenario": scenario, "never_seen": sights })
+pub(super) fn unseen(scenario: &str, coverage: &[&str]) -> Value {
+    json!({ "kind": "never_seen", "scenario": scenario, "never_seen": coverage })
 }

@@ -6,10 +6,9 @@ use septa_core::{
 };
 
 use super::{
-    floods::{FLOODS, Flood},
+    floods::Flood,
     frames::{Frame, Stream},
-    rules::RULES,
-    tricks::{TRICKS, Trick},
+    tricks::Trick,
 };
 
 /// One way to be hostile, or only odd.
@@ -17,7 +16,7 @@ use super::{
 pub(super) struct Attack {
     pub(super) name: &'static str,
     pub(super) act: Act,
-    pub(super) fate: Fate,
+    pub(super) expectation: Expected,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -30,14 +29,9 @@ pub(super) enum Act {
     Trick(Trick),
 }
 
-/// All attacks.
-pub(super) fn all() -> impl Iterator<Item = &'static Attack> {
-    RULES.iter().chain(FLOODS).chain(TRICKS)
-}
-
 /// What becomes of whoever does it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Fate {
+pub(super) enum Expected {
     /// The connection is ended at once, for one of these.
     Violation(&'static [Violation]),
     /// It is ended at once because the records or the negotiation are wrong.
@@ -45,9 +39,9 @@ pub(super) enum Fate {
     /// It is ended at once, with no blame.
     Left(Leaving),
     /// It is ended when the victim has waited long enough.
-    TimedOut(Patience),
+    TimedOut(Timeout),
     /// Nothing was done that is forbidden: the victim goes on to serve, and says this and not that.
-    Served(&'static [Word]),
+    Served(&'static [Reply]),
 }
 
 /// Who leaves.
@@ -63,14 +57,14 @@ pub(super) enum Leaving {
 
 /// What the victim waits for in vain.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Patience {
+pub(super) enum Timeout {
     Upgrade,
     Pong,
 }
 
 /// A header that comes, or does not, before the victim has served.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Word {
+pub(super) struct Reply {
     pub(super) kind: u8,
     pub(super) flags: u16,
     /// `None` is any stream.
@@ -87,7 +81,7 @@ pub(super) enum Times {
     Often,
 }
 
-impl Fate {
+impl Expected {
     pub(super) fn is_ended(self) -> bool {
         !matches!(self, Self::Served(_))
     }
@@ -106,8 +100,8 @@ impl Fate {
             (Self::Left(Leaving::GoAway(_) | Leaving::Eof), CloseReason::DeniedByRemote)
             | (Self::Left(Leaving::Eof), CloseReason::Eof)
             | (Self::Left(Leaving::Truncated), CloseReason::Truncated)
-            | (Self::TimedOut(Patience::Upgrade), CloseReason::UpgradeTimeout)
-            | (Self::TimedOut(Patience::Pong), CloseReason::KeepAliveTimeout) => true,
+            | (Self::TimedOut(Timeout::Upgrade), CloseReason::UpgradeTimeout)
+            | (Self::TimedOut(Timeout::Pong), CloseReason::KeepAliveTimeout) => true,
             _ => false,
         }
     }

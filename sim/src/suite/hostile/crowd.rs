@@ -7,11 +7,10 @@ use septa_driver::runtime::Runtime;
 
 use super::{
     super::{
-        party::{PORT, draw},
+        setup::{PORT, draw},
         waiting::within,
     },
-    CONNECTING,
-    siege::{Siege, Victim},
+    siege::{CONNECTING, Siege, Victim},
     wire::Wire,
 };
 use crate::ids::ip_of;
@@ -28,18 +27,18 @@ const PAUSE: Duration = Duration::from_secs(8);
 
 /// Visits one victim repeatedly, with a new identity each time.
 pub(super) async fn come(siege: Arc<Siege>, place: usize, runtime: &Arc<dyn Runtime>) {
-    let mut luck = runtime.seed().public_stream();
+    let mut rng = runtime.seed().public_stream();
     while !siege.is_over() {
         let identity = Arc::new(Identity::from_ed25519_seed(runtime.seed().secret_stream().next_key()));
         for _ in 0..CROWD {
-            let (going_on, own, identity) = (siege.begin(), runtime.clone(), identity.clone());
+            let (active, own, identity) = (siege.begin(), runtime.clone(), identity.clone());
             let visit = async move {
                 visit(place, &*own, &identity).await;
-                drop(going_on);
+                drop(active);
             };
             runtime.spawn("crowding attacker", Box::pin(visit));
         }
-        let pause = draw(&mut luck, PAUSE.as_millis() as u64);
+        let pause = draw(&mut rng, PAUSE.as_millis() as u64);
         runtime.sleep(CONNECTING + STAYS + Duration::from_millis(pause)).await;
         // These peers break no rule, so it is not checked why their connections were closed.
         siege.forget_reasons(Victim { place, role: Role::Listener }, identity.peer_id());

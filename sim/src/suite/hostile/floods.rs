@@ -3,7 +3,7 @@
 use septa_core::yamux::Violation;
 
 use super::{
-    attack::{Act, Attack, Fate, Times, Word},
+    attack::{Act, Attack, Expected, Reply, Times},
     frames::{
         ACK, FIN, Frame, NONE, RST, SYN,
         Stream::{Each, Own, Session},
@@ -32,15 +32,15 @@ pub(super) struct Flood {
 const FLOOD: Flood = Flood { first: &[], frames: &[], rounds: 4000, streams: 1, at_once: 1, last: None };
 const LIVE: &[Frame] = &[begins(Own(0))];
 
-const EMPTY: Fate = Fate::Violation(&[Violation::EmptyFrameFlood]);
-const RAPID: Fate = Fate::Violation(&[Violation::RapidReset]);
+const EMPTY: Expected = Expected::Violation(&[Violation::EmptyFrameFlood]);
+const RAPID: Expected = Expected::Violation(&[Violation::RapidReset]);
 // Some records are taken before the answers to the first leave.
-const PINGS: Fate = Fate::Violation(&[Violation::PingFlood, Violation::EmptyFrameFlood]);
+const PINGS: Expected = Expected::Violation(&[Violation::PingFlood, Violation::EmptyFrameFlood]);
 // The same with resets.
-const REFUSED: Fate = Fate::Violation(&[Violation::EmptyFrameFlood, Violation::RapidReset]);
+const REFUSED: Expected = Expected::Violation(&[Violation::EmptyFrameFlood, Violation::RapidReset]);
 
-const fn attack(name: &'static str, fate: Fate, flood: &'static Flood) -> Attack {
-    Attack { name, act: Act::Flood(flood), fate }
+const fn attack(name: &'static str, expectation: Expected, flood: &'static Flood) -> Attack {
+    Attack { name, act: Act::Flood(flood), expectation }
 }
 
 pub(super) const FLOODS: &[Attack] = &[
@@ -75,7 +75,13 @@ pub(super) const FLOODS: &[Attack] = &[
     attack("streams that are refused", REFUSED, &Flood { frames: &[window(SYN, Each(0), 0)], ..FLOOD }),
     attack(
         "a few streams too many",
-        Fate::Served(&[Word { kind: WINDOW, flags: RST, stream: None, length: RESOURCE_LIMIT, times: Times::Often }]),
+        Expected::Served(&[Reply {
+            kind: WINDOW,
+            flags: RST,
+            stream: None,
+            length: RESOURCE_LIMIT,
+            times: Times::Often,
+        }]),
         &Flood {
             frames: &[window(SYN, Each(0), 0)],
             rounds: 60,

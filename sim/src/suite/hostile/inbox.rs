@@ -11,7 +11,7 @@ const MAX_KEPT: usize = 4096;
 
 /// The header of a frame that came.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Heard {
+pub(super) struct Header {
     pub(super) kind: u8,
     pub(super) flags: u16,
     pub(super) stream: u32,
@@ -23,7 +23,7 @@ pub(super) struct Inbox {
     partial: Vec<u8>,
     /// Bytes of a body that are still to come, and of which stream.
     body: (usize, u32),
-    heard: Vec<Heard>,
+    heard: Vec<Header>,
     streams: BTreeMap<u32, Vec<u8>>,
     pings: Vec<u32>,
 }
@@ -45,14 +45,14 @@ impl Inbox {
             plaintext = rest;
             if let Ok(header) = <[u8; HEADER_LEN]>::try_from(&self.partial[..]) {
                 self.partial.clear();
-                self.hear(header);
+                self.receive(header);
             }
         }
     }
 
-    fn hear(&mut self, header: [u8; HEADER_LEN]) {
+    fn receive(&mut self, header: [u8; HEADER_LEN]) {
         let [_, kind, f0, f1, s0, s1, s2, s3, l0, l1, l2, l3] = header;
-        let heard = Heard {
+        let heard = Header {
             kind,
             flags: u16::from_be_bytes([f0, f1]),
             stream: u32::from_be_bytes([s0, s1, s2, s3]),
@@ -67,7 +67,7 @@ impl Inbox {
         self.heard.push(heard);
     }
 
-    pub(super) fn heard(&self) -> &[Heard] {
+    pub(super) fn heard(&self) -> &[Header] {
         &self.heard
     }
 

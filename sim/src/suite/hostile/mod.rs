@@ -31,12 +31,13 @@ use septa_driver::runtime::Runtime;
 
 use self::{
     frames::UNREAD,
-    siege::{Siege, Tally, Victim},
-    strike::{LAST_WORD, PATIENCE, Strike},
+    siege::{CONNECTING, Siege, Tally, Victim},
+    strike::{MAX_WAIT, REPORT_TIMEOUT, Strike},
 };
 use super::{
-    party::{Member, Options, PORT, Party, draw, lock},
-    setup, sights,
+    cluster::{Cluster, Member, Options},
+    coverage,
+    setup::{self, PORT, draw, lock},
     waiting::within,
 };
 use crate::{
@@ -53,10 +54,8 @@ const MEMORY: MemoryLimits = MemoryLimits { window_loans: 256 * 1024, hard_cap: 
 const HOLDS: Duration = Duration::from_secs(10);
 /// Number of attackers that dial each victim at the same time.
 const DIALERS: usize = 2;
-/// How long a dialing attacker waits for a connection.
-const CONNECTING: Duration = Duration::from_secs(5);
 /// The longest attack: connect, upgrade, attack, and wait for the reason of the close.
-const LONGEST: Duration = CONNECTING.saturating_add(PATIENCE).saturating_add(PATIENCE).saturating_add(LAST_WORD);
+const LONGEST: Duration = CONNECTING.saturating_add(MAX_WAIT).saturating_add(MAX_WAIT).saturating_add(REPORT_TIMEOUT);
 
 pub(super) struct Hostile;
 
@@ -73,8 +72,12 @@ impl Scenario for Hostile {
         setup::menu(nodes, setup::once_each(nodes), &[Stall, Reset, Crash], 4, Duration::from_secs(40))
     }
 
+    fn coverage(&self) -> &'static [&'static str] {
+        &[coverage::CROWD]
+    }
+
     fn sights(&self) -> &'static [&'static str] {
-        &[sights::CROWD]
+        self.coverage()
     }
 
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
@@ -90,8 +93,8 @@ fn besiege(run: &Run<'_>) -> Result<Tally, Failed> {
     let nodes = run.nodes as usize;
     let mut seed = run.simulation.draw_seed("attacker");
     let identity = Arc::new(Identity::from_ed25519_seed(seed.child("identity").secret_stream().next_key()));
-    let mut luck = seed.public_stream();
-    let turns = [0, 1].map(|_| draw(&mut luck, u64::from(u32::MAX)) as usize);
+    let mut rng = seed.public_stream();
+    let turns = [0, 1].map(|_| draw(&mut rng, u64::from(u32::MAX)) as usize);
     let is_calm = run.plan.faults.is_empty();
     let siege = Siege::new(run.nodes + 1, identity.peer_id(), nodes, (is_calm, turns), run.simulation.referee());
     let siege = Arc::new(siege);
@@ -99,18 +102,18 @@ fn besiege(run: &Run<'_>) -> Result<Tally, Failed> {
     let options = options(run.nodes, &siege, pool.clone());
     add_invariants(run, &siege, &pool, options.connection.yamux.max_streams);
     run.simulation.set_max_steps(100_000_000);
-    let party = Party::start(run, options);
+    let cluster = Cluster::start(run, options);
     let besieged = siege.clone();
     run.simulation.boot("attacker", move |boot| attack(besieged.clone(), nodes, identity.clone(), boot));
     run.chaos()?;
     siege.is_over.store(true, Ordering::Relaxed);
-    run.comes("every attack comes to its end", LONGEST, || match siege.strikes() {
+    run.eventually("every attack comes to its end", LONGEST, || match siege.strikes() {
         0 => Ok(()),
         strikes => Err(format!("{strikes} go on")),
     })?;
-    party.come_together()?;
-    party.come_to_rest()?;
-    party.shut_down()?;
+    cluster.reconnect()?;
+    cluster.quiesce()?;
+    cluster.shut_down()?;
     let tally = lock(&siege.tally).clone();
     Ok(tally)
 }
@@ -158,7 +161,7 @@ fn options(nodes: u32, siege: &Arc<Siege>, pool: MemoryPool) -> Options {
     (yamux.max_streams, yamux.accept_backlog) = (48, 16);
     (yamux.max_pending_resets, yamux.max_unaccepted_resets, yamux.max_empty_frames) = (64, 64, 1000);
     let besieged = siege.clone();
-    options.pastime = Arc::new(move |member| {
+    options.on_start = Arc::new(move |member| {
         *lock(&besieged.victims[member.place]) = Some(member.node.clone());
         member.spawn("visit", visit(besieged.clone(), member.clone()));
         member.spawn("unread", leave_unread(member.clone()));
@@ -167,13 +170,13 @@ fn options(nodes: u32, siege: &Arc<Siege>, pool: MemoryPool) -> Options {
     options.on_event = Arc::new(move |member, event| {
         let (peer, reason) = match event {
             Event::Closed { peer, reason, .. } => (peer, reason),
-            Event::Denied { peer: Some(_), reason: DenyReason::Limit, .. } => return member.saw(sights::CROWD),
+            Event::Denied { peer: Some(_), reason: DenyReason::Limit, .. } => return member.cover(coverage::CROWD),
             _ => return,
         };
         let is_partner = |place| member.peer_at(place) == *peer;
         if peer.is_none() || !member.partners().into_iter().any(is_partner) {
             seen.add_reason(member.place, *peer, reason.clone());
-        } else if matches!(reason, CloseReason::Protocol(_)) || (seen.is_calm && !is_in_good_order(reason)) {
+        } else if matches!(reason, CloseReason::Protocol(_)) || (seen.is_calm && !is_graceful(reason)) {
             seen.referee.blame(UNHARMED, format!("node {} and {peer:?}: {reason}", member.place + 1));
         }
     });
@@ -181,7 +184,7 @@ fn options(nodes: u32, siege: &Arc<Siege>, pool: MemoryPool) -> Options {
 }
 
 /// Whether the reason is normal, for example when a duplicate connection is closed or a node shuts down.
-fn is_in_good_order(reason: &CloseReason) -> bool {
+fn is_graceful(reason: &CloseReason) -> bool {
     use CloseReason::{Denied, DeniedByRemote, DrainTimeout, Eof, Local, Remote};
     matches!(reason, Local | Remote { .. } | Eof | DrainTimeout | Denied(_) | DeniedByRemote)
 }
@@ -231,7 +234,7 @@ async fn attack(siege: Arc<Siege>, nodes: usize, identity: Arc<Identity>, boot: 
         };
         let (siege, own, identity, journal) = (siege.clone(), runtime.clone(), identity.clone(), journal.clone());
         let strike = async move {
-            let _going_on = siege.begin();
+            let _active = siege.begin();
             // One attack at a time: a victim reports why it closed a peer's connection, but not which connection.
             while siege.is_busy[place].swap(true, Ordering::Relaxed) {
                 if siege.is_over() {
@@ -251,11 +254,11 @@ async fn attack(siege: Arc<Siege>, nodes: usize, identity: Arc<Identity>, boot: 
 
 /// Attacks one victim repeatedly, with a new identity each time.
 async fn dial(siege: Arc<Siege>, place: usize, runtime: &Arc<dyn Runtime>, note: &(dyn Fn(&str) + Send + Sync)) {
-    let mut luck = runtime.seed().public_stream();
+    let mut rng = runtime.seed().public_stream();
     let addr = SocketAddr::new(ip_of(place as u32 + 1, false), PORT);
-    let _going_on = siege.begin();
+    let _active = siege.begin();
     while !siege.is_over() {
-        runtime.sleep(Duration::from_millis(200 + draw(&mut luck, 1500))).await;
+        runtime.sleep(Duration::from_millis(200 + draw(&mut rng, 1500))).await;
         if siege.is_over() {
             return;
         }

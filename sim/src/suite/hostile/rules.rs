@@ -3,7 +3,7 @@
 use septa_core::yamux::{INITIAL_WINDOW, Violation};
 
 use super::{
-    attack::{Act, Attack, Fate, Leaving, Times, Word},
+    attack::{Act, Attack, Expected, Leaving, Reply, Times},
     frames::{
         ACK, BEGINNING, FIN, Frame, GO_AWAY, NONE, PING, RST, SYN,
         Stream::{Others, Own, Session},
@@ -18,11 +18,11 @@ const PROTOCOL_VIOLATION: u32 = 0x1004;
 const SOME: u32 = 100;
 
 const fn breaks(name: &'static str, rule: &'static [Violation], frames: &'static [Frame]) -> Attack {
-    Attack { name, act: Act::Frames { frames, is_one_record: false }, fate: Fate::Violation(rule) }
+    Attack { name, act: Act::Frames { frames, is_one_record: false }, expectation: Expected::Violation(rule) }
 }
 
-const fn keeps(name: &'static str, words: &'static [Word], frames: &'static [Frame]) -> Attack {
-    Attack { name, act: Act::Frames { frames, is_one_record: false }, fate: Fate::Served(words) }
+const fn keeps(name: &'static str, replies: &'static [Reply], frames: &'static [Frame]) -> Attack {
+    Attack { name, act: Act::Frames { frames, is_one_record: false }, expectation: Expected::Served(replies) }
 }
 
 /// Before the victim can answer the first of them, the last has come.
@@ -34,18 +34,22 @@ const fn at_once(attack: Attack) -> Attack {
 }
 
 const fn leaves(name: &'static str, code: u32, frames: &'static [Frame]) -> Attack {
-    Attack { name, act: Act::Frames { frames, is_one_record: false }, fate: Fate::Left(Leaving::GoAway(code)) }
+    Attack {
+        name,
+        act: Act::Frames { frames, is_one_record: false },
+        expectation: Expected::Left(Leaving::GoAway(code)),
+    }
 }
 
-const fn pong(value: u32, times: Times) -> Word {
-    Word { kind: PING, flags: ACK, stream: Some(Session), length: value, times }
+const fn pong(value: u32, times: Times) -> Reply {
+    Reply { kind: PING, flags: ACK, stream: Some(Session), length: value, times }
 }
 
-const fn reset(stream: super::frames::Stream, code: u32) -> Word {
-    Word { kind: WINDOW, flags: RST, stream: Some(stream), length: code, times: Times::Often }
+const fn reset(stream: super::frames::Stream, code: u32) -> Reply {
+    Reply { kind: WINDOW, flags: RST, stream: Some(stream), length: code, times: Times::Often }
 }
 
-const NO_GO_AWAY: Word = Word { kind: GO_AWAY, flags: NONE, stream: Some(Session), length: 1, times: Times::Never };
+const NO_GO_AWAY: Reply = Reply { kind: GO_AWAY, flags: NONE, stream: Some(Session), length: 1, times: Times::Never };
 
 pub(super) const RULES: &[Attack] = &[
     // Headers.

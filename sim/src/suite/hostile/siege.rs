@@ -6,20 +6,25 @@ use std::{
         Arc, Mutex,
         atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
+    time::Duration,
 };
 
 use septa_core::{PeerId, Role, connection::CloseReason};
 use septa_driver::Node;
 
-use super::{
-    super::party::lock,
-    attack::{self, Attack},
-};
+use super::{super::setup::lock, attack::Attack, floods::FLOODS, rules::RULES, tricks::TRICKS};
 use crate::Referee;
 
 /// From one attack to the next in the table: attacks that follow each other are of different kinds. Shares no divisor
 /// with the number of attacks, so that all have their turn.
 const STRIDE: usize = 41;
+/// How long a dialing attacker waits for a connection.
+pub(super) const CONNECTING: Duration = Duration::from_secs(5);
+
+/// All attacks.
+pub(super) fn all_attacks() -> impl Iterator<Item = &'static Attack> {
+    RULES.iter().chain(FLOODS).chain(TRICKS)
+}
 
 type Reasons = BTreeMap<(usize, Option<PeerId>), Vec<CloseReason>>;
 
@@ -71,9 +76,9 @@ pub(super) struct Count {
 }
 
 /// An attack that goes on.
-pub(super) struct GoingOn(Arc<AtomicU64>);
+pub(super) struct ActiveAttack(Arc<AtomicU64>);
 
-impl Drop for GoingOn {
+impl Drop for ActiveAttack {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -85,7 +90,7 @@ impl Siege {
         host: u32,
         listener: PeerId,
         nodes: usize,
-        (is_calm, luck): (bool, [usize; 2]),
+        (is_calm, turns): (bool, [usize; 2]),
         referee: Referee,
     ) -> Self {
         Self {
@@ -99,7 +104,7 @@ impl Siege {
             tally: Mutex::default(),
             reasons: Mutex::default(),
             strikes: Arc::default(),
-            turns: luck.map(AtomicUsize::new),
+            turns: turns.map(AtomicUsize::new),
         }
     }
 
@@ -109,14 +114,14 @@ impl Siege {
 
     /// The attack whose turn it is on a victim with this role.
     pub(super) fn next(&self, role: Role) -> &'static Attack {
-        let attacks: Vec<&'static Attack> = attack::all().collect();
+        let attacks: Vec<&'static Attack> = all_attacks().collect();
         let turn = self.turns[usize::from(role == Role::Dialer)].fetch_add(1, Ordering::Relaxed);
         attacks[turn.wrapping_mul(STRIDE) % attacks.len()]
     }
 
-    pub(super) fn begin(&self) -> GoingOn {
+    pub(super) fn begin(&self) -> ActiveAttack {
         self.strikes.fetch_add(1, Ordering::Relaxed);
-        GoingOn(self.strikes.clone())
+        ActiveAttack(self.strikes.clone())
     }
 
     pub(super) fn strikes(&self) -> u64 {
@@ -174,8 +179,8 @@ mod tests {
 
     #[test]
     fn all_attacks_have_their_turn() {
-        let count = attack::all().count();
-        let names: BTreeSet<&str> = attack::all().map(|attack| attack.name).collect();
+        let count = all_attacks().count();
+        let names: BTreeSet<&str> = all_attacks().map(|attack| attack.name).collect();
         assert_eq!(names.len(), count, "two attacks have one name");
         let turns: BTreeSet<usize> = (0..count).map(|turn| turn * STRIDE % count).collect();
         assert_eq!(turns.len(), count);

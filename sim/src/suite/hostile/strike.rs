@@ -7,7 +7,7 @@ use septa_driver::runtime::{Runtime, Socket};
 
 use super::{
     super::waiting::within,
-    attack::{Act, Attack, Fate, Times, Word},
+    attack::{Act, Attack, Expected, Reply, Times},
     floods::RESOURCE_LIMIT,
     frames::{FIN, GO_AWAY, Place, SYN, answer, exchange, whole},
     siege::{Siege, Victim},
@@ -22,10 +22,10 @@ const SERVED: &str = "who keeps the rules is served";
 /// How long a peer that violates a protocol can stay connected: until the data has arrived over the slowest link.
 const AT_ONCE: Duration = Duration::from_secs(15);
 /// How long other attackers can stay connected: the write timeout and some extra time.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const MAX_WAIT: Duration = Duration::from_secs(60);
 /// How long after the end of a connection its victim can take to report the reason: its linger time and some extra
 /// time.
-pub(super) const LAST_WORD: Duration = Duration::from_secs(3);
+pub(super) const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Length of the longest exchange that proves service, in bytes. It fits into one window with what precedes it.
 const LONGEST: u64 = 200_000;
 
@@ -45,7 +45,7 @@ struct Seen {
     /// The last frame was a GoAway for a protocol violation.
     was_told: bool,
     /// An expected frame that did not arrive, or an unexpected one that did.
-    wrong_word: Option<Word>,
+    wrong_reply: Option<Reply>,
 }
 
 impl Strike<'_> {
@@ -54,7 +54,7 @@ impl Strike<'_> {
         self.siege.forget_reasons(self.victim, self.identity.peer_id());
         let mut wire = Wire::new(socket, self.role(), self.runtime.seed().public_stream());
         if !self.attack.is_early() {
-            let upgraded = within(self.runtime, PATIENCE, wire.upgrade(self.runtime, self.identity)).await;
+            let upgraded = within(self.runtime, MAX_WAIT, wire.upgrade(self.runtime, self.identity)).await;
             if !matches!(upgraded, Some(Ok(()))) {
                 // The attacker may have been turned away, or its victim is down.
                 return self.siege.count_turned_away();
@@ -71,26 +71,26 @@ impl Strike<'_> {
     }
 
     async fn strike(&self, wire: &mut Wire) -> Seen {
-        let (fate, runtime) = (self.attack.fate, self.runtime);
+        let (expectation, runtime) = (self.attack.expectation, self.runtime);
         let mut is_served = false;
         let strike = async {
             // If the connection ends during the attack, the attack has ended, too.
             let outcome = self.attack.run(wire, runtime).await;
-            if fate.is_ended() {
+            if expectation.is_ended() {
                 wire.ended().await;
             } else if outcome.is_ok() {
                 is_served = self.is_served(wire).await;
             }
         };
-        let patience = if fate.is_at_once() { AT_ONCE } else { PATIENCE };
-        let is_over = within(runtime, patience, strike).await.is_some();
+        let max_wait = if expectation.is_at_once() { AT_ONCE } else { MAX_WAIT };
+        let is_over = within(runtime, max_wait, strike).await.is_some();
         let heard = wire.inbox.heard();
         let was_told = heard.last().is_some_and(|heard| heard.kind == GO_AWAY && heard.length == 1);
-        let wrong_word = match fate {
-            Fate::Served(words) if is_served => words.iter().copied().find(|word| !is_kept(wire, *word)),
+        let wrong_reply = match expectation {
+            Expected::Served(replies) if is_served => replies.iter().copied().find(|reply| !is_kept(wire, *reply)),
             _ => None,
         };
-        Seen { is_over, is_served, was_told, wrong_word }
+        Seen { is_over, is_served, was_told, wrong_reply }
     }
 
     /// Whether an exchange succeeds. Retries if others have used up the memory.
@@ -124,12 +124,12 @@ impl Strike<'_> {
         if seen.is_served {
             return Vec::new();
         }
-        let looks = LAST_WORD.as_millis() / 20;
+        let looks = REPORT_TIMEOUT.as_millis() / 20;
         for look in 0..looks {
             // An authenticated attacker is usually reported with its peer ID. It waits before it takes reasons without
             // one, and leaves them to attackers that were not authenticated.
             let is_stranger = self.attack.is_early() || look > looks / 2;
-            let wanted = |reason: &CloseReason| is_stranger && self.attack.fate.is(reason);
+            let wanted = |reason: &CloseReason| is_stranger && self.attack.expectation.is(reason);
             let reasons = self.siege.take_reasons(self.victim, peer, &wanted);
             if !reasons.is_empty() {
                 return reasons;
@@ -140,26 +140,26 @@ impl Strike<'_> {
     }
 
     fn judge(&self, seen: &Seen, reasons: &[CloseReason]) {
-        let (siege, fate) = (self.siege, self.attack.fate);
+        let (siege, expectation) = (self.siege, self.attack.expectation);
         if !seen.is_over {
-            let rule = if fate.is_ended() { ENDED } else { SERVED };
+            let rule = if expectation.is_ended() { ENDED } else { SERVED };
             return siege.referee.blame(rule, format!("{self} goes on"));
         }
-        if let Some(reason) = reasons.iter().find(|reason| !fate.allows(reason)) {
+        if let Some(reason) = reasons.iter().find(|reason| !expectation.allows(reason)) {
             return siege.referee.blame(ENDED, format!("{self} was ended: {reason}"));
         }
-        if let Some(word) = seen.wrong_word {
-            return siege.referee.blame(SERVED, format!("{self} was served, but without this: {word:?}"));
+        if let Some(reply) = seen.wrong_reply {
+            return siege.referee.blame(SERVED, format!("{self} was served, but without this: {reply:?}"));
         }
-        if seen.is_served || reasons.iter().any(|reason| fate.is(reason)) {
+        if seen.is_served || reasons.iter().any(|reason| expectation.is(reason)) {
             siege.count_met(self.attack, self.victim);
         } else if siege.is_calm && !reasons.iter().any(is_turned_away) {
-            let rule = if fate.is_ended() { ENDED } else { SERVED };
+            let rule = if expectation.is_ended() { ENDED } else { SERVED };
             return siege.referee.blame(rule, format!("{self} came to another end: {reasons:?}"));
         }
         // A flood may be cut off before the attacker has read the GoAway.
-        let is_short = matches!((self.attack.act, fate), (Act::Frames { .. }, Fate::Violation(_)));
-        if siege.is_calm && is_short && reasons.iter().any(|reason| fate.is(reason)) && !seen.was_told {
+        let is_short = matches!((self.attack.act, expectation), (Act::Frames { .. }, Expected::Violation(_)));
+        if siege.is_calm && is_short && reasons.iter().any(|reason| expectation.is(reason)) && !seen.was_told {
             siege.referee.blame(TOLD, format!("{self} heard no goodbye"));
         }
     }
@@ -176,12 +176,12 @@ fn is_turned_away(reason: &CloseReason) -> bool {
     matches!(reason, CloseReason::Denied(_) | CloseReason::Local | CloseReason::DrainTimeout)
 }
 
-fn is_kept(wire: &Wire, word: Word) -> bool {
+fn is_kept(wire: &Wire, reply: Reply) -> bool {
     let place = Place { first: wire.first_id(), round: 0, streams: 1 };
-    let stream = word.stream.map(|stream| place.id(stream));
+    let stream = reply.stream.map(|stream| place.id(stream));
     let said = wire.inbox.heard().iter().filter(|heard| {
-        (heard.kind, heard.flags, heard.length) == (word.kind, word.flags, word.length)
+        (heard.kind, heard.flags, heard.length) == (reply.kind, reply.flags, reply.length)
             && stream.is_none_or(|stream| stream == heard.stream)
     });
-    matches!((said.count(), word.times), (0, Times::Never) | (1, Times::Once) | (1.., Times::Often))
+    matches!((said.count(), reply.times), (0, Times::Never) | (1, Times::Once) | (1.., Times::Often))
 }

@@ -14,7 +14,7 @@ fn play(length: u64) -> Tally {
 #[test]
 fn every_attack_meets_its_fate() {
     let tally = play(240);
-    let unmet: BTreeSet<_> = attack::all()
+    let unmet: BTreeSet<_> = siege::all_attacks()
         .flat_map(|attack| [(attack.name, false), (attack.name, true)])
         .filter(|attack| tally.attacks.get(attack).is_none_or(|count| count.met == 0))
         .collect();

@@ -11,7 +11,7 @@ use septa_driver::runtime::Runtime;
 
 use super::{
     super::waiting::within,
-    attack::{Act, Attack, Fate, Leaving, Patience, Times, Word},
+    attack::{Act, Attack, Expected, Leaving, Reply, Timeout, Times},
     floods::{Flood, RESOURCE_LIMIT},
     frames::{ECHO, FIN, Frame, NONE, Place, RST, SYN, UNREAD, WINDOW, beginning, exchange, header, proposal, whole},
     wire::Wire,
@@ -21,7 +21,7 @@ use super::{
 pub(super) enum Trick {
     /// No attack: the exchange that follows is sent in one frame, as long as a window allows.
     LongFrame,
-    GarbageBehindFrame,
+    GarbageAfterFrame,
     HalfOpen,
     NeverReads,
     NeverAnswers,
@@ -37,31 +37,31 @@ pub(super) enum Trick {
     HangsInNoise,
 }
 
-const fn trick(name: &'static str, trick: Trick, fate: Fate) -> Attack {
-    Attack { name, act: Act::Trick(trick), fate }
+const fn trick(name: &'static str, trick: Trick, expectation: Expected) -> Attack {
+    Attack { name, act: Act::Trick(trick), expectation }
 }
 
-const fn resets(code: u32) -> Word {
-    Word { kind: WINDOW, flags: RST, stream: None, length: code, times: Times::Often }
+const fn resets(code: u32) -> Reply {
+    Reply { kind: WINDOW, flags: RST, stream: None, length: code, times: Times::Often }
 }
 
 /// The reset code of a stream on which no protocol was negotiated.
 const NEGOTIATION_FAILED: u32 = 0x1001;
 
 pub(super) const TRICKS: &[Attack] = &[
-    trick("a long frame", Trick::LongFrame, Fate::Served(&[])),
-    trick("garbage behind a frame", Trick::GarbageBehindFrame, Fate::Violation(&[Violation::UnknownVersion])),
-    trick("half-open streams", Trick::HalfOpen, Fate::Served(&[resets(NEGOTIATION_FAILED)])),
-    trick("never reads for a while", Trick::NeverReads, Fate::Served(&[])),
-    trick("never answers", Trick::NeverAnswers, Fate::TimedOut(Patience::Pong)),
-    trick("fills windows", Trick::FillsWindows, Fate::Served(&[resets(RESOURCE_LIMIT)])),
-    trick("pretends to be far away", Trick::PretendsToBeFar, Fate::Served(&[])),
-    trick("hangs up", Trick::HangsUp, Fate::Left(Leaving::Eof)),
-    trick("cuts a frame off", Trick::CutsOff, Fate::Left(Leaving::Truncated)),
-    trick("garbage for a record", Trick::NoiseGarbage, Fate::Garbage),
-    trick("garbage for a proposal", Trick::MultistreamGarbage, Fate::Garbage),
-    trick("one byte a second", Trick::SlowLoris, Fate::TimedOut(Patience::Upgrade)),
-    trick("hangs in the handshake", Trick::HangsInNoise, Fate::TimedOut(Patience::Upgrade)),
+    trick("a long frame", Trick::LongFrame, Expected::Served(&[])),
+    trick("garbage behind a frame", Trick::GarbageAfterFrame, Expected::Violation(&[Violation::UnknownVersion])),
+    trick("half-open streams", Trick::HalfOpen, Expected::Served(&[resets(NEGOTIATION_FAILED)])),
+    trick("never reads for a while", Trick::NeverReads, Expected::Served(&[])),
+    trick("never answers", Trick::NeverAnswers, Expected::TimedOut(Timeout::Pong)),
+    trick("fills windows", Trick::FillsWindows, Expected::Served(&[resets(RESOURCE_LIMIT)])),
+    trick("pretends to be far away", Trick::PretendsToBeFar, Expected::Served(&[])),
+    trick("hangs up", Trick::HangsUp, Expected::Left(Leaving::Eof)),
+    trick("cuts a frame off", Trick::CutsOff, Expected::Left(Leaving::Truncated)),
+    trick("garbage for a record", Trick::NoiseGarbage, Expected::Garbage),
+    trick("garbage for a proposal", Trick::MultistreamGarbage, Expected::Garbage),
+    trick("one byte a second", Trick::SlowLoris, Expected::TimedOut(Timeout::Upgrade)),
+    trick("hangs in the handshake", Trick::HangsInNoise, Expected::TimedOut(Timeout::Upgrade)),
 ];
 
 impl Attack {
@@ -110,7 +110,7 @@ impl Trick {
         let own = wire.first_id();
         match self {
             Self::LongFrame => Ok(()),
-            Self::GarbageBehindFrame => {
+            Self::GarbageAfterFrame => {
                 let mut garbage = wire.garbage(2000);
                 garbage[0] |= 1;
                 wire.send(&[whole(SYN, own, &beginning(100)), garbage].concat()).await

@@ -16,7 +16,7 @@ use septa_core::{
 use septa_driver::runtime::{Runtime, Socket, SocketReader, SocketWriter};
 
 use super::{
-    super::party::draw,
+    super::setup::draw,
     frames::{ACK, PING, header},
     inbox::Inbox,
 };
@@ -36,11 +36,11 @@ pub(super) struct Wire {
     pub(super) is_reading: bool,
     /// Pings are answered as soon as they are heard.
     pub(super) answers_pings: bool,
-    luck: SeedStream,
+    rng: SeedStream,
 }
 
 impl Wire {
-    pub(super) fn new(socket: Socket, role: Role, luck: SeedStream) -> Self {
+    pub(super) fn new(socket: Socket, role: Role, rng: SeedStream) -> Self {
         let Socket { reader, writer, .. } = socket;
         Self {
             role,
@@ -52,17 +52,17 @@ impl Wire {
             inbox: Inbox::default(),
             is_reading: true,
             answers_pings: true,
-            luck,
+            rng,
         }
     }
 
     pub(super) fn draw(&mut self, below: u64) -> u64 {
-        draw(&mut self.luck, below)
+        draw(&mut self.rng, below)
     }
 
     pub(super) fn garbage(&mut self, length: usize) -> Vec<u8> {
         let mut bytes = vec![0; length];
-        self.luck.fill(&mut bytes);
+        self.rng.fill(&mut bytes);
         bytes
     }
 
@@ -220,7 +220,7 @@ impl Wire {
             match self.reader.poll_read(cx, &mut buffer) {
                 Poll::Ready(Ok(0)) => return Poll::Ready(io::ErrorKind::UnexpectedEof.into()),
                 Poll::Ready(Ok(count)) => {
-                    if let Err(error) = self.hear(&buffer[..count]) {
+                    if let Err(error) = self.receive(&buffer[..count]) {
                         return Poll::Ready(error);
                     }
                 }
@@ -243,7 +243,7 @@ impl Wire {
         Poll::Pending
     }
 
-    fn hear(&mut self, bytes: &[u8]) -> io::Result<()> {
+    fn receive(&mut self, bytes: &[u8]) -> io::Result<()> {
         let Some((_, opener)) = &mut self.records else { return Ok(()) };
         self.input.extend_from_slice(bytes);
         let mut taken = 0;

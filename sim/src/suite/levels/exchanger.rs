@@ -16,9 +16,9 @@ use septa_core::{
 };
 
 use super::super::{
-    events::is_unjust,
+    events::is_false_accusation,
     exchange::{self, EXCHANGE},
-    party::{addr, draw_length, lock},
+    setup::{addr, draw_length, lock},
 };
 use crate::{
     Referee,
@@ -32,7 +32,7 @@ const MOST: u64 = 50_000;
 
 /// What the nodes of both levels know of each other.
 #[derive(Debug, Default)]
-pub(super) struct Board {
+pub(super) struct Shared {
     /// Who lives at each place of the party.
     pub(super) members: Mutex<BTreeMap<usize, PeerId>>,
     /// Exchanges that ended well, by place: those that the exchanger has begun, and those that it was sent.
@@ -45,7 +45,7 @@ pub(super) struct Board {
     pub(super) is_over: AtomicBool,
 }
 
-impl Board {
+impl Shared {
     /// Exchanges with a place that ended well: those that the exchanger has begun, and those that it was sent.
     pub(super) fn finished(&self, place: usize) -> [u64; 2] {
         lock(&self.finished).get(&place).copied().unwrap_or_default()
@@ -59,9 +59,9 @@ impl Board {
 }
 
 pub(super) struct Exchanger {
-    pub(super) board: Arc<Board>,
+    pub(super) shared: Arc<Shared>,
     pub(super) referee: Referee,
-    pub(super) luck: SeedStream,
+    pub(super) rng: SeedStream,
     /// Whom it keeps a connection to, by place.
     pub(super) known: BTreeMap<usize, PeerId>,
     pub(super) streams: BTreeMap<(ConnectionId, StreamId), Half>,
@@ -162,7 +162,7 @@ impl Exchanger {
                 let place = self.known.iter().find(|(_, known)| Some(**known) == peer).map(|(place, _)| *place);
                 // Whoever is not known any more has come back as somebody else.
                 if let Some(place) = place {
-                    lock(&self.board.finished).entry(place).or_default()[way] += 1;
+                    lock(&self.shared.finished).entry(place).or_default()[way] += 1;
                 }
             }
         }
@@ -171,9 +171,9 @@ impl Exchanger {
     }
 
     /// Finds out who its peers are now.
-    fn look_around(&mut self, cx: &mut Context<'_>) {
+    fn discover_peers(&mut self, cx: &mut Context<'_>) {
         let now = cx.now();
-        for (place, peer) in lock(&self.board.members).clone() {
+        for (place, peer) in lock(&self.shared.members).clone() {
             let before = self.known.insert(place, peer);
             if before == Some(peer) {
                 continue;
@@ -191,16 +191,16 @@ impl Exchanger {
         let snapshot = cx.node().debug_snapshot();
         let addrs =
             |peer: &PeerInfo| peer.connections.iter().map(|one| (one.local.clone(), one.remote.clone())).collect();
-        *lock(&self.board.connections) = snapshot.peers.iter().map(|peer| (peer.peer, addrs(peer))).collect();
+        *lock(&self.shared.connections) = snapshot.peers.iter().map(|peer| (peer.peer, addrs(peer))).collect();
     }
 
     fn begin(&mut self, cx: &mut Context<'_>) {
-        let (now, key) = (cx.now(), self.luck.next_u64());
+        let (now, key) = (cx.now(), self.rng.next_u64());
         let ids = cx.connections();
         let Some(id) = ids.get(usize::try_from(key).unwrap_or(0) % ids.len().max(1)).copied() else { return };
         let Some(connection) = cx.connection(id).filter(|connection| connection.is_ready()) else { return };
         let Ok(stream) = connection.open(now, &[EXCHANGE]) else { return };
-        self.streams.insert((id, stream), Half::send(key, draw_length(&mut self.luck, MOST)));
+        self.streams.insert((id, stream), Half::send(key, draw_length(&mut self.rng, MOST)));
         self.go_on(id, connection, stream);
     }
 }
@@ -212,7 +212,7 @@ impl Application for Exchanger {
 
     fn node_event(&mut self, cx: &mut Context<'_>, event: node::Event) {
         if let node::Event::Closed { peer, reason: CloseReason::Protocol(broken), .. } = event
-            && is_unjust(&broken, self.is_tampered)
+            && is_false_accusation(&broken, self.is_tampered)
         {
             cx.report(format!("{peer:?} is accused of breaking a rule: {broken}"));
         }
@@ -237,13 +237,13 @@ impl Application for Exchanger {
     }
 
     fn timer(&mut self, cx: &mut Context<'_>) {
-        if self.board.is_over.load(Ordering::Relaxed) {
+        if self.shared.is_over.load(Ordering::Relaxed) {
             return cx.end();
         }
         cx.set_timer(Some(cx.now().saturating_add(EVERY)));
-        self.look_around(cx);
+        self.discover_peers(cx);
         self.tell_connections(cx);
-        if !self.board.is_quiet.load(Ordering::Relaxed) {
+        if !self.shared.is_quiet.load(Ordering::Relaxed) {
             self.begin(cx);
         }
     }

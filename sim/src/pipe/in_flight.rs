@@ -8,7 +8,7 @@ use septa_core::Instant;
 ///
 /// Most pipes are empty most of the time, and there are thousands of them: an empty one has none of this.
 #[derive(Default)]
-pub(super) struct UnderWay {
+pub(super) struct InFlight {
     bytes: VecDeque<u8>,
     /// Of what parts they are made.
     segments: VecDeque<Segment>,
@@ -20,7 +20,7 @@ struct Segment {
     len: usize,
 }
 
-impl UnderWay {
+impl InFlight {
     pub(super) fn len(&self) -> usize {
         self.bytes.len()
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use septa_driver::{Node, node::Config};
 
-use super::{Shared, lock};
+use super::shared::Shared;
 use crate::Run;
 
 /// Steps between two checks of all nodes, and, for each node, between two checks of each of its peers.
@@ -32,13 +32,6 @@ pub(super) fn watch(run: &Run<'_>, shared: &Arc<Shared>) {
             (used, lent) => Err(format!("{used} bytes used, {lent} lent, with {limits:?}")),
         }
     });
-}
-
-impl Shared {
-    /// The latest life of each node that has been started.
-    pub(super) fn nodes(&self) -> impl Iterator<Item = Node> {
-        self.members.iter().filter_map(|member| lock(member).clone())
-    }
 }
 
 fn within_limits(node: &Node, limits: &Config) -> Result<(), String> {

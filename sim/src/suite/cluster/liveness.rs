@@ -5,11 +5,12 @@ use std::{collections::BTreeSet, sync::atomic::Ordering, time::Duration};
 use septa_core::node::PeerState;
 use septa_driver::node::PeerInfo;
 
-use super::{ALONE_KEYS, Party, lock, other_end};
+use super::{ALONE_KEYS, Cluster};
 use crate::{
     Failed,
     suite::{
         exchange::{self, EXCHANGE},
+        setup::{lock, other_end},
         waiting::within,
     },
 };
@@ -22,38 +23,38 @@ const ALONE_TAKES: Duration = Duration::from_secs(5);
 /// How long the party rests at the end.
 const REST: Duration = Duration::from_secs(60);
 
-impl Party<'_> {
+impl Cluster<'_> {
     /// Checks liveness with [`come_together`](Self::come_together), [`come_to_rest`](Self::come_to_rest) and
     /// [`shut_down`](Self::shut_down).
     pub(in crate::suite) fn settle(&self) -> Result<(), Failed> {
-        self.come_together()?;
-        self.come_to_rest()?;
+        self.reconnect()?;
+        self.quiesce()?;
         self.shut_down()
     }
 
     /// Checks that partners get exactly one connection, and that exchanges over it succeed.
-    pub(in crate::suite) fn come_together(&self) -> Result<(), Failed> {
+    pub(in crate::suite) fn reconnect(&self) -> Result<(), Failed> {
         self.shared.is_healed.store(true, Ordering::Relaxed);
         let bound = self.shared.options.reconnect_bound(self.shared.hides_ends, self.shared.hangs);
-        self.run.comes("one connection to each wanted peer", bound, || self.all_are_settled())?;
+        self.run.eventually("one connection to each wanted peer", bound, || self.all_are_settled())?;
         // Data that was in transit when the last fault ended has arrived.
-        self.exchanges_end_well(bound)?;
+        self.exchanges_succeed(bound)?;
         if self.shared.is_tampered {
             // Changed data that was not yet read is detected when the next ping arrives.
             self.run.simulation.run_for(PINGED)?;
-        } else if self.shared.hides_ends && self.shared.options.is_impatient() {
+        } else if self.shared.hides_ends && self.shared.options.has_short_timeouts() {
             // Answers that a fault delayed may have arrived too late.
-            self.run.simulation.run_for(self.shared.options.found_silent())?;
+            self.run.simulation.run_for(self.shared.options.silence_timeout())?;
         }
-        self.run.comes("one connection to each wanted peer", bound, || self.all_are_settled())?;
-        self.shared.is_well.store(true, Ordering::Relaxed);
-        self.exchanges_end_well(bound)
+        self.run.eventually("one connection to each wanted peer", bound, || self.all_are_settled())?;
+        self.shared.is_stable.store(true, Ordering::Relaxed);
+        self.exchanges_succeed(bound)
     }
 
-    fn exchanges_end_well(&self, bound: Duration) -> Result<(), Failed> {
+    fn exchanges_succeed(&self, bound: Duration) -> Result<(), Failed> {
         let options = &self.shared.options;
         let before = lock(&self.shared.finished).clone();
-        self.run.comes("exchanges end well", bound + options.longest_exchange(options.exchange_bytes), || {
+        self.run.eventually("exchanges end well", bound + options.longest_exchange(options.exchange_bytes), || {
             let finished = lock(&self.shared.finished);
             match self.pairs().find(|pair| finished.get(pair) <= before.get(pair)) {
                 Some((one, other)) => Err(format!("none from node {} to node {} has", one + 1, other + 1)),
@@ -63,16 +64,16 @@ impl Party<'_> {
     }
 
     /// Stops all new activity and checks that current activity ends.
-    pub(in crate::suite) fn come_to_rest(&self) -> Result<(), Failed> {
+    pub(in crate::suite) fn quiesce(&self) -> Result<(), Failed> {
         self.shared.is_quiet.store(true, Ordering::Relaxed);
-        self.run.comes("all exchanges end", Duration::from_secs(60), || {
-            match self.shared.under_way.load(Ordering::Relaxed) {
+        self.run.eventually("all exchanges end", Duration::from_secs(60), || {
+            match self.shared.in_flight.load(Ordering::Relaxed) {
                 0 => Ok(()),
                 count => Err(format!("{count} are under way")),
             }
         })?;
-        self.run.comes("all streams end", Duration::from_secs(60), || self.streams_are_over())?;
-        self.run.comes("no connection is left that nobody wants", Duration::from_secs(60), || {
+        self.run.eventually("all streams end", Duration::from_secs(60), || self.streams_are_over())?;
+        self.run.eventually("no connection is left that nobody wants", Duration::from_secs(60), || {
             self.nothing_else_is_left()
         })?;
         // Long enough for a forgotten timer to fire.
@@ -88,7 +89,7 @@ impl Party<'_> {
     /// Checks that no received data is held and, unless streams continue, that all windows have their initial size.
     pub(super) fn memory_returns(&self, wish: &str, may_be_lent: bool) -> Result<(), Failed> {
         let pool = &self.shared.options.connection.yamux.memory;
-        self.run.comes(wish, Duration::from_secs(1), || match (pool.used(), pool.lent()) {
+        self.run.eventually(wish, Duration::from_secs(1), || match (pool.used(), pool.lent()) {
             (0, lent) if lent == 0 || may_be_lent => Ok(()),
             (used, lent) => Err(format!("{used} bytes are used, {lent} lent")),
         })
@@ -125,7 +126,7 @@ impl Party<'_> {
     }
 
     pub(super) fn pairs(&self) -> impl Iterator<Item = (usize, usize)> {
-        self.shared.options.wishes.iter().copied()
+        self.shared.options.edges.iter().copied()
     }
 
     fn all_are_settled(&self) -> Result<(), String> {
@@ -157,7 +158,7 @@ impl Party<'_> {
     fn nothing_else_is_left(&self) -> Result<(), String> {
         for (place, node) in (0..self.hosts.len()).filter_map(|place| Some((place, self.node(place)?))) {
             let partners: BTreeSet<usize> = self.pairs().filter_map(|pair| other_end(pair, place)).collect();
-            let (stats, wanted) = (node.stats(), partners.len() + self.shared.options.guests);
+            let (stats, wanted) = (node.stats(), partners.len() + self.shared.options.extra_connections);
             if (stats.connections, stats.pending_inbound, stats.dialing) != (wanted, 0, 0) {
                 return Err(format!("node {} has {} connections of {wanted}: {stats:?}", place + 1, stats.connections));
             }

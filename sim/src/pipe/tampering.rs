@@ -1,8 +1,8 @@
 //! What a plan does to the bytes of one direction on their way.
 
 use crate::{
-    draws::Draws,
     plan::{FaultKind, Tamper},
+    rng::LazyRng,
 };
 
 /// Changes that are to come, by how many bytes came before.
@@ -10,7 +10,7 @@ use crate::{
 pub(crate) struct Tampering {
     due: Vec<(u64, Tamper)>,
     /// Bytes that are still to be swallowed.
-    swallows: u64,
+    to_drop: u64,
 }
 
 impl Tampering {
@@ -21,18 +21,24 @@ impl Tampering {
     }
 
     /// Nothing happens to what comes from now on.
-    pub(crate) fn call_off(&mut self) {
+    pub(crate) fn cancel_faults(&mut self) {
         self.due.clear();
-        self.swallows = 0;
+        self.to_drop = 0;
     }
 
     /// Something happens to what is written before this place.
-    pub(crate) fn strikes(&self, end: u64) -> bool {
-        self.swallows > 0 || self.due.first().is_some_and(|(position, _)| *position < end)
+    pub(crate) fn affects(&self, end: u64) -> bool {
+        self.to_drop > 0 || self.due.first().is_some_and(|(position, _)| *position < end)
     }
 
     /// What goes on its way of bytes that are written at this place.
-    pub(crate) fn apply(&mut self, begin: u64, written: &[u8], luck: &mut Draws, fired: impl Fn(FaultKind)) -> Vec<u8> {
+    pub(crate) fn apply(
+        &mut self,
+        begin: u64,
+        written: &[u8],
+        rng: &mut LazyRng,
+        fired: impl Fn(FaultKind),
+    ) -> Vec<u8> {
         let end = begin + written.len() as u64;
         let due = self.due.partition_point(|(position, _)| *position < end);
         let due: Vec<(u64, Tamper)> = self.due.drain(..due).collect();
@@ -44,13 +50,13 @@ impl Tampering {
                 let rest = &written[usize::try_from(offset - begin).unwrap_or(0)..];
                 let has_changed = match how {
                     Tamper::Flip => {
-                        byte ^= 1 << (luck.next_u64() % 8);
+                        byte ^= 1 << (rng.next_u64() % 8);
                         // It counts when the byte goes on its way.
                         flips += 1;
                         false
                     }
                     Tamper::Truncate(len) => {
-                        self.swallows += u64::from(len);
+                        self.to_drop += u64::from(len);
                         len > 0
                     }
                     Tamper::Duplicate(len) => {
@@ -58,7 +64,7 @@ impl Tampering {
                         len > 0
                     }
                     Tamper::Insert(len) => {
-                        sent.extend((0..len).map(|_| luck.next_u64().to_be_bytes()[0]));
+                        sent.extend((0..len).map(|_| rng.next_u64().to_be_bytes()[0]));
                         len > 0
                     }
                 };
@@ -66,8 +72,8 @@ impl Tampering {
                     fired(how.kind());
                 }
             }
-            if self.swallows > 0 {
-                self.swallows -= 1;
+            if self.to_drop > 0 {
+                self.to_drop -= 1;
             } else {
                 sent.push(byte);
                 // Two of the same bit take back each other.

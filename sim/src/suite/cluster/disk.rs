@@ -15,8 +15,7 @@ use septa_driver::{
     storage::{Loaded, Storage, StorageError, Update},
 };
 
-use super::{Shared, lock};
-use crate::storage::without_peers;
+use crate::{Referee, storage::without_peers, suite::setup::lock};
 
 const KEPT: &str = "what was stored is there behind a restart";
 const STORED: &str = "what a node was told long ago is stored";
@@ -24,6 +23,9 @@ const TAKEN_UP: &str = "a node takes up what it has stored";
 
 /// A node stores changes within 5 s. The rest allows for late clocks and for the time between two steps.
 const STORING: Duration = Duration::from_secs(9);
+
+/// The expected content of all disks, by owner.
+pub(super) type Disks = Mutex<BTreeMap<PeerId, Kept>>;
 
 /// The expected content of a node's disk.
 #[derive(Default)]
@@ -86,19 +88,20 @@ impl Kept {
 pub(super) struct Disk {
     disk: Arc<dyn Storage>,
     owner: PeerId,
-    shared: Arc<Shared>,
+    kept: Arc<Disks>,
+    referee: Referee,
     given: Mutex<Option<Loaded>>,
 }
 
 impl Disk {
-    pub(super) fn new(disk: Arc<dyn Storage>, owner: PeerId, shared: &Arc<Shared>) -> Self {
-        Self { disk, owner, shared: shared.clone(), given: Mutex::default() }
+    pub(super) fn new(disk: Arc<dyn Storage>, owner: PeerId, kept: Arc<Disks>, referee: Referee) -> Self {
+        Self { disk, owner, kept, referee, given: Mutex::default() }
     }
 
     /// Checks a node right after its creation. Returns the peers that it must keep connected according to its disk.
     pub(super) fn check(&self, node: &Node) -> Vec<KnownPeer> {
         let given = lock(&self.given).take();
-        let (found, referee) = (node.recollection(), &self.shared.referee);
+        let (found, referee) = (node.recollection(), &self.referee);
         let (snapshot, set_aside) = match given {
             Some(Loaded::Snapshot(snapshot)) => (*snapshot, None),
             Some(Loaded::Corrupt { set_aside, why }) => (Snapshot::default(), Some((set_aside, why))),
@@ -129,7 +132,7 @@ impl Disk {
 impl Storage for Disk {
     fn load(&self) -> Result<Loaded, StorageError> {
         let loaded = self.disk.load()?;
-        let mut all = lock(&self.shared.kept);
+        let mut all = lock(&self.kept);
         let kept = all.entry(self.owner).or_default();
         let is_right = match &loaded {
             Loaded::Nothing => kept.whole.is_none(),
@@ -137,11 +140,11 @@ impl Storage for Disk {
             Loaded::Corrupt { .. } => !kept.torn.is_empty(),
         };
         if !is_right {
-            self.shared.referee.blame(KEPT, format!("{} finds {loaded:?}", self.owner));
+            self.referee.blame(KEPT, format!("{} finds {loaded:?}", self.owner));
         }
         let whole = if let Loaded::Snapshot(found) = &loaded { Some((**found).clone()) } else { None };
         if let Some(missing) = kept.missing(whole.as_ref()) {
-            self.shared.referee.blame(STORED, format!("{} does not find {missing}", self.owner));
+            self.referee.blame(STORED, format!("{} does not find {missing}", self.owner));
         }
         *kept = Kept { whole, ..Kept::default() };
         *lock(&self.given) = Some(loaded.clone());
@@ -150,7 +153,7 @@ impl Storage for Disk {
 
     fn store(&self, snapshot: &Snapshot) -> Result<(), StorageError> {
         let outcome = self.disk.store(snapshot);
-        let mut all = lock(&self.shared.kept);
+        let mut all = lock(&self.kept);
         let kept = all.entry(self.owner).or_default();
         match outcome {
             Ok(()) => (kept.whole, kept.torn) = (Some(snapshot.clone()), Vec::new()),
@@ -161,7 +164,7 @@ impl Storage for Disk {
 
     fn store_changes(&self, changes: &Changes) -> Result<Update, StorageError> {
         let outcome = self.disk.store_changes(changes);
-        let mut all = lock(&self.shared.kept);
+        let mut all = lock(&self.kept);
         let kept = all.entry(self.owner).or_default();
         let after = |changes: &Changes| {
             let mut snapshot = kept.whole.clone().unwrap_or_default();

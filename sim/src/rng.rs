@@ -4,14 +4,14 @@ use septa_core::{Seed, SeedStream};
 
 /// A stream of drawn numbers that is begun at the first one: most of those who might draw never do, there are thousands
 /// of them, and a stream is large.
-pub(crate) struct Draws(State);
+pub(crate) struct LazyRng(State);
 
 enum State {
     Unused(Seed),
     Begun(Box<SeedStream>),
 }
 
-impl Draws {
+impl LazyRng {
     pub(crate) fn new(seed: Seed) -> Self {
         Self(State::Unused(seed))
     }
@@ -34,10 +34,10 @@ mod tests {
 
     #[test]
     fn what_is_drawn_late_is_what_would_have_been_drawn_at_once() {
-        let mut draws = Draws::new(Seed::from_bytes([7; 32]));
+        let mut rng = LazyRng::new(Seed::from_bytes([7; 32]));
         let mut stream = Seed::from_bytes([7; 32]).public_stream();
         for _ in 0..3 {
-            assert_eq!(draws.next_u64(), stream.next_u64());
+            assert_eq!(rng.next_u64(), stream.next_u64());
         }
     }
 }

@@ -8,8 +8,10 @@ use septa_core::{
 };
 use septa_driver::node::{Backoff, Config, InboundStream};
 
-use super::{Member, member::MAX_EXCHANGES};
+use super::member::Member;
 
+/// Maximum number of concurrent exchanges that one node starts.
+pub(super) const MAX_EXCHANGES: u64 = 4;
 /// Every link carries so many bytes a second.
 const LEAST_BANDWIDTH: u64 = 100_000;
 /// What a receiver takes at once on the average at least, if it is the receiver that is slow.
@@ -23,7 +25,7 @@ const UNHINDERED: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub(in crate::suite) struct Options {
     /// Who wants a connection to whom, by place: kept up as long as both live.
-    pub(in crate::suite) wishes: Vec<(usize, usize)>,
+    pub(in crate::suite) edges: Vec<(usize, usize)>,
     pub(in crate::suite) config: Config,
     pub(in crate::suite) connection: connection::Config,
     /// An exchange begins so often on each node, with a peer that it wants.
@@ -33,7 +35,7 @@ pub(in crate::suite) struct Options {
     /// How long a receiver pauses behind each piece.
     pub(in crate::suite) pause: Duration,
     /// What each life of a node does besides.
-    pub(in crate::suite) pastime: Pastime,
+    pub(in crate::suite) on_start: OnStart,
     /// Sees each stream for exchanges that comes in.
     pub(in crate::suite) on_stream: OnStream,
     /// Sees what each node says.
@@ -41,11 +43,11 @@ pub(in crate::suite) struct Options {
     /// Streams to one peer that stay open when all is quiet.
     pub(in crate::suite) lasting_streams: usize,
     /// Connections that each node keeps besides.
-    pub(in crate::suite) guests: usize,
+    pub(in crate::suite) extra_connections: usize,
 }
 
 /// Begins what one life of a node does.
-pub(in crate::suite) type Pastime = Arc<dyn Fn(Member) + Send + Sync>;
+pub(in crate::suite) type OnStart = Arc<dyn Fn(Member) + Send + Sync>;
 
 pub(in crate::suite) type OnEvent = Arc<dyn Fn(&Member, &Event) + Send + Sync>;
 
@@ -53,40 +55,40 @@ pub(in crate::suite) type OnStream = Arc<dyn Fn(&Member, &InboundStream) + Send 
 
 impl Options {
     /// Exchanges of up to 50 kB, two a second, and efforts at least every 4 s.
-    pub(in crate::suite) fn new(wishes: Vec<(usize, usize)>) -> Self {
+    pub(in crate::suite) fn new(edges: Vec<(usize, usize)>) -> Self {
         let backoff = Backoff { max: Duration::from_secs(4), ..Backoff::default() };
         Self {
-            wishes,
+            edges,
             config: Config { backoff, ..Config::default() },
             connection: connection::Config::default(),
             exchange_every: Duration::from_millis(500),
             exchange_bytes: 50_000,
             pause: Duration::ZERO,
-            pastime: Arc::new(|_| {}),
+            on_start: Arc::new(|_| {}),
             on_stream: Arc::new(|_, _| {}),
             on_event: Arc::new(|_, _| {}),
             lasting_streams: 0,
-            guests: 0,
+            extra_connections: 0,
         }
     }
 
     /// How long an exchange may take when all is well and others go on beside it.
     pub(super) fn longest_exchange(&self, length: u64) -> Duration {
-        let under_way = Duration::from_secs(8);
+        let in_flight = Duration::from_secs(8);
         let pieces = u32::try_from(length / PIECE + SMALL_PIECES).unwrap_or(u32::MAX);
-        under_way
+        in_flight
             + self.pause.saturating_mul(pieces)
             + Duration::from_secs(2 * MAX_EXCHANGES * length / LEAST_BANDWIDTH)
     }
 
     /// How long it takes until a silent peer is given up.
-    pub(super) fn found_silent(&self) -> Duration {
+    pub(super) fn silence_timeout(&self) -> Duration {
         let keep_alive = self.connection.yamux.keep_alive.unwrap_or_default();
         keep_alive.interval + keep_alive.timeout
     }
 
     /// Silent peers are given up sooner than usual: within the time for which faults may strike.
-    pub(super) fn is_impatient(&self) -> bool {
+    pub(super) fn has_short_timeouts(&self) -> bool {
         self.connection.yamux.keep_alive != connection::Config::default().yamux.keep_alive
     }
 
@@ -100,7 +102,7 @@ impl Options {
             false => UNHINDERED,
         };
         let silent = match hides_ends {
-            true if self.is_impatient() => self.found_silent().max(self.connection.write_stall_timeout),
+            true if self.has_short_timeouts() => self.silence_timeout().max(self.connection.write_stall_timeout),
             true => self.connection.write_stall_timeout,
             false => Duration::ZERO,
         };

@@ -1,0 +1,107 @@
+//! Nodes that keep connections to each other and exchange bytes, whatever happens to them.
+
+mod disk;
+mod limits;
+mod liveness;
+mod member;
+mod options;
+mod program;
+mod shared;
+mod shutdown;
+
+use std::{
+    num::NonZeroU32,
+    sync::{Arc, Mutex, atomic::AtomicBool},
+};
+
+use septa_core::PeerId;
+use septa_driver::Node;
+
+use self::shared::Shared;
+pub(super) use self::{member::Member, options::Options};
+use super::setup::lock;
+use crate::{
+    Run,
+    plan::{DialFault, Fault},
+};
+
+/// Where the keys begin of exchanges with nothing beside them, and of what is written before a shutdown. Those that are
+/// drawn are less.
+const ALONE_KEYS: u64 = 1 << 62;
+const LAST_KEYS: u64 = 1 << 63;
+
+/// All of them.
+pub(super) struct Cluster<'r> {
+    run: &'r Run<'r>,
+    shared: Arc<Shared>,
+    hosts: Vec<NonZeroU32>,
+}
+
+impl<'r> Cluster<'r> {
+    pub(super) fn start(run: &'r Run<'r>, options: Options) -> Self {
+        let members = (0..run.nodes).map(|_| Mutex::default()).collect();
+        let referee = run.simulation.referee();
+        let has = |is_meant: &dyn Fn(&Fault) -> bool| run.plan.faults.iter().any(|timed| is_meant(&timed.fault));
+        let shared = Arc::new(Shared {
+            options,
+            members,
+            faults: run.plan.faults.iter().map(|timed| timed.fault).collect(),
+            is_punctual: !has(&delays),
+            is_tampered: has(&tampers),
+            hides_ends: has(&|fault| delays(fault) || tampers(fault) || matches!(fault, Fault::Fin { .. })),
+            hangs: has(&|fault| delays(fault) || tampers(fault) || hides(fault)),
+            is_healed: AtomicBool::new(false),
+            is_stable: AtomicBool::new(false),
+            is_quiet: AtomicBool::new(false),
+            in_flight: Arc::default(),
+            finished: Mutex::default(),
+            arrived: Mutex::default(),
+            kept: Arc::default(),
+            known: Mutex::default(),
+            coverage: run.coverage.clone(),
+            referee,
+        });
+        let hosts = (0..run.nodes).map(|place| {
+            let shared = shared.clone();
+            run.simulation
+                .boot(&format!("node {}", place + 1), move |boot| program::run(shared.clone(), place as usize, boot))
+        });
+        limits::watch(run, &shared);
+        Self { run, shared: shared.clone(), hosts: hosts.collect() }
+    }
+
+    /// The latest life of each node that has had one.
+    pub(super) fn nodes(&self) -> impl Iterator<Item = Node> {
+        self.shared.nodes()
+    }
+
+    /// One who lives elsewhere keeps the rules, too.
+    pub(super) fn trust(&self, peer: PeerId) {
+        lock(&self.shared.known).insert(peer);
+    }
+
+    pub(super) fn node(&self, place: usize) -> Option<Node> {
+        lock(&self.shared.members[place]).clone()
+    }
+}
+
+/// Something is held up, or a clock does not go as it should.
+fn delays(fault: &Fault) -> bool {
+    matches!(
+        fault,
+        Fault::Stall { .. }
+            | Fault::Partition { .. }
+            | Fault::ClockPause { .. }
+            | Fault::ClockDrift { .. }
+            | Fault::LateTimers { .. }
+    )
+}
+
+/// Dials get no answer.
+fn hides(fault: &Fault) -> bool {
+    matches!(fault, Fault::Dial { how: DialFault::Hanging | DialFault::Nat, .. })
+}
+
+fn tampers(fault: &Fault) -> bool {
+    matches!(fault, Fault::Tamper { .. })
+}
