@@ -1,4 +1,4 @@
-//! How fast the simulator is, on one core.
+//! Measures the speed of the simulator on one core.
 //!
 //! ```text
 //! cargo run --release -p septa-sim --example speed            # everything, a few minutes

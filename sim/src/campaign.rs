@@ -1,4 +1,4 @@
-//! Many seeds of a scenario, several at once.
+//! Runs many seeds of scenarios in parallel.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,43 +18,45 @@ use crate::{
     scenario::{Outcome, Scenario, plan_of, play},
 };
 
-/// With fewer runs it may be chance that a fault found nothing to change.
+/// Number of runs from which a fault without effect or a missed situation counts as a failure.
+///
+/// With fewer runs, either may be chance.
 pub const RUNS_THAT_PROVE: u64 = 20;
 
-/// What is played.
+/// A range of seeds, and how to run them.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Campaign {
-    /// The seeds.
+    /// The seeds to run, over all shards.
     pub seeds: Range<u64>,
-    /// Which part of them, counted from 0, and of how many: every so many-th seed. Stands for several machines.
+    /// `(i, n)` runs every `n`-th seed, from the one at index `i`. Splits a campaign among machines. Default: `(0, 1)`.
     pub shard: (u64, u64),
-    /// How many hosts, if not as many as usual.
+    /// The number of hosts, instead of the scenario's own. Default: none.
     pub nodes: Option<u32>,
-    /// How many runs at once: each has a thread of its own, and no thread inside.
+    /// The number of simultaneous runs, each on a single thread. Default: one per core.
     pub threads: NonZeroUsize,
-    /// Plays on behind the first seed that fails.
+    /// Continues after a seed has failed. Default: false.
     pub keep_going: bool,
 }
 
-/// What became of all seeds together.
+/// The totals of a campaign.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Summary {
-    /// How many were played.
+    /// The number of runs.
     pub runs: u64,
-    /// How much happened in them.
+    /// The sum of their counters.
     pub stats: Stats,
-    /// Virtual time that passed in them.
+    /// The sum of their durations, in virtual time.
     pub took: Duration,
-    /// In how many runs a kind of fault was declared, and how often it changed something.
+    /// For each kind of fault: the number of plans that contained it, and how often it had an effect.
     pub faults: BTreeMap<FaultKind, (u64, u64)>,
-    /// How often the runs have met what their scenario [says](Scenario::sights).
+    /// The counts that [`coverage`](Self::coverage) returns.
     pub sights: BTreeMap<&'static str, u64>,
     /// Seeds that failed, in order.
     pub failed: BTreeSet<u64>,
 }
 
 impl Summary {
-    /// Adds what became of one seed.
+    /// Adds the outcome of one run.
     pub fn add(&mut self, outcome: &Outcome) {
         self.runs += 1;
         self.stats += outcome.stats;
@@ -78,8 +80,9 @@ impl Summary {
         &self.sights
     }
 
-    /// The kinds of faults that were declared and never changed anything: a test of nothing. With fewer than
-    /// [`RUNS_THAT_PROVE`] runs nothing is said.
+    /// Returns the kinds of faults that were planned but never had an effect, and so tested nothing.
+    ///
+    /// Empty with fewer than [`RUNS_THAT_PROVE`] runs.
     pub fn never_fired(&self) -> Vec<FaultKind> {
         if self.runs < RUNS_THAT_PROVE {
             return Vec::new();
@@ -87,7 +90,9 @@ impl Summary {
         self.faults.iter().filter(|(_, (_, fired))| *fired == 0).map(|(kind, _)| *kind).collect()
     }
 
-    /// What no run has met, though their scenario is about it. With fewer than [`RUNS_THAT_PROVE`] runs nothing is said.
+    /// Returns the [expected situations](Scenario::coverage) that never occurred.
+    ///
+    /// Empty with fewer than [`RUNS_THAT_PROVE`] runs.
     pub fn never_seen(&self) -> Vec<&'static str> {
         if self.runs < RUNS_THAT_PROVE {
             return Vec::new();
@@ -117,19 +122,19 @@ impl Findings {
 }
 
 impl Campaign {
-    /// As many runs at once as there are cores.
+    /// Creates a campaign with one thread per core.
     pub fn new(seeds: Range<u64>) -> Self {
         let threads = thread::available_parallelism().unwrap_or(NonZeroUsize::MIN);
         Self { seeds, shard: (0, 1), nodes: None, threads, keep_going: false }
     }
 
-    /// How many seeds there are to play.
+    /// Returns the number of seeds in this shard.
     pub fn len(&self) -> u64 {
         let (index, of) = self.shard;
         (self.seeds.end.saturating_sub(self.seeds.start).saturating_sub(index)).div_ceil(of.max(1))
     }
 
-    /// Whether there is none.
+    /// Returns true if this shard has no seeds.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

@@ -26,7 +26,7 @@ pub const PLAN_VARIABLE: &str = "SEPTA_PLAN";
 /// not deterministic, and what usually causes that.
 ///
 /// Panics if, in [`RUNS_THAT_PROVE`](crate::RUNS_THAT_PROVE) runs or more, a declared kind of fault never changed
-/// anything, or an [expected situation](Scenario::sights) never occurred.
+/// anything, or an [expected situation](Scenario::coverage) never occurred.
 ///
 /// Panics if there is nothing to run: no seeds, or a plan of another scenario.
 pub fn check(seeds: Range<u64>, scenario: &dyn Scenario) {
@@ -38,7 +38,7 @@ fn check_with(seeds: Range<u64>, scenario: &dyn Scenario, plan: Option<&str>, se
     match (plan, seed) {
         (Some(file), _) => accept(scenario, play(scenario, &read(file, scenario)), &format!("{PLAN_VARIABLE}={file}")),
         (None, Some(seed)) => {
-            let number = seed.parse().unwrap_or_else(|_| panic!("{SEED_VARIABLE} must be a number, and is '{seed}'"));
+            let number = seed.parse().unwrap_or_else(|_| panic!("{SEED_VARIABLE} must be a number, not '{seed}'"));
             accept_seed(scenario, play(scenario, &plan_of(scenario, number, None)));
         }
         (None, None) => check_all(seeds, scenario),
@@ -52,7 +52,7 @@ fn read(file: &str, scenario: &dyn Scenario) -> Plan {
     let name = scenario.name();
     assert!(
         plan.scenario.as_deref().is_none_or(|of| of == name),
-        "{file} is a plan of another scenario than {name}: {}",
+        "{file} is a plan of the scenario {}, not of {name}",
         plan.scenario.as_deref().unwrap_or_default()
     );
     plan
@@ -67,12 +67,12 @@ fn check_all(seeds: Range<u64>, scenario: &dyn Scenario) {
     let idle = summary.never_fired();
     assert!(
         idle.is_empty(),
-        "{}: faults were declared that never changed anything: {}",
+        "{}: these faults never changed anything: {}",
         scenario.name(),
         idle.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
     );
     let unseen = summary.never_seen();
-    assert!(unseen.is_empty(), "{}: no run has met this: {}", scenario.name(), unseen.join(", "));
+    assert!(unseen.is_empty(), "{}: never occurred: {}", scenario.name(), unseen.join(", "));
 }
 
 fn accept_seed(scenario: &dyn Scenario, outcome: Outcome) {
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
     use crate::{Failed, Menu, Run};
 
-    /// Fails with the last seed there is.
+    /// Fails with the highest seed.
     struct Last;
 
     impl Scenario for Last {
@@ -125,7 +125,7 @@ mod tests {
         }
     }
 
-    /// What a check says, if it fails.
+    /// Returns the panic message of a check, if it fails.
     fn failure(seeds: Range<u64>, plan: Option<&str>, seed: Option<&str>) -> Option<String> {
         let checked = catch_unwind(AssertUnwindSafe(|| check_with(seeds, &Last, plan, seed)));
         checked.err().map(|panic| crate::executor::message(&*panic))
@@ -143,7 +143,7 @@ mod tests {
         assert!(message.contains("another seed: it is the last"), "{message}");
         assert!(message.contains("\n  SEPTA_SEED=18446744073709551615 cargo test"), "{message}");
         assert_eq!(failure(0..1, None, Some("7")), None);
-        assert_eq!(failure(0..1, None, Some("x")).unwrap(), "SEPTA_SEED must be a number, and is 'x'");
+        assert_eq!(failure(0..1, None, Some("x")).unwrap(), "SEPTA_SEED must be a number, not 'x'");
     }
 
     #[test]
@@ -159,6 +159,6 @@ mod tests {
         assert!(message.contains(&format!("replay it with\n  SEPTA_PLAN={good} cargo test")), "{message}");
         let bad = file("bad", "scenario first\nseed 1\n");
         let message = failure(0..1, Some(&bad), None).unwrap();
-        assert_eq!(message, format!("{bad} is a plan of another scenario than last: first"));
+        assert_eq!(message, format!("{bad} is a plan of the scenario first, not of last"));
     }
 }

@@ -19,10 +19,10 @@ use crate::{
 };
 
 const MILLION: u128 = 1_000_000;
-/// When the simulation begins, by the calendar: 2020. So there is room to be set back.
+/// The wall time at which a simulation starts: 2020, so that clocks can be set back.
 const CALENDAR: Duration = Duration::from_secs(1_577_836_800);
 
-/// What a host takes for the time. It goes with true time until a fault touches it.
+/// The local time of a host. It equals true time until a fault changes it.
 pub(crate) struct Clock {
     schedule: Arc<Schedule>,
     sink: Arc<Sink>,
@@ -32,33 +32,33 @@ pub(crate) struct Clock {
 
 struct State {
     rng: LazyRng,
-    /// At this true time the clock showed that, and it has gone at one rate since.
+    /// The true time and the local time of the last change of rate.
     since: (Instant, Instant),
     rate: Rate,
-    /// How many faults let it stand still.
+    /// The number of active pauses.
     pauses: u32,
-    /// In true time: when the first of them began.
+    /// The true time at which the clock stopped.
     paused_at: Instant,
-    /// Parts per million, of all faults that let it drift together.
+    /// The sum of all active drifts, in parts per million.
     ppm: i64,
-    /// How far ahead the calendar is, in seconds.
+    /// The offset of the wall clock, in seconds.
     calendar: i64,
-    /// By how much alarms are late at most, once for each fault.
+    /// The maximum delay of alarms, for each active fault.
     lateness: Vec<Duration>,
-    /// None if a fault has never touched it.
+    /// `None` until the first fault.
     unseen: Option<Box<Unseen>>,
 }
 
-/// Faults that nobody has seen the doing of yet.
+/// Faults whose effect no task has observed yet.
 #[derive(Default)]
 struct Unseen {
-    /// In true time: when each pause began that lasts, behind the number of its fault.
+    /// The fault ID and the true start time of each active pause.
     pauses: Vec<(u64, Instant)>,
-    /// How many calendar jumps there were, and by how many seconds together.
+    /// The number of calendar jumps, and their sum in seconds.
     jumps: (u64, i64),
-    /// In true time: when each drift began, behind the number of its fault.
+    /// The fault ID and the true start time of each drift.
     drifts: Vec<(u64, Instant)>,
-    /// Drifts have made the clock gain or lose something at an earlier rate than that of now.
+    /// The clock gained or lost time before the last change of rate.
     has_drifted: bool,
 }
 
@@ -66,7 +66,7 @@ struct Unseen {
 enum Rate {
     True,
     Paused,
-    /// So many millionths of true time. Small, as each host has a clock.
+    /// The speed in millionths of true time. Only 64 bits, because each host has a clock.
     Millionths(u64),
 }
 
@@ -90,14 +90,14 @@ impl Clock {
         &self.schedule
     }
 
-    /// A timer has fired. Those by which the simulator itself waits are no part of what a run does.
+    /// Counts an expired timer, unless it is one of the simulator's own.
     pub(crate) fn count_timer(&self) {
         if self.host != NO_HOST {
             self.sink.emit(Event::TimerExpired);
         }
     }
 
-    /// For whoever runs on the host: what it shows wrongly counts.
+    /// Returns the local time, and counts the faults that made it wrong.
     pub(crate) fn now(&self) -> Instant {
         let now = self.schedule.now();
         let (shown, seen) = self.lock(|state| (state.shown_at(now), state.see(now)));
@@ -105,14 +105,14 @@ impl Clock {
         shown
     }
 
-    /// The time since 1970 by the calendar of the host.
+    /// Returns the time since 1970 on the host's wall clock.
     pub(crate) fn unix_time(&self) -> Duration {
         let ran = self.now().saturating_duration_since(Instant::EPOCH).saturating_add(CALENDAR);
         let (ahead, jumps) = self.lock(|state| {
             let jumps = state.unseen.as_mut().map(|unseen| std::mem::take(&mut unseen.jumps));
             (state.calendar, jumps.unwrap_or_default())
         });
-        // Those that take back each other before somebody looks change nothing.
+        // Jumps that cancel out between two readings have no effect.
         if jumps.1 != 0 {
             (0..jumps.0).for_each(|_| self.sink.fired(FaultKind::CalendarJump, self.host));
         }
@@ -125,7 +125,7 @@ impl Clock {
         (0..seen.drifts).for_each(|_| self.sink.fired(FaultKind::ClockDrift, self.host));
     }
 
-    /// Stands still until each fault that wants it so is [over](Self::resume).
+    /// Stops the clock until [`resume`](Self::resume) was called for every pause.
     pub(crate) fn pause(&self, fault: u64) {
         self.set(|state, now| {
             if state.pauses == 0 {
@@ -136,11 +136,11 @@ impl Clock {
         });
     }
 
-    /// Jumps ahead by the time for which it stood still, once nothing stops it any more.
+    /// Ends a pause. After the last one, the clock jumps ahead by the time that it missed.
     pub(crate) fn resume(&self, fault: u64) {
         self.set(|state, now| {
             state.pauses = state.pauses.saturating_sub(1);
-            // One that is over at once stops nothing.
+            // A pause of zero length has no effect.
             state.unseen().pauses.retain(|pause| *pause != (fault, now));
             if state.pauses == 0 {
                 let missed = now.saturating_duration_since(state.paused_at);
@@ -149,7 +149,7 @@ impl Clock {
         });
     }
 
-    /// Runs faster, or slower, by so many parts per million.
+    /// Changes the speed by `ppm` parts per million.
     pub(crate) fn drift(&self, fault: u64, ppm: i32) {
         self.set(|state, now| {
             state.ppm = state.ppm.saturating_add(ppm.into());
@@ -159,7 +159,7 @@ impl Clock {
         });
     }
 
-    /// What [`drift`](Self::drift) has done is over. What the clock has gained or lost stays so.
+    /// Ends a [`drift`](Self::drift). The clock keeps the time that it gained or lost.
     pub(crate) fn stop_drift(&self, fault: u64, ppm: i32) {
         self.set(|state, now| {
             state.ppm = state.ppm.saturating_sub(ppm.into());
@@ -167,7 +167,7 @@ impl Clock {
         });
     }
 
-    /// Moves the calendar. By nothing at all is no jump.
+    /// Moves the wall clock. Zero seconds do not count as a jump.
     pub(crate) fn jump(&self, seconds: i64) {
         if seconds == 0 {
             return;
@@ -179,12 +179,12 @@ impl Clock {
         });
     }
 
-    /// Alarms that are set from now on go off late, by a time drawn up to this.
+    /// Delays each new alarm by a random time of at most `by`.
     pub(crate) fn start_lateness(&self, by: Duration) {
         self.lock(|state| state.lateness.push(by));
     }
 
-    /// What [`be_late`](Self::be_late) has done is over. When all of it is, no alarm is late any more that was set before.
+    /// Ends a [`start_lateness`](Self::start_lateness). After the last one, pending alarms lose their delay too.
     pub(crate) fn stop_lateness(&self, by: Duration) {
         let (since, rate, is_over) = self.lock(|state| {
             if let Some(place) = state.lateness.iter().position(|other| *other == by) {
@@ -214,7 +214,7 @@ impl Clock {
             true_time(since, rate, deadline)
         });
         if was_paused {
-            // Nobody who looks from now on sees that it ever stood still: but some have waited for it.
+            // Later readings cannot show the pause, so it only counts if it delayed an alarm.
             let unseen = self.lock(|state| std::mem::take(&mut state.unseen().pauses));
             let pauses = if is_overdue.get() { unseen.len() } else { 0 };
             self.count(Seen { pauses, drifts: 0 });
@@ -235,7 +235,7 @@ impl Clock {
     }
 }
 
-/// How many faults of each kind somebody has seen the doing of.
+/// The number of faults of each kind whose effect was observed.
 #[derive(Default)]
 struct Seen {
     pauses: usize,
@@ -243,7 +243,7 @@ struct Seen {
 }
 
 impl State {
-    /// Somebody looks at the clock.
+    /// Takes the faults that a reading at `now` observes.
     fn see(&mut self, now: Instant) -> Seen {
         let mut seen = Seen::default();
         let is_drifting = self.is_drifting(now);
@@ -266,7 +266,7 @@ impl State {
         self.unseen.get_or_insert_default()
     }
 
-    /// It has gained or lost something since its rate is this one.
+    /// Whether the clock has gained or lost time at its current rate.
     fn is_drifting(&self, now: Instant) -> bool {
         let passed = now.saturating_duration_since(self.since.0);
         matches!(self.rate, Rate::Millionths(_)) && self.shown_at(now) != self.since.1.saturating_add(passed)
@@ -275,13 +275,13 @@ impl State {
     fn rate(&self) -> Rate {
         match (self.pauses, self.ppm) {
             (0, 0) => Rate::True,
-            // A clock that runs backwards, or a thousand times too slow, is not one that drifts.
+            // Drift never reverses a clock, and slows it by a factor of 1,000 at most.
             (0, ppm) => Rate::Millionths(u64::try_from(ppm.saturating_add(1_000_000)).unwrap_or(0).max(1_000)),
             _ => Rate::Paused,
         }
     }
 
-    /// What the clock shows at a true time that is not before the last change.
+    /// Returns the local time at a true time, which must not precede the last change of rate.
     fn shown_at(&self, now: Instant) -> Instant {
         let passed = now.saturating_duration_since(self.since.0);
         match self.rate {

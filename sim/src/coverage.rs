@@ -1,12 +1,13 @@
-//! What was met on the way.
+//! Counts the situations that a run reaches.
 
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
 };
 
-/// How often the tasks of a run have met what its scenario is about: that it came to that, and how often. Clones are the
-/// same. Nothing in a run sees what is noted here, and so the hash of its trace does not depend on it.
+/// Counts how often a run meets the situations that its scenario is meant to test.
+///
+/// Clones share their counts. The counts are not part of the trace hash.
 #[derive(Clone, Default, Debug)]
 pub struct Coverage(Arc<Mutex<BTreeMap<&'static str, u64>>>);
 
@@ -15,17 +16,17 @@ pub struct Coverage(Arc<Mutex<BTreeMap<&'static str, u64>>>);
 pub type Sights = Coverage;
 
 impl Coverage {
-    /// None of these was met yet.
+    /// Creates a count of zero for each expected situation.
     pub(crate) fn of(declared: &[&'static str]) -> Self {
         Self(Arc::new(Mutex::new(declared.iter().map(|situation| (*situation, 0)).collect())))
     }
 
-    /// One was met.
+    /// Counts one occurrence of a situation.
     pub fn note(&self, situation: &'static str) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(situation).or_default() += 1;
     }
 
-    /// How often each was met until now. Those that are declared are there in any case.
+    /// Returns the current counts, including those of expected situations that have not occurred.
     pub fn counts(&self) -> BTreeMap<&'static str, u64> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use septa_core::crypto::{Provider, RustCrypto};
 
-/// Whether ciphers are real.
+/// The choice between real and fast ciphers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Crypto {
-    /// Fast ones that protect nothing.
+    /// The insecure ciphers of [`FastCrypto`](crate::FastCrypto).
     Fast,
-    /// Those of the core, in pure Rust.
+    /// The pure Rust ciphers of `septa-core`.
     Real,
 }
 
 impl Crypto {
-    /// The cryptography that is meant.
+    /// Returns the provider of these ciphers.
     pub fn provider(self) -> Arc<dyn Provider> {
         match self {
             Self::Fast => Arc::new(crate::FastCrypto),

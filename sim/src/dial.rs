@@ -1,11 +1,11 @@
-//! How a connection comes to be.
+//! Simulates the TCP handshake.
 //!
-//! | step | then | what may come of it |
+//! | step | when | possible results |
 //! |---|---|---|
-//! | the dial goes there | after the latency, when nothing holds up that direction | nobody listens, too many wait, a [`DialFault`] |
-//! | the answer comes back | after the latency, when nothing holds up either direction | the connection is there, at both ends, or an error |
+//! | the request arrives | after the latency, once that direction is not stalled | no listener, a full backlog, a [`DialFault`] |
+//! | the answer arrives | after the latency, once neither direction is stalled | a connection at both ends, or an error |
 //!
-//! Whoever drops the future in between leaves nothing behind.
+//! Dropping the future cancels the dial and frees its state.
 
 use std::{
     io,
@@ -52,7 +52,7 @@ async fn go(network: &Arc<Network>, host: HostId, remote: SocketAddr) -> io::Res
     }
 }
 
-/// A dial on its way there, or back. Nothing is in the way of a host to itself.
+/// The request or the answer of a dial, in transit. Dials of a host to itself are never delayed.
 struct Transit<'n> {
     network: &'n Arc<Network>,
     dialer: HostId,
@@ -69,7 +69,7 @@ impl<'n> Transit<'n> {
         Self { network, dialer, to, is_back, arrives, alarm: None, held: Held::default() }
     }
 
-    /// The directions that must be free: on the way back both, as the connection is used at once.
+    /// The directions that must not be stalled. An answer needs both, because the connection is used immediately.
     fn ways(&self) -> [(HostId, HostId); 2] {
         let (there, back) = ((self.dialer, self.to), (self.to, self.dialer));
         [there, if self.is_back { back } else { there }]

@@ -1,4 +1,4 @@
-//! Tasks.
+//! Owns and polls the tasks of a simulation.
 
 use std::{
     collections::BTreeMap,
@@ -34,7 +34,7 @@ struct Tasks {
 struct Task {
     host: HostId,
     name: Box<str>,
-    /// Wakes it, and knows whether somebody has.
+    /// Wakes the task, and tracks whether it is scheduled.
     is_due: Arc<TaskWaker>,
     waker: Waker,
     /// `None` while it runs.
@@ -47,10 +47,10 @@ impl Executor {
         Self { schedule, main, tasks: Mutex::default() }
     }
 
-    /// Host 0 is nobody's: a crash does not end the task.
+    /// Spawns a task that ends if its host crashes.
     pub(crate) fn spawn(&self, host: HostId, name: String, future: BoxFuture<'static, ()>) {
         let is_due = self.lock(|tasks| {
-            tasks.last_id = tasks.last_id.checked_add(1).expect("fewer than four thousand million tasks");
+            tasks.last_id = tasks.last_id.checked_add(1).expect("fewer than 2^32 tasks");
             let is_due = TaskWaker::new(tasks.last_id, &self.schedule);
             let (name, waker, future) = (name.into(), is_due.clone().into(), Some(future));
             let task = Task { host, name, is_due: is_due.clone(), waker, future };
@@ -60,12 +60,12 @@ impl Executor {
         is_due.wake_by_ref();
     }
 
-    /// Wakes the main task.
+    /// Returns the waker of the main task.
     pub(crate) fn main_waker(&self) -> Waker {
         self.main.clone().into()
     }
 
-    /// The main task is about to run.
+    /// Marks the main task as no longer scheduled, right before it is polled.
     pub(crate) fn begin_main(&self) {
         self.main.is_scheduled.store(false, Ordering::Relaxed);
     }
@@ -89,7 +89,8 @@ impl Executor {
             }),
             Ok(Poll::Ready(())) => {
                 let task = self.lock(|tasks| tasks.live.remove(&id));
-                let name = || task.map_or_else(String::new, |task| format!("{}, when it had ended", task.name));
+                let name =
+                    || task.map_or_else(String::new, |task| format!("{}, when dropped after completion", task.name));
                 self.contain(name, Box::new(move || drop(future)));
             }
             Err(payload) => {
@@ -100,13 +101,13 @@ impl Executor {
                     task
                 });
                 drop(task);
-                // What a panicked future holds must still be dropped, and may panic again.
+                // Dropping a future that panicked may panic again.
                 let _ = catch_unwind(AssertUnwindSafe(|| drop(future)));
             }
         }
     }
 
-    /// Does `work` at once. If it panics, that is kept for [`take_panics`](Self::take_panics) under this name.
+    /// Runs `work` now. A panic is kept under `name` for [`take_panics`](Self::take_panics).
     pub(crate) fn contain(&self, name: impl FnOnce() -> String, work: Box<dyn FnOnce() + Send>) {
         if let Err(payload) = catch_unwind(AssertUnwindSafe(work)) {
             let panic = (name(), message(&*payload));
@@ -126,10 +127,10 @@ impl Executor {
 
     fn end(&self, task: Task) {
         let name = task.name.clone();
-        self.contain(|| format!("{name}, when it was ended"), Box::new(move || drop(task)));
+        self.contain(|| format!("{name}, when dropped"), Box::new(move || drop(task)));
     }
 
-    /// Wakes every task of a host that nobody has woken. Returns how many there were.
+    /// Wakes the tasks of a host that are not scheduled, and returns their number.
     pub(crate) fn wake_host(&self, host: HostId) -> u64 {
         let idle = |task: &&Task| task.host == host && !task.is_due.is_scheduled.load(Ordering::Relaxed);
         let wakers: Vec<Waker> =
@@ -138,10 +139,10 @@ impl Executor {
         wakers.len() as u64
     }
 
-    /// Whose a task is, and what it is called.
+    /// Returns the host and the name of a task.
     pub(crate) fn describe(&self, id: TaskId) -> Option<(HostId, String)> {
         match id {
-            MAIN => Some((NO_HOST, "what the scenario waits for".to_owned())),
+            MAIN => Some((NO_HOST, "the main task".to_owned())),
             _ => self.lock(|tasks| tasks.live.get(&id).map(|task| (task.host, task.name.to_string()))),
         }
     }
@@ -163,7 +164,7 @@ impl Executor {
         self.lock(|tasks| std::mem::take(&mut tasks.panics))
     }
 
-    /// Drops every task. Tasks hold the runtime and the runtime holds the tasks, so somebody must. Panics are kept.
+    /// Drops every task, which breaks the reference cycle between tasks and runtimes. Panics are kept.
     pub(crate) fn clear(&self) {
         loop {
             let live = self.lock(|tasks| std::mem::take(&mut tasks.live));
@@ -185,7 +186,7 @@ impl fmt::Debug for Executor {
     }
 }
 
-/// What a panic said.
+/// Returns the message of a panic.
 pub(crate) fn message(payload: &(dyn std::any::Any + Send)) -> String {
     let text = payload.downcast_ref::<&str>().copied().or_else(|| payload.downcast_ref::<String>().map(String::as_str));
     text.unwrap_or("a panic without a message").to_owned()
@@ -193,7 +194,7 @@ pub(crate) fn message(payload: &(dyn std::any::Any + Send)) -> String {
 
 struct TaskWaker {
     id: TaskId,
-    /// It is in the schedule, once.
+    /// Prevents a second entry in the schedule.
     is_scheduled: AtomicBool,
     schedule: Arc<Schedule>,
 }

@@ -63,7 +63,7 @@ impl Failure {
         }
     }
 
-    /// The reason of the failure.
+    /// Returns the message of the failure.
     pub fn why(&self) -> String {
         self.smallest.result.as_ref().err().map_or_else(String::new, ToString::to_string)
     }
@@ -146,17 +146,17 @@ impl fmt::Display for Failure {
         let scenario = plan.scenario.as_deref().unwrap_or("a scenario");
         writeln!(f, "{scenario} fails with seed {}: {}", plan.seed, self.why())?;
         let took = Duration::from_millis(u64::try_from(took.as_millis()).unwrap_or(u64::MAX));
-        writeln!(f, "  it ended behind step {} at {took:?}; trace {hash}", stats.steps)?;
+        writeln!(f, "  it ended after step {} at {took:?}; trace {hash}", stats.steps)?;
         let (all, left) = (self.found.faults.len(), plan.faults.len());
         if let Err(Failed::NotDeterministic { .. }) = self.smallest.result {
             writeln!(f, "{USUAL_CAUSES}\nthe plan that was played twice, with {left} of {all} faults:")?;
         } else if self.is_minimal {
-            writeln!(f, "the smallest plan that fails so, with {left} of {all} faults:")?;
+            writeln!(f, "the smallest failing plan, with {left} of {all} faults:")?;
         } else {
             let plays = self.plays;
             writeln!(
                 f,
-                "a plan that fails so, with {left} of {all} faults, not proven smallest: gave up after {plays} plays:"
+                "a failing plan, with {left} of {all} faults, not proven smallest: gave up after {plays} plays:"
             )?;
         }
         plan.to_string().lines().try_for_each(|line| writeln!(f, "  {line}"))

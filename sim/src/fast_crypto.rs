@@ -1,4 +1,4 @@
-//! A provider that costs little, for runs that are about everything else.
+//! Cheap ciphers for runs that do not test cryptography.
 
 #[cfg(test)]
 mod tests;
@@ -6,15 +6,14 @@ mod tests;
 use septa_core::crypto::{AeadKey, OpenFailed, Provider, RustCrypto, TAG_LEN, X25519Key};
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 
-/// Cryptography that **protects nothing** and lives only in the simulator.
+/// Cryptography that **protects nothing**, for the simulator only.
 ///
-/// Whoever sees a public key can compute its private key, and forge any record. But it notices every accident: a record
-/// opens only with the key, the nonce, the associated data and every single byte with which it was sealed. So damage on
-/// the way, a nonce that is out of step and a key that was mixed up end a connection as they do with a real cipher, at a
-/// small part of its cost.
+/// A public key reveals its private key, so any record can be forged. Accidents are still detected: a record only opens
+/// with the key, nonce, associated data and bytes with which it was sealed. Corruption in transit, a wrong nonce or a
+/// wrong key closes a connection as with a real cipher, at a fraction of the cost.
 ///
-/// Hashes and signatures are the real ones of [`RustCrypto`]: identities prove themselves as ever. Every platform gives
-/// the same bytes.
+/// Hashes and signatures are the real ones of [`RustCrypto`], so peers authenticate as usual. The output is the same on
+/// every platform.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FastCrypto;
 
@@ -36,13 +35,13 @@ impl Provider for FastCrypto {
     }
 }
 
-/// Words that are worked on side by side, so that the processor need not wait for one product before the next.
+/// The number of independent words, whose multiplications the processor can overlap.
 const LANES: usize = 4;
-/// What all lanes take at once, in bytes.
+/// The block size, in bytes.
 const BLOCK: usize = LANES * 8;
-/// Odd, so that a product with it can be undone: two that differ before it differ behind it.
+/// Odd, so that multiplication is invertible and keeps different inputs different.
 const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
-/// Brings the high bits, which a product mixes best, to where the next one spreads them.
+/// Rotates the high bits, which a multiplication mixes best, to where the next one spreads them.
 const TURN: u32 = 29;
 
 /// A key of the cipher: a mask over the data, and a checksum over all of it.
@@ -60,24 +59,24 @@ enum Direction {
 }
 
 impl Checksum {
-    /// Seals or opens `data` in place, in one pass, and returns the tag of the sealed side of it.
+    /// Seals or opens `data` in place, in one pass, and returns the tag of the ciphertext.
     #[inline]
     fn pass(&self, direction: Direction, nonce: &[u8; 12], associated: &[u8], data: &mut [u8]) -> [u8; TAG_LEN] {
         let mut sum = Sum::new(self.key);
-        // The lengths, so that the zeros which fill a last block up differ from data.
+        // The lengths distinguish padding from data.
         let [nonce_low, nonce_high, ..] = words(&padded(nonce));
         sum.add([nonce_low, nonce_high, associated.len() as u64, data.len() as u64]);
         let (blocks, rest) = associated.as_chunks::<BLOCK>();
         blocks.iter().chain([&padded(rest)]).for_each(|block| sum.add(words(block)));
         sum.stir();
         let mask = sum.0;
-        // Or the first block, being masked with it, would take what the key and the nonce have done out of the sum again.
+        // Otherwise the mask in the first block would cancel the key and the nonce out of the sum.
         sum.stir();
         let (blocks, rest) = data.as_chunks_mut::<BLOCK>();
         for block in blocks {
             sum.pass(direction, mask, block);
         }
-        // The bytes behind the rest are masked zeros on the sealed side, on both ends.
+        // Both ends must sum the same padding: masked zeros.
         let mut last = [0; BLOCK];
         if let Direction::Open = direction {
             put(&mut last, mask);
@@ -106,7 +105,7 @@ impl AeadKey for Checksum {
     }
 }
 
-/// A checksum in the making. Each step can be undone by whoever knows what went in, so a difference never vanishes.
+/// A running checksum. Each step is invertible given its input, so a difference never vanishes.
 struct Sum([u64; LANES]);
 
 impl Sum {
@@ -121,7 +120,7 @@ impl Sum {
         }
     }
 
-    /// Masks a block, or takes its mask off, and adds its masked side.
+    /// Masks or unmasks a block, and adds its ciphertext to the sum.
     #[inline]
     fn pass(&mut self, direction: Direction, mask: [u64; LANES], block: &mut [u8; BLOCK]) {
         let before = words(block);
@@ -136,7 +135,7 @@ impl Sum {
         put(block, after);
     }
 
-    /// Lets every lane depend on every other.
+    /// Makes every lane depend on every other.
     fn stir(&mut self) {
         for _ in 0..2 {
             let mut last = self.0[LANES - 1];
@@ -156,7 +155,7 @@ impl Sum {
     }
 }
 
-/// An agreement by multiplication: four of 64 bits, side by side. The public key is the private one times [`FACTOR`].
+/// Key agreement by four 64-bit multiplications. The public key is the private key times [`FACTOR`].
 struct Product {
     secret: [u64; LANES],
     public: [u8; 32],
@@ -167,7 +166,7 @@ impl ZeroizeOnDrop for Product {}
 
 impl Product {
     fn new(secret: &[u8; 32]) -> Self {
-        // Odd, as X25519 clamps its keys too: an even factor would lose a bit of the other.
+        // Clamped to odd numbers, because an even factor would lose a bit of the other key.
         let secret = words(secret).map(|word| word | 1);
         let mut public = [0; BLOCK];
         put(&mut public, secret.map(|word| word.wrapping_mul(FACTOR)));
@@ -208,7 +207,7 @@ fn put(block: &mut [u8; BLOCK], words: [u64; LANES]) {
     }
 }
 
-/// Less than a block, with zeros behind it.
+/// Pads a partial block with zeros.
 fn padded(bytes: &[u8]) -> [u8; BLOCK] {
     let mut block = [0; BLOCK];
     block[..bytes.len()].copy_from_slice(bytes);

@@ -1,14 +1,15 @@
-//! Tables that grow with the world.
+//! Grows vectors in small steps.
 
-/// Makes room for one more, if there is none. A table that doubled would be a quarter empty on average: that is much where
-/// there is one for each of thousands of nodes, and where there is one for all of them.
+/// Makes room for one more element.
+///
+/// Doubling would leave a quarter of a vector empty on average, which adds up with thousands of nodes.
 pub(crate) fn make_room<T>(table: &mut Vec<T>) {
     if table.len() == table.capacity() {
         table.reserve_exact(step(table.len()));
     }
 }
 
-/// How much room to make for more than so many.
+/// Returns the capacity to add to a full vector of `len` elements.
 pub(crate) fn step(len: usize) -> usize {
     (len / 4).max(2)
 }

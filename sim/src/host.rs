@@ -1,4 +1,4 @@
-//! What there is of a host while its programs come and go.
+//! Simulated hosts, which outlive crashes of their programs.
 
 use std::{
     fmt,
@@ -22,26 +22,26 @@ use crate::{
     world::World,
 };
 
-/// What runs on a host from its start on, and again whenever it starts again.
+/// The code that a host runs each time it starts.
 pub(crate) type Program = Arc<dyn Fn(Boot) -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// What a program finds when its host starts.
+/// The environment that a program receives when its host starts.
 pub struct Boot {
-    /// The host as its operating system shows it. After a crash it does nothing any more.
+    /// The runtime of the host. After a crash, it cannot spawn, connect or listen.
     pub runtime: Arc<dyn Runtime>,
-    /// Who the host is.
+    /// The key pair of the host.
     pub identity: Identity,
-    /// What it has kept.
+    /// The disk of the host, with the data of earlier lives.
     pub storage: Arc<dyn Storage>,
-    /// Its IPv4 address.
+    /// The IPv4 address of the host.
     pub ip: IpAddr,
-    /// How often it has started before.
+    /// The number of earlier starts.
     pub restarts: u32,
-    /// Where it says what happens to it.
+    /// The log of the host.
     pub journal: Journal,
 }
 
-/// What is said here stands in the trace and in reports.
+/// A log whose entries appear in reports and are part of the trace hash.
 #[derive(Clone)]
 pub struct Journal {
     world: Weak<World>,
@@ -49,7 +49,7 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// Says that something has happened.
+    /// Adds an entry at the current time.
     pub fn note(&self, text: &str) {
         self.world.upgrade().into_iter().for_each(|world| world.note(self.host, text));
     }
@@ -73,7 +73,7 @@ impl fmt::Debug for Boot {
 
 /// A host: its clock and its disk, and whether it is up.
 ///
-/// | state | left for | when |
+/// | state | next state | when |
 /// |---|---|---|
 /// | up | down | it [crashes](Self::crash) |
 /// | down, once or more | up | it was [started](Self::start) as often as it crashed |
@@ -87,12 +87,12 @@ pub(crate) struct SimHost {
 
 struct State {
     seed: Seed,
-    /// Counted up with each crash. What an earlier life has left behind can do nothing.
+    /// The number of crashes so far. Runtimes of earlier lives are disabled.
     life: u32,
     active_crashes: u32,
-    /// As somebody else next time.
+    /// The next start uses a new identity.
     is_new: bool,
-    /// Drawn anew when it comes back as somebody else.
+    /// The Ed25519 seed of the current identity.
     identity: [u8; 32],
     program: Option<Program>,
 }
@@ -108,13 +108,13 @@ impl SimHost {
         self.lock(|state| state.program = Some(program));
     }
 
-    /// It never starts again. What the program holds of the world is let go.
+    /// Drops the program, and with it any references to the world. It never starts again.
     pub(crate) fn forget_program(&self) {
         let program = self.lock(|state| state.program.take());
         drop(program);
     }
 
-    /// The life that goes on now. 0 for the first.
+    /// The number of the current life, from 0.
     pub(crate) fn life(&self) -> u32 {
         self.lock(|state| state.life)
     }
@@ -131,7 +131,7 @@ impl SimHost {
         self.lock(|state| state.seed.child("runtime"))
     }
 
-    /// False if it is down already: then it stays so for one start more.
+    /// Crashes the host. Returns false if it was already down; it then needs one more start.
     pub(crate) fn crash(&self, world: &World) -> bool {
         let was_up = self.lock(|state| {
             state.active_crashes += 1;
@@ -145,7 +145,7 @@ impl SimHost {
         was_up
     }
 
-    /// Takes back a crash. The machine comes up when all are taken back, as somebody else if one of them says so.
+    /// Ends one crash. The host starts after the last one, with a new identity if any of them asked for it.
     pub(crate) fn start(&self, world: &Arc<World>, restart: Restart) {
         let comes_up = self.lock(|state| {
             state.is_new |= restart == Restart::New;

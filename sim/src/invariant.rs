@@ -1,4 +1,4 @@
-//! What must always be so.
+//! Conditions that must hold throughout a run.
 
 use std::{
     fmt,
@@ -9,25 +9,24 @@ use septa_core::Instant;
 
 use crate::world::World;
 
-/// An invariant was seen broken.
+/// A violation of an invariant.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("broken: {invariant}: {why} (step {step}, at {at:?})")]
 pub struct Broken {
-    /// Which.
+    /// The name of the invariant.
     pub invariant: String,
-    /// What is wrong, for people.
+    /// A human-readable description of the violation.
     pub why: String,
-    /// The step behind which it was seen.
+    /// The step after which it was detected.
     pub step: u64,
-    /// When, in true time.
+    /// The true time at which it was detected.
     pub at: Instant,
 }
 
-/// Words and characters of a gist.
+/// Maximum number of words and of characters in a gist.
 const GIST: (usize, usize) = (12, 100);
 
-/// The first words of what somebody says, without its digits: the same for the same thing at another time, or with
-/// other numbers.
+/// Returns the first words of a message without their digits, which identify a failure across runs.
 pub(crate) fn gist(text: &str) -> String {
     let (words, characters) = GIST;
     let without_digits = |word: &str| word.chars().filter(|letter| !letter.is_ascii_digit()).collect::<String>();
@@ -56,14 +55,14 @@ impl Invariant {
         step.is_multiple_of(self.every)
     }
 
-    /// Its name, and what is wrong.
+    /// Returns the name and a description if the invariant is broken.
     pub(crate) fn check(&mut self, now: Instant) -> Option<(String, String)> {
         let why = (self.holds)(now).err()?;
         Some((self.name.clone(), why))
     }
 }
 
-/// Says from within a task that an invariant is broken: the run ends behind this step.
+/// A handle through which tasks report a broken invariant.
 #[derive(Clone)]
 pub struct Referee(Weak<World>);
 
@@ -72,7 +71,7 @@ impl Referee {
         Self(Arc::downgrade(world))
     }
 
-    /// Something is so that must never be. The first who says so ends the run.
+    /// Reports a broken invariant, which ends the run after the current step. Only the first report counts.
     pub fn blame(&self, invariant: &str, why: impl Into<String>) {
         if let Some(world) = self.0.upgrade() {
             world.break_invariant(invariant, why.into());
@@ -95,7 +94,7 @@ mod tests {
         let said = |index: u32| gist(&format!("index out of bounds: the len is 3 but the index is {index}"));
         assert_eq!(said(7), "index out of bounds: the len is  but the index is");
         assert_eq!(said(7), said(12_345));
-        assert_ne!(said(7), gist("index out of luck"));
+        assert_ne!(said(7), gist("index out of range"));
     }
 
     #[test]

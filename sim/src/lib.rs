@@ -15,6 +15,15 @@
 //! simulation.block_on(std::future::poll_fn(|cx| timer.poll_expired(cx))).unwrap();
 //! assert_eq!(simulation.now().as_nanos(), 3_600_000_000_000);
 //! ```
+//!
+//! | to | use |
+//! |---|---|
+//! | run async code in virtual time | [`Simulation`] |
+//! | test an application under random faults | implement [`Scenario`], and call [`check()`] in a test |
+//! | run many seeds from a program, and shrink a failure | [`Campaign`], [`Failure`] |
+//! | write faults by hand, or replay them | [`plan`], [`play`] |
+//! | inspect a run | [`play_recorded`] for a timeline, [`play_exported`] for every event |
+//! | simulate nodes without the async driver | [`direct`] |
 #![forbid(unsafe_code)]
 
 mod acceptor;

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use crate::rng::LazyRng;
 
-/// How many bytes one read or write moves at most.
+/// The maximum number of bytes that one read or write transfers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Cut {
-    /// As many as there are, or as there is room for.
+    /// All bytes that are available or that fit.
     Whole,
     /// At most this many; 0 counts as 1.
     Fixed(usize),
-    /// Drawn anew each time, from 1 to this many.
+    /// A random limit for each call, from 1 to this number.
     Random(usize),
 }
 
@@ -31,27 +31,28 @@ impl Cut {
 /// The behaviour of both directions of each new connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LinkOptions {
-    /// Bytes that one direction holds, on the way or unread; 0 counts as 1. A writer waits when it is full.
+    /// Bytes that one direction holds, in flight or unread; 0 counts as 1. Writes block when it is full. Default: 64
+    /// KiB.
     pub capacity: usize,
-    /// How reads are cut.
+    /// The size limit of each read. Small reads take more steps. Default: [`Cut::Whole`].
     pub read_cut: Cut,
-    /// How writes are cut.
+    /// The size limit of each write. Small writes take more steps. Default: [`Cut::Whole`].
     pub write_cut: Cut,
-    /// From one end to the other, one way. A dial takes both ways.
+    /// The one-way delay. A dial takes a round trip. Default: 0 s.
     pub latency: Duration,
-    /// Of what is written at once, the latency is longer by a time drawn up to this. It never overtakes what was written
-    /// before.
+    /// The maximum random delay that is added to the latency of each write. Data is never reordered. Default: 0 s.
     pub jitter: Duration,
-    /// Bytes per second in one direction; 0 counts as 1, `None` has no limit. What is written waits until
-    /// the line is free and arrives, all of one write together, when its last byte does. So a
-    /// connection carries no more than [`capacity`](Self::capacity) in each [`latency`](Self::latency).
+    /// Bytes per second in each direction; 0 counts as 1, and `None` is unlimited.
+    ///
+    /// Writes queue for the link, and each arrives as a whole when its last byte does. Throughput is also limited to
+    /// one [`capacity`](Self::capacity) per [`latency`](Self::latency). Default: none.
     pub bandwidth: Option<u64>,
-    /// The connection is reset, both ways, once one direction has carried this many bytes.
+    /// Resets both directions once either has carried this many bytes. Default: none.
     pub reset_after: Option<u64>,
 }
 
 impl LinkOptions {
-    /// How long something is on its way that leaves now.
+    /// Returns the latency plus a random jitter.
     pub(crate) fn draw_latency(&self, rng: &mut LazyRng) -> Duration {
         let jitter = match u64::try_from(self.jitter.as_nanos()).unwrap_or(u64::MAX) {
             0 => Duration::ZERO,

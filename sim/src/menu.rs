@@ -1,4 +1,4 @@
-//! What may go wrong in a scenario, and what of it does for a seed.
+//! The faults that a scenario allows, and how a seed chooses among them.
 
 use std::{num::NonZeroU32, time::Duration};
 
@@ -9,33 +9,35 @@ use crate::{
     plan::{DialFault, Fault, FaultKind, Plan, Restart, Tamper, Timed},
 };
 
-/// What may go wrong. Each seed takes a part of it: two runs that each do half of everything find more than two that do
-/// all of it a little (swarm testing).
+/// The faults that can occur in a scenario.
+///
+/// Each seed enables a random subset (swarm testing). Runs with a few kinds of faults each find more bugs than runs
+/// with a little of every kind. The defaults are those of [`calm`](Self::calm).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Menu {
-    /// How long faults may strike.
+    /// The virtual time during which faults occur. Default: 0 s.
     pub length: Duration,
-    /// The kinds of faults.
+    /// The kinds of faults to choose from. Default: none.
     pub faults: Vec<FaultKind>,
-    /// Faults of one kind in a run, at most.
+    /// Maximum number of faults of one kind in a run; 0 counts as 1. Default: 0.
     pub most: u32,
-    /// Who talks to whom: faults of the network strike there.
+    /// The pairs of hosts between which network faults occur. Default: none.
     pub pairs: Vec<(NonZeroU32, NonZeroU32)>,
-    /// Hosts that may crash, whose clocks may go wrong, and so on.
+    /// The targets of faults that affect one host, such as crashes and wrong clocks. Default: none.
     pub hosts: Vec<NonZeroU32>,
-    /// Connections may be slow, narrow and cut into small pieces.
+    /// Whether links get random latency, bandwidth, capacity, and short reads and writes. Default: false.
     pub links: bool,
-    /// The ciphers of all runs; `None` if the seed says which, one in eight being real.
+    /// The ciphers of all runs. With `None`, every eighth seed uses real ones. Default: none.
     pub crypto: Option<Crypto>,
 }
 
-/// What the worst link carries, in bytes a second.
+/// The bandwidth of the slowest link, in bytes per second.
 const LEAST_BANDWIDTH: u64 = 100_000;
-/// One run in so many uses real ciphers.
+/// Seeds that are a multiple of this use real ciphers.
 const REAL_CRYPTO: u64 = 8;
 
 impl Menu {
-    /// Nothing goes wrong.
+    /// Returns a menu without faults.
     pub fn calm() -> Self {
         Self {
             length: Duration::ZERO,
@@ -48,7 +50,7 @@ impl Menu {
         }
     }
 
-    /// What goes wrong for this seed: the same each time.
+    /// Returns the plan for a seed. The same seed always gives the same plan.
     pub fn draw(&self, seed: u64) -> Plan {
         let mut bytes = [1; 32];
         bytes[..8].copy_from_slice(&seed.to_be_bytes());
@@ -76,7 +78,7 @@ impl Menu {
         let at = rng.duration_below(self.length * 3 / 4);
         let length = if fault.lasts() { rng.length(self.length / 4) } else { Duration::ZERO };
         match fault {
-            // Nobody dials who is connected. So the host loses a connection first, and the others have time to come back.
+            // Connected peers do not dial. So reset a connection first, and leave time for the peer to redial.
             Fault::Dial { to, .. } => {
                 let is_of_host = |(one, other): &&(NonZeroU32, NonZeroU32)| *one == to || *other == to;
                 if let Some((one, other)) = self.pairs.iter().find(is_of_host).copied() {
@@ -92,7 +94,7 @@ impl Menu {
         }
     }
 
-    /// `None` if there is nobody whom it could strike.
+    /// Draws a fault, or returns `None` if the menu has no target for it.
     fn fault(&self, kind: FaultKind, rng: &mut PlanRng) -> Option<Fault> {
         let pair = rng.choose(&self.pairs).copied();
         let direction = pair.map(|(one, other)| if rng.one_in(2) { (one, other) } else { (other, one) });
@@ -135,7 +137,7 @@ impl Menu {
     }
 }
 
-/// What is drawn.
+/// Draws the parts of a plan.
 struct PlanRng(SeedStream);
 
 impl PlanRng {
@@ -152,7 +154,7 @@ impl PlanRng {
         items.get(usize::try_from(index).unwrap_or(0))
     }
 
-    /// From 1 to `most`, small ones as often as large ones: each power of two is as likely as the next.
+    /// Draws from 1 to `most`, with each power of two equally likely.
     fn size(&mut self, most: u64) -> u64 {
         let powers = u64::from(most.max(1).ilog2()) + 1;
         let power = 1 << self.below(powers);
@@ -163,12 +165,12 @@ impl PlanRng {
         Duration::from_micros(self.below(u64::try_from(bound.as_micros()).unwrap_or(u64::MAX)))
     }
 
-    /// From a millisecond on, short ones as often as long ones.
+    /// Draws a duration of at least 1 ms, with each power of two equally likely.
     fn length(&mut self, most: Duration) -> Duration {
         Duration::from_millis(self.size(u64::try_from(most.as_millis()).unwrap_or(u64::MAX)))
     }
 
-    /// One that is perfect now and then, and otherwise has some of all faults.
+    /// Draws a link. One in four is perfect, and the others have a random subset of impairments.
     fn link(&mut self) -> LinkOptions {
         let mut link = LinkOptions::default();
         if self.one_in(4) {
@@ -186,8 +188,7 @@ impl PlanRng {
         if self.one_in(4) {
             link.bandwidth = Some(self.size(1 << 24).max(LEAST_BANDWIDTH));
         }
-        // One direction carries no more than the capacity in each latency, with its jitter. Whoever shall come right again
-        // needs some.
+        // A direction carries one capacity per latency and jitter, and recovery needs a minimum throughput.
         let needed = (link.latency + link.jitter).as_micros() * u128::from(LEAST_BANDWIDTH) / 1_000_000;
         link.capacity = link.capacity.max(usize::try_from(needed).unwrap_or(usize::MAX));
         link.read_cut = self.cut();

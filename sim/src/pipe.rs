@@ -30,18 +30,18 @@ use faults::Faults;
 pub(crate) use faults::StallId;
 use in_flight::InFlight;
 
-/// What pipes have in common that were made under the same options.
+/// The state shared by all pipes that were created with the same options.
 pub(crate) struct Common {
     pub(crate) schedule: Arc<Schedule>,
     pub(crate) sink: Arc<Sink>,
     pub(crate) options: LinkOptions,
 }
 
-/// Bytes on their way from one end to the other, and what the one end has the other know: its end of output, that it was
-/// closed, that the connection is reset. All of it arrives in the order in which it was sent, and none while a fault
-/// stalls the pipe.
+/// Carries bytes, FIN, close and reset from one socket to the other.
 ///
-/// There are two for each connection, and thousands of connections: what most of them do not need is in boxes.
+/// They arrive in order, and not while a fault stalls the pipe.
+///
+/// Rarely used state is boxed, because each of thousands of connections has two pipes.
 pub(crate) struct Pipe {
     common: Arc<Common>,
     /// The hosts at its ends.
@@ -52,13 +52,13 @@ pub(crate) struct Pipe {
     carried: u64,
     /// When the line has sent everything that was written.
     line_free: Instant,
-    /// When what was written last arrives: nothing overtakes it.
+    /// The arrival time of the last write, which later writes must not overtake.
     last_arrival: Instant,
     ending: Option<Box<Ending>>,
     reader: Option<Waker>,
-    /// Wakes the reader when the first of what is under way arrives. It may have gone off.
+    /// Wakes the reader when the next data arrives. It may have fired already.
     arrival: Option<AlarmId>,
-    /// Who waits for room.
+    /// The task that waits for room.
     writer: Option<Waker>,
     other_writer: Option<Box<OtherWriter>>,
     /// The reader's end was closed.
@@ -66,20 +66,20 @@ pub(crate) struct Pipe {
     faults: Option<Box<Faults>>,
 }
 
-/// Who waits at the reader's end for room in the other direction, and what wakes it when it is told.
+/// A task at the reader's end that is blocked writing the opposite pipe, and must learn of a hangup.
 #[derive(Default)]
 struct OtherWriter {
     /// None once it is woken.
     waker: Option<Waker>,
-    /// It may have gone off.
+    /// Wakes it when the hangup arrives. It may have fired already.
     alarm: Option<AlarmId>,
 }
 
-/// What a pipe has taken.
+/// The result of a write.
 pub(crate) struct Written {
-    /// Of what was offered.
+    /// The number of bytes accepted.
     pub(crate) count: usize,
-    /// What goes on its way instead, if a fault has changed it.
+    /// The bytes that are sent instead, if a fault changed them.
     pub(crate) changed: Option<Vec<u8>>,
 }
 
@@ -104,7 +104,7 @@ impl Pipe {
         }
     }
 
-    /// Reads what has arrived; 0 bytes are the end.
+    /// Reads bytes that have arrived; 0 means EOF.
     pub(crate) fn read(&mut self, cx: &mut Context<'_>, now: Instant, out: &mut [u8]) -> Poll<io::Result<usize>> {
         if self.is_reset(now) {
             self.ending().has_failed = true;
@@ -130,14 +130,14 @@ impl Pipe {
         Poll::Ready(Ok(count))
     }
 
-    /// When the first of what the reader has not seen arrives: bytes, or their end behind them, or a reset.
+    /// The arrival time of the next unread bytes, of the FIN after them, or of a reset.
     fn next_arrival(&self) -> Option<Instant> {
         let bytes = self.in_flight.as_ref().and_then(|in_flight| in_flight.next_arrival());
         let Some(ending) = &self.ending else { return bytes };
         [bytes.or(ending.end), ending.reset].into_iter().flatten().min()
     }
 
-    /// What is to be known of its end, from now on if there was nothing.
+    /// Returns the closing state, and creates it if needed.
     fn ending(&mut self) -> &mut Ending {
         self.ending.get_or_insert_default()
     }
@@ -146,7 +146,7 @@ impl Pipe {
         self.ending.as_ref().is_some_and(|ending| ending.end.is_some())
     }
 
-    /// A reset is on its way, or has arrived.
+    /// Whether a reset is in flight or has arrived.
     fn has_reset(&self) -> bool {
         self.ending.as_ref().is_some_and(|ending| ending.reset.is_some())
     }
@@ -159,7 +159,7 @@ impl Pipe {
         self.faults.as_ref().is_some_and(|faults| faults.stalls > 0)
     }
 
-    /// Whether it is known at the reader's end that whatever it sends is lost.
+    /// Whether the reader's end has learned of a close or reset, so that its writes fail.
     pub(crate) fn is_write_broken(&mut self, now: Instant) -> bool {
         let is_stalled = self.is_stalled();
         let Some(ending) = &mut self.ending else { return false };
@@ -183,13 +183,13 @@ impl Pipe {
         }
     }
 
-    /// Has the reader woken when something arrives; not before, as it would find nothing.
+    /// Wakes the reader at the arrival time. An earlier poll would find nothing.
     fn await_arrival(&mut self, arrives: Instant) {
         let Some(reader) = &self.reader else { return };
         set_alarm(&self.common.schedule, &mut self.arrival, reader, arrives);
     }
 
-    /// The reader has what it has waited for. Whoever finds nothing the next time says so again.
+    /// Unregisters the reader. The next blocked read registers it again.
     fn stop_waiting(&mut self) {
         self.reader = None;
         self.stop_arrival();
@@ -201,7 +201,7 @@ impl Pipe {
         }
     }
 
-    /// Takes some of `data`.
+    /// Accepts a prefix of `data`.
     pub(crate) fn write(&mut self, cx: &mut Context<'_>, now: Instant, data: &[u8]) -> Poll<io::Result<Written>> {
         if self.has_ended() {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
@@ -225,9 +225,9 @@ impl Pipe {
         Poll::Ready(Ok(Written { count, changed }))
     }
 
-    /// What goes on its way instead of bytes that are written at this place, if a fault changes them.
+    /// Returns the replacement of the bytes written at offset `begin`, if a fault changes them.
     fn tamper_with(&mut self, begin: u64, written: &[u8]) -> Option<Vec<u8>> {
-        // What nobody can read any more is not worth changing, and would not count.
+        // Changing data that can no longer be read would have no effect, and must not count.
         let is_read = !self.has_reset() && !self.is_abandoned;
         let tampering = &mut self.faults.as_mut()?.tampering;
         let fired = |kind| self.common.sink.fired_between(kind, self.from, self.to);
@@ -235,7 +235,7 @@ impl Pipe {
         affects.then(|| tampering.apply(begin, written, &mut self.rng, fired))
     }
 
-    /// Has `waker` woken when the reader's end is told that whatever it sends is lost.
+    /// Wakes `waker` when the reader's end learns of a close or reset.
     pub(crate) fn await_hangup(&mut self, waker: &Waker, now: Instant) {
         match &mut self.other_writer.get_or_insert_default().waker {
             Some(writer) => writer.clone_from(waker),
@@ -244,14 +244,14 @@ impl Pipe {
         self.notify_writer(now);
     }
 
-    /// Nobody waits at the reader's end for room in the other direction any more.
+    /// Unregisters the task that was blocked writing the opposite pipe.
     pub(crate) fn forget_writer(&mut self) {
         if let Some(id) = self.other_writer.take().and_then(|other| other.alarm) {
             self.common.schedule.stop(id);
         }
     }
 
-    /// Sends this many bytes behind those that wait, and returns when they arrive.
+    /// Queues `count` bytes on the link, and returns their arrival time.
     fn occupy_line(&mut self, now: Instant, count: usize) -> Instant {
         let nanos = |bandwidth: u64| (count as u128 * 1_000_000_000).div_ceil(u128::from(bandwidth.max(1)));
         let takes = self.common.options.bandwidth.map_or(0, nanos);
@@ -269,7 +269,7 @@ impl Pipe {
         }
     }
 
-    /// The writer's end is closed, and takes nothing any more either.
+    /// Closes the writer's end, which also stops receiving.
     pub(crate) fn close(&mut self, now: Instant) {
         let was_open = !self.has_ended();
         self.finish(now);
@@ -278,8 +278,9 @@ impl Pipe {
         self.notify_writer(now);
     }
 
-    /// The reader's end fails once this arrives, behind all that was sent before: what it has not read by then is lost.
-    /// False if that changes nothing.
+    /// Sends a reset after all earlier data. Data that is still unread when it arrives is lost.
+    ///
+    /// Returns false if it has no effect.
     pub(crate) fn reset(&mut self, now: Instant) -> bool {
         if self.has_reset() {
             return false;
@@ -290,7 +291,7 @@ impl Pipe {
         !self.is_abandoned
     }
 
-    /// As [`reset`](Self::reset), and it is there at once.
+    /// Works like [`reset`](Self::reset), without any delay.
     pub(crate) fn reset_at_once(&mut self, now: Instant) {
         let reset = &mut self.ending().reset;
         *reset = Some(reset.map_or(now, |at| at.min(now)));
@@ -298,7 +299,7 @@ impl Pipe {
         self.notify_writer(now);
     }
 
-    /// The reader's end is closed. What is under way is for nobody.
+    /// Closes the reader's end. Data in flight will never be read.
     pub(crate) fn abandon(&mut self, now: Instant) {
         self.count_held_back(now);
         self.is_abandoned = true;
@@ -306,14 +307,14 @@ impl Pipe {
         self.forget_writer();
     }
 
-    /// Nothing arrives any more, until it is [resumed](Self::resume) as often.
+    /// Blocks all arrivals until [`resume`](Self::resume) was called for every stall.
     pub(crate) fn stall(&mut self, why: Option<StallId>) {
         let faults = self.faults.get_or_insert_default();
         faults.stalls += 1;
         faults.idle_stalls.extend(why);
     }
 
-    /// One of the stalls is over.
+    /// Ends one stall.
     pub(crate) fn resume(&mut self, why: Option<StallId>, now: Instant) {
         self.count_held_back(now);
         if let Some(faults) = &mut self.faults {
@@ -324,14 +325,14 @@ impl Pipe {
         self.notify_writer(now);
     }
 
-    /// The connection is reset so many bytes later, or before if that is asked for already.
+    /// Resets the connection after `bytes` more bytes, unless an earlier reset is planned.
     pub(crate) fn plan_reset(&mut self, bytes: u64) {
         let after = self.carried.saturating_add(bytes);
         let planned = &mut self.faults.get_or_insert_default().planned_reset;
         *planned = Some(planned.map_or(after, |other| other.min(after)));
     }
 
-    /// No plan does anything to what comes from now on.
+    /// Cancels planned resets and tampering.
     pub(crate) fn cancel_faults(&mut self) {
         if let Some(faults) = &mut self.faults {
             faults.tampering.cancel_faults();
@@ -339,13 +340,14 @@ impl Pipe {
         }
     }
 
-    /// Nobody resets the connection by a plan, as it is reset already.
+    /// Cancels the planned reset of a connection that is already reset.
     pub(crate) fn forget_planned_reset(&mut self) {
         self.faults.iter_mut().for_each(|faults| faults.planned_reset = None);
     }
 
-    /// Resets this direction if it has carried all that it may, and counts it if that is a plan's doing. The caller resets
-    /// the other direction too if this one says so.
+    /// Resets this direction if it has reached its byte limit, and counts the fault if a plan set the limit.
+    ///
+    /// If it returns true, the caller resets the other direction.
     pub(crate) fn reset_if_exhausted(&mut self, now: Instant) -> bool {
         let planned = self.faults.as_mut().and_then(|faults| faults.planned_reset.take_if(|at| self.carried >= *at));
         let is_planned = planned.is_some();
@@ -359,7 +361,7 @@ impl Pipe {
         is_new
     }
 
-    /// Ends it although its writer has not, and counts that if it changes something.
+    /// Injects a FIN, and counts the fault if it has an effect.
     pub(crate) fn cut_short(&mut self, now: Instant) {
         if !self.has_ended() && !self.has_reset() && !self.is_abandoned {
             self.finish(now);
@@ -367,13 +369,13 @@ impl Pipe {
         }
     }
 
-    /// Changes bytes so many bytes later.
+    /// Plans to corrupt the data after `after` more bytes.
     pub(crate) fn tamper(&mut self, how: Tamper, after: u64) {
         let after = self.carried.saturating_add(after);
         self.faults.get_or_insert_default().tampering.add(after, how);
     }
 
-    /// Counts the faults that keep from somebody what would be here now.
+    /// Counts the stalls that withhold an arrival from a waiting task.
     fn count_held_back(&mut self, now: Instant) {
         if self.faults.as_ref().is_none_or(|faults| faults.idle_stalls.is_empty()) {
             return;
@@ -389,13 +391,13 @@ impl Pipe {
         }
     }
 
-    /// Whether bytes have arrived that nobody has read.
+    /// Whether unread bytes have arrived.
     pub(crate) fn has_unread(&self, now: Instant) -> bool {
         let arrival = self.in_flight.as_ref().and_then(|in_flight| in_flight.next_arrival());
         arrival.is_some_and(|arrives| arrives <= now) && !self.is_stalled() && !self.is_reset(now)
     }
 
-    /// Something is under way, or nothing holds it up any more: the reader hears of it when it arrives.
+    /// Wakes the reader at the next arrival. Called when something was sent or a stall ended.
     fn notify_reader(&mut self, now: Instant) {
         if self.is_stalled() {
             return self.count_held_back(now);
@@ -407,7 +409,7 @@ impl Pipe {
         }
     }
 
-    /// The same for who writes in the other direction.
+    /// Wakes the writer of the opposite pipe when a hangup arrives.
     fn notify_writer(&mut self, now: Instant) {
         if self.is_stalled() {
             return self.count_held_back(now);
@@ -420,7 +422,7 @@ impl Pipe {
     }
 }
 
-/// Has `waker` woken at an instant, by the alarm that is there if it has not gone off.
+/// Wakes `waker` at `at`. Keeps the existing alarm instead if that has not fired.
 fn set_alarm(schedule: &Schedule, alarm: &mut Option<AlarmId>, waker: &Waker, at: Instant) {
     if alarm.as_ref().is_some_and(|id| schedule.keep(id, waker)) {
         return;

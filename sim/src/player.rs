@@ -1,4 +1,4 @@
-//! The task that has faults strike in their time.
+//! The task that injects faults at their planned times.
 
 use std::{
     future::poll_fn,
@@ -20,15 +20,15 @@ use crate::{
     world::World,
 };
 
-/// How often tasks are woken for nothing, at most and at least.
+/// The minimum and maximum interval between spurious wakes.
 const SPURIOUS_WAKES: (Duration, Duration) = (Duration::from_micros(100), Duration::from_millis(20));
 
-/// The fault strikes a host that there is not.
+/// A fault names a host that does not exist.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("'{0}' strikes a host that there is not")]
+#[error("'{0}' names a host that does not exist")]
 pub struct Unplayable(pub Fault);
 
-/// Faults that are to strike, that last, and that are over.
+/// Starts and ends the faults of one plan.
 pub(crate) struct Player {
     world: Weak<World>,
     state: Mutex<State>,
@@ -36,9 +36,9 @@ pub(crate) struct Player {
 
 struct State {
     rng: SeedStream,
-    /// What happens, in order; the next one last.
+    /// The remaining starts and ends, with the next one last.
     cues: Vec<Cue>,
-    /// Those that have begun and last, with their numbers.
+    /// The active faults, with their IDs.
     active: Vec<(u64, Timed)>,
 }
 
@@ -60,7 +60,7 @@ impl Player {
             cues.push(Cue { at: begin, timed: timed.clone(), begins: true });
             cues.push(Cue { at: begin.saturating_add(timed.length), timed: timed.clone(), begins: false });
         }
-        // Stable: what strikes at once does so in the order of the plan.
+        // The sort is stable, so simultaneous faults keep the order of the plan.
         cues.sort_by_key(|cue| cue.at);
         cues.reverse();
         let rng = world.draw_seed("faults").public_stream();
@@ -68,14 +68,14 @@ impl Player {
         Ok(Arc::new(Self { world: Arc::downgrade(world), state }))
     }
 
-    /// Plays to the end.
+    /// Runs until the last fault has ended.
     pub(crate) async fn run(self: Arc<Self>) {
         let Some(clock) = self.world.upgrade().map(|world| world.clock.clone()) else { return };
         let mut timer = SimTimer::new(clock);
         while let Some(at) = self.lock(|state| state.cues.last().map(|cue| cue.at)) {
             timer.reset(Some(at));
             poll_fn(|cx| timer.poll_expired(cx)).await;
-            // They may have been called off meanwhile.
+            // The cue may have been cancelled during the wait.
             let Some(cue) = self.lock(|state| state.cues.pop_if(|cue| cue.at == at)) else { continue };
             if cue.begins {
                 self.begin(&cue.timed);
@@ -85,7 +85,7 @@ impl Player {
         }
     }
 
-    /// Ends all that last, and calls off all that are to begin.
+    /// Ends the active faults and cancels the future ones.
     pub(crate) fn stop(&self) {
         let active = self.lock(|state| {
             state.cues.clear();
@@ -108,7 +108,7 @@ impl Player {
 
     fn end(&self, timed: &Timed) {
         let Some(world) = self.world.upgrade() else { return };
-        // Of those that are the same in everything, all end at once.
+        // Identical faults end at the same time, so any match will do.
         let was_active = self.lock(|state| {
             let place = state.active.iter().position(|(_, other)| other == timed)?;
             Some(state.active.remove(place))
@@ -191,7 +191,7 @@ fn end(world: &Arc<World>, number: u64, fault: Fault) {
     }
 }
 
-/// The directions in which nothing arrives for a fault.
+/// The directions that a fault blocks.
 fn stalls(number: u64, fault: Fault) -> impl Iterator<Item = Stall> {
     let why = StallId { number, kind: fault.kind() };
     let stall = |from: NonZeroU32, to: NonZeroU32| Stall { from: from.get(), to: to.get(), why };

@@ -1,4 +1,4 @@
-//! Writes down what happens, for a report.
+//! Collects events for a report.
 
 #[cfg(test)]
 mod tests;
@@ -18,29 +18,26 @@ use crate::{
     trace::TraceHash,
 };
 
-// What a long run may cost. Past each of these the oldest entry makes room for the next: what is near to a failure is
-// near to the end.
+// These limits bound the memory of a long run. Except for hosts, the oldest entry is evicted, because the events that
+// explain a failure are near the end.
 
-/// Hosts. Those past it are not in the report, nor is what happens to them.
+/// Further hosts and their events are left out of the report.
 const MAX_HOSTS: usize = 20_000;
 /// Lives of one host.
 const MAX_LIVES: usize = 1_000;
-/// Connections.
 const MAX_CONNECTIONS: usize = 20_000;
-/// Faults.
 const MAX_FAULTS: usize = 1_000;
-/// Notes.
 const MAX_NOTES: usize = 20_000;
 /// Characters of a note.
 const MAX_NOTE_LEN: usize = 1_000;
 
-/// What has happened since a record is kept.
+/// The history since recording began.
 pub(crate) struct Recorder {
     begin: Instant,
     heal: Option<Instant>,
-    /// The first is number 1.
+    /// Index 0 is host 1.
     hosts: Vec<HostLane>,
-    /// By their numbers, which only grow.
+    /// By connection number, which is the order of creation.
     connections: BTreeMap<u64, Connection>,
     faults: VecDeque<RecordedFault>,
     notes: VecDeque<Note>,
@@ -50,7 +47,7 @@ pub(crate) struct Recorder {
 struct Connection {
     bar: ConnectionBar,
     ends: [End; 2],
-    /// An end has read the end of the other's output, which had not ended it.
+    /// One end read an EOF that the other end did not send.
     is_cut: bool,
 }
 
@@ -104,16 +101,16 @@ impl Recorder {
                     connection.read(now, end, count);
                 }
             }
-            // Somebody has ended that direction, which is told where it happens. The other one may live on.
+            // Another event reports the end of that direction, and the other direction may continue.
             Event::Failed { why: io::ErrorKind::BrokenPipe, .. } => {}
-            Event::Failed { socket, why, .. } => self.close(now, socket, |name| format!("{why}, as {name} finds")),
+            Event::Failed { socket, why, .. } => self.close(now, socket, |name| format!("{why}, seen by {name}")),
             Event::Ended { socket } => {
                 if let Some((connection, end)) = self.connection(socket) {
                     connection.ends[end].has_ended = true;
                 }
             }
             Event::Closed { socket, has_unread } => self.close(now, socket, |name| match has_unread {
-                true => format!("reset: {name} closed it and had not read everything"),
+                true => format!("reset: {name} closed it with unread data"),
                 false => format!("closed by {name}"),
             }),
             Event::FaultBegins { fault } => {
@@ -136,7 +133,7 @@ impl Recorder {
         }
     }
 
-    /// What there is to report until now. Nobody here knows the scenario, its plan or how to run it again.
+    /// Returns the report so far. The caller fills in the scenario, the plan and the command.
     pub(crate) fn report(&self, now: Instant, hash: TraceHash) -> Report {
         Report {
             scenario: String::new(),
@@ -165,7 +162,7 @@ impl Recorder {
         self.hosts.push(HostLane { name: name.to_owned(), lives });
     }
 
-    /// The first program of a host starts when the host is made, and its life goes on.
+    /// Starts a new life. The first life already began when the host was added.
     fn boot(&mut self, now: Instant, host: HostId) {
         let Some(lane) = place(host).and_then(|place| self.hosts.get_mut(place)) else { return };
         if lane.lives.last().is_some_and(|life| life.to.is_none()) {
@@ -199,7 +196,7 @@ impl Recorder {
         self.connections.insert(id, Connection { bar, ends: Default::default(), is_cut: false });
     }
 
-    /// Only the first reason is the reason.
+    /// Records a close. Only the first reason is kept.
     fn close(&mut self, now: Instant, socket: u64, why: impl FnOnce(&str) -> String) {
         let Some(connection) = self.connections.get_mut(&(socket / 2)) else { return };
         connection.ends[end_of(socket)].has_ended = true;
@@ -215,23 +212,24 @@ impl Recorder {
         connection.bar.end = if connection.is_cut { format!("cut short by a fault, then {why}") } else { why };
     }
 
-    /// The connection that a socket belongs to, and which end it is: 0 has dialed.
+    /// Returns the connection of a socket, and its end: 0 is the dialer.
     fn connection(&mut self, socket: u64) -> Option<(&mut Connection, usize)> {
         Some((self.connections.get_mut(&(socket / 2))?, end_of(socket)))
     }
 
-    /// The last that a host has had.
+    /// Returns the latest life of a host.
     fn life(&mut self, host: HostId) -> Option<&mut Span> {
         self.hosts.get_mut(place(host)?)?.lives.last_mut()
     }
 
-    /// Of several faults that may have done it, it was the last that has begun and is not over. Some strike only
-    /// when they are over, such as a reset behind so many bytes.
+    /// Attributes an effect to the latest matching fault, preferably an active one.
+    ///
+    /// Some faults take effect after their end, such as a reset after N bytes.
     fn fired(&mut self, kind: FaultKind, from: HostId, to: HostId) {
         let may_be =
             |recorded: &&mut RecordedFault| recorded.fault.kind() == kind && affects(&recorded.fault, from, to);
         let candidates = self.faults.iter_mut().rev().filter(may_be);
-        // Stable, so that the last is the first of those that last, and of those that are over.
+        // Of equal candidates, `min_by_key` returns the first, which is the latest here.
         if let Some(recorded) = candidates.min_by_key(|recorded| recorded.to.is_some()) {
             recorded.fired += 1;
         }
@@ -268,7 +266,7 @@ impl RecordedFault {
     }
 }
 
-/// Whether a fault has to do with what goes from one host to another. Those of one host have to do with what is done to it.
+/// Whether a fault affects traffic from `from` to `to`. A fault of a single host matches if that host is `to`.
 fn affects(fault: &Fault, from: HostId, to: HostId) -> bool {
     let mut hosts = fault.hosts().map(std::num::NonZeroU32::get);
     match (fault, hosts.next(), hosts.next()) {
@@ -288,7 +286,7 @@ fn push<T>(list: &mut VecDeque<T>, entry: T, limit: usize, omitted: &mut u64) {
     list.push_back(entry);
 }
 
-/// Hosts are counted from 1; 0 is nobody.
+/// Returns the index of a host, or `None` for the simulator itself.
 fn place(host: HostId) -> Option<usize> {
     usize::try_from(host).ok()?.checked_sub(1)
 }

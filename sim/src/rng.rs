@@ -1,9 +1,9 @@
-//! Luck that is mostly not needed.
+//! A random number generator that is initialised on first use.
 
 use septa_core::{Seed, SeedStream};
 
-/// A stream of drawn numbers that is begun at the first one: most of those who might draw never do, there are thousands
-/// of them, and a stream is large.
+/// A generator that stays small until it is used. A [`SeedStream`] is large, and most of the thousands of pipes and
+/// clocks never draw a number.
 pub(crate) struct LazyRng(State);
 
 enum State {
@@ -23,7 +23,7 @@ impl LazyRng {
         }
         match &mut self.0 {
             State::Begun(stream) => stream.next_u64(),
-            State::Unused(_) => unreachable!("it has just begun"),
+            State::Unused(_) => unreachable!("initialised above"),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! One host of the simulation, as its programs see it.
+//! The [`Runtime`] of a simulated host.
 
 use std::{fmt, io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -7,7 +7,7 @@ use septa_driver::runtime::{Acceptor, BoxFuture, Runtime, Socket, Timer};
 
 use crate::{dial::dial, host::SimHost, timer::SimTimer, world::World};
 
-/// A host in one of its lives. When that is over, nothing that is asked of it happens.
+/// The runtime of one life of a host. After a crash, it cannot spawn, connect or listen.
 pub(crate) struct SimRuntime {
     world: Arc<World>,
     host: Arc<SimHost>,
@@ -48,7 +48,7 @@ impl Runtime for SimRuntime {
         }
     }
 
-    /// Takes no time here. A panic is kept, as that of a task is.
+    /// Runs the work in zero virtual time. A panic is kept like that of a task.
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {
         if self.is_alive() {
             self.world.executor.contain(|| format!("{}: blocking work", self.host.name), work);

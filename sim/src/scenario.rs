@@ -42,7 +42,7 @@ pub trait Scenario: Sync {
     /// The faults that can occur with this number of hosts.
     fn menu(&self, nodes: u32) -> Menu;
 
-    /// The situations that its runs are expected to [meet](Sights::note). Default: none.
+    /// The situations that its runs are expected to [meet](Coverage::note). Default: none.
     ///
     /// Each must occur at least once in many seeds: otherwise the scenario tests less than it seems to.
     fn coverage(&self) -> &'static [&'static str] {
@@ -226,7 +226,7 @@ pub struct Outcome {
     pub took: Duration,
     /// How often faults of each kind had an effect before the plan healed.
     pub fired: BTreeMap<FaultKind, u64>,
-    /// How often the run met each [expected situation](Scenario::sights), and what else it recorded.
+    /// How often the run met each [expected situation](Scenario::coverage), and what else it recorded.
     pub seen: BTreeMap<&'static str, u64>,
     /// Whether the run succeeded.
     pub result: Result<(), Failed>,
@@ -261,7 +261,7 @@ pub fn play_recorded(scenario: &dyn Scenario, plan: &Plan, command: &str) -> (Ou
     let simulation = Simulation::of_plan(plan);
     simulation.record();
     let (mut outcome, simulation) = play_in(simulation, scenario, plan);
-    let recording = simulation.recording().expect("it records since it was made");
+    let recording = simulation.recording().expect("recording was started above");
     tear_down(simulation, &mut outcome);
     let report = Report {
         scenario: scenario.name().to_owned(),
@@ -292,9 +292,9 @@ pub fn play_exported(
     let (mut outcome, simulation) = play_in(simulation, scenario, plan);
     let ended = simulation.take_export();
     tear_down(simulation, &mut outcome);
-    let (exported, mut out) = ended?.expect("it exports since it was made");
+    let (exported, mut out) = ended?.expect("the export was started above");
     match &outcome.result {
-        Ok(()) => writeln!(out, "# it came right")?,
+        Ok(()) => writeln!(out, "# passed")?,
         Err(failed) => writeln!(out, "# FAILED: {}", escape::line(&failed.to_string(), MAX_WHY))?,
     }
     writeln!(out, "# hash: {}", outcome.hash)?;

@@ -1,4 +1,4 @@
-//! What happens next.
+//! The queue of runnable tasks and alarms, which drives virtual time.
 
 use std::{
     cmp::Reverse,
@@ -18,28 +18,28 @@ use crate::{
     ids::{HostId, TaskId},
 };
 
-/// Which of the things that happen at one instant happens first.
+/// The order of tasks and timers that are due at the same instant.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Order {
-    /// What was asked for first.
+    /// The order in which they were scheduled.
     Fifo,
-    /// Any, drawn from the seed. Finds what depends on luck. Nothing is overtaken by more than 31 that were asked for
-    /// later: a runtime is not fair, but it does not let a task starve either.
+    /// A random order drawn from the seed, which exposes races.
+    ///
+    /// At most 31 later entries overtake an entry: real runtimes are not fair, but do not starve tasks.
     Seeded,
 }
 
-/// By how many places in the order something may be put back.
+/// An entry is moved back by fewer positions than this.
 const MAX_DELAY: u64 = 32;
 
-/// Entries of the heap that lead nowhere any more and are left in it. Past this, and past as many as lead somewhere, they
-/// are taken out.
+/// The heap is compacted when its stale entries exceed both this number and the live entries.
 const MAX_STALE: usize = 1024;
 
-/// Tasks that can run and alarms that are set, ordered by time, then by a tie-breaker, then by who came first.
+/// Runnable tasks and alarms, ordered by time, then by a tie-breaker, then by insertion.
 ///
 /// Time stands still until [`next`](Self::next) finds nothing more at this instant.
 pub(crate) struct Schedule {
-    /// In nanoseconds. Beside the rest because it is read far more often.
+    /// In nanoseconds. Outside the lock, because it is read far more often than the rest.
     now: AtomicU64,
     state: Mutex<State>,
 }
@@ -58,12 +58,12 @@ struct State {
 struct Entry {
     at: Instant,
     tie: u64,
-    /// Never twice the same.
+    /// Unique among all entries.
     sequence: u64,
     what: Target,
 }
 
-// There are thousands of them.
+// The heap holds thousands of entries.
 const _: () = assert!(size_of::<Entry>() == 32);
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -75,33 +75,32 @@ enum Target {
 
 #[derive(Default)]
 struct Slot {
-    /// That of its entry; 0 if there is none.
+    /// The sequence number of its heap entry, or 0 without one.
     sequence: u64,
     alarm: Option<Alarm>,
 }
 
-/// Wakes somebody at an instant.
+/// Wakes a task at an instant.
 #[derive(Clone)]
 pub(crate) struct Alarm {
     pub(crate) waker: Waker,
-    /// Whose clock it goes by; 0 is true time.
+    /// The host whose clock it follows; 0 is true time.
     pub(crate) host: HostId,
-    /// By that clock.
+    /// In the local time of that host.
     pub(crate) deadline: Instant,
-    /// It goes off later than that, because a fault says so.
+    /// A fault delays it past the deadline.
     pub(crate) is_late: bool,
 }
 
-/// Names an alarm that was set. Whoever set it does not use it any more once it was stopped; an entry of the heap may, and
-/// compares sequence numbers.
+/// Identifies an alarm until it is stopped. Heap entries may outlive it, so they compare sequence numbers.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct AlarmId(NonZero<u32>);
 
 impl AlarmId {
-    /// Small, and with room for none, as there are more places for alarms than alarms.
+    /// Keeps `Option<AlarmId>` at four bytes, because most of those fields are empty.
     fn new(slot: usize) -> Self {
-        let slot = u32::try_from(slot).expect("fewer than four thousand million alarms");
-        Self(NonZero::<u32>::MIN.checked_add(slot).expect("fewer than four thousand million alarms"))
+        let slot = u32::try_from(slot).expect("fewer than 2^32 alarms");
+        Self(NonZero::<u32>::MIN.checked_add(slot).expect("fewer than 2^32 alarms"))
     }
 
     fn slot(&self) -> usize {
@@ -109,11 +108,11 @@ impl AlarmId {
     }
 }
 
-/// What happens now.
+/// The work of one step.
 pub(crate) enum Due {
     /// A task runs.
     Task(TaskId),
-    /// An alarm goes off, and is no longer set.
+    /// An alarm fires, and is no longer set.
     Alarm(Alarm),
 }
 
@@ -129,12 +128,12 @@ impl Schedule {
         Instant::from_nanos(self.now.load(Ordering::Relaxed))
     }
 
-    /// Lets a task run at this instant. The caller sees to it that it is in here only once.
+    /// Schedules a task for the current instant. The caller must not schedule it twice.
     pub(crate) fn run(&self, task: TaskId) {
         self.lock(|state| state.push(self.now(), Target::Task(task)));
     }
 
-    /// The next thing that happens, to whose time the clock moves on. `None` if nothing is to happen.
+    /// Takes the next entry and advances time to it. Returns `None` if nothing is scheduled.
     pub(crate) fn next(&self) -> Option<Due> {
         self.lock(|state| {
             while let Some(Reverse(entry)) = state.heap.pop() {
@@ -155,7 +154,7 @@ impl Schedule {
         })
     }
 
-    /// Sets an alarm for an instant of true time, or for none until it is [moved](Self::move_alarms).
+    /// Sets an alarm in true time. Without a time, it waits until it is [moved](Self::move_alarms).
     pub(crate) fn set(&self, at: Option<Instant>, alarm: Alarm) -> AlarmId {
         self.lock(|state| {
             let slot = state.free.pop().unwrap_or_else(|| {
@@ -169,10 +168,10 @@ impl Schedule {
         })
     }
 
-    /// Has it wake this one, at its time and in its place. False if it has gone off.
+    /// Replaces the waker of an alarm, and keeps its time and position. Returns false if it has fired.
     pub(crate) fn keep(&self, id: &AlarmId, waker: &Waker) -> bool {
-        // `will_wake` may say no although it would: so nothing but a clone depends on it. The former waker is dropped when
-        // the lock is released, as in `stop`.
+        // `will_wake` has false negatives, so only the clone depends on it. The old waker is dropped after the lock is
+        // released, as in `stop`.
         let former = self.lock(|state| {
             let alarm = state.alarms[id.slot()].alarm.as_mut()?;
             let is_another = !alarm.waker.will_wake(waker);
@@ -182,7 +181,7 @@ impl Schedule {
     }
 
     pub(crate) fn stop(&self, id: AlarmId) {
-        // The waker is dropped when the lock is released: it may be the last that holds a task.
+        // The waker may be the last owner of a task, so it is dropped after the lock is released.
         let _alarm = self.lock(|state| {
             let slot = id.slot();
             state.leave(slot);
@@ -193,8 +192,9 @@ impl Schedule {
         });
     }
 
-    /// The clock of a host was set: each of its alarms goes off when `at` says so for its deadline, or not at all for now.
-    /// Looks at all alarms there are.
+    /// Reschedules the alarms of a host after a change of its clock. Scans all alarms.
+    ///
+    /// `at` maps a deadline to true time, or to `None` while the clock is paused.
     pub(crate) fn move_alarms(&self, host: HostId, at: impl Fn(Instant) -> Option<Instant>) {
         self.lock(|state| {
             for slot in 0..state.alarms.len() {
@@ -209,8 +209,8 @@ impl Schedule {
         });
     }
 
-    /// Nothing makes the alarms of a host late any more: those that were to be go off when `at` says so for their
-    /// deadline, or now if that is past. Looks at all alarms there are.
+    /// Moves the late alarms of a host to the true time that `at` returns, or to now if that has passed. Scans all
+    /// alarms.
     pub(crate) fn hurry_alarms(&self, host: HostId, at: impl Fn(Instant) -> Option<Instant>) {
         let now = self.now();
         self.lock(|state| {
@@ -218,7 +218,7 @@ impl Schedule {
                 let late = state.alarms[slot].alarm.as_mut().filter(|alarm| alarm.host == host && alarm.is_late);
                 if let Some(alarm) = late {
                     let at = at(alarm.deadline);
-                    // Whoever was made to wait until now was late all the same.
+                    // An overdue alarm was still delayed by the fault.
                     alarm.is_late = at.is_some_and(|at| at < now);
                     state.enter(slot, at.map(|at| at.max(now)));
                 }
@@ -244,19 +244,19 @@ impl State {
         self.sequence
     }
 
-    /// Takes the entry from the alarm in a slot, if it has one.
+    /// Marks the heap entry of an alarm as stale, if it has one.
     fn leave(&mut self, slot: usize) {
         let entry = std::mem::take(&mut self.alarms[slot].sequence);
         self.stale += usize::from(entry != 0);
     }
 
-    /// Gives the alarm in a slot another entry, or none.
+    /// Replaces the heap entry of an alarm, or removes it.
     fn enter(&mut self, slot: usize, at: Option<Instant>) {
         self.leave(slot);
         self.alarms[slot].sequence = at.map_or(0, |at| self.push(at, Target::Alarm(AlarmId::new(slot))));
     }
 
-    /// The slot is free only when the alarm is [stopped](Schedule::stop), which its owner does.
+    /// Takes the alarm of a live entry. The slot is only freed when its owner [stops](Schedule::stop) it.
     fn fire(&mut self, slot: usize, sequence: u64) -> Option<Alarm> {
         let slot = self.alarms.get_mut(slot).filter(|slot| slot.sequence == sequence)?;
         slot.sequence = 0;
@@ -292,7 +292,7 @@ mod tests {
         schedule.set(Some(Instant::from_nanos(at)), alarm(host, at))
     }
 
-    /// When each alarm goes off, and the tasks that run, in order.
+    /// Returns the time of each step, with its task unless it is an alarm.
     fn all(schedule: &Schedule) -> Vec<(u64, Option<TaskId>)> {
         let next = || {
             let due = schedule.next()?;
@@ -332,12 +332,12 @@ mod tests {
         let schedule = schedule(Order::Fifo);
         let stopped = set(&schedule, 0, 9);
         schedule.stop(stopped);
-        // In the place of the other one.
+        // Reuses the slot of the stopped alarm.
         set(&schedule, 0, 3);
         assert_eq!(all(&schedule), [(3, None)]);
     }
 
-    /// Two wakers that say that they are not the same, as equal ones may.
+    /// `will_wake` returns false here, as it may for equal wakers.
     #[test]
     fn an_alarm_that_is_kept_stays_in_its_place_and_wakes_whoever_came_last() {
         struct Count(AtomicU64);
@@ -389,7 +389,7 @@ mod tests {
         assert_eq!(slots, 1);
     }
 
-    /// Otherwise the heap would be looked through each time that an alarm is stopped.
+    /// Otherwise every stopped alarm would cause a scan of the heap.
     #[test]
     fn tasks_that_can_run_are_not_taken_for_what_leads_nowhere() {
         let schedule = schedule(Order::Fifo);

@@ -1,10 +1,9 @@
-//! Making what fails small.
+//! Delta debugging.
 
-/// The smallest part of `items`, in their order, that was found to fail still: delta debugging. Nothing can be taken out
-/// of it alone without its passing.
+/// Returns a minimal subsequence of `items` that still fails: removing any single item makes it pass.
 ///
-/// `fails` is asked at most about `items.len()` squared times, and most often far less. It must say the same of the
-/// same items each time. If nothing fails even without any item, nothing is returned.
+/// `fails` must be deterministic. It is called at most about `items.len()` squared times, and usually far less. If the
+/// empty list fails, the result is empty.
 pub fn minimize<T: Clone>(items: &[T], mut fails: impl FnMut(&[T]) -> bool) -> Vec<T> {
     if fails(&[]) {
         return Vec::new();

@@ -1,4 +1,4 @@
-//! The world and the loop that runs it.
+//! The public handle of a simulation, and its main loop.
 
 use std::{
     collections::BTreeMap,
@@ -31,17 +31,21 @@ use crate::{
     world::World,
 };
 
-/// Steps after which [`Simulation::block_on`] gives up, unless it is told otherwise: tasks that wake each other for ever
-/// would otherwise hang a test.
+/// The default number of steps after which [`Simulation::block_on`] gives up.
+///
+/// Without a limit, tasks that wake each other forever would hang a test.
 pub const DEFAULT_MAX_STEPS: u64 = 2_000_000;
 
-/// The invariant of those who [forbid](Simulation::forbid_panics) them.
+/// The invariant that [`Simulation::forbid_panics`] adds.
 pub(crate) const NO_PANICS: &str = "no task panics";
 
-/// A small world with its own time, network and luck.
+/// A set of hosts with virtual time, an in-memory network and seeded randomness.
 ///
-/// Hosts are made with [`host`](Self::host) or [`boot`](Self::boot); each is a [`Runtime`] with the addresses
-/// [`ip`](Self::ip), `127.0.0.1` and `::1`. Dropping the simulation drops every task in it, and panics if one of them does.
+/// Create hosts with [`host`](Self::host) or [`boot`](Self::boot). Each is a [`Runtime`] with the addresses
+/// [`ip`](Self::ip), [`ip6`](Self::ip6), `127.0.0.1` and `::1`. *True time* is the virtual time of the simulation;
+/// faults can make the clock of a host differ from it.
+///
+/// Dropping the simulation drops all its tasks, and panics if dropping one of them panics.
 pub struct Simulation {
     world: Arc<World>,
     state: Mutex<State>,
@@ -54,43 +58,43 @@ struct State {
     players: Vec<Arc<Player>>,
 }
 
-/// The awaited future is not done, and will not be.
+/// The reason why a simulation stopped before the awaited future completed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Stalled {
     /// No task can run and no timer is armed.
-    #[error("nothing can happen any more; waiting tasks: {}", tasks.join(", "))]
+    #[error("deadlock: no task can run and no timer is set; waiting tasks: {}", tasks.join(", "))]
     Deadlock {
-        /// The tasks that wait, by name. The awaited future is not among them.
+        /// The names of the waiting tasks, without the awaited future.
         tasks: Vec<String>,
     },
-    /// The most steps were made without an end.
-    #[error("no end in sight; live tasks: {}", tasks.join(", "))]
+    /// The [step limit](Simulation::set_max_steps) was reached.
+    #[error("step limit reached; live tasks: {}", tasks.join(", "))]
     Endless {
-        /// The live tasks by name.
+        /// The names of the live tasks.
         tasks: Vec<String>,
     },
-    /// Something is so that must never be.
+    /// An invariant was broken.
     #[error(transparent)]
     Broken(#[from] Broken),
 }
 
-/// A spawned task panicked. The others went on.
+/// A panic of a spawned task. The other tasks keep running.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Panicked {
     /// The name of the task.
     pub task: String,
-    /// What the panic said.
+    /// The panic message.
     pub message: String,
 }
 
 impl Simulation {
-    /// A world in which tasks run in order and links do not misbehave.
+    /// Creates a simulation with FIFO task order and perfect links.
     pub fn new(seed: u64) -> Self {
         Self::with_order(seed, Order::Fifo)
     }
 
-    /// A world with a choice of the task order.
+    /// Creates a simulation with the given task order.
     pub fn with_order(seed: u64, order: Order) -> Self {
         let mut bytes = [0; 32];
         bytes[..8].copy_from_slice(&seed.to_be_bytes());
@@ -100,7 +104,9 @@ impl Simulation {
         Self { world, state: Mutex::new(state) }
     }
 
-    /// The world of a plan. Its faults do not strike before they are [played](Self::play).
+    /// Creates a simulation with the seed, order, link and ciphers of a plan.
+    ///
+    /// The faults of the plan only occur once they are passed to [`play`](Self::play).
     pub fn of_plan(plan: &Plan) -> Self {
         let simulation = Self::with_order(plan.seed, plan.order);
         simulation.set_link(plan.link);
@@ -108,18 +114,18 @@ impl Simulation {
         simulation
     }
 
-    /// A new host.
+    /// Adds a host and returns its runtime.
     ///
     /// # Panics
-    /// There are 65,535 already: there are no more addresses.
+    /// Panics if there are already 65,535 hosts, which use all addresses.
     pub fn host(&self, name: &str) -> Arc<dyn Runtime> {
         Arc::new(SimRuntime::new(self.world.clone(), self.world.add_host(name), 0))
     }
 
-    /// A new host, on which `program` runs now and whenever the host starts again behind a crash. Returns its number.
+    /// Adds a host that runs `program` now and after each restart. Returns the number of the host.
     ///
     /// # Panics
-    /// As [`host`](Self::host).
+    /// Panics if there are already 65,535 hosts.
     pub fn boot<F>(&self, name: &str, program: impl Fn(Boot) -> F + Send + Sync + 'static) -> NonZeroU32
     where
         F: Future<Output = ()> + Send + 'static,
@@ -130,21 +136,22 @@ impl Simulation {
         NonZeroU32::MIN.saturating_add(host.id.saturating_sub(1))
     }
 
-    /// The IPv4 address of the `number`-th host, from 1 to 65,535.
+    /// Returns the IPv4 address of a host. Hosts are numbered from 1 to 65,535.
     pub fn ip(&self, number: u32) -> IpAddr {
         ip_of(number, false)
     }
 
-    /// The IPv6 address of the `number`-th host, from 1 to 65,535.
+    /// Returns the IPv6 address of a host. Hosts are numbered from 1 to 65,535.
     pub fn ip6(&self, number: u32) -> IpAddr {
         ip_of(number, true)
     }
 
-    /// Runs the world until `future` is done and returns its result. The other tasks go on in the
-    /// next call.
+    /// Runs the simulation until `future` completes, and returns its output.
+    ///
+    /// Other tasks continue in the next call.
     ///
     /// # Errors
-    /// Nothing can happen any more, or it never ends, or an [invariant](Self::add_invariant) is broken. The future is
+    /// The simulation deadlocked, reached the step limit, or broke an [invariant](Self::add_invariant). The future is
     /// dropped.
     pub fn block_on<F: Future>(&self, future: F) -> Result<F::Output, Stalled> {
         let mut future = pin!(future);
@@ -187,7 +194,7 @@ impl Simulation {
         Err(Stalled::Endless { tasks: self.live_tasks() })
     }
 
-    /// What a task has left to do behind it.
+    /// Handles the crashes and panics that the last poll caused.
     fn clean_up(&self, is_panic_fatal: bool) {
         self.world.run_pending_crashes();
         if is_panic_fatal && self.world.executor.has_panics() {
@@ -195,19 +202,20 @@ impl Simulation {
         }
     }
 
-    /// Lets the world go on for so long.
+    /// Runs the simulation for a duration of virtual time.
     ///
     /// # Errors
-    /// As [`block_on`](Self::block_on).
+    /// See [`block_on`](Self::block_on).
     pub fn run_for(&self, duration: Duration) -> Result<(), Stalled> {
         self.block_on(self.sleep(duration))
     }
 
-    /// Lets the world go on until `holds`, which is asked every `every`, for at most so long. Tells whether it does.
-    /// If `every` is zero it is asked every nanosecond.
+    /// Runs the simulation until `holds` returns true. Returns false if `within` elapses first.
+    ///
+    /// `holds` is called at intervals of `every`; zero counts as one nanosecond.
     ///
     /// # Errors
-    /// As [`block_on`](Self::block_on).
+    /// See [`block_on`](Self::block_on).
     pub fn run_until(
         &self,
         within: Duration,
@@ -227,18 +235,20 @@ impl Simulation {
         }
     }
 
-    /// How many steps one call may take: [`DEFAULT_MAX_STEPS`] unless it is set.
+    /// Sets the step limit of each call of [`block_on`](Self::block_on). Default: [`DEFAULT_MAX_STEPS`].
     pub fn set_max_steps(&self, max_steps: u64) {
         self.lock(|state| state.max_steps = max_steps);
     }
 
-    /// A task that panics breaks an invariant from now on.
+    /// Treats a panic of any task as a broken invariant from now on.
     pub fn forbid_panics(&self) {
         self.lock(|state| state.is_panic_fatal = true);
     }
 
-    /// What must always be so: `holds` is asked every so many steps, and at the end of each call that runs the world. It
-    /// says what is wrong.
+    /// Adds a condition that must always hold.
+    ///
+    /// `holds` is called once per `every` steps, and at the end of each call that runs the simulation. Its error
+    /// describes the violation.
     pub fn add_invariant(
         &self,
         name: &str,
@@ -248,7 +258,7 @@ impl Simulation {
         self.lock(|state| state.invariants.push(Invariant::new(name, every, holds)));
     }
 
-    /// With which tasks say that an invariant is broken.
+    /// Returns a handle through which tasks report a broken invariant.
     pub fn referee(&self) -> Referee {
         Referee::new(&self.world)
     }
@@ -270,13 +280,13 @@ impl Simulation {
         Err(Broken { invariant, why, step, at: now })
     }
 
-    /// Ends every task and every program. The panics since the last call of [`take_panics`](Self::take_panics).
+    /// Drops all tasks and programs. Returns the panics since the last [`take_panics`](Self::take_panics).
     pub(crate) fn end(&self) -> Vec<Panicked> {
         self.world.end();
         self.take_panics()
     }
 
-    /// The invariant that was said to be broken since the last step, and why.
+    /// Takes the name and the description of a violation that was reported since the last step.
     pub(crate) fn take_broken(&self) -> Option<(String, String)> {
         self.world.take_broken()
     }
@@ -287,7 +297,7 @@ impl Simulation {
         }
     }
 
-    /// Virtual time.
+    /// Returns the current true time.
     pub fn now(&self) -> Instant {
         self.world.schedule.now()
     }
@@ -297,38 +307,38 @@ impl Simulation {
         self.world.sleep(duration)
     }
 
-    /// Spawns an application task.
+    /// Spawns a task that belongs to no host, so no crash ends it.
     pub fn spawn(&self, name: &str, future: impl Future<Output = ()> + Send + 'static) {
         self.world.executor.spawn(NO_HOST, name.to_owned(), Box::pin(future));
     }
 
-    /// The names of the tasks that have not ended.
+    /// Returns the names of the tasks that have not ended.
     pub fn live_tasks(&self) -> Vec<String> {
         self.world.executor.names()
     }
 
-    /// The panics since the last call.
+    /// Returns the panics since the last call.
     pub fn take_panics(&self) -> Vec<Panicked> {
         let panics = self.world.executor.take_panics();
         panics.into_iter().map(|(task, message)| Panicked { task, message }).collect()
     }
 
-    /// How connections that are made from now on behave.
+    /// Sets the behaviour of future connections.
     pub fn set_link(&self, options: LinkOptions) {
         self.world.network.set_options(options);
     }
 
-    /// What `name` resolves to. Other names do not resolve.
+    /// Makes `name` resolve to `addrs`. Names that were not added do not resolve.
     pub fn add_name(&self, name: &str, addrs: Vec<IpAddr>) {
         self.world.network.add_name(name, addrs);
     }
 
-    /// Nothing arrives any more, on any connection, and nobody is told. Dials hang.
+    /// Silently stops delivery on all connections. Dials hang.
     pub fn cut_network(&self) {
         self.world.network.set_cut(true);
     }
 
-    /// What was written since [`cut_network`](Self::cut_network) arrives now.
+    /// Ends [`cut_network`](Self::cut_network), and delivers the data that was written meanwhile.
     pub fn heal_network(&self) {
         self.world.network.set_cut(false);
     }
@@ -338,16 +348,17 @@ impl Simulation {
         self.world.network.reset_all();
     }
 
-    /// The next `count` accepts of the listener at `addr`, a host's own address, fail with `kind`. False if nobody listens
-    /// there: then nothing fails.
+    /// Makes the next `count` accepts of the listener at `addr` fail with `kind`.
+    ///
+    /// `addr` must be a host's own address. Returns false and changes nothing if it has no listener.
     pub fn fail_accepts(&self, addr: SocketAddr, kind: io::ErrorKind, count: usize) -> bool {
         self.world.network.fail_accepts(addr, kind, count)
     }
 
-    /// Has the faults of a plan strike from now on: its instants count from now. They are over when their time is.
+    /// Schedules faults, with their times relative to now. Each ends after its length.
     ///
     /// # Errors
-    /// One of them strikes a host that there is not. Nothing was begun.
+    /// A fault names a host that does not exist. No fault is scheduled then.
     pub fn play(&self, faults: &[Timed]) -> Result<(), Unplayable> {
         let player = Player::new(&self.world, faults)?;
         self.spawn("faults", player.clone().run());
@@ -355,7 +366,7 @@ impl Simulation {
         Ok(())
     }
 
-    /// Ends the faults that last and calls off those to come. Hosts that are down come back.
+    /// Ends the active faults and cancels the future ones. Crashed hosts restart.
     pub fn heal(&self) {
         let players = self.lock(|state| std::mem::take(&mut state.players));
         players.iter().for_each(|player| player.stop());
@@ -363,59 +374,62 @@ impl Simulation {
         self.world.sink.emit(Event::Healed);
     }
 
-    /// How often faults of each kind have changed something until now.
+    /// Returns how often faults of each kind have had an effect.
     pub fn faults_fired(&self) -> BTreeMap<FaultKind, u64> {
         self.world.sink.faults_fired()
     }
 
-    /// How much has happened until now.
+    /// Returns the current counters.
     pub fn stats(&self) -> Stats {
         self.world.sink.stats()
     }
 
-    /// The cryptography of those who do not choose one. Pure Rust unless it is set.
+    /// Sets the cryptography that [`Runtime::provider`] returns. Default: [`Crypto::Real`](crate::Crypto::Real).
     pub fn set_provider(&self, provider: Arc<dyn Provider>) {
         self.world.set_provider(provider);
     }
 
-    /// Luck for the scenario itself: another seed each time.
+    /// Derives a seed for the scenario's own randomness. Each call returns a different one.
     pub fn draw_seed(&self, name: &str) -> Seed {
         self.world.draw_seed(name)
     }
 
-    /// How many tasks of a host have not ended.
+    /// Returns the number of live tasks of a host.
     pub fn tasks_of(&self, host: NonZeroU32) -> usize {
         self.world.executor.count_of(host.get())
     }
 
-    /// A hash over everything that ran and was sent until now, in order. Equal for equal seeds.
+    /// Returns a hash of all polls and transfers so far, in order. Equal seeds give equal hashes.
     pub fn trace(&self) -> TraceHash {
         self.world.sink.hash()
     }
 
-    /// Writes down from now on what happens, in memory, for a [recording](Self::recording). That changes nothing in the
-    /// run. It keeps up to 20,000 hosts, the last 1,000 lives of each, and of connections and notes the last 20,000 each, of
-    /// faults the last 1,000, of a note the first 1,000 characters. What is left out is counted, but for characters.
+    /// Starts collecting events in memory for [`recording`](Self::recording). This does not change the run.
+    ///
+    /// It keeps the first 20,000 hosts with the last 1,000 lives of each, the last 20,000 connections, the last 20,000
+    /// notes and the last 1,000 faults. Omitted entries are counted. Notes are silently cut after 1,000 characters.
     pub fn record(&self) {
         self.world.record();
     }
 
-    /// What has happened since [`record`](Self::record), in true time, if that was called. The scenario, its seed, plan,
-    /// command and failure are not known here: whoever has them fills them in.
+    /// Returns the events since [`record`](Self::record) in true time, or `None` if it was not called.
+    ///
+    /// The caller fills in the scenario, seed, plan, command and failure.
     pub fn recording(&self) -> Option<Report> {
         self.world.sink.report()
     }
 
-    /// Writes down from now on everything that happens, one line each: what runs, what is sent and what it says. That
-    /// changes nothing in the run. Lines are written one by one: `out` had better be buffered.
+    /// Starts writing every event to `out` as a line of text, including polls and decoded traffic.
+    ///
+    /// This does not change the run. Lines are written one by one, so `out` should be buffered.
     ///
     /// ```text
     ///      0.020000000s       41  alice         connection 1 > yamux data SYN stream 3 length 20 "\x13/multistream/1.0.0\n"
     /// ```
     ///
-    /// Time is true time; the number behind it is that of the step. What is encrypted can be read if it was sealed with
-    /// the cryptography that a host of this world was given after this call; see [`readable`](Self::readable). The first
-    /// 128 bytes of each Yamux frame are shown. There is room for 1 GiB; what comes later is counted.
+    /// Each line begins with the true time and the step. Encrypted data is decoded if its provider was obtained after
+    /// this call, from a host or from [`readable`](Self::readable). The first 128 bytes of each Yamux frame are shown.
+    /// After 1 GiB, further lines are only counted.
     pub fn export(&self, out: impl io::Write + Send + 'static) {
         self.world.export(Box::new(out));
     }
@@ -423,7 +437,7 @@ impl Simulation {
     /// Ends the export, if there is one, and flushes and drops its writer.
     ///
     /// # Errors
-    /// Something could not be written. Nothing was written behind it.
+    /// A write failed. Nothing was written after it.
     pub fn end_export(&self) -> io::Result<Exported> {
         Ok(self.take_export()?.map(|(exported, _)| exported).unwrap_or_default())
     }
@@ -432,8 +446,9 @@ impl Simulation {
         self.world.sink.end_export()
     }
 
-    /// The same cryptography, so that an export of this world, if there is one, shows what is sealed with it. Those that
-    /// its hosts [are given](Runtime::provider) are so already.
+    /// Wraps a provider so that a running export can show the plaintext of its records.
+    ///
+    /// The providers that [hosts return](Runtime::provider) are already wrapped.
     pub fn readable(&self, provider: Arc<dyn Provider>) -> Arc<dyn Provider> {
         self.world.sink.watch(provider)
     }
@@ -445,7 +460,7 @@ impl Simulation {
 
 impl Drop for Simulation {
     /// # Panics
-    /// What was dropped with it has panicked.
+    /// Panics if dropping a task or a program panics.
     fn drop(&mut self) {
         self.world.executor.take_panics();
         self.world.end();

@@ -111,31 +111,31 @@ impl Sink {
         self.fired.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Records from now on, in a world with these hosts, each of which is up or not.
+    /// Starts a recording, given the name of each existing host and whether it is up.
     pub(crate) fn record<'n>(&self, hosts: impl Iterator<Item = (&'n str, bool)>) {
         let recorder = Recorder::new(self.schedule.now(), hosts);
         self.lock(|observers| observers.recorder = Some(recorder));
         self.is_observed.store(true, Ordering::Relaxed);
     }
 
-    /// Writes down everything from now on, in a world with these hosts.
+    /// Starts an export, given the names of the existing hosts.
     pub(crate) fn export<'n>(&self, out: Box<dyn io::Write + Send>, hosts: impl Iterator<Item = &'n str>) {
         let exporter = Exporter::new(out, self.counters.clone(), hosts);
         self.lock(|observers| observers.exporter = Some(exporter));
         self.is_observed.store(true, Ordering::Relaxed);
     }
 
-    /// Gives the writer back, if there is one.
+    /// Ends the export, if any, and returns its writer.
     pub(crate) fn end_export(&self) -> io::Result<Option<(Exported, Box<dyn io::Write + Send>)>> {
         self.lock(|observers| observers.exporter.take()).map(Exporter::finish).transpose()
     }
 
-    /// Whether somebody wants to know which tasks run.
+    /// Whether an export is running, which needs the names of tasks.
     pub(crate) fn is_exporting(&self) -> bool {
         self.is_observed.load(Ordering::Relaxed) && self.lock(|observers| observers.exporter.is_some())
     }
 
-    /// The same cryptography. If there is an export, it shows what is sealed with it.
+    /// Wraps a provider so that a running export can show the plaintext of its records.
     pub(crate) fn watch(&self, provider: Arc<dyn Provider>) -> Arc<dyn Provider> {
         let sealed = self.lock(|observers| observers.exporter.as_ref().map(|exporter| exporter.sealed().clone()));
         match sealed {

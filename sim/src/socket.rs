@@ -18,15 +18,14 @@ use crate::{
     sink::Sink,
 };
 
-/// A connection: the socket of its dialer, that of its listener, and the two pipes between them. All of it is in one
-/// place, as there are thousands.
+/// Both sockets and both pipes of a connection, in one allocation because there are thousands.
 pub(crate) struct Wire {
     sink: Arc<Sink>,
-    /// Of the dialer's socket. That of the listener has the next number.
+    /// The number of the dialer's socket. The listener's has the next one.
     id: u64,
     /// From the dialer to the listener, and back.
     pipes: [Mutex<Pipe>; 2],
-    /// How many halves of each socket there are. It closes when both are dropped.
+    /// The number of live halves of each socket. It closes when both are dropped.
     halves: [AtomicU8; 2],
 }
 
@@ -52,7 +51,7 @@ impl Wire {
         Arc::new(Self { sink, id, pipes: [there, back].map(Mutex::new), halves })
     }
 
-    /// The sockets of the dialer and of the listener. Each is made once.
+    /// Creates the sockets of the dialer and the listener. Must only be called once.
     pub(crate) fn sockets(self: &Arc<Self>, dialer: SocketAddr, listener: SocketAddr) -> (Socket, Socket) {
         (self.socket(true, dialer, listener), self.socket(false, listener, dialer))
     }
@@ -102,8 +101,8 @@ impl Half {
         self.wire.pipe(!self.is_dialer, f)
     }
 
-    /// Like close(2): a reset if input is thrown away that has arrived, else an end of the output. Either takes its time to
-    /// the other end, which can write nothing any more once it is there.
+    /// Works like close(2): sends a reset if unread input is discarded, and otherwise a FIN. Once either has arrived,
+    /// writes of the other end fail.
     fn close(&self) {
         let (sink, id) = (self.sink(), self.id());
         let now = sink.now();

@@ -1,28 +1,28 @@
-//! How much has happened.
+//! The counters of a run.
 
 use std::{
     ops::AddAssign,
     sync::atomic::{AtomicU64, Ordering},
 };
 
-/// What a simulation has done until now.
+/// The counters of a simulation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct Stats {
-    /// Tasks that ran and alarms that went off.
+    /// Polls of tasks, plus alarms that fired.
     pub steps: u64,
-    /// Times at which at least one byte was handed to whoever reads a socket.
+    /// Socket reads that returned at least one byte.
     pub deliveries: u64,
-    /// Bytes that were handed over so.
+    /// Bytes read from sockets.
     pub bytes: u64,
     /// Timers of hosts that fired.
     pub timers: u64,
-    /// Connections that were made, faults or not.
+    /// Connections that were made, including those that faults affected.
     pub connections: u64,
 }
 
 impl Stats {
-    /// Deliveries and timers: what a protocol has to react to.
+    /// Returns the sum of deliveries and timers: the events that a protocol reacts to.
     pub fn events(&self) -> u64 {
         self.deliveries.saturating_add(self.timers)
     }
@@ -38,7 +38,7 @@ impl AddAssign for Stats {
     }
 }
 
-/// Counts while the world runs. One thread at a time adds to it.
+/// The live form of [`Stats`]. Only one thread at a time adds to it.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     steps: AtomicU64,

@@ -1,4 +1,4 @@
-//! Timers, which go by the clock of a host.
+//! Timers that follow the clock of a host.
 
 use std::{
     sync::Arc,
@@ -15,7 +15,7 @@ pub(crate) struct SimTimer {
     clock: Arc<Clock>,
     deadline: Option<Instant>,
     alarm: Option<AlarmId>,
-    /// It was said that the deadline has come.
+    /// The expiry was reported and counted.
     has_fired: bool,
 }
 

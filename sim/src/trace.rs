@@ -1,4 +1,4 @@
-//! One hash that stands for everything that happened.
+//! The hash of a run.
 
 use std::{
     fmt,
@@ -10,12 +10,12 @@ use sha2::{Digest, Sha256};
 
 use crate::event::Event;
 
-/// A hash over a run: equal for runs in which the same happened at the same times in the same order.
+/// The hash of a run. It is equal for runs with the same events at the same times in the same order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TraceHash([u8; 32]);
 
 impl TraceHash {
-    /// Its bytes.
+    /// Returns the SHA-256 digest.
     pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }
@@ -34,35 +34,34 @@ impl fmt::Debug for TraceHash {
     }
 }
 
-/// What is recorded.
+/// The tag of an entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Kind {
     /// A task runs.
     Run = 1,
-    /// A socket sends. The bytes are those that go on the line.
+    /// A socket sends; the bytes are those on the wire.
     Send = 2,
-    /// A socket ends its output, or is closed.
+    /// A socket is shut down or closed.
     End = 3,
     /// A host starts.
     Boot = 4,
-    /// A host goes down.
+    /// A host crashes.
     Crash = 5,
-    /// A fault strikes.
+    /// A fault begins.
     Fault = 6,
-    /// It is over.
+    /// A fault ends.
     FaultEnd = 7,
-    /// Somebody says that something has happened.
+    /// A program writes to its journal.
     Note = 8,
-    /// A dial was answered: with a connection, whose number it is, or with nothing.
+    /// A dial ends, with the number of a connection or with an error.
     Dial = 9,
-    /// A socket reads so many bytes.
+    /// A socket reads a number of bytes.
     Read = 10,
-    /// A socket learns while it reads (0) or writes (1) that the connection is over.
+    /// A read (0) or a write (1) fails.
     Fail = 11,
 }
 
-/// SHA-256 over each entry in order. An entry tells its kind and its length, so that no two lists of entries hash the same
-/// bytes.
+/// SHA-256 over all entries in order. Each entry has a kind and a length, so the encoding is unambiguous.
 pub(crate) struct Trace(Mutex<Sha256>);
 
 impl Trace {
@@ -113,7 +112,7 @@ impl Trace {
         });
     }
 
-    /// An entry of a number and no bytes: cheap, as there are many. Its kind tells it from one with as many bytes.
+    /// Adds a frequent entry cheaply, with a number in place of the length. Its kind shows that no bytes follow.
     fn count(&self, kind: Kind, now: Instant, subject: u64, count: u64) {
         let head = head(kind, now, subject, count);
         self.lock(|hash| hash.update(head));
@@ -161,7 +160,7 @@ mod tests {
         assert_eq!(whole, trace(&[(Kind::Send, 7, 1, b"ab"), (Kind::Send, 7, 1, b"c")]));
     }
 
-    /// SHA-256 of nothing: the chain is the plain hash, so that others can compute it.
+    /// The trace is plain SHA-256, so other tools can compute it.
     #[test]
     fn nothing_has_the_hash_of_nothing() {
         let nothing = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";

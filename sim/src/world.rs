@@ -1,4 +1,4 @@
-//! Everything that there is in a simulation.
+//! The shared state of a simulation.
 
 use std::{
     collections::BTreeMap,
@@ -42,15 +42,15 @@ struct State {
     seed: Seed,
     hosts: BTreeMap<HostId, Arc<SimHost>>,
     provider: Arc<dyn Provider>,
-    /// For how long a machine is down whose next store is torn, and as whom it comes back.
+    /// The downtime and the kind of restart of each host whose next store will be torn.
     tears: BTreeMap<HostId, (Duration, Restart)>,
-    /// Those whose store was just torn.
+    /// Hosts whose store was torn in the current step.
     pending_crashes: Vec<HostId>,
-    /// Those that are down for that, and as whom they come back. Whoever takes one out starts it.
+    /// Hosts that are down after a torn store. The code that removes an entry restarts its host.
     restarts: BTreeMap<u64, (HostId, Restart)>,
     last_restart: u64,
     last_fault: u64,
-    /// The first invariant that somebody has seen broken.
+    /// The first reported violation of an invariant.
     broken: Option<(String, String)>,
 }
 
@@ -77,15 +77,15 @@ impl World {
         Self { schedule, clock, sink, network, executor, state: Mutex::new(state) }
     }
 
-    /// A host more.
+    /// Adds a host.
     ///
     /// # Panics
-    /// There are [`MAX_HOSTS`].
+    /// Panics if there are already [`MAX_HOSTS`].
     pub(crate) fn add_host(self: &Arc<Self>, name: &str) -> Arc<SimHost> {
         let world = Arc::downgrade(self);
         self.lock(|state| {
             let id = HostId::try_from(state.hosts.len()).unwrap_or(HostId::MAX).saturating_add(1);
-            assert!(id <= MAX_HOSTS, "there are no more than {MAX_HOSTS} addresses for hosts");
+            assert!(id <= MAX_HOSTS, "a simulation has addresses for at most {MAX_HOSTS} hosts");
             let mut seed = state.seed.child(name);
             let clock = Clock::new(self.schedule.clone(), self.sink.clone(), id, LazyRng::new(seed.child("clock")));
             let on_torn = move || world.upgrade().into_iter().for_each(|world: Arc<Self>| world.on_torn_store(id));
@@ -97,19 +97,18 @@ impl World {
         })
     }
 
-    /// Ends every task and every program, which may hold the world that holds them. Whatever panics is kept with the other
-    /// panics.
+    /// Drops all tasks and programs, which may form reference cycles with the world. Their panics are kept.
     pub(crate) fn end(&self) {
         self.executor.clear();
         for host in self.hosts() {
             let name = host.name.clone();
             let forget = Box::new(move || host.forget_program());
-            self.executor.contain(|| format!("{name}, when it was ended"), forget);
+            self.executor.contain(|| format!("{name}, when dropped"), forget);
         }
     }
 
     /// # Panics
-    /// There is none with this number.
+    /// Panics if the host does not exist.
     pub(crate) fn host(&self, id: HostId) -> Arc<SimHost> {
         self.find_host(id).expect("hosts are numbered from 1 in the order in which they were made")
     }
@@ -118,19 +117,19 @@ impl World {
         self.lock(|state| state.hosts.get(&id).cloned())
     }
 
-    /// Keeps a record from now on.
+    /// Starts a recording.
     pub(crate) fn record(&self) {
         let hosts = self.hosts();
         self.sink.record(hosts.iter().map(|host| (&*host.name, host.is_up())));
     }
 
-    /// Writes everything down from now on.
+    /// Starts an export.
     pub(crate) fn export(&self, out: Box<dyn io::Write + Send>) {
         let hosts = self.hosts();
         self.sink.export(out, hosts.iter().map(|host| &*host.name));
     }
 
-    /// A task is about to run.
+    /// Emits that a task is about to be polled.
     pub(crate) fn emit_polled(&self, task: TaskId) {
         let description = if self.sink.is_exporting() { self.executor.describe(task) } else { None };
         let description = description.as_ref().map(|(host, name)| (*host, name.as_str()));
@@ -157,7 +156,7 @@ impl World {
         self.sink.emit(Event::Note { host, text });
     }
 
-    /// The number of a fault that begins: never twice the same.
+    /// Returns a unique ID for a fault that begins.
     pub(crate) fn next_fault_id(&self) -> u64 {
         self.lock(|state| {
             state.last_fault += 1;
@@ -165,7 +164,7 @@ impl World {
         })
     }
 
-    /// The next store of a host is torn, and takes it down for so long.
+    /// Interrupts the next store of a host with a crash that lasts for `length`.
     pub(crate) fn tear_next_store(&self, host: HostId, length: Duration, restart: Restart) {
         if let Some(host) = self.find_host(host) {
             self.lock(|state| state.tears.insert(host.id, (length, restart)));
@@ -173,8 +172,7 @@ impl World {
         }
     }
 
-    /// What plans were to do later, to connections or to what is stored, does not happen. Whoever is down because of what
-    /// was stored comes back.
+    /// Cancels the pending faults of connections and disks, and restarts the hosts that a torn store crashed.
     pub(crate) fn cancel_faults(self: &Arc<Self>) {
         self.network.cancel_faults();
         let (waiting, down) =
@@ -190,7 +188,7 @@ impl World {
         self.lock(|state| state.pending_crashes.push(host));
     }
 
-    /// Takes down those whose store was torn. Not while a task runs.
+    /// Crashes the hosts whose store was torn. Must not be called while a task runs.
     pub(crate) fn run_pending_crashes(self: &Arc<Self>) {
         loop {
             let next = self.lock(|state| {
@@ -229,7 +227,7 @@ impl World {
         }
     }
 
-    /// Something is so that must never be. Only the first time counts.
+    /// Reports a broken invariant. Only the first report counts.
     pub(crate) fn break_invariant(&self, invariant: &str, why: String) {
         self.lock(|state| {
             state.broken.get_or_insert_with(|| (invariant.to_owned(), why));

@@ -1,24 +1,24 @@
-//! How a pipe comes to its end.
+//! The closing state of a pipe.
 
 use septa_core::Instant;
 
-/// What there is to be known of the end of a pipe, from when it begins to end. Until then it has none of this.
+/// The progress of FIN, close and reset. An open pipe does not allocate it.
 #[derive(Default)]
 pub(super) struct Ending {
-    /// When the end of the output arrives, once the writer has ended it.
+    /// When the writer's FIN arrives.
     pub(super) end: Option<Instant>,
     /// When the reader's end learns that the connection is reset.
     pub(super) reset: Option<Instant>,
-    /// When the reader's end learns that nobody takes what it sends.
+    /// When the reader's end learns that the other socket is closed.
     pub(super) closed: Option<Instant>,
-    /// It has learned of the reset. That it does not forget, whatever stalls the pipe later.
+    /// A read has failed with the reset. A later stall does not undo that.
     pub(super) has_failed: bool,
-    /// It has learned that whatever it sends is lost, and does not forget that either.
+    /// Writes of the reader's end fail. A later stall does not undo that.
     pub(super) is_write_broken: bool,
 }
 
 impl Ending {
-    /// When the reader's end learns that whatever it sends is lost.
+    /// When the reader's end learns of a close or reset.
     pub(super) fn hangup_arrival(&self) -> Option<Instant> {
         [self.reset, self.closed].into_iter().flatten().min()
     }

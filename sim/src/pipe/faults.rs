@@ -1,21 +1,21 @@
-//! What faults do to a pipe.
+//! The faults of a pipe.
 
 use super::tampering::Tampering;
 use crate::plan::FaultKind;
 
-/// What faults do to a pipe now, and what they are to do later. Those that no fault has met have none of this.
+/// Active and planned faults. A pipe without faults does not allocate it.
 #[derive(Default)]
 pub(super) struct Faults {
-    /// How many keep everything from arriving now. Nothing says so to either end.
+    /// The number of active stalls. Neither end is notified of them.
     pub(super) stalls: u32,
-    /// Those that have not held anything back yet.
+    /// The stalls that have not delayed anything yet.
     pub(super) idle_stalls: Vec<StallId>,
     pub(super) tampering: Tampering,
-    /// After so many bytes a plan resets the connection.
+    /// The stream offset at which the connection is reset.
     pub(super) planned_reset: Option<u64>,
 }
 
-/// A fault that stalls pipes. Others of its kind may do so at the same time.
+/// Identifies a fault that stalls pipes. Several of one kind may be active.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct StallId {
     pub(crate) number: u64,

@@ -1,20 +1,20 @@
-//! Bytes on their way.
+//! The bytes in a pipe.
 
 use std::collections::VecDeque;
 
 use septa_core::Instant;
 
-/// Bytes that the reader has not read yet, and when they arrive. There is at least one.
+/// Unread bytes and their arrival times. Never empty.
 ///
-/// Most pipes are empty most of the time, and there are thousands of them: an empty one has none of this.
+/// An empty pipe does not allocate it, because most of the thousands of pipes are usually empty.
 #[derive(Default)]
 pub(super) struct InFlight {
     bytes: VecDeque<u8>,
-    /// Of what parts they are made.
+    /// Divides the bytes by arrival time.
     segments: VecDeque<Segment>,
 }
 
-/// Bytes that arrive at once.
+/// Bytes that arrive together.
 struct Segment {
     arrives: Instant,
     len: usize,
@@ -25,12 +25,12 @@ impl InFlight {
         self.bytes.len()
     }
 
-    /// When the first of them arrive.
+    /// The arrival time of the first byte.
     pub(super) fn next_arrival(&self) -> Option<Instant> {
         self.segments.front().map(|segment| segment.arrives)
     }
 
-    /// Adds some, which arrive last.
+    /// Appends bytes, which must not arrive before earlier ones.
     pub(super) fn push(&mut self, arrives: Instant, bytes: &[u8]) {
         self.bytes.extend(bytes);
         match self.segments.back_mut().filter(|segment| segment.arrives == arrives) {
@@ -39,7 +39,7 @@ impl InFlight {
         }
     }
 
-    /// Fills `out` with those that have arrived, as far as they go, and returns how many they were.
+    /// Moves bytes that have arrived into `out`, and returns their number.
     pub(super) fn take(&mut self, now: Instant, out: &mut [u8]) -> usize {
         let mut count = 0;
         while count < out.len() {
@@ -55,7 +55,7 @@ impl InFlight {
         count
     }
 
-    /// Fills `out` with the first bytes. There are as many.
+    /// Fills `out` with the first bytes. There must be enough.
     fn take_bytes(&mut self, out: &mut [u8]) {
         let (first, second) = self.bytes.as_slices();
         let in_first = out.len().min(first.len());

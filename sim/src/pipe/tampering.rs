@@ -1,37 +1,37 @@
-//! What a plan does to the bytes of one direction on their way.
+//! Corrupts the data of one pipe.
 
 use crate::{
     plan::{FaultKind, Tamper},
     rng::LazyRng,
 };
 
-/// Changes that are to come, by how many bytes came before.
+/// The planned corruptions, by stream offset.
 #[derive(Default)]
 pub(crate) struct Tampering {
     due: Vec<(u64, Tamper)>,
-    /// Bytes that are still to be swallowed.
+    /// The bytes that a truncation still has to drop.
     to_drop: u64,
 }
 
 impl Tampering {
     pub(crate) fn add(&mut self, position: u64, how: Tamper) {
         self.due.push((position, how));
-        // Stable: those for one place come in the order in which they were asked for.
+        // The sort is stable, so changes at one offset keep their order.
         self.due.sort_by_key(|(position, _)| *position);
     }
 
-    /// Nothing happens to what comes from now on.
+    /// Cancels all pending changes.
     pub(crate) fn cancel_faults(&mut self) {
         self.due.clear();
         self.to_drop = 0;
     }
 
-    /// Something happens to what is written before this place.
+    /// Whether data before the offset `end` will be changed.
     pub(crate) fn affects(&self, end: u64) -> bool {
         self.to_drop > 0 || self.due.first().is_some_and(|(position, _)| *position < end)
     }
 
-    /// What goes on its way of bytes that are written at this place.
+    /// Returns the bytes to send for a write at the offset `begin`. Calls `fired` for each effect.
     pub(crate) fn apply(
         &mut self,
         begin: u64,
@@ -51,7 +51,7 @@ impl Tampering {
                 let has_changed = match how {
                     Tamper::Flip => {
                         byte ^= 1 << (rng.next_u64() % 8);
-                        // It counts when the byte goes on its way.
+                        // A flip only counts if the byte is sent.
                         flips += 1;
                         false
                     }
@@ -76,7 +76,7 @@ impl Tampering {
                 self.to_drop -= 1;
             } else {
                 sent.push(byte);
-                // Two of the same bit take back each other.
+                // Two flips of the same bit cancel out.
                 let flips = if byte == original { 0 } else { flips };
                 (0..flips).for_each(|_| fired(FaultKind::Flip));
             }

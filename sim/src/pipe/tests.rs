@@ -5,7 +5,7 @@ use crate::schedule::Order;
 
 const NOW: Instant = Instant::EPOCH;
 
-/// A pipe without latency, and what has fired in it.
+/// Returns a pipe without latency, and its sink.
 fn pipe() -> (Pipe, Arc<Sink>) {
     let mut seed = Seed::from_bytes([1; 32]);
     let schedule = Arc::new(Schedule::new(Order::Fifo, seed.child("schedule")));
@@ -22,7 +22,7 @@ fn stalls(sink: &Sink) -> u64 {
     sink.faults_fired().get(&FaultKind::Stall).copied().unwrap_or(0)
 }
 
-/// The first has held somebody back, who has gone by the time when it ends.
+/// The first stall delays a writer that stops waiting before the stall ends.
 #[test]
 fn the_end_of_a_stall_does_not_make_another_one_forgotten() {
     let (mut pipe, sink) = pipe();

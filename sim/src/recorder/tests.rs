@@ -93,7 +93,7 @@ fn the_oldest_connection_makes_room_for_the_next() {
     }
     assert_eq!((report(&recorder).connections[0].id, recorder.omitted), (1, 0));
     recorder.handle(at(1), connect(MAX_CONNECTIONS as u64 + 1));
-    // What happens to it later is nobody's.
+    // Later events of the evicted connection are ignored.
     recorder.handle(at(2), Event::Closed { socket: 2, has_unread: false });
     let report = report(&recorder);
     assert_eq!((report.connections.len(), report.connections[0].id, report.omitted), (MAX_CONNECTIONS, 2, 1));

@@ -1,4 +1,4 @@
-//! Waiting until so many things are done.
+//! A countdown latch.
 
 use std::{
     future::poll_fn,
@@ -6,7 +6,7 @@ use std::{
     task::{Poll, Waker},
 };
 
-/// Counts down. Clones are the same.
+/// A countdown that a task can wait for. Clones share the count.
 #[derive(Clone, Debug)]
 pub struct Done(Arc<Mutex<State>>);
 
@@ -17,12 +17,12 @@ struct State {
 }
 
 impl Done {
-    /// So many things are to be done.
+    /// Creates a countdown that starts at `left`.
     pub fn after(left: usize) -> Self {
         Self(Arc::new(Mutex::new(State { left, waiting: None })))
     }
 
-    /// One of them is.
+    /// Decrements the count, unless it is zero.
     pub fn count_down(&self) {
         let waiting = {
             let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -32,7 +32,7 @@ impl Done {
         waiting.into_iter().for_each(Waker::wake);
     }
 
-    /// Waits until all are. Only one task at a time.
+    /// Waits until the count is zero. Only one task can wait at a time.
     pub async fn wait(&self) {
         poll_fn(|cx| {
             let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);

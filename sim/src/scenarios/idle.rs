@@ -1,4 +1,4 @@
-//! Thousands of peers around a few hubs, which mostly say nothing.
+//! Thousands of idle peers that are connected to a few hubs.
 
 use std::{
     net::SocketAddr,
@@ -24,23 +24,23 @@ use crate::{
 };
 
 const HELLO: ProtocolId = ProtocolId::from_static("/septa-sim/hello");
-/// What the world is run for at once.
+/// The virtual time of one call into the simulation.
 const SLICE: Duration = Duration::from_secs(1);
 
-/// How many peers there are, and how long they stay.
+/// The number of peers, and how long they stay connected.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Nodes that listen, at least 1. Each peer keeps a connection to one of them.
+    /// The number of listening nodes, at least 1. Each peer keeps a connection to one of them. Default: 4.
     pub hubs: usize,
-    /// Nodes that dial.
+    /// The number of dialing nodes. Default: 1000.
     pub peers: usize,
-    /// Virtual time from the first dial until all shut down.
+    /// Virtual time from the first dial until all nodes shut down. Default: 120 s.
     pub length: Duration,
-    /// The ciphers of all nodes.
+    /// The ciphers of all nodes. Default: [`FastCrypto`].
     pub provider: Arc<dyn Provider>,
-    /// Whether the nodes are [checked](Direct::checked) on the way.
+    /// Whether the nodes are [checked](Direct::checked) during the run, which is slower. Default: false.
     pub is_checked: bool,
-    /// What the connections of all nodes receive into.
+    /// The pool for received data that all nodes share. Default: [`MemoryPool::default`].
     pub memory: MemoryPool,
 }
 
@@ -57,20 +57,20 @@ impl Default for Options {
     }
 }
 
-/// What the hubs have seen.
+/// The counters of a run with idle peers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Outcome {
-    /// Peers that have said hello, which each does once, when it is connected.
+    /// The number of greetings that the hubs received. Each peer sends one after connecting.
     pub hellos: u64,
-    /// Bytes that the connections of nodes held that have shut down, just before: the sum of their
-    /// [`memory_used`](Connection::memory_used).
+    /// The sum of [`memory_used`](Connection::memory_used) of all connections, each taken right before its node shut
+    /// down.
     pub held: usize,
-    /// What has happened to the connections.
+    /// The counters of all connections.
     pub counts: Counts,
 }
 
-/// Lets the peers connect, say hello once, and stay until all are to shut down.
+/// Connects the peers, which send one greeting each and then stay idle until the shutdown.
 ///
 /// # Errors
 /// A connection was lost.
@@ -83,7 +83,7 @@ pub fn run(simulation: &Simulation, options: &Options) -> Result<Outcome, Stalle
     Ok(crowd.outcome())
 }
 
-/// A crowd that runs in a world.
+/// Running hubs and their idle peers.
 #[derive(Debug)]
 pub struct Crowd {
     direct: Direct,
@@ -92,7 +92,7 @@ pub struct Crowd {
 }
 
 impl Crowd {
-    /// Starts hubs and peers. They find each other as the world runs.
+    /// Starts the hubs and the peers. They connect as the simulation runs.
     pub fn start(simulation: &Simulation, options: &Options) -> Self {
         let direct = direct(simulation, options.is_checked);
         let (hellos, held) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicUsize::new(0)));
@@ -125,14 +125,14 @@ impl Crowd {
         Self { direct, hellos, held }
     }
 
-    /// What has happened until now.
+    /// Returns the current counters.
     pub fn outcome(&self) -> Outcome {
         let (hellos, held) = (self.hellos.load(Ordering::Relaxed), self.held.load(Ordering::Relaxed));
         Outcome { hellos, held, counts: self.direct.counts() }
     }
 }
 
-/// Room for so many connections.
+/// Returns limits that admit `peers` connections.
 fn hub_config(peers: usize) -> node::Config {
     let all = peers.saturating_mul(2).max(1024);
     let raised = |limits: RateLimits| RateLimits {
@@ -154,7 +154,7 @@ fn hub_config(peers: usize) -> node::Config {
     }
 }
 
-/// A hub, or a peer that has one.
+/// A hub, or a peer of one.
 struct Member {
     hub: Option<(PeerId, Multiaddr)>,
     hellos: Arc<AtomicU64>,
@@ -183,7 +183,7 @@ impl Application for Member {
                     finished
                 });
                 if !matches!(said, Ok(Ok(()))) {
-                    cx.report(format!("hello cannot be said: {said:?}"));
+                    cx.report(format!("the greeting cannot be sent: {said:?}"));
                 }
             }
             Event::Incoming => {

@@ -1,4 +1,4 @@
-//! Many nodes, each of which sends a message to one of its neighbours now and then.
+//! A mesh of nodes that periodically send a message to a random neighbour.
 
 use std::{
     net::SocketAddr,
@@ -23,25 +23,25 @@ use crate::{
 };
 
 const MESSAGES: ProtocolId = ProtocolId::from_static("/septa-sim/messages");
-/// Bytes of each message: who sends it, which of those to this neighbour it is, and a filling that follows from both.
+/// The length of each message. It holds the sender, and bytes derived from the sender and the sequence number.
 const MESSAGE_LEN: usize = 64;
-/// What the world is run for at once.
+/// The virtual time of one call into the simulation.
 const SLICE: Duration = Duration::from_secs(1);
 
-/// How large the mesh is, and what it does.
+/// The size and the traffic of a mesh.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// How many nodes there are; more than [`degree`](Self::degree).
+    /// The number of nodes, which must exceed [`degree`](Self::degree). Default: 50.
     pub nodes: usize,
-    /// Neighbours of each node, an even number. Each node dials half of them.
+    /// The number of neighbours of each node, which must be even. Each node dials half of them. Default: 8.
     pub degree: usize,
-    /// Time from one message of a node to its next.
+    /// The time between two messages of a node. Default: 100 ms.
     pub interval: Duration,
-    /// How long messages are sent, in virtual time.
+    /// How long messages are sent, in virtual time. Default: 60 s.
     pub length: Duration,
-    /// The ciphers of all nodes.
+    /// The ciphers of all nodes. Default: [`FastCrypto`].
     pub provider: Arc<dyn Provider>,
-    /// Whether the nodes are [checked](Direct::checked) on the way.
+    /// Whether the nodes are [checked](Direct::checked) during the run, which is slower. Default: false.
     pub is_checked: bool,
 }
 
@@ -58,26 +58,27 @@ impl Default for Options {
     }
 }
 
-/// What a mesh has done.
+/// The counters of a mesh.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Outcome {
     /// Messages that were sent.
     pub sent: u64,
-    /// Messages that arrived, whole and in order.
+    /// Messages that arrived intact and in order.
     pub received: u64,
-    /// What has happened to the connections.
+    /// The counters of all connections.
     pub counts: Counts,
 }
 
-/// Connects the nodes, lets them send for as long as they shall, and gives what is on its way then a second to arrive.
-/// Whether all of it has, the [outcome](Outcome) says. Each message goes over a stream that lasts as long as its
-/// connection.
+/// Connects the nodes and lets them send for [`Options::length`].
 ///
-/// Links are as the simulation has them.
+/// Messages in flight then get one more second, and the [`Outcome`] shows whether all arrived. Each connection carries
+/// its messages on one long-lived stream.
+///
+/// Uses the link settings of the simulation.
 ///
 /// # Errors
-/// A message was changed, or came out of order; a connection was lost.
+/// A message was corrupted or reordered, or a connection was lost.
 pub fn run(simulation: &Simulation, options: &Options) -> Result<Outcome, Stalled> {
     let mesh = Mesh::start(simulation, options);
     let until = simulation.now().saturating_add(options.length);
@@ -89,14 +90,14 @@ pub fn run(simulation: &Simulation, options: &Options) -> Result<Outcome, Stalle
     Ok(mesh.outcome())
 }
 
-/// A mesh that runs in a world.
+/// A running mesh.
 #[derive(Debug)]
 pub struct Mesh {
     direct: Direct,
     shared: Arc<Shared>,
 }
 
-/// What all nodes write to.
+/// The state that all nodes share.
 #[derive(Debug, Default)]
 struct Shared {
     sent: AtomicU64,
@@ -123,7 +124,7 @@ impl Shared {
 }
 
 impl Mesh {
-    /// Starts the nodes. They find each other as the world runs.
+    /// Starts the nodes. They connect as the simulation runs.
     pub fn start(simulation: &Simulation, options: &Options) -> Self {
         let direct = direct(simulation, options.is_checked);
         let shared = Arc::new(Shared::default());
@@ -146,11 +147,11 @@ impl Mesh {
             let member = Member {
                 number: number as u64,
                 interval: options.interval,
-                // Not all at the same time.
+                // Spreads the nodes over the interval.
                 next: simulation.now().saturating_add(options.interval.mul_f64(number as f64 / options.nodes as f64)),
                 targets: targets.collect(),
                 rng: Seed::from_bytes(seed).public_stream(),
-                // Of the right size from the start, as there are thousands of nodes.
+                // No spare capacity, because there are thousands of nodes.
                 flows: Vec::with_capacity(options.degree),
                 shared: shared.clone(),
             };
@@ -159,16 +160,16 @@ impl Mesh {
         Self { direct, shared }
     }
 
-    /// What has happened until now.
+    /// Returns the current counters.
     pub fn outcome(&self) -> Outcome {
         Outcome { sent: self.shared.sent(), received: self.shared.received(), counts: self.direct.counts() }
     }
 }
 
-/// Whom a node dials: those at half of the distances at which it has neighbours. From the other half it is dialed.
+/// Returns the half of its neighbours that a node dials. The other half dials it.
 fn neighbours(number: usize, options: &Options) -> impl Iterator<Item = usize> {
     let (nodes, half) = (options.nodes, options.degree / 2);
-    // All differ, and none is so large that it is the way back of another one.
+    // The distances are distinct, and short enough that no two nodes dial each other.
     (0..half).map(move |k| (number + 1 + k * (nodes / (options.degree + 1))) % nodes)
 }
 
@@ -179,18 +180,18 @@ struct Member {
     next: Instant,
     targets: Vec<(PeerId, Multiaddr)>,
     rng: SeedStream,
-    /// With those to whom messages can be sent: so few that looking through them is no effort.
+    /// One for each connected neighbour; few enough for a linear search.
     flows: Vec<Flow>,
     shared: Arc<Shared>,
 }
 
-/// What is said on one connection, both ways on one stream, which the dialer has opened.
+/// The messages of one connection. Both directions use one stream, which the dialer opens.
 struct Flow {
     connection: ConnectionId,
     stream: StreamId,
     sent: u64,
     received: u64,
-    /// Who its first message was from, and so all others must be, once there is one.
+    /// The sender of the first message, which all later ones must match.
     sender: u64,
     partial: Box<[u8]>,
 }
@@ -220,7 +221,7 @@ impl Member {
                 }
                 flow.received += 1;
                 if *message != encode(flow.sender, flow.received) {
-                    cx.report(format!("message {} of a neighbour is another one: {message:?}", flow.received));
+                    cx.report(format!("message {} of a neighbour has the wrong content: {message:?}", flow.received));
                 }
             }
             self.shared.received.fetch_add(messages.len() as u64, Ordering::Relaxed);

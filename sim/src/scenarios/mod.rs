@@ -1,4 +1,4 @@
-//! What nodes that are driven directly can be made to do.
+//! Ready-made workloads for [directly driven](crate::direct) nodes.
 
 mod done;
 pub mod idle;
@@ -18,7 +18,7 @@ fn identity(number: usize) -> Identity {
     Identity::from_ed25519_seed(seed)
 }
 
-/// For nodes of this world, which ends when something happens to them that never should.
+/// Returns a runner whose violations break an invariant of the simulation.
 fn direct(simulation: &Simulation, is_checked: bool) -> Direct {
     let direct = if is_checked { Direct::checked() } else { Direct::new() };
     let referee = simulation.referee();

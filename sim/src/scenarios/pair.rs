@@ -37,13 +37,13 @@ const READ: usize = 16 * 1024;
 /// The amount of data, and how it is transferred.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Number of streams. Each carries data both ways.
+    /// Number of streams. Each carries data both ways. Default: 4.
     pub streams: usize,
-    /// Bytes per stream in each direction. At least 1.
+    /// Bytes per stream in each direction, at least 1. Default: 1 MiB.
     pub bytes: u64,
-    /// The ciphers of both ends.
+    /// The ciphers of both ends. Default: [`FastCrypto`].
     pub provider: Arc<dyn Provider>,
-    /// Whether the nodes are [checked](Direct::checked) during the run.
+    /// Whether the nodes are [checked](Direct::checked) during the run, which is slower. Default: false.
     pub is_checked: bool,
 }
 
@@ -271,8 +271,8 @@ impl Transfer {
     /// Returns an error if the received length is wrong.
     fn wrong_length(&self, total: u64) -> Option<String> {
         match self.read {
-            read if read > total => Some(format!("brings {read} bytes instead of {total}")),
-            read if read < total && self.has_ended => Some(format!("ends behind {read} bytes of {total}")),
+            read if read > total => Some(format!("delivered {read} bytes instead of {total}")),
+            read if read < total && self.has_ended => Some(format!("ended after {read} bytes of {total}")),
             _ => None,
         }
     }
@@ -326,7 +326,10 @@ impl Transfer {
                 let expected = source.from(self.read);
                 let len = rest.len().min(expected.len());
                 if rest[..len] != expected[..len] {
-                    return Err(TransferError::Wrong(format!("stream {id} brings other bytes behind {}", self.read)));
+                    return Err(TransferError::Wrong(format!(
+                        "stream {id} delivered wrong bytes after offset {}",
+                        self.read
+                    )));
                 }
                 self.read += len as u64;
                 rest = &rest[len..];
@@ -393,7 +396,7 @@ impl Application for End {
                 if let Some(CloseReason::Protocol(broken @ (ProtocolError::Yamux(_) | ProtocolError::MuxerMismatch))) =
                     connection.close_reason()
                 {
-                    cx.report(format!("who keeps the rules is accused of breaking them: {broken}"));
+                    cx.report(format!("an honest peer is accused of a protocol violation: {broken}"));
                 }
             }
             Event::Closed => cx.report(format!("the connection was closed: {:?}", connection.close_reason())),
@@ -413,9 +416,9 @@ mod tests {
         assert_eq!(wrong(9, false), None);
         assert_eq!(wrong(10, false), None);
         assert_eq!(wrong(10, true), None);
-        assert_eq!(wrong(9, true).unwrap(), "ends behind 9 bytes of 10");
+        assert_eq!(wrong(9, true).unwrap(), "ended after 9 bytes of 10");
         for has_ended in [false, true] {
-            assert_eq!(wrong(11, has_ended).unwrap(), "brings 11 bytes instead of 10");
+            assert_eq!(wrong(11, has_ended).unwrap(), "delivered 11 bytes instead of 10");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A ban by hand on each node, which ends when it should whatever the clocks do.
+//! Checks that a manual ban on each node expires on time despite clock faults.
 
 use std::{
     collections::BTreeSet,
@@ -19,21 +19,21 @@ use super::{
 };
 use crate::Failed;
 
-const TOO_EARLY: &str = "a ban lasts as long as was said";
-const AS_SAID: &str = "a ban ends when it was said to";
+const TOO_EARLY: &str = "a ban does not expire early";
+const AS_SAID: &str = "a ban has the requested expiry time";
 const OVER: &str = "a ban ends";
 
-/// The ban outlasts crashes, and is over when everything has rested.
+/// Long enough to outlast crashes, and short enough to expire before the final checks.
 const LENGTH: Duration = Duration::from_secs(30);
-/// How late a node may see that a ban is over: its timer is late, and so is what it wakes.
+/// How late a node can notice the expiry: both its timer and the task that it wakes may be late.
 const SLACK: Duration = Duration::from_secs(3);
-/// Nobody is there (RFC 5737).
+/// An address without a host (RFC 5737).
 const NOBODY: IpAddr = IpAddr::V4(Ipv4Addr::new(203, 0, 113, 1));
 
-/// The places and lives of which a ban was said to be over.
+/// The places and lives of the nodes that reported an expiry.
 type Over = Arc<Mutex<BTreeSet<(usize, u32)>>>;
 
-/// Each life of each node begins with a ban, if it does not remember one.
+/// Makes each life of each node add a ban, unless it restored one.
 pub(super) fn begin(options: &mut Options) {
     let over: Over = Arc::default();
     let seen = over.clone();
@@ -51,7 +51,7 @@ pub(super) fn begin(options: &mut Options) {
         }
         let (bans, latest) = (node.bans(), now.saturating_add(LENGTH));
         let ends = bans.first().and_then(|ban| ban.ends).filter(|_| bans.len() == 1);
-        // What a former life has begun has run for a while.
+        // A restored ban has already run for a while.
         match ends.filter(|ends| if is_new { *ends == latest } else { *ends <= latest }) {
             Some(ends) => {
                 member.tell_ban(ends);
@@ -71,11 +71,11 @@ pub(super) fn begin(options: &mut Options) {
     });
 }
 
-/// Looks soon behind the end by the clock of the node, so that no other wake makes up for a missing one for long.
+/// Checks soon after the local expiry time, before an unrelated wake-up can hide a missing one.
 async fn see_end(member: Member, ends: Instant, over: Over) {
     let left = ends.saturating_duration_since(member.node.runtime().now());
     member.sleep(left + SLACK).await;
-    // A clock that has stood still makes up for it at once: then all timers are due in the same moment.
+    // After a pause the clock jumps, and all timers are due at the same instant.
     member.sleep(SLACK).await;
     let (bans, is_told) = (member.node.bans(), lock(&over).contains(&(member.place, member.life)));
     if !(bans.is_empty() && is_told) && member.node.live_tasks() > 0 {
@@ -84,7 +84,7 @@ async fn see_end(member: Member, ends: Instant, over: Over) {
     }
 }
 
-/// No calendar has made one longer.
+/// Checks that no calendar jump has extended a ban.
 pub(super) fn are_over(cluster: &Cluster<'_>) -> Result<(), Failed> {
     match cluster.nodes().find(|node| !node.bans().is_empty()) {
         Some(node) => {

@@ -1,4 +1,4 @@
-//! Channels with small limits and impatient senders between nodes that lose each other.
+//! Channels with small limits and cancelled sends, between nodes that lose their connections.
 
 use std::{
     sync::{Arc, Mutex},
@@ -24,7 +24,7 @@ use crate::{
 };
 
 const NAME: &str = "sim";
-/// Those that send to one peer at once.
+/// The number of concurrent senders to one peer.
 const SENDERS: usize = 3;
 /// Longest message.
 const MAX_LEN: u64 = 6000;
@@ -58,7 +58,7 @@ impl Scenario for Channels {
         let nodes = run.nodes as usize;
         let mut options = Options::new(setup::all_pairs(run.nodes).collect());
         options.exchange_every = Duration::from_secs(3);
-        // One each way, and what was left for the peer to end.
+        // One each way, and old ones that the peer has yet to close.
         options.lasting_streams = 4;
         let workload =
             Arc::new(Workload { endpoints: (0..nodes).map(|_| Mutex::default()).collect(), flows: Mutex::default() });
@@ -74,7 +74,7 @@ impl Scenario for Channels {
         cluster.reconnect()?;
         workload.makes_progress(run)?;
         cluster.quiesce()?;
-        run.eventually("nothing waits on a channel, and what was sent last has come", OPENING, || {
+        run.eventually("all channel queues are empty and the last messages have arrived", OPENING, || {
             workload.is_at_rest()
         })?;
         workload.adds_up()?;
@@ -82,7 +82,7 @@ impl Scenario for Channels {
     }
 }
 
-/// The channels of the latest life of each node, and what went through them.
+/// The channels of the latest life of each node, and their messages.
 struct Workload {
     endpoints: Vec<Mutex<Option<Endpoint>>>,
     flows: Mutex<Flows>,
@@ -100,7 +100,7 @@ impl Workload {
         self.endpoints.iter().filter_map(|endpoint| lock(endpoint).clone())
     }
 
-    /// The flows between those that are there.
+    /// The flows between the current nodes.
     fn live_flows(&self) -> Vec<FlowId> {
         let endpoints: Vec<Endpoint> = self.endpoints().collect();
         let flows = endpoints.iter().flat_map(|from| {
@@ -110,14 +110,14 @@ impl Workload {
         flows.collect()
     }
 
-    /// No place in a line is lost for ever: messages of everybody come to everybody.
+    /// Checks that messages flow between all pairs of nodes, so no queue slot has leaked.
     fn makes_progress(&self, run: &Run<'_>) -> Result<(), Failed> {
         let received = |id: FlowId| lock(&self.flows).of(id).map_or(0, |flow| flow.received);
         let before: Vec<_> = self.live_flows().into_iter().map(|id| (id, received(id))).collect();
         let wanted = setup::all_pairs(run.nodes).count();
         if before.len() != wanted {
             let why = format!("{} of {wanted}", before.len());
-            return Err(Failed::Unmet { wish: "everybody has a channel to everybody".to_owned(), why });
+            return Err(Failed::Unmet { wish: "all pairs of nodes have a channel".to_owned(), why });
         }
         run.eventually("new messages arrive", OPENING, || {
             match before.iter().find(|(id, count)| received(*id) < count + 5) {
@@ -126,7 +126,7 @@ impl Workload {
                         (endpoint.place() + 1, endpoint.channel.totals(), endpoint.channel.stats(&id.to))
                     };
                     let all: Vec<_> = self.endpoints().map(stats).collect();
-                    Err(format!("{} have on {id:?}: {all:?}", received(*id) - count))
+                    Err(format!("{} arrived on {id:?}: {all:?}", received(*id) - count))
                 }
                 None => Ok(()),
             }
@@ -147,14 +147,15 @@ impl Workload {
             .try_for_each(|(id, flow)| flow.is_at_rest().map_err(|why| format!("{id:?}: {why}")))
     }
 
-    /// Each message that a channel has taken was sent or dropped, and was told lost if a stream took its beginning along.
+    /// Checks that each accepted message was sent or dropped, and reported as lost if its stream failed midway.
     fn adds_up(&self) -> Result<(), Failed> {
         for endpoint in self.endpoints() {
             let (stats, _) = endpoint.channel.totals();
             let (sent, lost) = lock(&self.flows).sums(endpoint.place(), endpoint.member.life);
             let counted = (stats.sent_messages + stats.dropped.total(), stats.dropped.get(DropReason::StreamLost));
             if counted != (sent, lost) {
-                let why = format!("node {}: {sent} taken, {lost} told lost, {stats:?}", endpoint.member.place + 1);
+                let why =
+                    format!("node {}: {sent} accepted, {lost} reported lost, {stats:?}", endpoint.member.place + 1);
                 return Err(Failed::Unmet { wish: "the counts of a channel add up".to_owned(), why });
             }
         }
@@ -174,9 +175,9 @@ impl Endpoint {
     fn within_limits(&self) -> Result<(), String> {
         let Config { watermarks, max_waiting, max_message_len, max_received_bytes, max_received_messages, .. } =
             self.options.config;
-        // Where the limit is reached, one whole message may have come that goes beyond.
+        // One whole message can exceed the limit.
         let longest = max_message_len + 3;
-        // What has come from those who are gone counts, too.
+        // Data from former peers counts too.
         for peer in self.member.all_peers() {
             let (sent, received) =
                 (self.channel.stats(&peer).unwrap_or_default(), self.channel.received(&peer).unwrap_or_default());
@@ -187,7 +188,7 @@ impl Endpoint {
                 ("messages", sent.messages, watermarks.high_messages),
                 ("bytes", sent.bytes, watermarks.high_bytes + longest),
                 ("senders", sent.waiting, max_waiting),
-                // A peer may have four streams of which something waits.
+                // A peer can have four streams with queued messages.
                 ("received messages", received.messages, 4 * max_received_messages),
                 ("received bytes", received.bytes, 4 * (max_received_bytes + longest)),
             ];
@@ -196,7 +197,7 @@ impl Endpoint {
             }
         }
         let (_, received) = self.channel.totals();
-        // Each stream may bring one message more.
+        // Each stream can exceed the limit by one message.
         let bytes = self.options.max_received_bytes + 4 * longest * self.options.max_peers;
         if received.bytes > bytes {
             return Err(format!("node {} has received {} bytes of {bytes}", self.member.place + 1, received.bytes));
@@ -205,14 +206,14 @@ impl Endpoint {
     }
 }
 
-/// Small limits, other ones for each life.
+/// Draws small limits for one life of a node.
 fn tiny(rng: &mut SeedStream) -> ChannelOptions {
     let mut up_to = |most: u64| 1 + draw(rng, most) as usize;
     let (high_messages, high_bytes) = (1 + up_to(6), 1 + up_to(20_000));
     let mut options = ChannelOptions {
         max_peers: 6,
         max_received_bytes: up_to(10_000),
-        // Those who come back as somebody else are forgotten before there are too many.
+        // Forgets the old identities of restarted peers before they fill the table.
         keep: Duration::from_secs(5),
         ..ChannelOptions::default()
     };
@@ -252,7 +253,7 @@ fn begin(workload: &Arc<Workload>, member: Member) {
     member.spawn("receiver", receive(workload.clone(), endpoint, rng));
 }
 
-/// Sends, and gives up at random.
+/// Sends messages, and cancels sends at random.
 async fn send(workload: Arc<Workload>, endpoint: Endpoint, partner: usize, mut rng: SeedStream) {
     let member = &endpoint.member;
     while !member.is_quiet() {
@@ -265,7 +266,7 @@ async fn send(workload: Arc<Workload>, endpoint: Endpoint, partner: usize, mut r
             0 => within(runtime, max_wait, endpoint.channel.ready(peer)).await.is_some(),
             way => way == 1,
         };
-        // Its place in the line is where it is first polled, which is at once.
+        // The first poll fixes the position in the queue, and follows immediately.
         let number = lock(&workload.flows).begin(id, member.node.peer_id());
         let message = flows::write(id, number, length as usize);
         let is_sent = if is_ready {
@@ -277,7 +278,7 @@ async fn send(workload: Arc<Workload>, endpoint: Endpoint, partner: usize, mut r
     }
 }
 
-/// Takes what comes, slowly at times.
+/// Receives messages, sometimes slowly.
 async fn receive(workload: Arc<Workload>, endpoint: Endpoint, mut rng: SeedStream) {
     let Endpoint { member, channel, .. } = &endpoint;
     let (own, referee) = ((member.node.peer_id(), member.life), member.referee());
@@ -292,7 +293,7 @@ async fn receive(workload: Arc<Workload>, endpoint: Endpoint, mut rng: SeedStrea
                 lock(&workload.flows).lose(endpoint.flow_to(peer), epoch, referee)
             }
             Some(None) => return,
-            // Whoever gives up waiting loses nothing. Nor does `Received` have other news.
+            // A cancelled receive loses nothing, and `Received` has no other variants.
             _ => {}
         }
         if !member.is_healed() {

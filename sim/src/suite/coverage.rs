@@ -1,4 +1,6 @@
-//! What the runs of a scenario must meet now and then: without it they would say nothing of what they are about.
+//! The situations that the built-in scenarios must reach to test what they claim.
+//!
+//! The texts are keys in the output of `septa sim --json`, so they must not change.
 
 pub(super) const SILENT: &str = "a connection was given up because its peer was silent";
 pub(super) const SUPPLANTED: &str = "one of two connections was supplanted";

@@ -13,20 +13,20 @@ use crate::{
     },
 };
 
-/// How long the two may take to have a connection again, and a whole round on it: what they have is silent until the
-/// write stalls, an effort has just begun in vain, the longest backoff passes, and another effort ends well.
+/// The time limit to reconnect and complete a round. It covers a write stall on the old connection, one failed dial,
+/// the longest backoff and one successful dial.
 const RECOVERY: Duration = Duration::from_secs(120);
 /// Bytes of all streams in some seeds, and of one stream in the others.
 const MANY: u64 = 1_200_000;
 const FEW: u64 = 100_000;
-/// Rounds of which the ends of two are waited for, and one is under way.
+/// The check waits for two complete rounds after the current one.
 const ROUNDS: u64 = 3;
-/// The bytes in a second that the worst link carries each way, records and waits for credit included.
+/// The goodput of the slowest link in each direction, in bytes per second, after record overhead and waits for credit.
 const LEAST_RATE: u64 = 50_000;
 const DIALER: NonZeroU32 = NonZeroU32::MIN;
 const LISTENER: NonZeroU32 = NonZeroU32::MIN.saturating_add(1);
 
-/// Two nodes that move bytes both ways over one connection, of which every one is compared.
+/// Two nodes that transfer data both ways over one connection, and compare every byte.
 pub(super) struct Transfer;
 
 impl Scenario for Transfer {
@@ -59,7 +59,7 @@ impl Scenario for Transfer {
             provider: run.plan.crypto.provider(),
             is_checked: true,
         };
-        // In one seed of four a stream carries more than its window, which must be granted again and again.
+        // In one seed of four, streams exceed their window and need repeated window updates.
         let is_much = rng.next_u64().is_multiple_of(4) && !chops(run.plan.link);
         let most = if is_much { MANY / options.streams as u64 } else { FEW };
         options.bytes += (rng.next_u64() % most) >> (rng.next_u64() % if most > FEW { 2 } else { 8 });
@@ -69,11 +69,11 @@ impl Scenario for Transfer {
         let pair = Pair::start(&run.simulation, &options);
         run.chaos()?;
         let (before, finished) = (pair.rounds(), pair.finished());
-        run.eventually("transfers are whole", recovery, || {
+        run.eventually("transfers complete", recovery, || {
             let rounds = pair.rounds() - before;
             let [dialer, listener] = [0, 1].map(|end| (pair.finished()[end] - finished[end]) / options.streams as u64);
             match rounds.min(dialer).min(listener) {
-                0 | 1 => Err(format!("{rounds} rounds, as far as the dialer sees, {listener} as the listener does")),
+                0 | 1 => Err(format!("{rounds} rounds at the dialer, {listener} at the listener")),
                 _ => Ok(()),
             }
         })?;
@@ -87,7 +87,7 @@ impl Scenario for Transfer {
     }
 }
 
-/// So much in pieces of some bytes would take minutes.
+/// Whether reads or writes are so short that a large transfer would take minutes.
 fn chops(link: LinkOptions) -> bool {
     [link.read_cut, link.write_cut].iter().any(|cut| match cut {
         Cut::Whole => false,
@@ -95,10 +95,10 @@ fn chops(link: LinkOptions) -> bool {
     })
 }
 
-/// Bytes that an end of an idle connection may hold on the average.
+/// The maximum average memory of one end of an idle connection, in bytes.
 const IDLE: usize = 4 * 1024;
 
-/// Peers that keep a connection to one of a few hubs, and mostly say nothing.
+/// Idle peers that each keep a connection to one of a few hubs.
 pub(super) struct IdlePeers;
 
 impl Scenario for IdlePeers {
@@ -132,12 +132,12 @@ impl Scenario for IdlePeers {
         run.simulation.set_max_steps(1_000_000_000);
         let crowd = Crowd::start(&run.simulation, &options);
         run.chaos()?;
-        // Nobody was lost, which the peers themselves look at.
+        // The peers themselves check that no connection was lost.
         match crowd.outcome().hellos {
             hellos if hellos == options.peers as u64 => {}
-            hellos => return unmet("everybody says hello once", format!("{hellos} of {} have", options.peers)),
+            hellos => return unmet("each peer sends one greeting", format!("{hellos} of {} have", options.peers)),
         }
-        // What has come was taken, and no window is larger than at first.
+        // All received data was read, and all windows have their initial size.
         match (options.memory.used(), options.memory.lent()) {
             (0, 0) => {}
             (used, lent) => return unmet("idle memory returns", format!("{used} bytes are used, {lent} lent")),
@@ -149,7 +149,7 @@ impl Scenario for IdlePeers {
             }
         })?;
         match (crowd.outcome().held, 2 * options.peers * IDLE) {
-            (0, _) => unmet("idle connections are looked at", "none was".to_owned()),
+            (0, _) => unmet("idle connections are measured", "none was".to_owned()),
             (held, most) if held > most => {
                 unmet("idle connections hold little", format!("{held} bytes, and at most {most} are allowed"))
             }

@@ -1,4 +1,4 @@
-//! What a node says of its connections, and whether that can be.
+//! Checks the connection events of a node.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,11 +17,11 @@ use super::{cluster::Member, coverage};
 use crate::Journal;
 
 const ONE_CLOSED: &str = "exactly one Closed for each connection";
-const LASTING: &str = "when all is well, connections last";
-const DECIDES: &str = "of two connections the side with the larger peer id chooses";
-const ACCUSED: &str = "nobody who keeps the rules is accused of breaking them";
+const LASTING: &str = "connections stay open without faults";
+const DECIDES: &str = "the larger peer ID chooses between duplicate connections";
+const ACCUSED: &str = "honest peers are not accused of protocol violations";
 
-/// Watches a node to its end.
+/// Checks the events of a node until it shuts down.
 pub(super) async fn watch(
     member: &Member,
     mut events: Subscription,
@@ -49,7 +49,7 @@ pub(super) async fn watch(
             }
             _ => true,
         };
-        // Of those of which the beginning was lost nothing can be said.
+        // After lost events, the history of a connection may be incomplete.
         if !was_right && events.lost_events() == 0 {
             referee.blame(ONE_CLOSED, format!("{event:?}"));
         }
@@ -57,29 +57,29 @@ pub(super) async fn watch(
     let counters = node.stats().counters;
     let counted = [counters.connections_opened, counters.connections_closed, counters.connections_failed];
     if events.lost_events() == 0 && (counted != reported.counts || !reported.open.is_empty()) {
-        let why = format!("{:?} ended with {counted:?}, and has told {:?}", node.peer_id(), reported.counts);
+        let why = format!("{:?} ended with {counted:?}, but reported {:?}", node.peer_id(), reported.counts);
         referee.blame(ONE_CLOSED, format!("{why}, and {} are open", reported.open.len()));
     }
 }
 
-/// The connections of which a node has told.
+/// The connections that a node has reported.
 #[derive(Default)]
 struct Reported {
-    /// Those that are open, and since when.
+    /// The open connections, with the time at which each opened.
     open: BTreeMap<ConnectionId, Instant>,
     over: BTreeSet<ConnectionId>,
-    /// How many have opened, were open and are over, and were over before they opened.
+    /// The numbers of connections that opened, closed after opening, and failed before opening.
     counts: [u64; 3],
 }
 
 impl Reported {
-    /// False if that cannot be.
+    /// Returns false if the connection was reported before.
     fn open(&mut self, id: ConnectionId, now: Instant) -> bool {
         self.counts[0] += 1;
         self.open.insert(id, now).is_none() && !self.over.contains(&id)
     }
 
-    /// The same.
+    /// Returns false if the event contradicts earlier ones.
     fn close(&mut self, id: ConnectionId, was_open: bool) -> bool {
         self.counts[if was_open { 1 } else { 2 }] += 1;
         let is_first = self.over.insert(id);
@@ -87,7 +87,7 @@ impl Reported {
     }
 }
 
-/// Whether a connection that was open for so long, if it was, may have ended so.
+/// Checks the reason of a close. `lasted` is how long the connection was open, if it ever was.
 fn judge(member: &Member, peer: &PeerId, reason: &CloseReason, lasted: Option<Duration>) {
     let invariant = match reason {
         CloseReason::Protocol(error) if member.knows(peer) && is_false_accusation(error, member.is_tampered()) => {
@@ -103,10 +103,10 @@ fn judge(member: &Member, peer: &PeerId, reason: &CloseReason, lasted: Option<Du
         _ if lasted.is_some() && member.is_stable() && member.is_present(peer) => LASTING,
         _ => return,
     };
-    member.referee().blame(invariant, format!("{} has lost {peer} behind {lasted:?}: {reason}", member.node.peer_id()));
+    member.referee().blame(invariant, format!("{} lost {peer} after {lasted:?}: {reason}", member.node.peer_id()));
 }
 
-/// Two wait for the end of the connection and must both hear of it: their tasks are not to outlive the node.
+/// Spawns two tasks that wait for the close. If either is not woken, it outlives the node and fails the run.
 fn spawn_close_waiters(member: &Member, peer: &PeerId) {
     for connection in std::iter::repeat_n(member.node.connection(peer), 2).flatten() {
         member.spawn("witness", async move {
@@ -130,8 +130,9 @@ fn note_coverage(member: &Member, event: &Event) {
     }
 }
 
-/// Of nodes that keep the rules. Noise lets nothing pass that was changed; and at the address of a node that has come back
-/// as another one, its peers find somebody else.
+/// Whether an honest peer cannot have caused this error.
+///
+/// Noise keeps tampered data from reaching Yamux. A wrong peer is normal after a restart with a new identity.
 pub(super) fn is_false_accusation(error: &ProtocolError, is_tampered: bool) -> bool {
     match error {
         ProtocolError::Yamux(_) => true,

@@ -1,9 +1,8 @@
-//! Bytes that prove themselves: what a stream delivers must be the beginning of what was sent, and all of it where it
-//! ends cleanly.
+//! A self-verifying transfer. A stream must deliver a prefix of the sent data, and all of it if it ends cleanly.
 //!
 //! ```text
-//! opener    -> key (8 bytes), length (8 bytes), then so many bytes that follow from the key; end
-//! acceptor  <- how many bytes came (8 bytes); end
+//! opener    -> key (8 bytes), length (8 bytes), then that many bytes derived from the key; end
+//! acceptor  <- the number of bytes received (8 bytes); end
 //! ```
 
 use septa_core::ProtocolId;
@@ -16,10 +15,10 @@ pub(super) const EXCHANGE: ProtocolId = ProtocolId::from_static("/septa/sim/exch
 pub(super) const PREFIX: &str = "delivered bytes are a prefix of those that were sent";
 pub(super) const WHOLE: &str = "a stream that ends cleanly was delivered whole";
 
-/// Bytes that are sent at once, at most.
+/// The maximum size of one write.
 const PIECE: usize = 20_000;
 
-/// A stream ended before its exchange did. That is what faults are for.
+/// A stream ended before its exchange did, which is expected under faults.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Interrupted {
     #[error("no stream: {0}")]
@@ -34,14 +33,14 @@ pub(super) enum Interrupted {
     Short,
 }
 
-/// Sends so many bytes and waits for the answer.
+/// Sends `length` bytes and waits for the answer.
 pub(super) async fn send(stream: &mut Stream, key: u64, length: u64, referee: &Referee) -> Result<(), Interrupted> {
     stream.send(&key.to_be_bytes()).await?;
     stream.send(&length.to_be_bytes()).await?;
     let mut sent = 0;
     let mut piece = [0; PIECE];
     while sent < length {
-        // Not all pieces are of one size.
+        // Varies the size of writes.
         let size = 1 + byte(key, sent) as usize * PIECE / 256;
         let size = size.min(usize::try_from(length - sent).unwrap_or(PIECE));
         fill(key, sent, &mut piece[..size]);
@@ -54,12 +53,12 @@ pub(super) async fn send(stream: &mut Stream, key: u64, length: u64, referee: &R
         answer.extend_from_slice(&chunk);
     }
     if answer != length.to_be_bytes() {
-        referee.blame(WHOLE, format!("of {length} bytes the receiver of key {key:x} says {answer:?}"));
+        referee.blame(WHOLE, format!("sent {length} bytes with key {key:x}, but the answer is {answer:?}"));
     }
     Ok(())
 }
 
-/// Writes all that [`send`] sends, as far as there is room for it, and waits for nothing.
+/// Writes the same data as [`send`], as far as it fits, without waiting for the answer.
 pub(super) async fn write(stream: &mut Stream, key: u64, length: usize) -> Result<(), Interrupted> {
     let mut bytes = [key.to_be_bytes(), (length as u64).to_be_bytes()].concat();
     bytes.resize(16 + length, 0);
@@ -68,13 +67,13 @@ pub(super) async fn write(stream: &mut Stream, key: u64, length: usize) -> Resul
     Ok(stream.finish()?)
 }
 
-/// What one [`send`] or [`write`] has sent, whole.
+/// A completely received exchange.
 pub(super) struct Received {
     pub(super) key: u64,
     length: u64,
 }
 
-/// Takes what one [`send`] sends, and pauses behind each piece.
+/// Receives the data of one [`send`], and pauses after each chunk.
 pub(super) async fn receive<F: Future<Output = ()>>(
     stream: &mut Stream,
     pause: impl Fn() -> F,
@@ -95,17 +94,17 @@ pub(super) async fn receive<F: Future<Output = ()>>(
     match read_head(&head) {
         Some((key, length)) if received == length => Ok(Received { key, length }),
         Some((key, length)) => {
-            referee.blame(WHOLE, format!("of {length} bytes with key {key:x} came {received}"));
+            referee.blame(WHOLE, format!("received {received} of {length} bytes with key {key:x}"));
             Err(Interrupted::Short)
         }
         None => {
-            referee.blame(WHOLE, format!("of the head came {} bytes", head.len()));
+            referee.blame(WHOLE, format!("received only {} bytes of the head", head.len()));
             Err(Interrupted::Short)
         }
     }
 }
 
-/// Tells the sender.
+/// Confirms the length to the sender.
 pub(super) async fn answer(stream: &mut Stream, received: &Received) -> Result<(), Interrupted> {
     stream.send(&received.length.to_be_bytes()).await?;
     Ok(stream.finish()?)
@@ -116,10 +115,10 @@ pub(super) fn read_head(head: &[u8]) -> Option<(u64, u64)> {
     Some((number(0..8)?, number(8..16)?))
 }
 
-/// Sees that these bytes are those that follow from the key, from `received` on.
+/// Checks that `body` matches the bytes derived from the key at `offset`.
 pub(super) fn verify(key: u64, length: u64, offset: u64, body: &[u8], referee: &Referee) {
     if offset + body.len() as u64 > length {
-        referee.blame(PREFIX, format!("more than the {length} bytes with key {key:x} came"));
+        referee.blame(PREFIX, format!("received more than {length} bytes with key {key:x}"));
     }
     let wrong = (offset..).zip(body).find(|(at, found)| byte(key, *at) != **found);
     if let Some((at, found)) = wrong {
@@ -127,12 +126,12 @@ pub(super) fn verify(key: u64, length: u64, offset: u64, body: &[u8], referee: &
     }
 }
 
-/// Bytes that follow from a key and their places, from this place on.
+/// Fills `out` with the bytes derived from the key at `offset`.
 pub(super) fn fill(key: u64, offset: u64, out: &mut [u8]) {
     (offset..).zip(out).for_each(|(at, byte_out)| *byte_out = byte(key, at));
 }
 
-/// The byte at this place: a hash of the key and the place, eight places to one hash.
+/// Derives one byte from the key and its offset. Each hash covers eight bytes.
 fn byte(key: u64, at: u64) -> u8 {
     let mut word = key ^ (at / 8).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

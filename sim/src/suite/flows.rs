@@ -1,4 +1,4 @@
-//! What was sent on channels, and whether what comes can be.
+//! Checks the messages that channels deliver against those that were sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,13 +7,13 @@ use septa_core::{PeerId, channel::Epoch};
 use super::label::Label;
 use crate::Referee;
 
-const CONTENT: &str = "a message arrives as it was sent, from whom it was sent, where it was sent to";
+const CONTENT: &str = "a message arrives unchanged, from its sender and at its receiver";
 const ORDER: &str = "messages arrive at most once, and in order within one epoch";
 const GAPS: &str = "within one epoch no message is missing";
-const CANCELLED: &str = "what was not sent does not arrive";
-const LOST: &str = "a loss is told once for each connection, and something is lost";
+const CANCELLED: &str = "a cancelled or refused message does not arrive";
+const LOST: &str = "only real losses are reported, once per connection";
 
-/// Which life of which node sends to whom.
+/// The sender, its life, and the receiver.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct FlowId {
     pub(super) place: u32,
@@ -25,22 +25,22 @@ pub(super) struct FlowId {
 #[derive(Debug, Default)]
 pub(super) struct Flows(BTreeMap<FlowId, Flow>);
 
-/// What one life of a node has sent to one peer.
+/// The messages from one life of a node to one peer.
 #[derive(Debug)]
 pub(super) struct Flow {
     from: PeerId,
-    /// By number.
+    /// Indexed by message number.
     states: Vec<SendState>,
-    /// The number behind the highest that has come.
+    /// One more than the highest received number.
     next: usize,
-    /// The numbers of the first and of the last that have come in each epoch of each life of the receiver.
+    /// The first and last received number in each epoch of each life of the receiver.
     spans: BTreeMap<(u32, Epoch), (usize, usize)>,
     pub(super) received: u64,
-    /// The connections on which a loss was told.
+    /// The epochs for which a loss was reported.
     lost: BTreeSet<Epoch>,
 }
 
-/// What became of a message, as its sender sees it.
+/// The state of a message at its sender.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum SendState {
     Pending,
@@ -56,13 +56,13 @@ impl Flows {
         flow.states.len() - 1
     }
 
-    /// The sender has said that it takes the message, or not.
+    /// Records whether the channel accepted the message.
     pub(super) fn end(&mut self, id: FlowId, number: usize, is_sent: bool) {
         let place = self.0.get_mut(&id).and_then(|flow| flow.states.get_mut(number));
         place.into_iter().for_each(|place| *place = if is_sent { SendState::Sent } else { SendState::NotSent });
     }
 
-    /// A message came to `to`, which lives for the `life`-th time. True if others of its flow came on another connection.
+    /// Checks a message that a life of `to` received. Returns true if the flow has just changed its connection.
     pub(super) fn receive(
         &mut self,
         (to, life): (PeerId, u32),
@@ -86,7 +86,7 @@ impl Flows {
         is_new
     }
 
-    /// The sender was told that a message is lost.
+    /// Checks a loss that was reported to the sender.
     pub(super) fn lose(&mut self, id: FlowId, epoch: Epoch, referee: &Referee) {
         let Some(flow) = self.0.get_mut(&id) else {
             return referee.blame(LOST, format!("{id:?}, of which nothing was sent"));
@@ -100,7 +100,7 @@ impl Flows {
         self.0.get(&id)
     }
 
-    /// How many messages one life of a node has sent, and how many losses it was told of.
+    /// Returns the numbers of sent messages and reported losses of one life of a node.
     pub(super) fn sums(&self, place: u32, life: u32) -> (u64, u64) {
         let flows = self.0.iter().filter(|(id, _)| (id.place, id.life) == (place, life));
         flows.fold((0, 0), |(sent, lost), (_, flow)| (sent + flow.sent(), lost + flow.lost.len() as u64))
@@ -117,10 +117,10 @@ impl Flow {
             return Err((CANCELLED, format!("it is {:?}", self.states[number])));
         }
         if self.states[self.next.min(number)..number].contains(&SendState::Pending) {
-            return Err((ORDER, "one that began to wait before it still does".to_owned()));
+            return Err((ORDER, "an earlier send is still pending".to_owned()));
         }
-        // One stream is sent on at a time, but of two connections that were made at once the one that gives way may be the
-        // slower one: then what is left of it comes behind what came first on the other.
+        // A sender uses one stream at a time. But after a simultaneous dial the losing connection may be slower, and
+        // its last messages then arrive after the first ones of the winner.
         let is_within = |(first, last): (usize, usize)| (first..=last).contains(&number);
         if let Some((other, span)) = self.spans.iter().find(|(_, span)| is_within(**span)) {
             return Err((ORDER, format!("{span:?} had come in epoch {}", other.1)));
@@ -131,7 +131,7 @@ impl Flow {
             }
             let missing = self.states[last + 1..number].iter().filter(|state| **state == SendState::Sent).count();
             if missing > 0 {
-                return Err((GAPS, format!("{missing} are missing behind {last}")));
+                return Err((GAPS, format!("{missing} are missing after {last}")));
             }
         }
         self.spans.entry(epoch).or_insert((number, number)).1 = number;
@@ -144,14 +144,14 @@ impl Flow {
         self.states.iter().filter(|state| **state == SendState::Sent).count() as u64
     }
 
-    /// Nothing is under way, what was sent last has come, and no more losses were told than there are.
+    /// Checks that no send is pending, the last message has arrived, and no more losses were reported than occurred.
     pub(super) fn is_at_rest(&self) -> Result<(), String> {
         if self.states.contains(&SendState::Pending) {
-            return Err("somebody still sends".to_owned());
+            return Err("a send is still pending".to_owned());
         }
         let last = self.states.iter().rposition(|state| *state == SendState::Sent);
         if last.is_some_and(|last| last + 1 != self.next) {
-            return Err(format!("{last:?} was sent last, and came as far as {}", self.next));
+            return Err(format!("{last:?} was sent last, but the receiver still expects {}", self.next));
         }
         match self.sent().checked_sub(self.received) {
             Some(missing) if self.lost.len() as u64 <= missing => Ok(()),
@@ -160,7 +160,7 @@ impl Flow {
     }
 }
 
-/// A message of this length, or a little longer if it must be.
+/// Encodes a message of `length` bytes, or of the minimum length if that is more.
 pub(super) fn write(id: FlowId, number: usize, length: usize) -> Vec<u8> {
     Label { place: id.place, life: id.life, number: number as u64 }.write(length)
 }
@@ -176,7 +176,7 @@ mod tests {
 
     use super::*;
 
-    /// Of messages that all were sent, the numbers that come and in which epochs. What becomes of the last.
+    /// Receives sent messages, given as number and epoch, and returns the result for the last one.
     fn receive(come: &[(usize, u64)]) -> Result<(), &'static str> {
         let mut flow = Flow::new(Identity::from_ed25519_seed([7; 32]).peer_id());
         flow.states = vec![SendState::Sent; 10];
@@ -201,7 +201,7 @@ mod tests {
         assert_eq!(receive(&[(1, 1), (0, 1)]), Err(ORDER));
         assert_eq!(receive(&[(0, 1), (1, 1), (2, 2), (1, 2)]), Err(ORDER));
         assert_eq!(receive(&[(0, 1), (2, 1)]), Err(GAPS));
-        // What lies between went over another connection: this one was given up and is used again.
+        // The missing message used another connection, so an abandoned connection was used again.
         assert_eq!(receive(&[(0, 1), (1, 2), (2, 1)]), Err(GAPS));
     }
 }

@@ -1,4 +1,4 @@
-//! Handshakes of the applications, which end in every way at any moment.
+//! Application handshakes that end in every possible way, at random times.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,10 +26,10 @@ use crate::{
 };
 
 const BOTH: &str = "nothing flows before both applications have accepted each other";
-const REJECTED: &str = "who is rejected hears the code that was said";
-const HEARD: &str = "who is rejected hears of it";
-const ENDS_SO: &str = "a connection ends so as its application says";
-const COOLDOWN: &str = "who failed the handshake stays away for a while";
+const REJECTED: &str = "a rejected peer receives the code that was sent";
+const HEARD: &str = "a rejected peer learns of the rejection";
+const ENDS_SO: &str = "a rejection remains the close reason";
+const COOLDOWN: &str = "no connection is made during a cooldown";
 
 const HANDSHAKE: Duration = Duration::from_secs(5);
 const COOLING: Duration = Duration::from_secs(4);
@@ -70,7 +70,8 @@ impl Scenario for HandshakeRaces {
         let mut options = Options::new(setup::all_pairs(run.nodes).collect());
         options.connection.handshake = HandshakeMode::Application { timeout: HANDSHAKE };
         options.config.cooldown = COOLING;
-        // Two handshakes that fail within a while lead to a ban, which would outlast the run and ends before the cooldown.
+        // Two failed handshakes in a row cause a ban. By default it would outlast the run; here it ends before the
+        // cooldown.
         (options.config.score.graylist, options.config.score.ban) = (6, 10);
         options.config.bans.base = Duration::from_secs(1);
         options.config.bans.max = Duration::from_secs(1);
@@ -86,7 +87,7 @@ impl Scenario for HandshakeRaces {
             if let Event::Banned { .. } = event {
                 member.cover(coverage::BANNED);
             }
-            // Of a connection that ends as soon as it opens the application does not hear.
+            // The application gets no handshake for a connection that closes as soon as it opens.
             if let Event::Closed { peer: Some(peer), reason, .. } = event
                 && starts_cooldown(reason)
             {
@@ -102,17 +103,17 @@ impl Scenario for HandshakeRaces {
     }
 }
 
-/// Who has accepted whom. Each end of each connection has a token, which it tells the other one.
+/// The decisions of all handshakes. Each end of a connection has a token, which it sends to the other.
 #[derive(Default)]
 struct Ledger {
     accepted: BTreeSet<u64>,
-    /// With which code and words somebody has rejected the other end of a connection.
+    /// The code and the reason of each rejection, by channel binding and rejecting peer.
     rejected: BTreeMap<([u8; 32], PeerId), (u8, &'static str)>,
-    /// Until when a life of a node stays away from a peer.
+    /// The end of each cooldown.
     cooling: BTreeMap<Pair, Instant>,
     /// The tokens of both ends, own first.
     ends: BTreeMap<(usize, u32, ConnectionId), (u64, u64)>,
-    /// The connections that this end has left in its own words.
+    /// The connections that this end closed itself.
     left: BTreeSet<(usize, u32, ConnectionId)>,
     handshakes: BTreeMap<Pair, Handshakes>,
 }
@@ -128,14 +129,14 @@ struct Handshakes {
 }
 
 impl Ledger {
-    /// A handshake begins. Its number, if there is no other connection.
+    /// Counts a new handshake. Returns its number if the pair has no other connection.
     fn begin(&mut self, pair: Pair) -> Option<u64> {
         let Handshakes { begun, live } = self.handshakes.entry(pair).or_default();
         (*begun, *live) = (*begun + 1, *live + 1);
         (*live == 1).then_some(*begun)
     }
 
-    /// A handshake has failed. One that fails while a cooldown runs prolongs nothing.
+    /// Starts a cooldown after a failed handshake. A running cooldown is not extended.
     fn cool(&mut self, pair: Pair, now: Instant) {
         let end = self.cooling.entry(pair).or_insert(Instant::EPOCH);
         if now >= *end {
@@ -143,7 +144,7 @@ impl Ledger {
         }
     }
 
-    /// Whether a cooldown runs now, and does not just end.
+    /// Whether a cooldown is running and not about to end.
     fn cools(&self, pair: Pair, now: Instant) -> bool {
         self.cooling.get(&pair).is_some_and(|end| now.saturating_add(MOMENT / 2) < *end)
     }
@@ -152,7 +153,7 @@ impl Ledger {
         self.handshakes.entry(pair).or_default().live -= 1;
     }
 
-    /// There was no other connection beside that of this handshake, nor has one come.
+    /// Whether the pair has had no other connection since this handshake began.
     fn was_alone(&self, pair: Pair, number: Option<u64>) -> bool {
         number.is_some() && self.handshakes.get(&pair).map(|handshakes| handshakes.begun) == number
     }
@@ -175,20 +176,19 @@ async fn accept_handshakes(ledger: Arc<Mutex<Ledger>>, member: Member) {
     }
 }
 
-/// What one end makes of a handshake.
+/// The behaviour of one end in a handshake.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Behaviour {
-    /// It accepts.
     Accepts,
-    /// It accepts when it is nearly too late, or is.
+    /// Accepts shortly before or after the deadline.
     Slow,
     Rejects,
-    /// It rejects after it has said that it accepts.
+    /// Accepts, and then rejects.
     ChangesItsMind,
-    /// It leaves the handshake to its deadline.
+    /// Lets the handshake time out.
     Silent,
     Leaves,
-    /// It talks until it may say no more, and then accepts.
+    /// Sends messages up to the limit, and then accepts.
     Talks,
 }
 
@@ -250,7 +250,7 @@ async fn run_handshake(
     }
 }
 
-/// Whatever happens to the connection from then on, this is why it ends.
+/// Rejects the peer, and checks that this remains the close reason whatever happens next.
 async fn reject(ledger: &Mutex<Ledger>, member: &Member, connection: &Connection, words: (u8, &'static str)) {
     let binding = connection.channel_binding();
     if connection.reject(words.0, words.1).is_err() {
@@ -266,7 +266,7 @@ async fn reject(ledger: &Mutex<Ledger>, member: &Member, connection: &Connection
     }
 }
 
-/// Behind a connection that ends so there is none for a while.
+/// Whether a close for this reason starts a cooldown.
 fn starts_cooldown(reason: &CloseReason) -> bool {
     matches!(
         reason,
@@ -274,7 +274,7 @@ fn starts_cooldown(reason: &CloseReason) -> bool {
     )
 }
 
-/// It had no reason of its own to end the connection.
+/// Whether the close was not a decision of this end.
 fn is_of_peer(reason: &CloseReason) -> bool {
     use CloseReason::{DeniedByRemote, Eof, HandshakeRefused, Io, KeepAliveTimeout, Remote, Truncated, WriteStall};
     matches!(
@@ -283,8 +283,9 @@ fn is_of_peer(reason: &CloseReason) -> bool {
     )
 }
 
-/// Of two connections the node may have left one by itself, just before it would have heard. The task that is told of the
-/// other one may not have run yet.
+/// Reports a missed rejection, unless the node may have closed the connection as a duplicate just before.
+///
+/// Waits first, because the task that registers the other connection may not have run yet.
 async fn blame_if_alone(ledger: Arc<Mutex<Ledger>>, member: Member, pair: Pair, number: Option<u64>, why: String) {
     member.sleep(MOMENT).await;
     if lock(&ledger).was_alone(pair, number) {
@@ -292,7 +293,7 @@ async fn blame_if_alone(ledger: Arc<Mutex<Ledger>>, member: Member, pair: Pair, 
     }
 }
 
-/// If the handshake is to blame for the end of the connection, there is none for as long as it is said.
+/// Checks the close reason, and that no connection is made during the cooldown after a failed handshake.
 async fn check_close(ledger: Arc<Mutex<Ledger>>, member: Member, connection: Connection) {
     let (own, peer, binding) = (member.node.peer_id(), connection.peer_id(), connection.channel_binding());
     let pair = (member.place, member.life, peer);
@@ -306,7 +307,7 @@ async fn check_close(ledger: Arc<Mutex<Ledger>>, member: Member, connection: Con
         let heard = connection.rejection().map(|heard| (heard.code, heard.by, heard.reason));
         let said = said_by(who);
         if said.map(|(code, words)| (code, by, words.into())) != heard || said.is_none_or(|said| said.0 != code) {
-            let why = format!("node {} hears {heard:?} by {who}, who has said {said:?}: {reason}", member.place + 1);
+            let why = format!("node {} received {heard:?} from {who}, which sent {said:?}: {reason}", member.place + 1);
             member.referee().blame(REJECTED, why);
         }
     } else if is_of_peer(&reason)
@@ -315,7 +316,7 @@ async fn check_close(ledger: Arc<Mutex<Ledger>>, member: Member, connection: Con
         && member.is_undisturbed(place)
         && !connection.id().is_some_and(|id| lock(&ledger).left.contains(&(member.place, member.life, id)))
     {
-        let why = format!("node {} hears {reason}, and {peer} has said {said:?}", member.place + 1);
+        let why = format!("node {} reports {reason}, but {peer} sent {said:?}", member.place + 1);
         member.spawn("deaf", blame_if_alone(ledger.clone(), member.clone(), pair, number, why));
     }
     if !starts_cooldown(&reason) {
@@ -327,7 +328,7 @@ async fn check_close(ledger: Arc<Mutex<Ledger>>, member: Member, connection: Con
         if !lock(&ledger).cools(pair, now) {
             return;
         }
-        // Who is gone for good is forgotten, and with it that it failed.
+        // A peer that never returns is removed, together with its cooldown.
         let is_known = member.partners().into_iter().any(|place| member.peer_at(place) == Some(peer));
         let Some(info) = member.node.peer_info(&peer).filter(|_| is_known && !member.is_quiet()) else { continue };
         let is_present = matches!(info.state, PeerState::Connected | PeerState::Established);

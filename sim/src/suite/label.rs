@@ -1,15 +1,15 @@
-//! Messages that say which they are, and prove themselves.
+//! Messages that identify and verify themselves.
 //!
 //! ```text
-//! message: place of the sender (4 bytes), its life (4 bytes), number (8 bytes), then bytes that follow from these
+//! message: place of the sender (4 bytes), its life (4 bytes), number (8 bytes), then bytes derived from these
 //! ```
 
 use super::exchange::fill;
 
-/// Before the bytes that follow from it: no message is shorter.
+/// The length of a label, and so the minimum length of a message.
 pub(super) const LEN: usize = 16;
 
-/// Which message it is of those that a sender sends.
+/// Identifies a message by its sender and number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Label {
     pub(super) place: u32,
@@ -18,7 +18,7 @@ pub(super) struct Label {
 }
 
 impl Label {
-    /// The message, of this length or a little longer if it must be.
+    /// Encodes a message of `length` bytes, and at least [`LEN`].
     pub(super) fn write(self, length: usize) -> Vec<u8> {
         let mut body = vec![0; length.max(LEN)];
         body[..4].copy_from_slice(&self.place.to_be_bytes());
@@ -28,7 +28,7 @@ impl Label {
         body
     }
 
-    /// `None` unless each byte is as it was written.
+    /// Returns the label of a message, or `None` if any byte was changed.
     pub(super) fn read(body: &[u8]) -> Option<Self> {
         let (place, rest) = body.split_first_chunk()?;
         let (life, rest) = rest.split_first_chunk()?;

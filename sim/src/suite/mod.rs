@@ -1,4 +1,4 @@
-//! The scenarios that come with the simulator.
+//! The built-in scenarios, which `septa sim` runs.
 
 mod bans;
 mod channels;
@@ -19,7 +19,7 @@ mod waiting;
 
 use crate::Scenario;
 
-/// All of them.
+/// Returns all built-in scenarios.
 pub fn all() -> Vec<Box<dyn Scenario>> {
     let mut all = networks::all();
     all.push(Box::new(channels::Channels));
@@ -32,7 +32,7 @@ pub fn all() -> Vec<Box<dyn Scenario>> {
     all
 }
 
-/// The one with this name.
+/// Returns the built-in scenario with this name.
 pub fn find(name: &str) -> Option<Box<dyn Scenario>> {
     all().into_iter().find(|scenario| scenario.name() == name)
 }

@@ -1,4 +1,4 @@
-//! Scenarios in which nodes keep connections to each other while one kind of trouble reigns.
+//! Scenarios in which a cluster must stay connected under one family of faults.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,12 +23,12 @@ use crate::{
 
 /// Longer than any run.
 const FOR_EVER: Duration = Duration::from_secs(24 * 60 * 60);
-/// How often whoever is impatient asks for a sign of life.
+/// The keep-alive interval of nodes with short timeouts.
 const PING_EVERY: Duration = Duration::from_secs(2);
-/// Less than the windows of some streams would like to grow by. What they promise at first fits.
+/// Enough for all initial windows, but too little for several of them to grow fully.
 const LITTLE_MEMORY: MemoryLimits = MemoryLimits { window_loans: 512 * 1024, hard_cap: 32 * 1024 * 1024 };
 
-/// Where nothing else is said.
+/// The defaults of the table below.
 const USUAL: Network = Network {
     name: "",
     nodes: 3,
@@ -53,7 +53,7 @@ const NETWORKS: [Network; 8] = [
         adapt: |options, _| {
             options.exchange_every = Duration::from_secs(2);
             options.exchange_bytes = 20_000;
-            // Four are wanted, two of them by others, who come at once.
+            // Each node needs four connections. Two are inbound, and arrive at the same time.
             let config = &mut options.config;
             (config.max_connections, config.max_inbound, config.max_pending_inbound) = (5, 3, 1);
             (config.high_watermark, config.low_watermark) = (5, 5);
@@ -66,7 +66,7 @@ const NETWORKS: [Network; 8] = [
         nodes: 6,
         faults: &[Partition, Stall],
         most: 8,
-        // Some fill a window more than once.
+        // Some exchanges are longer than a window.
         adapt: |options, run| {
             options.exchange_every = Duration::from_secs(2);
             options.exchange_bytes = 600_000;
@@ -122,7 +122,7 @@ const NETWORKS: [Network; 8] = [
     },
     Network {
         name: "torn-storage",
-        // Nobody else dials whom a node has forgotten.
+        // Only one end of each edge dials, so a forgotten peer stays disconnected.
         shape: Shape::Ring { chords: 0 },
         faults: &[TornStore, Crash],
         most: 4,
@@ -134,12 +134,12 @@ pub(super) fn all() -> Vec<Box<dyn Scenario>> {
     NETWORKS.iter().map(|network| Box::new(*network) as Box<dyn Scenario>).collect()
 }
 
-/// Who wants connections to whom.
+/// The topology of a cluster.
 #[derive(Clone, Copy)]
 enum Shape {
-    /// Each to each, so that two dial each other.
+    /// Every node dials every other.
     Full,
-    /// Each to the next, and to so many that are farther away.
+    /// Every node dials the next one, and `chords` more distant ones.
     Ring { chords: usize },
 }
 
@@ -149,7 +149,7 @@ impl Shape {
         setup::all_pairs(nodes).filter(|(one, other)| self.has((other + places - one) % places, places)).collect()
     }
 
-    /// Whether one wants another that is so many places farther.
+    /// Whether a node dials the one that is `distance` places ahead.
     fn has(self, distance: usize, nodes: usize) -> bool {
         match self {
             Self::Full => true,
@@ -169,9 +169,9 @@ struct Network {
     /// Changes the options for a run.
     adapt: fn(&mut Options, &Run<'_>),
     coverage: &'static [&'static str],
-    /// Strikes once more, when everything must come right.
+    /// Injects a last fault, despite which the cluster must recover.
     after_chaos: fn(&Run<'_>) -> Result<(), Failed>,
-    /// What else must be so when everything rests.
+    /// An extra check of the idle cluster.
     at_rest: fn(&Cluster<'_>) -> Result<(), Failed>,
 }
 
@@ -210,14 +210,14 @@ impl Scenario for Network {
     }
 }
 
-/// Whoever is silent for longer than the link explains is given up: the longest faults outlast that.
+/// Sets timeouts just above the delay of the link, so that the longest faults trigger them.
 fn shorten_timeouts(options: &mut Options, link: LinkOptions) {
     let timeout = Duration::from_secs(2) + 3 * max_delay(link);
     Arc::make_mut(&mut options.connection.yamux).keep_alive = Some(KeepAlive { interval: PING_EVERY, timeout });
     options.connection.write_stall_timeout = timeout;
 }
 
-/// How long what is said now takes to arrive at most: behind all that the link and its writer hold.
+/// The maximum delay of new data when the link and the transmit buffer are full.
 fn max_delay(link: LinkOptions) -> Duration {
     let held = link.capacity.saturating_add(TRANSMIT_BUFFER) as f64;
     let line = link.bandwidth.map_or(0.0, |bandwidth| held / bandwidth as f64);
@@ -226,7 +226,7 @@ fn max_delay(link: LinkOptions) -> Duration {
     latency.mul_f64(1.0 + TRANSMIT_BUFFER as f64 / link.capacity as f64) + Duration::from_secs_f64(line)
 }
 
-/// Hardly more connections and dials than are wanted.
+/// Allows barely more connections and dials than the topology needs.
 fn tighten_limits(options: &mut Options, run: &Run<'_>) {
     let (config, nodes) = (&mut options.config, run.nodes as usize);
     (config.max_connections, config.high_watermark, config.low_watermark) = (nodes, nodes, nodes);
@@ -234,13 +234,13 @@ fn tighten_limits(options: &mut Options, run: &Run<'_>) {
     (config.max_dials, config.max_dials_per_peer, config.max_per_peer) = (2, 1, 2);
 }
 
-/// Whoever is behind a NAT finds its way by itself: it stays there, and all connections are lost.
+/// Puts one node behind a NAT for good and resets all connections, so that it must reconnect by dialing out.
 fn reconnect_behind_nat(run: &Run<'_>) -> Result<(), Failed> {
     let of_plan = run.plan.faults.iter().map(|timed| timed.fault);
     let is_nat = |fault: &Fault| matches!(fault, Fault::Dial { how: DialFault::Nat, .. });
     let fault = of_plan.into_iter().find(is_nat).unwrap_or(Fault::Dial { to: setup::number(0), how: DialFault::Nat });
     run.simulation.play(&[Timed { at: Duration::ZERO, length: FOR_EVER, fault }])?;
-    // Faults begin, and ends are seen, when time goes on.
+    // Time must advance for faults to begin and for nodes to notice resets.
     let moment = Duration::from_millis(1);
     run.simulation.run_for(moment)?;
     run.simulation.reset_connections();

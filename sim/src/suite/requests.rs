@@ -1,4 +1,4 @@
-//! Requests with deadlines between nodes that lose each other, are slow to answer and quick to give up.
+//! Requests with deadlines, slow answers and cancellations, between nodes that lose their connections.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,15 +26,15 @@ use crate::{
 
 const DEADLINE: &str = "a request ends by its deadline";
 const BELONGS: &str = "an answer belongs to its request";
-const ONCE: &str = "a request is asked once, by whoever it says, and of whom it was for";
-const AT_ONCE: &str = "no peer occupies an application with its requests";
+const ONCE: &str = "a request arrives at most once, from its sender and at its receiver";
+const AT_ONCE: &str = "an application holds at most max_answering requests of a peer";
 const HONEST: &str = "an honest peer breaks no rule";
 
 /// Longest request and answer.
 const MAX_LEN: u64 = 4000;
-/// The same with its frame.
+/// The maximum length including framing.
 const LONGEST: usize = MAX_LEN as usize + 16;
-/// Those that ask one peer at once, in each mode: more than any limit lets through.
+/// The number of concurrent requesters per peer and mode, enough to reach every limit.
 const ASKERS: usize = 6;
 
 pub(super) struct RequestTraffic;
@@ -62,7 +62,7 @@ impl Scenario for RequestTraffic {
         let nodes = run.nodes as usize;
         let mut options = Options::new(setup::all_pairs(run.nodes).collect());
         options.exchange_every = Duration::from_secs(3);
-        // That of all requests, each way.
+        // One multiplexed stream each way.
         options.lasting_streams = 2;
         let workload =
             Arc::new(Workload { endpoints: (0..nodes).map(|_| Mutex::default()).collect(), ledger: Mutex::default() });
@@ -78,12 +78,12 @@ impl Scenario for RequestTraffic {
         cluster.reconnect()?;
         workload.answers(run)?;
         cluster.quiesce()?;
-        run.eventually("nothing is asked any more", Duration::from_secs(10), || workload.is_at_rest())?;
+        run.eventually("no request is pending", Duration::from_secs(10), || workload.is_at_rest())?;
         cluster.shut_down()
     }
 }
 
-/// How requests are laid on streams.
+/// How requests are mapped to streams.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Mode {
     Multiplexed,
@@ -92,10 +92,10 @@ enum Mode {
 
 const MODES: [Mode; 2] = [Mode::Multiplexed, Mode::Exchange];
 
-/// Whoever asks, in which life, of whom, and how.
+/// The place and life of a node, its peer, and the mode.
 type Route = (usize, u32, PeerId, Mode);
 
-/// The requests of the latest life of each node, and what became of them.
+/// The endpoints of the latest life of each node, and the history of their requests.
 struct Workload {
     endpoints: Vec<Mutex<Vec<Endpoint>>>,
     ledger: Mutex<Ledger>,
@@ -103,12 +103,12 @@ struct Workload {
 
 #[derive(Default)]
 struct Ledger {
-    /// Who asks, and of whom.
+    /// The sender and the receiver of each request.
     begun: BTreeMap<Label, (PeerId, PeerId)>,
-    /// Those that have come to whom they were for.
+    /// The requests that reached their receiver.
     asked: BTreeSet<Label>,
     answered: BTreeMap<Route, u64>,
-    /// Requests that an application has taken, by its place and life, who asks, and how.
+    /// The number of requests that an application holds, by its place and life, requester and mode.
     held: BTreeMap<Route, usize>,
     in_flight: BTreeMap<(usize, u32), usize>,
 }
@@ -119,7 +119,7 @@ struct Endpoint {
     mode: Mode,
     requests: Requests,
     options: RequestOptions,
-    /// Connections to each peer when this was last looked at.
+    /// The number of connections to each peer at the last check.
     connections: Arc<Mutex<BTreeMap<PeerId, usize>>>,
 }
 
@@ -128,7 +128,7 @@ impl Workload {
         self.endpoints.iter().flat_map(|endpoints| lock(endpoints).clone())
     }
 
-    /// Everybody gets answers from everybody.
+    /// Checks that every node gets answers from every other.
     fn answers(&self, run: &Run<'_>) -> Result<(), Failed> {
         let answered = |route: &Route| lock(&self.ledger).answered.get(route).copied().unwrap_or(0);
         let routes = self.endpoints().flat_map(|endpoint| {
@@ -140,12 +140,12 @@ impl Workload {
         let wanted = MODES.len() * setup::all_pairs(run.nodes).count();
         if before.len() != wanted {
             let why = format!("{} of {wanted}", before.len());
-            return Err(Failed::Unmet { wish: "everybody can ask everybody".to_owned(), why });
+            return Err(Failed::Unmet { wish: "all pairs of nodes can send requests".to_owned(), why });
         }
-        // A peer that did not take a stream is left alone for a minute at most.
+        // The backoff after a refused stream is at most a minute.
         run.eventually("requests are answered", Duration::from_secs(65), || {
             match before.iter().find(|(route, count)| answered(route) < count + 3) {
-                Some((route, count)) => Err(format!("{} were on {route:?}", answered(route) - count)),
+                Some((route, count)) => Err(format!("{} were answered on {route:?}", answered(route) - count)),
                 None => Ok(()),
             }
         })
@@ -179,7 +179,7 @@ impl Endpoint {
     fn within_limits(&self) -> Result<(), String> {
         let (options, config) = (&self.options, &self.options.config);
         let (mut waiting, mut all_streams) = (0, 0);
-        // What has come from those who are gone counts, too.
+        // Requests from former peers count too.
         for peer in self.member.all_peers() {
             let asks = self.requests.stats(&peer).unwrap_or_default();
             let answers = self.requests.answering_stats(&peer).unwrap_or_default();
@@ -190,12 +190,16 @@ impl Endpoint {
             self.within(&[
                 ("pending", asks.pending, config.max_pending),
                 ("waiting", asks.waiting, config.max_waiting),
-                // Cancellations go in any case, and so do the answers to what was taken.
+                // Cancellations and answers to accepted requests bypass the watermarks.
                 ("queued messages", asks.queued_messages, high_messages + config.max_pending),
                 ("queued bytes", asks.queued_bytes, high_bytes + LONGEST * config.max_pending),
                 ("answering", answers.answering, config.max_answering),
                 ("queued answers", answers.queued_messages, streams * (high_messages + config.max_answering)),
-                ("bytes of them", answers.queued_bytes, streams * (high_bytes + LONGEST * config.max_answering)),
+                (
+                    "bytes of queued answers",
+                    answers.queued_bytes,
+                    streams * (high_bytes + LONGEST * config.max_answering),
+                ),
                 ("waiting for the application", answers.waiting, self.most_waiting(streams)),
             ])?;
         }
@@ -207,15 +211,16 @@ impl Endpoint {
         ])
     }
 
-    /// Streams on which a peer may ask: each connection has one. A lost one may be gone before its stream is.
+    /// The maximum number of request streams of a peer: one per connection. A stream may outlive its connection.
     fn most_streams(&self, peer: PeerId) -> usize {
         let now = self.member.node.peer_info(&peer).map_or(0, |info| info.connections.len());
         let before = lock(&self.connections).insert(peer, now).unwrap_or_default();
         now.max(before).max(1)
     }
 
-    /// How many requests of a peer may have come that the application has not taken. The one that reaches a limit of bytes
-    /// is still taken, and each has a label at least.
+    /// The maximum number of a peer's requests that wait for the application.
+    ///
+    /// The request that reaches a byte limit is still accepted, and each is at least as long as a label.
     fn most_waiting(&self, streams: usize) -> usize {
         let (options, config) = (&self.options, &self.options.config);
         let received = config.max_answering.min(options.max_received_bytes.div_ceil(label::LEN));
@@ -225,7 +230,7 @@ impl Endpoint {
         }
     }
 
-    /// How many requests each stream holds back, behind what may wait.
+    /// The maximum number of requests that each stream holds back when the queue is full.
     fn most_held(&self) -> usize {
         let config = &self.options.config;
         config.max_held.min(config.max_held_bytes.div_ceil(label::LEN))
@@ -251,9 +256,9 @@ impl Ledger {
         self.in_flight.entry((member.place, member.life)).and_modify(|count| *count -= 1);
     }
 
-    /// A request has come to `to`.
+    /// Checks a request that `to` received.
     fn ask(&mut self, from: PeerId, to: PeerId, body: &[u8]) -> Result<(), String> {
-        let label = Label::read(body).ok_or_else(|| format!("{} bytes that nobody has asked", body.len()))?;
+        let label = Label::read(body).ok_or_else(|| format!("{} bytes that match no request", body.len()))?;
         match self.begun.get(&label) {
             Some(ends) if *ends == (from, to) => {}
             ends => return Err(format!("{label:?} came from {from} to {to}, and was begun by {ends:?}")),
@@ -262,7 +267,7 @@ impl Ledger {
     }
 }
 
-/// Small limits, other ones for each life.
+/// Draws small limits for one life of a node.
 fn tiny(rng: &mut SeedStream) -> RequestOptions {
     let mut up_to = |most: u64| 1 + draw(rng, most) as usize;
     let (high_messages, high_bytes) = (1 + up_to(4), 1 + up_to(8000));
@@ -312,7 +317,7 @@ fn begin(workload: &Arc<Workload>, member: &Member) {
         for partner in member.partners() {
             for asker in 0..ASKERS {
                 let rng = member.node.runtime().seed().public_stream();
-                // No two askers of a life have a number in common.
+                // Gives each requester of a life its own range of numbers.
                 let first = (((mode as usize * 256 + partner) * ASKERS + asker) as u64) << 32;
                 member.spawn("asker", ask(workload.clone(), endpoint.clone(), partner, first, rng));
             }
@@ -322,7 +327,7 @@ fn begin(workload: &Arc<Workload>, member: &Member) {
     }
 }
 
-/// Asks, and gives up at random.
+/// Sends requests, and cancels them at random.
 async fn ask(workload: Arc<Workload>, endpoint: Endpoint, partner: usize, first: u64, mut rng: SeedStream) {
     let Endpoint { member, mode, requests, .. } = &endpoint;
     let (runtime, referee) = (&**member.node.runtime(), member.referee());
@@ -349,7 +354,7 @@ async fn ask(workload: Arc<Workload>, endpoint: Endpoint, partner: usize, first:
                 let route = (member.place, member.life, peer, *mode);
                 *lock(&workload.ledger).answered.entry(route).or_default() += 1;
             }
-            // Those of the node itself, when it shuts down or nobody wants to answer, begin otherwise.
+            // The node's own refusals, after a shutdown or a dropped request, have another prefix.
             Some(Err(RequestError::Refused { why: Refusal::Reason(reason), .. }))
                 if *reason != *no(number) && reason.starts_with(NO) =>
             {
@@ -364,7 +369,7 @@ async fn ask(workload: Arc<Workload>, endpoint: Endpoint, partner: usize, first:
     }
 }
 
-/// Takes requests, and is slow to answer, or does not.
+/// Takes requests, and answers, delays, refuses or drops them.
 async fn answer(workload: Arc<Workload>, endpoint: Endpoint, mut rng: SeedStream) {
     let Endpoint { member, requests, .. } = &endpoint;
     let own = member.node.peer_id();
@@ -400,7 +405,7 @@ async fn answer(workload: Arc<Workload>, endpoint: Endpoint, mut rng: SeedStream
     }
 }
 
-/// A request of a peer that the application has.
+/// Counts a request as held by the application until it is dropped.
 struct Held {
     workload: Arc<Workload>,
     route: Route,
@@ -441,7 +446,7 @@ fn label(member: &Member, number: u64) -> Label {
     Label { place: u32::try_from(member.place).unwrap_or(u32::MAX), life: member.life, number }
 }
 
-/// What nobody answers to anything else, and nobody else to this.
+/// Derives an answer that is unique to the request and the answering peer.
 fn answer_to(body: &[u8], answerer: PeerId) -> Vec<u8> {
     let key = hash(body) ^ hash(answerer.as_bytes());
     let mut answer = vec![0; usize::try_from(key % (MAX_LEN >> (key >> 32 & 7))).unwrap_or(0).max(8)];

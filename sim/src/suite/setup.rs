@@ -1,4 +1,4 @@
-//! What scenarios of several nodes have in common.
+//! Topologies, addresses and random values for scenarios with several nodes.
 
 use std::{
     num::NonZeroU32,
@@ -12,13 +12,13 @@ use crate::{Menu, ids::ip_of, plan::FaultKind};
 
 pub(super) const PORT: u16 = 4001;
 
-/// Everybody and everybody else, by place: each pair twice, so that two dial each other.
+/// All ordered pairs of places, so that both nodes dial each other.
 pub(super) fn all_pairs(nodes: u32) -> impl Iterator<Item = (usize, usize)> {
     let places = move || 0..nodes as usize;
     places().flat_map(move |one| places().map(move |other| (one, other))).filter(|(one, other)| one != other)
 }
 
-/// The same, each pair once.
+/// All unordered pairs of places.
 pub(super) fn once_each(nodes: u32) -> impl Iterator<Item = (usize, usize)> {
     all_pairs(nodes).filter(|(one, other)| one < other)
 }
@@ -28,7 +28,7 @@ pub(super) fn number(place: usize) -> NonZeroU32 {
     NonZeroU32::MIN.saturating_add(u32::try_from(place).unwrap_or(u32::MAX))
 }
 
-/// Faults strike between these pairs and on every node, over links of all kinds.
+/// Returns a menu with faults between these pairs and on every node, over random links.
 pub(super) fn menu(
     nodes: u32,
     pairs: impl IntoIterator<Item = (usize, usize)>,
@@ -47,7 +47,7 @@ pub(super) fn menu(
     }
 }
 
-/// The other end of a wish that concerns the node at a place.
+/// Returns the other end of an edge, if `place` is one of its ends.
 pub(super) fn other_end((one, other): (usize, usize), place: usize) -> Option<usize> {
     match place {
         _ if one == place => Some(other),
@@ -56,24 +56,24 @@ pub(super) fn other_end((one, other): (usize, usize), place: usize) -> Option<us
     }
 }
 
-/// Less than `below`, or 0.
+/// Draws a number less than `below`, or 0 if that is 0.
 pub(super) fn draw(rng: &mut SeedStream, below: u64) -> u64 {
     rng.next_u64() % below.max(1)
 }
 
-/// Most are short.
+/// Draws a length of at most `most`, usually a short one.
 pub(super) fn draw_length(rng: &mut SeedStream, most: u64) -> u64 {
     let bound = most >> draw(rng, 8);
     draw(rng, bound.saturating_add(1))
 }
 
-/// Where the node at a place listens.
+/// The listen address of the node at a place.
 pub(super) fn addr(place: usize) -> Multiaddr {
     let host = number(place).get();
     Multiaddr::from_socket_addr((ip_of(host, false), PORT).into())
 }
 
-/// Where it could be and does not listen, so that more than one address may be dialed.
+/// An address of the same host without a listener, so that dials have more than one candidate.
 pub(super) fn closed_addr(place: usize) -> Multiaddr {
     let host = number(place).get();
     Multiaddr::from_socket_addr((ip_of(host, true), PORT).into())

@@ -1,4 +1,4 @@
-//! Playing scenarios with many seeds: what is found, how it is made small, and what it is reported as.
+//! Finding, shrinking and reporting failures over many seeds.
 
 use std::{
     num::{NonZeroU32, NonZeroUsize},
@@ -91,8 +91,8 @@ fn a_test_that_checks_says_all_that_is_needed_to_see_it_again() {
     for part in [
         "fragile fails with seed ",
         ": not met: nobody is ill: everybody is\n",
-        "it ended behind step ",
-        "the smallest plan that fails so, with 2 of ",
+        "it ended after step ",
+        "the smallest failing plan, with 2 of ",
         "\n  scenario fragile\n  seed ",
         " clock-pause ",
         "SEPTA_SEED=",
@@ -104,13 +104,13 @@ fn a_test_that_checks_says_all_that_is_needed_to_see_it_again() {
 
 #[test]
 fn a_fault_that_never_changes_anything_fails_the_check() {
-    // Nobody ever dials.
+    // No host dials.
     let panic = catch_unwind(|| check(0..20, &Fragile { faults: &[FaultKind::DialHanging] })).unwrap_err();
     let message = panic.downcast_ref::<String>().unwrap();
-    assert_eq!(message, "fragile: faults were declared that never changed anything: reset, dial-hanging");
+    assert_eq!(message, "fragile: these faults never changed anything: reset, dial-hanging");
 }
 
-/// Meets one thing with this seed, and another one never.
+/// Meets one situation with this seed, and never the other.
 struct Traveller(u64);
 
 impl Scenario for Traveller {
@@ -146,9 +146,9 @@ impl Scenario for Traveller {
 fn what_is_never_met_fails_the_check_as_soon_as_that_proves_something() {
     check(0..19, &Traveller(3));
     let panic = catch_unwind(|| check(0..20, &Traveller(3))).unwrap_err();
-    assert_eq!(panic.downcast_ref::<String>().unwrap(), "traveller: no run has met this: a castle");
+    assert_eq!(panic.downcast_ref::<String>().unwrap(), "traveller: never occurred: a castle");
     let panic = catch_unwind(|| check(0..20, &Traveller(20))).unwrap_err();
-    assert_eq!(panic.downcast_ref::<String>().unwrap(), "traveller: no run has met this: a bridge, a castle");
+    assert_eq!(panic.downcast_ref::<String>().unwrap(), "traveller: never occurred: a bridge, a castle");
     let outcome = play(&Traveller(3), &plan_of(&Traveller(3), 3, None));
     assert_eq!(outcome.seen.into_iter().collect::<Vec<_>>(), [("a bridge", 1), ("a castle", 0)]);
 }
@@ -297,7 +297,7 @@ fn the_smallest_plan_is_replayed_too() {
     assert!(failure.why().starts_with("the application is not deterministic"), "{}", failure.why());
 }
 
-/// Somebody panics when the world is dropped.
+/// A task panics when the simulation is dropped.
 struct Grumpy;
 
 struct Grenade;
@@ -349,15 +349,15 @@ fn a_panic_at_the_end_of_a_run_is_its_failure_and_not_that_of_the_campaign() {
         true
     });
     assert_eq!(summary.runs, 6);
-    let causes = [(3, "no task panics: host, when it was ended: on purpose"), (4, "no task panics: on purpose")];
+    let causes = [(3, "no task panics: host, when dropped: on purpose"), (4, "no task panics: on purpose")];
     assert_eq!(failures, causes.map(|(seed, cause)| (seed, cause.to_owned())));
     let plan = plan_of(&Grumpy, 3, None);
     let (outcome, report) = play_recorded(&Grumpy, &plan, "");
     assert_eq!(outcome, play(&Grumpy, &plan));
-    assert_eq!(report.failure.unwrap().message, "host, when it was ended: on purpose");
+    assert_eq!(report.failure.unwrap().message, "host, when dropped: on purpose");
 }
 
-/// Somebody is blamed when all is over: by the scenario itself, or by a task that is dropped with the world.
+/// Breaks an invariant after the last step: in the scenario itself, or in a task that is dropped.
 struct Tattler;
 
 struct Whistle(Referee);
@@ -403,7 +403,7 @@ fn who_is_blamed_behind_the_last_step_is_blamed() {
     }
 }
 
-/// Panics of two kinds: one where a host has crashed and a clock was stopped, and another where only one of that was so.
+/// Panics in one way after both a crash and a clock pause, and in another after only one of them.
 struct TwoBugs {
     in_a_task: bool,
 }
@@ -470,5 +470,5 @@ fn a_search_that_gives_up_says_so() {
 fn a_plan_for_more_nodes_than_there_are_fails_and_says_so() {
     let plan: Plan = "nodes 2\nheal 5s\nat 1s crash 3 new".parse().unwrap();
     let Err(failed) = play(&BOTH, &plan).result else { panic!() };
-    assert_eq!(failed.to_string(), "'crash 3 new' strikes a host that there is not");
+    assert_eq!(failed.to_string(), "'crash 3 new' names a host that does not exist");
 }

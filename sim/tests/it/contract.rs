@@ -1,4 +1,4 @@
-//! The contract of runtimes, kept by the simulator: in order, and at random with every read and write cut short.
+//! The runtime contract on the simulator: in FIFO order, and in random order with short reads and writes.
 
 use std::{
     net::{IpAddr, Ipv4Addr},

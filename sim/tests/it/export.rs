@@ -1,4 +1,4 @@
-//! A run as lines of text, with what was said in the clear.
+//! Exports of a run as text, with decrypted traffic.
 
 use std::{
     io::{self, Write},
@@ -21,7 +21,7 @@ use septa_sim::{
 
 const GREETING: ProtocolId = ProtocolId::from_static("/test/greeting/1");
 
-/// A file that can still be read when it was given away.
+/// A writer whose clones share one buffer.
 #[derive(Clone, Default)]
 struct Page(Arc<Mutex<Vec<u8>>>);
 
@@ -48,7 +48,7 @@ fn export(scenario: &dyn Scenario, plan: &Plan) -> (String, Exported) {
     (page.text(), exported)
 }
 
-/// Each of these is in a line behind that of the one before.
+/// Asserts that each part is on a later line than the previous one.
 fn assert_in_order(text: &str, parts: &[&str]) {
     let mut lines = text.lines();
     for part in parts {
@@ -133,9 +133,7 @@ fn what_was_said_is_there_in_the_clear_and_in_order() {
                 "# hash: ",
             ],
         );
-        for task in
-            ["alice         runs alice: ", "bob           runs bob: ", "-             runs what the scenario waits for"]
-        {
+        for task in ["alice         runs alice: ", "bob           runs bob: ", "-             runs the main task"] {
             assert!(text.contains(task), "{task}");
         }
         assert!(!text.contains("somebody else") && !text.contains("something else"), "{text}");
@@ -153,7 +151,7 @@ fn whatever_goes_wrong_what_is_sent_can_be_read() {
     plan.faults.extend("at 1s tamper 1>2 flip after=100\nat 2s for 1s crash 2 new".parse::<Plan>().unwrap().faults);
     let (text, _) = export(&*scenario, &plan);
     assert_in_order(&text, &["fault 'crash 2 new' begins", "node 2        goes down", "node 2        starts"]);
-    for part in ["fault 'tamper 1>2 flip after=100' begins", "# it came right", "/septa/sim/exchange/1\\n", "notes: "] {
+    for part in ["fault 'tamper 1>2 flip after=100' begins", "# passed", "/septa/sim/exchange/1\\n", "notes: "] {
         assert!(text.contains(part), "{part}");
     }
     assert!(!text.contains("sealed by somebody else") && !text.contains("something else"));
@@ -179,7 +177,7 @@ fn nodes_that_are_driven_directly_can_be_read_too() {
     }
 }
 
-/// Who has connections already, and cryptography of their own.
+/// Nodes with existing connections and their own provider.
 #[test]
 fn what_began_before_is_told_as_far_as_it_is_known() {
     let simulation = Simulation::new(1);
@@ -196,7 +194,7 @@ fn what_began_before_is_told_as_far_as_it_is_known() {
 
 #[test]
 fn a_file_that_cannot_be_written_is_an_error() {
-    /// Takes so many writes.
+    /// Accepts this number of writes.
     struct Full(usize);
     impl Write for Full {
         fn write(&mut self, data: &[u8]) -> io::Result<usize> {

@@ -1,4 +1,4 @@
-//! Faults of the network: what they do to sockets, when they count, and when they are over.
+//! Network faults: their effect on sockets, when they count, and when they end.
 
 use std::{future::poll_fn, io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -22,7 +22,7 @@ impl World {
         Self::with_latency(0, plan)
     }
 
-    /// The same with so many milliseconds one way.
+    /// Adds a one-way latency in milliseconds.
     fn with_latency(millis: u64, plan: &str) -> Self {
         Self::of_seed(1, millis, plan)
     }
@@ -172,7 +172,7 @@ fn a_dial_that_is_dropped_leaves_nothing_behind() {
         let acceptor = &mut world.acceptor;
         let accepted = world.simulation.block_on(poll_fn(|cx| acceptor.poll_accept(cx)));
         assert!(matches!(accepted, Err(Stalled::Deadlock { .. })), "nobody comes");
-        // Nor does anybody wake for it.
+        // No task wakes for it either.
         assert_eq!(world.millis(), if latency == 0 { 100 } else { 1 });
         assert_eq!(world.simulation.stats().connections, 0);
     }
@@ -310,7 +310,7 @@ fn a_change_of_bytes_that_nobody_reads_does_not_count() {
     assert_eq!(world.fired(), [(FaultKind::Reset, 1)]);
 }
 
-/// What is on its way to an end that is closed does not take back what that end has sent.
+/// Data in flight to a closed end does not discard the data that this end has sent.
 #[test]
 fn a_close_sends_what_was_sent_before_and_takes_its_time() {
     let mut world = World::with_latency(50, "");
@@ -343,7 +343,7 @@ fn a_reset_comes_behind_what_was_sent_and_no_sooner_than_anything_else() {
     assert_eq!(world.millis(), 220);
 }
 
-/// There is no room, and nobody will make some.
+/// The pipe is full and will never be read.
 #[test]
 fn a_writer_that_waits_hears_of_a_close_when_it_arrives() {
     let mut world = World::with_latency(50, "");
@@ -489,7 +489,7 @@ fn dials_fail_as_the_plan_says_until_it_is_over() {
             _ => io::ErrorKind::HostUnreachable,
         };
         assert_eq!(error.kind(), expected);
-        // Whoever is dialed can dial.
+        // The target of the fault can still dial out.
         let other_way = SocketAddr::new(world.simulation.ip(1), 7);
         assert_eq!(world.run(world.far.connect(other_way)).err().unwrap().kind(), io::ErrorKind::ConnectionRefused);
         world.sleep(100);
@@ -534,6 +534,6 @@ fn a_plan_that_strikes_a_host_that_there_is_not_is_refused_whole() {
     simulation.host("only");
     let plan: Plan = "at 0s crash 1 new\nat 1s for 1s stall 1>2".parse().unwrap();
     let error = simulation.play(&plan.faults).unwrap_err();
-    assert_eq!(error.to_string(), "'stall 1>2' strikes a host that there is not");
+    assert_eq!(error.to_string(), "'stall 1>2' names a host that does not exist");
     assert!(simulation.live_tasks().is_empty());
 }

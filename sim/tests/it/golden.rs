@@ -1,14 +1,13 @@
 //! Runs that must stay the same, byte for byte and step for step: in debug and release builds, on every machine.
 //!
-//! A hash that changes says that what is sent, or when, or in which order, has changed. If that was meant, write the
-//! file anew with `SEPTA_GOLDEN=write cargo test -p septa-sim --test it golden`, and say in CHANGELOG.md what behaves
-//! differently.
+//! A changed hash means that the content, timing or order of traffic has changed. If that is intended, regenerate the
+//! file with `SEPTA_GOLDEN=write cargo test -p septa-sim --test it golden`, and describe the change in CHANGELOG.md.
 
 use std::{env, fs, path::Path};
 
 use septa_sim::{plan_of, play, suite};
 
-/// Two lines for each scenario until there are so many.
+/// The number of golden runs.
 const LINES: usize = 20;
 
 #[test]

@@ -1,4 +1,4 @@
-//! Hosts that crash and come back, whose clocks go wrong, and whose disks tear what they write.
+//! Crashes, restarts, clock faults and torn stores.
 
 use std::{
     future::{pending, poll_fn},
@@ -26,7 +26,7 @@ fn play(simulation: &Simulation, plan: &str) {
     simulation.play(&plan.parse::<Plan>().unwrap().faults).unwrap();
 }
 
-/// Faults that begin now, and may be such that a plan refuses them, as they do nothing.
+/// Starts faults now, including those without effect that a plan would refuse.
 fn strike(simulation: &Simulation, length: Duration, faults: impl IntoIterator<Item = Fault>) {
     let timed = |fault| Timed { at: Duration::ZERO, length, fault };
     simulation.play(&faults.into_iter().map(timed).collect::<Vec<_>>()).unwrap();
@@ -48,7 +48,7 @@ async fn sleep(runtime: &dyn Runtime, millis: u64) {
 
 type Log<T> = Arc<Mutex<Vec<T>>>;
 
-/// A host that says when it starts, and who it is, and ticks every 10 ms.
+/// A host that logs its start and identity, and ticks every 10 ms.
 fn ticking(simulation: &Simulation) -> (Log<(u64, PeerId)>, Log<u64>) {
     let (starts, ticks): (Log<(u64, PeerId)>, Log<u64>) = Default::default();
     let logs = (starts.clone(), ticks.clone());
@@ -89,7 +89,7 @@ fn a_host_can_come_back_as_somebody_else() {
     assert_ne!(starts[0].1, starts[1].1);
 }
 
-/// It comes up when the last of them is over, and as somebody else if one of them says so.
+/// The host restarts after the last crash, with a new identity if any of them asks for it.
 #[test]
 fn crashes_that_overlap_are_one() {
     let simulation = Simulation::new(1);
@@ -235,7 +235,7 @@ fn a_clock_that_somebody_is_misled_by_counts_once() {
     for (fault, kind) in [
         ("at 11ms for 50ms clock-pause 1", FaultKind::ClockPause),
         ("at 1ms for 90ms clock-drift 1 ppm=1000", FaultKind::ClockDrift),
-        // Nobody looks while it lasts.
+        // No task reads the clock during the fault.
         ("at 11ms for 3ms clock-drift 1 ppm=1000", FaultKind::ClockDrift),
     ] {
         let simulation = Simulation::new(1);
@@ -351,7 +351,7 @@ fn a_torn_store_takes_its_host_down() {
     });
     play(&simulation, "at 10ms for 30ms torn-store 1 new");
     run(&simulation, 100);
-    // As somebody else, with an empty disk.
+    // With a new identity and an empty disk.
     assert_eq!(*log.lock().unwrap(), [(0, Loaded::Nothing), (1, Loaded::Nothing)]);
     assert_eq!(fired(&simulation), [(FaultKind::TornStore, 1)]);
 }

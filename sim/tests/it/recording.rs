@@ -1,4 +1,4 @@
-//! What a run leaves behind: a report.
+//! Recording a run for a report.
 
 use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
@@ -52,7 +52,7 @@ async fn serve(boot: Boot) {
     }
 }
 
-/// Says something every second for as long as the connection lasts, then dials anew.
+/// Sends once a second, and redials when the connection is lost.
 async fn ask(runtime: Arc<dyn Runtime>, to: std::net::IpAddr) {
     loop {
         if let Ok(mut socket) = runtime.connect((to, PORT).into()).await {
@@ -64,7 +64,7 @@ async fn ask(runtime: Arc<dyn Runtime>, to: std::net::IpAddr) {
     }
 }
 
-/// A server, somebody who asks it, and somebody who does nothing.
+/// A server, a client and an idle host.
 fn village(simulation: &Simulation) {
     simulation.boot("bob", serve);
     let bob = simulation.ip(1);
@@ -156,7 +156,7 @@ fn each_end_of_a_connection_has_its_reason() {
     let expected = [
         // What alice finds at 1 s: bob seems to have ended.
         (1, "cut short by a fault, then closed by alice", Some(seconds(1.0))),
-        (1, "connection reset, as alice finds", Some(seconds(7.0))),
+        (1, "connection reset, seen by alice", Some(seconds(7.0))),
         (1, "", None),
     ];
     assert_eq!(ends(&report), expected);
@@ -187,7 +187,7 @@ fn who_hangs_up_is_named() {
     let report = simulation.recording().unwrap();
     let expected = [
         (1, "closed by alice", Some(seconds(0.0))),
-        (1, "reset: alice closed it and had not read everything", Some(seconds(1.0))),
+        (1, "reset: alice closed it with unread data", Some(seconds(1.0))),
         (1, "closed by bob", Some(seconds(1.0))),
     ];
     assert_eq!(ends(&report), expected);
@@ -195,7 +195,7 @@ fn who_hangs_up_is_named() {
     assert_eq!(established, [true, false, false]);
 }
 
-/// The first counts when alice speaks, at 1 s. The second begins behind that, and counts when it is over.
+/// The first counts when alice sends, at 1 s. The second begins after that, and counts at its end.
 #[test]
 fn what_counts_as_a_fault_ends_is_its_doing() {
     let simulation = Simulation::new(1);
@@ -208,7 +208,7 @@ fn what_counts_as_a_fault_ends_is_its_doing() {
     assert_eq!(report.faults.iter().map(|fault| fault.fired).collect::<Vec<_>>(), [1, 1]);
 }
 
-/// Two partitions at once, but only across one of them does somebody talk.
+/// Two simultaneous partitions, of which only one blocks traffic.
 #[test]
 fn a_fault_counts_what_itself_has_changed() {
     let simulation = Simulation::new(1);
@@ -245,7 +245,7 @@ fn recording_changes_nothing_and_gives_the_same_twice() {
         assert_eq!((report.failure.as_ref(), report.omitted), (None, 0));
         assert_eq!(report.connections.len() as u64, outcome.stats.connections);
         assert!(report.connections.iter().any(|bar| bar.established.is_some()));
-        // Everything that fired is some fault's doing.
+        // Every effect is attributed to a fault.
         let fired: u64 = report.faults.iter().map(|fault| fault.fired).sum();
         assert_eq!((report.faults.len(), fired), (plan.faults.len(), outcome.fired.values().sum()), "{plan}");
         assert_eq!(play_recorded(&*scenario, &plan, "").1.to_html(), report.to_html());
@@ -296,7 +296,7 @@ fn a_failure_is_told_with_its_place() {
     assert!(text.contains(again) && text.contains("FAILED in step"), "{text}");
     assert!(report.to_html().contains("nobody comes back"));
 
-    // What does not come right is seen at the end.
+    // A liveness failure is reported at the end.
     let plan: Plan = "seed 7\nheal 5s".parse().unwrap();
     let (outcome, report) = play_recorded(&Ill, &plan, "septa sim --plan FILE");
     let failure = report.failure.unwrap();

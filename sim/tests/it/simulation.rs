@@ -69,7 +69,7 @@ fn timers_fire_in_order_and_time_jumps() {
     assert!(simulation.live_tasks().is_empty());
 }
 
-/// The simulator waits by timers, too, which nothing in the world has asked for.
+/// The simulator's own waits use timers too.
 #[test]
 fn only_timers_of_hosts_count() {
     let simulation = Simulation::new(1);
@@ -312,7 +312,7 @@ fn a_panic_of_what_is_dropped_with_the_world_is_not_lost() {
     });
     simulation.block_on(async {}).unwrap();
     let panic = catch_unwind(AssertUnwindSafe(|| drop(simulation))).unwrap_err();
-    assert_eq!(panic.downcast_ref::<String>().unwrap(), "holder, when it was ended: on purpose");
+    assert_eq!(panic.downcast_ref::<String>().unwrap(), "holder, when dropped: on purpose");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The scenarios of the suite that look at one thing each, with a few seeds, and the plans that once failed.
+//! The built-in scenarios with a few seeds each, and the regression plans.
 
 use std::{fs, path::Path};
 
@@ -74,7 +74,7 @@ fn what_failed_once_does_not_fail_again() {
         let scenario = suite::find(plan.scenario.as_deref().unwrap()).unwrap();
         let outcome = play(&*scenario, &plan);
         assert_eq!(outcome.result, Ok(()), "{}", path.display());
-        // What does not strike any more tests nothing.
+        // A fault that no longer has an effect tests nothing.
         assert_eq!(outcome.declared(), outcome.fired.keys().copied().collect(), "{}", path.display());
         played += 1;
     }

@@ -1,11 +1,11 @@
-//! What scripts read: one object a line.
+//! The output of `--json`: one object per line.
 
 use std::time::Duration;
 
 use septa_sim::{Failure as Found, Outcome};
 use serde_json::{Value, json};
 
-/// One seed. Everything but `timing` is the same each time.
+/// The result of one seed. All fields except `timing` are deterministic.
 pub(super) fn seed(outcome: &Outcome, real: Duration) -> Value {
     let declared = outcome.declared();
     let kinds = declared.iter().chain(outcome.fired.keys());
@@ -29,7 +29,7 @@ pub(super) fn seed(outcome: &Outcome, real: Duration) -> Value {
     })
 }
 
-/// The plan of a seed that failed, made small.
+/// The smallest plan of a failed seed.
 pub(super) fn shrunk(found: &Found) -> Value {
     let plan = &found.smallest.plan;
     json!({
@@ -52,7 +52,7 @@ pub(super) fn unplayed(scenario: &str) -> Value {
     json!({ "kind": "unplayed", "scenario": scenario, "unplayed": true })
 }
 
-/// What no run has met, though the scenario is about it.
+/// The expected situations that never occurred.
 pub(super) fn unseen(scenario: &str, coverage: &[&str]) -> Value {
     json!({ "kind": "never_seen", "scenario": scenario, "never_seen": coverage })
 }

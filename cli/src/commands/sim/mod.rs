@@ -50,7 +50,7 @@ fn check_nodes(scenario: &dyn Scenario, nodes: Option<u32>) -> Result<(), Failur
     let (name, most) = (scenario.name(), scenario.max_nodes());
     match nodes {
         Some(nodes) if nodes > most => {
-            Err(Failure::usage(format!("{name} cannot be played with {nodes} nodes, but with {most} at most")))
+            Err(Failure::usage(format!("{name} supports at most {most} nodes, not {nodes}")))
         }
         _ => Ok(()),
     }
@@ -60,7 +60,7 @@ fn check_nodes(scenario: &dyn Scenario, nodes: Option<u32>) -> Result<(), Failur
 fn play_all(scenarios: &[Box<dyn Scenario>], args: &SimArgs, output: Output) -> Result<(), Failure> {
     scenarios.iter().try_for_each(|scenario| check_nodes(&**scenario, args.nodes))?;
     if args.minutes.is_some_and(|limit| limit.is_zero()) {
-        return Err(Failure::usage("in 0 minutes nothing can be played"));
+        return Err(Failure::usage("--minutes must be more than 0"));
     }
     let deadline = args.minutes.and_then(|limit| Instant::now().checked_add(limit));
     let (mut table, mut failed, mut unplayed) = (Table::default(), Vec::new(), Vec::new());
@@ -189,7 +189,7 @@ fn replay(args: &SimArgs, plan_file: &Path, output: Output) -> Result<(), Failur
     output.note(&table);
     match &outcome.result {
         Ok(()) => Ok(()),
-        Err(failed) => Err(Failure::new(failed, "the plan replays it as often as you like")),
+        Err(failed) => Err(Failure::new(failed, "add --report FILE or --export FILE to inspect the run")),
     }
 }
 

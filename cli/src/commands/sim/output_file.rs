@@ -34,7 +34,7 @@ pub(super) fn check(args: &SimArgs) -> Result<(), Failure> {
         if !is_free(file, kind).map_err(|error| cannot_write(file, &error))? {
             let what = kind.name();
             return Err(Failure::new(
-                format_args!("{} exists and is no {what}: it was left as it is", file.display()),
+                format_args!("{} exists and is not {what}: it was left as it is", file.display()),
                 "choose another file",
             ));
         }
@@ -60,9 +60,9 @@ fn is_free(file: &Path, kind: Kind) -> io::Result<bool> {
 impl Kind {
     fn name(self) -> &'static str {
         match self {
-            Self::Plan => "plan",
-            Self::Report => "report of septa sim",
-            Self::Export => "export of septa sim",
+            Self::Plan => "a plan",
+            Self::Report => "a report of septa sim",
+            Self::Export => "an export of septa sim",
         }
     }
 

@@ -1,4 +1,4 @@
-//! The one run of a campaign that somebody looks at.
+//! Writes the report and the export of one run.
 
 use std::{fs::File, io::BufWriter, path::Path};
 
@@ -11,12 +11,12 @@ use crate::{args::SimArgs, failure::Failure};
 pub(super) struct Shown<'s> {
     pub(super) scenario: &'s dyn Scenario,
     pub(super) plan: Plan,
-    /// What plays it again.
+    /// The command that replays it.
     pub(super) command: String,
 }
 
 impl Shown<'_> {
-    /// Writes what was asked for. For each file the run is played once more: to look at it changes nothing.
+    /// Writes the requested files. Each takes a replay, which observing does not change.
     pub(super) fn write_files(&self, args: &SimArgs) -> Result<(), Failure> {
         if let Some(file) = &args.report {
             write(file, &play_recorded(self.scenario, &self.plan, &self.command).1.to_html())?;
@@ -27,7 +27,7 @@ impl Shown<'_> {
         Ok(())
     }
 
-    /// It may be a gigabyte, so it is written as it comes about.
+    /// Streams the export to a file, because it can reach 1 GiB.
     fn export(&self, file: &Path) -> Result<(), Failure> {
         let out = File::create(file).map_err(|error| cannot_write(file, &error))?;
         let played = play_exported(self.scenario, &self.plan, BufWriter::new(out));

@@ -1,4 +1,4 @@
-//! What a campaign came to, as a table for people.
+//! The table of results that a campaign prints.
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
@@ -8,11 +8,11 @@ use septa_sim::{Summary, plan::FaultKind};
 pub(super) struct Row {
     pub(super) scenario: String,
     pub(super) summary: Summary,
-    /// How long all its runs took together, several at once.
+    /// The elapsed real time of its campaign.
     pub(super) real: Duration,
 }
 
-/// All scenarios, and the faults of all.
+/// A row for each scenario, followed by the totals of each kind of fault.
 #[derive(Default)]
 pub(super) struct Table(Vec<Row>);
 

@@ -6,11 +6,11 @@ use septa_sim::{Failed, Menu, Run, plan::FaultKind};
 use super::*;
 use crate::args::{Cli, Command};
 
-/// Comes right for so many seeds, and then fails if a host has crashed.
+/// Passes seeds below `good`. Other seeds fail if a host has crashed.
 struct Fragile {
     name: &'static str,
     good: u64,
-    /// Somebody reads the calendar, and so sees it jump.
+    /// The host reads the wall clock, so jumps have an effect.
     looks: bool,
 }
 
@@ -89,7 +89,7 @@ fn the_first_failure_is_saved_and_shown_and_all_are_named() {
     assert!(html.contains(&command) && html.contains("there was one"), "{html}");
 }
 
-/// Faults that change nothing are no run that could be shown.
+/// A scenario that only fails for faults without effect has no failed run to show.
 #[test]
 fn a_report_shows_a_run_that_failed_if_there_is_one() {
     let page = file("idle.html");
@@ -115,8 +115,8 @@ fn the_time_is_shared_and_no_time_is_refused() {
     assert_eq!(share(Duration::from_secs(60), 3), Duration::from_secs(20));
     assert_eq!(share(Duration::from_secs(60), 1), Duration::from_secs(60));
     let failure = play_all(&scenarios(&[("good", u64::MAX)]), &args(&["--minutes", "0"]), quiet()).unwrap_err();
-    assert_eq!((failure.exit_code(), failure.to_string().contains("nothing can be played")), (2, true));
-    // Endless but for the time: the first gets a part of it, and so the second is played too.
+    assert_eq!((failure.exit_code(), failure.to_string().contains("must be more than 0")), (2, true));
+    // Only the time limit ends the first scenario, and must leave time for the second.
     let words = ["--minutes", "0.02", "--seeds", "0..18446744073709551615"];
     let all = scenarios(&[("one", u64::MAX), ("two", 0)]);
     let failure = play_all(&all, &args(&words), quiet()).unwrap_err();

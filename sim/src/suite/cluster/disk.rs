@@ -17,9 +17,9 @@ use septa_driver::{
 
 use crate::{Referee, storage::without_peers, suite::setup::lock};
 
-const KEPT: &str = "what was stored is there behind a restart";
-const STORED: &str = "what a node was told long ago is stored";
-const TAKEN_UP: &str = "a node takes up what it has stored";
+const KEPT: &str = "stored data survives a restart";
+const STORED: &str = "a node stores changes in time";
+const TAKEN_UP: &str = "a node restores its stored state";
 
 /// A node stores changes within 5 s. The rest allows for late clocks and for the time between two steps.
 const STORING: Duration = Duration::from_secs(9);
@@ -73,14 +73,14 @@ impl Kept {
         };
         let due = self.told.peers.iter().filter(|(_, since)| is_due(**since));
         if let Some((peer, since)) = due.map(|(peer, since)| (*peer, *since)).find(|(peer, _)| !has_peer(*peer)) {
-            return Some(format!("{peer}, told at {since:?} to one who lived at {alive:?}"));
+            return Some(format!("{peer}, added at {since:?} to a node that was still up at {alive:?}"));
         }
         let runs = |record: &BanRecord| matches!(record.phase, BanPhase::Running { .. });
         let has_ban = found.is_some_and(|found| found.bans.iter().any(runs));
         // The owner may have died some time later.
         let ban = self.told.ban.filter(|(since, ends)| is_due(*since) && *ends > alive.saturating_add(STORING));
         ban.filter(|_| !has_ban)
-            .map(|(since, ends)| format!("a ban from {since:?} to {ends:?}, one lived at {alive:?}"))
+            .map(|(since, ends)| format!("a ban from {since:?} to {ends:?}, on a node that was still up at {alive:?}"))
     }
 }
 
@@ -107,7 +107,7 @@ impl Disk {
             Some(Loaded::Corrupt { set_aside, why }) => (Snapshot::default(), Some((set_aside, why))),
             Some(Loaded::Nothing) => (Snapshot::default(), None),
             None => {
-                referee.blame(TAKEN_UP, format!("{} has not looked", self.owner));
+                referee.blame(TAKEN_UP, format!("{} did not load its storage", self.owner));
                 return Vec::new();
             }
         };

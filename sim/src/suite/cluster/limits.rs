@@ -1,4 +1,4 @@
-//! Limits that no node of a party may exceed.
+//! Limits that no node of a cluster may exceed.
 
 use std::sync::Arc;
 

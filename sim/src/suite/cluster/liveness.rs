@@ -20,11 +20,11 @@ const PINGED: Duration = Duration::from_secs(40);
 /// Length of an exchange without other traffic, less than half a window, and the time that it can take.
 const ALONE: u64 = 60_000;
 const ALONE_TAKES: Duration = Duration::from_secs(5);
-/// How long the party rests at the end.
+/// How long the cluster rests at the end.
 const REST: Duration = Duration::from_secs(60);
 
 impl Cluster<'_> {
-    /// Checks liveness with [`come_together`](Self::come_together), [`come_to_rest`](Self::come_to_rest) and
+    /// Checks liveness with [`reconnect`](Self::reconnect), [`quiesce`](Self::quiesce) and
     /// [`shut_down`](Self::shut_down).
     pub(in crate::suite) fn settle(&self) -> Result<(), Failed> {
         self.reconnect()?;
@@ -54,10 +54,10 @@ impl Cluster<'_> {
     fn exchanges_succeed(&self, bound: Duration) -> Result<(), Failed> {
         let options = &self.shared.options;
         let before = lock(&self.shared.finished).clone();
-        self.run.eventually("exchanges end well", bound + options.longest_exchange(options.exchange_bytes), || {
+        self.run.eventually("exchanges succeed", bound + options.longest_exchange(options.exchange_bytes), || {
             let finished = lock(&self.shared.finished);
             match self.pairs().find(|pair| finished.get(pair) <= before.get(pair)) {
-                Some((one, other)) => Err(format!("none from node {} to node {} has", one + 1, other + 1)),
+                Some((one, other)) => Err(format!("none from node {} to node {} succeeded", one + 1, other + 1)),
                 None => Ok(()),
             }
         })
@@ -73,13 +73,12 @@ impl Cluster<'_> {
             }
         })?;
         self.run.eventually("all streams end", Duration::from_secs(60), || self.streams_are_over())?;
-        self.run.eventually("no connection is left that nobody wants", Duration::from_secs(60), || {
-            self.nothing_else_is_left()
-        })?;
+        self.run
+            .eventually("no unwanted connection remains", Duration::from_secs(60), || self.nothing_else_is_left())?;
         // Long enough for a forgotten timer to fire.
         self.run.simulation.run_for(REST)?;
         let left = self.nothing_else_is_left();
-        left.map_err(|why| Failed::Unmet { wish: "no connection is made that nobody wants".to_owned(), why })?;
+        left.map_err(|why| Failed::Unmet { wish: "no unwanted connection is made".to_owned(), why })?;
         self.all_are_settled()
             .map_err(|why| Failed::Unmet { wish: "one connection per peer after settling".to_owned(), why })?;
         self.memory_returns("idle memory returns", self.shared.options.lasting_streams > 0)?;
@@ -97,7 +96,7 @@ impl Cluster<'_> {
 
     /// Checks that without other activity to wake tasks, exchanges take no longer than the links require.
     fn exchange_alone(&self) -> Result<(), Failed> {
-        let wish = "an exchange with nothing beside it is quick";
+        let wish = "an exchange on an idle cluster is quick";
         if !self.shared.options.pause.is_zero() {
             return Ok(());
         }

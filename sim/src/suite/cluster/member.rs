@@ -15,7 +15,7 @@ use crate::{
     suite::setup::{self, lock, other_end},
 };
 
-/// One life of a node of a party.
+/// One life of a node of a cluster.
 #[derive(Clone)]
 pub(in crate::suite) struct Member {
     pub(in crate::suite) place: usize,
@@ -36,7 +36,7 @@ impl Member {
         self.edges().collect()
     }
 
-    /// The other end of each wish that involves this node.
+    /// The other end of each edge that involves this node.
     pub(super) fn edges(&self) -> impl Iterator<Item = usize> {
         let place = self.place;
         self.shared.options.edges.iter().filter_map(move |pair| other_end(*pair, place))
@@ -52,12 +52,12 @@ impl Member {
         self.shared.is_stable.load(Ordering::Relaxed)
     }
 
-    /// Whether the peer is currently in the party.
+    /// Whether the peer is currently in the cluster.
     pub(in crate::suite) fn is_present(&self, peer: &PeerId) -> bool {
         (0..self.shared.members.len()).any(|place| self.peer_at(place).as_ref() == Some(peer))
     }
 
-    /// Whether the peer is or was in the party.
+    /// Whether the peer is or was in the cluster.
     pub(in crate::suite) fn knows(&self, peer: &PeerId) -> bool {
         lock(&self.shared.known).contains(peer)
     }
@@ -97,7 +97,7 @@ impl Member {
         lock(&self.shared.kept).entry(self.node.peer_id()).or_default().tell_ban(now, ends);
     }
 
-    /// All current and former peers of the party.
+    /// All current and former peers of the cluster.
     pub(in crate::suite) fn all_peers(&self) -> Vec<PeerId> {
         lock(&self.shared.known).iter().copied().collect()
     }

@@ -1,4 +1,6 @@
-//! Nodes that keep connections to each other and exchange bytes, whatever happens to them.
+//! Nodes that stay connected and exchange data despite faults.
+//!
+//! A node's *place* is its index, from 0. A *life* lasts from a start of its host to the next crash.
 
 mod disk;
 mod limits;
@@ -25,12 +27,11 @@ use crate::{
     plan::{DialFault, Fault},
 };
 
-/// Where the keys begin of exchanges with nothing beside them, and of what is written before a shutdown. Those that are
-/// drawn are less.
+/// The first keys of exchanges on an idle cluster, and of those right before a shutdown. Random keys are smaller.
 const ALONE_KEYS: u64 = 1 << 62;
 const LAST_KEYS: u64 = 1 << 63;
 
-/// All of them.
+/// The nodes of a run.
 pub(super) struct Cluster<'r> {
     run: &'r Run<'r>,
     shared: Arc<Shared>,
@@ -70,12 +71,12 @@ impl<'r> Cluster<'r> {
         Self { run, shared: shared.clone(), hosts: hosts.collect() }
     }
 
-    /// The latest life of each node that has had one.
+    /// The latest life of each node that has been started.
     pub(super) fn nodes(&self) -> impl Iterator<Item = Node> {
         self.shared.nodes()
     }
 
-    /// One who lives elsewhere keeps the rules, too.
+    /// Marks a peer outside the cluster as honest.
     pub(super) fn trust(&self, peer: PeerId) {
         lock(&self.shared.known).insert(peer);
     }
@@ -85,7 +86,7 @@ impl<'r> Cluster<'r> {
     }
 }
 
-/// Something is held up, or a clock does not go as it should.
+/// Whether the fault delays data or disturbs a clock.
 fn delays(fault: &Fault) -> bool {
     matches!(
         fault,
@@ -97,7 +98,7 @@ fn delays(fault: &Fault) -> bool {
     )
 }
 
-/// Dials get no answer.
+/// Whether the fault leaves dials unanswered.
 fn hides(fault: &Fault) -> bool {
     matches!(fault, Fault::Dial { how: DialFault::Hanging | DialFault::Nat, .. })
 }

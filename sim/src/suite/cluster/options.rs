@@ -1,4 +1,4 @@
-//! How the nodes of a party are made, what they do, and how long that may take.
+//! The settings of a cluster, and the time limits that follow from them.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,41 +12,40 @@ use super::member::Member;
 
 /// Maximum number of concurrent exchanges that one node starts.
 pub(super) const MAX_EXCHANGES: u64 = 4;
-/// Every link carries so many bytes a second.
+/// The bandwidth of the slowest link, in bytes per second.
 const LEAST_BANDWIDTH: u64 = 100_000;
-/// What a receiver takes at once on the average at least, if it is the receiver that is slow.
+/// The minimum average size of the chunks that a slow receiver reads.
 const PIECE: u64 = 4096;
-/// Pieces that are less, such as the head of an exchange.
+/// An allowance for smaller chunks, such as the head of an exchange.
 const SMALL_PIECES: u64 = 16;
-/// Longer than it takes to dial, to upgrade and to settle over the slowest link, if nothing hinders that.
+/// Enough time to dial, upgrade and settle over the slowest link without faults.
 const UNHINDERED: Duration = Duration::from_secs(5);
 
-/// How the nodes of a party are made, and what they do.
+/// The configuration and the workload of the nodes of a cluster.
 #[derive(Clone)]
 pub(in crate::suite) struct Options {
-    /// Who wants a connection to whom, by place: kept up as long as both live.
+    /// Pairs of places. The first node keeps a connection to the second while both are up.
     pub(in crate::suite) edges: Vec<(usize, usize)>,
     pub(in crate::suite) config: Config,
     pub(in crate::suite) connection: connection::Config,
-    /// An exchange begins so often on each node, with a peer that it wants.
+    /// The interval at which each node starts an exchange with a partner.
     pub(in crate::suite) exchange_every: Duration,
-    /// The most bytes that one exchange carries.
+    /// The maximum length of an exchange.
     pub(in crate::suite) exchange_bytes: u64,
-    /// How long a receiver pauses behind each piece.
+    /// How long a receiver pauses after each chunk.
     pub(in crate::suite) pause: Duration,
-    /// What each life of a node does besides.
+    /// Starts additional work in each life of a node.
     pub(in crate::suite) on_start: OnStart,
-    /// Sees each stream for exchanges that comes in.
+    /// Called for each inbound exchange stream.
     pub(in crate::suite) on_stream: OnStream,
-    /// Sees what each node says.
+    /// Called for each event of each node.
     pub(in crate::suite) on_event: OnEvent,
-    /// Streams to one peer that stay open when all is quiet.
+    /// The number of streams per peer that stay open in an idle cluster.
     pub(in crate::suite) lasting_streams: usize,
-    /// Connections that each node keeps besides.
+    /// The number of connections that each node keeps to peers outside the cluster.
     pub(in crate::suite) extra_connections: usize,
 }
 
-/// Begins what one life of a node does.
 pub(in crate::suite) type OnStart = Arc<dyn Fn(Member) + Send + Sync>;
 
 pub(in crate::suite) type OnEvent = Arc<dyn Fn(&Member, &Event) + Send + Sync>;
@@ -54,7 +53,7 @@ pub(in crate::suite) type OnEvent = Arc<dyn Fn(&Member, &Event) + Send + Sync>;
 pub(in crate::suite) type OnStream = Arc<dyn Fn(&Member, &InboundStream) + Send + Sync>;
 
 impl Options {
-    /// Exchanges of up to 50 kB, two a second, and efforts at least every 4 s.
+    /// Creates options for two exchanges per second of up to 50 kB, and a backoff of at most 4 s.
     pub(in crate::suite) fn new(edges: Vec<(usize, usize)>) -> Self {
         let backoff = Backoff { max: Duration::from_secs(4), ..Backoff::default() };
         Self {
@@ -72,7 +71,7 @@ impl Options {
         }
     }
 
-    /// How long an exchange may take when all is well and others go on beside it.
+    /// The time limit of an exchange without faults, while other exchanges run.
     pub(super) fn longest_exchange(&self, length: u64) -> Duration {
         let in_flight = Duration::from_secs(8);
         let pieces = u32::try_from(length / PIECE + SMALL_PIECES).unwrap_or(u32::MAX);
@@ -81,21 +80,21 @@ impl Options {
             + Duration::from_secs(2 * MAX_EXCHANGES * length / LEAST_BANDWIDTH)
     }
 
-    /// How long it takes until a silent peer is given up.
+    /// The time after which a silent peer is disconnected.
     pub(super) fn silence_timeout(&self) -> Duration {
         let keep_alive = self.connection.yamux.keep_alive.unwrap_or_default();
         keep_alive.interval + keep_alive.timeout
     }
 
-    /// Silent peers are given up sooner than usual: within the time for which faults may strike.
+    /// Whether keep-alive timeouts are short enough to expire during the faults.
     pub(super) fn has_short_timeouts(&self) -> bool {
         self.connection.yamux.keep_alive != connection::Config::default().yamux.keep_alive
     }
 
-    /// How long after everything is well again a pair that wants each other may take to talk: an effort that has just
-    /// begun in vain ends, the longest backoff passes, and another one ends well. Only where dials or upgrades may hang an
-    /// effort takes longer than the link asks for. Where one end may not have heard that the former connection is over, its
-    /// writes stall first.
+    /// The time limit for partners to reconnect after the last fault.
+    ///
+    /// It covers one failed dial, the longest backoff and one successful dial. With `hangs`, each dial can take its
+    /// full timeouts. With `hides_ends`, the old connection must time out first.
     pub(in crate::suite) fn reconnect_bound(&self, hides_ends: bool, hangs: bool) -> Duration {
         let effort = match hangs {
             true => self.config.dial_timeout + self.connection.upgrade_timeout,

@@ -27,8 +27,8 @@ use crate::{
     },
 };
 
-const ONCE: &str = "what is sent once arrives once";
-const ENDS_WELL: &str = "an exchange that begins when all is well ends well";
+const ONCE: &str = "an exchange arrives at most once";
+const ENDS_WELL: &str = "an exchange that starts after recovery succeeds";
 
 /// An active exchange. Dropped when it ends or its host stops.
 struct InFlight(Arc<AtomicU64>);
@@ -87,7 +87,7 @@ pub(super) async fn run(shared: Arc<Shared>, place: usize, boot: Boot) {
             if let Ok(received) = received {
                 // Other peers can send any keys.
                 if is_known && !lock(&shared.arrived).insert(received.key) {
-                    shared.referee.blame(ONCE, format!("key {:x} has come again to node {}", received.key, place + 1));
+                    shared.referee.blame(ONCE, format!("key {:x} arrived twice at node {}", received.key, place + 1));
                 }
                 let _ = exchange::answer(&mut stream, &received).await;
             }
@@ -153,7 +153,7 @@ fn wanted(shared: &Shared, place: usize) -> impl Iterator<Item = usize> {
     shared.options.edges.iter().filter(move |(one, _)| *one == place).map(|(_, other)| *other)
 }
 
-/// Starts exchanges with each partner in turn. Both ends of a wish do so.
+/// Starts exchanges with each partner in turn. Both ends of an edge do so.
 async fn begin_exchanges(member: Member) {
     let shared = &member.shared;
     let mut rng = member.node.runtime().seed().public_stream();
@@ -201,7 +201,7 @@ impl Exchange {
         let max_wait = shared.options.longest_exchange(length);
         let outcome = match is_stable {
             true => within(&**node.runtime(), max_wait, exchange).await,
-            // Its end is checked when the party comes to rest.
+            // Its end is checked when the cluster comes to rest.
             false => Some(exchange.await),
         };
         let why = match outcome {

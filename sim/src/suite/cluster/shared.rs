@@ -17,31 +17,30 @@ use crate::{Coverage, Referee, plan::Fault, suite::setup::lock};
 pub(super) struct Shared {
     pub(super) options: Options,
     pub(super) members: Vec<Mutex<Option<Node>>>,
-    /// What the plan does.
+    /// The faults of the plan.
     pub(super) faults: Vec<Fault>,
-    /// Bytes are changed on their way.
+    /// The plan corrupts data in transit.
     pub(super) is_tampered: bool,
-    /// Nothing is held up, and every clock goes.
+    /// The plan delays no data and disturbs no clock.
     pub(super) is_punctual: bool,
-    /// One end of a connection may not hear of its end before a write has stalled for too long.
+    /// A node may only notice a lost connection through its write stall timeout.
     pub(super) hides_ends: bool,
-    /// A dial or an upgrade may find nobody who answers.
+    /// A dial or an upgrade may get no answer.
     pub(super) hangs: bool,
-    /// Nothing goes wrong any more.
+    /// All faults have ended.
     pub(super) is_healed: AtomicBool,
-    /// All who want each other have one connection, and nobody is to lose it.
+    /// All partners have one connection, which must not be lost.
     pub(super) is_stable: AtomicBool,
-    /// The scenario wants to see whether everything comes to rest.
+    /// Nodes must not start new work.
     pub(super) is_quiet: AtomicBool,
-    /// Exchanges, by those who began them.
+    /// The number of running exchanges, as their senders count them.
     pub(super) in_flight: Arc<AtomicU64>,
-    /// How many have ended well, by the places of both ends, that of who began them first.
+    /// The number of successful exchanges, by the places of sender and receiver.
     pub(super) finished: Mutex<BTreeMap<(usize, usize), u64>>,
-    /// The keys of what came whole.
+    /// The keys of the completely received exchanges.
     pub(super) arrived: Mutex<BTreeSet<u64>>,
-    /// What is on the disks.
     pub(super) kept: Arc<Disks>,
-    /// All who have lived here.
+    /// All current and former members.
     pub(super) known: Mutex<BTreeSet<PeerId>>,
     pub(super) coverage: Coverage,
     pub(super) referee: Referee,

@@ -1,4 +1,4 @@
-//! The end of all nodes, behind which nothing is left.
+//! Checks that a shutdown is graceful and leaks nothing.
 
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -17,11 +17,11 @@ use crate::{
 
 /// How long a node may take to shut down.
 const SHUTDOWN: Duration = Duration::from_secs(10);
-/// Bytes that a node writes just before it shuts down: some records.
+/// The bytes that a node writes right before its shutdown: several records.
 const FINAL_WRITE: usize = 40_000;
 
 impl Cluster<'_> {
-    /// All shut down and nothing is left.
+    /// Shuts all nodes down, and checks that no tasks, connections or memory remain.
     pub(in crate::suite) fn shut_down(&self) -> Result<(), Failed> {
         self.shared.is_stable.store(false, Ordering::Relaxed);
         let nodes: Vec<Node> = (0..self.hosts.len()).filter_map(|place| self.node(place)).collect();
@@ -59,23 +59,23 @@ impl Cluster<'_> {
         }
     }
 
-    /// Shuts a node down that has just written something, which arrives nevertheless.
+    /// Shuts a node down right after a write, and checks that the data arrives.
     fn shut_down_after_write(&self, node: &Node, listener: &PeerId, key: u64) -> Result<(), Failed> {
         let speak = async {
             let mut stream = node.open_stream(listener, &[EXCHANGE]).await.ok()?;
             stream.negotiated().await.ok()?;
-            // Before the task of the connection has its turn.
+            // The shutdown begins before the connection's task runs.
             exchange::write(&mut stream, key, FINAL_WRITE).await.ok()?;
             within(&**node.runtime(), 2 * SHUTDOWN, node.shutdown(SHUTDOWN)).await
         };
-        let wish = "what is written before a shutdown arrives";
+        let wish = "data written before a shutdown arrives";
         if self.run.simulation.block_on(speak)?.is_none() {
             let why = format!("{} could not write to {listener} and shut down", node.peer_id());
             return Err(Failed::Unmet { wish: wish.to_owned(), why });
         }
         self.run.eventually(wish, Duration::from_secs(10), || match lock(&self.shared.arrived).contains(&key) {
             true => Ok(()),
-            false => Err(format!("{listener} has not heard all of {}", node.peer_id())),
+            false => Err(format!("{listener} did not receive all data from {}", node.peer_id())),
         })
     }
 }

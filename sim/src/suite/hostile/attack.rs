@@ -1,4 +1,4 @@
-//! What hostile peers do, and what becomes of them.
+//! Attacks and their expected results.
 
 use septa_core::{
     connection::{CloseReason, ProtocolError},
@@ -11,7 +11,7 @@ use super::{
     tricks::Trick,
 };
 
-/// One way to be hostile, or only odd.
+/// One hostile or merely unusual behaviour.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Attack {
     pub(super) name: &'static str,
@@ -21,48 +21,48 @@ pub(super) struct Attack {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Act {
-    /// A few frames. Those that must be seen at once are in one record, the others are cut anywhere.
+    /// A few frames: in one record if they must arrive together, and otherwise split at random.
     Frames { frames: &'static [Frame], is_one_record: bool },
-    /// The same again and again.
+    /// Repeated frames.
     Flood(&'static Flood),
-    /// What no table can say.
+    /// An attack that needs code of its own.
     Trick(Trick),
 }
 
-/// What becomes of whoever does it.
+/// The expected reaction of the victim.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Expected {
-    /// The connection is ended at once, for one of these.
+    /// It closes immediately, with one of these violations.
     Violation(&'static [Violation]),
-    /// It is ended at once because the records or the negotiation are wrong.
+    /// It closes immediately, because of invalid records or an invalid negotiation.
     Garbage,
-    /// It is ended at once, with no blame.
+    /// It closes immediately, without a protocol error.
     Left(Leaving),
-    /// It is ended when the victim has waited long enough.
+    /// It closes after a timeout.
     TimedOut(Timeout),
-    /// Nothing was done that is forbidden: the victim goes on to serve, and says this and not that.
+    /// No rule was broken: it keeps serving, and its frames match these replies.
     Served(&'static [Reply]),
 }
 
-/// Who leaves.
+/// How an attacker disconnects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Leaving {
-    /// The attacker has said goodbye with this code.
+    /// It sends GoAway with this code.
     GoAway(u32),
-    /// It has hung up between two frames.
+    /// It closes between two frames.
     Eof,
-    /// It has in the middle of one.
+    /// It closes within a frame.
     Truncated,
 }
 
-/// What the victim waits for in vain.
+/// The timeout that closes the connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Timeout {
     Upgrade,
     Pong,
 }
 
-/// A header that comes, or does not, before the victim has served.
+/// A header that the victim must or must not send before it has served an exchange.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Reply {
     pub(super) kind: u8,
@@ -70,7 +70,6 @@ pub(super) struct Reply {
     /// `None` is any stream.
     pub(super) stream: Option<Stream>,
     pub(super) length: u32,
-    /// How often.
     pub(super) times: Times,
 }
 
@@ -90,7 +89,7 @@ impl Expected {
         matches!(self, Self::Violation(_) | Self::Garbage | Self::Left(_))
     }
 
-    /// This is the reason for which it is ended.
+    /// Whether this is the expected close reason.
     pub(super) fn is(self, reason: &CloseReason) -> bool {
         match (self, reason) {
             (Self::Violation(expected), CloseReason::Protocol(ProtocolError::Yamux(found))) => expected.contains(found),
@@ -106,7 +105,7 @@ impl Expected {
         }
     }
 
-    /// A connection may be closed for this reason even so: the world is a bad one.
+    /// Whether the reason is the expected one, or one that faults can cause.
     pub(super) fn allows(self, reason: &CloseReason) -> bool {
         self.is(reason) || !matches!(reason, CloseReason::Protocol(_))
     }

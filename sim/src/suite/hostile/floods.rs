@@ -1,4 +1,4 @@
-//! Frames that are allowed, and far too many of them.
+//! Floods of frames that are valid on their own.
 
 use septa_core::yamux::Violation;
 
@@ -14,18 +14,18 @@ use super::{
 /// The reset code of a stream for which there is no room.
 pub(super) const RESOURCE_LIMIT: u32 = 0x1002;
 
-/// The same frames again and again.
+/// A repeated sequence of frames.
 #[derive(Debug)]
 pub(super) struct Flood {
-    /// Once, before them.
+    /// Sent once, before the flood.
     pub(super) first: &'static [Frame],
     pub(super) frames: &'static [Frame],
     pub(super) rounds: u32,
-    /// Streams that are named anew in each round.
+    /// The number of new stream IDs in each round.
     pub(super) streams: u32,
-    /// So many rounds are in one record.
+    /// The number of rounds in one record.
     pub(super) at_once: u32,
-    /// Once for each of the first rounds, in the end.
+    /// A frame that is sent at the end, once for each of the first N rounds.
     pub(super) last: Option<(Frame, u32)>,
 }
 
@@ -34,9 +34,9 @@ const LIVE: &[Frame] = &[begins(Own(0))];
 
 const EMPTY: Expected = Expected::Violation(&[Violation::EmptyFrameFlood]);
 const RAPID: Expected = Expected::Violation(&[Violation::RapidReset]);
-// Some records are taken before the answers to the first leave.
+// The victim may read several records before it sends the first pongs.
 const PINGS: Expected = Expected::Violation(&[Violation::PingFlood, Violation::EmptyFrameFlood]);
-// The same with resets.
+// The victim may read several records before it sends the first resets.
 const REFUSED: Expected = Expected::Violation(&[Violation::EmptyFrameFlood, Violation::RapidReset]);
 
 const fn attack(name: &'static str, expectation: Expected, flood: &'static Flood) -> Attack {
@@ -66,7 +66,7 @@ pub(super) const FLOODS: &[Attack] = &[
         RAPID,
         &Flood { frames: &[proposes(SYN, Each(0)), data(RST, Each(0), 0)], at_once: 500, ..FLOOD },
     ),
-    // Before one reset can leave: as if nobody read them.
+    // The streams arrive before any reset can be sent, as if the attacker did not read.
     attack(
         "streams whose refusals nobody reads",
         RAPID,
@@ -85,7 +85,7 @@ pub(super) const FLOODS: &[Attack] = &[
         &Flood {
             frames: &[window(SYN, Each(0), 0)],
             rounds: 60,
-            // Those that there was room for.
+            // Frees the streams that were admitted.
             last: Some((window(RST, Each(0), 0), 60)),
             ..FLOOD
         },

@@ -1,4 +1,4 @@
-//! Yamux frames as tables have them.
+//! Describes Yamux frames for the tables of attacks.
 
 use septa_core::{ProtocolId, yamux::HEADER_LEN};
 
@@ -19,7 +19,7 @@ pub(super) const RST: u16 = 8;
 pub(super) const ECHO: ProtocolId = ProtocolId::from_static("/ipfs/ping/1.0.0");
 /// A protocol whose streams the victims accept and do not read.
 pub(super) const UNREAD: ProtocolId = ProtocolId::from_static("/septa/sim/unread/1");
-/// What is sent under the name of an attacker.
+/// The key of the exchanges that attackers send.
 const KEY: u64 = 5;
 /// Body bytes of a frame that [begins an exchange](begins).
 pub(super) const BEGINNING: u32 = 59;
@@ -29,22 +29,22 @@ pub(super) const BEGINNING: u32 = 59;
 pub(super) enum Stream {
     /// The session itself.
     Session,
-    /// One that is the attacker's to open, counted from 0 on.
+    /// A stream ID of the attacker, by index.
     Own(u32),
-    /// One that is the victim's.
+    /// A stream ID of the victim, by index.
     Others(u32),
-    /// Another one of the attacker's in each repetition of a flood, counted from 0 on in each.
+    /// A new stream ID of the attacker in each round of a flood, by index within the round.
     Each(u32),
 }
 
-/// What follows a header.
+/// The body of a frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Body {
-    /// Nothing, whatever the header says.
+    /// No body, regardless of the length field.
     Missing,
-    /// As many zeros as the header says.
+    /// Zeros of the declared length.
     Zeros,
-    /// The proposal of a protocol, and the beginning of an exchange of so many bytes if there is one.
+    /// A protocol proposal, optionally with the start of an exchange of this length.
     Proposal { of_exchange: Option<u64> },
 }
 
@@ -85,7 +85,7 @@ pub(super) const fn claim(flags: u16, stream: Stream, length: u32) -> Frame {
     frame(DATA, flags, stream, length)
 }
 
-/// Opens a stream for an exchange of more bytes than ever come. Its credit is less by [`BEGINNING`] then.
+/// Opens a stream for an exchange that never completes. Uses [`BEGINNING`] bytes of credit.
 pub(super) const fn begins(stream: Stream) -> Frame {
     Frame { body: Body::Proposal { of_exchange: Some(1 << 30) }, ..frame(DATA, SYN, stream, 0) }
 }
@@ -104,7 +104,7 @@ pub(super) const fn of_kind(kind: u8) -> Frame {
 }
 
 impl Frame {
-    /// The bytes of it, in one of the repetitions of a flood of so many streams each.
+    /// Encodes the frame with the stream IDs of a connection and round.
     pub(super) fn encode(&self, place: Place) -> Vec<u8> {
         let body = match self.body {
             Body::Missing => Vec::new(),
@@ -123,12 +123,12 @@ impl Frame {
     }
 }
 
-/// Where a frame of a table is sent.
+/// Maps the streams of a table to IDs.
 #[derive(Clone, Copy)]
 pub(super) struct Place {
-    /// The first id that is the attacker's to use.
+    /// The attacker's first stream ID.
     pub(super) first: u32,
-    /// Which repetition of a flood, and how many streams each has.
+    /// The round of a flood, and the number of streams per round.
     pub(super) round: u32,
     pub(super) streams: u32,
 }
@@ -140,7 +140,7 @@ impl Place {
             Stream::Own(index) => self.first + 2 * index,
             // Ids of dialers are odd and begin with 1, the others with 2.
             Stream::Others(index) => 3 - self.first + 2 * index,
-            // Behind those that have names.
+            // Above the IDs that `Own` uses.
             Stream::Each(index) => self.first + 2 * (100 + self.round * self.streams + index),
         }
     }
@@ -160,18 +160,18 @@ pub(super) fn whole(flags: u16, id: u32, body: &[u8]) -> Vec<u8> {
     [&header(DATA, flags, id, u32::try_from(body.len()).unwrap_or(u32::MAX)), body].concat()
 }
 
-/// The beginning of a stream of a protocol, as multistream-select has it.
+/// Encodes the multistream-select proposal of a protocol.
 pub(super) fn proposal(protocol: &ProtocolId) -> Vec<u8> {
     let line = |text: &str| [&[u8::try_from(text.len() + 1).unwrap_or(0)], text.as_bytes(), b"\n"].concat();
     [line("/multistream/1.0.0"), line(protocol.as_str())].concat()
 }
 
-/// The beginning of an exchange of so many bytes.
+/// Encodes the start of an exchange of `length` bytes.
 pub(super) fn beginning(length: u64) -> Vec<u8> {
     [&proposal(&EXCHANGE)[..], &KEY.to_be_bytes(), &length.to_be_bytes()].concat()
 }
 
-/// A whole exchange of so many bytes, as its opener sends it.
+/// Encodes the opener's side of a whole exchange of `length` bytes.
 pub(super) fn exchange(length: usize) -> Vec<u8> {
     let mut bytes = beginning(length as u64);
     let begin = bytes.len();
@@ -180,7 +180,7 @@ pub(super) fn exchange(length: usize) -> Vec<u8> {
     bytes
 }
 
-/// What the acceptor of such an exchange answers.
+/// Encodes the expected answer to that exchange.
 pub(super) fn answer(length: usize) -> Vec<u8> {
     [&proposal(&EXCHANGE)[..], &(length as u64).to_be_bytes()].concat()
 }

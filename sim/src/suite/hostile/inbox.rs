@@ -1,4 +1,4 @@
-//! What a victim has said, frame by frame.
+//! Parses and keeps the frames that a victim sends.
 
 use std::{collections::BTreeMap, mem};
 
@@ -9,7 +9,7 @@ use super::frames::{ACK, DATA, FIN, PING, RST, SYN, WINDOW};
 /// Bytes of one stream that are kept.
 const MAX_KEPT: usize = 4096;
 
-/// The header of a frame that came.
+/// The header of a received frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Header {
     pub(super) kind: u8,
@@ -21,7 +21,7 @@ pub(super) struct Header {
 #[derive(Debug, Default)]
 pub(super) struct Inbox {
     partial: Vec<u8>,
-    /// Bytes of a body that are still to come, and of which stream.
+    /// The remaining length of the current body, and its stream.
     body: (usize, u32),
     heard: Vec<Header>,
     streams: BTreeMap<u32, Vec<u8>>,
@@ -80,23 +80,23 @@ impl Inbox {
         !self.pings.is_empty()
     }
 
-    /// The first bytes that came on a stream.
+    /// The first bytes received on a stream.
     pub(super) fn bytes(&self, stream: u32) -> &[u8] {
         self.streams.get(&stream).map_or(&[], |bytes| bytes)
     }
 
-    /// The victim has ended its half of the stream.
+    /// Whether the victim has finished its half of the stream.
     pub(super) fn has_finished(&self, stream: u32) -> bool {
         self.body.0 == 0 && self.heard.iter().any(|heard| heard.stream == stream && heard.flags & FIN != 0)
     }
 
-    /// The code with which the victim has reset the stream, the last time.
+    /// The code of the victim's last reset of the stream.
     pub(super) fn reset(&self, stream: u32) -> Option<u32> {
         let mut resets = self.heard.iter().rev().filter(|heard| heard.stream == stream && heard.flags & RST != 0);
         resets.next().map(|heard| heard.length)
     }
 
-    /// Body bytes that may be sent on the stream in all.
+    /// The total credit that the victim has granted on the stream.
     pub(super) fn granted(&self, stream: u32) -> u64 {
         let updates = self.heard.iter().filter(|heard| heard.kind == WINDOW && heard.flags & RST == 0);
         let of_stream = updates.filter(|heard| heard.stream == stream).map(|heard| u64::from(heard.length));

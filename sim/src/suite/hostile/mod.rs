@@ -83,7 +83,9 @@ impl Scenario for Hostile {
     fn play(&self, run: &Run<'_>) -> Result<(), Failed> {
         let tally = besiege(run)?;
         match tally.attacks.values().map(|count| count.met).sum::<u64>() {
-            0 => Err(Failed::Unmet { wish: "attacks meet their fate".to_owned(), why: format!("{tally:?}") }),
+            0 => {
+                Err(Failed::Unmet { wish: "attacks have their expected results".to_owned(), why: format!("{tally:?}") })
+            }
             _ => Ok(()),
         }
     }
@@ -107,9 +109,9 @@ fn besiege(run: &Run<'_>) -> Result<Tally, Failed> {
     run.simulation.boot("attacker", move |boot| attack(besieged.clone(), nodes, identity.clone(), boot));
     run.chaos()?;
     siege.is_over.store(true, Ordering::Relaxed);
-    run.eventually("every attack comes to its end", LONGEST, || match siege.strikes() {
+    run.eventually("every attack ends", LONGEST, || match siege.strikes() {
         0 => Ok(()),
-        strikes => Err(format!("{strikes} go on")),
+        strikes => Err(format!("{strikes} are still running")),
     })?;
     cluster.reconnect()?;
     cluster.quiesce()?;
@@ -120,8 +122,8 @@ fn besiege(run: &Run<'_>) -> Result<Tally, Failed> {
 
 fn add_invariants(run: &Run<'_>, siege: &Arc<Siege>, pool: &MemoryPool, max_streams: usize) {
     let (used, seen) = (pool.clone(), siege.clone());
-    // The party itself checks that memory stays within its limits.
-    run.simulation.add_invariant("it is written down how much memory is used", 20, move |_| {
+    // The cluster itself checks that memory stays within its limits.
+    run.simulation.add_invariant("peak memory is recorded", 20, move |_| {
         let mut tally = lock(&seen.tally);
         (tally.used, tally.lent) = (tally.used.max(used.used()), tally.lent.max(used.lent()));
         Ok(())

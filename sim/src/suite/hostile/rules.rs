@@ -1,4 +1,4 @@
-//! The rules of Yamux that a few frames break or nearly break.
+//! Short sequences of frames that break a rule of Yamux, or nearly do.
 
 use septa_core::yamux::{INITIAL_WINDOW, Violation};
 
@@ -11,7 +11,7 @@ use super::{
     },
 };
 
-/// More than was ever promised to anybody.
+/// More than any window.
 const HUGE: u32 = u32::MAX;
 /// The reset code of a stream on which a rule was broken.
 const PROTOCOL_VIOLATION: u32 = 0x1004;
@@ -25,7 +25,7 @@ const fn keeps(name: &'static str, replies: &'static [Reply], frames: &'static [
     Attack { name, act: Act::Frames { frames, is_one_record: false }, expectation: Expected::Served(replies) }
 }
 
-/// Before the victim can answer the first of them, the last has come.
+/// Sends all frames in one record, so that the victim cannot answer in between.
 const fn at_once(attack: Attack) -> Attack {
     match attack.act {
         Act::Frames { frames, .. } => Attack { act: Act::Frames { frames, is_one_record: true }, ..attack },
@@ -130,7 +130,7 @@ pub(super) const RULES: &[Attack] = &[
         &[NO_GO_AWAY],
         &[proposes(SYN, Own(0)), window(RST, Own(0), 1), window(RST, Own(0), 2), data(RST, Own(0), 0)],
     ),
-    // Streams that are not there, and answers to nothing.
+    // Unknown streams and unsolicited answers.
     breaks("data for nobody", &[Violation::UnknownStreamData], &[claim(NONE, Own(40), HUGE)]),
     breaks("the end of data for nobody", &[Violation::UnknownStreamData], &[claim(FIN, Others(1000), HUGE)]),
     breaks("a reset with data for nobody", &[Violation::UnknownStreamData], &[claim(RST, Own(40), HUGE)]),
@@ -195,7 +195,7 @@ pub(super) const RULES: &[Attack] = &[
     ),
     keeps("an answer to no ping", &[NO_GO_AWAY], &[ping(ACK, Session, HUGE), ping(ACK, Session, 0)]),
     keeps("a ping on a stream", &[pong(74, Times::Once), NO_GO_AWAY], &[ping(SYN, Own(0), 74)]),
-    // Goodbyes.
+    // GoAway.
     leaves("goes away", 0, &[go_away(Session, 0)]),
     leaves("goes away for a code that nobody knows", 0xdead_beef, &[go_away(Session, 0xdead_beef)]),
     leaves("goes away on a stream", 2, &[go_away(Own(0), 2)]),

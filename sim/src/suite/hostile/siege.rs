@@ -1,4 +1,4 @@
-//! What the attackers and those who see their victims know.
+//! The state shared by the attackers and the tasks that watch their victims.
 
 use std::{
     collections::BTreeMap,
@@ -15,8 +15,8 @@ use septa_driver::Node;
 use super::{super::setup::lock, attack::Attack, floods::FLOODS, rules::RULES, tricks::TRICKS};
 use crate::Referee;
 
-/// From one attack to the next in the table: attacks that follow each other are of different kinds. Shares no divisor
-/// with the number of attacks, so that all have their turn.
+/// The step through the table of attacks, so that consecutive attacks differ in kind. Coprime to the number of attacks,
+/// so that all are used.
 const STRIDE: usize = 41;
 /// How long a dialing attacker waits for a connection.
 pub(super) const CONNECTING: Duration = Duration::from_secs(5);
@@ -31,39 +31,39 @@ type Reasons = BTreeMap<(usize, Option<PeerId>), Vec<CloseReason>>;
 pub(super) struct Siege {
     /// The number of the attackers' host.
     pub(super) host: u32,
-    /// Who listens there.
+    /// The identity of the listening attacker.
     pub(super) listener: PeerId,
     pub(super) is_over: AtomicBool,
-    /// The plan does nothing to anybody.
+    /// The plan has no faults.
     pub(super) is_calm: bool,
     /// The latest lives of the nodes.
     pub(super) victims: Vec<Mutex<Option<Node>>>,
-    /// An attacker that listens has this victim.
+    /// For each victim, whether the listening attacker is attacking it.
     pub(super) is_busy: Vec<AtomicBool>,
     pub(super) referee: Referee,
     pub(super) tally: Mutex<Tally>,
-    /// Why a victim, by place, has closed connections to somebody, or to nobody known.
+    /// The close reasons, by the victim's place and by peer, if it is known.
     reasons: Mutex<Reasons>,
-    /// Attacks that go on.
+    /// The number of running attacks.
     strikes: Arc<AtomicU64>,
-    /// Whose turn is next, of attackers that dial and of those that listen.
+    /// The next turn of the dialing attackers, and of the listening one.
     turns: [AtomicUsize; 2],
 }
 
-/// Who is attacked.
+/// The target of an attack.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Victim {
     pub(super) place: usize,
     pub(super) role: Role,
 }
 
-/// What came of the attacks, by name and by the role of the victim.
+/// The results of attacks, by name and by the role of the victim.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Tally {
     pub(super) attacks: BTreeMap<(&'static str, bool), Count>,
-    /// Attackers whom the victim did not want.
+    /// Attackers that the victim refused.
     pub(super) turned_away: u64,
-    /// The most bytes that were used, and the most that were lent.
+    /// The peaks of used and of lent bytes.
     pub(super) used: usize,
     pub(super) lent: usize,
 }
@@ -71,11 +71,11 @@ pub(super) struct Tally {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Count {
     pub(super) struck: u64,
-    /// Those whose fate was the one that they should have.
+    /// Attacks with the expected result.
     pub(super) met: u64,
 }
 
-/// An attack that goes on.
+/// Counts an attack as running until it is dropped.
 pub(super) struct ActiveAttack(Arc<AtomicU64>);
 
 impl Drop for ActiveAttack {
@@ -85,7 +85,7 @@ impl Drop for ActiveAttack {
 }
 
 impl Siege {
-    /// Attacks are dealt in turn, from one on that `luck` says.
+    /// Attacks are used in rotation, starting at `turns`.
     pub(super) fn new(
         host: u32,
         listener: PeerId,
@@ -112,7 +112,7 @@ impl Siege {
         self.is_over.load(Ordering::Relaxed)
     }
 
-    /// The attack whose turn it is on a victim with this role.
+    /// Returns the next attack for a victim with this role.
     pub(super) fn next(&self, role: Role) -> &'static Attack {
         let attacks: Vec<&'static Attack> = all_attacks().collect();
         let turn = self.turns[usize::from(role == Role::Dialer)].fetch_add(1, Ordering::Relaxed);
@@ -136,8 +136,10 @@ impl Siege {
         lock(&self.reasons).remove(&(victim.place, Some(peer)));
     }
 
-    /// Why the victim has closed connections to this peer. Whoever leaves at once or never says who it is remains a
-    /// stranger: then the first that is `wanted` of those that it has closed to such.
+    /// Takes the reasons for which the victim closed connections to this peer.
+    ///
+    /// A peer that leaves immediately or never authenticates stays anonymous. In that case it takes the first anonymous
+    /// reason that is `wanted`.
     pub(super) fn take_reasons(
         &self,
         victim: Victim,

@@ -15,9 +15,9 @@ use super::{
     wire::Wire,
 };
 
-const ENDED: &str = "who breaks the rules is ended in time, and for that";
-const TOLD: &str = "who breaks the rules is told";
-const SERVED: &str = "who keeps the rules is served";
+const ENDED: &str = "an attacker is disconnected in time and for the right reason";
+const TOLD: &str = "a protocol violation is answered with GoAway";
+const SERVED: &str = "a peer that follows the protocol is served";
 
 /// How long a peer that violates a protocol can stay connected: until the data has arrived over the slowest link.
 const AT_ONCE: Duration = Duration::from_secs(15);
@@ -143,7 +143,7 @@ impl Strike<'_> {
         let (siege, expectation) = (self.siege, self.attack.expectation);
         if !seen.is_over {
             let rule = if expectation.is_ended() { ENDED } else { SERVED };
-            return siege.referee.blame(rule, format!("{self} goes on"));
+            return siege.referee.blame(rule, format!("{self} is still running"));
         }
         if let Some(reason) = reasons.iter().find(|reason| !expectation.allows(reason)) {
             return siege.referee.blame(ENDED, format!("{self} was ended: {reason}"));
@@ -155,12 +155,12 @@ impl Strike<'_> {
             siege.count_met(self.attack, self.victim);
         } else if siege.is_calm && !reasons.iter().any(is_turned_away) {
             let rule = if expectation.is_ended() { ENDED } else { SERVED };
-            return siege.referee.blame(rule, format!("{self} came to another end: {reasons:?}"));
+            return siege.referee.blame(rule, format!("{self} ended unexpectedly: {reasons:?}"));
         }
         // A flood may be cut off before the attacker has read the GoAway.
         let is_short = matches!((self.attack.act, expectation), (Act::Frames { .. }, Expected::Violation(_)));
         if siege.is_calm && is_short && reasons.iter().any(|reason| expectation.is(reason)) && !seen.was_told {
-            siege.referee.blame(TOLD, format!("{self} heard no goodbye"));
+            siege.referee.blame(TOLD, format!("{self} received no GoAway"));
         }
     }
 }

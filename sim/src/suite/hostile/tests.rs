@@ -10,7 +10,7 @@ fn play(length: u64) -> Tally {
     besiege(&run).unwrap()
 }
 
-/// In a world where nothing else goes wrong, each attack on each kind of victim is played and meets its fate.
+/// Without faults, every attack runs against dialers and listeners, and has its expected result.
 #[test]
 fn every_attack_meets_its_fate() {
     let tally = play(240);
@@ -19,7 +19,7 @@ fn every_attack_meets_its_fate() {
         .filter(|attack| tally.attacks.get(attack).is_none_or(|count| count.met == 0))
         .collect();
     assert_eq!(unmet, BTreeSet::new(), "{tally:?}");
-    // The budgets are really met: from 7/8 on streams are reset.
+    // The attacks come close to the budget; streams are reset from 7/8 of it.
     assert!(tally.used > MEMORY.hard_cap * 3 / 4, "{} bytes at most", tally.used);
     assert_eq!(tally.lent, MEMORY.window_loans);
 }

@@ -1,4 +1,4 @@
-//! A connection of somebody who is honest through Noise and then says whatever is wanted.
+//! A connection that completes the Noise handshake correctly and then sends arbitrary data.
 
 use std::{
     future::poll_fn,
@@ -21,20 +21,20 @@ use super::{
     inbox::Inbox,
 };
 
-/// One of them.
+/// The attacker's end of a connection.
 pub(super) struct Wire {
     pub(super) role: Role,
     reader: Box<dyn SocketReader>,
     writer: Box<dyn SocketWriter>,
     records: Option<(Sealer, Opener)>,
-    /// What came and was not looked at.
+    /// Received bytes that are not yet parsed.
     input: Vec<u8>,
-    /// What is to be written, and how much of it is.
+    /// The bytes to write, and how many of them are written.
     output: (Vec<u8>, usize),
     pub(super) inbox: Inbox,
-    /// Otherwise what comes waits in the sockets.
+    /// If false, input stays in the socket.
     pub(super) is_reading: bool,
-    /// Pings are answered as soon as they are heard.
+    /// Pings are answered as soon as they arrive.
     pub(super) answers_pings: bool,
     rng: SeedStream,
 }
@@ -66,12 +66,12 @@ impl Wire {
         bytes
     }
 
-    /// The id of the first stream that is the attacker's to open: those of dialers are odd.
+    /// The attacker's first stream ID. Dialers use odd IDs.
     pub(super) fn first_id(&self) -> u32 {
         if self.role == Role::Dialer { 1 } else { 2 }
     }
 
-    /// Agrees on Noise and on Yamux, and shows who it is.
+    /// Negotiates Noise and Yamux, and authenticates.
     pub(super) async fn upgrade(&mut self, runtime: &dyn Runtime, identity: &Identity) -> io::Result<()> {
         self.negotiate(NOISE).await?;
         let mut seed = runtime.seed();
@@ -90,7 +90,7 @@ impl Wire {
                 break;
             }
             if !handshake.wants_transmit() {
-                // A dialer may have sent its first message behind its proposal.
+                // A dialer may have pipelined its first message after its proposal.
                 if self.input.is_empty() || !is_first {
                     self.read_more().await?;
                 }
@@ -149,7 +149,7 @@ impl Wire {
         Ok(())
     }
 
-    /// Sends bytes as they are, and hears what comes meanwhile.
+    /// Sends unencrypted bytes, and keeps receiving meanwhile.
     pub(super) async fn send_raw(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.output.0.extend_from_slice(bytes);
         self.flush().await
@@ -159,7 +159,7 @@ impl Wire {
         self.until(|wire| wire.output.0.is_empty()).await
     }
 
-    /// Sends plaintext in records that are cut anywhere.
+    /// Sends plaintext in records of random lengths.
     pub(super) async fn send(&mut self, mut plaintext: &[u8]) -> io::Result<()> {
         while !plaintext.is_empty() {
             let most = MAX_RECORD_PLAINTEXT >> self.draw(17);
@@ -186,19 +186,19 @@ impl Wire {
         Ok(())
     }
 
-    /// Answers the pings that wait for that.
+    /// Answers the pending pings.
     pub(super) fn answer_pings(&mut self) -> io::Result<()> {
         let pongs: Vec<u8> =
             self.inbox.take_pings().into_iter().flat_map(|value| header(PING, ACK, 0, value)).collect();
         if pongs.is_empty() { Ok(()) } else { self.seal(&pongs) }
     }
 
-    /// Ends the output.
+    /// Shuts down the write half.
     pub(super) async fn hang_up(&mut self) -> io::Result<()> {
         poll_fn(|cx| self.writer.poll_shutdown(cx)).await
     }
 
-    /// Waits until this is so.
+    /// Reads and writes until `holds` returns true.
     pub(super) async fn until(&mut self, mut holds: impl FnMut(&Self) -> bool) -> io::Result<()> {
         poll_fn(|cx| {
             let moved = self.poll_move(cx);
@@ -207,13 +207,13 @@ impl Wire {
         .await
     }
 
-    /// Waits until the other end is gone.
+    /// Waits until the victim has disconnected.
     pub(super) async fn ended(&mut self) {
         self.is_reading = true;
         let _ = self.until(|_| false).await;
     }
 
-    /// Reads and writes until both are blocked; ready when the other end is gone.
+    /// Reads and writes until both are blocked. Ready when the victim has disconnected.
     fn poll_move(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
         let mut buffer = [0; 16 * 1024];
         while self.is_reading {
@@ -232,7 +232,7 @@ impl Wire {
         while *written < bytes.len() {
             match self.writer.poll_write(cx, &bytes[*written..]) {
                 Poll::Ready(Ok(count)) => *written += count,
-                // What it has said last may still come.
+                // The victim's last frames may still arrive.
                 Poll::Ready(Err(error)) if !self.is_reading => return Poll::Ready(error),
                 Poll::Ready(Err(_)) => break,
                 Poll::Pending => return Poll::Pending,

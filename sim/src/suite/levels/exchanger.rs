@@ -1,4 +1,4 @@
-//! A node that is driven directly and takes part in the exchanges of a party.
+//! A node that is driven directly and takes part in the exchanges of a cluster.
 
 use std::{
     collections::BTreeMap,
@@ -25,33 +25,33 @@ use crate::{
     direct::{Application, Context},
 };
 
-/// How often an exchange begins, and the node looks who its peers are.
+/// The interval at which the node starts an exchange and looks up its peers.
 const EVERY: Duration = Duration::from_millis(300);
-/// The most bytes of one exchange.
+/// The maximum length of an exchange.
 const MOST: u64 = 50_000;
 
-/// What the nodes of both levels know of each other.
+/// The state that the nodes of both levels share.
 #[derive(Debug, Default)]
 pub(super) struct Shared {
-    /// Who lives at each place of the party.
+    /// The current peer at each place of the cluster.
     pub(super) members: Mutex<BTreeMap<usize, PeerId>>,
-    /// Exchanges that ended well, by place: those that the exchanger has begun, and those that it was sent.
+    /// The numbers of successful outbound and inbound exchanges of the exchanger, by place.
     finished: Mutex<BTreeMap<usize, [u64; 2]>>,
-    /// What the exchanger has to each that it knows: local and remote addresses of connections.
+    /// The local and remote addresses of the exchanger's connections, by known peer.
     connections: Mutex<BTreeMap<PeerId, Vec<(Multiaddr, Multiaddr)>>>,
-    /// It begins no more.
+    /// The exchanger must not start more exchanges.
     pub(super) is_quiet: AtomicBool,
-    /// It shuts down.
+    /// The exchanger must shut down.
     pub(super) is_over: AtomicBool,
 }
 
 impl Shared {
-    /// Exchanges with a place that ended well: those that the exchanger has begun, and those that it was sent.
+    /// Returns the numbers of successful outbound and inbound exchanges with a place.
     pub(super) fn finished(&self, place: usize) -> [u64; 2] {
         lock(&self.finished).get(&place).copied().unwrap_or_default()
     }
 
-    /// What connections the exchanger has to a peer, and to how many peers it has any.
+    /// Returns the exchanger's connections to a peer, and its number of connected peers.
     pub(super) fn connections(&self, peer: &PeerId) -> (Vec<(Multiaddr, Multiaddr)>, usize) {
         let all = lock(&self.connections);
         (all.get(peer).cloned().unwrap_or_default(), all.values().filter(|to_one| !to_one.is_empty()).count())
@@ -62,27 +62,27 @@ pub(super) struct Exchanger {
     pub(super) shared: Arc<Shared>,
     pub(super) referee: Referee,
     pub(super) rng: SeedStream,
-    /// Whom it keeps a connection to, by place.
+    /// The peers that it stays connected to, by place.
     pub(super) known: BTreeMap<usize, PeerId>,
     pub(super) streams: BTreeMap<(ConnectionId, StreamId), Half>,
-    /// Bytes are changed on their way.
+    /// The plan corrupts data in transit.
     pub(super) is_tampered: bool,
 }
 
-/// What is left to do on a stream.
+/// The remaining work on a stream.
 pub(super) enum Half {
-    /// This end has opened it: these bytes are to be sent, and then comes the answer.
+    /// An outbound stream, which sends these bytes and then reads the answer.
     Sending { bytes: Vec<u8>, sent: usize, length: u64, answer: Vec<u8> },
-    /// The other end has.
+    /// An inbound stream.
     Receiving { head: Vec<u8>, received: u64 },
 }
 
-/// How far a stream is.
+/// The progress of a stream.
 enum Step {
     Blocked,
-    /// All went well.
+    /// The exchange succeeded.
     Done,
-    /// It ended early, which is what faults are for.
+    /// The stream ended early, which is expected under faults.
     Lost,
 }
 
@@ -129,7 +129,7 @@ impl Half {
         }
     }
 
-    /// The other end has ended its half.
+    /// Handles the peer's FIN.
     fn end(&self, connection: &mut Connection, id: StreamId, referee: &Referee) -> Step {
         let blame = |what: String| {
             referee.blame(exchange::WHOLE, what);
@@ -137,14 +137,14 @@ impl Half {
         };
         match self {
             Self::Sending { length, answer, .. } if *answer == length.to_be_bytes() => Step::Done,
-            Self::Sending { length, answer, .. } => blame(format!("of {length} bytes the receiver says {answer:?}")),
+            Self::Sending { length, answer, .. } => blame(format!("sent {length} bytes, but the answer is {answer:?}")),
             Self::Receiving { head, received } => match exchange::read_head(head) {
                 Some((_, length)) if length == *received => {
                     let mut stream = connection.stream(id);
                     let answered = stream.write(&length.to_be_bytes()).is_ok_and(|count| count == 8);
                     if answered && stream.finish().is_ok() { Step::Done } else { Step::Lost }
                 }
-                head => blame(format!("of the exchange {head:?} came {received} bytes")),
+                head => blame(format!("received {received} bytes of the exchange {head:?}")),
             },
         }
     }
@@ -160,7 +160,7 @@ impl Exchanger {
                 let way = usize::from(matches!(half, Half::Receiving { .. }));
                 let peer = connection.peer();
                 let place = self.known.iter().find(|(_, known)| Some(**known) == peer).map(|(place, _)| *place);
-                // Whoever is not known any more has come back as somebody else.
+                // An unknown peer has restarted with a new identity.
                 if let Some(place) = place {
                     lock(&self.shared.finished).entry(place).or_default()[way] += 1;
                 }
@@ -170,7 +170,7 @@ impl Exchanger {
         self.streams.remove(&(id, stream));
     }
 
-    /// Finds out who its peers are now.
+    /// Updates the address book with the current members.
     fn discover_peers(&mut self, cx: &mut Context<'_>) {
         let now = cx.now();
         for (place, peer) in lock(&self.shared.members).clone() {

@@ -1,4 +1,4 @@
-//! Both levels in one world: nodes with a driver, and one that is driven directly.
+//! A simulation that mixes nodes on the driver with a directly driven node.
 
 mod exchanger;
 
@@ -30,8 +30,7 @@ use crate::{
     },
 };
 
-/// Nodes of a driver, and behind them one more host with a node that is driven directly. Each wants a connection to
-/// each, and all exchange with all.
+/// Nodes on the driver, and a directly driven node on one more host. All pairs connect and exchange data.
 pub(super) struct BothLevels;
 
 impl Scenario for BothLevels {
@@ -44,7 +43,7 @@ impl Scenario for BothLevels {
     }
 
     fn menu(&self, nodes: u32) -> Menu {
-        // What strikes between two may strike between levels; only nodes with a driver come back from a crash.
+        // Network faults also occur between the levels. Only nodes on the driver can restart after a crash.
         let pairs = setup::once_each(nodes + 1);
         let faults = [Crash, Reset, Fin, Flip, Stall, Partition, DialRefused];
         setup::menu(nodes, pairs, &faults, 4, Duration::from_secs(25))
@@ -88,7 +87,7 @@ impl Scenario for BothLevels {
         run.eventually("one connection between levels", bound, || are_settled(&cluster, &shared, &peer))?;
         let count = || (0..run.nodes as usize).map(|place| shared.finished(place)).collect::<Vec<_>>();
         let before = count();
-        run.eventually("exchanges between levels end well", bound, || {
+        run.eventually("exchanges between levels succeed", bound, || {
             let now = count();
             let moves_on = |(before, now): (&[u64; 2], &[u64; 2])| (0..2).all(|way| now[way] > before[way] + 2);
             if before.iter().zip(&now).all(moves_on) { Ok(()) } else { Err(format!("{before:?}, {now:?}")) }
@@ -111,7 +110,7 @@ impl Scenario for BothLevels {
     }
 }
 
-/// Both levels have one connection for each node with a driver, and it is the same.
+/// Checks that each node on the driver has exactly one connection to the other level, and that both ends agree on it.
 fn are_settled(cluster: &Cluster<'_>, shared: &Shared, peer: &PeerId) -> Result<(), String> {
     cluster.nodes().try_for_each(|node| {
         let (own, name) = (node.peer_id(), format!("{} and the other level", node.peer_id()));
@@ -131,7 +130,7 @@ fn are_settled(cluster: &Cluster<'_>, shared: &Shared, peer: &PeerId) -> Result<
 
 fn options(nodes: u32, shared: &Arc<Shared>, (peer, addr): (PeerId, SocketAddr)) -> Options {
     let mut options = Options::new(setup::all_pairs(nodes).collect());
-    // The other level.
+    // The connection to the directly driven node.
     options.extra_connections = 1;
     let shared = shared.clone();
     options.on_start = Arc::new(move |member| {
@@ -142,7 +141,7 @@ fn options(nodes: u32, shared: &Arc<Shared>, (peer, addr): (PeerId, SocketAddr))
     options
 }
 
-/// A node with a driver exchanges with the one that has none.
+/// Sends exchanges from a node on the driver to the directly driven one.
 async fn exchanges(member: Member, peer: PeerId, addr: Multiaddr) {
     if member.node.add_peer(peer, &[addr], Intent::Persistent).is_err() {
         return;
