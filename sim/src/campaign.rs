@@ -15,7 +15,8 @@ use std::{
 use crate::{
     Stats,
     plan::FaultKind,
-    scenario::{Outcome, Scenario, plan_of, play},
+    play::{Outcome, plan_of, play},
+    scenario::Scenario,
 };
 
 /// Number of runs from which a fault without effect or a missed situation counts as a failure.

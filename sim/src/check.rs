@@ -8,7 +8,8 @@ use crate::{
     campaign::{Campaign, Findings},
     failure::Failure,
     plan::Plan,
-    scenario::{Outcome, Scenario, plan_of, play},
+    play::{Outcome, plan_of, play},
+    scenario::Scenario,
 };
 
 /// Environment variable with the only seed to run.

@@ -5,7 +5,8 @@ use std::{fmt, time::Duration};
 use crate::{
     LinkOptions, Order, minimize,
     plan::Plan,
-    scenario::{Failed, Outcome, Scenario, play},
+    play::{Outcome, play},
+    scenario::{Failed, Scenario},
 };
 
 /// Maximum number of runs to find a smaller plan. Some runs take seconds.

@@ -21,7 +21,7 @@
 //! | run async code in virtual time | [`Simulation`] |
 //! | test an application under random faults | implement [`Scenario`], and call [`check()`] in a test |
 //! | run many seeds from a program, and shrink a failure | [`Campaign`], [`Failure`] |
-//! | write faults by hand, or replay them | [`plan`], [`play`] |
+//! | write faults by hand, or replay them | [`plan`], [`play()`] |
 //! | inspect a run | [`play_recorded`] for a timeline, [`play_exported`] for every event |
 //! | simulate nodes without the async driver | [`direct`] |
 #![forbid(unsafe_code)]
@@ -48,6 +48,7 @@ mod menu;
 mod network;
 mod pipe;
 pub mod plan;
+mod play;
 mod player;
 mod recorder;
 pub mod report;
@@ -80,8 +81,9 @@ pub use host::{Boot, Journal};
 pub use invariant::{Broken, Referee};
 pub use link::{Cut, LinkOptions};
 pub use menu::Menu;
+pub use play::{Outcome, plan_of, play, play_exported, play_recorded};
 pub use player::Unplayable;
-pub use scenario::{Failed, Outcome, Run, Scenario, plan_of, play, play_exported, play_recorded};
+pub use scenario::{Failed, Run, Scenario};
 pub use schedule::Order;
 pub use shrink::minimize;
 pub use simulation::{DEFAULT_MAX_STEPS, Panicked, Simulation, Stalled};

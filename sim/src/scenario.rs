@@ -1,27 +1,16 @@
-//! Scenarios that are run with many seeds, and how a single run works.
+//! Scenarios, the context that they run in, and the ways in which they fail.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-    io::{self, Write},
-    panic::{AssertUnwindSafe, catch_unwind},
-    sync::OnceLock,
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt, sync::OnceLock, time::Duration};
 
 use septa_core::Instant;
 
 use crate::{
-    Broken, Coverage, Menu, Panicked, Simulation, Stalled, Stats, TraceHash,
-    export::Exported,
+    Broken, Coverage, Menu, Simulation, Stalled, Stats,
     invariant::gist,
     plan::{FaultKind, Plan},
-    report::{self, Report, escape},
+    report,
     simulation::NO_PANICS,
 };
-
-/// Maximum number of characters that an export shows of the reason of a failure.
-const MAX_WHY: usize = 1_000;
 
 /// A simulated situation that must recover from all faults on its [`Menu`].
 pub trait Scenario: Sync {
@@ -78,7 +67,7 @@ pub struct Run<'p> {
     #[deprecated(note = "renamed to `coverage`")]
     pub sights: Coverage,
     /// How often the faults of the plan had an effect before it healed.
-    fired: OnceLock<BTreeMap<FaultKind, u64>>,
+    pub(crate) fired: OnceLock<BTreeMap<FaultKind, u64>>,
 }
 
 /// Why a run failed.
@@ -147,7 +136,7 @@ impl Failed {
     }
 
     /// Describes the failure for the report of a run. If it has no time of its own, the end of the run is used.
-    fn seen(&self, stats: &Stats, end: Instant) -> report::Failure {
+    pub(crate) fn seen(&self, stats: &Stats, end: Instant) -> report::Failure {
         let invariant = self.invariant();
         match self {
             Self::Stalled(Stalled::Broken(Broken { why, step, at, .. })) => {
@@ -210,132 +199,6 @@ impl<'p> Run<'p> {
     /// The former name of [`eventually`](Self::eventually).
     pub fn comes(&self, name: &str, within: Duration, holds: impl FnMut() -> Result<(), String>) -> Result<(), Failed> {
         self.eventually(name, within, holds)
-    }
-}
-
-/// The outcome of one run.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Outcome {
-    /// The plan.
-    pub plan: Plan,
-    /// The hash of everything that happened.
-    pub hash: TraceHash,
-    /// The counters of the run.
-    pub stats: Stats,
-    /// The duration in virtual time.
-    pub took: Duration,
-    /// How often faults of each kind had an effect before the plan healed.
-    pub fired: BTreeMap<FaultKind, u64>,
-    /// How often the run met each [expected situation](Scenario::coverage), and what else it recorded.
-    pub seen: BTreeMap<&'static str, u64>,
-    /// Whether the run succeeded.
-    pub result: Result<(), Failed>,
-}
-
-impl Outcome {
-    /// The kinds of faults in the plan.
-    pub fn declared(&self) -> BTreeSet<FaultKind> {
-        self.plan.faults.iter().map(|timed| timed.fault.kind()).collect()
-    }
-}
-
-/// Returns the plan for a seed of a scenario, with `nodes` hosts or the default number.
-pub fn plan_of(scenario: &dyn Scenario, seed: u64, nodes: Option<u32>) -> Plan {
-    let mut plan = scenario.menu(nodes.unwrap_or_else(|| scenario.nodes())).draw(seed);
-    plan.scenario = Some(scenario.name().to_owned());
-    plan.nodes = nodes;
-    plan
-}
-
-/// Runs a plan once. Its simulation is dropped afterwards.
-pub fn play(scenario: &dyn Scenario, plan: &Plan) -> Outcome {
-    let (mut outcome, simulation) = play_in(Simulation::of_plan(plan), scenario, plan);
-    tear_down(simulation, &mut outcome);
-    outcome
-}
-
-/// Works like [`play`], and returns a report of the run. `command` is the one that replays it.
-///
-/// It takes more time and memory (see [`Simulation::record`]), but has the same outcome.
-pub fn play_recorded(scenario: &dyn Scenario, plan: &Plan, command: &str) -> (Outcome, Report) {
-    let simulation = Simulation::of_plan(plan);
-    simulation.record();
-    let (mut outcome, simulation) = play_in(simulation, scenario, plan);
-    let recording = simulation.recording().expect("recording was started above");
-    tear_down(simulation, &mut outcome);
-    let report = Report {
-        scenario: scenario.name().to_owned(),
-        seed: plan.seed,
-        plan: plan.to_string(),
-        command: command.to_owned(),
-        failure: outcome.result.as_ref().err().map(|failed| failed.seen(&outcome.stats, recording.end)),
-        ..recording
-    };
-    (outcome, report)
-}
-
-/// Works like [`play`], and writes down everything that happens; see [`Simulation::export`].
-///
-/// Lines that begin with `#` describe the plan and the result.
-///
-/// # Errors
-/// The output could not be written.
-pub fn play_exported(
-    scenario: &dyn Scenario,
-    plan: &Plan,
-    mut out: impl io::Write + Send + 'static,
-) -> io::Result<(Outcome, Exported)> {
-    writeln!(out, "# {}, seed {}", scenario.name(), plan.seed)?;
-    plan.to_string().lines().try_for_each(|line| writeln!(out, "# plan: {line}"))?;
-    let simulation = Simulation::of_plan(plan);
-    simulation.export(out);
-    let (mut outcome, simulation) = play_in(simulation, scenario, plan);
-    let ended = simulation.take_export();
-    tear_down(simulation, &mut outcome);
-    let (exported, mut out) = ended?.expect("the export was started above");
-    match &outcome.result {
-        Ok(()) => writeln!(out, "# passed")?,
-        Err(failed) => writeln!(out, "# FAILED: {}", escape::line(&failed.to_string(), MAX_WHY))?,
-    }
-    writeln!(out, "# hash: {}", outcome.hash)?;
-    out.flush()?;
-    Ok((outcome, exported))
-}
-
-fn play_in(simulation: Simulation, scenario: &dyn Scenario, plan: &Plan) -> (Outcome, Simulation) {
-    let nodes = plan.nodes.unwrap_or_else(|| scenario.nodes());
-    let run = Run::new(simulation, plan, nodes, scenario.coverage());
-    run.simulation.forbid_panics();
-    let result = catch_unwind(AssertUnwindSafe(|| scenario.play(&run)));
-    let result = result.unwrap_or_else(|payload| Err(Failed::Panicked(crate::executor::message(&*payload))));
-    let Run { simulation, coverage, fired, .. } = run;
-    let outcome = Outcome {
-        plan: plan.clone(),
-        hash: simulation.trace(),
-        stats: simulation.stats(),
-        took: simulation.now().saturating_duration_since(Instant::EPOCH),
-        fired: fired.into_inner().unwrap_or_else(|| simulation.faults_fired()),
-        seen: coverage.counts(),
-        result,
-    };
-    (outcome, simulation)
-}
-
-/// Drops the simulation of a run. If that causes a panic or breaks an invariant, the run has failed, unless it had
-/// failed before.
-fn tear_down(simulation: Simulation, outcome: &mut Outcome) {
-    let (step, at) = (simulation.stats().steps, simulation.now());
-    let no_panics = |why| (NO_PANICS.to_owned(), why);
-    let dropped = catch_unwind(AssertUnwindSafe(|| {
-        let panics = simulation.end();
-        let broken = simulation.take_broken();
-        drop(simulation);
-        let panic = panics.into_iter().next();
-        broken.or_else(|| panic.map(|Panicked { task, message }| no_panics(format!("{task}: {message}"))))
-    }));
-    let broken = dropped.unwrap_or_else(|payload| Some(no_panics(crate::executor::message(&*payload))));
-    if let (Some((invariant, why)), Ok(())) = (broken, &outcome.result) {
-        outcome.result = Err(Broken { invariant, why, step, at }.into());
     }
 }
 
