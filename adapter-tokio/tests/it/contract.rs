@@ -1,4 +1,4 @@
-//! The contract of runtimes, kept by both kinds of tokio's.
+//! The runtime contract on both of tokio's schedulers.
 
 use std::sync::Arc;
 
@@ -16,15 +16,15 @@ fn ends(mut builder: Builder) -> Ends {
 }
 
 mod multi_thread {
-    septa_driver::contract!(crate::ends(tokio::runtime::Builder::new_multi_thread()));
+    septa_driver::contract!(crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
 }
 
 mod current_thread {
-    septa_driver::contract!(crate::ends(tokio::runtime::Builder::new_current_thread()));
+    septa_driver::contract!(crate::contract::ends(tokio::runtime::Builder::new_current_thread()));
 }
 
 #[cfg(unix)]
 #[test]
 fn descriptors_run_out() {
-    septa_driver::contract::descriptors_run_out("descriptors_run_out", || ends(Builder::new_multi_thread()));
+    septa_driver::contract::descriptors_run_out("contract::descriptors_run_out", || ends(Builder::new_multi_thread()));
 }

@@ -1,0 +1,5 @@
+//! Tests of the adapter over loopback TCP, in one binary so that they are linked once.
+
+mod contract;
+mod cross_runtime;
+mod tcp;
