@@ -12,14 +12,14 @@ use septa_core::{Multiaddr, ProtocolId};
 use crate::escape;
 
 const AFTER_HELP: &str = "\
-Sizes take units: 64k, 16M, 1.5G and 16MiB are powers of 1024, 16MB is one of 1000.
-Times do, too: 200ms, 5s, 2m, 1h.
+Sizes take units: 64k, 16M, 1.5G and 16MiB are powers of 1024, 16MB is a power of 1000.
+Times take units: 200ms, 5s, 2m, 1h.
 
 Exit codes:
-  0    success; also if the reader of the output has closed it, as head does
+  0    success, or the reader closed the output early, as head does
   1    failure: a line on standard error says what failed and what to try
   2    wrong usage
-  130  ended by a second Ctrl-C, or because 5 s after the first one it still ran
+  130  ended by a second Ctrl-C, or still running 5 s after the first
   143  the same with SIGTERM";
 
 /// Talk to libp2p peers over TCP, Noise and Yamux.
@@ -36,8 +36,7 @@ pub(crate) struct Cli {
 /// The command to run.
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {
-    /// Connect two nodes in this process over loopback TCP, show what the connection can do, then cut it and show how
-    /// they reconnect.
+    /// Connect two nodes over loopback TCP, exchange data, cut the connection and reconnect.
     Demo {
         /// Give up after this time.
         #[arg(long, default_value = "30", value_name = "SECONDS", value_parser = quantity::seconds)]
@@ -48,7 +47,7 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: IdCommand,
     },
-    /// Accept connections, keep those to chosen peers, answer ping and identify, echo streams, and print events.
+    /// Accept connections, stay connected to chosen peers, answer ping and identify, echo streams, and print events.
     Listen(ListenArgs),
     /// Measure round trips with the libp2p ping protocol.
     Ping {
@@ -66,7 +65,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         dial: DialArgs,
     },
-    /// Send pseudo-random bytes to an echo protocol and compare what comes back.
+    /// Send pseudo-random bytes to an echo protocol and verify the reply.
     Echo {
         #[command(flatten)]
         dial: DialArgs,
@@ -84,10 +83,10 @@ pub(crate) enum Command {
     Perf {
         #[command(flatten)]
         dial: DialArgs,
-        /// Amount to send.
+        /// Number of bytes to send.
         #[arg(long, default_value = "0", value_name = "BYTES", value_parser = quantity::bytes)]
         upload: u64,
-        /// Amount to receive.
+        /// Number of bytes to receive.
         #[arg(long, default_value = "0", value_name = "BYTES", value_parser = quantity::bytes)]
         download: u64,
         /// Print the throughput of each second.
@@ -97,11 +96,11 @@ pub(crate) enum Command {
     /// Run scenarios in the deterministic simulator with many seeds, and show what breaks. Exits with 1 if a seed
     /// fails.
     Sim(SimArgs),
-    /// Print a script that lets a shell complete the words of this program.
+    /// Print a shell completion script.
     ///
-    /// For bash, put this into ~/.bashrc: source <(septa completions bash)
+    /// For bash, add this to ~/.bashrc: source <(septa completions bash)
     Completions {
-        /// The shell.
+        /// The shell to print the script for.
         shell: Shell,
     },
 }
@@ -112,7 +111,7 @@ pub(crate) struct SimArgs {
     /// Run this scenario; can be repeated. Default: all.
     #[arg(long, value_name = "NAME")]
     pub(crate) scenario: Vec<String>,
-    /// Number of hosts, instead of the scenario's own number; at most six times that or 1000, whichever is more.
+    /// Number of hosts; at most 1000 or six times the default, whichever is more. Default: set by the scenario.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(2..=65_535))]
     pub(crate) nodes: Option<u32>,
     /// The seeds, from A up to but not including B.
@@ -121,22 +120,23 @@ pub(crate) struct SimArgs {
     /// Run only the I-th of N equal parts of the seeds, counted from 0, so that N machines can share them.
     #[arg(long, value_name = "I/N", value_parser = shard)]
     pub(crate) shard: Option<(u64, u64)>,
-    /// Start no further seed after this time, which the scenarios share.
+    /// Start no new seeds after this time. All scenarios share it.
     #[arg(long, value_name = "MINUTES", value_parser = quantity::minutes)]
     pub(crate) minutes: Option<Duration>,
-    /// Number of runs at the same time; does not change results. Default: the number of cores.
+    /// Number of parallel runs; does not change results. Default: the number of cores.
     #[arg(long, value_name = "N")]
     pub(crate) threads: Option<NonZeroUsize>,
-    /// Write the timeline of the first failed run, or else of the first run, as a page for a browser.
+    /// Write the timeline of the first failed run, or else of the first run, as an HTML page.
     #[arg(long, value_name = "FILE")]
     pub(crate) report: Option<PathBuf>,
-    /// Write every event of that run, one per line, with the decrypted content of its bytes: up to 1 GiB of text.
+    /// Write every event of the first failed run, or else of the first run, one per line and with traffic decrypted.
+    /// Writes up to 1 GiB.
     #[arg(long, value_name = "FILE")]
     pub(crate) export: Option<PathBuf>,
     /// Run this plan instead of seeds.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["scenario", "nodes", "seeds", "shard", "minutes"])]
     pub(crate) plan: Option<PathBuf>,
-    /// Write the plan of the first seed that fails, reduced as far as possible, to this file.
+    /// Write the plan of the first seed that fails, shrunk as far as possible, to this file.
     #[arg(long, value_name = "FILE", conflicts_with = "plan")]
     pub(crate) save_plan: Option<PathBuf>,
     /// Print the names of the scenarios and run nothing.
@@ -153,7 +153,7 @@ pub(crate) enum IdCommand {
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
     },
-    /// Import an Ed25519 private key: of libp2p or IPFS, PKCS#8, OpenSSH, or 32 bytes, raw or in hex.
+    /// Import an Ed25519 private key: libp2p, IPFS, PKCS#8, OpenSSH, or a 32-byte seed (raw or hex).
     Import {
         /// File with the key, or - for standard input. It is not changed.
         file: PathBuf,
@@ -163,7 +163,7 @@ pub(crate) enum IdCommand {
     },
     /// Print the peer ID of an identity file.
     Show {
-        /// The file.
+        /// The identity file.
         file: PathBuf,
     },
 }
@@ -174,12 +174,13 @@ pub(crate) struct ListenArgs {
     /// Address to listen on; can be repeated. Default: /ip4/127.0.0.1/tcp/0, or none if --peer is given.
     #[arg(long, value_name = "MULTIADDR", value_parser = address::to_listen)]
     pub(crate) listen: Vec<Multiaddr>,
-    /// Keep a connection to this peer: dial it, and redial when the connection is lost, after 1 s at first and at most
-    /// 5 minutes. The address must end in /p2p/PEER_ID; can be repeated. Prints each change of the peer's state: as
-    /// text on a terminal, else as one JSON object per line, even without --json.
+    /// Stay connected to this peer; can be repeated. The address must end in /p2p/PEER_ID.
+    ///
+    /// A lost connection is redialed after 1 s, backing off to 5 minutes. Each change of the peer's state is printed:
+    /// as text on a terminal, otherwise as a line of JSON, even without --json.
     #[arg(long, value_name = "MULTIADDR", value_parser = address::of_peer)]
     pub(crate) peer: Vec<Multiaddr>,
-    /// Store known peers in this file, so that later runs keep those of --peer without naming them again.
+    /// Store known peers in this file, so that later runs reconnect without --peer.
     #[arg(long, value_name = "FILE")]
     pub(crate) book: Option<PathBuf>,
     /// The identity file. Default: a new identity for this run.
@@ -206,7 +207,7 @@ pub(crate) struct DialArgs {
     /// The peer's address, such as /ip4/127.0.0.1/tcp/4001/p2p/12D3Koo...
     #[arg(value_parser = address::of_peer)]
     pub(crate) address: Multiaddr,
-    /// Accept any peer at the address. Needed if the address has no /p2p part; an impostor can then not be recognised.
+    /// Accept any peer at the address. Required if the address has no /p2p part. An impostor then goes undetected.
     #[arg(long)]
     pub(crate) any_peer: bool,
     /// The identity file. Default: a new identity for this run.

@@ -41,7 +41,7 @@ impl Failure {
     }
 
     /// Whether the failure should be printed.
-    pub(crate) fn is_told(&self) -> bool {
+    pub(crate) fn is_printed(&self) -> bool {
         self.kind != Kind::Unread
     }
 

@@ -12,7 +12,7 @@ pub(crate) fn load(file: &Path) -> Result<Identity, Failure> {
     let identity = adapter::load_identity(file).map_err(explain)?;
     if adapter::is_readable_by_others(file).unwrap_or(false) {
         let file = file.display();
-        warn(format_args!("other users can read the private key in {file}; close it to them with chmod 600 {file}"));
+        warn(format_args!("other users can read the private key in {file}; protect it with chmod 600 {file}"));
     }
     Ok(identity)
 }
@@ -26,7 +26,7 @@ fn explain(error: IdentityError) -> Failure {
     let hint = match &error {
         IdentityError::Exists { .. } => "choose another name; identities are never overwritten",
         IdentityError::TooLarge { .. } | IdentityError::Invalid { .. } => {
-            "make one with septa id new, or of a key in another format with septa id import"
+            "create one with septa id new, or convert a key with septa id import"
         }
         _ => "check the path, its permissions and the free space of the disk",
     };

@@ -32,25 +32,25 @@ fn main() -> ExitCode {
     let code = match begin(has_node, output) {
         Ok((runtime, world)) => {
             // The outcome is printed as soon as it is known, because closing connections takes time.
-            let code = tell(runtime.block_on(run(command, &world)), output);
+            let code = report(runtime.block_on(run(command, &world)), output);
             runtime.block_on(world.end());
             // A resolver or a disk can block a thread for minutes.
             runtime.shutdown_background();
             code
         }
-        Err(failure) => tell(Err(failure), output),
+        Err(failure) => report(Err(failure), output),
     };
     let is_urgent = || !has_result || signals::requested_stop().is_some();
     let code = match console::STDOUT.finish(is_urgent) {
         Ok(()) => code,
         Err(error) => {
             let message = format_args!("the output could not be written: {error}");
-            let failure = Failure::new(message, "make room where it goes, and try again");
+            let failure = Failure::new(message, "free some space at its destination and try again");
             // Even with `--json`, since standard output is what has failed.
-            tell(Err(failure), Output::new(false)).max(code)
+            report(Err(failure), Output::new(false)).max(code)
         }
     };
-    // If standard error cannot be written, there is nobody left to tell.
+    // If standard error cannot be written, the failure cannot be reported.
     let _ = console::STDERR.finish(is_urgent);
     ExitCode::from(code)
 }
@@ -93,9 +93,9 @@ async fn run(command: Command, world: &World) -> Result<(), Failure> {
 }
 
 /// Prints how a command failed, if it did, and returns its exit code.
-fn tell(outcome: Result<(), Failure>, output: Output) -> u8 {
+fn report(outcome: Result<(), Failure>, output: Output) -> u8 {
     let Err(failure) = outcome else { return 0 };
-    if failure.is_told() {
+    if failure.is_printed() {
         output.fail(&failure);
     }
     failure.exit_code()

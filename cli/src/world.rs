@@ -79,7 +79,7 @@ impl World {
         }
         let endpoint = builder
             .build(self.runtime.clone())
-            .map_err(|error| Failure::new(error, "report this as a bug of septa"))?;
+            .map_err(|error| Failure::new(error, "report this as a bug in septa"))?;
         self.ends.borrow_mut().push(End::Endpoint(endpoint.clone()));
         Ok(endpoint)
     }
@@ -98,8 +98,8 @@ impl World {
 
 fn cannot_build(error: BuildError) -> Failure {
     let hint = match &error {
-        BuildError::Storage(_) => "--book names the file",
-        _ => "report this as a bug of septa",
+        BuildError::Storage(_) => "check the file given to --book",
+        _ => "report this as a bug in septa",
     };
     Failure::new(error, hint)
 }

@@ -9,7 +9,7 @@ pub(super) fn to_listen(text: &str) -> Result<Multiaddr, String> {
     text.parse().map_err(|error| match meant(text) {
         Some(address) if address.socket_addr().is_some() => format!("write {address}"),
         Some(_) => {
-            "names cannot be listened on; write /ip4/0.0.0.0/tcp/PORT for every address of this machine".to_owned()
+            "cannot listen on a host name; write /ip4/0.0.0.0/tcp/PORT for every address of this machine".to_owned()
         }
         None => format!("{error}; an address looks like /ip4/127.0.0.1/tcp/4001"),
     })
@@ -21,7 +21,7 @@ pub(super) fn of_peer(text: &str) -> Result<Multiaddr, String> {
         Some(address) if address.peer_id().is_some() => format!("write {address}"),
         Some(address) => format!(
             "write {address}/p2p/PEER_ID, as septa listen prints it on the other machine; \
-             where --any-peer is given, {address} will do"
+             with --any-peer, {address} is enough"
         ),
         None => format!("{error}; an address looks like /ip4/127.0.0.1/tcp/4001/p2p/12D3KooW..."),
     })
@@ -63,7 +63,7 @@ mod tests {
             assert!(told.starts_with(&format!("write {address}/p2p/PEER_ID, ")), "{text}: {told}");
         }
         assert_eq!(to_listen("[::]:4001").unwrap_err(), "write /ip6/::/tcp/4001");
-        assert!(to_listen("example.com:4001").unwrap_err().starts_with("names cannot be listened on"));
+        assert!(to_listen("example.com:4001").unwrap_err().starts_with("cannot listen on a host name"));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use septa_core::{
     node::{DialFailure, FailedAttempt},
 };
 
-/// Where the cause is not known.
+/// The hint for an unknown cause.
 pub(super) const OTHERWISE: &str = "check the address and that the peer is running";
 
 /// The hint for the first attempt that reached something, or else the general one.
@@ -21,11 +21,11 @@ pub(super) fn of_attempts(attempts: &[FailedAttempt]) -> &'static str {
 pub(super) fn of_close(reason: &CloseReason) -> &'static str {
     match reason {
         CloseReason::DeniedByRemote | CloseReason::Remote { .. } => {
-            "the peer is running, but does not want this connection now; try again later"
+            "the peer is running but turned the connection down; try again later"
         }
         CloseReason::NothingInCommon(_) => "the peer is running; allow Noise and Yamux there",
         CloseReason::Protocol(ProtocolError::Multistream(_)) | CloseReason::UpgradeTimeout => {
-            "the host is running; check that the port is that of a libp2p node"
+            "the host is running; check that a libp2p node listens on that port"
         }
         CloseReason::HandshakeTimeout | CloseReason::HandshakeRejected { .. } | CloseReason::HandshakeRefused(_) => {
             "only programs of the same application can connect to this peer"

@@ -111,8 +111,7 @@ fn causes(attempts: &[FailedAttempt]) -> String {
 
 /// Returns the peer ID of an address for `--peer`. Fails if the peer cannot be kept.
 pub(super) fn named_peer(address: &Multiaddr) -> Result<PeerId, Failure> {
-    let unnamed =
-        || Failure::usage(format_args!("--peer {address} does not say which peer to keep; append /p2p/<peer id>"));
+    let unnamed = || Failure::usage(format_args!("--peer {address} has no peer ID; append /p2p/<peer id>"));
     let peer = address.peer_id().ok_or_else(unnamed)?;
     if super::is_tcp(address) {
         Ok(peer)

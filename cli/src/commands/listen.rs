@@ -54,13 +54,13 @@ pub(crate) async fn run(world: &World, args: ListenArgs) -> Result<(), Failure> 
     stored.map_err(|error| {
         Failure::new(
             format_args!("the book is not up to date: {error}"),
-            "the next run begins with the last one stored",
+            "the next run starts from the last stored version",
         )
     })
 }
 
 fn open_book(file: &Path) -> Result<FileStorage, Failure> {
-    FileStorage::open(file).map_err(|error| Failure::new(error, "--book names the file"))
+    FileStorage::open(file).map_err(|error| Failure::new(error, "check the file given to --book"))
 }
 
 /// Starts everything that the arguments ask for.
@@ -106,9 +106,7 @@ fn tell_damage(found: &Recollection, output: Output) {
             .print(format_args!("the book could not be read ({why}) and is now {path}; bans in it do not hold"), json);
     } else {
         output.print(
-            format_args!(
-                "a part of the book could not be read and does not hold ({why}); a copy of the book is {path}"
-            ),
+            format_args!("a part of the book could not be read and is ignored ({why}); a copy of the book is {path}"),
             json,
         );
     }

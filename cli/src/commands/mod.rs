@@ -62,7 +62,7 @@ async fn connect(world: &World, args: &DialArgs) -> Result<Connection, Failure> 
     let names_peer = address.peer_id().is_some();
     if !names_peer && !args.any_peer {
         return Err(Failure::usage(format_args!(
-            "{address} does not say which peer is expected; append /p2p/<peer id>, or pass --any-peer to accept any"
+            "{address} has no peer ID; append /p2p/<peer id>, or pass --any-peer to accept any peer"
         )));
     }
     let (identity, keylog) = (world.identity(args.identity.as_deref())?, args.keylog.as_deref());
@@ -74,7 +74,7 @@ async fn connect(world: &World, args: &DialArgs) -> Result<Connection, Failure> 
         node.connect_to(address).await.map_err(|error| match &error {
             ReachError::Failed { attempts, .. } => attempts
                 .iter()
-                .find_map(|attempt| somebody_else(attempt, address))
+                .find_map(|attempt| wrong_peer_failure(attempt, address))
                 .unwrap_or_else(|| Failure::new(&error, hints::of_attempts(attempts))),
             ReachError::Lost { reason, .. } => Failure::new(&error, hints::of_close(reason)),
             _ => Failure::new(&error, hints::OTHERWISE),
@@ -93,7 +93,7 @@ async fn connect(world: &World, args: &DialArgs) -> Result<Connection, Failure> 
 }
 
 /// Returns the failure if another peer than the expected one answered at `address`.
-fn somebody_else(attempt: &FailedAttempt, address: &Multiaddr) -> Option<Failure> {
+fn wrong_peer_failure(attempt: &FailedAttempt, address: &Multiaddr) -> Option<Failure> {
     let (expected, found) = wrong_peer(attempt)?;
     let right = address.without_peer()?.with_peer(found).ok()?;
     Some(Failure::new(
@@ -124,5 +124,5 @@ fn is_tcp(address: &Multiaddr) -> bool {
 
 /// A free loopback port.
 fn loopback() -> Result<Multiaddr, Failure> {
-    "/ip4/127.0.0.1/tcp/0".parse().map_err(|error| Failure::new(error, "report this as a bug of septa"))
+    "/ip4/127.0.0.1/tcp/0".parse().map_err(|error| Failure::new(error, "report this as a bug in septa"))
 }

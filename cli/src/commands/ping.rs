@@ -18,10 +18,14 @@ pub(crate) async fn run(world: &World, args: DialArgs, count: u64, interval: Dur
         connection.close(codes::connection::NO_ERROR);
         pinged
     };
-    // Many pings take long by themselves, so only an explicit timeout limits the whole run.
-    let outcome = super::unless_stopped(super::within(args.timeout.unwrap_or(Duration::MAX), pinging)).await;
+    let outcome = super::unless_stopped(super::within(overall_timeout(&args), pinging)).await;
     summarise(&times.take(), outcome.is_ok(), world.output);
     outcome
+}
+
+/// Returns the time limit of the whole run. Many pings take long by themselves, so there is none by default.
+fn overall_timeout(args: &DialArgs) -> Duration {
+    args.timeout.unwrap_or(Duration::MAX)
 }
 
 async fn ping(
@@ -68,4 +72,21 @@ fn summarise(times: &[Duration], is_complete: bool, output: Output) {
 
 pub(super) fn milliseconds(time: Duration) -> f64 {
     time.as_secs_f64() * 1e3
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use super::*;
+    use crate::args::{Cli, Command};
+
+    #[test]
+    fn only_an_explicit_timeout_limits_the_whole_run() {
+        for (options, expected) in [(&[][..], Duration::MAX), (&["--timeout", "30"], Duration::from_secs(30))] {
+            let words = [&["septa", "ping", "/ip4/127.0.0.1/tcp/0", "--count", "40"], options].concat();
+            let Command::Ping { dial, .. } = Cli::parse_from(words).command else { panic!("not a ping") };
+            assert_eq!(overall_timeout(&dial), expected);
+        }
+    }
 }

@@ -34,10 +34,10 @@ pub(crate) enum Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::KeyType(name) => write!(f, "holds a key of type {name}; an identity of its own is always Ed25519"),
+            Self::KeyType(name) => write!(f, "holds a key of type {name}; an identity must be Ed25519"),
             Self::Encrypted(_) => f.write_str("holds a key that is protected by a password"),
             Self::Public => f.write_str("holds a public key, not the private one"),
-            Self::Convertible(_) => f.write_str("holds a key in a format that is not read"),
+            Self::Convertible(_) => f.write_str("holds a key in an unsupported format"),
             Self::Damaged(why) => write!(f, "holds a damaged key: {why}"),
             Self::Unknown => f.write_str("holds no private key in a known format"),
         }
@@ -48,12 +48,12 @@ impl Refusal {
     /// Returns a hint on what to try.
     pub(crate) fn hint(&self) -> &'static str {
         match self {
-            Self::KeyType(_) => "make a new identity with septa id new",
+            Self::KeyType(_) => "create an identity with septa id new",
             Self::Encrypted(command) | Self::Convertible(command) => command,
             Self::Public => "choose the file with the private key",
-            Self::Damaged(_) => "copy the key again, whole",
+            Self::Damaged(_) => "copy the whole key again",
             Self::Unknown => {
-                "known are libp2p keys (also in base64 or in an IPFS configuration), PKCS#8, OpenSSH, and 32 bytes, raw or in hex"
+                "septa reads libp2p keys (also in base64 or in an IPFS configuration), PKCS#8, OpenSSH, and 32 bytes, raw or in hex"
             }
         }
     }

@@ -42,7 +42,7 @@ pub(super) fn read(text: &str) -> Result<Identity, Refusal> {
         }
         "OPENSSH PRIVATE KEY" => openssh(&block),
         "ENCRYPTED PRIVATE KEY" => {
-            Err(Refusal::Encrypted("take the password off a copy with openssl pkey -in KEY -out COPY"))
+            Err(Refusal::Encrypted("remove the password from a copy with openssl pkey -in KEY -out COPY"))
         }
         other => Err(Refusal::KeyType(other.trim_end_matches("PRIVATE KEY").trim().replace("EC", "ECDSA"))),
     }
@@ -77,7 +77,7 @@ pub(super) fn pkcs8(der: &[u8]) -> Option<Result<Identity, Refusal>> {
     // RFC 8410, section 7: the key is an octet string within that of PKCS#8.
     let inner = <&OctetStringRef>::from_der(info.private_key.as_bytes()).ok();
     let seed = inner.and_then(|inner| <[u8; 32]>::try_from(inner.as_bytes()).ok());
-    Some(seed.map(Identity::from_ed25519_seed).ok_or_else(|| Refusal::Damaged("it has not 32 bytes".to_owned())))
+    Some(seed.map(Identity::from_ed25519_seed).ok_or_else(|| Refusal::Damaged("it is not 32 bytes long".to_owned())))
 }
 
 fn openssh(block: &str) -> Result<Identity, Refusal> {
@@ -87,7 +87,7 @@ fn openssh(block: &str) -> Result<Identity, Refusal> {
         error => Refusal::Damaged(error.to_string()),
     })?;
     if key.is_encrypted() {
-        return Err(Refusal::Encrypted("take the password off a copy with ssh-keygen -p -N '' -f COPY"));
+        return Err(Refusal::Encrypted("remove the password from a copy with ssh-keygen -p -N '' -f COPY"));
     }
     match key.key_data().ed25519() {
         Some(pair) => Ok(Identity::from_ed25519_seed(pair.private.to_bytes())),

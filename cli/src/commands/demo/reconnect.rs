@@ -72,7 +72,7 @@ pub(super) async fn show(world: &World, alice: &Node, bob: PeerId, address: &Mul
 
 /// Sends bytes to the peer and compares what comes back.
 async fn exchange(world: &World, alice: &Node, bob: PeerId) -> Result<(), Failure> {
-    let connection = alice.connection(&bob).ok_or_else(|| lost("the connection is gone"))?;
+    let connection = alice.connection(&bob).ok_or_else(|| lost("the connection has closed"))?;
     echo::run(&connection, &ECHO, BYTES, 1, world.seed(), &AtomicU64::new(0)).await.map(drop)
 }
 
@@ -97,7 +97,7 @@ impl Watch {
     /// Shows events until the peer is in `state`; returns the time since the cut.
     async fn until(&mut self, state: PeerState) -> Result<Duration, Failure> {
         loop {
-            let event = self.events.next().await.ok_or_else(|| lost("the node has ended"))?;
+            let event = self.events.next().await.ok_or_else(|| lost("the node has shut down"))?;
             let since = self.start.map_or(Duration::ZERO, |start| start.elapsed());
             self.told.push(name(&event));
             if self.start.is_some() {
@@ -128,7 +128,7 @@ impl Watch {
         if self.told == COMPLETE && lost_events == 0 {
             return Ok(lost_events);
         }
-        Err(lost(format_args!("{lost_events} events were lost, and these came: {}", self.told.join(", "))))
+        Err(lost(format_args!("{lost_events} events were lost, and these arrived: {}", self.told.join(", "))))
     }
 }
 
@@ -150,7 +150,7 @@ fn name(event: &Event) -> &'static str {
 }
 
 fn lost(what: impl std::fmt::Display) -> Failure {
-    Failure::new(format_args!("the reconnect went wrong: {what}"), "run it again; if it fails again, report it")
+    Failure::new(format_args!("the reconnect failed: {what}"), "run it again; if it fails again, report it")
 }
 
 /// A TCP proxy on loopback whose connection can be cut without either end closing it.

@@ -1,12 +1,11 @@
 //! A process ends when it is told to, whatever it waits for, and says first what it knows.
 #![cfg(unix)]
 
-mod support;
-
 use std::fs::OpenOptions;
 
 use serde_json::Value;
-use support::{Folder, Listen, Reader, Running, command, json_lines, septa, stderr, stdout};
+
+use crate::support::{Folder, Listen, Reader, Running, command, json_lines, septa, stderr, stdout};
 
 /// An identity that is never read to its end: the disk hangs.
 struct HangingDisk {

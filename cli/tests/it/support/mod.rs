@@ -1,5 +1,5 @@
 //! Processes of the `septa` program, for tests that use it as a person or a script does.
-#![allow(dead_code, reason = "no test needs all of it")]
+#![cfg_attr(not(unix), allow(dead_code, reason = "many tests need Unix"))]
 #![allow(clippy::disallowed_methods, reason = "a test that waits for a process needs threads")]
 
 #[cfg(unix)]
@@ -15,6 +15,7 @@ use std::{
 };
 
 use serde_json::Value;
+use tokio::net::TcpSocket;
 
 /// More than enough for anything that a test waits for. A process that hangs is killed, and its test fails.
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -105,7 +106,7 @@ impl Reader {
         line.trim_end().to_owned()
     }
 
-    /// What follows the next line that starts so.
+    /// Skips to the next line that begins with `start`, and returns the rest of it.
     pub(crate) fn after(&mut self, start: &str) -> String {
         loop {
             if let Some(rest) = self.line().strip_prefix(start) {
@@ -122,7 +123,7 @@ impl Reader {
     }
 }
 
-/// Sees to it that a pipe has no room, now and later, until it is read.
+/// Keeps a pipe full.
 pub(crate) fn fill(mut pipe: PipeWriter) {
     thread::spawn(move || while pipe.write_all(&[b'\n'; 4096]).is_ok() {});
 }
@@ -148,6 +149,22 @@ impl Listen {
     }
 }
 
+/// A loopback port that accepts no connections. It stays bound, so that no other program can listen on it.
+pub(crate) struct ClosedPort {
+    pub(crate) number: u16,
+    pub(crate) address: String,
+    _socket: TcpSocket,
+}
+
+impl ClosedPort {
+    pub(crate) fn reserve() -> Self {
+        let socket = TcpSocket::new_v4().expect("a socket");
+        socket.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
+        let number = socket.local_addr().expect("it is bound").port();
+        Self { number, address: format!("/ip4/127.0.0.1/tcp/{number}"), _socket: socket }
+    }
+}
+
 /// A folder of its own for each test, removed afterwards.
 pub(crate) struct Folder(PathBuf);
 
@@ -160,6 +177,13 @@ impl Folder {
 
     pub(crate) fn file(&self, name: &str) -> String {
         self.0.join(name).to_str().expect("a plain path").to_owned()
+    }
+
+    /// Creates an identity file and returns its path.
+    pub(crate) fn identity(&self, name: &str) -> String {
+        let file = self.file(name);
+        assert!(septa(&["id", "new", "--out", &file]).status.success());
+        file
     }
 
     /// Makes a named pipe.

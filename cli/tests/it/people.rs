@@ -1,39 +1,37 @@
 //! What the program tells people: on a terminal, about what they typed, and about what peers say.
 
-mod support;
-
 use std::{
     io::{Read, Write},
-    net::TcpListener,
+    net::{TcpListener, UdpSocket},
     process::{Command, Stdio},
 };
 
 use septa_core::{Identity, ProtocolId};
 use septa_driver::Node;
-use support::{Listen, command, json_lines, septa, stderr, stdout};
+
+use crate::support::{ClosedPort, Listen, command, json_lines, septa, stderr, stdout};
 
 #[test]
 fn an_address_as_other_programs_take_it_is_answered_with_the_multiaddr() {
-    for (typed, address) in [
-        ("127.0.0.1:4001", "/ip4/127.0.0.1/tcp/4001"),
-        ("[::1]:4001", "/ip6/::1/tcp/4001"),
-        ("localhost:4001", "/ip4/127.0.0.1/tcp/4001"),
-        ("example.com:4001", "/dns/example.com/tcp/4001"),
-    ] {
+    let closed = ClosedPort::reserve();
+    let (port, address) = (closed.number, &closed.address);
+    for typed in &[format!("127.0.0.1:{port}"), format!("localhost:{port}")] {
         for args in [&["ping", typed][..], &["listen", "--peer", typed]] {
             let refused = septa(args);
             assert_eq!(refused.status.code(), Some(2), "{args:?}");
             assert!(stderr(&refused).contains(&format!("write {address}/p2p/PEER_ID")), "{}", stderr(&refused));
         }
     }
-    let refused = septa(&["listen", "--listen", "0.0.0.0:4001"]);
-    assert!(stderr(&refused).contains("write /ip4/0.0.0.0/tcp/4001"), "{}", stderr(&refused));
+    let refused = septa(&["listen", "--listen", "127.0.0.1:0"]);
+    assert!(stderr(&refused).contains("write /ip4/127.0.0.1/tcp/0"), "{}", stderr(&refused));
 }
 
 #[test]
 fn an_address_of_another_transport_is_refused_at_once() {
     let peer = "12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5";
-    for transport in ["/dns4/example.com/tcp/443/wss", "/ip4/192.0.2.1/udp/4001/quic-v1"] {
+    let (tcp, udp) = (ClosedPort::reserve(), UdpSocket::bind("127.0.0.1:0").expect("a free port"));
+    let udp = format!("/ip4/127.0.0.1/udp/{}", udp.local_addr().expect("it is bound").port());
+    for transport in [format!("/dns4/localhost/tcp/{}/wss", tcp.number), format!("{udp}/quic-v1"), udp] {
         let refused = septa(&["listen", "--peer", &format!("{transport}/p2p/{peer}")]);
         assert_eq!(refused.status.code(), Some(2), "{}", stderr(&refused));
     }
@@ -76,7 +74,7 @@ fn a_host_that_speaks_something_else_is_named_with_a_hint_that_fits() {
         let _ = socket.read(&mut [0; 1024]);
         let errors = stderr(&ping.wait_with_output().expect("it ends"));
         assert!(errors.contains(words), "{errors}");
-        assert!(errors.contains("check that the port is that of a libp2p node"), "{errors}");
+        assert!(errors.contains("check that a libp2p node listens on that port"), "{errors}");
     }
 }
 
@@ -155,14 +153,14 @@ async fn no_control_character_of_a_peer_reaches_a_terminal() {
 fn on_a_terminal_a_listener_speaks_to_people() {
     use std::io::{BufRead, BufReader};
 
-    let folder = support::Folder::new("people");
+    let folder = crate::support::Folder::new("people");
     let identity = folder.file("node.key");
     assert!(septa(&["id", "new", "--out", &identity]).status.success());
-    let (screen, output) = support::terminal::open();
+    let (screen, output) = crate::support::terminal::open();
     let other = Listen::start(&[]);
     let args = ["listen", "--identity", &identity, "--echo", "/echo", "--listen", "/ip4/127.0.0.1/tcp/0"];
     let mut listen = command(&args);
-    let _listen = support::Running::start(listen.args(["--peer", &other.address]).stdout(output));
+    let _listen = crate::support::Running::start(listen.args(["--peer", &other.address]).stdout(output));
     let mut lines = BufReader::new(screen).lines().map(|line| line.expect("output is text").trim_end().to_owned());
     let mut said = Vec::new();
     while !said.last().is_some_and(|line: &String| line.ends_with(": established")) {

@@ -3,11 +3,13 @@
 
 use std::{
     io::{BufRead, BufReader, Lines},
-    path::{Path, PathBuf},
+    path::Path,
     process::{Child, ChildStdout, Command, Stdio},
 };
 
 use serde_json::Value;
+
+use crate::support::{ClosedPort, Folder};
 
 /// More than enough for anything that a test waits for, in seconds: a process that hangs ends with an error.
 const DEADLINE: &str = "60";
@@ -86,40 +88,12 @@ impl Drop for Listen {
     }
 }
 
-/// A folder of its own for each test, removed afterwards.
-struct Folder(PathBuf);
-
-impl Folder {
-    fn new(name: &str) -> Self {
-        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
-        std::fs::create_dir_all(&folder).expect("a folder for the test");
-        Self(folder)
-    }
-
-    fn file(&self, name: &str) -> String {
-        self.0.join(name).to_str().expect("a plain path").to_owned()
-    }
-
-    fn identity(&self, name: &str) -> String {
-        let file = self.file(name);
-        let made = Command::new(env!("CARGO_BIN_EXE_septa")).args(["id", "new", "--out", &file]).output();
-        assert!(made.expect("the binary runs").status.success());
-        file
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
-
 /// A listener with a peer that keeps it and has talked to it.
 struct Kept {
     folder: Folder,
     identity: String,
     listener: Listen,
-    keeper: Listen,
+    dialer: Listen,
     address: String,
 }
 
@@ -129,15 +103,15 @@ impl Kept {
         let identity = folder.identity("listener.key");
         let mut listener = Listen::start(&["--identity", &identity]);
         let address = listener.after("LISTENING ");
-        let mut keeper = Listen::start(&["--peer", &address]);
+        let mut dialer = Listen::start(&["--peer", &address]);
         // It says nothing of listening: with --peer alone it only dials.
-        let first: Value = serde_json::from_str(&keeper.line()).expect("a state is a JSON line");
+        let first: Value = serde_json::from_str(&dialer.line()).expect("a state is a JSON line");
         assert_eq!((&first["event"], &first["state"]), (&Value::from("state"), &Value::from("connecting")));
-        let states = keeper.states_until("established");
+        let states = dialer.states_until("established");
         assert_eq!(states.len(), 1, "nothing between connecting and established: {states:?}");
         // The listener has answered, so that its end cannot be taken for a refusal.
-        keeper.after("identified ");
-        Self { folder, identity, listener, keeper, address }
+        dialer.after("identified ");
+        Self { folder, identity, listener, dialer, address }
     }
 
     /// Where the listener listens, without its peer id.
@@ -161,15 +135,15 @@ fn delay(backoff: &Value, failures: u32) -> u64 {
 fn a_listener_that_was_killed_is_found_again_within_the_backoff() {
     let kept = Kept::new("killed");
     let bare = kept.bare_address();
-    let Kept { folder, identity, listener, mut keeper, address } = kept;
+    let Kept { folder, identity, listener, mut dialer, address } = kept;
     listener.kill();
-    let lost = keeper.state();
+    let lost = dialer.state();
     delay(&lost, 0);
 
     let mut listener = Listen::start(&["--identity", &identity, "--listen", &bare]);
     assert_eq!(listener.after("LISTENING "), address);
     // An attempt that came before the listener was back is told, with its cause, and the next delay is longer.
-    let states = keeper.states_until("established");
+    let states = dialer.states_until("established");
     let (mut failures, mut connecting) = (0, 0);
     for state in &states {
         assert!(address.ends_with(state["peer"].as_str().expect("a peer id")));
@@ -186,7 +160,7 @@ fn a_listener_that_was_killed_is_found_again_within_the_backoff() {
     }
     assert_eq!(connecting, failures + 1, "one attempt after each delay: {states:?}");
     assert!(listener.after("connected ").starts_with("12D3KooW"));
-    keeper.terminate();
+    dialer.terminate();
     drop(folder);
 }
 
@@ -194,10 +168,10 @@ fn a_listener_that_was_killed_is_found_again_within_the_backoff() {
 fn somebody_else_on_the_port_of_a_kept_peer_is_refused() {
     let kept = Kept::new("impostor");
     let bare = kept.bare_address();
-    let Kept { folder, listener, mut keeper, address, .. } = kept;
+    let Kept { folder, listener, mut dialer, address, .. } = kept;
     let other = folder.identity("other.key");
     listener.kill();
-    delay(&keeper.state(), 0);
+    delay(&dialer.state(), 0);
     let mut impostor = Listen::start(&["--identity", &other, "--listen", &bare]);
     let found = impostor.after("LISTENING ");
 
@@ -206,7 +180,7 @@ fn somebody_else_on_the_port_of_a_kept_peer_is_refused() {
     let cause = format!("expected peer {expected}, found {found}");
     let mut refused = 0;
     while refused < 2 {
-        let state = keeper.state();
+        let state = dialer.state();
         assert_ne!(state["state"], "established", "an impostor was taken for the peer");
         assert_eq!(state["peer"], expected);
         let causes = state["failed"].as_array().cloned().unwrap_or_default();
@@ -221,14 +195,14 @@ fn a_book_keeps_peers_between_runs() {
     let book = folder.file("book.json");
     let mut listener = Listen::start(&[]);
     let address = listener.after("LISTENING ");
-    let mut keeper = Listen::start(&["--book", &book, "--peer", &address, "--json"]);
-    keeper.states_until("established");
-    keeper.terminate();
+    let mut dialer = Listen::start(&["--book", &book, "--peer", &address, "--json"]);
+    dialer.states_until("established");
+    dialer.terminate();
 
-    let mut keeper = Listen::start(&["--book", &book]);
-    let states = keeper.states_until("established");
+    let mut dialer = Listen::start(&["--book", &book]);
+    let states = dialer.states_until("established");
     assert!(address.ends_with(states[0]["peer"].as_str().expect("a peer id")));
-    keeper.terminate();
+    dialer.terminate();
 
     // What cannot be read is not lost, and the node says so.
     std::fs::write(&book, "{\"version\": 1,").expect("the folder can be written");
@@ -244,32 +218,27 @@ fn a_damaged_line_of_a_book_is_named_and_costs_no_other_peer() {
     let book = folder.file("book");
     let mut listener = Listen::start(&[]);
     let address = listener.after("LISTENING ");
-    let mut keeper = Listen::start(&["--book", &book, "--peer", &address]);
-    keeper.states_until("established");
-    keeper.terminate();
+    let mut dialer = Listen::start(&["--book", &book, "--peer", &address]);
+    dialer.states_until("established");
+    dialer.terminate();
 
     let text = std::fs::read_to_string(&book).expect("a book");
     let (version, rest) = text.split_once('\n').expect("lines");
     std::fs::write(&book, format!("{version}\n{{\"peer\": 12D3KooW}}\n{rest}")).expect("the folder can be written");
-    let mut keeper = Listen::start(&["--book", &book]);
-    let said = keeper.after("a part of the book could not be read ");
+    let mut dialer = Listen::start(&["--book", &book]);
+    let said = dialer.after("a part of the book could not be read ");
     assert!(said.contains("line 2"), "{said}");
-    keeper.states_until("established");
+    dialer.states_until("established");
 }
 
 #[test]
 fn a_book_that_cannot_be_stored_is_reported_and_fails_the_program() {
-    let folder = Folder::new("gone");
+    let (folder, closed) = (Folder::new("gone"), ClosedPort::reserve());
+    let peer = format!("{}/p2p/12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5", closed.address);
     let inner = folder.file("inner");
     std::fs::create_dir(&inner).expect("a folder");
     let mut child = Command::new(env!("CARGO_BIN_EXE_septa"))
-        .args([
-            "listen",
-            "--timeout",
-            DEADLINE,
-            "--peer",
-            "/ip4/127.0.0.1/tcp/1/p2p/12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5",
-        ])
+        .args(["listen", "--timeout", DEADLINE, "--peer", &peer])
         .args(["--book", &format!("{inner}/book")])
         .stdout(Stdio::null())
         .stderr(Stdio::piped())

@@ -1,108 +1,12 @@
-//! The `septa` program as a person or a script uses it: real processes, real sockets.
+//! The output and exit code of each command.
 
-use std::{
-    io::{BufRead, BufReader, Read},
-    path::{Path, PathBuf},
-    process::{Child, ChildStdout, Command, Output, Stdio},
-};
+use std::path::Path;
 
 use serde_json::Value;
 
+use crate::support::{ClosedPort, Folder, Listen, Reader, Running, command, json_lines, septa, stderr, stdout};
+
 const ECHO: &str = "/test/echo/1.0.0";
-
-fn septa(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_septa")).args(args).output().expect("the binary runs")
-}
-
-fn stdout(output: &Output) -> String {
-    String::from_utf8(output.stdout.clone()).expect("output is text")
-}
-
-fn stderr(output: &Output) -> String {
-    String::from_utf8(output.stderr.clone()).expect("errors are text")
-}
-
-fn json_lines(output: &Output) -> Vec<Value> {
-    stdout(output).lines().map(|line| serde_json::from_str(line).expect("each line is one JSON value")).collect()
-}
-
-/// A folder of its own for each test, removed afterwards.
-struct Folder(PathBuf);
-
-impl Folder {
-    fn new(name: &str) -> Self {
-        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
-        std::fs::create_dir_all(&folder).expect("a folder for the test");
-        Self(folder)
-    }
-
-    fn file(&self, name: &str) -> String {
-        self.0.join(name).to_str().expect("a plain path").to_owned()
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
-
-/// A process that does not outlive its test.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-/// A running `septa listen`.
-struct Listen {
-    child: Running,
-    lines: BufReader<ChildStdout>,
-    address: String,
-}
-
-impl Listen {
-    fn start(args: &[&str]) -> Self {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_septa"))
-            .arg("listen")
-            .args(args)
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("the binary runs");
-        let mut listen = Self {
-            lines: BufReader::new(child.stdout.take().expect("a pipe")),
-            child: Running(child),
-            address: String::new(),
-        };
-        listen.address = listen.line_with("LISTENING ").trim_start_matches("LISTENING ").trim().to_owned();
-        listen
-    }
-
-    /// The next line that starts so.
-    fn line_with(&mut self, start: &str) -> String {
-        loop {
-            let mut line = String::new();
-            let n = self.lines.read_line(&mut line).expect("output is text");
-            assert!(n > 0, "the listener ended before it said {start:?}");
-            if line.starts_with(start) {
-                return line;
-            }
-        }
-    }
-
-    /// Sends SIGTERM and waits for the exit code; returns what else was printed.
-    #[cfg(unix)]
-    fn terminate(mut self) -> (Option<i32>, String) {
-        let pid = self.child.0.id().to_string();
-        assert!(Command::new("kill").args(["-TERM", &pid]).status().expect("kill runs").success());
-        let mut rest = String::new();
-        self.lines.read_to_string(&mut rest).expect("output is text");
-        (self.child.0.wait().expect("the listener ends").code(), rest)
-    }
-}
 
 #[test]
 fn a_new_identity_is_private_and_never_overwritten() {
@@ -140,17 +44,17 @@ fn a_file_that_is_no_identity_is_refused() {
 
 #[test]
 fn wrong_usage_exits_with_two() {
+    let closed = ClosedPort::reserve();
     for args in [
         &["ping"][..],
         &["frobnicate"],
         &["ping", "not-an-address"],
-        &["ping", "/ip4/127.0.0.1/tcp/1"],
-        &["echo", "/ip4/127.0.0.1/tcp/1", "--any-peer", "--bytes", "1", "--protocol", "ls"],
+        &["ping", &closed.address],
+        &["echo", &closed.address, "--any-peer", "--bytes", "1", "--protocol", "ls"],
         &["demo", "--timeout", "-1"],
-        &["perf", "/ip4/127.0.0.1/tcp/1", "--any-peer"],
-        &["perf", "/ip4/127.0.0.1/tcp/1", "--any-peer", "--upload", "1,5M"],
-        &["listen", "--peer", "/ip4/127.0.0.1/tcp/1"],
-        &["listen", "--peer", "/ip4/127.0.0.1/udp/1/p2p/12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5"],
+        &["perf", &closed.address, "--any-peer"],
+        &["perf", &closed.address, "--any-peer", "--upload", "1,5M"],
+        &["listen", "--peer", &closed.address],
     ] {
         let refused = septa(args);
         assert_eq!(refused.status.code(), Some(2), "{args:?}: {}", stderr(&refused));
@@ -159,10 +63,11 @@ fn wrong_usage_exits_with_two() {
 
 #[test]
 fn a_peer_that_is_not_there_is_a_failure_with_a_hint() {
-    let failed = septa(&["ping", "/ip4/127.0.0.1/tcp/1", "--any-peer", "--json"]);
+    let closed = ClosedPort::reserve();
+    let failed = septa(&["ping", &closed.address, "--any-peer", "--json"]);
     assert_eq!(failed.status.code(), Some(1));
     assert_eq!(stderr(&failed).lines().count(), 1);
-    let lines = json_lines(&failed);
+    let lines = json_lines(&stdout(&failed));
     assert_eq!(lines.len(), 1);
     assert_eq!(lines[0]["ok"], false);
     assert!(lines[0]["error"].is_string() && lines[0]["try"].is_string());
@@ -172,7 +77,7 @@ fn a_peer_that_is_not_there_is_a_failure_with_a_hint() {
 fn the_demo_runs_to_its_end() {
     let demo = septa(&["demo", "--json"]);
     assert!(demo.status.success(), "{}", stderr(&demo));
-    let lines = json_lines(&demo);
+    let lines = json_lines(&stdout(&demo));
     let last = lines.last().expect("a result");
     assert_eq!(last["ok"], true);
     assert_eq!(last["bytes"], 64 << 20);
@@ -204,14 +109,14 @@ fn a_listener_is_pinged_identified_and_echoes() {
 
     let ping = septa(&["ping", &address, "--count", "2", "--interval", "0", "--json"]);
     assert!(ping.status.success(), "{}", stderr(&ping));
-    assert_eq!(json_lines(&ping).len(), 3);
-    assert!(json_lines(&ping)[0]["rtt_ms"].as_f64().is_some_and(|rtt| rtt > 0.0));
-    assert!(listen.line_with("connected").contains("12D3KooW"));
-    listen.line_with("disconnected");
+    assert_eq!(json_lines(&stdout(&ping)).len(), 3);
+    assert!(json_lines(&stdout(&ping))[0]["rtt_ms"].as_f64().is_some_and(|rtt| rtt > 0.0));
+    assert!(listen.lines.after("connected").contains("12D3KooW"));
+    listen.lines.after("disconnected");
 
     let identify = septa(&["identify", &address, "--json"]);
     assert!(identify.status.success(), "{}", stderr(&identify));
-    let info = &json_lines(&identify)[0];
+    let info = &json_lines(&stdout(&identify))[0];
     assert!(address.ends_with(info["peer"].as_str().expect("a peer id")));
     assert!(info["protocols"].as_array().expect("a list").iter().any(|protocol| protocol == ECHO));
 
@@ -222,12 +127,12 @@ fn a_listener_is_pinged_identified_and_echoes() {
     let args = ["echo", &address, "--protocol", ECHO, "--bytes", "1000001", "--streams", "3", "--json"];
     let echo = septa(&args);
     assert!(echo.status.success(), "{}", stderr(&echo));
-    let report = &json_lines(&echo)[0];
+    let report = &json_lines(&stdout(&echo))[0];
     assert_eq!((&report["ok"], &report["bytes"]), (&Value::from(true), &Value::from(1_000_001)));
     assert!(report["MBps"].as_f64().is_some_and(|rate| rate > 0.0));
     let counts: u64 = (0..3)
         .map(|_| {
-            let line = listen.line_with("echo finished");
+            let line = listen.lines.after("echo finished");
             let count = line.split_whitespace().rev().nth(1).expect("a byte count");
             count.parse::<u64>().expect("a number")
         })
@@ -241,7 +146,7 @@ fn perf_sends_and_gets_back_what_it_was_told() {
     let args = ["perf", &listen.address, "--upload", "3M", "--download", "100k", "--json"];
     let perf = septa(&args);
     assert!(perf.status.success(), "{}", stderr(&perf));
-    let lines = json_lines(&perf);
+    let lines = json_lines(&stdout(&perf));
     assert_eq!(lines.len(), 1);
     let report = &lines[0];
     assert_eq!(report["ok"], true);
@@ -259,17 +164,11 @@ fn perf_tells_how_far_it_is_while_it_goes_on() {
     let listen = Listen::start(&["--perf"]);
     // More than can be sent in the two seconds that it is watched.
     let args = ["perf", &listen.address, "--upload", "1000G", "--verbose", "--json"];
-    let perf = Command::new(env!("CARGO_BIN_EXE_septa"))
-        .args(args)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("the binary runs");
-    let mut perf = Running(perf);
-    let mut lines = BufReader::new(perf.0.stdout.take().expect("a pipe")).lines();
+    let (mut lines, stdout) = Reader::new();
+    let mut perf = Running::start(command(&args).stdout(stdout));
     let mut last = 0;
     for second in 1..=2 {
-        let line = lines.next().expect("a line each second").expect("output is text");
+        let line = lines.line();
         let progress: Value = serde_json::from_str(&line).expect("each line is one JSON value");
         assert_eq!((&progress["event"], &progress["seconds"]), (&Value::from("progress"), &Value::from(second)));
         let uploaded = progress["uploaded"].as_u64().expect("a byte count");
@@ -277,7 +176,7 @@ fn perf_tells_how_far_it_is_while_it_goes_on() {
         last = uploaded;
     }
     assert!(last > 0, "nothing moved in two seconds");
-    assert!(perf.0.try_wait().expect("its state is known").is_none(), "it still runs");
+    assert!(perf.is_running(), "it still runs");
 }
 
 #[test]
@@ -316,7 +215,7 @@ fn a_listener_keeps_its_identity_and_listens_on_every_address() {
     let made = septa(&["id", "new", "--out", &file]);
     let loopback = "/ip4/127.0.0.1/tcp/0";
     let mut listen = Listen::start(&["--identity", &file, "--listen", loopback, "--listen", loopback]);
-    let second = listen.line_with("LISTENING ");
+    let second = listen.lines.after("LISTENING ");
     assert_ne!(listen.address, second);
     for address in [&listen.address, second.trim()] {
         assert!(address.ends_with(stdout(&made).trim()));
@@ -331,29 +230,23 @@ fn a_listener_keeps_its_identity_and_listens_on_every_address() {
 fn a_listener_with_a_timeout_ends_by_itself() {
     let listen = septa(&["listen", "--timeout", "0.1", "--json"]);
     assert!(listen.status.success(), "{}", stderr(&listen));
-    assert_eq!(json_lines(&listen)[0]["event"], "listening");
+    assert_eq!(json_lines(&stdout(&listen))[0]["event"], "listening");
 }
 
 #[cfg(unix)]
 #[test]
-fn sigterm_closes_connections_in_good_order() {
-    let listen = Listen::start(&["--echo", ECHO]);
-    let mut ping = Command::new(env!("CARGO_BIN_EXE_septa"))
-        .args(["ping", &listen.address, "--count", "1000", "--interval", "0.01", "--json"])
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("the binary runs");
-    let mut lines = BufReader::new(ping.stdout.take().expect("a pipe"));
-    let mut first = String::new();
-    lines.read_line(&mut first).expect("output is text");
-    assert!(first.contains("rtt_ms"));
-    let (code, rest) = listen.terminate();
-    assert_eq!(code, Some(0));
+fn sigterm_closes_connections_gracefully() {
+    let mut listen = Listen::start(&["--echo", ECHO]);
+    let (mut lines, stdout) = Reader::new();
+    let args = ["ping", &listen.address, "--count", "1000", "--interval", "0.01", "--json"];
+    let mut ping = Running::start(command(&args).stdout(stdout));
+    assert!(lines.line().contains("rtt_ms"));
+    listen.process.signal("TERM");
+    let rest = listen.lines.rest();
+    assert_eq!(listen.process.wait().code(), Some(0));
     assert!(rest.contains("disconnected") && rest.contains("closed by this node"), "{rest}");
-    let mut all = String::new();
-    lines.read_to_string(&mut all).expect("output is text");
-    assert_eq!(ping.wait().expect("ping ends").code(), Some(1));
+    let all = lines.rest();
+    assert_eq!(ping.wait().code(), Some(1));
     // The listener said goodbye with the code of a shutdown; nothing was cut.
     assert!(all.contains("closed by the peer"), "{all}");
 }
@@ -415,7 +308,7 @@ fn a_file_that_is_not_ours_is_neither_a_book_nor_a_key_log() {
             assert_eq!(std::fs::read(file).expect("the file is there"), before, "{option} {file}");
         }
     }
-    let names = std::fs::read_dir(&folder.0).expect("the folder is there").count();
+    let names = std::fs::read_dir(folder.file(".")).expect("the folder is there").count();
     assert_eq!(names, 2, "nothing was made beside them");
 }
 
@@ -436,9 +329,8 @@ fn a_key_of_another_program_is_imported() {
     assert!(stderr(&taken).contains("exists already"), "{}", stderr(&taken));
     let encrypted = septa(&["id", "import", &key("ed25519.encrypted.openssh"), "--out", &folder.file("other.key")]);
     assert_eq!(encrypted.status.code(), Some(1));
-    assert!(stderr(&encrypted).contains("protected by a password; take the password off"), "{}", stderr(&encrypted));
-    let piped = Command::new(env!("CARGO_BIN_EXE_septa"))
-        .args(["id", "import", "-", "--out", &folder.file("piped.key")])
+    assert!(stderr(&encrypted).contains("protected by a password; remove the password"), "{}", stderr(&encrypted));
+    let piped = command(&["id", "import", "-", "--out", &folder.file("piped.key")])
         .stdin(std::fs::File::open(key("ed25519.pkcs8.pem")).expect("the file is there"))
         .output()
         .expect("the binary runs");

@@ -1,11 +1,9 @@
 //! An output that nobody reads, or that its reader has closed, is no matter for the node.
 #![cfg(unix)]
 
-mod support;
-
 use std::io::{BufRead, BufReader, Write};
 
-use support::{Folder, Listen, Reader, Running, command, fill, json_lines, septa, stderr, terminal};
+use crate::support::{Folder, Listen, Reader, Running, command, fill, json_lines, septa, stderr, terminal};
 
 const ECHO: &str = "/test/echo/1.0.0";
 

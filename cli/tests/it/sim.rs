@@ -1,23 +1,13 @@
 //! `septa sim` as a person or a script uses it.
 
-use std::{
-    fs,
-    path::Path,
-    process::{Command, Output},
-};
+use std::{fs, path::Path, process::Output};
 
 use serde_json::Value;
 
+use crate::support::{septa, stderr, stdout};
+
 fn sim(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_septa")).arg("sim").args(args).output().expect("the binary runs")
-}
-
-fn stdout(output: &Output) -> String {
-    String::from_utf8(output.stdout.clone()).expect("output is text")
-}
-
-fn stderr(output: &Output) -> String {
-    String::from_utf8(output.stderr.clone()).expect("errors are text")
+    septa(&[&["sim"], args].concat())
 }
 
 /// One object per seed, without the time that it took.

@@ -1,0 +1,9 @@
+//! Tests of the `septa` program with real processes and sockets, in one binary so that they are linked once.
+
+mod commands;
+mod ending;
+mod keeping;
+mod people;
+mod sim;
+mod support;
+mod unread;
