@@ -1,11 +1,11 @@
-//! A chat among connected peers. It knows no runtime, so it also runs in the simulator.
+//! A chat among connected peers. It uses no runtime directly, so it also runs in the simulator.
 
 use std::time::Duration;
 
 use septa_tokio::{Channel, ChannelError, Node, PeerId, Received};
 
 /// How long a line can wait for a peer that reads slowly.
-const PATIENCE: Duration = Duration::from_secs(5);
+const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One node's part in the chat.
 #[derive(Clone, Debug)]
@@ -24,9 +24,9 @@ impl Chat {
         Ok(Self { node, channel })
     }
 
-    /// Sends a line to all connected peers, and returns how many took it.
+    /// Sends a line to all connected peers, and returns for how many it was queued.
     pub async fn say(&self, line: &str) -> usize {
-        let results = self.channel.broadcast(self.node.connected_peers(), line, PATIENCE, 16).await;
+        let results = self.channel.broadcast(self.node.connected_peers(), line, SEND_TIMEOUT, 16).await;
         results.values().filter(|result| result.is_ok()).count()
     }
 
