@@ -8,9 +8,7 @@ use async_std::{
     io::{ReadExt, WriteExt},
     task,
 };
-use septa_async_std::{
-    AcceptError, AsyncStdRuntime, Connection, Endpoint, Identity, ProtocolId, Runtime as _, Stream, expected_peer,
-};
+use septa_async_std::{AcceptError, Connection, Endpoint, ProtocolId, Stream, expected_peer};
 
 const ECHO: ProtocolId = ProtocolId::from_static("/example/echo/1.0.0");
 
@@ -19,10 +17,9 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 async fn run() -> Result<(), Box<dyn Error>> {
-    // The seed of an identity comes from the operating system; a real node stores its identity.
-    let seeds = AsyncStdRuntime::new()?;
-    let server = septa_async_std::build(Endpoint::builder(Identity::generate(seeds.seed())).serve([ECHO]))?;
-    let client = septa_async_std::build(Endpoint::builder(Identity::generate(seeds.seed())))?;
+    // A real node keeps its identity in a file, with `load_or_create_identity`.
+    let server = septa_async_std::build(Endpoint::builder(septa_async_std::new_identity()?).serve([ECHO]))?;
+    let client = septa_async_std::build(Endpoint::builder(septa_async_std::new_identity()?))?;
 
     let listener = server.listen(&"/ip4/127.0.0.1/tcp/0".parse()?).await?;
     let addr = listener.local_addr().with_peer(server.peer_id())?;

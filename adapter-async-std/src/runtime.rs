@@ -21,7 +21,7 @@ use septa_driver::{
     runtime::{Acceptor, BoxFuture, Runtime, Socket, Timer},
 };
 
-/// Runs the driver on async-std's executor. That starts with the first task and ends with the process.
+/// Runs the driver on async-std's executor, which starts with the first task and ends with the process.
 #[derive(Debug)]
 pub struct AsyncStdRuntime {
     clock: MonotonicClock,
@@ -29,7 +29,7 @@ pub struct AsyncStdRuntime {
 }
 
 impl AsyncStdRuntime {
-    /// Creates the runtime. The epoch of its clock is now.
+    /// Creates the runtime. Its clock starts at zero.
     ///
     /// # Errors
     /// The operating system provides no randomness.

@@ -4,9 +4,7 @@
 
 use std::{error::Error, time::Duration};
 
-use septa_smol::{
-    AcceptError, Connection, Endpoint, Identity, ProtocolId, Runtime as _, SmolRuntime, Stream, expected_peer,
-};
+use septa_smol::{AcceptError, Connection, Endpoint, ProtocolId, Stream, expected_peer};
 use smol::io::{AsyncReadExt, AsyncWriteExt};
 
 const ECHO: ProtocolId = ProtocolId::from_static("/example/echo/1.0.0");
@@ -16,10 +14,9 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 async fn run() -> Result<(), Box<dyn Error>> {
-    // The seed of an identity comes from the operating system; a real node stores its identity.
-    let seeds = SmolRuntime::new()?;
-    let server = septa_smol::build(Endpoint::builder(Identity::generate(seeds.seed())).serve([ECHO]))?;
-    let client = septa_smol::build(Endpoint::builder(Identity::generate(seeds.seed())))?;
+    // A real node keeps its identity in a file, with `load_or_create_identity`.
+    let server = septa_smol::build(Endpoint::builder(septa_smol::new_identity()?).serve([ECHO]))?;
+    let client = septa_smol::build(Endpoint::builder(septa_smol::new_identity()?))?;
 
     let listener = server.listen(&"/ip4/127.0.0.1/tcp/0".parse()?).await?;
     let addr = listener.local_addr().with_peer(server.peer_id())?;

@@ -18,7 +18,7 @@ use septa_driver::{
 };
 use smol::Async;
 
-/// Runs the driver on smol's global executor. That starts with the first task and ends with the process.
+/// Runs the driver on smol's global executor, which starts with the first task and ends with the process.
 #[derive(Debug)]
 pub struct SmolRuntime {
     clock: MonotonicClock,
@@ -26,7 +26,7 @@ pub struct SmolRuntime {
 }
 
 impl SmolRuntime {
-    /// Creates the runtime. The epoch of its clock is now.
+    /// Creates the runtime. Its clock starts at zero.
     ///
     /// # Errors
     /// The operating system provides no randomness.

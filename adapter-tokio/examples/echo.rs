@@ -4,19 +4,16 @@
 
 use std::{error::Error, time::Duration};
 
-use septa_tokio::{
-    AcceptError, Connection, Endpoint, Identity, ProtocolId, Runtime as _, TokioRuntime, TokioStream, expected_peer,
-};
+use septa_tokio::{AcceptError, Connection, Endpoint, ProtocolId, TokioStream, expected_peer};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy, split};
 
 const ECHO: ProtocolId = ProtocolId::from_static("/example/echo/1.0.0");
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    // The seed of an identity comes from the operating system; a real node stores its identity.
-    let seeds = TokioRuntime::current()?;
-    let server = septa_tokio::build(Endpoint::builder(Identity::generate(seeds.seed())).serve([ECHO]))?;
-    let client = septa_tokio::build(Endpoint::builder(Identity::generate(seeds.seed())))?;
+    // A real node keeps its identity in a file, with `load_or_create_identity`.
+    let server = septa_tokio::build(Endpoint::builder(septa_tokio::new_identity()?).serve([ECHO]))?;
+    let client = septa_tokio::build(Endpoint::builder(septa_tokio::new_identity()?))?;
 
     let listener = server.listen(&"/ip4/127.0.0.1/tcp/0".parse()?).await?;
     let addr = listener.local_addr().with_peer(server.peer_id())?;

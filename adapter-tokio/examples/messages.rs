@@ -4,20 +4,19 @@
 
 use std::{error::Error, time::Duration};
 
-use septa_tokio::{Channel, Identity, Node, Received, RequestOptions, Requests, Runtime as _, TokioRuntime};
+use septa_tokio::{Channel, Node, Received, RequestOptions, Requests};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    // The seed of an identity comes from the operating system; a real node stores its identity.
-    let seeds = TokioRuntime::current()?;
-    let server = septa_tokio::build_node(Node::builder(Identity::generate(seeds.seed())))?;
-    let client = septa_tokio::build_node(Node::builder(Identity::generate(seeds.seed())))?;
+    // A real node keeps its identity in a file, with `load_or_create_identity`.
+    let server = septa_tokio::build_node(Node::builder(septa_tokio::new_identity()?))?;
+    let client = septa_tokio::build_node(Node::builder(septa_tokio::new_identity()?))?;
 
     // Both ends open the channel, and take messages with `recv`.
     tokio::spawn(greet(server.channel("greetings")?));
-    tokio::spawn(count(server.requests("letters", RequestOptions::default())?));
+    tokio::spawn(count(server.requests("length", RequestOptions::default())?));
     let greetings = client.channel("greetings")?;
-    let letters = client.requests("letters", RequestOptions::default())?;
+    let length = client.requests("length", RequestOptions::default())?;
 
     // A message can be sent before the peers are connected: it is queued. The channel itself does not dial.
     let peer = server.peer_id();
@@ -29,8 +28,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
 
     // The five seconds cover everything, from waiting for room to the answer.
-    let answer = letters.request(peer, b"septum", Duration::from_secs(5)).await?;
-    println!("septum has {} letters", String::from_utf8_lossy(&answer));
+    let answer = length.request(peer, b"septum", Duration::from_secs(5)).await?;
+    println!("septum has {} bytes", String::from_utf8_lossy(&answer));
 
     client.shutdown(Duration::from_secs(5)).await;
     server.shutdown(Duration::from_secs(5)).await;

@@ -4,20 +4,16 @@
 
 use std::{error::Error, time::Duration};
 
-use septa_tokio::{
-    Event, EventFilter, Identity, IncomingStreams, Intent, Node, PeerState, ProtocolId, Runtime as _, TokioRuntime,
-    TokioStream,
-};
+use septa_tokio::{Event, EventFilter, IncomingStreams, Intent, Node, PeerState, ProtocolId, TokioStream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy, split};
 
 const ECHO: ProtocolId = ProtocolId::from_static("/example/echo/1.0.0");
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    // The seed of an identity comes from the operating system; a real node stores its identity.
-    let seeds = TokioRuntime::current()?;
-    let server = septa_tokio::build_node(Node::builder(Identity::generate(seeds.seed())))?;
-    let client = septa_tokio::build_node(Node::builder(Identity::generate(seeds.seed())))?;
+    // A real node keeps its identity in a file, with `load_or_create_identity`.
+    let server = septa_tokio::build_node(Node::builder(septa_tokio::new_identity()?))?;
+    let client = septa_tokio::build_node(Node::builder(septa_tokio::new_identity()?))?;
 
     // Inbound streams are sorted by protocol, whichever peer opened them.
     tokio::spawn(serve(server.accept(ECHO)?));

@@ -5,13 +5,14 @@
 //!
 //! `examples/node.rs` is a complete program; `examples/echo.rs` does the same with endpoints.
 //!
-//! With the feature `aws-lc-rs`, on by default, endpoints use AWS-LC for cryptography unless their builder sets another
-//! provider. It needs a C compiler. Without the feature they use pure Rust.
-//!
 //! The crate re-exports what an application needs from `septa-driver` and `septa-core`, and both crates as a whole.
 //!
-//! Peers can have Ed25519, RSA, ECDSA and secp256k1 keys; the last three need the features `rsa`, `ecdsa` and
-//! `secp256k1`, which are on by default. The feature `zstd`, off by default, enables compressed channels.
+//! # Features
+//!
+//! * `aws-lc-rs` (default): uses AWS-LC for cryptography, unless the builder sets another provider. Needs a C compiler.
+//!   Without it, cryptography is pure Rust.
+//! * `rsa`, `ecdsa`, `secp256k1` (default): accept peers with keys of these types. Ed25519 is always accepted.
+//! * `zstd`: enables compressed channels. Needs a C compiler.
 #![forbid(unsafe_code)]
 
 mod runtime;
@@ -33,7 +34,7 @@ pub fn build(builder: EndpointBuilder) -> Result<Endpoint, BuildError> {
     adapter::build(builder, TokioRuntime::current())
 }
 
-/// Creates a node on the current tokio runtime and spawns its task. Reads the node's storage, which blocks.
+/// Creates a node on the current tokio runtime and spawns its task. Blocks while it reads the node's storage.
 ///
 /// # Errors
 /// See [`BuildError`].
@@ -58,3 +59,7 @@ struct Readme;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/nodes.md")]
 struct Nodes;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/limits.md")]
+struct LimitsPage;

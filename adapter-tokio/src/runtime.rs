@@ -37,7 +37,7 @@ pub struct TokioRuntime {
 }
 
 impl TokioRuntime {
-    /// Uses the current tokio runtime. The epoch of its clock is now.
+    /// Uses the current tokio runtime. Its clock starts at zero.
     ///
     /// # Errors
     /// The caller is not within a tokio runtime, or the operating system provides no randomness.

@@ -9,22 +9,22 @@ use std::{
 use septa_driver::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A [`Stream`] for code that is written against tokio. Shutting it down finishes this end's half.
+/// A [`Stream`] with tokio's I/O traits. Shutting it down closes the write half.
 #[derive(Debug)]
 pub struct TokioStream(Stream);
 
 impl TokioStream {
-    /// The stream itself.
+    /// Returns the wrapped stream.
     pub fn get_ref(&self) -> &Stream {
         &self.0
     }
 
-    /// The stream itself, for what tokio's traits cannot say.
+    /// Returns the wrapped stream mutably, for operations that tokio's traits lack, such as a reset.
     pub fn get_mut(&mut self) -> &mut Stream {
         &mut self.0
     }
 
-    /// Gives the stream back.
+    /// Unwraps the stream.
     pub fn into_inner(self) -> Stream {
         self.0
     }

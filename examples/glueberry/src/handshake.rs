@@ -7,7 +7,7 @@ use septa_tokio::{CloseReason, Connection, OpenStreamError, ProtocolId, PublicKe
 
 use crate::{frame, unframe};
 
-/// The protocol of its stream.
+/// The protocol of the handshake stream.
 pub const HANDSHAKE: ProtocolId = ProtocolId::from_static("/glueberry/stream/handshake/1.0.0");
 
 const HELLO: u8 = 1;
@@ -26,13 +26,13 @@ pub enum HandshakeError {
     Lost(CloseReason),
     /// The peer has ended the stream early.
     Stream(io::Error),
-    /// The peer has sent something else than a message of the handshake.
+    /// The peer sent something other than a handshake message.
     Malformed,
-    /// The peer has sent a key that is not the one of its connection. Glueberry does not look at that.
+    /// The peer sent a key that differs from its connection's. Glueberry does not check this.
     ForeignKey,
 }
 
-/// Makes the handshake on a connection that `Node::next_handshake` has returned. `own` is this node's key.
+/// Runs the handshake on a connection that `Node::next_handshake` has returned. `own` is this node's key.
 ///
 /// # Errors
 /// See [`HandshakeError`].

@@ -11,7 +11,7 @@ use septa_tokio::{
 use tokio::io::{AsyncBufReadExt, BufReader, stdin};
 
 const MESSAGES: ProtocolId = ProtocolId::from_static("/glueberry/stream/messages/1.0.0");
-/// What the application's handshake is rejected with: Glueberry has no codes.
+/// The code for rejecting a handshake. Glueberry defines none.
 const REJECTED: u8 = 1;
 
 #[tokio::main]
@@ -39,7 +39,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
             let Received::Message { body, .. } = received else { continue };
             match unframe(&body).and_then(|sealed| of_peer.open(sealed)) {
                 Some(text) => println!("{}", String::from_utf8_lossy(&text).replace(char::is_control, "?")),
-                None => eprintln!("a message that cannot be decrypted"),
+                None => eprintln!("cannot decrypt a message"),
             }
         }
     });
@@ -68,11 +68,11 @@ async fn greet_one(connection: Connection, own: septa_tokio::PublicKey) {
     let ended = match greet(&connection, &own).await {
         Ok(()) => connection.finalize().await,
         Err(error) => {
-            eprintln!("the handshake has failed: {error:?}");
+            eprintln!("the handshake failed: {error:?}");
             connection.reject(REJECTED, "")
         }
     };
     if let Err(error) = ended {
-        eprintln!("the handshake has failed: {error}");
+        eprintln!("the handshake failed: {error}");
     }
 }

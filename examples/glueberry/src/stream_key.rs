@@ -16,8 +16,8 @@ pub const NONCE_LEN: usize = 12;
 pub struct StreamKey(ChaCha20Poly1305);
 
 impl StreamKey {
-    /// Derives the key from this node's Ed25519 seed and the peer's Ed25519 key. `None` if the peer's key is no point on
-    /// the curve, or one that gives the same secret whatever the seed is.
+    /// Derives the key from this node's Ed25519 seed and the peer's Ed25519 key. `None` if the peer's key is not on
+    /// the curve, or gives the same secret whatever the seed is.
     pub fn derive(seed: &[u8; 32], peer: &[u8; 32]) -> Option<Self> {
         let secret = SigningKey::from_bytes(seed).to_scalar_bytes();
         let peer = VerifyingKey::from_bytes(peer).ok()?.to_montgomery();
@@ -30,7 +30,7 @@ impl StreamKey {
         Some(Self(ChaCha20Poly1305::new(&key.into())))
     }
 
-    /// Encrypts a message. Each needs another nonce; random ones do.
+    /// Encrypts a message. The nonce must be unique; a random one is enough.
     pub fn seal(&self, nonce: [u8; NONCE_LEN], text: &[u8]) -> Vec<u8> {
         let sealed = self.0.encrypt(&nonce.into(), text).expect("a message is shorter than 256 GiB");
         [&nonce, &sealed[..]].concat()
