@@ -93,7 +93,7 @@ fn a_plan_is_replayed_and_one_that_fails_ends_with_1() {
     let plan = file("bad.plan", "scenario restart\nnodes 2\nseed 3\nheal 5s\nat 1s for 2s crash 3 new\n");
     let output = sim(&["--plan", &plan]);
     assert_eq!(output.status.code(), Some(1));
-    assert!(stderr(&output).contains("'crash 3 new' strikes a host that there is not"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("'crash 3 new' names a host that does not exist"), "{}", stderr(&output));
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn an_export_tells_what_happened_and_what_was_under_the_encryption() {
     let hash = format!("# hash: {}", plain[0]["hash"].as_str().unwrap());
     let first_and_last = (text.lines().next(), text.lines().last());
     assert_eq!(first_and_last, (Some("# nat, seed 3"), Some(&*hash)));
-    for part in ["fault 'reset 1-2 after=0' begins", "noise record, ", "/ipfs/id/1.0.0", "# it came right"] {
+    for part in ["fault 'reset 1-2 after=0' begins", "noise record, ", "/ipfs/id/1.0.0", "# passed"] {
         assert!(text.contains(part), "{part} is not in the text");
     }
 }
@@ -142,11 +142,11 @@ fn what_makes_no_sense_ends_with_2_and_says_what_to_write() {
         (&["--seeds", "3..3"], "write two numbers such as 0..20"),
         (&["--shard", "2/2"], "write two numbers such as 0/4"),
         (&["--plan", &nameless], "does not name a scenario; add a line 'scenario NAME'"),
-        (&["--nodes", "65535"], " cannot be played with 65535 nodes, but with 1000 at most"),
-        (&["--scenario", "nat", "--nodes", "1001"], "nat cannot be played with 1001 nodes, but with 1000 at most"),
-        (&["--scenario", "idle-peers", "--nodes", "60001"], "idle-peers cannot be played with 60001 nodes"),
-        (&["--plan", &crowded], "both-levels cannot be played with 65535 nodes, but with 1000 at most"),
-        (&["--plan", &broken], "line 2 of the plan: 'x' is no whole number"),
+        (&["--nodes", "65535"], " supports at most 1000 nodes, not 65535"),
+        (&["--scenario", "nat", "--nodes", "1001"], "nat supports at most 1000 nodes, not 1001"),
+        (&["--scenario", "idle-peers", "--nodes", "60001"], "idle-peers supports at most 60000 nodes, not 60001"),
+        (&["--plan", &crowded], "both-levels supports at most 1000 nodes, not 65535"),
+        (&["--plan", &broken], "line 2 of the plan: 'x' is not a whole number"),
     ] {
         let output = sim(args);
         assert_eq!(output.status.code(), Some(2), "{args:?}");

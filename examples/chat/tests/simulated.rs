@@ -65,7 +65,7 @@ impl Scenario for Counting {
         // The faults strike, and then the network is repaired.
         run.chaos()?;
         let before = heard.lock().unwrap().len();
-        run.comes("alice hears bob again", Duration::from_secs(60), || {
+        run.eventually("alice hears bob again", Duration::from_secs(60), || {
             let count = heard.lock().unwrap().len() - before;
             if count >= 3 { Ok(()) } else { Err(format!("she heard {count} of 3 numbers")) }
         })?;
