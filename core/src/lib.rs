@@ -14,7 +14,7 @@
 //!
 //! # In your own event loop
 //!
-//! A [`Host`] is a whole node: it dials, accepts, reconnects and encrypts. The loop moves the bytes. This is all of it:
+//! A [`Host`] is a whole node: it dials, accepts, reconnects and encrypts. Your loop only moves the bytes:
 //!
 //! ```rust
 //! # use septa_core::{ConnectionId, Host, Instant, connection::{DenyReason, TRANSMIT_BUFFER}};

@@ -1,4 +1,4 @@
-//! Writes down everything that happens, as lines of text.
+//! Exports every event of a run as a line of text.
 
 mod plain;
 mod sealed;
@@ -20,35 +20,35 @@ use wire::Wire;
 
 use crate::{event::Event, ids::HostId, report::escape, stats::Counters};
 
-/// Bytes of text that are written. What comes later is counted: a file that fills the disk shows nobody anything.
+/// Maximum size of an export, in bytes, so that it cannot fill the disk. Further lines are only counted.
 const MAX_LEN: u64 = 1 << 30;
-/// Sockets at once whose bytes are taken apart; each may hold a part of a record. Of others it is said how much they send.
+/// Maximum number of sockets decoded at once, since each may buffer a partial record. Others report only byte counts.
 const MAX_SOCKETS: usize = 20_000;
-/// Characters of a text of somebody else.
+/// Maximum number of characters shown of an untrusted text.
 const MAX_TEXT: usize = 1_000;
-/// Names up to this length stand in a column.
+/// Width of the column of host names.
 const COLUMN: usize = 12;
 
-/// How an export has gone.
+/// The result of an export.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Exported {
     /// Lines that were written.
     pub lines: u64,
-    /// Lines for which there was no room in 1 GiB.
+    /// Lines that were omitted because the export reached its limit of 1 GiB.
     pub omitted: u64,
 }
 
-/// A writer, and what is needed to say in words what happens.
+/// Formats events and writes them to an output.
 pub(crate) struct Exporter {
     out: Box<dyn io::Write + Send>,
-    /// Bytes that may still be written.
+    /// Bytes left until [`MAX_LEN`].
     room: u64,
     done: Exported,
-    /// Nothing is written behind it.
+    /// The first write error, after which nothing more is written.
     error: Option<io::Error>,
     counters: Arc<Counters>,
     sealed: Arc<Sealed>,
-    /// The first is number 1.
+    /// Host names; index 0 is host 1.
     hosts: Vec<String>,
     sockets: BTreeMap<u64, Socket>,
 }
@@ -58,7 +58,7 @@ struct Socket {
     wire: Wire,
 }
 
-/// When, and in which step.
+/// The time and step of an event.
 #[derive(Clone, Copy)]
 struct Moment {
     at: Instant,
@@ -83,12 +83,12 @@ impl Exporter {
         }
     }
 
-    /// Where the plaintext of records is looked for.
+    /// Returns the store in which the plaintext of records is looked up.
     pub(crate) fn sealed(&self) -> &Arc<Sealed> {
         &self.sealed
     }
 
-    /// The writer, flushed.
+    /// Flushes the writer and returns it with the line counts.
     pub(crate) fn finish(mut self) -> io::Result<(Exported, Box<dyn io::Write + Send>)> {
         if let Some(error) = self.error {
             return Err(error);
@@ -106,52 +106,52 @@ impl Exporter {
             Event::Host { name } => {
                 self.hosts.push(escape::line(name, MAX_TEXT));
                 let host = HostId::try_from(self.hosts.len()).unwrap_or(HostId::MAX);
-                self.say(moment, host, format_args!("is there"));
+                self.emit(moment, host, format_args!("is there"));
             }
-            Event::Boot { host, .. } => self.say(moment, host, format_args!("starts")),
-            Event::Crash { host } => self.say(moment, host, format_args!("goes down")),
+            Event::Boot { host, .. } => self.emit(moment, host, format_args!("starts")),
+            Event::Crash { host } => self.emit(moment, host, format_args!("goes down")),
             Event::Polled { description: None, .. } | Event::TimerExpired | Event::FaultEnding { .. } => {}
             Event::Polled { description: Some((host, task)), .. } => {
                 let task = escape::line(task, MAX_TEXT);
-                self.say(moment, host, format_args!("runs {task}"));
+                self.emit(moment, host, format_args!("runs {task}"));
             }
             Event::Alarm { host, is_late } => {
-                self.say(moment, host, format_args!("an alarm goes off{}", if is_late { ", late" } else { "" }));
+                self.emit(moment, host, format_args!("an alarm goes off{}", if is_late { ", late" } else { "" }));
             }
             Event::DialFailed { dialer, remote, why } => {
-                self.say(moment, dialer, format_args!("cannot dial {remote}: {why}"));
+                self.emit(moment, dialer, format_args!("cannot dial {remote}: {why}"));
             }
             Event::Connected { socket, dialer, listener, .. } => self.connected(moment, socket, dialer, listener),
             Event::Sent { socket, bytes, .. } => self.sent(moment, socket, bytes),
-            Event::Read { socket, count: 0 } => self.say_of(moment, socket, format_args!("reads the end")),
-            Event::Read { socket, count } => self.say_of(moment, socket, format_args!("reads {count} bytes")),
-            Event::Failed { socket, why, .. } => self.say_of(moment, socket, format_args!("fails: {why}")),
-            Event::Ended { socket } => self.say_of(moment, socket, format_args!("ends its output")),
+            Event::Read { socket, count: 0 } => self.emit_for_socket(moment, socket, format_args!("reads the end")),
+            Event::Read { socket, count } => self.emit_for_socket(moment, socket, format_args!("reads {count} bytes")),
+            Event::Failed { socket, why, .. } => self.emit_for_socket(moment, socket, format_args!("fails: {why}")),
+            Event::Ended { socket } => self.emit_for_socket(moment, socket, format_args!("ends its output")),
             Event::Closed { socket, has_unread } => {
                 let unread = if has_unread { " with unread input" } else { "" };
-                self.say_of(moment, socket, format_args!("is closed{unread}"));
+                self.emit_for_socket(moment, socket, format_args!("is closed{unread}"));
                 self.sockets.remove(&socket);
             }
-            Event::FaultBegins { fault } => self.say(moment, 0, format_args!("fault '{fault}' begins")),
-            Event::FaultEnded { fault } => self.say(moment, 0, format_args!("fault '{fault}' is over")),
+            Event::FaultBegins { fault } => self.emit(moment, 0, format_args!("fault '{fault}' begins")),
+            Event::FaultEnded { fault } => self.emit(moment, 0, format_args!("fault '{fault}' is over")),
             Event::Fired { kind, from, to } if from == to => {
-                self.say(moment, to, format_args!("a fault changes something: {kind}"));
+                self.emit(moment, to, format_args!("a fault changes something: {kind}"));
             }
             Event::Fired { kind, from, to } => {
                 let from = self.name(from).to_owned();
-                self.say(moment, to, format_args!("a fault changes something on the way from {from}: {kind}"));
+                self.emit(moment, to, format_args!("a fault changes something on the way from {from}: {kind}"));
             }
-            Event::Healed => self.say(moment, 0, format_args!("all faults are over")),
+            Event::Healed => self.emit(moment, 0, format_args!("all faults are over")),
             Event::Note { host, text } => {
                 let text = escape::line(text, MAX_TEXT);
-                self.say(moment, host, format_args!("notes: {text}"));
+                self.emit(moment, host, format_args!("notes: {text}"));
             }
         }
     }
 
     fn connected(&mut self, moment: Moment, socket: u64, dialer: HostId, listener: HostId) {
         let name = self.name(listener).to_owned();
-        self.say(moment, dialer, format_args!("connection {} to {name} is made", socket / 2));
+        self.emit(moment, dialer, format_args!("connection {} to {name} is made", socket / 2));
         for (socket, host, wire) in [(socket, dialer, Wire::dialer()), (socket + 1, listener, Wire::listener())] {
             if self.sockets.len() < MAX_SOCKETS {
                 self.sockets.insert(socket, Socket { host, wire });
@@ -160,32 +160,32 @@ impl Exporter {
     }
 
     fn sent(&mut self, moment: Moment, id: u64, bytes: &[u8]) {
-        self.say_of(moment, id, format_args!("sends {} bytes", bytes.len()));
+        self.emit_for_socket(moment, id, format_args!("sends {} bytes", bytes.len()));
         let Some(mut socket) = self.sockets.remove(&id) else { return };
         let sealed = self.sealed.clone();
         socket.wire.take(bytes, &sealed, &mut |what| {
-            self.say(moment, socket.host, format_args!("connection {} > {what}", id / 2));
+            self.emit(moment, socket.host, format_args!("connection {} > {what}", id / 2));
         });
         self.sockets.insert(id, socket);
     }
 
-    /// A line about a connection, by the host whose socket it is.
-    fn say_of(&mut self, moment: Moment, socket: u64, what: fmt::Arguments<'_>) {
+    /// Writes a line about a connection, attributed to the host that owns the socket.
+    fn emit_for_socket(&mut self, moment: Moment, socket: u64, what: fmt::Arguments<'_>) {
         let host = self.sockets.get(&socket).map_or(0, |socket| socket.host);
-        self.say(moment, host, format_args!("connection {} {what}", socket / 2));
+        self.emit(moment, host, format_args!("connection {} {what}", socket / 2));
     }
 
-    fn say(&mut self, moment: Moment, host: HostId, what: fmt::Arguments<'_>) {
+    fn emit(&mut self, moment: Moment, host: HostId, what: fmt::Arguments<'_>) {
         if self.error.is_some() {
             return;
         }
         let (nanos, step) = (moment.at.as_nanos(), moment.step);
         let (seconds, rest) = (nanos / 1_000_000_000, nanos % 1_000_000_000);
         let mut line = String::with_capacity(128);
-        // A String takes everything.
+        // Writing to a `String` cannot fail.
         let _ = writeln!(line, "{seconds:>6}.{rest:09}s {step:>8}  {:<COLUMN$}  {what}", self.name(host));
         match self.room.checked_sub(line.len() as u64) {
-            // Nothing behind a gap: what is there is there in full.
+            // Stop at the first omitted line, so that the export has no gaps.
             Some(room) if self.done.omitted == 0 => {
                 self.room = room;
                 self.done.lines += 1;

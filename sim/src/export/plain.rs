@@ -1,28 +1,28 @@
-//! What one end of a connection says within Noise: the negotiation of the muxer, if there is one, then Yamux.
+//! Decodes the plaintext that one end sends inside Noise: the optional muxer negotiation, then Yamux.
 
 use septa_core::yamux;
 
 use super::wire::{self, Stop};
 
-/// Bytes of a frame's body that are shown.
+/// Maximum number of body bytes shown for a frame.
 const SHOWN: usize = 128;
 const YAMUX: &[u8] = b"/yamux/1.0.0";
 /// The type of frames that have a body.
 const DATA: u8 = 0;
 
-/// Plaintext, taken apart.
+/// A decoder for one direction's plaintext.
 ///
-/// | state | left for | when |
+/// | state | next state | when |
 /// |---|---|---|
 /// | `Undecided` | `Negotiating`, `Frames` | the first byte shows which |
 /// | `Negotiating` | `Frames` | the line that names Yamux was sent |
-/// | any | `Opaque` | there was something else, or a part is missing |
+/// | any | `Opaque` | the bytes are not recognised, or some are missing |
 #[derive(Default)]
 pub(super) struct Plain {
     state: State,
-    /// What is not complete: less than a header, what is shown of a body, or a line.
+    /// Incomplete input: part of a header, of a body's shown bytes, or of a line.
     buffer: Vec<u8>,
-    /// Bytes of a body that are still to come and are not shown.
+    /// Remaining bytes of the current body, which are skipped.
     skipped: usize,
 }
 
@@ -36,13 +36,13 @@ enum State {
 }
 
 impl Plain {
-    /// A part is missing: what follows cannot be understood.
+    /// Stops decoding, because the bytes that follow cannot be interpreted.
     pub(super) fn give_up(&mut self) {
         self.state = State::Opaque;
         self.buffer = Vec::new();
     }
 
-    pub(super) fn take(&mut self, bytes: &[u8], say: &mut dyn FnMut(&str)) {
+    pub(super) fn take(&mut self, bytes: &[u8], emit: &mut dyn FnMut(&str)) {
         if self.state == State::Opaque {
             return;
         }
@@ -53,11 +53,11 @@ impl Plain {
             let skipped = self.skipped.min(rest.len());
             self.skipped -= skipped;
             rest = rest.split_at(skipped).1;
-            match self.step(rest, say) {
+            match self.step(rest, emit) {
                 Ok(left) => rest = left,
                 Err(Stop::Incomplete) => break,
                 Err(Stop::Foreign) => {
-                    say("something else than Yamux");
+                    emit("something else than Yamux");
                     return self.give_up();
                 }
             }
@@ -67,8 +67,8 @@ impl Plain {
         }
     }
 
-    /// Takes one thing off the front.
-    fn step<'b>(&mut self, bytes: &'b [u8], say: &mut dyn FnMut(&str)) -> Result<&'b [u8], Stop> {
+    /// Decodes one line or frame and returns the remaining bytes.
+    fn step<'b>(&mut self, bytes: &'b [u8], emit: &mut dyn FnMut(&str)) -> Result<&'b [u8], Stop> {
         match self.state {
             State::Undecided => {
                 // Yamux begins with its version, a line with its length.
@@ -80,18 +80,18 @@ impl Plain {
             }
             State::Negotiating => {
                 let (line, rest) = wire::line(bytes)?;
-                say(&format!("multistream {}", line.escape_ascii()));
+                emit(&format!("multistream {}", line.escape_ascii()));
                 if line == YAMUX {
                     self.state = State::Frames;
                 }
                 Ok(rest)
             }
-            State::Frames => self.frame(bytes, say),
+            State::Frames => self.frame(bytes, emit),
             State::Opaque => Err(Stop::Foreign),
         }
     }
 
-    fn frame<'b>(&mut self, bytes: &'b [u8], say: &mut dyn FnMut(&str)) -> Result<&'b [u8], Stop> {
+    fn frame<'b>(&mut self, bytes: &'b [u8], emit: &mut dyn FnMut(&str)) -> Result<&'b [u8], Stop> {
         let (header, rest) = bytes.split_first_chunk::<{ yamux::HEADER_LEN }>().ok_or(Stop::Incomplete)?;
         let [version, kind, f0, f1, s0, s1, s2, s3, l0, l1, l2, l3] = *header;
         if version != 0 {
@@ -109,7 +109,7 @@ impl Plain {
         if self.skipped > 0 {
             text.push_str(&format!(" and {} bytes more", self.skipped));
         }
-        say(&text);
+        emit(&text);
         Ok(rest)
     }
 }

@@ -1,4 +1,4 @@
-//! What was in records, from those who have sealed them.
+//! Captures the plaintext of Noise records as they are sealed.
 
 use std::{
     collections::BTreeMap,
@@ -8,13 +8,13 @@ use std::{
 use septa_core::crypto::{AeadKey, OpenFailed, Provider, TAG_LEN, X25519Key};
 use zeroize::ZeroizeOnDrop;
 
-/// Bytes of memory for records that are kept until they are sent. Some never are; past this the oldest make room.
+/// Maximum memory for records that are sealed but not sent, in bytes. Some are never sent, so the oldest are evicted.
 const MAX_HELD: usize = 64 * 1024 * 1024;
-/// What a record costs besides its bytes, which are kept sealed and in the clear.
+/// Bytes charged per record, in addition to its ciphertext and plaintext.
 const OVERHEAD: usize = 128;
 
-/// The plaintext of records that were sealed and not sent yet, by what they were sealed to. The tag alone would not do:
-/// with [`FastCrypto`](crate::FastCrypto) short records that say the same have the same.
+/// The plaintext of records that are sealed but not sent yet, keyed by ciphertext. The tag alone is not unique: with
+/// [`FastCrypto`](crate::FastCrypto), short records with equal plaintext have equal tags.
 #[derive(Default)]
 pub(crate) struct Sealed(Mutex<Store>);
 
@@ -33,15 +33,15 @@ struct Record {
 }
 
 impl Sealed {
-    /// The same cryptography. What is sealed with it can be [taken](Self::take) here.
+    /// Wraps `provider` so that the plaintext of every record it seals can be [taken](Self::take) from this store.
     pub(crate) fn watch(self: &Arc<Self>, provider: Arc<dyn Provider>) -> Arc<dyn Provider> {
         Arc::new(Watched { provider, sealed: self.clone() })
     }
 
-    /// The plaintext of a record that is sent now, tag and all.
+    /// Removes and returns the plaintext of a record. `sealed` includes the tag.
     pub(super) fn take(&self, sealed: &[u8]) -> Option<Vec<u8>> {
         match sealed.len() {
-            // Whoever has sealed it, nothing is in it.
+            // A record that is only a tag is empty, regardless of its key.
             TAG_LEN => Some(Vec::new()),
             _ => self.lock(|store| store.remove(sealed)),
         }
@@ -123,7 +123,7 @@ struct WatchedKey {
     sealed: Arc<Sealed>,
 }
 
-// The key within wipes itself.
+// The inner key wipes itself.
 impl ZeroizeOnDrop for WatchedKey {}
 
 impl AeadKey for WatchedKey {
@@ -197,7 +197,7 @@ mod tests {
         sealed.put(&tag(most), vec![0; len]);
         assert_eq!((sealed.len(), sealed.take(&tag(0))), (most, None));
         assert!(sealed.take(&tag(1)).is_some() && sealed.take(&tag(most)).is_some());
-        // The room of what was taken is free again.
+        // Taking records freed their space.
         sealed.put(&tag(0), vec![0; len]);
         sealed.put(&tag(1), vec![0; len]);
         assert_eq!(sealed.len(), most);

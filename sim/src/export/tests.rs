@@ -1,6 +1,9 @@
 use std::sync::Mutex;
 
-use septa_core::varint::{self, MAX_LEN as VARINT_LEN};
+use septa_core::{
+    varint::{self, MAX_LEN as VARINT_LEN},
+    yamux::raw,
+};
 
 use super::*;
 use crate::{Crypto, plan::FaultKind};
@@ -141,7 +144,7 @@ fn message(body: &[u8]) -> Vec<u8> {
 }
 
 fn frame(kind: u8, flags: u16, stream: u32, length: u32, body: &[u8]) -> Vec<u8> {
-    [&[0, kind], &flags.to_be_bytes()[..], &stream.to_be_bytes(), &length.to_be_bytes(), body].concat()
+    [&raw::header(kind, flags, stream, length), body].concat()
 }
 
 /// What a dialer sends whose records are sealed and hold these plaintexts.

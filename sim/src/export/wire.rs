@@ -1,42 +1,42 @@
-//! What one end of a connection sends, taken apart down to the records of Noise.
+//! Decodes the bytes that one end of a connection sends, down to Noise records.
 
 use septa_core::{noise, varint};
 
 use super::{plain::Plain, sealed::Sealed};
 
-/// Bytes of a line of multistream-select. A longer one is none.
+/// Longest multistream-select line, in bytes. Anything longer is treated as another protocol.
 const MAX_LINE: u64 = 1024;
 
-/// One end's output.
+/// A decoder for one end's output.
 ///
-/// | state | left for | when |
+/// | state | next state | when |
 /// |---|---|---|
 /// | `Negotiating` | `Handshake` | the line that names Noise was sent |
 /// | `Handshake` | `Records` | this end's last handshake message was sent |
-/// | any | `Opaque` | there was something else |
+/// | any | `Opaque` | the bytes are not recognised |
 pub(super) struct Wire {
     state: State,
-    /// What is not complete. Never more than a record.
+    /// Incomplete input, at most one record.
     buffer: Vec<u8>,
     /// The numbers of the handshake messages that this end sends.
     messages: &'static [u8],
 }
 
 enum State {
-    /// Lines of multistream-select, in the clear.
+    /// Unencrypted multistream-select lines.
     Negotiating,
-    /// So many messages were sent.
+    /// Holds the number of handshake messages sent so far.
     Handshake(usize),
     Records(Plain),
-    /// Nobody knows what this is.
+    /// An unrecognised protocol.
     Opaque,
 }
 
-/// Why nothing was taken off.
+/// Why decoding stopped.
 pub(super) enum Stop {
-    /// It is not complete.
+    /// More bytes are needed.
     Incomplete,
-    /// It is not what it should be.
+    /// The bytes do not match the expected protocol.
     Foreign,
 }
 
@@ -49,8 +49,8 @@ impl Wire {
         Self { state: State::Negotiating, buffer: Vec::new(), messages: &[2] }
     }
 
-    /// Takes bytes that are sent, and says what has become complete.
-    pub(super) fn take(&mut self, bytes: &[u8], sealed: &Sealed, say: &mut dyn FnMut(&str)) {
+    /// Decodes sent bytes and calls `emit` with a description of each complete item.
+    pub(super) fn take(&mut self, bytes: &[u8], sealed: &Sealed, emit: &mut dyn FnMut(&str)) {
         if let State::Opaque = self.state {
             return;
         }
@@ -58,11 +58,11 @@ impl Wire {
         buffer.extend_from_slice(bytes);
         let mut rest = buffer.as_slice();
         loop {
-            match self.step(rest, sealed, say) {
+            match self.step(rest, sealed, emit) {
                 Ok(left) => rest = left,
                 Err(Stop::Incomplete) => break,
                 Err(Stop::Foreign) => {
-                    say("something else than libp2p");
+                    emit("something else than libp2p");
                     self.state = State::Opaque;
                     return;
                 }
@@ -70,18 +70,18 @@ impl Wire {
         }
         let len = rest.len();
         buffer.drain(..buffer.len() - len);
-        // Idle connections hold nothing.
+        // An idle connection keeps no buffer.
         if len > 0 {
             self.buffer = buffer;
         }
     }
 
-    /// Takes one thing off the front.
-    fn step<'b>(&mut self, bytes: &'b [u8], sealed: &Sealed, say: &mut dyn FnMut(&str)) -> Result<&'b [u8], Stop> {
+    /// Decodes one line, handshake message or record, and returns the remaining bytes.
+    fn step<'b>(&mut self, bytes: &'b [u8], sealed: &Sealed, emit: &mut dyn FnMut(&str)) -> Result<&'b [u8], Stop> {
         match &mut self.state {
             State::Negotiating => {
                 let (line, rest) = line(bytes)?;
-                say(&format!("multistream {}", line.escape_ascii()));
+                emit(&format!("multistream {}", line.escape_ascii()));
                 if line == noise::PROTOCOL.as_str().as_bytes() {
                     self.state = State::Handshake(0);
                 }
@@ -90,7 +90,7 @@ impl Wire {
             State::Handshake(sent) => {
                 let (message, rest) = message(bytes)?;
                 let number = self.messages.get(*sent).copied().unwrap_or_default();
-                say(&format!("noise handshake message {number}, {} bytes", message.len()));
+                emit(&format!("noise handshake message {number}, {} bytes", message.len()));
                 *sent += 1;
                 if *sent == self.messages.len() {
                     self.state = State::Records(Plain::default());
@@ -101,11 +101,11 @@ impl Wire {
                 let (record, rest) = message(bytes)?;
                 match sealed.take(record) {
                     Some(plaintext) => {
-                        say(&format!("noise record, {} bytes", plaintext.len()));
-                        plain.take(&plaintext, say);
+                        emit(&format!("noise record, {} bytes", plaintext.len()));
+                        plain.take(&plaintext, emit);
                     }
                     None => {
-                        say(&format!("noise record, {} bytes, sealed by somebody else", record.len()));
+                        emit(&format!("noise record, {} bytes, sealed by somebody else", record.len()));
                         plain.give_up();
                     }
                 }
@@ -116,7 +116,7 @@ impl Wire {
     }
 }
 
-/// A line of multistream-select without its length and its end, and what follows.
+/// Returns a multistream-select line without its length and newline, and the remaining bytes.
 pub(super) fn line(bytes: &[u8]) -> Result<(&[u8], &[u8]), Stop> {
     let decoded = varint::decode(bytes, MAX_LINE).map_err(|_| Stop::Foreign)?;
     let (len, prefix) = decoded.ok_or(Stop::Incomplete)?;
@@ -125,7 +125,7 @@ pub(super) fn line(bytes: &[u8]) -> Result<(&[u8], &[u8]), Stop> {
     Ok((line.strip_suffix(b"\n").ok_or(Stop::Foreign)?, rest))
 }
 
-/// A message of Noise without its length, and what follows.
+/// Returns a Noise message without its length, and the remaining bytes.
 fn message(bytes: &[u8]) -> Result<(&[u8], &[u8]), Stop> {
     let (len, rest) = bytes.split_first_chunk::<{ noise::RECORD_HEADER_LEN }>().ok_or(Stop::Incomplete)?;
     rest.split_at_checked(usize::from(u16::from_be_bytes(*len))).ok_or(Stop::Incomplete)

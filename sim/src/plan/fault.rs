@@ -1,154 +1,154 @@
-//! What can go wrong.
+//! The faults that a plan can inject.
 
 use std::{fmt, num::NonZeroU32, time::Duration};
 
 use super::text::{Words, Written, duration, name_of, number};
 
-/// Something that goes wrong. Hosts are numbered from 1, in the order in which they were made.
+/// A fault to inject. Hosts are numbered from 1 in order of creation.
 ///
-/// Those that last do so for the [length](super::Timed::length) that their plan gives; the others happen once.
+/// A *lasting* fault stays in effect for its [length](super::Timed::length). A *one-shot* fault happens once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Fault {
-    /// Nothing arrives from one host at the other, nor does anybody hear of it; what was sent arrives when it is over. Who
-    /// dials waits as long, if the dial or its answer goes that way.
-    /// In one direction it is a stall, in both a partition. Lasts.
+    /// Silently holds back all traffic from one host to another until the fault ends. Lasting.
+    ///
+    /// A dial waits too if its request or its answer travels in that direction.
     Stall {
-        /// Who is not heard.
+        /// The sender.
         from: NonZeroU32,
-        /// Who does not hear.
+        /// The receiver.
         to: NonZeroU32,
     },
-    /// The same in both directions. Lasts.
+    /// [Stalls](Self::Stall) traffic between two hosts in both directions. Lasting.
     Partition {
         /// One host.
         one: NonZeroU32,
-        /// The other.
+        /// The other host.
         other: NonZeroU32,
     },
-    /// The connections that there are between two hosts are each reset once one of its directions has carried so many
-    /// bytes more. Happens once.
+    /// Resets every existing connection between two hosts. One-shot.
     Reset {
         /// One host.
         one: NonZeroU32,
-        /// The other.
+        /// The other host.
         other: NonZeroU32,
-        /// So many bytes later.
+        /// Number of further bytes that either direction of a connection carries before the reset.
         after: u64,
     },
-    /// One direction of the connections between two hosts ends, although its writer did not end it. Happens once.
+    /// Ends one direction of the connections between two hosts, although the sender did not. One-shot.
     Fin {
-        /// Whose output ends.
+        /// The host whose output is cut off.
         from: NonZeroU32,
-        /// Who sees the end.
+        /// The host that reads the end of the stream.
         to: NonZeroU32,
     },
-    /// Bytes of one direction are changed on their way. Happens once.
+    /// Corrupts bytes in transit in one direction. One-shot.
     Tamper {
-        /// Whose output is changed.
+        /// The sender.
         from: NonZeroU32,
-        /// Who gets it.
+        /// The receiver.
         to: NonZeroU32,
-        /// How.
+        /// The kind of corruption.
         how: Tamper,
-        /// So many bytes later.
+        /// Number of further bytes that pass unchanged first.
         after: u64,
     },
-    /// Who dials a host does not reach it. Lasts.
+    /// Makes dials to a host fail. Lasting.
     Dial {
-        /// Who is dialed.
+        /// The host that is dialed.
         to: NonZeroU32,
-        /// What the dialer sees.
+        /// How the dials fail.
         how: DialFault,
     },
-    /// The host ends at once with all its tasks and connections, and comes back when it is over. Lasts.
+    /// Kills a host with all its tasks and connections, and restarts it when the fault ends. Lasting.
     Crash {
-        /// Which.
+        /// The host that crashes.
         host: NonZeroU32,
-        /// As whom it comes back.
+        /// Whether it keeps its identity and storage.
         restart: Restart,
     },
-    /// The next store of the host is torn: of what it writes, a part arrives, and it crashes. The length of the fault is
-    /// that for which it is down then. Lasts.
+    /// Crashes a host during its next store, so that only part of the data is written. Lasting.
+    ///
+    /// The fault's length is the downtime after the crash.
     TornStore {
-        /// Which.
+        /// The host that crashes.
         host: NonZeroU32,
-        /// As whom it comes back.
+        /// Whether it keeps its identity and storage.
         restart: Restart,
     },
-    /// The clocks of a host stand still, and jump when it is over, as those of a suspended machine. Lasts.
+    /// Stops a host's clocks, which jump ahead when the fault ends, as after a suspend. Lasting.
     ClockPause {
-        /// Whose.
+        /// The affected host.
         host: NonZeroU32,
     },
-    /// The calendar of a host jumps, ahead or back. Timers do not see it. Happens once.
+    /// Moves a host's wall clock forwards or backwards without affecting timers. One-shot.
     CalendarJump {
-        /// Whose.
+        /// The affected host.
         host: NonZeroU32,
-        /// Seconds, negative if back.
+        /// The jump in seconds; negative values go backwards.
         seconds: i64,
     },
-    /// The clocks of a host run faster or slower. Lasts.
+    /// Makes a host's clocks run fast or slow. Lasting.
     ClockDrift {
-        /// Whose.
+        /// The affected host.
         host: NonZeroU32,
-        /// Parts per million, negative if slower.
+        /// The drift in parts per million; negative values are slower.
         ppm: i32,
     },
-    /// Timers of a host fire late, each by a time drawn up to this. Lasts.
+    /// Delays each of a host's timers by a random time. Lasting.
     LateTimers {
-        /// Whose.
+        /// The affected host.
         host: NonZeroU32,
-        /// By how much, at most.
+        /// The maximum delay.
         by: Duration,
     },
-    /// Tasks of a host are woken for nothing, again and again. Lasts.
+    /// Wakes a host's tasks repeatedly for no reason. Lasting.
     SpuriousWakes {
-        /// Whose.
+        /// The affected host.
         host: NonZeroU32,
     },
 }
 
-/// How bytes are changed.
+/// A way to corrupt bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Tamper {
-    /// One bit of one byte is flipped.
+    /// Flips one bit of one byte.
     Flip,
-    /// So many bytes are missing: 1 to 65,535.
+    /// Drops this many bytes, from 1 to 65,535.
     Truncate(u16),
-    /// So many bytes come twice, 1 to 65,535: at most what is left of the write that the first of them belongs to.
+    /// Repeats this many bytes, from 1 to 65,535, but not past the end of the write in which they start.
     Duplicate(u16),
-    /// So many drawn bytes come in between: 1 to 65,535.
+    /// Inserts this many random bytes, from 1 to 65,535.
     Insert(u16),
 }
 
-/// What a dialer sees.
+/// How a dial fails.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[non_exhaustive]
 pub enum DialFault {
-    /// Nobody listens.
+    /// The connection is refused, as if the host were not listening.
     Refused,
-    /// There is no way there.
+    /// There is no route to the host.
     Unreachable,
-    /// Nothing.
+    /// The dial gets no answer.
     Hanging,
-    /// The connection is made and reset: too many wait to be accepted.
+    /// The connection is established and then reset, because the accept backlog is full.
     BacklogFull,
-    /// Nothing, as the host is behind a network address translator: only itself can dial.
+    /// The dial gets no answer because the host is behind a NAT. The host can still dial out.
     Nat,
 }
 
-/// As whom a host comes back that has crashed.
+/// How a crashed host restarts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Restart {
-    /// With the identity and the storage that it had.
+    /// With its previous identity and storage.
     Same,
-    /// As somebody else with an empty storage, at the same address.
+    /// With a new identity and empty storage, at the same address.
     New,
 }
 
-/// What a fault is, without where and when: what is counted.
+/// The kind of a fault, without its hosts or time. Faults are counted by kind.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[non_exhaustive]
 pub enum FaultKind {
@@ -195,7 +195,7 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// Each of them.
+    /// All kinds of faults.
     pub const ALL: [Self; 20] = [
         Self::Stall,
         Self::Partition,
@@ -230,7 +230,7 @@ const DIAL_FAULTS: [(&str, DialFault); 5] = [
 const RESTARTS: [(&str, Restart); 2] = [("same", Restart::Same), ("new", Restart::New)];
 
 impl Fault {
-    /// What it is.
+    /// Returns the kind of the fault.
     pub fn kind(&self) -> FaultKind {
         match self {
             Self::Stall { .. } => FaultKind::Stall,
@@ -249,7 +249,7 @@ impl Fault {
         }
     }
 
-    /// Whether it goes on for a time.
+    /// Whether the fault is lasting rather than one-shot.
     pub fn lasts(&self) -> bool {
         match self {
             Self::Reset { .. } | Self::Fin { .. } | Self::Tamper { .. } | Self::CalendarJump { .. } => false,
@@ -265,20 +265,20 @@ impl Fault {
         }
     }
 
-    /// Why it would change nothing, whatever happens, if that is so, when it goes on for so long.
-    pub(super) fn idleness(&self, length: Duration) -> Option<&'static str> {
+    /// Returns an error message if the fault can never have an effect with this `length`.
+    pub(super) fn why_ineffective(&self, length: Duration) -> Option<&'static str> {
         match self {
-            Self::CalendarJump { seconds: 0, .. } => Some("a calendar that jumps by nothing stays as it is"),
-            Self::ClockDrift { ppm: 0, .. } => Some("a clock that drifts by nothing is right"),
-            Self::LateTimers { by, .. } if by.is_zero() => Some("timers that are late by nothing are punctual"),
-            // Whoever crashes has done so, even if it comes back at once.
+            Self::CalendarJump { seconds: 0, .. } => Some("a jump of 0 seconds has no effect"),
+            Self::ClockDrift { ppm: 0, .. } => Some("a drift of 0 ppm has no effect"),
+            Self::LateTimers { by, .. } if by.is_zero() => Some("a delay of 0s has no effect"),
+            // A crash has an effect even if the host restarts immediately.
             Self::Crash { .. } | Self::TornStore { .. } => None,
-            fault if fault.lasts() && length.is_zero() => Some("it is over at once: say for how long, as in 'for 3s'"),
+            fault if fault.lasts() && length.is_zero() => Some("this fault needs a duration, such as 'for 3s'"),
             _ => None,
         }
     }
 
-    /// Those that it strikes: one or two.
+    /// Iterates over the one or two hosts that the fault affects.
     pub fn hosts(&self) -> impl Iterator<Item = NonZeroU32> {
         let (one, other) = match *self {
             Self::Stall { from, to } | Self::Fin { from, to } | Self::Tamper { from, to, .. } => (from, Some(to)),
@@ -325,11 +325,11 @@ impl Fault {
             "calendar-jump" => Self::CalendarJump { host: words.host()?, seconds: signed(words.named("seconds")?)? },
             "clock-drift" => {
                 let (host, ppm) = (words.host()?, signed(words.named("ppm")?)?);
-                Self::ClockDrift { host, ppm: i32::try_from(ppm).map_err(|_| format!("{ppm} ppm are too many"))? }
+                Self::ClockDrift { host, ppm: i32::try_from(ppm).map_err(|_| format!("{ppm} ppm is out of range"))? }
             }
             "late-timers" => Self::LateTimers { host: words.host()?, by: duration(words.named("by")?)? },
             "spurious-wakes" => Self::SpuriousWakes { host: words.host()? },
-            other => return Err(format!("there is no fault '{other}'")),
+            other => return Err(format!("unknown fault '{other}'")),
         })
     }
 }
@@ -349,9 +349,9 @@ impl Tamper {
         let len = |words: &mut Words<'_>| {
             let len = number(words.named("len")?)?;
             match u16::try_from(len) {
-                Ok(0) => Err("0 bytes change nothing".to_owned()),
+                Ok(0) => Err("a length of 0 has no effect".to_owned()),
                 Ok(len) => Ok(len),
-                Err(_) => Err(format!("{len} bytes are too many")),
+                Err(_) => Err(format!("a length of {len} exceeds the maximum of 65535")),
             }
         };
         match name {
@@ -359,7 +359,7 @@ impl Tamper {
             "truncate" => Ok(Self::Truncate(len(words)?)),
             "duplicate" => Ok(Self::Duplicate(len(words)?)),
             "insert" => Ok(Self::Insert(len(words)?)),
-            other => Err(format!("bytes cannot be changed by '{other}'")),
+            other => Err(format!("unknown kind of tampering '{other}'")),
         }
     }
 }
@@ -377,10 +377,10 @@ impl DialFault {
 }
 
 fn signed(word: &str) -> Result<i64, String> {
-    word.parse().map_err(|_| format!("'{word}' is no whole number"))
+    word.parse().map_err(|_| format!("'{word}' is not a whole number"))
 }
 
-/// As in a table, such as `dial-refused`.
+/// Writes the name used in tables, such as `dial-refused`.
 impl fmt::Display for FaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {

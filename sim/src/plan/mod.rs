@@ -1,7 +1,7 @@
-//! The faults of a run, as text.
+//! Fault plans and their text format.
 //!
-//! A [`Plan`] determines how connections behave and which faults occur when. It is drawn from a seed, printed in the
-//! message of a failure, shrunk, stored in a file, and replayed:
+//! A [`Plan`] determines how connections behave and which faults occur when. It can be generated from a seed, printed
+//! with a failure, shrunk, saved to a file and replayed:
 //!
 //! ```
 //! use septa_sim::plan::Plan;
@@ -42,9 +42,9 @@ use crate::{Crypto, LinkOptions, Order};
 const ORDERS: [(&str, Order); 2] = [("fifo", Order::Fifo), ("seeded", Order::Seeded)];
 const CRYPTO: [(&str, Crypto); 2] = [("fast", Crypto::Fast), ("real", Crypto::Real)];
 
-const TOO_LATE: &str = "it never strikes, as the plan heals before";
-/// Time from the end of the last fault to the healing, if a plan does not specify it. Faults that happen once may occur
-/// some bytes later.
+const TOO_LATE: &str = "the fault must begin before the plan heals";
+/// Time between the end of the last fault and healing, unless the plan sets `heal`. It leaves time for one-shot faults
+/// that wait for more bytes.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// The faults of a run and its other settings. See the [module](self).
@@ -74,19 +74,19 @@ pub struct Timed {
     /// Virtual time since the plan was [started](crate::Simulation::play), which can be later than the start of the
     /// run.
     pub at: Duration,
-    /// How long the fault lasts, if it is of a kind that does. It ends at the latest when the plan heals.
+    /// The duration of a lasting fault. The fault ends early if the plan heals first.
     pub length: Duration,
     /// The fault.
     pub fault: Fault,
 }
 
-/// A line is not a statement of a plan, or a fault on it can have no effect.
+/// A line of a plan is not a valid statement, or describes a fault that can have no effect.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("line {line} of the plan: {why}")]
 pub struct ParseError {
     /// The line, counted from 1.
     pub line: usize,
-    /// The reason, for people.
+    /// A human-readable reason.
     pub why: String,
 }
 
@@ -106,7 +106,7 @@ impl Plan {
     }
 
     /// The default healing time. Zero if there are no faults.
-    fn usual_heal(&self) -> Duration {
+    fn default_heal(&self) -> Duration {
         let ends = self.faults.iter().map(|timed| timed.at.saturating_add(timed.length));
         let end = ends.max().map(|end| end.saturating_add(GRACE));
         end.unwrap_or_default().min(Duration::from_nanos(u64::MAX))
@@ -126,10 +126,10 @@ impl Plan {
                 let at = words.duration()?;
                 let length = if words.skip("for") { words.duration()? } else { Duration::ZERO };
                 let fault = Fault::read(&mut words)?;
-                fault.idleness(length).map_or(Ok(()), |why| Err(why.to_owned()))?;
+                fault.why_ineffective(length).map_or(Ok(()), |why| Err(why.to_owned()))?;
                 self.faults.push(Timed { at, length, fault });
             }
-            other => return Err(format!("there is no statement '{other}'")),
+            other => return Err(format!("unknown statement '{other}'")),
         }
         words.end()
     }
@@ -140,7 +140,7 @@ impl FromStr for Plan {
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let mut plan = Self::calm(0);
-        let mut says_when = false;
+        let mut has_heal = false;
         // The line number of each fault.
         let mut lines = Vec::new();
         // Editors may save a byte-order mark at the beginning.
@@ -149,11 +149,11 @@ impl FromStr for Plan {
             if !line.is_empty() && !line.starts_with('#') {
                 plan.read(line).map_err(|why| ParseError { line: index + 1, why })?;
                 lines.resize(plan.faults.len(), index + 1);
-                says_when |= line.starts_with("heal");
+                has_heal |= line.starts_with("heal");
             }
         }
-        if !says_when {
-            plan.heal = plan.usual_heal();
+        if !has_heal {
+            plan.heal = plan.default_heal();
         }
         let late = plan.faults.iter().zip(lines).find(|(timed, _)| timed.at >= plan.heal);
         late.map_or(Ok(()), |(_, line)| Err(ParseError { line, why: TOO_LATE.to_owned() }))?;

@@ -97,7 +97,8 @@ prop_compose! {
     ) -> Plan {
         // As late as can be.
         let at = |at: Duration| if at < heal { at } else { heal.saturating_sub(Duration::from_nanos(1)) };
-        let faults = faults.into_iter().filter(|(_, length, fault)| !heal.is_zero() && fault.idleness(*length).is_none());
+        let faults =
+            faults.into_iter().filter(|(_, length, fault)| !heal.is_zero() && fault.why_ineffective(*length).is_none());
         let faults = faults.map(|(begin, length, fault)| Timed { at: at(begin), length, fault });
         let order = if is_seeded { Order::Seeded } else { Order::Fifo };
         let crypto = if is_real { Crypto::Real } else { Crypto::Fast };
@@ -152,47 +153,50 @@ fn a_plan_that_does_not_say_when_heals_behind_the_last_fault() {
 #[test]
 fn what_is_wrong_is_said_with_its_line() {
     for (text, expected) in [
-        ("seed 1\nsow 2", "line 2 of the plan: there is no statement 'sow'"),
-        ("# nothing\n\nseed", "line 3 of the plan: it ends too early"),
-        ("seed -1", "line 1 of the plan: '-1' is no whole number"),
-        ("order any", "line 1 of the plan: 'any' is none of fifo, seeded"),
-        ("link speed=3", "line 1 of the plan: a link has no 'speed'"),
-        ("link capacity", "line 1 of the plan: 'capacity' is not like 'name=value'"),
-        ("at 1.5 crash 1 new", "line 1 of the plan: '1.5' is no duration such as 1.5s, 20ms, 3us or 7ns"),
+        ("seed 1\nsow 2", "line 2 of the plan: unknown statement 'sow'"),
+        ("# nothing\n\nseed", "line 3 of the plan: unexpected end of line"),
+        ("seed -1", "line 1 of the plan: '-1' is not a whole number"),
+        ("order any", "line 1 of the plan: 'any' is not one of fifo, seeded"),
+        ("link speed=3", "line 1 of the plan: unknown link option 'speed'"),
+        ("link capacity", "line 1 of the plan: 'capacity' does not have the form 'name=value'"),
+        ("at 1.5 crash 1 new", "line 1 of the plan: '1.5' is not a duration such as 1.5s, 20ms, 3us or 7ns"),
         (
             "at 1.0000000001s crash 1 new",
-            "line 1 of the plan: '1.0000000001s' is no duration such as 1.5s, 20ms, 3us or 7ns",
+            "line 1 of the plan: '1.0000000001s' is not a duration such as 1.5s, 20ms, 3us or 7ns",
         ),
-        ("at 1s crash 0 new", "line 1 of the plan: '0' is no number of a host, which begin at 1"),
-        ("at 1s crash 1", "line 1 of the plan: it ends too early"),
-        ("at 1s crash 1 new now", "line 1 of the plan: 'now' is too much"),
-        ("at 1s stall 1>2", "line 1 of the plan: it is over at once: say for how long, as in 'for 3s'"),
-        ("at 1s for 0s partition 1-2", "line 1 of the plan: it is over at once: say for how long, as in 'for 3s'"),
-        ("at 1s dial 1 refused", "line 1 of the plan: it is over at once: say for how long, as in 'for 3s'"),
-        ("at 1s clock-pause 1", "line 1 of the plan: it is over at once: say for how long, as in 'for 3s'"),
-        ("at 1s spurious-wakes 1", "line 1 of the plan: it is over at once: say for how long, as in 'for 3s'"),
-        ("at 1s for 1s stall 1>1", "line 1 of the plan: '1>1' is one host, and nothing stands between it and itself"),
-        ("at 1s reset 2-2 after=1", "line 1 of the plan: '2-2' is one host, and nothing stands between it and itself"),
-        ("at 1s for 1s clock-drift 1 ppm=0", "line 1 of the plan: a clock that drifts by nothing is right"),
-        ("at 1s for 1s late-timers 1 by=0s", "line 1 of the plan: timers that are late by nothing are punctual"),
-        ("at 1s calendar-jump 1 seconds=0", "line 1 of the plan: a calendar that jumps by nothing stays as it is"),
-        ("at 1s stall 1-2", "line 1 of the plan: '1-2' is not like '1>2'"),
-        ("at 1s reset 1-2 7", "line 1 of the plan: '7' is not like 'after=...'"),
-        ("at 1s tamper 1>2 burn after=1", "line 1 of the plan: bytes cannot be changed by 'burn'"),
-        ("at 1s tamper 1>2 insert len=65536 after=1", "line 1 of the plan: 65536 bytes are too many"),
+        ("at 1s crash 0 new", "line 1 of the plan: '0' is not a host number; hosts are numbered from 1"),
+        ("at 1s crash 1", "line 1 of the plan: unexpected end of line"),
+        ("at 1s crash 1 new now", "line 1 of the plan: unexpected extra word 'now'"),
+        ("at 1s stall 1>2", "line 1 of the plan: this fault needs a duration, such as 'for 3s'"),
+        ("at 1s for 0s partition 1-2", "line 1 of the plan: this fault needs a duration, such as 'for 3s'"),
+        ("at 1s dial 1 refused", "line 1 of the plan: this fault needs a duration, such as 'for 3s'"),
+        ("at 1s clock-pause 1", "line 1 of the plan: this fault needs a duration, such as 'for 3s'"),
+        ("at 1s spurious-wakes 1", "line 1 of the plan: this fault needs a duration, such as 'for 3s'"),
+        ("at 1s for 1s stall 1>1", "line 1 of the plan: '1>1' names the same host twice"),
+        ("at 1s reset 2-2 after=1", "line 1 of the plan: '2-2' names the same host twice"),
+        ("at 1s for 1s clock-drift 1 ppm=0", "line 1 of the plan: a drift of 0 ppm has no effect"),
+        ("at 1s for 1s late-timers 1 by=0s", "line 1 of the plan: a delay of 0s has no effect"),
+        ("at 1s calendar-jump 1 seconds=0", "line 1 of the plan: a jump of 0 seconds has no effect"),
+        ("at 1s stall 1-2", "line 1 of the plan: '1-2' does not have the form '1>2'"),
+        ("at 1s reset 1-2 7", "line 1 of the plan: '7' does not have the form 'after=...'"),
+        ("at 1s tamper 1>2 burn after=1", "line 1 of the plan: unknown kind of tampering 'burn'"),
+        (
+            "at 1s tamper 1>2 insert len=65536 after=1",
+            "line 1 of the plan: a length of 65536 exceeds the maximum of 65535",
+        ),
         (
             "at 1s tamper 1>2 flip after=1\nat 1s tamper 1>2 truncate len=0 after=1",
-            "line 2 of the plan: 0 bytes change nothing",
+            "line 2 of the plan: a length of 0 has no effect",
         ),
-        ("nodes 0", "line 1 of the plan: there are 1 to 65535 nodes, not 0"),
-        ("nodes 65536", "line 1 of the plan: there are 1 to 65535 nodes, not 65536"),
-        ("nodes 4294967296", "line 1 of the plan: there are 1 to 65535 nodes, not 4294967296"),
-        ("heal 0s\nat 0s crash 1 new", "line 2 of the plan: it never strikes, as the plan heals before"),
+        ("nodes 0", "line 1 of the plan: the number of nodes must be from 1 to 65535, not 0"),
+        ("nodes 65536", "line 1 of the plan: the number of nodes must be from 1 to 65535, not 65536"),
+        ("nodes 4294967296", "line 1 of the plan: the number of nodes must be from 1 to 65535, not 4294967296"),
+        ("heal 0s\nat 0s crash 1 new", "line 2 of the plan: the fault must begin before the plan heals"),
         (
             "at 1s crash 1 new\n\nat 2s crash 1 new\nheal 2s",
-            "line 3 of the plan: it never strikes, as the plan heals before",
+            "line 3 of the plan: the fault must begin before the plan heals",
         ),
-        ("at 1s explode", "line 1 of the plan: there is no fault 'explode'"),
+        ("at 1s explode", "line 1 of the plan: unknown fault 'explode'"),
     ] {
         assert_eq!(text.parse::<Plan>().unwrap_err().to_string(), expected);
     }

@@ -1,10 +1,10 @@
-//! The words of a plan.
+//! Parses and formats the values in a plan.
 
 use std::{fmt, num::NonZeroU32, str::SplitWhitespace, time::Duration};
 
 use crate::{Cut, LinkOptions, ids::MAX_HOSTS};
 
-/// The words of a line that were not read yet.
+/// The remaining words of a line.
 pub(super) struct Words<'t>(SplitWhitespace<'t>);
 
 impl<'t> Words<'t> {
@@ -13,10 +13,10 @@ impl<'t> Words<'t> {
     }
 
     pub(super) fn next(&mut self) -> Result<&'t str, String> {
-        self.0.next().ok_or_else(|| "it ends too early".to_owned())
+        self.0.next().ok_or_else(|| "unexpected end of line".to_owned())
     }
 
-    /// Passes over `word` if it is the next one.
+    /// Consumes `word` and returns true if it comes next.
     pub(super) fn skip(&mut self, word: &str) -> bool {
         let is_next = self.0.clone().next() == Some(word);
         if is_next {
@@ -33,12 +33,13 @@ impl<'t> Words<'t> {
         host(self.next()?)
     }
 
-    /// Two hosts with `between` in the middle, such as `1>2`.
+    /// Parses two hosts separated by `between`, such as `1>2`.
     pub(super) fn hosts(&mut self, between: char) -> Result<(NonZeroU32, NonZeroU32), String> {
         let word = self.next()?;
-        let (from, to) = word.split_once(between).ok_or_else(|| format!("'{word}' is not like '1{between}2'"))?;
+        let (from, to) =
+            word.split_once(between).ok_or_else(|| format!("'{word}' does not have the form '1{between}2'"))?;
         match (host(from)?, host(to)?) {
-            (from, to) if from == to => Err(format!("'{word}' is one host, and nothing stands between it and itself")),
+            (from, to) if from == to => Err(format!("'{word}' names the same host twice")),
             hosts => Ok(hosts),
         }
     }
@@ -47,11 +48,11 @@ impl<'t> Words<'t> {
         duration(self.next()?)
     }
 
-    /// The next word, which begins with `name=`, without that.
+    /// Parses `name=value` and returns the value.
     pub(super) fn named(&mut self, name: &str) -> Result<&'t str, String> {
         let word = self.next()?;
         let value = word.strip_prefix(name).and_then(|rest| rest.strip_prefix('='));
-        value.ok_or_else(|| format!("'{word}' is not like '{name}=...'"))
+        value.ok_or_else(|| format!("'{word}' does not have the form '{name}=...'"))
     }
 
     pub(super) fn one_of<T: Copy>(&mut self, choices: &[(&str, T)]) -> Result<T, String> {
@@ -59,38 +60,38 @@ impl<'t> Words<'t> {
         let chosen = choices.iter().find(|(name, _)| *name == word);
         chosen.map(|(_, choice)| *choice).ok_or_else(|| {
             let names: Vec<&str> = choices.iter().map(|(name, _)| *name).collect();
-            format!("'{word}' is none of {}", names.join(", "))
+            format!("'{word}' is not one of {}", names.join(", "))
         })
     }
 
     pub(super) fn end(mut self) -> Result<(), String> {
-        self.0.next().map_or(Ok(()), |word| Err(format!("'{word}' is too much")))
+        self.0.next().map_or(Ok(()), |word| Err(format!("unexpected extra word '{word}'")))
     }
 }
 
-/// How a choice is called.
+/// Returns the name of a choice.
 pub(super) fn name_of<T: Copy + PartialEq>(choices: &[(&'static str, T)], choice: T) -> &'static str {
     choices.iter().find(|(_, other)| *other == choice).map_or("", |(name, _)| name)
 }
 
 pub(super) fn number(word: &str) -> Result<u64, String> {
-    word.parse().map_err(|_| format!("'{word}' is no whole number"))
+    word.parse().map_err(|_| format!("'{word}' is not a whole number"))
 }
 
 pub(super) fn nodes(number: u64) -> Result<u32, String> {
     let nodes = u32::try_from(number).ok().filter(|nodes| (1..=MAX_HOSTS).contains(nodes));
-    nodes.ok_or_else(|| format!("there are 1 to {MAX_HOSTS} nodes, not {number}"))
+    nodes.ok_or_else(|| format!("the number of nodes must be from 1 to {MAX_HOSTS}, not {number}"))
 }
 
 fn host(word: &str) -> Result<NonZeroU32, String> {
-    word.parse().map_err(|_| format!("'{word}' is no number of a host, which begin at 1"))
+    word.parse().map_err(|_| format!("'{word}' is not a host number; hosts are numbered from 1"))
 }
 
 const UNITS: [(&str, u64); 4] = [("ns", 1), ("us", 1_000), ("ms", 1_000_000), ("s", 1_000_000_000)];
 
-/// A number with at most nine digits behind the point, and a unit: exact to the nanosecond.
+/// Parses a decimal number and a unit exactly. Rejects digits finer than a nanosecond.
 pub(super) fn duration(word: &str) -> Result<Duration, String> {
-    let wrong = || format!("'{word}' is no duration such as 1.5s, 20ms, 3us or 7ns");
+    let wrong = || format!("'{word}' is not a duration such as 1.5s, 20ms, 3us or 7ns");
     let (digits, unit) = UNITS
         .iter()
         .find_map(|(unit, nanos)| Some((word.strip_suffix(unit)?, *nanos)))
@@ -110,13 +111,13 @@ pub(super) fn duration(word: &str) -> Result<Duration, String> {
     Ok(Duration::from_nanos(nanos))
 }
 
-/// Something as it stands in a plan.
+/// Displays a value in plan syntax.
 pub(super) struct Written<T>(pub(super) T);
 
 impl fmt::Display for Written<Duration> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let nanos = u64::try_from(self.0.as_nanos()).unwrap_or(u64::MAX);
-        // The largest unit of which there is one.
+        // Use the largest unit in which the value is at least 1.
         let (unit, size) = UNITS.into_iter().rev().find(|(_, size)| nanos >= *size).unwrap_or(("s", 1_000_000_000));
         let (whole, rest) = (nanos / size, nanos % size);
         if rest == 0 {
@@ -138,26 +139,26 @@ impl fmt::Display for Written<Cut> {
     }
 }
 
-/// What differs from the usual.
+/// Writes only the options that differ from their defaults.
 impl fmt::Display for Written<&LinkOptions> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (link, usual) = (self.0, LinkOptions::default());
-        if link.capacity != usual.capacity {
+        let (link, default) = (self.0, LinkOptions::default());
+        if link.capacity != default.capacity {
             write!(f, " capacity={}", link.capacity)?;
         }
-        if link.latency != usual.latency {
+        if link.latency != default.latency {
             write!(f, " latency={}", Written(link.latency))?;
         }
-        if link.jitter != usual.jitter {
+        if link.jitter != default.jitter {
             write!(f, " jitter={}", Written(link.jitter))?;
         }
         if let Some(bandwidth) = link.bandwidth {
             write!(f, " bandwidth={bandwidth}")?;
         }
-        if link.read_cut != usual.read_cut {
+        if link.read_cut != default.read_cut {
             write!(f, " read={}", Written(link.read_cut))?;
         }
-        if link.write_cut != usual.write_cut {
+        if link.write_cut != default.write_cut {
             write!(f, " write={}", Written(link.write_cut))?;
         }
         if let Some(bytes) = link.reset_after {
@@ -170,7 +171,8 @@ impl fmt::Display for Written<&LinkOptions> {
 pub(super) fn read_link(words: &mut Words<'_>) -> Result<LinkOptions, String> {
     let mut link = LinkOptions::default();
     while let Ok(word) = words.next() {
-        let (name, value) = word.split_once('=').ok_or_else(|| format!("'{word}' is not like 'name=value'"))?;
+        let (name, value) =
+            word.split_once('=').ok_or_else(|| format!("'{word}' does not have the form 'name=value'"))?;
         match name {
             "capacity" => link.capacity = size(value)?,
             "latency" => link.latency = duration(value)?,
@@ -179,14 +181,14 @@ pub(super) fn read_link(words: &mut Words<'_>) -> Result<LinkOptions, String> {
             "read" => link.read_cut = cut(value)?,
             "write" => link.write_cut = cut(value)?,
             "reset_after" => link.reset_after = Some(number(value)?),
-            _ => return Err(format!("a link has no '{name}'")),
+            _ => return Err(format!("unknown link option '{name}'")),
         }
     }
     Ok(link)
 }
 
 fn size(word: &str) -> Result<usize, String> {
-    usize::try_from(number(word)?).map_err(|_| format!("'{word}' is too much"))
+    usize::try_from(number(word)?).map_err(|_| format!("'{word}' is too large"))
 }
 
 fn cut(word: &str) -> Result<Cut, String> {

@@ -1,4 +1,4 @@
-//! Where instants lie on the page, and the marks of the axis.
+//! The time axis: positions of instants, ticks and labels.
 
 use std::fmt;
 
@@ -10,31 +10,31 @@ const SECOND: u64 = 1_000_000_000;
 const MINUTE: u64 = 60 * SECOND;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
-/// At most so many steps fit into the axis.
+/// Maximum number of tick intervals on the axis.
 const STEPS_SHOWN: u64 = 8;
-/// A run to this instant or later is labelled as a clock shows it.
+/// Runs that end at or after this instant get clock-style labels, such as `2:30`.
 const CLOCK_FROM: u64 = 2 * MINUTE;
 const UNITS: [(u64, &str); 4] = [(SECOND, "s"), (1_000_000, "ms"), (1_000, "µs"), (1, "ns")];
-/// Right of this there is no room for a label.
+/// The rightmost position with room for a label.
 const LAST_LABEL: Percent = Percent(95 * Percent::ONE);
 
-/// A part of the width, in ten thousandths of a percent.
+/// A fraction of the width, in ten-thousandths of a percent.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Percent(u64);
 
 impl Percent {
     const ONE: u64 = 10_000;
     const WHOLE: u64 = 100 * Self::ONE;
-    /// What can still be seen and hit with a pointer.
+    /// The smallest width that is still visible and can be hovered over.
     const LEAST: u64 = Self::ONE / 5;
 
-    /// `part` of `whole`, which is not zero.
+    /// Returns `part / whole`. `whole` must not be zero.
     pub(super) fn of(part: u64, whole: u64) -> Self {
         let percent = u128::from(part) * u128::from(Self::WHOLE) / u128::from(whole);
         Self(u64::try_from(percent).map_or(Self::WHOLE, |percent| percent.min(Self::WHOLE)))
     }
 
-    /// From here to `end`, but not too narrow to be seen.
+    /// Returns the width from here to `end`, but at least [`LEAST`](Self::LEAST).
     pub(super) fn width_to(self, end: Self) -> Self {
         Self(end.0.saturating_sub(self.0).max(Self::LEAST))
     }
@@ -46,7 +46,7 @@ impl fmt::Display for Percent {
     }
 }
 
-/// The run's time, from the left to the right edge.
+/// Maps the duration of the run to the width of the page.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Axis {
     begin: u64,
@@ -54,7 +54,7 @@ pub(super) struct Axis {
     pub(super) span: u64,
 }
 
-/// A mark of the axis.
+/// A tick on the axis.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Tick {
     pub(super) place: Percent,
@@ -72,7 +72,7 @@ impl Axis {
         self.begin
     }
 
-    /// Nanoseconds since the beginning; what lies outside the run is at its edge.
+    /// Returns nanoseconds since the start, clamped to the run.
     pub(super) fn offset(self, at: Instant) -> u64 {
         at.as_nanos().saturating_sub(self.begin).min(self.span)
     }
@@ -95,7 +95,7 @@ impl Axis {
     }
 }
 
-/// The distances between marks that people like, in nanoseconds, ascending. The page's script chooses from the same.
+/// Returns the round tick intervals in nanoseconds, ascending. The page's script uses the same list.
 pub(super) fn steps() -> Vec<u64> {
     let decimal = |unit: u64| [1, 2, 5].map(|factor| factor * unit);
     let mut steps: Vec<u64> = (0..10).map(|power| 10_u64.pow(power)).flat_map(decimal).collect();
@@ -112,7 +112,7 @@ fn step(span: u64) -> u64 {
     fits.or(steps.last()).copied().unwrap_or(DAY)
 }
 
-/// An instant as a mark of an axis that goes up to `last` in steps of `step`.
+/// Formats the tick at `at` for an axis that ends at `last` and has a tick every `step`.
 fn label(at: u64, step: u64, last: u64) -> String {
     if last < CLOCK_FROM {
         let (unit, name) = UNITS.into_iter().find(|(unit, _)| last >= *unit).unwrap_or((1, "ns"));
@@ -127,7 +127,7 @@ fn label(at: u64, step: u64, last: u64) -> String {
     }
 }
 
-/// The digits behind the point, as many as multiples of `step` need.
+/// Formats as many decimal places as multiples of `step` need.
 fn fraction(at: u64, step: u64, unit: u64) -> String {
     let needed = (0..=unit.ilog10()).find(|digits| step.is_multiple_of(unit / 10_u64.pow(*digits))).unwrap_or_default();
     if needed == 0 {

@@ -1,14 +1,14 @@
-//! Text of others, made harmless.
+//! Escapes untrusted text.
 
 use std::fmt::Write as _;
 
-/// One line of at most `limit` characters. What cannot be seen, or changes how other text is seen, is written as an
-/// escape such as `\u{0}`: a control character, and what turns the direction of text.
+/// Returns `text` as one line, truncated after `limit` characters. Control, invisible and bidirectional formatting
+/// characters become escapes such as `\u{0}`.
 pub(crate) fn line(text: &str, limit: usize) -> String {
     cleaned(text, limit, false)
 }
 
-/// The same for text of several lines, whose ends are kept.
+/// Like [`line()`], but keeps newlines.
 pub(crate) fn block(text: &str, limit: usize) -> String {
     cleaned(text, limit, true)
 }
@@ -29,7 +29,7 @@ fn cleaned(text: &str, limit: usize, keeps_lines: bool) -> String {
     out
 }
 
-/// Characters of Unicode that separate lines, set the direction of text, take no room or are none.
+/// Whether `char` is a Unicode line separator, direction control, zero-width character or noncharacter.
 fn is_invisible(char: char) -> bool {
     matches!(
         char,
@@ -38,7 +38,7 @@ fn is_invisible(char: char) -> bool {
     ) || u32::from(char) & 0xfffe == 0xfffe
 }
 
-/// The text for HTML, between tags and in attributes alike.
+/// Escapes text for HTML content and attribute values.
 pub(crate) fn html(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for char in text.chars() {

@@ -6,14 +6,14 @@ use septa_core::Instant;
 
 use super::{ConnectionBar, FaultBar, Level, Report, escape};
 
-/// Characters of one text that are shown: a reason of a close can be as long as its sender likes.
+/// Maximum number of characters shown of one text. A peer can make a close reason arbitrarily long.
 pub(super) const TEXT_LIMIT: usize = 400;
-/// Hosts of a fault that are named.
+/// Maximum number of hosts listed for a fault.
 const HOSTS_NAMED: usize = 8;
-/// Names up to this length stand in a column.
+/// Maximum width of the column of host names.
 const COLUMN: usize = 16;
 
-/// Something that happened.
+/// One entry of the event list.
 pub(super) struct Event {
     pub(super) at: Instant,
     pub(super) host: Option<usize>,
@@ -21,7 +21,7 @@ pub(super) struct Event {
     pub(super) what: String,
 }
 
-/// Everything that happened, in the order of time; at one instant hosts, faults, connections and notes, in this order.
+/// Returns all events in chronological order. Ties are ordered as hosts, faults, connections, notes.
 pub(super) fn events(report: &Report) -> Vec<Event> {
     let mut events = Vec::new();
     of_hosts(report, &mut events);
@@ -104,7 +104,7 @@ pub(super) fn fired(fault: &FaultBar) -> String {
     }
 }
 
-/// The names of hosts, as far as there is room.
+/// Lists the first [`HOSTS_NAMED`] hosts by name and counts the rest.
 pub(super) fn names(report: &Report, hosts: &[usize]) -> String {
     let mut names: Vec<String> = hosts.iter().take(HOSTS_NAMED).map(|host| report.name(*host)).collect();
     if hosts.len() > HOSTS_NAMED {
@@ -113,14 +113,15 @@ pub(super) fn names(report: &Report, hosts: &[usize]) -> String {
     names.join(", ")
 }
 
-/// As a plan writes it: `1.5s`.
+/// Formats an instant like `1.5s`.
 pub(super) fn time(at: Instant) -> String {
     if at == Instant::EPOCH { "0s".to_owned() } else { format!("{:?}", Duration::from_nanos(at.as_nanos())) }
 }
 
 impl Report {
-    /// The run as lines of text in the order of time, one for each event, with nothing left out. Lines that begin
-    /// with `#` tell what was run.
+    /// Renders the whole run as text, one line per event, in chronological order.
+    ///
+    /// Header lines start with `#` and describe the run.
     ///
     /// ```text
     ///     1.500000000s  alice  connection 3 to bob opened

@@ -1,4 +1,4 @@
-//! What can be pointed at on the timeline, and where it has room.
+//! Selectable timeline items and their layout in rows.
 
 use std::fmt::Write as _;
 
@@ -9,30 +9,30 @@ use super::{
     escape,
 };
 
-/// Bars beside each other in time have their own rows, at most so many. Those that overlap with more are left out:
-/// a host with ten thousand connections at once would be all there is on the page.
+/// Maximum number of rows for overlapping bars in one lane. Further bars are omitted, or a host with ten thousand
+/// connections would fill the page.
 const MAX_ROWS: usize = 64;
 
-/// Something on the timeline that can be pointed at.
+/// A selectable bar or marker on the timeline.
 pub(super) struct Item {
     pub(super) class: &'static str,
-    /// The same for everything that shows the same thing.
+    /// Shared by all items that represent the same object.
     pub(super) key: String,
     pub(super) from: Instant,
     pub(super) to: Instant,
     /// The top edge, in pixels.
     pub(super) top: usize,
-    /// Pixels; all of the lane if none.
+    /// The height in pixels; `None` fills the lane.
     pub(super) height: Option<usize>,
-    /// Until when a connection was not usable yet.
+    /// The end of a connection's handshake phase.
     pub(super) pending: Option<Instant>,
-    /// Shown if it has a height of its own.
+    /// Shown only if `height` is set.
     pub(super) label: String,
     pub(super) details: String,
 }
 
 impl Item {
-    /// As SVG. The script moves and stretches it by its `data-` attributes.
+    /// Writes the item as SVG. The script pans and zooms it using its `data-` attributes.
     pub(super) fn write(&self, out: &mut String, axis: Axis) {
         let (from, to) = (axis.offset(self.from), axis.offset(self.to.max(self.from)));
         let place = axis.place(self.from);
@@ -76,7 +76,7 @@ pub(super) struct Rows {
 }
 
 impl Rows {
-    /// Each bar in the first row that is free by then, bars that begin early first.
+    /// Assigns each bar to the first free row, in order of start time.
     pub(super) fn pack(bars: &[Item]) -> Self {
         let mut order: Vec<usize> = (0..bars.len()).collect();
         order.sort_by_key(|index| bars.get(*index).map(|bar| bar.from));

@@ -1,4 +1,4 @@
-//! One lane of the timeline: what happened at a host, or to the run as a whole.
+//! Timeline lanes: one for each host and one for the run as a whole.
 
 use std::fmt::Write as _;
 
@@ -11,17 +11,17 @@ use super::{
     selection::{Selection, lifetime},
 };
 
-/// The row of the host itself and of notes.
+/// Height of the row for a host's uptime and notes, in pixels.
 const HEAD_HEIGHT: usize = 20;
-/// The rows of connections share about this height, but none is higher or lower than these.
+/// Target height of all connection rows together. Each row is clamped to [`ROW_HEIGHTS`].
 const ROWS_HEIGHT: usize = 160;
 const ROW_HEIGHTS: std::ops::RangeInclusive<usize> = 3..=15;
 /// A row of at least this height has room for a label.
 const LABEL_HEIGHT: usize = 11;
-/// Characters of a label; the rest is in the details.
+/// Maximum number of characters in a label. The details show more.
 const LABEL_LIMIT: usize = 60;
 
-/// Writes lanes and counts the bars for which they had no room.
+/// Writes lanes and counts the bars that did not fit.
 pub(super) struct Lanes<'r> {
     report: &'r Report,
     selection: &'r Selection,
@@ -46,7 +46,7 @@ impl<'r> Lanes<'r> {
         Self { report, selection, axis, connections, unfit: 0 }
     }
 
-    /// The lane of the run itself: its phases, every fault, and what belongs to no host.
+    /// Writes the run's lane: its phases, every fault, and markers that belong to no host.
     pub(super) fn run(&mut self, out: &mut String) {
         let mut items = self.phases();
         let bars = self.faults().map(|(index, fault)| {
@@ -58,7 +58,7 @@ impl<'r> Lanes<'r> {
         self.lane(out, None, &items, height);
     }
 
-    /// The lane of a host.
+    /// Writes a host's lane.
     pub(super) fn host(&mut self, out: &mut String, host: usize) {
         let mut items = self.bands(host);
         items.extend(self.lives(host));
@@ -136,7 +136,7 @@ impl<'r> Lanes<'r> {
         }
     }
 
-    /// The faults that strike a host, over all of its lane.
+    /// Returns a full-height band for each fault that affects a host.
     fn bands(&self, host: usize) -> Vec<Item> {
         self.faults()
             .filter(|(index, _)| self.selection.bands.contains(&(*index, host)))
@@ -147,7 +147,7 @@ impl<'r> Lanes<'r> {
             .collect()
     }
 
-    /// When the host was up, and when it was down.
+    /// Returns bars for the host's uptime and downtime.
     fn lives(&self, host: usize) -> Vec<Item> {
         let Some(lane) = self.report.hosts.get(host) else { return Vec::new() };
         let name = self.report.name(host);

@@ -1,7 +1,7 @@
-//! What happened in a run, as a page that shows it on a timeline and as plain text.
+//! Renders a run as an HTML timeline or as plain text.
 //!
-//! A [`Report`] is plain data: whoever ran something fills it in, by hand if need be, and nothing in it has to
-//! fit together. A host that is not there is shown by its number, an instant outside the run at its edge.
+//! A [`Report`] is plain data that can also be filled in manually, and it need not be consistent. An unknown host is
+//! shown by its number, and an instant outside the run is clamped to the run's start or end.
 
 mod axis;
 pub(crate) mod escape;
@@ -17,27 +17,27 @@ use septa_core::Instant;
 
 use crate::TraceHash;
 
-/// A run, as people want to see it.
+/// A record of a run, for display.
 ///
-/// Hosts are named by their index in [`hosts`](Self::hosts). Every text may come from the other end of a
-/// connection and is taken for hostile: it is shown, never interpreted.
+/// Hosts are identified by their index in [`hosts`](Self::hosts). Any text may come from a remote peer, so all text is
+/// escaped and never interpreted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Report {
-    /// What was run.
+    /// The name of the scenario.
     pub scenario: String,
-    /// Its seed.
+    /// The seed of the run.
     pub seed: u64,
-    /// The hash of its trace, if it came to one.
+    /// The hash of the trace, if the run produced one.
     pub hash: Option<TraceHash>,
-    /// The text of its plan.
+    /// The text of the plan.
     pub plan: String,
-    /// The command that runs it again.
+    /// The command that reproduces the run.
     pub command: String,
-    /// When it began.
+    /// When the run began.
     pub begin: Instant,
-    /// When it ended.
+    /// When the run ended.
     pub end: Instant,
-    /// When the safety phase ended and the liveness phase began, if there are two.
+    /// When the safety phase ended and the liveness phase began, if the run has both.
     pub heal: Option<Instant>,
     /// The lanes, from top to bottom.
     pub hosts: Vec<HostLane>,
@@ -45,48 +45,48 @@ pub struct Report {
     pub connections: Vec<ConnectionBar>,
     /// The faults of the plan.
     pub faults: Vec<FaultBar>,
-    /// What else is worth knowing.
+    /// Other notable events.
     pub notes: Vec<Note>,
-    /// The invariant that was broken, if one was.
+    /// The invariant violation, if any.
     pub failure: Option<Failure>,
-    /// Entries that whoever filled in the report left out for want of room.
+    /// Number of entries that were not recorded for lack of space.
     pub omitted: u64,
 }
 
-/// A host.
+/// A host's lane on the timeline.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HostLane {
-    /// Its name.
+    /// The host's name.
     pub name: String,
-    /// When it was up, in order. Between two lives it was down.
+    /// The periods in which the host was up, in order. It was down in between.
     pub lives: Vec<Span>,
 }
 
-/// A time that something lasted.
+/// A period of time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Span {
-    /// Its beginning.
+    /// The start.
     pub from: Instant,
-    /// Its end, if it ended before the run did.
+    /// The end, or `None` if the period lasted until the end of the run.
     pub to: Option<Instant>,
 }
 
 /// A connection between two hosts.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConnectionBar {
-    /// What it is called.
+    /// The number shown for the connection.
     pub id: u64,
-    /// Who dialed.
+    /// The host that dialed.
     pub dialer: usize,
-    /// Who was dialed.
+    /// The host that accepted.
     pub listener: usize,
     /// When it was dialed.
     pub opened: Instant,
-    /// When both ends could use it, if it came so far.
+    /// When it became usable at both ends, or `None` if it never did.
     pub established: Option<Instant>,
-    /// When it ended, if it did before the run.
+    /// When it closed, or `None` if it was still open at the end of the run.
     pub closed: Option<Instant>,
-    /// How it ended. Empty while it is open.
+    /// The close reason. Empty while the connection is open.
     pub end: String,
     /// Bytes from the dialer to the listener.
     pub sent: u64,
@@ -97,63 +97,63 @@ pub struct ConnectionBar {
 /// A fault of the plan.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FaultBar {
-    /// When it struck.
+    /// When the fault began.
     pub from: Instant,
-    /// When it was over; the same instant for one that does not last.
+    /// When the fault ended. Equal to `from` for a one-shot fault.
     pub to: Instant,
-    /// Whom it struck; nobody, if it struck the run as a whole.
+    /// The affected hosts. Empty if the fault applies to the whole run.
     pub hosts: Vec<usize>,
-    /// What it was, in the words of the plan.
+    /// The fault in plan syntax.
     pub text: String,
-    /// How often it changed something.
+    /// Number of times that the fault had an effect.
     pub fired: u64,
 }
 
-/// Something that happened at an instant: a change of state, the reason of a close.
+/// An event at one instant, such as a state change or a close with its reason.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Note {
-    /// When.
+    /// When the event happened.
     pub at: Instant,
-    /// Where, unless it was the run as a whole.
+    /// The host, or `None` if the note applies to the whole run.
     pub host: Option<usize>,
-    /// How much it matters.
+    /// The severity.
     pub level: Level,
-    /// What.
+    /// The description.
     pub text: String,
 }
 
-/// How much a note matters.
+/// The severity of a note.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Level {
-    /// As expected.
+    /// An expected event.
     Info,
-    /// Worth a look.
+    /// An event that may need attention.
     Warning,
 }
 
-/// A broken invariant.
+/// An invariant violation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Failure {
-    /// When it was seen.
+    /// When the violation was detected.
     pub at: Instant,
-    /// In which step of the run.
+    /// The step in which it was detected.
     pub step: u64,
-    /// At which host, unless it is one of the run as a whole.
+    /// The host, or `None` if the invariant applies to the whole run.
     pub host: Option<usize>,
     /// The name of the invariant.
     pub invariant: String,
-    /// What was seen instead.
+    /// A description of the violation.
     pub message: String,
 }
 
 impl Report {
-    /// What to call a host. A plan counts them from 1.
+    /// Returns a host's display name. Unnamed hosts are numbered from 1, as in a plan.
     fn name(&self, host: usize) -> String {
         let name = self.hosts.get(host).map_or("", |host| &host.name);
         if name.is_empty() { format!("host {}", host.saturating_add(1)) } else { escape::line(name, NAME_LIMIT) }
     }
 
-    /// The instant that matters most: what is nearest to it is shown if not all can be.
+    /// Returns the instant around which entries are kept when not all of them fit.
     fn focus(&self) -> Instant {
         self.failure.as_ref().map_or(self.begin, |failure| failure.at)
     }
@@ -163,5 +163,5 @@ impl Report {
     }
 }
 
-/// Characters of a host's name that are shown. A longer one would push all else aside.
+/// Maximum number of characters shown of a host's name, so that it cannot break the layout.
 const NAME_LIMIT: usize = 64;

@@ -9,7 +9,7 @@
   const SECOND = 1e9, MINUTE = 60 * SECOND, HOUR = 60 * MINUTE;
   const UNITS = [[SECOND, "s"], [1e6, "ms"], [1e3, "µs"], [1, "ns"]];
   const STEPS_SHOWN = 8, LAST_LABEL = 95, LEAST_PIXELS = 3, LEAST_SPAN = 8;
-  // Left of all that can be seen.
+  // A position left of the visible area.
   const AWAY = "-101%";
 
   const byId = (id) => document.getElementById(id);
@@ -25,7 +25,7 @@
     const { key, from, to } = element.dataset;
     const title = element.querySelector("title");
     if (title) {
-      // Shown below, so not as a tooltip too.
+      // The details panel shows this text, so a tooltip would repeat it.
       element.setAttribute("aria-label", title.textContent);
       title.remove();
     }
@@ -36,7 +36,7 @@
     };
   });
 
-  // The axis, as the page comes with it for all of the run.
+  // Draws the axis in the same way as the static page.
 
   const fraction = (at, step, unit) => {
     let digits = 0;
@@ -83,7 +83,7 @@
       if (item.lane?.hidden) continue;
       const { element, from, to, pending } = item;
       if (to < view.from || from > view.to) {
-        // Not hidden: what is hidden loses the focus.
+        // Move it out of view, because a hidden element would lose the focus.
         element.setAttribute("x", AWAY);
         continue;
       }
@@ -136,7 +136,7 @@
     changed();
   };
 
-  // A link to what is shown: #from=1000&to=2000&hosts=alice
+  // A link to the current view: #from=1000&to=2000&hosts=alice
   const remember = () => {
     const hosts = byId("filter").value;
     const state = new URLSearchParams();
@@ -190,7 +190,7 @@
     if (element) describe(element);
   });
 
-  // Each lane's items in the order of time; the arrows go through them.
+  // Each lane's items in chronological order, for the arrow keys.
   const itemsOf = (lane) => [...lane.querySelectorAll("[data-key]")]
     .sort((one, other) => Number(one.dataset.from) - Number(other.dataset.from));
   const beside = (element, by) => {

@@ -1,4 +1,4 @@
-//! The page.
+//! Renders the HTML page.
 
 use std::fmt::Write as _;
 
@@ -15,16 +15,17 @@ use super::{
 
 const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = include_str!("page.js");
-/// Characters of a text that has its own block: a plan, the message of a failure, the command.
+/// Maximum number of characters shown of the plan, the failure message and the command.
 const BLOCK_LIMIT: usize = 64 * 1024;
 
 impl Report {
-    /// One page of HTML that needs nothing else: it opens from disk, loads nothing and, by its content security policy,
-    /// cannot.
+    /// Renders the run as a self-contained HTML page.
     ///
-    /// It draws at most 250 hosts, 3,000 connections, 500 faults on 4,000 lanes together, 4,000 lives of hosts and 3,000
-    /// notes, and has the 5,000 lines of text: those nearest to the failure. It says how many it left out. Equal reports
-    /// give equal pages.
+    /// The page opens from disk, and its content security policy prevents it from loading anything.
+    ///
+    /// It shows at most 250 hosts, 3,000 connections, 500 faults (4,000 bands across all lanes), 4,000 uptime periods,
+    /// 3,000 notes and 5,000 lines of text. It prefers the entries nearest to the failure and states how many it
+    /// omitted. Equal reports give equal pages.
     pub fn to_html(&self) -> String {
         html(self)
     }
@@ -42,7 +43,7 @@ fn html(report: &Report) -> String {
     let unfit = timeline(report, &selection, &mut out);
     left_out(report, &selection, unfit, &mut out);
     out.push_str(
-        "<div id=\"details\" role=\"status\" aria-live=\"polite\">Point at something to see what it is.</div>\n",
+        "<div id=\"details\" role=\"status\" aria-live=\"polite\">Hover over an item to see its details.</div>\n",
     );
     listing(report, &mut out);
     let _ = write!(out, "</main>\n<script>{SCRIPT}</script>\n</body>\n</html>\n");
@@ -64,12 +65,13 @@ fn head(report: &Report, out: &mut String) {
     );
 }
 
-/// What may run or apply, by its hash (Content Security Policy Level 3, 2.3.1 `hash-source`): injected markup may not.
+/// Returns the `hash-source` that allows this script or style but no injected one (Content Security Policy Level 3,
+/// section 2.3.1).
 fn source_hash(source: &str) -> String {
     format!("'sha256-{}'", base64(&Sha256::digest(source)))
 }
 
-/// RFC 4648, section 4.
+/// Encodes standard base64 (RFC 4648, section 4).
 fn base64(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let mut out = String::new();
@@ -125,13 +127,13 @@ fn facts(report: &Report, out: &mut String) {
     );
 }
 
-/// Of use with the script only, which shows them.
-const CONTROLS: &str = r#"<noscript><p>All of the run is shown. To zoom and to filter, allow this page its script.</p></noscript>
+/// The controls need the script, so they are hidden until it runs.
+const CONTROLS: &str = r#"<noscript><p>The whole run is shown. Enable JavaScript to zoom and filter.</p></noscript>
 <div id="controls" role="toolbar" aria-label="Timeline" hidden>
 <label>Hosts <input id="filter" type="search" placeholder="all, or names: alice, bob" spellcheck="false" autocomplete="off"></label>
 <button id="zoom-in" title="Zoom in (+)">+</button><button id="zoom-out" title="Zoom out (-)">&#8722;</button>
 <button id="earlier" title="Earlier (Shift and left)">&#9664;</button><button id="later" title="Later (Shift and right)">&#9654;</button>
-<button id="whole" title="All of the run (0)">All</button><button id="to-failure" title="Around the failure (f)">Failure</button>
+<button id="whole" title="Whole run (0)">All</button><button id="to-failure" title="Around the failure (f)">Failure</button>
 <output id="view"></output>
 </div>
 <p class="legend"><span class="key dialed">dialed</span><span class="key accepted">accepted</span><span class="key pending">not yet established</span>
@@ -183,17 +185,17 @@ fn timeline(report: &Report, selection: &Selection, out: &mut String) -> usize {
     lanes.unfit
 }
 
-/// What the timeline does not show.
+/// Writes a summary of the entries that the timeline omits.
 fn left_out(report: &Report, selection: &Selection, unfit: usize, out: &mut String) {
-    let bands = selection::strikes(report, &selection.hosts, &selection.faults).len();
+    let bands = selection::bands(report, &selection.hosts, &selection.faults).len();
     let lives = selection.hosts.iter().filter_map(|host| report.hosts.get(*host)).map(|lane| lane.lives.len()).sum();
     let counts = [
         (report.hosts.len(), selection.hosts.len(), "hosts"),
         (report.connections.len(), selection.connections.len(), "connections"),
         (report.faults.len(), selection.faults.len(), "faults"),
-        (bands, selection.bands.len(), "strikes of faults at hosts"),
+        (bands, selection.bands.len(), "fault bands"),
         (report.notes.len(), selection.notes.len(), "notes"),
-        (lives, selection.lives.len(), "lives of hosts"),
+        (lives, selection.lives.len(), "uptime periods"),
     ];
     let mut missing: Vec<String> = counts
         .into_iter()
@@ -201,7 +203,7 @@ fn left_out(report: &Report, selection: &Selection, unfit: usize, out: &mut Stri
         .map(|(all, drawn, what)| format!("{} of {all} {what}", all - drawn))
         .collect();
     if unfit > 0 {
-        missing.push(format!("{unfit} bars for which their lanes had no room"));
+        missing.push(format!("{unfit} bars that did not fit their lanes"));
     }
     if report.omitted > 0 {
         missing.push(format!("{} entries that were not recorded", report.omitted));
@@ -212,7 +214,7 @@ fn left_out(report: &Report, selection: &Selection, unfit: usize, out: &mut Stri
     }
 }
 
-/// The run as text, for those who read rather than look.
+/// Writes the event list as text.
 fn listing(report: &Report, out: &mut String) {
     let events = events::events(report);
     let lines = events::lines(report, &events);
@@ -222,8 +224,7 @@ fn listing(report: &Report, out: &mut String) {
         Some((selection::distance(report.focus(), event.at, event.at), *index))
     });
     let part = if shown.len() < lines.len() { format!("{} of ", shown.len()) } else { String::new() };
-    let _ =
-        write!(out, "<details id=\"listing\"><summary>The same as text ({part}{} lines)</summary><pre>", lines.len());
+    let _ = write!(out, "<details id=\"listing\"><summary>Events as text ({part}{} lines)</summary><pre>", lines.len());
     for line in shown.iter().filter_map(|index| lines.get(*index)) {
         out.push_str(&escaped(line));
         out.push('\n');

@@ -1,6 +1,7 @@
-//! What of a run is drawn if there is too much of it.
+//! Selects the entries to draw when a run is too large.
 //!
-//! A page of a million bars does not open. What is nearest to the failure is drawn, or else what came first.
+//! A browser cannot open a page with a million bars. Entries nearest to the failure are preferred, or the earliest ones
+//! if the run passed.
 
 use std::collections::BTreeSet;
 
@@ -8,30 +9,30 @@ use septa_core::Instant;
 
 use super::{ConnectionBar, Level, Report};
 
-/// Hosts that are drawn.
+/// Maximum number of hosts drawn.
 pub(super) const MAX_LANES: usize = 250;
-/// Connections that are drawn, each at both its ends.
+/// Maximum number of connections drawn. Each appears in the lanes of both ends.
 pub(super) const MAX_CONNECTIONS: usize = 3_000;
-/// Faults that are drawn.
+/// Maximum number of faults drawn.
 pub(super) const MAX_FAULTS: usize = 500;
-/// Faults times the hosts that they strike: each is a band over a lane.
+/// Maximum number of bands drawn. A fault has one band for each host that it affects.
 pub(super) const MAX_BANDS: usize = 4_000;
-/// Notes that are drawn.
+/// Maximum number of notes drawn.
 pub(super) const MAX_NOTES: usize = 3_000;
-/// Times that hosts were up, which are drawn: a run with churn has many.
+/// Maximum number of uptime periods drawn. A run with churn has many.
 pub(super) const MAX_LIVES: usize = 4_000;
-/// Lines of text at the end of the page.
+/// Maximum number of lines in the listing at the end of the page.
 pub(super) const MAX_LINES: usize = 5_000;
 
-/// What is drawn, by index, ascending.
+/// The indexes of the entries to draw, ascending.
 pub(super) struct Selection {
     pub(super) hosts: Vec<usize>,
     pub(super) connections: Vec<usize>,
     pub(super) faults: Vec<usize>,
-    /// Fault and host.
+    /// Pairs of fault and host.
     pub(super) bands: BTreeSet<(usize, usize)>,
     pub(super) notes: Vec<usize>,
-    /// Host and life.
+    /// Pairs of host and uptime period.
     pub(super) lives: BTreeSet<(usize, usize)>,
 }
 
@@ -57,13 +58,13 @@ impl Selection {
             let rank = (!touches(report, note.host.as_slice()), is_minor, distance(focus, note.at, note.at), *index);
             note.host.is_none_or(is_drawn).then_some(rank)
         });
-        let bands = strikes(report, &hosts, &faults).into_iter().take(MAX_BANDS).collect();
+        let bands = bands(report, &hosts, &faults).into_iter().take(MAX_BANDS).collect();
         let lives = lives(report, &hosts);
         Self { hosts, connections, faults, bands, notes, lives }
     }
 }
 
-/// The times for which drawn hosts were up.
+/// Selects the uptime periods of the drawn hosts.
 fn lives(report: &Report, hosts: &[usize]) -> BTreeSet<(usize, usize)> {
     let all = hosts.iter().flat_map(|host| {
         let count = report.hosts.get(*host).map_or(0, |lane| lane.lives.len());
@@ -77,8 +78,8 @@ fn lives(report: &Report, hosts: &[usize]) -> BTreeSet<(usize, usize)> {
     kept.into_iter().collect()
 }
 
-/// Each drawn fault with each drawn host that it strikes.
-pub(super) fn strikes(report: &Report, hosts: &[usize], faults: &[usize]) -> BTreeSet<(usize, usize)> {
+/// Pairs each drawn fault with each drawn host that it affects.
+pub(super) fn bands(report: &Report, hosts: &[usize], faults: &[usize]) -> BTreeSet<(usize, usize)> {
     let of_fault = |index: &usize| report.faults.get(*index).map(|fault| (*index, fault));
     faults
         .iter()
@@ -88,7 +89,7 @@ pub(super) fn strikes(report: &Report, hosts: &[usize], faults: &[usize]) -> BTr
         .collect()
 }
 
-/// The failed host, those it had to do with, those that were struck, and of the others the first.
+/// Selects the failed host, then its peers, then hosts affected by faults, then the rest by index.
 fn hosts(report: &Report) -> Vec<usize> {
     let failed = report.failed_host();
     let peers: BTreeSet<usize> = report
@@ -104,7 +105,7 @@ fn hosts(report: &Report) -> Vec<usize> {
     })
 }
 
-/// The `limit` items of the smallest rank, in their own order. What has no rank is left out.
+/// Returns the `limit` items with the lowest rank, in their natural order. Drops items without a rank.
 pub(super) fn first<T: Ord, R: Ord>(items: Vec<T>, limit: usize, rank: impl Fn(&T) -> Option<R>) -> Vec<T> {
     let mut ranked: Vec<(R, T)> = items.into_iter().filter_map(|item| Some((rank(&item)?, item))).collect();
     ranked.sort();
@@ -114,7 +115,7 @@ pub(super) fn first<T: Ord, R: Ord>(items: Vec<T>, limit: usize, rank: impl Fn(&
     kept
 }
 
-/// How long before or after an instant something was, in nanoseconds.
+/// Returns the distance from `focus` to the period `from..=to`, in nanoseconds.
 pub(super) fn distance(focus: Instant, from: Instant, to: Instant) -> u64 {
     let early = focus.as_nanos().saturating_sub(to.as_nanos());
     let late = from.as_nanos().saturating_sub(focus.as_nanos());

@@ -310,7 +310,7 @@ fn so_many_faults_notes_and_lives_are_drawn() {
     report.notes = (0..=MAX_NOTES as u64).map(|millis| note(millis, Some(1), Level::Info)).collect();
     let life = |millis| Span { from: at(millis), to: Some(at(millis)) };
     report.hosts[2].lives = (0..MAX_LIVES as u64).map(life).collect();
-    assert_eq!(left_out(&report).unwrap(), "1 of 501 faults, 1 of 3001 notes, 8 of 4008 lives of hosts");
+    assert_eq!(left_out(&report).unwrap(), "1 of 501 faults, 1 of 3001 notes, 8 of 4008 uptime periods");
     report.notes.push(note(9_999, Some(1), Level::Warning));
     assert!(Selection::new(&report).notes.contains(&(MAX_NOTES + 1)), "a warning is never the first to go");
     report.faults.pop();
@@ -327,7 +327,7 @@ fn so_many_strikes_are_drawn() {
     assert_eq!(left_out(&report), None);
     assert_eq!(count(&report.to_html(), "class=\"item band\""), MAX_BANDS);
     report.faults.push(fault(900, 950, &[0, 0, 3]));
-    assert_eq!(left_out(&report).unwrap(), "2 of 4002 strikes of faults at hosts");
+    assert_eq!(left_out(&report).unwrap(), "2 of 4002 fault bands");
     report.faults.truncate(1);
     assert!(report.to_html().contains("\nat h0, h1, h2, h3, h4, h5, h6, h7, 242 more\n"));
 }
@@ -339,16 +339,16 @@ fn a_lane_has_so_many_rows() {
     report.connections.push(connection(64, 0, 1, 1_063, None));
     assert_eq!(left_out(&report), None, "a row that has become free is used again");
     report.connections.push(connection(65, 0, 1, 500, Some(501)));
-    assert_eq!(left_out(&report).unwrap(), "2 bars for which their lanes had no room", "at either end");
+    assert_eq!(left_out(&report).unwrap(), "2 bars that did not fit their lanes", "at either end");
 }
 
 #[test]
 fn the_page_repeats_so_many_lines() {
     let mut report = quiet(0);
     report.notes = (0..MAX_LINES as u64).map(|millis| note(millis, None, Level::Info)).collect();
-    assert!(report.to_html().contains("The same as text (5000 lines)"));
+    assert!(report.to_html().contains("Events as text (5000 lines)"));
     report.notes.push(note(9_000, None, Level::Info));
-    assert!(report.to_html().contains("The same as text (5000 of 5001 lines)"));
+    assert!(report.to_html().contains("Events as text (5000 of 5001 lines)"));
     assert!(report.to_text().contains("note of 9000"));
 }
 

@@ -139,7 +139,7 @@ fn what_was_said_is_there_in_the_clear_and_in_order() {
         assert!(!text.contains("somebody else") && !text.contains("something else"), "{text}");
         let lines = text.lines().filter(|line| !line.starts_with('#')).count() as u64;
         assert_eq!(exported, Exported { lines, omitted: 0 });
-        // And the same twice.
+        // A second run gives the same export.
         assert_eq!(export(&Greeting, &plan).0, text);
     }
 }
@@ -171,7 +171,7 @@ fn nodes_that_are_driven_directly_can_be_read_too() {
         assert_in_order(&text, &["noise handshake message 3, ", "/septa-sim/transfer\\n", "yamux data FIN stream "]);
         assert!(!text.contains("sealed by somebody else"), "{text}");
         assert_eq!(exported.lines, text.lines().count() as u64);
-        // Nothing is written any more, and there is nothing to end.
+        // The export has ended: nothing more is written, and it cannot be ended again.
         simulation.run_for(Duration::from_secs(60)).unwrap();
         assert_eq!((page.text(), simulation.end_export().unwrap()), (text, Exported::default()));
     }
