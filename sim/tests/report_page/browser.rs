@@ -1,4 +1,4 @@
-//! Chromium, and what it made of a page.
+//! Opens pages in Chromium and parses the resulting DOM.
 
 use std::{env, fs, path::PathBuf, process::Command};
 
@@ -54,7 +54,7 @@ impl Dom {
     }
 }
 
-/// The tag whose inside `rest` begins with, and what follows it.
+/// Parses the tag whose content starts at `rest`, and returns it with the remaining text.
 fn read_tag(rest: &str) -> (Tag, &str) {
     let end = rest.find(|char: char| char.is_whitespace() || char == '>').unwrap_or(rest.len());
     let mut tag = Tag { name: rest[..end].to_owned(), attributes: Vec::new(), text: String::new() };
@@ -78,24 +78,24 @@ fn read_tag(rest: &str) -> (Tag, &str) {
     (tag, rest)
 }
 
-/// The page with one more script before its own, which its policy would not let in.
+/// Inserts a script before the page's own. The content security policy would block it.
 pub(crate) fn with_script(page: &str, script: &str) -> String {
     without_policy(page).replace("<body>", &format!("<body><script>{script}</script>"))
 }
 
-/// The page without what keeps others' scripts out.
+/// Removes the page's content security policy.
 pub(crate) fn without_policy(page: &str) -> String {
     let (before, policy) = page.split_once("<meta http-equiv=").expect("a policy");
     let (_, after) = policy.split_once(">\n").expect("its end");
     format!("{before}{after}")
 }
 
-/// What became of a page that was opened from disk.
+/// Opens a page from disk and returns the result.
 pub(crate) fn open(name: &str, page: &str) -> Dom {
     open_at(name, page, "")
 }
 
-/// The same with a fragment behind its address.
+/// Opens a page from disk with a URL fragment.
 pub(crate) fn open_at(name: &str, page: &str, fragment: &str) -> Dom {
     let chromium = env::var_os("SEPTA_CHROMIUM").expect("SEPTA_CHROMIUM names the browser; `.ci/run report` sets it");
     let directory =

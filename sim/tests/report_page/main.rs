@@ -1,7 +1,7 @@
 //! The page of a report in a real browser, from disk.
 //!
-//! `cargo test` alone does not run these, since they need Chromium: `.ci/run report` does, and says so if there is
-//! none. They fail if `SEPTA_CHROMIUM` does not name one; they are never silently passed.
+//! These tests need Chromium, so plain `cargo test` skips them. `.ci/run report` runs them, or reports that Chromium is
+//! missing. They fail unless `SEPTA_CHROMIUM` names a browser, so they never pass silently.
 
 mod browser;
 mod runs;
@@ -10,7 +10,7 @@ use browser::{Dom, Tag, open, open_at};
 use septa_core::Instant;
 use septa_sim::report::{Note, Report};
 
-/// The script has run to its end, without an error, and nothing was refused to it.
+/// Asserts that the script ran to completion without errors or policy violations.
 fn assert_sound(dom: &Dom) {
     let html = dom.only("<html>", |tag| tag.name == "html");
     assert_eq!(html.attribute("data-error"), None);
@@ -83,7 +83,7 @@ fn a_passed_run_shows_no_failure() {
     assert!(button.attribute("hidden").is_some());
 }
 
-/// The page brings the axis of all of the run with it; the script draws it anew, and must come to the same.
+/// The axis that the script draws for the whole run must match the static one.
 #[test]
 #[ignore = "needs Chromium: `.ci/run report` runs it"]
 fn the_script_draws_the_axis_that_the_page_came_with() {
@@ -121,11 +121,11 @@ fn a_link_leads_to_a_time_and_to_hosts() {
     let lanes = dom.all(|tag| tag.has_class("lane"));
     let names: Vec<_> = lanes.iter().filter(hidden).map(|lane| lane.attribute("data-name").unwrap()).collect();
     assert_eq!(names, ["alice"]);
-    // Three microseconds a second after the beginning.
+    // A window of three microseconds, one second into the run.
     let labels: Vec<String> = ticks(&dom).into_iter().map(|(_, label)| label).collect();
     assert_eq!(labels.first().unwrap(), "1.0000000 s");
     assert_eq!(labels.get(1).unwrap(), "1.0000005 s");
-    // What happens later is not shown, and what spans this time fills all of it.
+    // Later items are not shown, and items that span the window fill it.
     let down = dom.only("carol's crash", |tag| tag.has_class("item") && tag.has_class("down"));
     assert_eq!(down.attribute("x"), Some("-101%"));
     let up = items(&dom, "life");

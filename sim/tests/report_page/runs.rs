@@ -37,7 +37,7 @@ fn note(when: u64, host: Option<usize>, level: Level, text: &str) -> Note {
     Note { at: at(when), host, level, text: text.to_owned() }
 }
 
-/// Twelve seconds of three hosts, in the end of which two connections are left between two of them.
+/// A run of three hosts over twelve seconds that ends with duplicate connections between two of them.
 pub(crate) fn failed() -> Report {
     let plan = "seed 7\norder seeded\nlink latency=20ms jitter=5ms\nat 2s for 3s partition 1-2\n\
                 at 4s for 1.5s crash 3 same\nat 6s reset 1-2 after=1000\nat 7s for 1s stall 2>3\n";
@@ -91,7 +91,7 @@ pub(crate) fn failed() -> Report {
     }
 }
 
-/// A minute of many hosts, each of which dials so many others and comes and goes.
+/// A one-minute run of many hosts that dial each other, go down and restart.
 pub(crate) fn mesh(hosts: usize, degree: usize) -> Report {
     let lanes = (0..hosts).map(|index| {
         let down = 10_000 + 700 * (index as u64 % 40);
