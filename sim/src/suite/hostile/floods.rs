@@ -7,7 +7,7 @@ use super::{
     frames::{
         ACK, FIN, Frame, NONE, RST, SYN,
         Stream::{Each, Own, Session},
-        WINDOW, begins, data, ping, proposes, window,
+        WINDOW_UPDATE, begins, data, ping, proposes, window,
     },
 };
 
@@ -76,7 +76,7 @@ pub(super) const FLOODS: &[Attack] = &[
     attack(
         "a few streams too many",
         Expected::Served(&[Reply {
-            kind: WINDOW,
+            kind: WINDOW_UPDATE,
             flags: RST,
             stream: None,
             length: RESOURCE_LIMIT,

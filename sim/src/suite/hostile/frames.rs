@@ -1,19 +1,11 @@
 //! Describes Yamux frames for the tables of attacks.
 
-use septa_core::{ProtocolId, yamux::HEADER_LEN};
+use septa_core::ProtocolId;
+pub(super) use septa_core::yamux::raw::{
+    ACK, DATA, FIN, GO_AWAY, NONE, PING, RST, SYN, WINDOW_UPDATE, data as data_frame, header,
+};
 
 use super::super::exchange::{self, EXCHANGE};
-
-pub(super) const DATA: u8 = 0;
-pub(super) const WINDOW: u8 = 1;
-pub(super) const PING: u8 = 2;
-pub(super) const GO_AWAY: u8 = 3;
-
-pub(super) const NONE: u16 = 0;
-pub(super) const SYN: u16 = 1;
-pub(super) const ACK: u16 = 2;
-pub(super) const FIN: u16 = 4;
-pub(super) const RST: u16 = 8;
 
 /// A protocol that every node serves, and that no invariant looks at.
 pub(super) const ECHO: ProtocolId = ProtocolId::from_static("/ipfs/ping/1.0.0");
@@ -64,7 +56,7 @@ const fn frame(kind: u8, flags: u16, stream: Stream, length: u32) -> Frame {
 }
 
 pub(super) const fn window(flags: u16, stream: Stream, delta: u32) -> Frame {
-    frame(WINDOW, flags, stream, delta)
+    frame(WINDOW_UPDATE, flags, stream, delta)
 }
 
 pub(super) const fn ping(flags: u16, stream: Stream, value: u32) -> Frame {
@@ -146,20 +138,6 @@ impl Place {
     }
 }
 
-pub(super) fn header(kind: u8, flags: u16, id: u32, length: u32) -> [u8; HEADER_LEN] {
-    let mut header = [0; HEADER_LEN];
-    header[1] = kind;
-    header[2..4].copy_from_slice(&flags.to_be_bytes());
-    header[4..8].copy_from_slice(&id.to_be_bytes());
-    header[8..].copy_from_slice(&length.to_be_bytes());
-    header
-}
-
-/// A whole data frame.
-pub(super) fn whole(flags: u16, id: u32, body: &[u8]) -> Vec<u8> {
-    [&header(DATA, flags, id, u32::try_from(body.len()).unwrap_or(u32::MAX)), body].concat()
-}
-
 /// Encodes the multistream-select proposal of a protocol.
 pub(super) fn proposal(protocol: &ProtocolId) -> Vec<u8> {
     let line = |text: &str| [&[u8::try_from(text.len() + 1).unwrap_or(0)], text.as_bytes(), b"\n"].concat();
@@ -187,6 +165,8 @@ pub(super) fn answer(length: usize) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    use septa_core::yamux::HEADER_LEN;
+
     use super::*;
 
     #[test]

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, mem};
 
 use septa_core::yamux::{HEADER_LEN, INITIAL_WINDOW};
 
-use super::frames::{ACK, DATA, FIN, PING, RST, SYN, WINDOW};
+use super::frames::{ACK, DATA, FIN, PING, RST, SYN, WINDOW_UPDATE};
 
 /// Bytes of one stream that are kept.
 const MAX_KEPT: usize = 4096;
@@ -98,7 +98,7 @@ impl Inbox {
 
     /// The total credit that the victim has granted on the stream.
     pub(super) fn granted(&self, stream: u32) -> u64 {
-        let updates = self.heard.iter().filter(|heard| heard.kind == WINDOW && heard.flags & RST == 0);
+        let updates = self.heard.iter().filter(|heard| heard.kind == WINDOW_UPDATE && heard.flags & RST == 0);
         let of_stream = updates.filter(|heard| heard.stream == stream).map(|heard| u64::from(heard.length));
         u64::from(INITIAL_WINDOW) + of_stream.sum::<u64>()
     }
@@ -107,7 +107,7 @@ impl Inbox {
 #[cfg(test)]
 mod tests {
     use super::{
-        super::frames::{header, whole},
+        super::frames::{data_frame, header},
         *,
     };
 
@@ -115,9 +115,9 @@ mod tests {
     fn frames_are_told_apart_however_they_are_cut() {
         let bytes = [
             &header(PING, SYN, 0, 7)[..],
-            &whole(FIN, 2, b"abc"),
-            &header(WINDOW, ACK, 2, 9),
-            &header(WINDOW, RST, 4, 0x1002),
+            &data_frame(FIN, 2, b"abc"),
+            &header(WINDOW_UPDATE, ACK, 2, 9),
+            &header(WINDOW_UPDATE, RST, 4, 0x1002),
         ]
         .concat();
         for cut in 1..bytes.len() {

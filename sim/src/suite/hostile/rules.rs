@@ -7,7 +7,7 @@ use super::{
     frames::{
         ACK, BEGINNING, FIN, Frame, GO_AWAY, NONE, PING, RST, SYN,
         Stream::{Others, Own, Session},
-        WINDOW, begins, claim, data, go_away, of_kind, of_version, ping, proposes, window,
+        WINDOW_UPDATE, begins, claim, data, go_away, of_kind, of_version, ping, proposes, window,
     },
 };
 
@@ -46,7 +46,7 @@ const fn pong(value: u32, times: Times) -> Reply {
 }
 
 const fn reset(stream: super::frames::Stream, code: u32) -> Reply {
-    Reply { kind: WINDOW, flags: RST, stream: Some(stream), length: code, times: Times::Often }
+    Reply { kind: WINDOW_UPDATE, flags: RST, stream: Some(stream), length: code, times: Times::Often }
 }
 
 const NO_GO_AWAY: Reply = Reply { kind: GO_AWAY, flags: NONE, stream: Some(Session), length: 1, times: Times::Never };

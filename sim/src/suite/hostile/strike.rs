@@ -9,7 +9,7 @@ use super::{
     super::waiting::within,
     attack::{Act, Attack, Expected, Reply, Times},
     floods::RESOURCE_LIMIT,
-    frames::{FIN, GO_AWAY, Place, SYN, answer, exchange, whole},
+    frames::{FIN, GO_AWAY, Place, SYN, answer, data_frame, exchange},
     siege::{Siege, Victim},
     tricks::Trick,
     wire::Wire,
@@ -102,7 +102,7 @@ impl Strike<'_> {
             let length = wire.draw(longest) as usize;
             let expected = answer(length);
             let is_over = |wire: &Wire| wire.inbox.has_finished(stream) || wire.inbox.reset(stream).is_some();
-            if wire.send(&whole(SYN | FIN, stream, &exchange(length))).await.is_err()
+            if wire.send(&data_frame(SYN | FIN, stream, &exchange(length))).await.is_err()
                 || wire.until(is_over).await.is_err()
             {
                 return false;

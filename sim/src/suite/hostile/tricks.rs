@@ -13,7 +13,10 @@ use super::{
     super::waiting::within,
     attack::{Act, Attack, Expected, Leaving, Reply, Timeout, Times},
     floods::{Flood, RESOURCE_LIMIT},
-    frames::{ECHO, FIN, Frame, NONE, Place, RST, SYN, UNREAD, WINDOW, beginning, exchange, header, proposal, whole},
+    frames::{
+        ECHO, FIN, Frame, NONE, Place, RST, SYN, UNREAD, WINDOW_UPDATE, beginning, data_frame, exchange, header,
+        proposal,
+    },
     wire::Wire,
 };
 
@@ -42,7 +45,7 @@ const fn trick(name: &'static str, trick: Trick, expectation: Expected) -> Attac
 }
 
 const fn resets(code: u32) -> Reply {
-    Reply { kind: WINDOW, flags: RST, stream: None, length: code, times: Times::Often }
+    Reply { kind: WINDOW_UPDATE, flags: RST, stream: None, length: code, times: Times::Often }
 }
 
 /// The reset code of a stream on which no protocol was negotiated.
@@ -113,17 +116,18 @@ impl Trick {
             Self::GarbageAfterFrame => {
                 let mut garbage = wire.garbage(2000);
                 garbage[0] |= 1;
-                wire.send(&[whole(SYN, own, &beginning(100)), garbage].concat()).await
+                wire.send(&[data_frame(SYN, own, &beginning(100)), garbage].concat()).await
             }
             Self::HalfOpen => {
-                let opened: Vec<u8> = (0..40).flat_map(|stream| header(WINDOW, SYN, own + 2 * stream, 0)).collect();
+                let opened: Vec<u8> =
+                    (0..40).flat_map(|stream| header(WINDOW_UPDATE, SYN, own + 2 * stream, 0)).collect();
                 wire.send(&opened).await?;
                 wait(wire, runtime, 12).await
             }
             Self::NeverReads => never_read(wire, runtime, own).await,
             Self::NeverAnswers => {
                 wire.answers_pings = false;
-                wire.send(&whole(SYN, own, &proposal(&ECHO))).await
+                wire.send(&data_frame(SYN, own, &proposal(&ECHO))).await
             }
             Self::FillsWindows => fill_windows(wire, runtime, own).await,
             Self::PretendsToBeFar => pretend_to_be_far(wire, runtime, own).await,
@@ -131,7 +135,7 @@ impl Trick {
             Self::CutsOff => {
                 // An answer to a ping would be taken for the rest of the frame.
                 wire.answers_pings = false;
-                let frame = whole(SYN, own, &beginning(100));
+                let frame = data_frame(SYN, own, &beginning(100));
                 let count = 1 + wire.draw(frame.len() as u64 - 1) as usize;
                 wire.send(&frame[..count]).await?;
                 wire.hang_up().await
@@ -169,12 +173,13 @@ impl Trick {
 async fn never_read(wire: &mut Wire, runtime: &dyn Runtime, own: u32) -> io::Result<()> {
     wire.is_reading = false;
     for stream in 0..8 {
-        wire.send(&whole(SYN, own + 2 * stream, &proposal(&ECHO))).await?;
+        wire.send(&data_frame(SYN, own + 2 * stream, &proposal(&ECHO))).await?;
     }
     let fill = async {
         for round in 0..600 {
             let stream = own + 2 * (round % 8);
-            let bytes = [&header(WINDOW, NONE, stream, 1 << 16)[..], &whole(NONE, stream, &[1; 320])].concat();
+            let bytes =
+                [&header(WINDOW_UPDATE, NONE, stream, 1 << 16)[..], &data_frame(NONE, stream, &[1; 320])].concat();
             wire.send(&bytes).await?;
         }
         Ok(())
@@ -192,20 +197,20 @@ async fn fill_windows(wire: &mut Wire, runtime: &dyn Runtime, own: u32) -> io::R
     const FILLED: u32 = 4;
     let opening = proposal(&UNREAD);
     for stream in 0..OPENED {
-        wire.send(&whole(SYN, own + 2 * stream, &opening)).await?;
+        wire.send(&data_frame(SYN, own + 2 * stream, &opening)).await?;
     }
     for stream in (0..FILLED).map(|stream| own + 2 * stream) {
         let mut left = INITIAL_WINDOW as usize - opening.len();
         while left > 0 && wire.inbox.reset(stream).is_none() {
             let piece = left.min(PIECE);
-            wire.send(&whole(NONE, stream, &vec![0; piece])).await?;
+            wire.send(&data_frame(NONE, stream, &vec![0; piece])).await?;
             left -= piece;
         }
     }
     let is_shed =
         |wire: &Wire| wire.inbox.heard().iter().any(|heard| heard.flags & RST != 0 && heard.length == RESOURCE_LIMIT);
     let _ = within(runtime, Duration::from_secs(20), wire.until(is_shed)).await;
-    let resets: Vec<u8> = (0..OPENED).flat_map(|stream| header(WINDOW, RST, own + 2 * stream, 0)).collect();
+    let resets: Vec<u8> = (0..OPENED).flat_map(|stream| header(WINDOW_UPDATE, RST, own + 2 * stream, 0)).collect();
     wire.send(&resets).await
 }
 
@@ -217,7 +222,7 @@ async fn pretend_to_be_far(wire: &mut Wire, runtime: &dyn Runtime, own: u32) -> 
     let bytes = exchange(LENGTH);
     let mut streams = [(own, 0), (own + 2, 0)];
     // The first ping arrives with the first answer.
-    wire.send(&whole(SYN, own + 4, &proposal(&ECHO))).await?;
+    wire.send(&data_frame(SYN, own + 4, &proposal(&ECHO))).await?;
     let _ = within(runtime, Duration::from_secs(20), wire.until(|wire| wire.inbox.has_pings())).await;
     runtime.sleep(Duration::from_millis(900)).await;
     wire.answer_pings()?;
@@ -238,7 +243,7 @@ async fn pretend_to_be_far(wire: &mut Wire, runtime: &dyn Runtime, own: u32) -> 
             } else if count > 0 {
                 let opens = if *sent == 0 { SYN } else { NONE };
                 let ends = if *sent + count == bytes.len() { FIN } else { NONE };
-                let frame = whole(opens | ends, *stream, &bytes[*sent..*sent + count]);
+                let frame = data_frame(opens | ends, *stream, &bytes[*sent..*sent + count]);
                 *sent += count;
                 wire.send(&frame).await?;
             }
