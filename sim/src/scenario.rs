@@ -197,6 +197,7 @@ impl<'p> Run<'p> {
     }
 
     /// The former name of [`eventually`](Self::eventually).
+    #[deprecated(note = "renamed to `eventually`")]
     pub fn comes(&self, name: &str, within: Duration, holds: impl FnMut() -> Result<(), String>) -> Result<(), Failed> {
         self.eventually(name, within, holds)
     }
