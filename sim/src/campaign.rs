@@ -27,7 +27,7 @@ pub const RUNS_THAT_PROVE: u64 = 20;
 /// A range of seeds, and how to run them.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Campaign {
-    /// The seeds to run, over all shards.
+    /// The seeds to run, over all shards. Required.
     pub seeds: Range<u64>,
     /// `(i, n)` runs every `n`-th seed, from the one at index `i`. Splits a campaign among machines. Default: `(0, 1)`.
     pub shard: (u64, u64),
