@@ -1,4 +1,4 @@
-//! The same thing done for many peers, so many at a time.
+//! Runs one operation for many peers, with limited parallelism.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,14 +10,15 @@ use std::{
 
 use septa_core::{PeerId, channel::Broadcast};
 
-/// Runs what `start` returns for each of `peers`, at most `max_parallel` at once, and gathers the results. Those are polled
-/// that were woken, in the order in which they were. Dropping the future drops all of them.
+/// Runs the future that `start` returns for each peer, at most `max_parallel` at once, and collects the results.
+///
+/// Only woken futures are polled, in the order of their wake-ups. Dropping this future drops all of them.
 pub(crate) async fn broadcast<R, F: Future<Output = R>>(
     peers: impl IntoIterator<Item = PeerId>,
     max_parallel: usize,
     mut start: impl FnMut(PeerId) -> F,
 ) -> BTreeMap<PeerId, R> {
-    let mut books = Broadcast::new(peers, max_parallel);
+    let mut progress = Broadcast::new(peers, max_parallel);
     let woken = Arc::new(WokenPeers::default());
     let mut running: BTreeMap<PeerId, (Pin<Box<F>>, Waker)> = BTreeMap::new();
     poll_fn(|cx| {
@@ -27,18 +28,18 @@ pub(crate) async fn broadcast<R, F: Future<Output = R>>(
                 let Some((future, waker)) = running.get_mut(&peer) else { continue };
                 if let Poll::Ready(result) = future.as_mut().poll(&mut Context::from_waker(waker)) {
                     running.remove(&peer);
-                    books.finish(peer, result);
+                    progress.finish(peer, result);
                 }
             }
-            let Some(peer) = books.next_to_start() else { break };
+            let Some(peer) = progress.next_to_start() else { break };
             let waker = Waker::from(Arc::new(PeerWaker { peer, woken: woken.clone() }));
             running.insert(peer, (Box::pin(start(peer)), waker));
             due = vec![peer];
         }
-        if books.is_done() { Poll::Ready(()) } else { Poll::Pending }
+        if progress.is_done() { Poll::Ready(()) } else { Poll::Pending }
     })
     .await;
-    books.into_results().collect()
+    progress.into_results().collect()
 }
 
 /// The peers whose futures are to be polled.
@@ -50,7 +51,7 @@ struct Due {
     /// Each once, in the order in which they were woken.
     order: Vec<PeerId>,
     peers: BTreeSet<PeerId>,
-    /// Who polls them.
+    /// The task that polls them.
     task: Option<Waker>,
 }
 

@@ -1,14 +1,14 @@
-//! The same thing to do for many peers, a few at a time, with a result for each.
+//! Tracks one operation for many peers, with limited parallelism and a result for each.
 
 use alloc::collections::{BTreeMap, VecDeque};
 
 use crate::PeerId;
 
-/// Something that is done for each of a set of peers, for at most so many at once.
+/// Tracks an operation for each of a set of peers, and limits how many run at once.
 ///
-/// It keeps the books only: what is done, and how long it may take, is the caller's affair. A peer goes from
-/// waiting to under way ([`next_to_start`](Self::next_to_start)) to done ([`finish`](Self::finish)), and one that is
-/// [given up](Self::give_up) from wherever it is to done. `R` is the result for one peer.
+/// The caller runs the operations and enforces any timeout. A peer goes from waiting to running
+/// ([`next_to_start`](Self::next_to_start)) to done ([`finish`](Self::finish)). [`give_up`](Self::give_up) moves all
+/// peers to done. `R` is the result for one peer.
 #[derive(Debug)]
 pub struct Broadcast<R> {
     waiting: VecDeque<PeerId>,
@@ -26,7 +26,7 @@ enum Progress<R> {
 }
 
 impl<R> Broadcast<R> {
-    /// For each of `peers` once, however often it is named, in the order given; at least one at a time.
+    /// Creates a broadcast to `peers` in the given order, ignoring duplicates. At least one runs at a time.
     ///
     /// `max_parallel` stops a large set from occupying memory and connections for all its peers at once.
     pub fn new(peers: impl IntoIterator<Item = PeerId>, max_parallel: usize) -> Self {
@@ -45,7 +45,7 @@ impl<R> Broadcast<R> {
         broadcast
     }
 
-    /// A peer for which to begin now; `None` while as many as may are under way, and when none is left.
+    /// Returns the next peer to start. `None` while the maximum is running, or if no peer is left.
     #[must_use]
     pub fn next_to_start(&mut self) -> Option<PeerId> {
         while self.under_way < self.max_parallel
@@ -60,7 +60,7 @@ impl<R> Broadcast<R> {
         None
     }
 
-    /// It is done for `peer`, which was under way. False, and nothing changes, if it was not.
+    /// Records the result for a running peer. Returns false and changes nothing if it was not running.
     pub fn finish(&mut self, peer: PeerId, result: R) -> bool {
         let Some(progress @ Progress::UnderWay) = self.peers.get_mut(&peer) else { return false };
         *progress = Progress::Done(result);
@@ -69,8 +69,7 @@ impl<R> Broadcast<R> {
         true
     }
 
-    /// Gives up all that is not done, with this result: nothing is begun any more, and results that still come are
-    /// ignored.
+    /// Completes every unfinished peer with `result`. No more are started, and late results are ignored.
     pub fn give_up(&mut self, mut result: impl FnMut(PeerId) -> R) {
         self.waiting = VecDeque::new();
         self.under_way = 0;
@@ -87,12 +86,12 @@ impl<R> Broadcast<R> {
         self.done == self.peers.len()
     }
 
-    /// Peers for which it is being done.
+    /// Returns the number of running operations.
     pub fn under_way(&self) -> usize {
         self.under_way
     }
 
-    /// The results so far, in the order of the peers' ids.
+    /// Returns the results so far, ordered by peer ID.
     pub fn results(&self) -> impl Iterator<Item = (PeerId, &R)> {
         self.peers.iter().filter_map(|(peer, progress)| match progress {
             Progress::Done(result) => Some((*peer, result)),
@@ -100,7 +99,7 @@ impl<R> Broadcast<R> {
         })
     }
 
-    /// The results, in the order of the peers' ids. Peers for which it is not done have none.
+    /// Returns the results, ordered by peer ID. Unfinished peers are omitted.
     pub fn into_results(self) -> impl Iterator<Item = (PeerId, R)> {
         self.peers.into_iter().filter_map(|(peer, progress)| match progress {
             Progress::Done(result) => Some((peer, result)),

@@ -4,11 +4,11 @@ use core::fmt;
 
 use crate::ConnectionId;
 
-/// The number of a connection to a peer, from 1 on.
+/// The sequence number of a connection to a peer, starting at 1.
 ///
-/// Messages of one epoch arrive in order and without a gap until it ends. Between two epochs messages may be
-/// missing: those that were under way when the connection was lost. Where one connection takes the place of another,
-/// what is left of the old one may arrive behind what came first on the new one.
+/// Within an epoch, messages arrive in order and without gaps. Between two epochs, the messages that were in flight
+/// when the connection was lost may be missing. When one connection replaces another, the last messages of the old one
+/// may arrive after the first ones of the new.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Epoch(u64);
 
@@ -16,18 +16,18 @@ impl Epoch {
     /// The first connection.
     pub const FIRST: Self = Self(1);
 
-    /// The number of a connection of a [`Node`](crate::node::Node): grows from each connection to the next, with gaps.
+    /// Returns the epoch of a connection of a [`Node`](crate::node::Node). These increase, with gaps.
     pub const fn of(connection: ConnectionId) -> Self {
         Self(connection.0.saturating_add(1))
     }
 
-    /// The connection after this one.
+    /// Returns the epoch after this one.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 
-    /// The number.
+    /// Returns the epoch as a number.
     pub const fn get(self) -> u64 {
         self.0
     }

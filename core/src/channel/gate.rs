@@ -1,10 +1,10 @@
-//! Who may send now: the watermarks, and the line of those who wait.
+//! Decides when a channel is too full to send, and which sender goes next. `capacity.rs` covers receiving.
 
 use alloc::collections::BTreeSet;
 
-use super::Watermarks;
+use super::{Watermarks, WhenFull, encoded_queue::Amount};
 
-/// Whether there is room, with hysteresis.
+/// Tracks whether a queue has room, with hysteresis.
 ///
 /// | state | level at or above a high mark | level at or below both low marks | otherwise |
 /// |---|---|---|---|
@@ -17,12 +17,22 @@ pub(super) struct Gate {
     times_blocked: u64,
 }
 
+/// The decision on a new message.
+#[derive(PartialEq, Eq)]
+pub(super) enum Admission {
+    Queue,
+    Wait,
+    Drop,
+    /// Drop the oldest message that was not begun and ask again. Without one, queue the new message.
+    Evict,
+}
+
 impl Gate {
     pub(super) fn new(watermarks: Watermarks) -> Self {
         Self { watermarks, is_blocked: false, times_blocked: 0 }
     }
 
-    /// The level has changed.
+    /// Records the current level of the queue.
     pub(super) fn update(&mut self, messages: usize, bytes: usize) {
         let Watermarks { low_messages, low_bytes, .. } = self.watermarks;
         if self.is_reached(messages, bytes) {
@@ -33,12 +43,23 @@ impl Gate {
         }
     }
 
+    /// Decides on a new message for a queue that holds `level`. `is_first` is false if earlier senders wait.
+    #[inline]
+    pub(super) fn admit(&self, when_full: WhenFull, level: Amount, is_first: bool) -> Admission {
+        match when_full {
+            WhenFull::Wait if self.is_blocked || !is_first => Admission::Wait,
+            WhenFull::DropNewest if self.is_reached(level.messages, level.bytes) => Admission::Drop,
+            WhenFull::DropOldest if self.is_reached(level.messages, level.bytes) => Admission::Evict,
+            WhenFull::Wait | WhenFull::DropNewest | WhenFull::DropOldest => Admission::Queue,
+        }
+    }
+
     pub(super) fn is_open(&self) -> bool {
         !self.is_blocked
     }
 
     /// Whether a level is at or above a high mark.
-    pub(super) fn is_reached(&self, messages: usize, bytes: usize) -> bool {
+    fn is_reached(&self, messages: usize, bytes: usize) -> bool {
         messages >= self.watermarks.high_messages || bytes >= self.watermarks.high_bytes
     }
 
@@ -47,28 +68,28 @@ impl Gate {
     }
 }
 
-/// The place of a sender in the line of those who wait. It is no permit: nothing is lost with it.
+/// The position of a sender in the wait queue. It is not a permit: it reserves no room.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Ticket(u64);
 
-/// Those who wait, in the order in which they came.
+/// Waiting senders, in order of arrival.
 ///
-/// Only the first may go on, and the next is woken when it has gone or has given up, so nobody overtakes and
-/// no place is lost with one who gives up.
+/// Only the first can proceed. The next is woken when the first has sent or given up, so no sender overtakes another,
+/// and a cancellation loses no wake-up.
 #[derive(Debug)]
-pub(super) struct Line {
+pub(super) struct WaitQueue {
     waiting: BTreeSet<Ticket>,
     next: u64,
-    /// The first, once it was told that it may go on.
+    /// The first sender, once it has been woken.
     woken: Option<Ticket>,
     max: usize,
 }
 
-/// As many wait as may.
+/// The maximum number of senders is waiting.
 #[derive(Debug)]
 pub(super) struct TooManyWaiting;
 
-impl Line {
+impl WaitQueue {
     pub(super) fn new(max: usize) -> Self {
         Self { waiting: BTreeSet::new(), next: 0, woken: None, max }
     }
@@ -77,17 +98,17 @@ impl Line {
         self.waiting.len()
     }
 
-    /// Whether nobody waits in front of the holder of `ticket`, or of one who has none.
+    /// Whether no sender waits ahead of `ticket`. `None` stands for a new sender.
     pub(super) fn is_first(&self, ticket: Option<Ticket>) -> bool {
         self.waiting.first().is_none_or(|first| ticket == Some(*first))
     }
 
-    /// Has the caller wait in the place that it has, or in the last one if it has none.
+    /// Keeps the caller's position, or appends the caller if it has none.
     pub(super) fn wait(&mut self, ticket: &mut Option<Ticket>) -> Result<(), TooManyWaiting> {
         if let Some(held) = *ticket
             && self.waiting.contains(&held)
         {
-            // It has come in vain and is to be woken again.
+            // The sender found no room, so it must be woken again.
             self.woken = self.woken.filter(|woken| *woken != held);
             return Ok(());
         }
@@ -102,12 +123,12 @@ impl Line {
         Ok(())
     }
 
-    /// The holder of `ticket` goes on or gives up.
+    /// Removes a sender that has sent or given up.
     pub(super) fn leave(&mut self, ticket: Ticket) {
         self.waiting.remove(&ticket);
     }
 
-    /// The first in the line, once: the gate is open.
+    /// Returns the first sender, unless it was woken already. Call while the gate is open.
     pub(super) fn wake_first(&mut self) -> Option<Ticket> {
         let first = self.waiting.first().copied();
         if first == self.woken {
@@ -117,7 +138,7 @@ impl Line {
         first
     }
 
-    /// Sends the first in the line away: nobody will be let in any more.
+    /// Removes and returns the first sender, after the queue was closed.
     pub(super) fn dismiss_first(&mut self) -> Option<Ticket> {
         self.waiting.pop_first()
     }

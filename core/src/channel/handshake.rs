@@ -1,5 +1,6 @@
-//! The application handshake: both ends say who they are in words of their own, then accept or reject
-//! each other, before anything else is served.
+//! The application handshake, which runs before any other protocol is served.
+//!
+//! Both applications identify themselves with messages of their own, then accept or reject each other.
 
 use alloc::{boxed::Box, collections::VecDeque};
 
@@ -8,53 +9,53 @@ use bytes::Bytes;
 use super::message::{self, MessageReader};
 use crate::ProtocolId;
 
-/// The name of the protocol.
+/// The protocol ID.
 pub const PROTOCOL: ProtocolId = ProtocolId::from_static("/septa/handshake/1.0.0");
 
-/// Longest message of the application, in bytes. Stops a peer that is not accepted yet from making us
-/// buffer.
+/// Maximum length of an application message, in bytes. Stops a peer from filling memory before it is accepted.
 pub const MAX_MESSAGE_LEN: usize = 64 * 1024;
 
-/// Most messages of the application in each direction. Stops a peer that talks on and never decides.
+/// Maximum number of application messages in each direction. Stops a peer that keeps sending and never decides.
 pub const MAX_MESSAGES: usize = 64;
 
 /// Longest reason of a rejection, in bytes. Stops a peer from filling logs.
 pub const MAX_REASON_LEN: usize = 256;
 
-/// Received messages that may wait for the application; while so many do, no input is taken and the
-/// rest waits in the stream's window. Stops a peer from filling memory beside what windows account for.
+/// Maximum number of received messages that wait for the application.
+///
+/// At the limit, input stays in the stream's window. Stops a peer from using memory that flow control does not count.
 pub const MAX_WAITING: usize = 4;
 
-/// Longest message with its kind.
+/// Maximum length of a message, including its kind byte.
 const MAX_ENCODED_LEN: usize = 1 + MAX_MESSAGE_LEN;
 
 const APP: u8 = 0;
 const FINALIZE: u8 = 1;
 const REJECT: u8 = 2;
 
-/// The peer broke a rule of the handshake. The machine stays failed and the stream is to be reset.
+/// The peer violated the handshake protocol. The handshake stays failed, and the stream must be reset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// What came cannot be cut into messages, or the stream ended inside of one.
+    /// The input cannot be split into messages, or the stream ended inside a message.
     #[error(transparent)]
     Message(#[from] message::Error),
-    /// A message has not even a kind.
+    /// A message is empty: it lacks the kind byte.
     #[error("a handshake message is empty")]
     Empty,
-    /// A message has a kind that does not exist.
-    #[error("a handshake message is of the unknown kind {0}")]
+    /// A message has an unknown kind.
+    #[error("a handshake message has the unknown kind {0}")]
     UnknownKind(u8),
     /// The peer sent more than [`MAX_MESSAGES`] messages of its application.
     #[error("the peer sent more than 64 handshake messages")]
     TooManyMessages,
-    /// A message of the application came after the peer had finalized.
+    /// An application message arrived after the peer had finalized.
     #[error("the peer sent a handshake message after it had finalized")]
     MessageAfterFinalize,
     /// The peer finalized a second time.
     #[error("the peer finalized twice")]
     FinalizedTwice,
-    /// A finalization carries something.
+    /// A Finalize message has a body.
     #[error("the peer's finalization has a body")]
     FinalizeWithBody,
     /// A rejection has no code.
@@ -71,28 +72,28 @@ pub enum Error {
     UnexpectedEof,
 }
 
-/// The application asked for something that the handshake does not allow now. Nothing has changed.
+/// The handshake does not allow this call. The state is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CommandError {
     /// The message is longer than [`MAX_MESSAGE_LEN`].
-    #[error("a handshake message has at most 65536 bytes")]
+    #[error("a handshake message can have at most 65536 bytes")]
     TooLong,
     /// [`MAX_MESSAGES`] messages were sent already.
-    #[error("a handshake has at most 64 messages in each direction")]
+    #[error("a handshake can have at most 64 messages in each direction")]
     TooManyMessages,
     /// The reason is longer than [`MAX_REASON_LEN`].
-    #[error("the reason of a rejection has at most 256 bytes")]
+    #[error("the reason of a rejection can have at most 256 bytes")]
     ReasonTooLong,
     /// This end has finalized.
     #[error("the handshake was finalized")]
     Finalized,
-    /// The handshake is over: it is ready, was rejected or has failed.
-    #[error("the handshake is over")]
+    /// The handshake has ended: it is ready, was rejected or has failed.
+    #[error("the handshake has already ended")]
     Over,
 }
 
-/// One of the two ends of a handshake, seen from here.
+/// The local or the remote end of a handshake.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Party {
     /// This end.
@@ -110,20 +111,20 @@ impl core::fmt::Display for Party {
     }
 }
 
-/// Why one end does not want the other.
+/// The rejection of one end by the other.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Rejection {
-    /// Who said it.
+    /// The end that rejected the other.
     pub by: Party,
     /// A number whose meaning the applications agree on.
     pub code: u8,
-    /// For people. What a peer says is untrusted text of at most [`MAX_REASON_LEN`] bytes: quote it.
+    /// A human-readable reason of at most [`MAX_REASON_LEN`] bytes. A peer's reason is untrusted: quote it.
     pub reason: Box<str>,
 }
 
-/// One end's half of the handshake on its stream. Both ends are alike.
+/// One end of the handshake on its stream. The protocol is symmetric.
 ///
-/// | state | `send` | `finalize` | `reject` | all sent | App | Finalize | Reject | end | nonsense |
+/// | state | `send` | `finalize` | `reject` | all sent | App | Finalize | Reject | end | invalid input |
 /// |---|---|---|---|---|---|---|---|---|---|
 /// | talking | talking | we finalized | rejected | - | talking | they finalized | rejected | failed | failed |
 /// | we finalized | refused | refused | rejected | - | we finalized | finalizing, or ready if all is sent | rejected | failed | failed |
@@ -133,19 +134,19 @@ pub struct Rejection {
 /// | rejected | refused | refused | refused | - | - | - | - | - | - |
 /// | failed | refused | refused | refused | - | failed | failed | failed | failed | failed |
 ///
-/// "refused" is a [`CommandError`] and "-" means that nothing happens. An end is ready when it has sent
-/// its Finalize, which is when [`poll_transmit`](Self::poll_transmit) has handed it out, and received the
-/// peer's. A Reject may follow a Finalize: it crosses with what the peer said last.
+/// "refused" is a [`CommandError`], and "-" means that nothing happens. An end is ready once it has received the peer's
+/// Finalize and [`poll_transmit`](Self::poll_transmit) has handed out its own. A Reject can follow a Finalize, because
+/// it can cross with the peer's last message.
 ///
-/// Input is taken up to the message that makes the machine ready, rejected or full, so that its driver
-/// can tell what came before the end from what came behind it.
+/// Input is consumed only up to the message that makes the handshake ready, rejected or full. The caller can therefore
+/// tell the data before the end from the data after it.
 #[derive(Debug)]
 pub struct Handshake {
     state: State,
     reader: MessageReader,
     /// Messages for the application.
     inbox: VecDeque<Bytes>,
-    /// Encoded messages that wait to be sent, and how much of the first has been.
+    /// Encoded messages to send, and the number of bytes already sent of the first.
     outbox: VecDeque<Bytes>,
     front_sent: usize,
     /// Messages of the application so far.
@@ -159,7 +160,7 @@ enum State {
     Talking,
     WeFinalized,
     TheyFinalized,
-    /// Both have finalized, but our Finalize has not left.
+    /// Both ends have finalized, but the local Finalize was not sent yet.
     Finalizing,
     Ready,
     Rejected(Rejection),
@@ -180,7 +181,7 @@ impl Default for Handshake {
 }
 
 impl Handshake {
-    /// A handshake in which nobody has said anything.
+    /// Creates a handshake in which nothing was sent or received.
     pub fn new() -> Self {
         Self {
             state: State::Talking,
@@ -197,7 +198,7 @@ impl Handshake {
     /// Queues a message of the application.
     ///
     /// # Errors
-    /// It is too long, there were too many, or this end has finalized. Nothing has changed.
+    /// The message is too long, too many were sent, or this end has finalized. The state is unchanged.
     pub fn send(&mut self, message: &[u8]) -> Result<(), CommandError> {
         match self.state {
             State::Talking | State::TheyFinalized => {}
@@ -213,10 +214,10 @@ impl Handshake {
         Ok(())
     }
 
-    /// The application accepts the peer and is ready to be spoken to. Queues the Finalize.
+    /// Accepts the peer and queues the Finalize. The application must be ready for the peer's streams.
     ///
     /// # Errors
-    /// This end has finalized, or the handshake is over. Nothing has changed.
+    /// This end has finalized, or the handshake has ended. The state is unchanged.
     pub fn finalize(&mut self) -> Result<(), CommandError> {
         self.state = match self.state {
             State::Talking => State::WeFinalized,
@@ -228,10 +229,10 @@ impl Handshake {
         Ok(())
     }
 
-    /// The application does not want the peer. Queues the Reject, behind which nothing is sent or read.
+    /// Rejects the peer and queues the Reject. Nothing is sent or read after it.
     ///
     /// # Errors
-    /// The reason is too long, or the handshake is over. Nothing has changed.
+    /// The reason is too long, or the handshake has ended. The state is unchanged.
     pub fn reject(&mut self, code: u8, reason: &str) -> Result<(), CommandError> {
         if let State::Ready | State::Rejected(_) | State::Failed(_) = self.state {
             return Err(CommandError::Over);
@@ -243,8 +244,7 @@ impl Handshake {
         Ok(())
     }
 
-    /// The next message of the peer's application. Once more than [`MAX_WAITING`] have come, more input is
-    /// taken only after this.
+    /// Takes the peer's next application message. Input pauses while [`MAX_WAITING`] are untaken.
     pub fn recv(&mut self) -> Option<Bytes> {
         let message = self.inbox.pop_front();
         if self.inbox.is_empty() {
@@ -253,30 +253,29 @@ impl Handshake {
         message
     }
 
-    /// Messages of the peer's application that wait.
+    /// Returns the number of untaken application messages.
     pub fn waiting(&self) -> usize {
         self.inbox.len()
     }
 
-    /// What comes now has arrived before the end of the connection: all of it is taken, however much waits
-    /// for the application.
+    /// Lifts the limit on untaken messages, for input that arrived before the connection closed.
     pub fn take_all(&mut self) {
         self.max_waiting = usize::MAX;
     }
 
-    /// The stream is gone: drops what waits to be sent, and what has come of a message that is not whole. Those that
-    /// are whole can still be taken.
+    /// Handles the loss of the stream: drops queued output and any partial message. Whole ones can still be taken.
     pub fn abandon(&mut self) {
         self.outbox = VecDeque::new();
         self.front_sent = 0;
         self.reader = MessageReader::new(MAX_ENCODED_LEN);
     }
 
-    /// Takes bytes off the front of `data` and returns how many; see [`Handshake`] for when it takes fewer
-    /// than all. Once the handshake was rejected everything is taken and dropped.
+    /// Consumes input and returns the number of bytes consumed.
+    ///
+    /// See [`Handshake`] for when that is less than all. After a rejection, all input is consumed and discarded.
     ///
     /// # Errors
-    /// The peer broke a rule.
+    /// The peer violated the protocol. The handshake stays failed.
     pub fn handle_recv(&mut self, data: &[u8]) -> Result<usize, Error> {
         match &self.state {
             State::Failed(error) => return Err(*error),
@@ -297,10 +296,10 @@ impl Handshake {
         Ok(taken)
     }
 
-    /// The peer sends no more. Pass on what was received before first.
+    /// Handles the end of the peer's half of the stream. Pass in all earlier input first.
     ///
     /// # Errors
-    /// Both ends have not finalized, or the stream ended inside a message.
+    /// The stream ended before both ends had finalized, or inside a message.
     pub fn handle_eof(&mut self) -> Result<(), Error> {
         match &self.state {
             State::Rejected(_) => Ok(()),
@@ -310,7 +309,7 @@ impl Handshake {
         }
     }
 
-    /// Writes what is to be sent into `out`, as much as fits, and returns its length.
+    /// Writes as much output as fits into `out`, and returns its length.
     #[must_use]
     pub fn poll_transmit(&mut self, out: &mut [u8]) -> usize {
         let len = self.peek_transmit().len().min(out.len());
@@ -326,17 +325,17 @@ impl Handshake {
         !self.outbox.is_empty()
     }
 
-    /// Both ends have finalized.
+    /// Whether both ends have finalized.
     pub fn is_ready(&self) -> bool {
         matches!(self.state, State::Ready)
     }
 
-    /// Who rejected whom, if one did.
+    /// Returns the rejection, if either end has rejected the other.
     pub fn rejection(&self) -> Option<&Rejection> {
         if let State::Rejected(rejection) = &self.state { Some(rejection) } else { None }
     }
 
-    /// Bytes of all messages that are held.
+    /// Returns the bytes of all buffered messages.
     pub fn memory_used(&self) -> usize {
         let messages = self.inbox.iter().chain(&self.outbox).map(Bytes::len);
         let queues = self.inbox.capacity().saturating_add(self.outbox.capacity());
@@ -345,12 +344,12 @@ impl Handshake {
             .fold(0, usize::saturating_add)
     }
 
-    /// What [`poll_transmit`](Self::poll_transmit) would write next, up to the end of a message.
+    /// Returns the bytes that [`poll_transmit`](Self::poll_transmit) would write next, up to the end of a message.
     pub(crate) fn peek_transmit(&self) -> &[u8] {
         self.outbox.front().and_then(|message| message.get(self.front_sent..)).unwrap_or_default()
     }
 
-    /// So many bytes of [`peek_transmit`](Self::peek_transmit) were sent.
+    /// Reports how many bytes of [`peek_transmit`](Self::peek_transmit) were sent.
     pub(crate) fn transmitted(&mut self, len: usize) {
         self.front_sent = self.front_sent.saturating_add(len);
         if self.outbox.front().is_some_and(|message| message.len() <= self.front_sent) {

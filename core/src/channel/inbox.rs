@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::{
     Config, Epoch,
+    capacity::StreamCapacity,
     message::{self, MessageReader},
 };
 
@@ -25,10 +26,10 @@ pub struct Message {
 #[non_exhaustive]
 pub enum RecvError {
     /// No message has arrived yet.
-    #[error("no message has come yet")]
+    #[error("no message has arrived yet")]
     Blocked,
     /// The peer has ended the stream after a whole message.
-    #[error("the peer sends no more messages")]
+    #[error("the peer has finished sending messages")]
     Ended,
     /// The data after the messages taken so far is not a valid message. The stream must be reset.
     #[error(transparent)]
@@ -92,8 +93,7 @@ pub struct Inbox {
     is_eof: bool,
     messages: VecDeque<Bytes>,
     bytes: usize,
-    max_messages: usize,
-    max_bytes: usize,
+    capacity: StreamCapacity,
     received_messages: u64,
     received_bytes: u64,
 }
@@ -119,8 +119,7 @@ impl Inbox {
             is_eof: false,
             messages: VecDeque::new(),
             bytes: 0,
-            max_messages: config.max_received_messages,
-            max_bytes: config.max_received_bytes,
+            capacity: StreamCapacity::new(config),
             received_messages: 0,
             received_bytes: 0,
         }
@@ -128,6 +127,7 @@ impl Inbox {
 
     /// Whether [`handle_chunk`](Self::handle_chunk) would take a chunk. If not, leave the input in the stream: its
     /// window stops the peer.
+    #[inline]
     pub fn wants_input(&self) -> bool {
         matches!(self.state, State::Open) && !self.is_eof && self.rest.is_empty() && self.has_room()
     }
@@ -204,8 +204,9 @@ impl Inbox {
         [self.rest.len(), self.reader.memory_used(), entries].into_iter().fold(self.bytes, usize::saturating_add)
     }
 
+    #[inline]
     fn has_room(&self) -> bool {
-        self.messages.len() < self.max_messages && self.bytes < self.max_bytes
+        self.capacity.has_room(self.messages.len(), self.bytes)
     }
 
     fn outcome(&self) -> Result<(), message::Error> {

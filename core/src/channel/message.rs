@@ -1,4 +1,4 @@
-//! Messages on a byte stream: a length as a varint, then so many bytes.
+//! Message framing on a byte stream: a varint length prefix, then the body.
 
 use alloc::vec::Vec;
 
@@ -6,14 +6,14 @@ use bytes::{Buf, Bytes};
 
 use crate::varint;
 
-/// The bytes are not messages of the allowed length. The reader stays failed; the stream is of no more use.
+/// The input is not a valid message. The reader stays failed, and the stream is unusable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// A message is announced that is longer than the limit. Nothing was allocated for it.
+    /// The length prefix exceeds the limit. Nothing was allocated for the message.
     #[error("a message is longer than {max} bytes")]
     TooLong {
-        /// The longest message allowed, in bytes without its length.
+        /// The maximum length in bytes, without the prefix.
         max: usize,
     },
     /// The length of a message is not in its shortest form.
@@ -28,13 +28,13 @@ pub enum Error {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the message has {len} bytes, more than the {max} allowed")]
 pub struct TooLong {
-    /// Its bytes.
+    /// The length of the message in bytes.
     pub len: usize,
-    /// The longest message allowed.
+    /// The maximum length in bytes.
     pub max: usize,
 }
 
-/// Encodes the message that consists of `parts`, one behind the other.
+/// Encodes the concatenation of `parts` as one message.
 ///
 /// # Errors
 /// All parts together are longer than `max` bytes.
@@ -50,25 +50,25 @@ pub fn encode(parts: &[&[u8]], max: usize) -> Result<Vec<u8>, TooLong> {
     Ok(encoded)
 }
 
-/// Cuts a byte stream into messages, wherever the stream itself was cut.
+/// Splits a byte stream into messages, regardless of chunk boundaries.
 ///
 /// | state | input | next |
 /// |---|---|---|
 /// | length | the first bytes of a length | length |
 /// | | a length of at most the limit | body, or whole if it is 0 |
 /// | | a length above the limit, or not in its shortest form | failed |
-/// | | end of stream, no byte of a length read | length: the stream ended well |
+/// | | end of stream, no byte of a length read | length: the stream ended cleanly |
 /// | | end of stream, otherwise | failed |
-/// | body | fewer bytes than it lacks | body |
-/// | | the bytes that it lacks | whole |
+/// | body | part of the remaining bytes | body |
+/// | | all remaining bytes | whole |
 /// | | end of stream | failed |
 /// | whole | [`next`](Self::next) | length |
 /// | | anything else | whole: no input is taken |
 /// | failed | anything | failed |
 ///
-/// It holds one message at most. A length above the limit is refused at its first byte that shows it,
-/// before anything is allocated, and the buffer grows with what has arrived, not with what was announced:
-/// it occupies at most twice of that and never more than the message.
+/// The reader holds at most one message. An excessive length is refused at the first byte that reveals it, before
+/// anything is allocated. The buffer grows with the bytes received, not with the announced length. It is at most twice
+/// their size, and never larger than the message.
 #[derive(Debug)]
 pub struct MessageReader {
     max: usize,
@@ -88,16 +88,17 @@ impl State {
 }
 
 impl MessageReader {
-    /// A reader of messages of at most `max` bytes, their lengths not counted.
+    /// Creates a reader for messages of at most `max` bytes, not counting the prefix.
     pub fn new(max: usize) -> Self {
         Self { max, state: State::START }
     }
 
-    /// Takes bytes off the front of `data`, at most to the end of one message, and returns how many. While
-    /// a whole message waits in [`next`](Self::next) it takes none.
+    /// Consumes `data` up to the end of one message, and returns the number of bytes consumed.
+    ///
+    /// Consumes nothing while a whole message waits for [`next`](Self::next).
     ///
     /// # Errors
-    /// What came is no message of the allowed length.
+    /// The length prefix is invalid or exceeds the limit. The reader stays failed.
     pub fn handle_recv(&mut self, data: &[u8]) -> Result<usize, Error> {
         let mut taken = 0_usize;
         loop {
@@ -123,11 +124,12 @@ impl MessageReader {
         }
     }
 
-    /// Takes the next message off the front of `chunk`; without one, takes all of it. A message that lies whole
-    /// in the chunk is a slice of it and not copied.
+    /// Takes the next message from `chunk`, or consumes all of it if that completes no message.
+    ///
+    /// A message that lies entirely within the chunk is returned as a slice, without copying.
     ///
     /// # Errors
-    /// What came is no message of the allowed length.
+    /// The length prefix is invalid or exceeds the limit. The reader stays failed.
     pub fn handle_chunk(&mut self, chunk: &mut Bytes) -> Result<Option<Bytes>, Error> {
         if let State::Length { count: 0, .. } = self.state
             && let Some(message) = split_message(chunk, self.max)
@@ -143,10 +145,10 @@ impl MessageReader {
         Ok(self.next())
     }
 
-    /// The stream sends no more. Take the whole message, if there is one, first.
+    /// Handles the end of the stream. Take any whole message first.
     ///
     /// # Errors
-    /// It ended inside a message.
+    /// The stream ended inside a message. The reader stays failed.
     pub fn handle_eof(&mut self) -> Result<(), Error> {
         match &self.state {
             State::Failed(error) => Err(*error),
@@ -155,7 +157,7 @@ impl MessageReader {
         }
     }
 
-    /// The message that is complete, without its length.
+    /// Takes the completed message, without its prefix.
     #[allow(clippy::should_implement_trait, reason = "more input may follow None")]
     pub fn next(&mut self) -> Option<Bytes> {
         let State::Whole(message) = &mut self.state else { return None };
@@ -164,7 +166,7 @@ impl MessageReader {
         Some(message)
     }
 
-    /// Bytes that the message held occupies.
+    /// Returns the bytes of memory that the buffered message occupies.
     pub fn memory_used(&self) -> usize {
         match &self.state {
             State::Body { body, .. } => body.capacity(),
@@ -173,7 +175,7 @@ impl MessageReader {
         }
     }
 
-    /// The length of the message that has begun, once it is known, or that is whole; else 0.
+    /// Returns the length of the buffered message, partial or whole; 0 until its prefix is complete.
     pub fn announced(&self) -> usize {
         match &self.state {
             State::Body { len, .. } => *len,
@@ -182,7 +184,7 @@ impl MessageReader {
         }
     }
 
-    /// Takes the bytes of a length that are in `data`, one at a time: none behind it is touched.
+    /// Reads the prefix byte by byte, so that no byte after it is consumed.
     fn read_length(&mut self, data: &[u8]) -> Result<usize, Error> {
         let State::Length { bytes, count } = &mut self.state else { return Ok(0) };
         let max = u64::try_from(self.max).unwrap_or(u64::MAX);
@@ -214,7 +216,7 @@ impl MessageReader {
     }
 }
 
-/// Takes a message off the front of `chunk`, if it is all there and as it should be.
+/// Splits a message off the front of `chunk`, if it is complete and valid.
 fn split_message(chunk: &mut Bytes, max: usize) -> Option<Bytes> {
     let (len, prefix) = varint::decode(chunk, u64::try_from(max).unwrap_or(u64::MAX)).ok()??;
     let end = usize::try_from(len).ok()?.checked_add(prefix)?;
@@ -228,7 +230,7 @@ fn split_message(chunk: &mut Bytes, max: usize) -> Option<Bytes> {
     Some(if message.is_empty() { Bytes::new() } else { message })
 }
 
-/// Makes room for `more` bytes: twice the room as often as needed, but never beyond the message.
+/// Reserves `more` bytes by doubling the buffer, but never beyond the length of the message.
 fn grow(body: &mut Vec<u8>, more: usize, len: usize) {
     let needed = body.len().saturating_add(more);
     if needed > body.capacity() {

@@ -1,10 +1,13 @@
-//! Messages between two applications: the handshake in which they accept or reject each other, named channels of
-//! messages, and requests with answers.
+//! Messages between applications: the application handshake, named channels, and requests with answers.
 //!
-//! The state machines here know neither streams nor connections: bytes go in, bytes and messages come out.
+//! These state machines do no I/O: bytes go in, bytes and messages come out.
+//!
+//! A channel sends through one [`Outbox`] for each peer. It receives through [`inboxes`], which holds one [`Inbox`] for
+//! each stream. [`rpc`] has requests and answers. In the [`handshake`], two applications accept or reject each other.
 
 mod body;
 mod broadcast;
+mod capacity;
 mod config;
 mod drops;
 mod encoded_queue;
@@ -12,6 +15,7 @@ mod epoch;
 mod gate;
 pub mod handshake;
 mod inbox;
+pub mod inboxes;
 pub mod message;
 mod name;
 mod outbox;
@@ -21,6 +25,7 @@ mod tests;
 
 pub use body::{IntoMessage, MessageBody};
 pub use broadcast::Broadcast;
+pub use capacity::{MAX_STREAMS_PER_PEER, MESSAGE_OVERHEAD, TotalLimits};
 pub use config::{Config, ConfigError, ConfigErrors, MAX_MESSAGE_LEN, Watermarks, WhenFull};
 pub use drops::{DropCounts, DropReason};
 pub use encoded_queue::Payload;

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{
     Config, DropCounts, DropReason, Epoch, Payload, Ticket, WhenFull,
     encoded_queue::EncodedQueue,
-    gate::{Gate, Line},
+    gate::{Admission, Gate, WaitQueue},
     message::TooLong,
 };
 
@@ -20,7 +20,7 @@ pub enum PushError {
     #[error("the queue is full; wait, or raise the high watermark")]
     Full,
     /// The queue has no room, and [`Config::max_waiting`] senders are waiting already.
-    #[error("too many senders wait for room in the queue")]
+    #[error("too many senders are waiting for room in the queue")]
     TooManyWaiting,
     /// The channel is closed for sending.
     #[error("the channel is closed")]
@@ -90,9 +90,9 @@ impl OutboxStats {
 /// | accepting | by the watermarks | hands out | begun message lost | finishing | finishing, all dropped |
 /// | finishing | `Closed` | hands out | begun message lost | - | all dropped |
 ///
-/// Senders that wait hold a [`Ticket`]. It is a place in the line, not a permit: only the first can continue, once the
-/// queue has fallen to the low watermarks and as long as it stays below the high ones. After every call that takes
-/// `&mut self`, wake the senders that [`next_to_wake`](Self::next_to_wake) returns, until it returns `None`.
+/// Senders that wait hold a [`Ticket`]. It is a place in the wait queue, not a permit: only the first can continue,
+/// once the queue has fallen to the low watermarks and as long as it stays below the high ones. After every call that
+/// takes `&mut self`, wake the senders that [`next_to_wake`](Self::next_to_wake) returns, until it returns `None`.
 ///
 /// The queue never exceeds the high watermarks by more than one message. (With [`WhenFull::DropOldest`], a message
 /// that was begun cannot be dropped. If it alone reaches a high watermark, the queue holds at most that message and
@@ -104,7 +104,7 @@ pub struct Outbox {
     stream: Option<Epoch>,
     queue: EncodedQueue,
     gate: Gate,
-    line: Line,
+    waiting: WaitQueue,
     max_message_len: usize,
     when_full: WhenFull,
     sent_messages: u64,
@@ -126,7 +126,7 @@ impl Outbox {
             stream: None,
             queue: EncodedQueue::new(),
             gate: Gate::new(config.watermarks),
-            line: Line::new(config.max_waiting),
+            waiting: WaitQueue::new(config.max_waiting),
             max_message_len: config.max_message_len,
             when_full: config.when_full,
             sent_messages: 0,
@@ -143,7 +143,7 @@ impl Outbox {
         self.try_push(None, message.into())
     }
 
-    /// Queues a message if there is room and the caller is first in the line; otherwise makes the caller wait.
+    /// Queues a message if there is room and the caller is first in the wait queue; otherwise makes the caller wait.
     ///
     /// Start with a `ticket` of `None`. After [`PushError::Full`] it holds a ticket: call again with the same ticket
     /// and message once [`next_to_wake`](Self::next_to_wake) has returned it. Earlier calls do no harm. After any
@@ -158,35 +158,34 @@ impl Outbox {
     ) -> Result<Pushed, PushError> {
         let outcome = self.try_push(*ticket, message.into());
         if outcome == Err(PushError::Full) {
-            return self.line.wait(ticket).map_or(Err(PushError::TooManyWaiting), |()| outcome);
+            return self.waiting.wait(ticket).map_or(Err(PushError::TooManyWaiting), |()| outcome);
         }
         if let Some(ticket) = ticket.take() {
-            self.line.leave(ticket);
+            self.waiting.leave(ticket);
         }
         outcome
     }
 
-    /// Removes a sender that gives up from the line. The others keep their places.
+    /// Removes a sender that gives up from the wait queue. The others keep their places.
     pub fn leave(&mut self, ticket: Ticket) {
-        self.line.leave(ticket);
+        self.waiting.leave(ticket);
     }
 
     /// Returns a waiting sender that should call [`enter`](Self::enter) again.
     ///
-    /// That is the first in the line once it can continue or, if the channel is closed, each of them. No sender is
-    /// returned twice for the same reason.
+    /// That is the first in the wait queue once it can continue or, if the channel is closed, each of them. No sender
+    /// is returned twice for the same reason.
     pub fn next_to_wake(&mut self) -> Option<Ticket> {
         match self.state {
-            State::Accepting if self.gate.is_open() => self.line.wake_first(),
+            State::Accepting if self.gate.is_open() => self.waiting.wake_first(),
             State::Accepting => None,
-            State::Finishing => self.line.dismiss_first(),
+            State::Finishing => self.waiting.dismiss_first(),
         }
     }
 
     /// Whether [`push`](Self::push) would accept a message now.
     pub fn is_ready(&self) -> bool {
-        self.state == State::Accepting
-            && (self.when_full != WhenFull::Wait || (self.gate.is_open() && self.line.is_first(None)))
+        self.state == State::Accepting && self.admit(None) != Admission::Wait
     }
 
     /// Whether messages are queued and there is no stream to send them.
@@ -277,7 +276,7 @@ impl Outbox {
         OutboxStats {
             messages: level.messages,
             bytes: level.bytes,
-            waiting: self.line.len(),
+            waiting: self.waiting.len(),
             sent_messages: self.sent_messages,
             sent_bytes: self.sent_bytes,
             times_blocked: self.gate.times_blocked(),
@@ -299,27 +298,26 @@ impl Outbox {
             self.dropped.add(DropReason::TooLong, 1);
             return Err(PushError::TooLong(TooLong { len, max }));
         }
-        match self.when_full {
-            WhenFull::Wait if !self.gate.is_open() || !self.line.is_first(ticket) => return Err(PushError::Full),
-            WhenFull::DropNewest if self.is_full() => {
+        match self.admit(ticket) {
+            Admission::Queue => {}
+            Admission::Wait => return Err(PushError::Full),
+            Admission::Drop => {
                 self.dropped.add(DropReason::BufferFull, 1);
                 return Ok(Pushed::Dropped);
             }
-            WhenFull::DropOldest => {
-                while self.is_full() && self.queue.drop_oldest() {
+            Admission::Evict => {
+                while self.admit(ticket) == Admission::Evict && self.queue.drop_oldest() {
                     self.dropped.add(DropReason::BufferFull, 1);
                 }
             }
-            WhenFull::Wait | WhenFull::DropNewest => {}
         }
         self.queue.push(&[], message);
         self.update_gate();
         Ok(Pushed::Queued)
     }
 
-    fn is_full(&self) -> bool {
-        let level = self.queue.level();
-        self.gate.is_reached(level.messages, level.bytes)
+    fn admit(&self, ticket: Option<Ticket>) -> Admission {
+        self.gate.admit(self.when_full, self.queue.level(), self.waiting.is_first(ticket))
     }
 
     fn update_gate(&mut self) {

@@ -62,7 +62,7 @@ impl Default for CompressionLevel {
     }
 }
 
-/// The peer sent something else than a compressed message, which violates the protocol.
+/// The input is not a compressed message, which violates the protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub(super) enum DecompressError {
     /// The length of the raw message is missing, not in its shortest form, or longer than a varint can be.
@@ -74,7 +74,7 @@ pub(super) enum DecompressError {
         /// The longest raw message allowed.
         max: usize,
     },
-    /// The length is followed by something else than a zstd frame, such as a skippable frame.
+    /// The data after the length is not a regular zstd frame. It may be a skippable one.
     #[error("a compressed message is not a zstd frame")]
     NotAFrame,
     /// The frame needs a dictionary.
@@ -95,7 +95,7 @@ pub(super) enum DecompressError {
     /// The frame cannot be inflated.
     #[error("a compressed message is corrupt: {why}")]
     Corrupt {
-        /// The library's description, for people.
+        /// The library's human-readable description.
         why: &'static str,
     },
 }

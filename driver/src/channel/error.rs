@@ -17,10 +17,10 @@ pub enum ChannelError {
     #[error(transparent)]
     Name(#[from] InvalidChannelName),
     /// The options are not valid.
-    #[error("invalid options of the channel: {0}")]
+    #[error("invalid channel options: {0}")]
     Config(#[from] ConfigErrors),
     /// This option is zero, which would let no message pass.
-    #[error("invalid options of the channel: {name} must not be zero")]
+    #[error("invalid channel options: {name} must not be zero")]
     Zero {
         /// The field of the [`ChannelOptions`](super::ChannelOptions).
         name: &'static str,
@@ -50,7 +50,7 @@ pub enum SendError {
     },
     /// Too many senders already wait for this peer; see
     /// [`Config::max_waiting`](septa_core::channel::Config::max_waiting).
-    #[error("too many senders wait for room in the queue for {peer} on the channel {channel}")]
+    #[error("too many senders are waiting for room in the queue for {peer} on the channel {channel}")]
     TooManyWaiting {
         /// The intended receiver.
         peer: PeerId,

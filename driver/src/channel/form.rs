@@ -79,7 +79,7 @@ impl Form {
     }
 
     /// Encodes a message. One of more than `max` bytes is left as it is, since it will not be sent.
-    #[cfg_attr(not(feature = "zstd"), expect(unused_variables, reason = "only what is compressed takes time"))]
+    #[cfg_attr(not(feature = "zstd"), expect(unused_variables, reason = "only compression uses the limit"))]
     pub(super) fn encode<'m>(&self, message: Payload<'m>, max: usize) -> Encoded<'m> {
         let len = message.as_bytes().len();
         let wire = match self {
@@ -90,7 +90,10 @@ impl Form {
         Encoded { len, wire }
     }
 
-    #[cfg_attr(not(feature = "zstd"), expect(unused_variables, clippy::unnecessary_wraps, reason = "plain is plain"))]
+    #[cfg_attr(
+        not(feature = "zstd"),
+        expect(unused_variables, clippy::unnecessary_wraps, reason = "only decompression fails")
+    )]
     pub(super) fn decode(&self, message: Bytes, max: usize) -> Result<Bytes, Malformed> {
         match self {
             Self::Plain => Ok(message),

@@ -8,16 +8,19 @@ use std::{
 
 use septa_core::{
     ConnectionId, PeerId, Role,
-    channel::{Epoch, Inbox, Message},
+    channel::{
+        Epoch, Message,
+        inboxes::{AddError, Delivery, InboxKey, Inboxes, Opener, Stopped},
+    },
     connection::{ReadError, codes},
 };
 
 use super::{
     ChannelShared, Mode, Received,
     form::Malformed,
-    inbound::{Entry, Inbound, Opener, Refused, Taken},
+    inbound::{Reader, Tasks},
 };
-use crate::{node::InboundStream, stream::Stream, waiters::Woken};
+use crate::{connection::Stream, node::InboundStream, waiters::Woken};
 
 /// Chunks that a reader takes in a row, each at most 64 KiB. Then other tasks get their turn, however fast the peer is.
 const MAX_CHUNKS_AT_ONCE: usize = 16;
@@ -30,7 +33,7 @@ pub(super) async fn run(channel: Arc<ChannelShared>) {
         let next = poll_fn(|cx| {
             {
                 let mut inbound = channel.lock_inbound();
-                if inbound.closed {
+                if inbound.inboxes.is_closed() {
                     return Poll::Ready(None);
                 }
                 inbound.listener = Some(cx.waker().clone());
@@ -38,7 +41,7 @@ pub(super) async fn run(channel: Arc<ChannelShared>) {
             channel.streams.poll_next(cx)
         });
         match next.await {
-            Some(stream) => take_in(&channel, stream),
+            Some(stream) => accept(&channel, stream),
             None => return,
         }
     }
@@ -53,40 +56,37 @@ impl Drop for CloseOnDrop<'_> {
 }
 
 /// Starts reading a stream that a peer opened, or resets it.
-fn take_in(channel: &Arc<ChannelShared>, inbound: InboundStream) {
+fn accept(channel: &Arc<ChannelShared>, inbound: InboundStream) {
     let InboundStream { peer, connection, mut stream, .. } = inbound;
     stream.set_priority(channel.options.config.priority);
     let stream = Arc::new(stream);
-    let code = match channel.begin_reading(peer, connection, Opener::Peer, &stream) {
-        Ok(()) => return channel.accepted(peer, connection, &stream),
-        Err(Refused::Closed) => codes::stream::NO_ERROR,
-        Err(Refused::Second) => codes::stream::PROTOCOL_VIOLATION,
-        Err(Refused::Full) => codes::stream::RESOURCE_LIMIT,
+    let code = match channel.begin_reading(peer, connection, Opener::Remote, &stream) {
+        Ok(_) => return channel.accepted(peer, connection, &stream),
+        Err(AddError::Closed) => codes::stream::NO_ERROR,
+        Err(AddError::Duplicate) => codes::stream::PROTOCOL_VIOLATION,
+        Err(AddError::Full) => codes::stream::RESOURCE_LIMIT,
     };
     stream.cut_off(code);
 }
 
 /// Reads one stream until it ends.
-async fn read(channel: Arc<ChannelShared>, (peer, connection): (PeerId, ConnectionId), key: u64, stream: Arc<Stream>) {
-    let end = Reading { channel: &channel, peer, key, stream: &stream }.run().await;
+async fn read(channel: Arc<ChannelShared>, key: InboxKey, connection: ConnectionId, stream: Arc<Stream>) {
+    let end = Reading { channel: &channel, key: &key, stream: &stream }.run().await;
     match end {
         End::Violated => stream.cut_off(codes::stream::PROTOCOL_VIOLATION),
         // Tell the peer at once that its messages are no longer accepted.
         End::Closed if channel.mode == Mode::Named => stream.cut_off(codes::stream::NO_ERROR),
         End::Closed | End::Reset | End::Over => {}
     }
-    let (is_unread, is_refused) = channel.with_inbound(|inbound, woken| {
-        let is_unread = end == End::Reset && inbound.is_unheard(&peer, key);
-        (is_unread, inbound.end(&peer, key, woken))
-    });
-    if is_refused {
-        channel.tell_refused(peer, connection);
+    let (peer, ended) = (key.peer(), channel.with_inboxes(|inboxes, tasks| inboxes.end(&key, tasks)));
+    if ended.was_too_long {
+        channel.report_too_long(peer, connection);
     }
-    if is_unread {
+    if end == End::Reset && ended.was_unanswered {
         channel.reset_unread(peer, connection);
     }
     if channel.mode == Mode::Shared {
-        channel.tell_sender(&peer);
+        channel.wake_sender(&peer);
     }
     // A named channel finished its half when it accepted the stream. On other channels this half ends here, unless this
     // end still sends on it: then the sender ends it.
@@ -104,16 +104,8 @@ async fn read(channel: Arc<ChannelShared>, (peer, connection): (PeerId, Connecti
 
 struct Reading<'a> {
     channel: &'a ChannelShared,
-    peer: PeerId,
-    key: u64,
+    key: &'a InboxKey,
     stream: &'a Stream,
-}
-
-enum Step {
-    Read,
-    /// There is no room: data stays in the stream's window.
-    Wait,
-    End(End),
 }
 
 /// How a stream ended for its reader.
@@ -127,6 +119,15 @@ enum End {
     Reset,
     /// The peer violated the protocol.
     Violated,
+}
+
+impl From<Stopped> for End {
+    fn from(stopped: Stopped) -> Self {
+        match stopped {
+            Stopped::Closed => Self::Closed,
+            Stopped::Violation => Self::Violated,
+        }
+    }
 }
 
 impl Reading<'_> {
@@ -147,10 +148,10 @@ impl Reading<'_> {
 
     /// Reads a chunk. Returns the reason once the stream has ended.
     fn read_chunk(&self, cx: &mut Context<'_>) -> Poll<Option<End>> {
-        match self.next_step(cx) {
-            Step::Read => {}
-            Step::Wait => return Poll::Pending,
-            Step::End(end) => return Poll::Ready(Some(end)),
+        match self.wants_input(cx) {
+            Ok(true) => {}
+            Ok(false) => return Poll::Pending,
+            Err(stopped) => return Poll::Ready(Some(stopped.into())),
         }
         let chunk = match self.stream.poll_read_chunk(cx) {
             Poll::Ready(Ok(chunk)) => chunk,
@@ -158,46 +159,20 @@ impl Reading<'_> {
             Poll::Ready(Err(_)) => return Poll::Ready(Some(End::Over)),
             Poll::Pending => return Poll::Pending,
         };
-        let is_end = chunk.is_none();
-        let taken = self.with_entry(|entry| {
-            let taken = match chunk {
-                _ if entry.is_violated => return false,
-                Some(mut chunk) => entry.inbox.handle_chunk(&mut chunk),
-                None => entry.inbox.handle_eof(),
-            };
-            taken.is_ok()
+        let handled = self.channel.with_inboxes(|inboxes, tasks| match chunk {
+            Some(mut chunk) => inboxes.handle_chunk(self.key, &mut chunk, tasks).map(|()| None),
+            None => inboxes.handle_eof(self.key, tasks).map(|()| Some(End::Over)),
         });
-        Poll::Ready(match taken {
-            Some(true) if !is_end => None,
-            Some(true) => Some(End::Over),
-            Some(false) => Some(End::Violated),
-            None => Some(End::Closed),
-        })
+        Poll::Ready(handled.unwrap_or_else(|stopped| Some(stopped.into())))
     }
 
-    fn next_step(&self, cx: &Context<'_>) -> Step {
-        self.channel.with_inbound(|inbound, woken| {
-            if inbound.closed {
-                return Step::End(End::Closed);
-            }
-            let has_room = inbound.has_room(&self.peer, self.key, woken);
-            let Some(entry) = inbound.entry(&self.peer, self.key) else { return Step::End(End::Over) };
-            if entry.inbox.failure().is_some() || entry.is_violated {
-                return Step::End(End::Violated);
-            }
-            // Closing the channel wakes this waker, too.
-            entry.reader = Some(cx.waker().clone());
-            if has_room && entry.inbox.wants_input() { Step::Read } else { Step::Wait }
+    fn wants_input(&self, cx: &Context<'_>) -> Result<bool, Stopped> {
+        self.channel.with_inboxes(|inboxes, tasks| {
+            let step = inboxes.poll_read(self.key, tasks)?;
+            // Registered even if input is wanted: closing the channel must wake a task that waits for data.
+            step.stream.task = Some(cx.waker().clone());
+            Ok(step.wants_input)
         })
-    }
-
-    /// Runs `f` on the entry of this stream. `None` once the channel is closed.
-    fn with_entry<T>(&self, f: impl FnOnce(&mut Entry) -> T) -> Option<T> {
-        self.channel.with_inbound(
-            |inbound, woken| {
-                if inbound.closed { None } else { inbound.with(&self.peer, self.key, woken, f) }
-            },
-        )
     }
 }
 
@@ -220,14 +195,15 @@ pub(super) async fn recv(channel: &ChannelShared) -> Option<Received> {
         // Inflating takes time, so no lock is held. Nothing is awaited after the message was taken, so it cannot be
         // lost.
         match take(channel).await? {
-            Taken::Lost { peer, epoch } => return Some(Received::Lost { peer, epoch }),
-            Taken::Message { peer, connection, key, message: Message { epoch, body } } => {
+            Delivery::Lost { peer, epoch } => return Some(Received::Lost { peer, epoch }),
+            Delivery::Message { key, connection, message: Message { epoch, body } } => {
+                let peer = key.peer();
                 match channel.form.decode(body, channel.options.config.max_message_len) {
                     Ok(body) => return Some(Received::Message { peer, epoch, body }),
                     Err(Malformed { is_too_long }) => {
-                        channel.with_inbound(|inbound, woken| inbound.violated(&peer, key, is_too_long, woken));
+                        channel.with_inboxes(|inboxes, tasks| inboxes.reject(&key, is_too_long, tasks));
                         if is_too_long {
-                            channel.tell_refused(peer, connection);
+                            channel.report_too_long(peer, connection);
                         }
                     }
                 }
@@ -236,14 +212,14 @@ pub(super) async fn recv(channel: &ChannelShared) -> Option<Received> {
     }
 }
 
-async fn take(channel: &ChannelShared) -> Option<Taken> {
+async fn take(channel: &ChannelShared) -> Option<Delivery> {
     let mut waiting = Receiving { channel, key: None };
     poll_fn(|cx| {
-        waiting.channel.with_inbound(|inbound, woken| match inbound.recv(woken) {
+        waiting.channel.with_inboxes(|inboxes, tasks| match inboxes.recv(tasks) {
             Some(taken) => Poll::Ready(Some(taken)),
-            None if inbound.closed => Poll::Ready(None),
+            None if inboxes.is_closed() => Poll::Ready(None),
             None => {
-                inbound.receivers.wait(&mut waiting.key, cx.waker());
+                tasks.receivers.wait(&mut waiting.key, cx.waker());
                 Poll::Pending
             }
         })
@@ -253,10 +229,18 @@ async fn take(channel: &ChannelShared) -> Option<Taken> {
 
 impl ChannelShared {
     /// The stream to send on, where both ends share one.
-    pub(super) fn preferred_stream(&self, peer: &PeerId, connection: ConnectionId, role: Role) -> Option<Arc<Stream>> {
+    pub(super) fn preferred_stream(
+        &self,
+        peer: &PeerId,
+        connection: ConnectionId,
+        role: Role,
+    ) -> Option<(InboxKey, Arc<Stream>)> {
         match self.mode {
             Mode::Named | Mode::OneWay => None,
-            Mode::Shared => self.lock_inbound().preferred(peer, connection, role).cloned(),
+            Mode::Shared => {
+                let inbound = self.lock_inbound();
+                inbound.inboxes.preferred(peer, connection, role).map(|(key, reader)| (key, reader.stream.clone()))
+            }
         }
     }
 
@@ -267,11 +251,11 @@ impl ChannelShared {
         connection: ConnectionId,
         opener: Opener,
         stream: &Arc<Stream>,
-    ) -> Result<(), Refused> {
-        let inbox = Inbox::new(&self.wire, Epoch::of(connection));
-        let key = self.lock_inbound().add(peer, connection, opener, inbox, stream)?;
-        self.node.spawn("channel from a peer", read(self.clone(), (peer, connection), key, stream.clone()));
-        Ok(())
+    ) -> Result<InboxKey, AddError> {
+        let reader = Reader { stream: stream.clone(), task: None };
+        let key = self.with_inboxes(|inboxes, tasks| inboxes.add(peer, connection, opener, reader, tasks))?;
+        self.node.spawn("channel from a peer", read(self.clone(), key, connection, stream.clone()));
+        Ok(key)
     }
 
     fn accepted(&self, peer: PeerId, connection: ConnectionId, stream: &Stream) {
@@ -281,9 +265,9 @@ impl ChannelShared {
         }
         let outgoing = self.lock_peers().of.get(&peer).cloned();
         if let Some(outgoing) = outgoing {
-            outgoing.call();
+            outgoing.note_inbound();
             if outgoing.take_unread(connection, self.node.runtime().now()) {
-                self.tell_lost(peer, Epoch::of(connection));
+                self.report_lost(peer, Epoch::of(connection));
             }
         }
     }
@@ -296,20 +280,20 @@ impl ChannelShared {
         let outgoing = self.lock_peers().of.get(&peer).cloned();
         // Noted before the streams are checked, so that a stream accepted in between finds the note.
         outgoing.iter().for_each(|outgoing| outgoing.note_unread(connection, now));
-        if self.lock_inbound().has_stream_of(&peer, connection)
+        if self.lock_inbound().inboxes.has_remote_stream(&peer, connection)
             && outgoing.is_none_or(|outgoing| outgoing.take_unread(connection, now))
         {
-            self.tell_lost(peer, Epoch::of(connection));
+            self.report_lost(peer, Epoch::of(connection));
         }
     }
 
     /// Reports that a message of a peer exceeded the limit.
-    fn tell_refused(&self, peer: PeerId, connection: ConnectionId) {
+    fn report_too_long(&self, peer: PeerId, connection: ConnectionId) {
         self.refusals.tell(&self.node, (peer, connection), &self.protocol, self.options.config.max_message_len);
     }
 
     /// Tells the sending task that the stream to send on may have changed.
-    fn tell_sender(&self, peer: &PeerId) {
+    fn wake_sender(&self, peer: &PeerId) {
         let outgoing = self.lock_peers().of.get(peer).cloned();
         if let Some(outgoing) = outgoing {
             outgoing.wake_task();
@@ -317,14 +301,14 @@ impl ChannelShared {
     }
 
     /// Reports that a message to `peer` was being sent when its stream was lost.
-    pub(super) fn tell_lost(&self, peer: PeerId, epoch: Epoch) {
-        self.with_inbound(|inbound, woken| inbound.lose(peer, epoch, woken));
+    pub(super) fn report_lost(&self, peer: PeerId, epoch: Epoch) {
+        self.with_inboxes(|inboxes, tasks| inboxes.report_lost(peer, epoch, tasks));
     }
 
     /// Runs `f` on the received messages, then wakes the tasks concerned.
-    fn with_inbound<T>(&self, f: impl FnOnce(&mut Inbound, &mut Woken) -> T) -> T {
+    fn with_inboxes<T>(&self, f: impl FnOnce(&mut Inboxes<Reader>, &mut Tasks<'_>) -> T) -> T {
         let mut woken = Woken::default();
-        let result = f(&mut self.lock_inbound(), &mut woken);
+        let result = self.lock_inbound().with(&mut woken, f);
         woken.wake();
         result
     }

@@ -11,6 +11,7 @@ mod error;
 mod form;
 mod inbound;
 mod listen;
+mod options;
 mod outgoing;
 mod send;
 mod sending;
@@ -29,75 +30,19 @@ use bytes::Bytes;
 #[cfg(feature = "zstd")]
 pub use compression::{CompressionLevel, InvalidCompressionLevel};
 pub use error::{ChannelError, SendError, TrySendError};
-pub use inbound::MESSAGE_OVERHEAD;
+pub use options::ChannelOptions;
 pub use septa_core::channel::{
-    ChannelName, Config, DropCounts, DropReason, Epoch, InboxStats, IntoMessage, MessageBody, OutboxStats, Payload,
-    Pushed, Watermarks, WhenFull,
+    ChannelName, Config, DropCounts, DropReason, Epoch, InboxStats, IntoMessage, MESSAGE_OVERHEAD, MessageBody,
+    OutboxStats, Payload, Pushed, Watermarks, WhenFull,
 };
-use septa_core::{PeerId, ProtocolId};
+use septa_core::{PeerId, ProtocolId, channel::inboxes::Inboxes};
 
 use self::{form::Form, inbound::Inbound, outgoing::Outgoing};
-use crate::{Node, node::Served, refusals::Refusals, waiters::Woken};
-
-/// Limits and settings of a channel.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ChannelOptions {
-    /// The limits for each peer and each stream. Default: those of [`Config`].
-    pub config: Config,
-    /// Maximum number of peers that messages are queued for or that a stream is open to. Stops an application that
-    /// sends to every peer it meets from filling memory. Peers that send to this node are limited to the same number,
-    /// separately. Default: 4096.
-    pub max_peers: usize,
-    /// Maximum number of received bytes that wait for the application, of all peers together. Each message counts for
-    /// [`MESSAGE_OVERHEAD`] bytes more. Stops many peers at once from filling memory; one alone is limited by
-    /// [`max_received_bytes`](Config::max_received_bytes) on each stream.
-    ///
-    /// The limit is checked before each chunk of up to 64 KiB is read, so the messages of that chunk can exceed it. At
-    /// the limit, reading stops and the peers' windows fill. To avoid a deadlock, one peer at a time is still read,
-    /// chunk by chunk: one that has finished a stream which blocks its later ones. Default: 64 MiB.
-    pub max_received_bytes: usize,
-    /// How long messages are kept for a peer that is not connected. Then they are dropped, and waiting senders get an
-    /// error. Stops peers that send a request and disconnect from filling the channel. Default: 10 minutes.
-    pub keep: Duration,
-    /// Compresses each message on its own with zstd. Both ends must enable it, at any level: compressed channels have a
-    /// protocol of their own, and there is no fallback.
-    ///
-    /// **Do not mix secrets with data that others can choose.** Encryption does not hide the length of a message, and
-    /// the length reveals how much of the message repeats itself. An attacker who gets guesses placed beside a secret
-    /// learns it byte by byte, as in CRIME and BREACH.
-    ///
-    /// Queued messages count with their compressed length, for the [`Watermarks`], too. [`Config::max_message_len`]
-    /// limits the uncompressed length, at both ends. The sending task compresses a message before it is queued: once
-    /// for each call, and once for a whole broadcast. The receiving task inflates it. If a message does not inflate to
-    /// the length that the peer announced, or that length exceeds the limit, the stream is reset with code 0x1004.
-    /// Default: off.
-    #[cfg(feature = "zstd")]
-    pub compression: Option<CompressionLevel>,
-}
-
-impl ChannelOptions {
-    fn validate(&self) -> Result<(), ChannelError> {
-        self.config.validate()?;
-        let counts = [("max_peers", self.max_peers), ("max_received_bytes", self.max_received_bytes)];
-        match counts.into_iter().find(|(_, count)| *count == 0) {
-            Some((name, _)) => Err(ChannelError::Zero { name }),
-            None => Ok(()),
-        }
-    }
-}
-
-impl Default for ChannelOptions {
-    fn default() -> Self {
-        Self {
-            config: Config::default(),
-            max_peers: 4096,
-            max_received_bytes: 64 * 1024 * 1024,
-            keep: Duration::from_secs(600),
-            #[cfg(feature = "zstd")]
-            compression: None,
-        }
-    }
-}
+use crate::{
+    Node,
+    node::{Refusals, Served},
+    waiters::Woken,
+};
 
 /// An event that a channel delivers.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -237,12 +182,13 @@ impl Node {
     ) -> Result<Channel, ChannelError> {
         options.validate()?;
         let streams = self.accept(protocol.clone())?;
+        let wire = form.wire_config(&options.config);
         let shared = Arc::new(ChannelShared {
             node: self.clone(),
             protocol,
             mode,
-            inbound: Mutex::new(Inbound::new(&options)),
-            wire: form.wire_config(&options.config),
+            inbound: Mutex::new(Inbound::new(Inboxes::new(&wire, options.limits()))),
+            wire,
             refusals: Refusals::new(options.max_peers),
             form,
             options,
@@ -333,7 +279,7 @@ impl Channel {
     ///
     /// `None` if there is no such stream.
     pub fn received(&self, peer: &PeerId) -> Option<InboxStats> {
-        self.shared.lock_inbound().stats(peer)
+        self.shared.lock_inbound().inboxes.stats(peer)
     }
 
     /// The messages to and from all peers since the channel was opened. Takes time linear in the number of peers.
@@ -343,7 +289,7 @@ impl Channel {
             (peers.past, peers.of.values().cloned().collect::<Vec<_>>())
         };
         let sent = outgoing.iter().fold(past, |sum, outgoing| sum.plus(&outgoing.stats()));
-        (sent, self.shared.lock_inbound().total())
+        (sent, self.shared.lock_inbound().inboxes.totals())
     }
 
     /// Closes the channel for all its handles. When this returns, the channel can be opened again.
@@ -412,11 +358,10 @@ impl ChannelShared {
     }
 
     fn check_peers(&self, peers: &Peers) -> Result<(), SendError> {
-        let max = self.options.max_peers;
-        if peers.of.len() < max {
+        if self.options.limits().admits_peer(peers.of.len()) {
             return Ok(());
         }
-        Err(SendError::TooManyPeers { channel: self.protocol.clone(), max })
+        Err(SendError::TooManyPeers { channel: self.protocol.clone(), max: self.options.max_peers })
     }
 
     /// Ends the task of `outgoing` if it has nothing to do, or, given the reason `why`, in any case. False if it goes

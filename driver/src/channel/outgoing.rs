@@ -39,7 +39,7 @@ pub(super) struct State {
     pub(super) is_idle: bool,
     pub(super) has_stream: bool,
     /// The peer has opened a stream of the channel since this end last tried to.
-    pub(super) is_called: bool,
+    pub(super) has_inbound: bool,
     /// A whole message was written to the stream.
     pub(super) is_used: bool,
     /// When and on which connection the peer last reset a stream unread.
@@ -71,7 +71,7 @@ impl Outgoing {
             started: false,
             is_idle: false,
             has_stream: false,
-            is_called: false,
+            has_inbound: false,
             is_used: false,
             unread: None,
             closed: false,
@@ -137,10 +137,10 @@ impl Outgoing {
     }
 
     /// Notes that the peer has opened a stream of the channel. This ends the pause before the next attempt.
-    pub(super) fn call(&self) {
+    pub(super) fn note_inbound(&self) {
         let task = {
             let mut state = self.lock();
-            state.is_called = true;
+            state.has_inbound = true;
             state.task.take()
         };
         task.into_iter().for_each(Waker::wake);

@@ -1,4 +1,4 @@
-//! Sending: with a place in the line, or not at all.
+//! Queues messages for a peer, with or without waiting for room.
 
 use std::{future::poll_fn, sync::Arc, task::Poll};
 
@@ -13,7 +13,7 @@ use super::{
     outgoing::{Gone, Outgoing},
 };
 
-/// A sender's place in the line of one peer.
+/// A sender's position in the wait queue of one peer.
 struct Place {
     outgoing: Arc<Outgoing>,
     ticket: Option<Ticket>,
@@ -31,9 +31,9 @@ impl Drop for Place {
     }
 }
 
-/// What a look at the messages for a peer came to.
+/// The result of an attempt to queue a message.
 enum Outcome {
-    /// The task that sent what there was has ended meanwhile.
+    /// The queue was drained and removed meanwhile: look up the current one.
     Again,
     /// The peer was given up while the sender waited.
     GivenUp,
@@ -124,7 +124,7 @@ pub(super) async fn ready(channel: &Arc<ChannelShared>, peer: PeerId) -> Result<
     channel.check_open()
 }
 
-/// A future's place among those that wait for room.
+/// A future's entry among those that wait for room.
 struct Waiting<'a> {
     outgoing: &'a Outgoing,
     key: Option<u64>,
@@ -139,7 +139,7 @@ impl Drop for Waiting<'_> {
 }
 
 impl ChannelShared {
-    /// The message as it is sent.
+    /// Converts a message to its wire form.
     pub(super) fn encode<'m>(&self, message: Payload<'m>) -> Encoded<'m> {
         self.form.encode(message, self.options.config.max_message_len)
     }
@@ -148,7 +148,7 @@ impl ChannelShared {
         if self.is_closed() { Err(SendError::Closed { channel: self.protocol.clone() }) } else { Ok(()) }
     }
 
-    /// Before anything is begun for the peer.
+    /// Refuses a message that is too long, before a queue is created for the peer.
     fn check_len(&self, peer: PeerId, message: &Encoded<'_>) -> Result<(), SendError> {
         let (len, max) = (message.len, self.options.config.max_message_len);
         if len <= max {

@@ -10,18 +10,19 @@ use std::{
 
 use septa_core::{
     ConnectionId,
-    channel::{DropReason, Epoch},
+    channel::{
+        DropReason, Epoch,
+        inboxes::{InboxKey, Opener},
+    },
     connection::WriteError,
 };
 
 use super::{
     ChannelShared, Mode,
-    inbound::Opener,
     outgoing::{Outgoing, State},
 };
 use crate::{
-    connection::Connection,
-    stream::{Stream, linger},
+    connection::{Connection, Stream, linger},
     time::after,
 };
 
@@ -133,9 +134,9 @@ impl Task {
         timer.reset(Some(runtime.now().saturating_add(length)));
         let mut other = pin!(self.channel.node.established(self.outgoing.peer, current));
         poll_fn(|cx| {
-            let (is_closed, is_called) = self.outgoing.with(|state| (state.wait_closed(cx), state.is_called));
-            if is_closed || is_called {
-                return Poll::Ready(is_called);
+            let (is_closed, has_inbound) = self.outgoing.with(|state| (state.wait_closed(cx), state.has_inbound));
+            if is_closed || has_inbound {
+                return Poll::Ready(has_inbound);
             }
             if other.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(true);
@@ -152,11 +153,11 @@ impl Task {
         let Self { channel, outgoing } = self;
         let id = connection.id()?;
         let sent = outgoing.with(|state| {
-            state.is_called = false;
+            state.has_inbound = false;
             state.outbox.stats().sent_messages
         });
-        if let Some(stream) = channel.preferred_stream(&outgoing.peer, id, connection.role()) {
-            return Some(Sending { channel, outgoing, connection, id, stream, sent });
+        if let Some((key, stream)) = channel.preferred_stream(&outgoing.peer, id, connection.role()) {
+            return Some(Sending { channel, outgoing, connection, id, stream, inbox: Some(key), sent });
         }
         let mut opening = pin!(async {
             let mut stream = connection.open_stream(std::slice::from_ref(&channel.protocol)).await.ok()?;
@@ -177,10 +178,11 @@ impl Task {
         })
         .await?;
         let stream = Arc::new(stream);
-        if channel.mode == Mode::Shared {
-            channel.begin_reading(outgoing.peer, id, Opener::Own, &stream).ok()?;
-        }
-        Some(Sending { channel, outgoing, connection, id, stream, sent })
+        let inbox = match channel.mode {
+            Mode::Shared => Some(channel.begin_reading(outgoing.peer, id, Opener::Local, &stream).ok()?),
+            Mode::Named | Mode::OneWay => None,
+        };
+        Some(Sending { channel, outgoing, connection, id, stream, inbox, sent })
     }
 }
 
@@ -191,6 +193,8 @@ struct Sending<'a> {
     connection: &'a Connection,
     id: ConnectionId,
     stream: Arc<Stream>,
+    /// Set if the stream is also read, as on a shared channel.
+    inbox: Option<InboxKey>,
     /// Messages sent earlier, on other streams.
     sent: u64,
 }
@@ -209,7 +213,7 @@ impl Sending<'_> {
             state.outbox.stream_lost()
         });
         if let Some(lost) = lost {
-            self.channel.tell_lost(self.outgoing.peer, lost.epoch);
+            self.channel.report_lost(self.outgoing.peer, lost.epoch);
         }
         self.end(end);
         end
@@ -224,7 +228,9 @@ impl Sending<'_> {
             // The reader handles the rest.
             (Mode::Shared, _) => {
                 let _ = self.stream.finish_writing();
-                self.channel.lock_inbound().retire(&self.outgoing.peer, &self.stream);
+                if let Some(key) = &self.inbox {
+                    self.channel.lock_inbound().inboxes.retire(key);
+                }
             }
         }
     }
@@ -291,9 +297,12 @@ impl Sending<'_> {
             };
             let Poll::Ready(count) = written? else { return Poll::Pending };
             state.outbox.transmitted(count);
-            if self.channel.mode == Mode::Shared && !state.is_used && state.outbox.stats().sent_messages > self.sent {
+            if let Some(key) = &self.inbox
+                && !state.is_used
+                && state.outbox.stats().sent_messages > self.sent
+            {
                 state.is_used = true;
-                self.channel.lock_inbound().note_use(&self.outgoing.peer, &self.stream);
+                self.channel.lock_inbound().inboxes.mark_sent(key);
             }
             limit = limit.saturating_sub(count);
         }
@@ -312,7 +321,7 @@ impl Sending<'_> {
             return None;
         }
         match self.channel.preferred_stream(&self.outgoing.peer, self.id, self.connection.role()) {
-            Some(stream) if Arc::ptr_eq(&stream, &self.stream) => None,
+            Some((_, stream)) if Arc::ptr_eq(&stream, &self.stream) => None,
             Some(_) => Some(End::Switched),
             None => Some(match self.stream.poll_read_chunk(cx) {
                 Poll::Ready(Ok(None)) if state.outbox.stats().sent_messages > self.sent => End::Ended,

@@ -18,7 +18,7 @@ pub enum RequestsError {
     #[error(transparent)]
     Name(#[from] InvalidChannelName),
     /// The options are not valid.
-    #[error("invalid options of requests: {0}")]
+    #[error("invalid request options: {0}")]
     Config(#[from] ConfigErrors),
     /// The protocol is already served, or the node was shut down.
     #[error(transparent)]
@@ -39,14 +39,14 @@ pub enum RequestError {
     },
     /// Too many callers already wait for this peer; see [`Config::max_waiting`](super::Config::max_waiting). Nothing
     /// was sent.
-    #[error("too many callers wait for their turn to send {peer} a request")]
+    #[error("too many callers are waiting for their turn to send {peer} a request")]
     TooManyWaiting {
         /// The peer.
         peer: PeerId,
     },
     /// There are requests to too many peers; see [`RequestOptions::max_peers`](super::RequestOptions::max_peers).
     /// Nothing was sent.
-    #[error("the limit of {max} peers with requests under way is reached")]
+    #[error("the limit of {max} peers with requests in flight is reached")]
     TooManyPeers {
         /// The configured maximum.
         max: usize,
@@ -58,13 +58,13 @@ pub enum RequestError {
         protocol: ProtocolId,
     },
     /// The peer was not connected before the deadline. Nothing was sent.
-    #[error("there was no connection to {peer} in time")]
+    #[error("{peer} was not connected before the deadline")]
     NotConnected {
         /// The peer.
         peer: PeerId,
     },
     /// The answer did not arrive before the deadline. The peer may or may not have acted on the request.
-    #[error("{peer} has not answered in time")]
+    #[error("{peer} did not answer in time")]
     TimedOut {
         /// The peer.
         peer: PeerId,

@@ -42,14 +42,16 @@
 mod answering;
 mod asking;
 mod error;
+mod options;
+mod setup;
 mod transmit;
 
 use std::{
-    collections::{BTreeMap, btree_map},
+    collections::BTreeMap,
     fmt,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
+        Arc,
+        atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -57,84 +59,18 @@ use std::{
 pub use answering::Request;
 use bytes::Bytes;
 pub use error::{Refusal, RequestError, RequestsError, RespondError, Violation};
+pub use options::RequestOptions;
 pub use septa_core::channel::{
     IntoMessage, Payload, Watermarks,
     rpc::{ClientStats, Config, ServerStats},
 };
 use septa_core::{
     PeerId, ProtocolId,
-    channel::{ChannelName, Variant},
-    connection::Priority,
+    channel::{ChannelName, Variant, rpc::answering::Mode},
 };
 
-use self::{
-    answering::{Desk, Listener},
-    asking::Asking,
-};
-use crate::{Node, broadcast::broadcast, node::Served, refusals::Refusals, waiters::Woken};
-
-/// How long to wait for the peer to finish a stream that is no longer needed.
-const LINGER: Duration = Duration::from_secs(1);
-/// Chunks that a task reads before other tasks get their turn. Stops a peer that sends endless data, which is
-/// discarded.
-const ROUNDS: usize = 32;
-
-/// Limits and settings of requests.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct RequestOptions {
-    /// The limits for each stream of requests.
-    ///
-    /// With [`exchanges`](Node::exchanges), `max_pending`, `max_waiting` and `max_answering` apply to each peer, and
-    /// the watermarks and the limits of held requests have no effect.
-    ///
-    /// In both modes the application holds at most `max_answering` requests of a peer. This includes cancelled ones
-    /// that it has not dropped, so a peer cannot occupy it by sending and cancelling requests without end. Default:
-    /// those of [`Config`].
-    pub config: Config,
-    /// The share of the connection's bandwidth that the streams get. Default: that of [`Priority`].
-    pub priority: Priority,
-    /// Maximum number of peers with active requests or an open stream of requests to them. Stops an application that
-    /// sends requests to every peer it meets from filling memory. Default: 4096.
-    pub max_peers: usize,
-    /// Maximum number of requests that the application has taken and not answered, of all peers. Further ones wait, and
-    /// peers take turns. Stops many peers together from occupying the application when none of them does so alone.
-    /// Default: 1024.
-    pub max_answering_in_all: usize,
-    /// Maximum number of request bytes that wait for the application, for each stream. With
-    /// [`exchanges`](Node::exchanges), the limit is for each peer, and a request counts once its length is known. The
-    /// request that reaches the limit is still accepted. Stops a peer that sends requests faster than the application
-    /// takes them.
-    ///
-    /// At the limit, up to [`Config::max_held_bytes`] more are read, so that cancellations among them take effect. They
-    /// are not counted here. The rest stays in the stream's window. Default: 1 MiB.
-    pub max_received_bytes: usize,
-    /// Maximum number of request bytes that wait for the application, of all streams together. Stops many peers at once
-    /// from filling memory. Default: 64 MiB.
-    pub max_received_bytes_in_all: usize,
-    /// Maximum number of a peer's streams that wait unread, beyond `max_answering`. Further ones are reset. Applies to
-    /// [`exchanges`](Node::exchanges) only. Stops a peer from filling memory with streams. A peer with the same options
-    /// never exceeds this: its callers wait instead. Default: 64.
-    pub max_waiting_streams: usize,
-    /// How long a request can take to arrive completely, including the wait for room. Also how long the peer can go
-    /// without reading any of its answer. Applies to [`exchanges`](Node::exchanges) only. Stops a peer that occupies
-    /// places without sending a request or reading its answer. Default: 10 s.
-    pub read_timeout: Duration,
-}
-
-impl Default for RequestOptions {
-    fn default() -> Self {
-        Self {
-            config: Config::default(),
-            priority: Priority::default(),
-            max_peers: 4096,
-            max_answering_in_all: 1024,
-            max_received_bytes: 1024 * 1024,
-            max_received_bytes_in_all: 64 * 1024 * 1024,
-            max_waiting_streams: 64,
-            read_timeout: Duration::from_secs(10),
-        }
-    }
-}
+use self::{answering::Answerer, asking::Asker, setup::Setup};
+use crate::{Node, broadcast::broadcast, node::Served};
 
 /// Requests of one protocol to and from each peer of a node. Cheap to clone.
 ///
@@ -147,32 +83,16 @@ pub struct Requests {
     shared: Arc<RequestsShared>,
 }
 
-/// How requests are mapped to streams.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Mode {
-    /// One stream for each peer and direction.
-    Multiplexed,
-    /// One stream for each request.
-    Exchange,
-}
-
 /// Requests of one protocol, shared by their handles and their tasks.
 ///
 /// No lock is held across an await or a system call. The lock of `peers` can be held while taking that of one peer. The
-/// lock of a peer, of an inbound stream, or of the desk can be held while taking that of a connection. Writing under
-/// the locks of peers and streams can wake the task of a connection and notify the node, so a waker must not call back
-/// into requests immediately.
+/// lock of a peer, of an inbound stream, or of the scheduler can be held while taking that of a connection. Writing
+/// under the locks of peers and streams can wake the task of a connection and notify the node, so a waker must not call
+/// back into requests immediately.
 struct RequestsShared {
-    node: Node,
-    protocol: ProtocolId,
-    mode: Mode,
-    options: RequestOptions,
+    asker: Arc<Asker>,
+    answerer: Arc<Answerer>,
     handles: AtomicUsize,
-    is_closed: AtomicBool,
-    peers: Mutex<BTreeMap<PeerId, Arc<Asking>>>,
-    desk: Desk,
-    streams: Served,
-    refusals: Refusals,
 }
 
 impl Node {
@@ -203,21 +123,11 @@ impl Requests {
     fn new(node: &Node, protocol: ProtocolId, mode: Mode, options: RequestOptions) -> Result<Self, RequestsError> {
         options.config.validate()?;
         let streams = node.accept(protocol.clone())?;
+        let setup = Setup { node: node.clone(), protocol, mode, options };
         let shared = Arc::new(RequestsShared {
-            node: node.clone(),
-            protocol,
-            mode,
-            desk: Desk::new(
-                options.max_answering_in_all,
-                options.config.max_answering,
-                options.max_received_bytes_in_all,
-            ),
-            streams: Served::new(streams),
-            refusals: Refusals::new(options.max_peers),
-            options,
+            asker: Arc::new(Asker::new(setup.clone())),
+            answerer: Arc::new(Answerer::new(setup, Served::new(streams))),
             handles: AtomicUsize::new(1),
-            is_closed: AtomicBool::new(false),
-            peers: Mutex::default(),
         });
         node.spawn("requests", Listener(shared.clone()).run());
         Ok(Self { shared })
@@ -225,7 +135,7 @@ impl Requests {
 
     /// The protocol ID of the streams.
     pub fn protocol(&self) -> &ProtocolId {
-        &self.shared.protocol
+        &self.shared.asker.setup.protocol
     }
 
     /// Sends a request to a peer and waits for the answer.
@@ -245,7 +155,7 @@ impl Requests {
         timeout: Duration,
     ) -> Result<Bytes, RequestError> {
         let body = body.into_message();
-        asking::request(&self.shared, peer, body.payload(), timeout).await
+        asking::request(&self.shared.asker, peer, body.payload(), timeout).await
     }
 
     /// Sends a request to each of `peers` once, and returns the answer of each.
@@ -273,14 +183,13 @@ impl Requests {
     /// for each peer and in total ([`Config::max_answering`], [`RequestOptions::max_answering_in_all`]). A cancelled
     /// request counts until it is dropped.
     pub async fn next(&self) -> Option<Request> {
-        answering::next(&self.shared).await
+        answering::next(&self.shared.answerer).await
     }
 
     /// Counts the active requests to a peer, and the past ones on the current stream. `None` if no request is active
     /// and no stream is open.
     pub fn stats(&self, peer: &PeerId) -> Option<ClientStats> {
-        let asking = self.shared.lock_peers().get(peer).cloned();
-        asking.map(|asking| asking.stats())
+        self.shared.asker.stats(peer)
     }
 
     /// Counts the requests of a peer on its current streams. `None` if it has no stream.
@@ -288,12 +197,12 @@ impl Requests {
     /// Requests that the application has taken count as being answered; others as waiting. With
     /// [`exchanges`](Node::exchanges) only these two are counted.
     pub fn answering_stats(&self, peer: &PeerId) -> Option<ServerStats> {
-        self.shared.desk.stats(peer)
+        self.shared.answerer.stats(peer)
     }
 
     /// Number of requests that the application has taken and not answered.
     pub fn answering(&self) -> usize {
-        self.shared.desk.out()
+        self.shared.answerer.answering()
     }
 
     /// Closes all handles. When this returns, the protocol can be served again.
@@ -327,51 +236,23 @@ impl fmt::Debug for Requests {
 }
 
 impl RequestsShared {
-    /// Returns the requests to `peer`, or creates the entry.
-    fn asking(&self, peer: PeerId) -> Result<Arc<Asking>, RequestError> {
-        let mut peers = self.lock_peers();
-        // Must hold the lock that `close` takes to see all entries.
-        if self.is_closed.load(Ordering::Acquire) {
-            return Err(RequestError::Closed { protocol: self.protocol.clone() });
-        }
-        if peer == self.node.peer_id() {
-            return Err(RequestError::ToSelf { protocol: self.protocol.clone() });
-        }
-        let count = peers.len();
-        match peers.entry(peer) {
-            btree_map::Entry::Occupied(entry) => Ok(entry.get().clone()),
-            btree_map::Entry::Vacant(_) if count >= self.options.max_peers => {
-                Err(RequestError::TooManyPeers { max: self.options.max_peers })
-            }
-            btree_map::Entry::Vacant(entry) => {
-                Ok(entry.insert(Arc::new(Asking::new(peer, self.mode, &self.options))).clone())
-            }
-        }
-    }
-
-    /// Removes a peer without active requests.
-    fn retire(&self, asking: &Arc<Asking>) {
-        let mut peers = self.lock_peers();
-        if peers.get(&asking.peer()).is_some_and(|known| Arc::ptr_eq(known, asking)) && asking.retire() {
-            peers.remove(&asking.peer());
-        }
-    }
-
     fn close(&self) {
-        let mut woken = Woken::default();
-        let peers = {
-            let peers = self.lock_peers();
-            self.is_closed.store(true, Ordering::Release);
-            peers.clone()
-        };
-        let error = RequestError::Closed { protocol: self.protocol.clone() };
-        peers.values().for_each(|asking| asking.close(&error, &mut woken));
-        woken.wake();
-        self.desk.close();
-        self.streams.stop();
+        self.asker.close();
+        self.answerer.close();
     }
+}
 
-    fn lock_peers(&self) -> MutexGuard<'_, BTreeMap<PeerId, Arc<Asking>>> {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
+/// The task that accepts streams. Dropping it, even before it has run, closes both sides.
+struct Listener(Arc<RequestsShared>);
+
+impl Listener {
+    async fn run(self) {
+        answering::accept(&self.0.answerer).await;
+    }
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        self.0.close();
     }
 }

@@ -1,14 +1,14 @@
-//! What a machine has to say, written to its stream.
+//! Writes the output of a state machine to its stream.
 
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use septa_core::{
-    channel::rpc::{Client, Server, exchange::Requester},
+    channel::rpc::{Client, answering::RequestStream, exchange::Requester},
     connection::WriteError,
 };
 
-use crate::stream::Stream;
+use crate::connection::Stream;
 
 /// A machine that has bytes for its stream.
 pub(super) trait Source {
@@ -40,9 +40,9 @@ macro_rules! sources {
     };
 }
 
-sources! { Client Server Requester }
+sources! { Client RequestStream Requester }
 
-/// Writes what the stream takes. Ready once nothing is left.
+/// Writes as much as the stream accepts. Ready once nothing is left.
 pub(super) fn write(cx: &mut Context<'_>, stream: &Stream, source: &mut impl Source) -> Poll<Result<(), WriteError>> {
     while source.wants_transmit() {
         let written = match source.peek_shared() {

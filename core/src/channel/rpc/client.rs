@@ -9,7 +9,7 @@ use super::{
     super::{
         Payload, Ticket,
         encoded_queue::EncodedQueue,
-        gate::{Gate, Line},
+        gate::{Gate, WaitQueue},
         message::TooLong,
     },
     Config, Error, RequestId,
@@ -26,10 +26,10 @@ pub enum RequestError {
     #[error(transparent)]
     TooLong(#[from] TooLong),
     /// There is no room now, or other callers are waiting.
-    #[error("the limit of requests under way is reached; wait for an answer")]
+    #[error("the limit of requests in flight is reached; wait for an answer")]
     Full,
     /// There is no room, and [`Config::max_waiting`] callers are waiting already.
-    #[error("too many callers wait for their turn to send a request")]
+    #[error("too many callers are waiting for their turn to send a request")]
     TooManyWaiting,
     /// The stream takes no more requests.
     #[error("no more requests can be sent on this stream")]
@@ -96,7 +96,7 @@ pub struct ClientStats {
 ///
 /// [`poll_answer`](Self::poll_answer) returns each accepted request exactly once, unless it was
 /// [cancelled](Self::cancel). Input is processed only there. If a peer answers faster than answers are taken, the
-/// client therefore holds at most one chunk and one incomplete message. Callers wait in a line as at an
+/// client therefore holds at most one chunk and one incomplete message. Callers wait in order, as with an
 /// [`Outbox`](super::super::Outbox).
 ///
 /// The output queue never exceeds the high watermarks by more than one request and the cancellations of pending
@@ -107,7 +107,7 @@ pub struct Client {
     max_message_len: usize,
     queue: EncodedQueue,
     gate: Gate,
-    line: Line,
+    waiting: WaitQueue,
     pending: Pending,
     reader: FrameReader,
     now: Instant,
@@ -131,7 +131,7 @@ impl Client {
             max_message_len: config.max_message_len,
             queue: EncodedQueue::new(),
             gate: Gate::new(config.watermarks),
-            line: Line::new(config.max_waiting),
+            waiting: WaitQueue::new(config.max_waiting),
             pending: Pending::new(config.max_pending),
             reader: FrameReader::new(config.max_message_len),
             now: Instant::EPOCH,
@@ -155,10 +155,10 @@ impl Client {
 
     /// Whether [`request`](Self::request) would accept a request now, provided that it is not too long.
     pub fn is_ready(&self) -> bool {
-        self.state == State::Open && self.has_room() && self.line.is_first(None)
+        self.state == State::Open && self.has_room() && self.waiting.is_first(None)
     }
 
-    /// Sends a request if there is room and the caller is first in the line; otherwise makes the caller wait.
+    /// Sends a request if there is room and the caller is first in the wait queue; otherwise makes the caller wait.
     ///
     /// Works like [`Outbox::enter`](super::super::Outbox::enter). `timeout` starts when the request is accepted.
     ///
@@ -173,26 +173,26 @@ impl Client {
     ) -> Result<RequestId, RequestError> {
         let outcome = self.try_request(*ticket, now, body.into(), timeout);
         if outcome == Err(RequestError::Full) {
-            return self.line.wait(ticket).map_or(Err(RequestError::TooManyWaiting), |()| outcome);
+            return self.waiting.wait(ticket).map_or(Err(RequestError::TooManyWaiting), |()| outcome);
         }
         if let Some(ticket) = ticket.take() {
-            self.line.leave(ticket);
+            self.waiting.leave(ticket);
         }
         outcome
     }
 
-    /// Removes a caller that gives up from the line. The others keep their places.
+    /// Removes a caller that gives up from the wait queue. The others keep their places.
     pub fn leave(&mut self, ticket: Ticket) {
-        self.line.leave(ticket);
+        self.waiting.leave(ticket);
     }
 
     /// Returns a waiting caller that should call [`enter`](Self::enter) again; see
     /// [`Outbox::next_to_wake`](super::super::Outbox::next_to_wake).
     pub fn next_to_wake(&mut self) -> Option<Ticket> {
         match self.state {
-            State::Open if self.has_room() => self.line.wake_first(),
+            State::Open if self.has_room() => self.waiting.wake_first(),
             State::Open => None,
-            State::Finishing | State::Over | State::Failed(_) => self.line.dismiss_first(),
+            State::Finishing | State::Over | State::Failed(_) => self.waiting.dismiss_first(),
         }
     }
 
@@ -298,7 +298,7 @@ impl Client {
         let level = self.queue.level();
         ClientStats {
             pending: self.pending.len(),
-            waiting: self.line.len(),
+            waiting: self.waiting.len(),
             queued_messages: level.messages,
             queued_bytes: level.bytes,
             ..self.stats
@@ -324,7 +324,7 @@ impl Client {
         if len > max {
             return Err(RequestError::TooLong(TooLong { len, max }));
         }
-        if !self.has_room() || !self.line.is_first(ticket) {
+        if !self.has_room() || !self.waiting.is_first(ticket) {
             return Err(RequestError::Full);
         }
         self.now = self.now.max(now);

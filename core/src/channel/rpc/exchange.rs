@@ -14,28 +14,28 @@ use super::{
 };
 use crate::Instant;
 
-/// No message has come from the peer, and none will. The stream is to be reset.
+/// Why the peer's message will not arrive. The stream must be reset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// What came is not a message of the allowed length, or the stream ended inside of it.
+    /// The input is not a message of an allowed length, or the stream ended inside it.
     #[error(transparent)]
     Message(#[from] message::Error),
-    /// Something came behind the message.
+    /// More data followed the message.
     #[error("the peer sent more than one message")]
     TrailingBytes,
     /// The stream ended before the message.
     #[error("the peer ended the stream without a message")]
     NoMessage,
-    /// The stream was lost before the message was whole.
-    #[error("the stream was lost before the message was whole")]
+    /// The stream was lost before the message was complete.
+    #[error("the stream was lost before the message was complete")]
     Lost,
-    /// The deadline came before the message was whole.
-    #[error("the message did not come in time")]
+    /// The deadline passed before the message was complete.
+    #[error("the message did not arrive in time")]
     TimedOut,
 }
 
-/// The one message that is to come.
+/// The one message expected from the peer.
 ///
 /// | state | a whole message | bad input, end, loss, deadline | taken |
 /// |---|---|---|---|
@@ -112,48 +112,48 @@ impl Incoming {
 
 macro_rules! stream_methods {
     () => {
-        /// Takes a received chunk. What comes behind the message in a chunk of its own is dropped.
+        /// Takes a received chunk. Chunks after the one that completes the message are discarded.
         pub fn handle_chunk(&mut self, chunk: &mut Bytes) {
             self.incoming.handle_chunk(chunk);
         }
 
-        /// The peer sends no more.
+        /// Handles the end of the peer's half of the stream.
         pub fn handle_eof(&mut self) {
             self.incoming.handle_eof();
         }
 
-        /// The stream is gone.
+        /// Handles the loss of the stream, and drops queued output.
         pub fn handle_lost(&mut self) {
             self.incoming.settle(Err(Error::Lost));
             self.queue.clear();
         }
 
-        /// When [`handle_timeout`](Self::handle_timeout) is due.
+        /// Returns when [`handle_timeout`](Self::handle_timeout) is due.
         pub fn poll_timeout(&self) -> Option<Instant> {
             self.incoming.poll_timeout()
         }
 
-        /// Time has passed.
+        /// Fails the exchange if the deadline has passed without the peer's message.
         pub fn handle_timeout(&mut self, now: Instant) {
             self.incoming.handle_timeout(now);
         }
 
-        /// The bytes to write next, as many as lie side by side; empty if there are none.
+        /// Returns the next contiguous bytes to write; empty if there are none.
         pub fn peek_transmit(&self) -> &[u8] {
             self.queue.peek()
         }
 
-        /// The same bytes to write without copying, if they belong to a long body that is shared.
+        /// Returns the same bytes without copying, if they belong to a long, shared body.
         pub fn peek_shared(&self) -> Option<Bytes> {
             self.queue.peek_shared()
         }
 
-        /// The stream has taken so many bytes of [`peek_transmit`](Self::peek_transmit).
+        /// Reports that the stream has taken `len` bytes of [`peek_transmit`](Self::peek_transmit).
         pub fn transmitted(&mut self, len: usize) {
             self.queue.transmitted(len);
         }
 
-        /// Whether [`peek_transmit`](Self::peek_transmit) has something.
+        /// Whether [`peek_transmit`](Self::peek_transmit) returns any bytes.
         pub fn wants_transmit(&self) -> bool {
             !self.queue.is_empty()
         }
@@ -169,7 +169,7 @@ macro_rules! stream_methods {
     };
 }
 
-/// The asking end.
+/// The requesting end of an exchange.
 #[derive(Debug)]
 pub struct Requester {
     incoming: Incoming,
@@ -177,7 +177,7 @@ pub struct Requester {
 }
 
 impl Requester {
-    /// Asks, and waits `timeout` for the answer. Of `config` only the length of messages counts.
+    /// Queues a request and allows `timeout` for the answer. Uses only [`Config::max_message_len`].
     ///
     /// # Errors
     /// The request is too long.
@@ -197,7 +197,7 @@ impl Requester {
         Ok(Self { incoming: Incoming::new(config, now, timeout), queue })
     }
 
-    /// The answer, or why there is none; once.
+    /// Returns the answer or the error, once.
     #[must_use]
     pub fn poll_answer(&mut self) -> Option<Result<Bytes, Error>> {
         self.incoming.take()
@@ -211,7 +211,7 @@ impl Requester {
     stream_methods!();
 }
 
-/// The answering end.
+/// The answering end of an exchange.
 #[derive(Debug)]
 pub struct Responder {
     incoming: Incoming,
@@ -229,8 +229,9 @@ enum Turn {
 }
 
 impl Responder {
-    /// Waits `timeout` for the request: stops a peer that holds a stream and asks nothing. Of `config` only the
-    /// length of messages counts.
+    /// Creates a responder that allows `timeout` for the request. Uses only [`Config::max_message_len`].
+    ///
+    /// The timeout stops a peer that holds a stream without sending a request.
     pub fn new(config: &Config, now: Instant, timeout: Duration) -> Self {
         Self {
             incoming: Incoming::new(config, now, timeout),
@@ -240,7 +241,7 @@ impl Responder {
         }
     }
 
-    /// The request, or why there is none; once.
+    /// Returns the request or the error, once.
     #[must_use]
     pub fn poll_request(&mut self) -> Option<Result<Bytes, Error>> {
         let request = self.incoming.take()?;
@@ -248,7 +249,9 @@ impl Responder {
         Some(request)
     }
 
-    /// The length of the request, from when it is known until the request is taken; else 0. As much memory may be needed.
+    /// Returns the length of the request, which is the memory that it may need.
+    ///
+    /// 0 before the length is known and after the request was taken.
     pub fn announced(&self) -> usize {
         match &self.incoming.state {
             State::Expected => self.incoming.reader.announced(),

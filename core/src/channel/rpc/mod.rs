@@ -1,9 +1,10 @@
 //! Requests and their answers, many on one stream (`/septa/rpc/<name>/1.0.0`) or each on its own.
 //!
-//! On a shared stream the opener asks and the acceptor answers, in any order:
-//! [`Client`] and [`Server`]. [`exchange`] holds one request and its answer on a stream of their own, as other
-//! libp2p protocols do it.
+//! On a shared stream, the opener sends requests with a [`Client`], and a [`Server`] answers them in any order. An
+//! [`exchange`] is one request and its answer on a stream of their own, as in other libp2p protocols. [`answering`]
+//! serves the streams of many peers fairly, within common limits.
 
+pub mod answering;
 mod client;
 mod config;
 pub mod exchange;

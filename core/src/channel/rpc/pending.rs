@@ -5,7 +5,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use super::RequestId;
 use crate::Instant;
 
-/// Requests without an answer and their deadlines, and those that were given up and may still get one.
+/// Unanswered requests with their deadlines, and abandoned ones whose answer may still arrive.
 ///
 /// | request | answer | its deadline passes, or it is cancelled |
 /// |---|---|---|
@@ -17,13 +17,13 @@ use crate::Instant;
 pub(super) struct Pending {
     deadlines: BTreeMap<RequestId, Instant>,
     by_deadline: BTreeSet<(Instant, RequestId)>,
-    /// At most `max` of those that were given up, the latest. A peer that never answers cannot make it grow.
+    /// The latest `max` abandoned requests. The limit stops a peer that never answers from filling memory.
     given_up: BTreeSet<RequestId>,
     next: RequestId,
     max: usize,
 }
 
-/// What an answer is to the request whose number it has.
+/// How an answer relates to the request with its number.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Match {
     Pending,
@@ -60,7 +60,7 @@ impl Pending {
         id
     }
 
-    /// An answer has come.
+    /// Matches a received answer to its request.
     pub(super) fn answer(&mut self, id: RequestId) -> Match {
         if self.remove(id) {
             Match::Pending
@@ -73,7 +73,7 @@ impl Pending {
         }
     }
 
-    /// Nobody waits for the answer any more. False if it is not pending.
+    /// Abandons a request. Returns false if it is not pending.
     pub(super) fn give_up(&mut self, id: RequestId) -> bool {
         if !self.remove(id) {
             return false;
@@ -87,18 +87,18 @@ impl Pending {
         true
     }
 
-    /// The earliest deadline; `None` if there is none that will come.
+    /// Returns the earliest finite deadline.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         self.by_deadline.first().map(|(deadline, _)| *deadline).filter(|deadline| *deadline != Instant::NEVER)
     }
 
-    /// A request whose deadline is not after `now`, if there is one; it is given up.
+    /// Abandons and returns one request whose deadline has been reached.
     pub(super) fn expire(&mut self, now: Instant) -> Option<RequestId> {
         let (deadline, id) = *self.by_deadline.first()?;
         (deadline <= now && deadline != Instant::NEVER && self.give_up(id)).then_some(id)
     }
 
-    /// Takes out the oldest: no answer will come to any.
+    /// Removes the oldest request, once no more answers can arrive.
     pub(super) fn lose_first(&mut self) -> Option<RequestId> {
         let id = *self.deadlines.first_key_value()?.0;
         self.remove(id);

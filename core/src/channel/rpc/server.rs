@@ -61,6 +61,22 @@ pub struct ServerStats {
     pub unknown_cancels: u64,
 }
 
+impl ServerStats {
+    /// Adds the counters of two streams.
+    #[must_use]
+    pub fn plus(self, other: Self) -> Self {
+        Self {
+            answering: self.answering.saturating_add(other.answering),
+            queued_messages: self.queued_messages.saturating_add(other.queued_messages),
+            queued_bytes: self.queued_bytes.saturating_add(other.queued_bytes),
+            waiting: self.waiting.saturating_add(other.waiting),
+            requests: self.requests.saturating_add(other.requests),
+            cancelled: self.cancelled.saturating_add(other.cancelled),
+            unknown_cancels: self.unknown_cancels.saturating_add(other.unknown_cancels),
+        }
+    }
+}
+
 /// The answering end of one stream of requests.
 ///
 /// Input is processed only in [`poll_asked`](Self::poll_asked) and [`poll_cancelled`](Self::poll_cancelled).

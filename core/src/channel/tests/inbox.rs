@@ -28,7 +28,7 @@ fn encoded(messages: &[Vec<u8>]) -> Vec<u8> {
 }
 
 /// Gives the inbox a chunk that it wants.
-fn feed(inbox: &mut Inbox, bytes: &[u8]) -> Result<(), Error> {
+fn deliver(inbox: &mut Inbox, bytes: &[u8]) -> Result<(), Error> {
     assert!(inbox.wants_input());
     let mut chunk = Bytes::copy_from_slice(bytes);
     let outcome = inbox.handle_chunk(&mut chunk);
@@ -54,7 +54,7 @@ fn messages_survive_every_cut_and_carry_their_epoch() {
     for cut in 0..=stream.len() {
         let mut inbox = Inbox::new(&config(), epoch);
         for piece in [&stream[..cut], &stream[cut..]] {
-            feed(&mut inbox, piece).unwrap();
+            deliver(&mut inbox, piece).unwrap();
         }
         assert!(inbox.is_readable());
         assert_eq!(inbox.recv(), Ok(Message { epoch, body: Bytes::from_static(&[7; 3]) }));
@@ -67,7 +67,7 @@ fn messages_survive_every_cut_and_carry_their_epoch() {
     }
     let mut inbox = Inbox::new(&config(), epoch);
     for byte in stream.chunks(1) {
-        feed(&mut inbox, byte).unwrap();
+        deliver(&mut inbox, byte).unwrap();
     }
     assert_eq!(take_all(&mut inbox), (messages.map(Bytes::from).to_vec(), RecvError::Blocked));
     let stats = inbox.stats();
@@ -104,7 +104,7 @@ fn no_chunk_is_kept_when_its_messages_have_been_taken() {
 
 fn inbox_idle() -> usize {
     let mut inbox = inbox();
-    feed(&mut inbox, &encoded(&[vec![1; 100]])).unwrap();
+    deliver(&mut inbox, &encoded(&[vec![1; 100]])).unwrap();
     take_all(&mut inbox);
     inbox.memory_used()
 }
@@ -113,9 +113,9 @@ fn inbox_idle() -> usize {
 fn a_reader_that_never_reads_is_sent_no_more_than_the_limits() {
     // By messages: 8, one byte each.
     let mut empty = inbox();
-    feed(&mut empty, &[0; 7]).unwrap();
+    deliver(&mut empty, &[0; 7]).unwrap();
     assert!(empty.wants_input());
-    feed(&mut empty, &[0; 5]).unwrap();
+    deliver(&mut empty, &[0; 5]).unwrap();
     assert_eq!((empty.stats().messages, empty.wants_input()), (8, false));
     let mut chunk = Bytes::from_static(b"\x03one");
     empty.handle_chunk(&mut chunk).unwrap();
@@ -129,12 +129,12 @@ fn a_reader_that_never_reads_is_sent_no_more_than_the_limits() {
     assert!(empty.wants_input());
     // By bytes: 1000, or less and one message.
     let mut exact = inbox();
-    feed(&mut exact, &encoded(&[vec![1; 300], vec![2; 300], vec![3; 300], vec![4; 100]])).unwrap();
+    deliver(&mut exact, &encoded(&[vec![1; 300], vec![2; 300], vec![3; 300], vec![4; 100]])).unwrap();
     assert_eq!((exact.stats().bytes, exact.wants_input()), (1000, false));
     let mut long = inbox();
-    feed(&mut long, &encoded(&[vec![1; 299], vec![2; 300], vec![3; 300], vec![4; 100]])).unwrap();
+    deliver(&mut long, &encoded(&[vec![1; 299], vec![2; 300], vec![3; 300], vec![4; 100]])).unwrap();
     assert_eq!((long.stats().bytes, long.wants_input()), (999, true));
-    feed(&mut long, &encoded(&[vec![5; 300], vec![6; 300]])).unwrap();
+    deliver(&mut long, &encoded(&[vec![5; 300], vec![6; 300]])).unwrap();
     assert_eq!((long.stats().bytes, long.wants_input()), (1299, false));
     assert!(long.memory_used() <= 1299 + 302 + 8 * size_of::<Bytes>());
     assert_eq!(take_all(&mut long).0.len(), 6);
@@ -143,11 +143,11 @@ fn a_reader_that_never_reads_is_sent_no_more_than_the_limits() {
 #[test]
 fn a_message_may_have_the_limit_and_no_byte_more() {
     let mut inbox = inbox();
-    feed(&mut inbox, &encoded(&[vec![1; MAX]])).unwrap();
+    deliver(&mut inbox, &encoded(&[vec![1; MAX]])).unwrap();
     let mut prefix = Vec::new();
     varint::encode_to(MAX as u64 + 1, &mut prefix);
     // Only the length has come: the refusal does not wait for the rest.
-    assert_eq!(feed(&mut inbox, &prefix), Err(Error::TooLong { max: MAX }));
+    assert_eq!(deliver(&mut inbox, &prefix), Err(Error::TooLong { max: MAX }));
     assert_eq!(inbox.failure(), Some(Error::TooLong { max: MAX }));
     assert!(!inbox.wants_input());
     let mut more = Bytes::from_static(&[0; 301]);
@@ -163,7 +163,7 @@ fn a_violation_in_what_was_not_looked_at_shows_when_it_is() {
     let mut inbox = inbox();
     let mut stream = vec![0; 10];
     stream.extend([0x80, 0x00]);
-    assert_eq!(feed(&mut inbox, &stream), Ok(()));
+    assert_eq!(deliver(&mut inbox, &stream), Ok(()));
     inbox.recv().unwrap();
     inbox.recv().unwrap();
     assert_eq!(inbox.failure(), None);
@@ -178,7 +178,7 @@ fn a_stream_may_end_only_between_messages() {
     let stream = encoded(&[vec![3; 200], vec![4; 200]]);
     for cut in 0..=stream.len() {
         let mut inbox = inbox();
-        feed(&mut inbox, &stream[..cut]).unwrap();
+        deliver(&mut inbox, &stream[..cut]).unwrap();
         let is_whole = cut % 202 == 0;
         assert_eq!(inbox.handle_eof(), if is_whole { Ok(()) } else { Err(Error::UnexpectedEof) }, "cut at {cut}");
         let (messages, end) = take_all(&mut inbox);
@@ -192,7 +192,7 @@ fn a_stream_may_end_only_between_messages() {
 fn the_end_comes_behind_what_was_not_looked_at() {
     for (tail, expected) in [(&[][..], RecvError::Ended), (&[1], RecvError::Failed(Error::UnexpectedEof))] {
         let mut inbox = inbox();
-        feed(&mut inbox, &[&[0; 12], tail].concat()).unwrap();
+        deliver(&mut inbox, &[&[0; 12], tail].concat()).unwrap();
         assert_eq!(inbox.handle_eof(), Ok(()), "it is not known yet");
         let (messages, end) = take_all(&mut inbox);
         assert_eq!((messages.len(), end), (12, expected));

@@ -1,32 +1,36 @@
 //! The answering side: peers' requests, and the application's handles to them.
 
-mod desk;
-mod machine;
-mod room;
+mod answerer;
 mod stream;
 mod task;
 
 use std::{fmt, future::poll_fn, sync::Arc, task::Poll};
 
 use bytes::Bytes;
-use septa_core::{PeerId, channel::IntoMessage};
+use septa_core::{
+    PeerId,
+    channel::{IntoMessage, rpc::RequestId},
+};
 
-pub(super) use self::{desk::Desk, task::Listener};
-use self::{machine::Id, stream::AskedOn};
-use super::{RequestsShared, RespondError};
+use self::stream::SharedStream;
+pub(super) use self::{answerer::Answerer, task::accept};
+use super::RespondError;
+
+/// The reason sent for requests that the application dropped.
+const DROPPED: &str = "the request was dropped";
 
 /// A request from a peer. Dropping it without an answer refuses it.
 pub struct Request {
-    shared: Arc<RequestsShared>,
-    asked_on: Arc<AskedOn>,
-    id: Id,
+    answerer: Arc<Answerer>,
+    stream: Arc<SharedStream>,
+    id: RequestId,
     body: Bytes,
 }
 
 impl Request {
     /// The peer that sent the request.
     pub fn peer(&self) -> PeerId {
-        self.asked_on.peer
+        self.stream.key.peer()
     }
 
     /// The body of the request.
@@ -39,7 +43,8 @@ impl Request {
     /// # Errors
     /// See [`RespondError`].
     pub fn respond<'m>(self, body: impl IntoMessage<'m>) -> Result<(), RespondError> {
-        self.asked_on.respond(&self.shared.desk, self.id, body.into_message().payload())
+        let body = body.into_message();
+        self.stream.answer(&self.answerer, self.id, |requests, _| requests.respond(self.id, body.payload()))
     }
 
     /// Refuses the request with a reason.
@@ -49,12 +54,12 @@ impl Request {
     /// # Errors
     /// See [`RespondError`].
     pub fn refuse(self, reason: &str) -> Result<(), RespondError> {
-        self.asked_on.refuse(&self.shared.desk, self.id, reason)
+        self.send_refusal(reason)
     }
 
     /// Whether the answer is no longer awaited.
     pub fn is_cancelled(&self) -> bool {
-        !self.asked_on.is_out(self.id)
+        !self.stream.is_awaited(self.id)
     }
 
     /// Waits until the answer is no longer awaited.
@@ -62,14 +67,19 @@ impl Request {
     /// That is when the peer has cancelled the request or disconnected, or when this end was closed.
     pub async fn cancelled(&self) {
         let mut waiting = Waiting { request: self, key: None };
-        poll_fn(|cx| waiting.request.asked_on.poll_cancelled(self.id, &mut waiting.key, cx)).await;
+        poll_fn(|cx| waiting.request.stream.poll_cancelled(self.id, &mut waiting.key, cx)).await;
+    }
+
+    fn send_refusal(&self, reason: &str) -> Result<(), RespondError> {
+        self.stream.answer(&self.answerer, self.id, |requests, wake| requests.refuse(self.id, reason, wake))
     }
 }
 
 impl Drop for Request {
     fn drop(&mut self) {
-        self.asked_on.give_up(&self.shared.desk, self.id);
-        self.shared.desk.release(self.peer());
+        // Fails harmlessly if the request was answered or cancelled.
+        let _ = self.send_refusal(DROPPED);
+        self.answerer.release(&self.peer());
     }
 }
 
@@ -87,35 +97,35 @@ struct Waiting<'a> {
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.request.asked_on.forget(self.request.id, self.key);
+        self.request.stream.forget(self.request.id, self.key);
     }
 }
 
 /// A caller's entry among those that wait for a request.
 struct Taking<'a> {
-    desk: &'a Desk,
+    answerer: &'a Answerer,
     key: Option<u64>,
 }
 
 impl Drop for Taking<'_> {
     fn drop(&mut self) {
-        self.desk.forget(self.key);
+        self.answerer.forget(self.key);
     }
 }
 
-pub(super) async fn next(shared: &Arc<RequestsShared>) -> Option<Request> {
-    let mut taking = Taking { desk: &shared.desk, key: None };
+pub(super) async fn next(answerer: &Arc<Answerer>) -> Option<Request> {
+    let mut taking = Taking { answerer, key: None };
     poll_fn(|cx| {
         loop {
-            let asked_on = match taking.desk.poll_next(&mut taking.key, cx) {
-                Poll::Ready(Some(asked_on)) => asked_on,
+            let stream = match taking.answerer.poll_turn(&mut taking.key, cx) {
+                Poll::Ready(Some(stream)) => stream,
                 Poll::Ready(None) => return Poll::Ready(None),
                 Poll::Pending => return Poll::Pending,
             };
-            if let Some((id, body)) = asked_on.take(&shared.desk) {
-                return Poll::Ready(Some(Request { shared: shared.clone(), asked_on, id, body }));
+            if let Some((id, body)) = stream.with(answerer, |state| state.requests.take_request()) {
+                return Poll::Ready(Some(Request { answerer: answerer.clone(), stream, id, body }));
             }
-            taking.desk.release(asked_on.peer);
+            taking.answerer.release(&stream.key.peer());
         }
     })
     .await

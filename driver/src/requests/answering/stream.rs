@@ -1,264 +1,142 @@
-//! One inbound stream: the requests that wait for the application, and those that it has taken.
+//! Shares one [`RequestStream`] between its task and the application, and wakes them.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicU64},
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Context, Poll, Waker},
 };
 
-use bytes::Bytes;
-use septa_core::{
-    Instant, PeerId,
-    channel::{
-        Payload,
-        rpc::{AnswerError, ServerStats},
-    },
+use septa_core::channel::rpc::{
+    AnswerError, RequestId, ServerStats,
+    answering::{Ending, RequestStream, Step, StreamKey, Wake},
 };
 
 use super::{
-    super::RespondError,
-    desk::Desk,
-    machine::{Heard, Id, Machine},
-    room::Room,
+    super::{RespondError, transmit::write},
+    Answerer,
 };
 use crate::{
+    connection::Stream,
     runtime::Runtime,
-    stream::Stream,
     waiters::{Waiters, Woken},
 };
 
-/// The reason sent for requests that the application dropped.
-const NOT_ANSWERED: &str = "the request was dropped";
-/// The reason sent for requests that are unanswered when this end is closed.
-const CLOSED: &str = "no more requests are answered";
-
 /// One inbound stream of requests.
-///
-/// | state of a request | until |
-/// |---|---|
-/// | unread: in the stream's window while there is no room | there is room |
-/// | waiting, in order of arrival | the application [takes](Self::take) it, or the peer cancels it |
-/// | out: taken by the application | it is answered, refused or cancelled, or the stream ends |
-pub(super) struct AskedOn {
-    pub(super) peer: PeerId,
-    /// The desk's number for this stream.
-    pub(super) key: u64,
-    /// The number of the desk's entry when this stream last waited for room.
-    pub(super) stalled: AtomicU64,
+pub(super) struct SharedStream {
+    pub(super) key: StreamKey,
     state: Mutex<State>,
 }
 
 pub(super) struct State {
-    machine: Machine,
-    waiting: VecDeque<(Id, Bytes)>,
-    waiting_bytes: usize,
-    /// Room for the waiting requests and, with exchanges, for the one that is arriving.
-    room: Room,
-    /// For each request that is out, the tasks that wait for its cancellation.
-    out: BTreeMap<Id, Waiters>,
-    /// The desk knows that a request waits here.
-    is_announced: bool,
-    /// The desk knows that this stream waits for room that others occupy.
-    is_stalled: bool,
+    pub(super) requests: RequestStream,
+    wakers: Wakers,
+}
+
+#[derive(Default)]
+struct Wakers {
     task: Option<Waker>,
-    /// The task must be woken when there is something to send.
-    is_idle: bool,
-    /// The task must be woken when there is room for input.
-    waits_for_room: bool,
-    ending: Option<Ending>,
+    /// Tasks that wait for a cancellation. A request has an entry only while its answer is awaited.
+    cancelled: BTreeMap<RequestId, Waiters>,
 }
 
-/// How the stream ends.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Ending {
-    /// Every request was answered.
-    Finished,
-    /// This end was closed. Answers already given are still sent.
-    Closed,
-    /// Reset: the only request is not answered.
-    Refused,
-    /// Reset: the peer violated the protocol.
-    Violation,
-    /// Reset: a request exceeds the maximum length.
-    TooLong,
-    /// The stream was lost.
-    Lost,
+impl Wakers {
+    /// Returns a callback that moves the wakers named by the core to `woken`.
+    fn collect(&mut self, woken: &mut Woken) -> impl FnMut(Wake) {
+        move |wake| match wake {
+            Wake::Stream => woken.extend(self.task.take()),
+            Wake::Cancelled(id) => self.cancelled.remove(&id).unwrap_or_default().wake_into(woken),
+        }
+    }
 }
 
-/// The task's next step.
-pub(super) enum Step {
-    Read,
-    /// No input is wanted: data stays in the stream's window.
-    Wait,
-    End(Ending),
-}
+impl SharedStream {
+    pub(super) fn new(requests: RequestStream) -> Arc<Self> {
+        Arc::new(Self { key: requests.key(), state: Mutex::new(State { requests, wakers: Wakers::default() }) })
+    }
 
-impl AskedOn {
-    pub(super) fn new(peer: PeerId, key: u64, machine: Machine, room: Room) -> Self {
-        let state = State {
-            machine,
-            waiting: VecDeque::new(),
-            waiting_bytes: 0,
-            room,
-            out: BTreeMap::new(),
-            is_announced: false,
-            is_stalled: false,
-            task: None,
-            is_idle: false,
-            waits_for_room: false,
-            ending: None,
-        };
-        Self { peer, key, stalled: AtomicU64::new(0), state: Mutex::new(state) }
+    /// Runs `f` on the state, wakes the tasks concerned, and resumes the streams for which that made room.
+    pub(super) fn with<T>(&self, answerer: &Answerer, f: impl FnOnce(&mut State) -> T) -> T {
+        let result = self.settle(answerer, f);
+        answerer.resume_stalled();
+        result
     }
 
     /// Runs `f` on the state, then wakes the tasks concerned.
-    pub(super) fn with<T>(self: &Arc<Self>, desk: &Desk, f: impl FnOnce(&mut State) -> T) -> T {
-        let result = self.alone(desk, f);
-        // `f` may have made room for other streams.
-        desk.resume();
-        result
-    }
-
-    /// Continues after waiting for room that other streams occupied.
-    pub(super) fn resume(self: &Arc<Self>, desk: &Desk) {
-        self.alone(desk, |state| state.is_stalled = false);
-    }
-
-    /// Checks for room that the peer's streams share.
-    pub(super) fn look(self: &Arc<Self>, desk: &Desk) {
-        self.alone(desk, |_| {});
-    }
-
-    /// Works like [`with`](Self::with), but does not wake streams that wait for room.
-    fn alone<T>(self: &Arc<Self>, desk: &Desk, f: impl FnOnce(&mut State) -> T) -> T {
+    pub(super) fn settle<T>(&self, answerer: &Answerer, f: impl FnOnce(&mut State) -> T) -> T {
         let mut woken = Woken::default();
-        let (result, is_ready, is_stalled, is_reopened) = {
-            let mut state = self.lock();
-            let result = f(&mut state);
-            let stalls = state.settle(&mut woken);
-            let is_ready = !state.waiting.is_empty() && !std::mem::replace(&mut state.is_announced, true);
-            let is_stalled = stalls && !std::mem::replace(&mut state.is_stalled, true);
-            (result, is_ready, is_stalled, state.room.take_reopened())
+        let (result, changes) = {
+            let state = &mut *self.lock();
+            (f(state), state.requests.settle(&mut state.wakers.collect(&mut woken)))
         };
-        if is_ready {
-            desk.announce(self, &mut woken);
-        }
-        if is_stalled {
-            desk.stall(self);
-        }
-        if is_reopened {
-            desk.resume_peer(&self.peer);
-        }
+        answerer.apply(&self.key, changes, &mut woken);
         woken.wake();
         result
     }
 
-    /// Hands the next request to the application. `None` if it was cancelled meanwhile.
-    pub(super) fn take(self: &Arc<Self>, desk: &Desk) -> Option<(Id, Bytes)> {
-        self.with(desk, |state| {
-            state.is_announced = false;
-            let (id, body) = state.waiting.pop_front()?;
-            state.waiting_bytes -= body.len();
-            state.out.insert(id, Waiters::default());
-            Some((id, body))
-        })
-    }
-
-    pub(super) fn respond(self: &Arc<Self>, desk: &Desk, id: Id, body: Payload<'_>) -> Result<(), RespondError> {
-        self.answer(desk, id, |machine| machine.respond(id, body).map(|()| None))
-    }
-
-    pub(super) fn refuse(self: &Arc<Self>, desk: &Desk, id: Id, reason: &str) -> Result<(), RespondError> {
-        self.answer(desk, id, |machine| machine.refuse(id, reason))
-    }
-
-    /// Refuses a request that the application dropped, unless it was answered.
-    pub(super) fn give_up(self: &Arc<Self>, desk: &Desk, id: Id) {
-        let _ = self.refuse(desk, id, NOT_ANSWERED);
-    }
-
-    fn answer(
-        self: &Arc<Self>,
-        desk: &Desk,
-        id: Id,
-        f: impl FnOnce(&mut Machine) -> Result<Option<Ending>, AnswerError>,
+    /// Runs `f`, which answers or refuses the request `id`.
+    pub(super) fn answer(
+        &self,
+        answerer: &Answerer,
+        id: RequestId,
+        f: impl FnOnce(&mut RequestStream, &mut dyn FnMut(Wake)) -> Result<(), AnswerError>,
     ) -> Result<(), RespondError> {
         let mut woken = Woken::default();
-        let result = self.with(desk, |state| {
-            if !state.out.contains_key(&id) {
-                return Err(RespondError::Cancelled);
-            }
-            let ending = f(&mut state.machine).map_err(|error| match error {
-                AnswerError::TooLong(error) => RespondError::TooLong(error),
-                _ => RespondError::Cancelled,
-            })?;
-            state.out.remove(&id);
-            if let Some(ending) = ending {
-                state.end(ending, &mut woken);
-            }
+        let result = self.with(answerer, |state| {
+            f(&mut state.requests, &mut state.wakers.collect(&mut woken))?;
+            state.wakers.cancelled.remove(&id);
             Ok(())
         });
         woken.wake();
-        result
+        result.map_err(|error| match error {
+            AnswerError::TooLong(error) => RespondError::TooLong(error),
+            _ => RespondError::Cancelled,
+        })
     }
 
-    pub(super) fn is_out(&self, id: Id) -> bool {
-        self.lock().out.contains_key(&id)
+    pub(super) fn is_awaited(&self, id: RequestId) -> bool {
+        self.lock().requests.is_awaited(id)
     }
 
-    /// Ready when the request is no longer out.
-    pub(super) fn poll_cancelled(&self, id: Id, key: &mut Option<u64>, cx: &Context<'_>) -> Poll<()> {
-        match self.lock().out.get_mut(&id) {
-            Some(waiters) => {
-                waiters.wait(key, cx.waker());
-                Poll::Pending
-            }
-            None => Poll::Ready(()),
+    /// Ready when the answer is no longer awaited.
+    pub(super) fn poll_cancelled(&self, id: RequestId, key: &mut Option<u64>, cx: &Context<'_>) -> Poll<()> {
+        let mut state = self.lock();
+        if !state.requests.is_awaited(id) {
+            return Poll::Ready(());
         }
+        state.wakers.cancelled.entry(id).or_default().wait(key, cx.waker());
+        Poll::Pending
     }
 
-    pub(super) fn forget(&self, id: Id, key: Option<u64>) {
-        if let Some(waiters) = self.lock().out.get_mut(&id) {
+    pub(super) fn forget(&self, id: RequestId, key: Option<u64>) {
+        if let Some(waiters) = self.lock().wakers.cancelled.get_mut(&id) {
             waiters.forget(key);
         }
     }
 
     /// Stops reading and answering on this stream. The first call decides how it ends.
-    pub(super) fn end(self: &Arc<Self>, desk: &Desk, ending: Ending) {
+    pub(super) fn end(&self, answerer: &Answerer, ending: Ending) {
         let mut woken = Woken::default();
-        self.with(desk, |state| state.end(ending, &mut woken));
+        self.with(answerer, |state| state.requests.end(ending, &mut state.wakers.collect(&mut woken)));
         woken.wake();
     }
 
-    /// Refuses every unanswered request.
+    /// Refuses every unanswered request. The task settles the stream when it wakes.
     pub(super) fn close(&self) {
         let mut woken = Woken::default();
         {
-            let mut state = self.lock();
-            let ids: Vec<Id> = state.out.keys().copied().chain(state.waiting.iter().map(|(id, _)| *id)).collect();
-            let mut ending = Ending::Closed;
-            for id in ids {
-                if let Ok(Some(other)) = state.machine.refuse(id, CLOSED) {
-                    ending = other;
-                }
-            }
-            state.end(ending, &mut woken);
+            let state = &mut *self.lock();
+            state.requests.close(&mut state.wakers.collect(&mut woken));
         }
         woken.wake();
     }
 
-    pub(super) fn add_stats(&self, stats: &mut ServerStats) {
-        let state = self.lock();
-        stats.answering += state.out.len();
-        stats.waiting += state.waiting.len();
-        state.machine.add_stats(stats);
+    pub(super) fn stats(&self) -> ServerStats {
+        self.lock().requests.stats()
     }
 
-    // Called by the task.
-
-    /// Writes the remaining answers after the end.
-    pub(super) fn flush(&self, cx: &mut Context<'_>, stream: &Stream, runtime: &dyn Runtime) -> Poll<bool> {
-        self.lock().machine.write(cx, stream, runtime).map(|written| written.is_ok())
+    /// Writes the remaining answers after the end. False if the stream was lost.
+    pub(super) fn flush(&self, cx: &mut Context<'_>, stream: &Stream) -> Poll<bool> {
+        write(cx, stream, &mut self.lock().requests).map(|written| written.is_ok())
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -267,81 +145,19 @@ impl AskedOn {
 }
 
 impl State {
-    /// Processes input as far as there is room, and wakes the task if it has something to do.
-    ///
-    /// True if other streams occupy the room that this one needs.
-    fn settle(&mut self, woken: &mut Woken) -> bool {
-        self.update_room();
-        while self.ending.is_none() {
-            match self.machine.poll_heard(self.room.is_left()) {
-                Some(Heard::Request(id, body)) => {
-                    self.waiting_bytes += body.len();
-                    self.waiting.push_back((id, body));
-                }
-                Some(Heard::Cancelled(id)) => self.cancel(id, woken),
-                Some(Heard::End(ending)) => self.end(ending, woken),
-                None => break,
-            }
-            self.update_room();
-        }
-        let is_due = self.ending.is_some()
-            || (self.is_idle && (self.machine.wants_transmit() || self.machine.is_finished()))
-            || (self.waits_for_room && self.wants_input());
-        if is_due {
-            woken.extend(self.task.take());
-        }
-        self.ending.is_none() && self.room.is_taken_by_others()
-    }
-
-    fn update_room(&mut self) {
-        let incoming = if self.ending.is_none() { self.machine.incoming_bytes() } else { 0 };
-        self.room.set(self.waiting_bytes + incoming);
-    }
-
-    fn wants_input(&self) -> bool {
-        self.machine.wants_input(self.room.is_left())
-    }
-
-    fn cancel(&mut self, id: Id, woken: &mut Woken) {
-        if let Some(mut waiters) = self.out.remove(&id) {
-            waiters.wake_into(woken);
-        } else if let Some(index) = self.waiting.iter().position(|(waiting, _)| *waiting == id)
-            && let Some((_, body)) = self.waiting.remove(index)
-        {
-            self.waiting_bytes -= body.len();
-        }
-    }
-
-    fn end(&mut self, ending: Ending, woken: &mut Woken) {
-        self.ending.get_or_insert(ending);
-        for mut waiters in std::mem::take(&mut self.out).into_values() {
-            waiters.wake_into(woken);
-        }
-        (self.waiting, self.waiting_bytes) = (VecDeque::new(), 0);
-        woken.extend(self.task.take());
-    }
-
     /// Writes as much as the stream accepts, and returns the next step.
     pub(super) fn step(&mut self, cx: &mut Context<'_>, stream: &Stream, runtime: &dyn Runtime) -> Step {
-        if let Some(ending) = self.ending {
+        if let Some(ending) = self.requests.ending() {
             return Step::End(ending);
         }
-        self.is_idle = match self.machine.write(cx, stream, runtime) {
-            Poll::Ready(Ok(())) if self.machine.is_finished() => return Step::End(Ending::Finished),
-            Poll::Ready(Ok(())) => true,
-            Poll::Ready(Err(_)) => return Step::End(Ending::Lost),
-            Poll::Pending => false,
+        let step = match write(cx, stream, &mut self.requests) {
+            Poll::Ready(Ok(())) => self.requests.next_step(None),
+            Poll::Ready(Err(_)) => Step::End(Ending::Lost),
+            Poll::Pending => self.requests.next_step(Some(runtime.now())),
         };
-        self.task = Some(cx.waker().clone());
-        self.waits_for_room = !self.wants_input();
-        if self.waits_for_room { Step::Wait } else { Step::Read }
-    }
-
-    pub(super) fn machine(&mut self) -> &mut Machine {
-        &mut self.machine
-    }
-
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.machine.poll_timeout()
+        if !matches!(step, Step::End(_)) {
+            self.wakers.task = Some(cx.waker().clone());
+        }
+        step
     }
 }

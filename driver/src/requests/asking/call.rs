@@ -9,31 +9,26 @@ use std::{
 use bytes::Bytes;
 use septa_core::{Instant, PeerId, channel::Payload};
 
-use super::{
-    super::{RequestError, RequestsShared},
-    Asking, Gone, State,
-    link::LinkTask,
-    links::CallId,
-};
+use super::{super::RequestError, Asker, Asking, Gone, State, link::LinkTask, links::CallId};
 use crate::time::Watch;
 
-/// A caller: first in the line, then waiting for the answer.
+/// A caller that waits for room, and then for its answer.
 struct Call<'a> {
-    shared: &'a Arc<RequestsShared>,
+    asker: &'a Arc<Asker>,
     asking: Arc<Asking>,
     place: Option<u64>,
     asked: Option<CallId>,
 }
 
 pub(super) async fn request(
-    shared: &Arc<RequestsShared>,
+    asker: &Arc<Asker>,
     peer: PeerId,
     body: Payload<'_>,
     deadline: Instant,
 ) -> Result<Bytes, RequestError> {
-    let mut watch = Watch::new(&**shared.node.runtime());
+    let mut watch = Watch::new(&**asker.setup.node.runtime());
     loop {
-        let mut call = Call { shared, asking: shared.asking(peer)?, place: None, asked: None };
+        let mut call = Call { asker, asking: asker.asking(peer)?, place: None, asked: None };
         match watch.within(deadline, poll_fn(|cx| call.poll(cx, body, deadline))).await {
             Some(Ok(result)) => return result,
             Some(Err(Gone)) => {}
@@ -49,7 +44,7 @@ impl Call<'_> {
         body: Payload<'_>,
         deadline: Instant,
     ) -> Poll<Result<Result<Bytes, RequestError>, Gone>> {
-        let now = self.shared.now();
+        let now = self.asker.setup.now();
         let asking = self.asking.clone();
         let (outcome, begun) = asking.with(now, |state| {
             let outcome = match self.asked {
@@ -59,7 +54,7 @@ impl Call<'_> {
             (outcome, state.links.take_begun())
         });
         if let Some(begun) = begun {
-            self.shared.node.spawn("requests to a peer", LinkTask::new(self.shared, &asking, &begun).run());
+            self.asker.setup.node.spawn("requests to a peer", LinkTask::new(self.asker, &asking, &begun).run());
         }
         outcome
     }
@@ -77,17 +72,17 @@ impl Call<'_> {
             return Poll::Ready(Err(Gone));
         }
         if state.closed {
-            return Poll::Ready(Ok(Err(self.shared.closed_error())));
+            return Poll::Ready(Ok(Err(self.asker.closed_error())));
         }
         state.links.prepare();
-        if state.line.is_first(self.place) {
+        if state.waiting.is_first(self.place) {
             self.asked = state.links.request(now, body, deadline, cx.waker());
         }
         if self.asked.is_some() {
-            state.line.leave(&mut self.place);
+            state.waiting.leave(&mut self.place);
             return Poll::Pending;
         }
-        match state.line.wait(&mut self.place, cx.waker()) {
+        match state.waiting.wait(&mut self.place, cx.waker()) {
             Ok(()) => Poll::Pending,
             Err(_) => Poll::Ready(Ok(Err(RequestError::TooManyWaiting { peer: self.asking.peer }))),
         }
@@ -96,16 +91,16 @@ impl Call<'_> {
     fn poll_answer(&mut self, state: &mut State, id: CallId, cx: &Context<'_>) -> Poll<Result<Bytes, RequestError>> {
         state.links.poll_answer(id, cx).map(|answer| {
             self.asked = None;
-            answer.unwrap_or_else(|| Err(self.shared.closed_error()))
+            answer.unwrap_or_else(|| Err(self.asker.closed_error()))
         })
     }
 
-    /// The deadline has come.
+    /// Returns the result once the deadline has passed.
     fn expire(&mut self) -> Result<Bytes, RequestError> {
         let peer = self.asking.peer;
-        let now = self.shared.now();
-        let is_connected = self.shared.node.connection(&peer).is_some();
-        // So that a request that is under way counts as timed out, not as cancelled.
+        let now = self.asker.setup.now();
+        let is_connected = self.asker.setup.node.connection(&peer).is_some();
+        // Settling first makes a request in flight count as timed out, not as cancelled.
         self.asking.with(now, |_| {});
         self.asking.with(now, |state| match self.asked.take() {
             Some(id) => state.links.take_answer(id).unwrap_or(Err(RequestError::TimedOut { peer })),
@@ -117,15 +112,15 @@ impl Call<'_> {
 
 impl Drop for Call<'_> {
     fn drop(&mut self) {
-        let is_over = self.asking.with(self.shared.now(), |state| {
-            state.line.leave(&mut self.place);
+        let is_over = self.asking.with(self.asker.setup.now(), |state| {
+            state.waiting.leave(&mut self.place);
             if let Some(id) = self.asked.take() {
                 state.links.take_answer(id);
             }
             state.is_over()
         });
         if is_over {
-            self.shared.retire(&self.asking);
+            self.asker.retire(&self.asking);
         }
     }
 }

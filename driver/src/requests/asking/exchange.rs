@@ -19,14 +19,15 @@ use septa_core::{
 
 use super::{
     super::{
-        ROUNDS, RequestError, RequestOptions, RequestsShared,
+        RequestError, RequestOptions,
         error::{Refusal, Violation},
+        setup::ROUNDS,
         transmit::write,
     },
-    Asking, Gone,
+    Asker, Asking, Gone,
 };
 use crate::{
-    stream::Stream,
+    connection::Stream,
     time::Watch,
     waiters::{Waiters, Woken},
 };
@@ -61,7 +62,7 @@ impl Exchanges {
 
 /// A caller: first in the queue, then active.
 struct Turn<'a> {
-    shared: &'a Arc<RequestsShared>,
+    asker: &'a Arc<Asker>,
     asking: Arc<Asking>,
     place: Option<u64>,
     is_under_way: bool,
@@ -69,23 +70,23 @@ struct Turn<'a> {
 }
 
 pub(super) async fn request(
-    shared: &Arc<RequestsShared>,
+    asker: &Arc<Asker>,
     peer: PeerId,
     body: Payload<'_>,
     deadline: Instant,
 ) -> Result<Bytes, RequestError> {
-    let mut watch = Watch::new(&**shared.node.runtime());
+    let mut watch = Watch::new(&**asker.setup.node.runtime());
     let mut is_connected = false;
     loop {
-        let mut turn = Turn { shared, asking: shared.asking(peer)?, place: None, is_under_way: false, key: None };
+        let mut turn = Turn { asker, asking: asker.asking(peer)?, place: None, is_under_way: false, key: None };
         let asked = async {
-            let exchange = pin!(exchange(shared, peer, body, deadline, &mut is_connected));
+            let exchange = pin!(exchange(asker, peer, body, deadline, &mut is_connected));
             turn.run(exchange).await
         };
         match watch.within(deadline, asked).await {
             Some(Ok(result)) => return result,
             Some(Err(Gone)) => {}
-            None if is_connected || shared.node.connection(&peer).is_some() => {
+            None if is_connected || asker.setup.node.connection(&peer).is_some() => {
                 return Err(RequestError::TimedOut { peer });
             }
             None => return Err(RequestError::NotConnected { peer }),
@@ -110,16 +111,16 @@ impl Turn<'_> {
 
     /// Ready once the request may start, or with the reason why it cannot.
     fn poll_turn(&mut self, cx: &Context<'_>) -> Poll<Result<Result<(), RequestError>, Gone>> {
-        let Self { shared, asking, place, is_under_way, key } = self;
-        asking.with(shared.now(), |state| {
+        let Self { asker, asking, place, is_under_way, key } = self;
+        asking.with(asker.setup.now(), |state| {
             if state.gone {
                 return Poll::Ready(Err(Gone));
             }
             if state.closed {
-                return Poll::Ready(Ok(Err(shared.closed_error())));
+                return Poll::Ready(Ok(Err(asker.closed_error())));
             }
-            if !*is_under_way && state.exchanges.has_room() && state.line.is_first(*place) {
-                state.line.leave(place);
+            if !*is_under_way && state.exchanges.has_room() && state.waiting.is_first(*place) {
+                state.waiting.leave(place);
                 state.exchanges.under_way += 1;
                 *is_under_way = true;
             }
@@ -127,7 +128,7 @@ impl Turn<'_> {
                 state.exchanges.waiters.wait(key, cx.waker());
                 return Poll::Ready(Ok(Ok(())));
             }
-            match state.line.wait(place, cx.waker()) {
+            match state.waiting.wait(place, cx.waker()) {
                 Ok(()) => Poll::Pending,
                 Err(_) => Poll::Ready(Ok(Err(RequestError::TooManyWaiting { peer: asking.peer }))),
             }
@@ -137,20 +138,20 @@ impl Turn<'_> {
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
-        let is_over = self.asking.with(self.shared.now(), |state| {
-            state.line.leave(&mut self.place);
+        let is_over = self.asking.with(self.asker.setup.now(), |state| {
+            state.waiting.leave(&mut self.place);
             state.exchanges.waiters.forget(self.key);
             state.exchanges.under_way -= usize::from(self.is_under_way);
             state.is_over()
         });
         if is_over {
-            self.shared.retire(&self.asking);
+            self.asker.retire(&self.asking);
         }
     }
 }
 
 async fn exchange(
-    shared: &Arc<RequestsShared>,
+    asker: &Arc<Asker>,
     peer: PeerId,
     body: Payload<'_>,
     deadline: Instant,
@@ -158,18 +159,18 @@ async fn exchange(
 ) -> Result<Bytes, RequestError> {
     let mut except = None;
     let mut stream = loop {
-        let established = shared.node.established(peer, except).await;
-        let connection = established.ok_or_else(|| shared.closed_error())?;
+        let established = asker.setup.node.established(peer, except).await;
+        let connection = established.ok_or_else(|| asker.closed_error())?;
         *is_connected = true;
-        match connection.open_stream(std::slice::from_ref(&shared.protocol)).await {
+        match connection.open_stream(std::slice::from_ref(&asker.setup.protocol)).await {
             Ok(stream) => break stream,
             Err(_) => (except, *is_connected) = (connection.id(), false),
         }
     };
-    stream.set_priority(shared.options.priority);
-    let now = shared.now();
+    stream.set_priority(asker.setup.options.priority);
+    let now = asker.setup.now();
     let left = deadline.saturating_duration_since(now);
-    let mut requester = Requester::new(&shared.options.config, now, body, left)
+    let mut requester = Requester::new(&asker.setup.options.config, now, body, left)
         .map_err(|error| RequestError::TooLong { peer, error })?;
     let (mut is_finished, mut has_begun) = (false, false);
     let unanswered = Unanswered(&stream);

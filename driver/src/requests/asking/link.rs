@@ -1,4 +1,4 @@
-//! The task of one stream to a peer, on which many requests are asked.
+//! The task of one multiplexed stream to a peer.
 
 use std::{
     future::poll_fn,
@@ -13,21 +13,20 @@ use septa_core::{
 };
 
 use super::{
-    super::{LINGER, ROUNDS, RequestsShared},
-    Asking,
+    super::setup::{LINGER, ROUNDS},
+    Asker, Asking,
     links::{Begun, LinkEnd},
 };
 use crate::{
-    connection::Connection,
-    stream::{Stream, linger},
+    connection::{Connection, Stream, linger},
     time::after,
 };
 
 /// Opens the stream and carries requests and answers until it ends.
 ///
-/// When it is dropped, even before it has run, what was asked on it is lost.
+/// Dropping it, even before it has run, fails the stream's requests as lost.
 pub(super) struct LinkTask {
-    shared: Arc<RequestsShared>,
+    asker: Arc<Asker>,
     asking: Arc<Asking>,
     key: u64,
     except: Option<ConnectionId>,
@@ -40,8 +39,8 @@ impl Drop for LinkTask {
 }
 
 impl LinkTask {
-    pub(super) fn new(shared: &Arc<RequestsShared>, asking: &Arc<Asking>, begun: &Begun) -> Self {
-        Self { shared: shared.clone(), asking: asking.clone(), key: begun.key, except: begun.except }
+    pub(super) fn new(asker: &Arc<Asker>, asking: &Arc<Asking>, begun: &Begun) -> Self {
+        Self { asker: asker.clone(), asking: asking.clone(), key: begun.key, except: begun.except }
     }
 
     pub(super) async fn run(self) {
@@ -51,30 +50,30 @@ impl LinkTask {
         match end {
             LinkEnd::Done => {
                 let _ = stream.finish();
-                let runtime = &**self.shared.node.runtime();
+                let runtime = &**self.asker.setup.node.runtime();
                 linger(&stream, runtime, after(runtime, LINGER), true).await;
             }
             LinkEnd::Violation => stream.reset(codes::stream::PROTOCOL_VIOLATION),
-            // The peer cancels what it has of it.
+            // Dropping the stream makes the peer cancel the requests that it has received.
             LinkEnd::Unsupported | LinkEnd::Lost => {}
         }
     }
 
-    /// `None` if nobody wants it any more.
+    /// Opens the stream. `None` if no caller needs it any more.
     async fn open(&self) -> Option<(Connection, Stream)> {
-        let Self { shared, asking, key, except } = self;
+        let Self { asker, asking, key, except } = self;
         let mut except = *except;
         loop {
-            let Some(connection) = self.while_wanted(shared.node.established(asking.peer, except)).await? else {
-                // The node has ended.
-                shared.close();
+            let Some(connection) = self.while_wanted(asker.setup.node.established(asking.peer, except)).await? else {
+                // The node has shut down. The task that accepts streams closes the answering side.
+                asker.close();
                 return None;
             };
             except = connection.id();
-            let protocols = std::slice::from_ref(&shared.protocol);
+            let protocols = std::slice::from_ref(&asker.setup.protocol);
             if let Ok(mut stream) = self.while_wanted(connection.open_stream(protocols)).await? {
-                stream.set_priority(shared.options.priority);
-                asking.with(shared.now(), |state| state.links.opened(*key, connection.clone()));
+                stream.set_priority(asker.setup.options.priority);
+                asking.with(asker.setup.now(), |state| state.links.opened(*key, connection.clone()));
                 return Some((connection, stream));
             }
         }
@@ -83,9 +82,9 @@ impl LinkTask {
     async fn while_wanted<F: Future>(&self, future: F) -> Option<F::Output> {
         let mut future = pin!(future);
         poll_fn(|cx| {
-            let is_wanted = self.asking.with(self.shared.now(), |state| {
+            let is_wanted = self.asking.with(self.asker.setup.now(), |state| {
                 state.links.wait(self.key, cx);
-                !state.closed && state.line.len() > 0
+                !state.closed && state.waiting.len() > 0
             });
             if is_wanted { future.as_mut().poll(cx).map(Some) } else { Poll::Ready(None) }
         })
@@ -93,18 +92,18 @@ impl LinkTask {
     }
 
     async fn carry(&self, connection: &Connection, stream: &Stream) -> LinkEnd {
-        // Only to be woken when it gives way.
+        // Polled only to wake this task when the connection is being replaced.
         let mut over = pin!(connection.closed());
         let mut is_over = false;
         poll_fn(|cx| {
             is_over = is_over || over.as_mut().poll(cx).is_ready();
-            let transmitted = self
-                .asking
-                .with(self.shared.now(), |state| (!state.closed).then(|| state.links.transmit(self.key, cx, stream)));
+            let transmitted = self.asking.with(self.asker.setup.now(), |state| {
+                (!state.closed).then(|| state.links.transmit(self.key, cx, stream))
+            });
             let Some(transmitted) = transmitted else { return Poll::Ready(LinkEnd::Lost) };
             match transmitted {
-                // Of a stream that takes nothing more, answers that came before can still be read: behind them, reading
-                // tells how it has ended.
+                // After a failed write, earlier answers can still be read. The read after them reports how the stream
+                // ended.
                 Poll::Pending | Poll::Ready(LinkEnd::Lost) => self.receive(cx, stream),
                 Poll::Ready(end) => Poll::Ready(end),
             }
@@ -112,12 +111,12 @@ impl LinkTask {
         .await
     }
 
-    /// Reads what there is.
+    /// Reads the data that has arrived.
     fn receive(&self, cx: &mut Context<'_>, stream: &Stream) -> Poll<LinkEnd> {
         for _ in 0..ROUNDS {
             match stream.poll_read_chunk(cx) {
                 Poll::Ready(Ok(Some(chunk))) => {
-                    self.asking.with(self.shared.now(), |state| state.links.received(self.key, chunk));
+                    self.asking.with(self.asker.setup.now(), |state| state.links.received(self.key, chunk));
                 }
                 Poll::Ready(Err(ReadError::Refused(RefuseReason::Unsupported))) => {
                     return Poll::Ready(LinkEnd::Unsupported);
@@ -130,9 +129,9 @@ impl LinkTask {
         Poll::Pending
     }
 
-    /// The first call counts.
+    /// Ends the stream. The first call decides how.
     fn end(&self, end: LinkEnd) {
-        self.asking.with(self.shared.now(), |state| state.links.end(self.key, end));
-        self.shared.retire(&self.asking);
+        self.asking.with(self.asker.setup.now(), |state| state.links.end(self.key, end));
+        self.asker.retire(&self.asking);
     }
 }

@@ -1,4 +1,4 @@
-//! The streams to one peer on which many requests are asked, and the callers who wait for answers.
+//! The multiplexed streams to one peer, and the callers that wait for answers.
 
 use std::{
     collections::BTreeMap,
@@ -19,19 +19,22 @@ use super::super::{
     error::{Refusal, Violation},
     transmit::write,
 };
-use crate::{connection::Connection, stream::Stream, waiters::Woken};
+use crate::{
+    connection::{Connection, Stream},
+    waiters::Woken,
+};
 
 /// A request on one of the streams.
 pub(super) type CallId = (u64, RequestId);
 
-/// One stream is asked on; of others, whose connections give way, the answers are waited for.
+/// One stream takes new requests. The others, whose connections are being replaced, only await answers.
 pub(super) struct Links {
     config: Config,
     links: BTreeMap<u64, Link>,
     last_key: u64,
-    /// The one that is asked on.
+    /// The stream that takes new requests.
     current: Option<u64>,
-    /// Its task is still to be spawned.
+    /// The link whose task was not spawned yet.
     begun: Option<Begun>,
     callers: BTreeMap<CallId, Caller>,
 }
@@ -39,25 +42,25 @@ pub(super) struct Links {
 /// A link without a task.
 pub(super) struct Begun {
     pub(super) key: u64,
-    /// The connection that gives way: another one is waited for.
+    /// The connection that is being replaced: the task waits for another.
     pub(super) except: Option<ConnectionId>,
 }
 
-/// One stream and its task. Until the stream is open nothing is asked.
+/// One stream and its task. It takes no requests until the stream is open.
 struct Link {
     client: Client,
     /// Once the stream is open.
     connection: Option<Connection>,
     task: Option<Waker>,
-    /// The task has sent all there was, and is to be woken when there is more.
+    /// The task has written all output, and must be woken when there is more.
     is_idle: bool,
     end: Option<LinkEnd>,
 }
 
-/// Why nothing more is asked or answered on a stream.
+/// Why a stream carries no more requests or answers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum LinkEnd {
-    /// All is answered, and its connection gives way.
+    /// Every request was answered, and the connection is being replaced.
     Done,
     /// The peer broke a rule.
     Violation,
@@ -80,7 +83,7 @@ impl Links {
         self.links.is_empty()
     }
 
-    /// Whether [`request`](Self::request) is to be called.
+    /// Whether the first waiting caller should try again.
     pub(super) fn has_room(&self) -> bool {
         self.current().is_none_or(|link| link.connection.is_some() && link.client.is_ready())
     }
@@ -97,7 +100,7 @@ impl Links {
         self.links.get(&self.current?)
     }
 
-    /// Makes sure that there is a stream to ask on, or will be one.
+    /// Creates a link unless the current one is usable.
     pub(super) fn prepare(&mut self) {
         let current = self.current();
         if current.is_some_and(|link| !link.is_giving_way()) {
@@ -111,12 +114,12 @@ impl Links {
         self.begun = Some(Begun { key: self.last_key, except });
     }
 
-    /// A link whose task must be spawned.
+    /// Returns the link whose task must be spawned.
     pub(super) fn take_begun(&mut self) -> Option<Begun> {
         self.begun.take()
     }
 
-    /// Asks, with so much time left. `None` if there is no room.
+    /// Queues a request. `None` if there is no room.
     pub(super) fn request(
         &mut self,
         now: Instant,
@@ -131,7 +134,7 @@ impl Links {
         Some((key, id))
     }
 
-    /// The answer, once.
+    /// Returns the answer, once.
     pub(super) fn poll_answer(&mut self, id: CallId, cx: &Context<'_>) -> Poll<Option<Result<Bytes, RequestError>>> {
         if let Some(Caller::Waiting(waker)) = self.callers.get_mut(&id) {
             waker.clone_from(cx.waker());
@@ -140,7 +143,7 @@ impl Links {
         Poll::Ready(self.take_answer(id))
     }
 
-    /// The answer, if it is there. If not, it is not wanted any more.
+    /// Takes the answer if it has arrived. Otherwise cancels the request.
     pub(super) fn take_answer(&mut self, id: CallId) -> Option<Result<Bytes, RequestError>> {
         match self.callers.remove(&id)? {
             Caller::Done(result) => Some(result),
@@ -153,7 +156,7 @@ impl Links {
         }
     }
 
-    pub(super) fn settle(&mut self, peer: PeerId, now: Instant, nobody_waits: bool, woken: &mut Woken) {
+    pub(super) fn settle(&mut self, peer: PeerId, now: Instant, has_no_callers: bool, woken: &mut Woken) {
         let Self { links, callers, current, .. } = self;
         for (key, link) in links.iter_mut() {
             link.client.handle_timeout(now);
@@ -164,7 +167,7 @@ impl Links {
             if *current == Some(*key) && (link.end.is_some() || link.client.failure().is_some()) {
                 *current = None;
             }
-            if link.has_work(*current == Some(*key), nobody_waits) {
+            if link.has_work(*current == Some(*key), has_no_callers) {
                 link.is_idle = false;
                 woken.extend(link.task.take());
             }
@@ -177,9 +180,9 @@ impl Links {
         woken.extend(self.callers.values_mut().filter_map(|caller| caller.finish(Err(error.clone()))));
     }
 
-    // What the task of a link calls.
+    // Called by the task of a link.
 
-    /// The task waits for something else, but is to be woken.
+    /// Registers the waker of a task that is still opening its stream.
     pub(super) fn wait(&mut self, key: u64, cx: &Context<'_>) {
         if let Some(link) = self.links.get_mut(&key) {
             link.task = Some(cx.waker().clone());
@@ -192,7 +195,7 @@ impl Links {
         }
     }
 
-    /// Writes what the stream takes. Ready when nothing more is to be written, and why.
+    /// Writes as much as the stream accepts. Ready, with the reason, once writing has ended for good.
     pub(super) fn transmit(&mut self, key: u64, cx: &mut Context<'_>, stream: &Stream) -> Poll<LinkEnd> {
         if self.current == Some(key) && self.current().is_some_and(Link::is_giving_way) {
             self.current = None;
@@ -220,7 +223,7 @@ impl Links {
         }
     }
 
-    /// The stream is gone.
+    /// Handles the end of a stream.
     pub(super) fn end(&mut self, key: u64, end: LinkEnd) {
         if let Some(link) = self.links.get_mut(&key) {
             link.end.get_or_insert(end);
@@ -230,7 +233,7 @@ impl Links {
 }
 
 impl Caller {
-    /// Takes the result, unless it has one. Returns whom to wake.
+    /// Stores the first result, and returns the waker of the caller.
     fn finish(&mut self, result: Result<Bytes, RequestError>) -> Option<Waker> {
         match std::mem::replace(self, Self::Done(result)) {
             Self::Waiting(waker) => Some(waker),
@@ -247,13 +250,13 @@ impl Link {
         self.connection.as_ref().is_some_and(Connection::is_giving_way)
     }
 
-    /// The task is to look.
-    fn has_work(&self, is_current: bool, nobody_waits: bool) -> bool {
+    /// Whether the task must be woken.
+    fn has_work(&self, is_current: bool, has_no_callers: bool) -> bool {
         if self.connection.is_none() {
-            return nobody_waits;
+            return has_no_callers;
         }
         let is_done = !is_current && self.client.stats().pending == 0;
-        // A failed one is reset even if its peer does not read.
+        // A failed stream is reset even if its peer does not read.
         self.client.failure().is_some() || (self.is_idle && (is_done || self.client.wants_transmit()))
     }
 

@@ -10,8 +10,8 @@ use septa_driver::{
 };
 
 use super::{
-    connected, connected_to,
-    hostile::{reset_code, short_frame, victim},
+    connected, connected_to, framed,
+    hostile::{reset_code, victim},
     message, orders,
 };
 use crate::{
@@ -138,7 +138,7 @@ fn what_another_implementation_has_compressed_is_understood() {
         let channel = victim(&nodes, compressed()).await;
         let mut stream = attack(&nodes).await;
         for body in [&b""[..], b"1", b"stored, not compressed"] {
-            stream.write_all(&short_frame(&stored(body))).await.unwrap();
+            stream.write_all(&framed(&stored(body))).await.unwrap();
             stream.flush().await.unwrap();
             assert_eq!(message(&channel).await.1, body);
         }
@@ -156,7 +156,7 @@ fn a_message_that_does_not_inflate_ends_its_stream_and_no_other() {
             let channel = victim(&nodes, compressed()).await;
             let mut stream = attack(&nodes).await;
             for body in [&stored(b"before"), bad, &stored(b"behind")] {
-                stream.write_all(&short_frame(body)).await.unwrap();
+                stream.write_all(&framed(body)).await.unwrap();
             }
             stream.flush().await.unwrap();
             // It is noticed when it is taken.
@@ -167,7 +167,7 @@ fn a_message_that_does_not_inflate_ends_its_stream_and_no_other() {
             nodes.sleep(Duration::from_secs(1)).await;
             assert_eq!(channel.received(&nodes.peer(1)), None, "nothing is left of it");
             let mut next = attack(&nodes).await;
-            next.write_all(&short_frame(&stored(b"another stream"))).await.unwrap();
+            next.write_all(&framed(&stored(b"another stream"))).await.unwrap();
             assert_eq!(message(&channel).await.1, b"another stream");
             drop((channel, stream, next));
         });
@@ -184,11 +184,11 @@ fn messages_that_do_not_inflate_make_room_for_others() {
         let channel = victim(&nodes, options).await;
         connected_to(&nodes, 2).await;
         let mut stream = attack(&nodes).await;
-        stream.write_all(&short_frame(b"bad").repeat(6)).await.unwrap();
+        stream.write_all(&framed(b"bad").repeat(6)).await.unwrap();
         stream.flush().await.unwrap();
         nodes.sleep(Duration::from_secs(1)).await;
         let mut honest = nodes.nodes[2].open_stream(&nodes.peer(0), &[COMPRESSED]).await.unwrap();
-        honest.write_all(&short_frame(&stored(b"good"))).await.unwrap();
+        honest.write_all(&framed(&stored(b"good"))).await.unwrap();
         honest.flush().await.unwrap();
         nodes.sleep(Duration::from_secs(1)).await;
         let waiting = [1, 2].map(|number| channel.received(&nodes.peer(number)).unwrap().messages);
@@ -206,11 +206,11 @@ fn a_message_that_does_not_inflate_at_the_end_of_a_stream_is_dropped() {
     nodes.run(async {
         let channel = victim(&nodes, compressed()).await;
         let mut first = attack(&nodes).await;
-        first.write_all(&short_frame(b"bad")).await.unwrap();
+        first.write_all(&framed(b"bad")).await.unwrap();
         first.close().await.unwrap();
         nodes.sleep(Duration::from_secs(1)).await;
         let mut second = attack(&nodes).await;
-        second.write_all(&short_frame(&stored(b"good"))).await.unwrap();
+        second.write_all(&framed(&stored(b"good"))).await.unwrap();
         second.flush().await.unwrap();
         nodes.sleep(Duration::from_secs(1)).await;
         assert_eq!(message(&channel).await.1, b"good");
@@ -232,7 +232,7 @@ fn a_bomb_does_not_go_off() {
         // 1,000 and 131,072.
         for announced in [&[0xe8, 0x07][..], &[0x80, 0x80, 0x08]] {
             let mut stream = attack(&nodes).await;
-            stream.write_all(&short_frame(&[announced, &frame].concat())).await.unwrap();
+            stream.write_all(&framed(&[announced, &frame].concat())).await.unwrap();
             stream.flush().await.unwrap();
             nodes.sleep(Duration::from_secs(1)).await;
             assert!(channel.recv().now_or_never().is_none());

@@ -9,7 +9,7 @@ use septa_driver::{
     channel::{ChannelOptions, DropReason, MESSAGE_OVERHEAD, Received, SendError, TrySendError},
 };
 
-use super::{connected_to, message, number, small_marks};
+use super::{connected_to, framed, message, number, small_marks};
 use crate::{node::Nodes, world::calm};
 
 const CHAT: ProtocolId = ProtocolId::from_static("/septa/channel/chat/1.0.0");
@@ -37,16 +37,10 @@ pub(super) async fn reset_code(nodes: &Nodes, stream: &mut Stream) -> Option<u32
     }
 }
 
-/// Its length in three bytes, then the message.
-fn frame(len: u16) -> Vec<u8> {
+/// Encodes a message with a three-byte prefix, which is not the shortest form.
+fn overlong_frame(len: u16) -> Vec<u8> {
     let prefix = [(len & 0x7f) as u8 | 0x80, (len >> 7) as u8 | 0x80, 0];
     [&prefix[..], &vec![7; usize::from(len)]].concat()
-}
-
-/// The same in the shortest form, which is the only one that is allowed.
-pub(super) fn short_frame(body: &[u8]) -> Vec<u8> {
-    let (low, high) = ((body.len() & 0x7f) as u8, u8::try_from(body.len() >> 7).unwrap());
-    if high == 0 { [&[low], body].concat() } else { [&[low | 0x80, high], body].concat() }
 }
 
 #[test]
@@ -62,7 +56,7 @@ fn streams_that_end_at_once_leave_nothing_behind() {
         nodes.sleep(Duration::from_secs(1)).await;
         assert_eq!(channel.received(&nodes.peer(1)), None);
         let mut stream = attack(&nodes).await;
-        stream.write_all(&short_frame(b"honest")).await.unwrap();
+        stream.write_all(&framed(b"honest")).await.unwrap();
         assert_eq!(message(&channel).await.1, b"honest");
         drop((channel, stream));
     });
@@ -78,7 +72,7 @@ fn one_full_stream_after_the_other_does_not_fill_memory() {
         let mut refused = 0;
         for _ in 0..50 {
             let mut stream = attack(&nodes).await;
-            let _ = stream.write_all(&short_frame(&[7; 100])).await;
+            let _ = stream.write_all(&framed(&[7; 100])).await;
             let end = stream.read_chunk().await;
             refused += usize::from(end == Err(ReadError::Reset(codes::stream::RESOURCE_LIMIT)));
             let _ = stream.close().await;
@@ -105,7 +99,7 @@ fn a_second_stream_breaks_the_protocol_only_while_the_first_is_open() {
         let channel = victim(&nodes, options).await;
         let mut first = attack(&nodes).await;
         for body in [b"1", b"2", b"3"] {
-            first.write_all(&short_frame(body)).await.unwrap();
+            first.write_all(&framed(body)).await.unwrap();
             first.flush().await.unwrap();
             nodes.sleep(Duration::from_millis(50)).await;
         }
@@ -115,7 +109,7 @@ fn a_second_stream_breaks_the_protocol_only_while_the_first_is_open() {
         // Ended, although nobody has read that far yet: what comes on the next one stays behind it.
         first.close().await.unwrap();
         let mut third = attack(&nodes).await;
-        third.write_all(&short_frame(b"4")).await.unwrap();
+        third.write_all(&framed(b"4")).await.unwrap();
         third.flush().await.unwrap();
         nodes.sleep(Duration::from_millis(50)).await;
         for body in [b"1", b"2", b"3", b"4"] {
@@ -163,7 +157,7 @@ fn messages_of_no_bytes_do_not_fill_memory() {
         let channel = victim(&nodes, options).await;
         let mut stream = attack(&nodes).await;
         for _ in 0..30 {
-            stream.write_all(&short_frame(b"")).await.unwrap();
+            stream.write_all(&framed(b"")).await.unwrap();
             stream.flush().await.unwrap();
             nodes.sleep(Duration::from_millis(50)).await;
         }
@@ -192,7 +186,7 @@ fn a_peer_that_holds_up_its_own_messages_reads_on_as_soon_as_there_is_room() {
         let open = async |from: usize| nodes.nodes[from].open_stream(&nodes.peer(0), &[CHAT]).await.unwrap();
         let send = async |stream: &mut Stream, lens: &[usize]| {
             for len in lens {
-                stream.write_all(&short_frame(&vec![7; *len])).await.unwrap();
+                stream.write_all(&framed(&vec![7; *len])).await.unwrap();
             }
             stream.flush().await.unwrap();
             nodes.sleep(Duration::from_millis(50)).await;
@@ -230,8 +224,8 @@ fn a_length_that_is_not_the_shortest_ends_the_stream() {
     nodes.run(async {
         let channel = victim(&nodes, ChannelOptions::default()).await;
         let mut stream = attack(&nodes).await;
-        stream.write_all(&short_frame(b"before")).await.unwrap();
-        stream.write_all(&frame(100)).await.unwrap();
+        stream.write_all(&framed(b"before")).await.unwrap();
+        stream.write_all(&overlong_frame(100)).await.unwrap();
         assert_eq!(reset_code(&nodes, &mut stream).await, Some(codes::stream::PROTOCOL_VIOLATION));
         assert_eq!(message(&channel).await.1, b"before");
         assert!(channel.recv().now_or_never().is_none());

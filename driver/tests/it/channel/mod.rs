@@ -79,6 +79,11 @@ fn number_of(body: &[u8]) -> usize {
     u64::from_be_bytes(body[..8].try_into().unwrap()) as usize
 }
 
+/// Encodes a message with its length prefix.
+pub(crate) fn framed(body: &[u8]) -> Vec<u8> {
+    septa_core::channel::message::encode(&[body], usize::MAX).unwrap()
+}
+
 #[test]
 fn messages_arrive_whole_and_in_order_both_ways() {
     for conditions in conditions(8) {

@@ -10,7 +10,7 @@ use septa_driver::{
     node::IncomingStreams,
 };
 
-use super::{connected_to, message, number, number_of, orders, small_marks};
+use super::{connected_to, framed, message, number, number_of, orders, small_marks};
 use crate::{
     node::Nodes,
     world::{calm, conditions, pattern},
@@ -44,7 +44,7 @@ pub(super) async fn read_frame(stream: &mut Stream) -> Vec<u8> {
 }
 
 pub(super) async fn write_frame(stream: &mut Stream, body: &[u8]) {
-    stream.write_all(&[&[u8::try_from(body.len()).unwrap()], body].concat()).await.unwrap();
+    stream.write_all(&framed(body)).await.unwrap();
     stream.flush().await.unwrap();
 }
 

@@ -24,14 +24,14 @@ use futures_util::{
     FutureExt,
     future::{AbortHandle, BoxFuture, abortable},
 };
-use septa_core::{Instant, Multiaddr, PeerId, ProtocolId, varint};
+use septa_core::{Instant, Multiaddr, PeerId, ProtocolId};
 use septa_driver::{
     Requests, Stream,
     node::IncomingStreams,
     requests::{Request, RequestError, RequestOptions, RequestsError},
 };
 
-use crate::node::Nodes;
+use crate::{channel::framed, node::Nodes};
 
 const NAME: &str = "sum";
 const MANY: &str = "/septa/rpc/sum/1.0.0";
@@ -168,12 +168,6 @@ fn bodies(requests: &[Request]) -> Vec<&[u8]> {
 
 fn millis_since(nodes: &Nodes, begin: Instant) -> u128 {
     nodes.simulation.now().saturating_duration_since(begin).as_millis()
-}
-
-/// A message as it goes onto a stream, behind its length.
-fn framed(message: &[u8]) -> Vec<u8> {
-    let mut buffer = [0; varint::MAX_LEN];
-    [varint::encode(message.len() as u64, &mut buffer), message].concat()
 }
 
 /// A message of the stream of many: its kind, the number of the request, a body.

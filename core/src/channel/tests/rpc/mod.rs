@@ -14,6 +14,8 @@ use crate::{
     },
 };
 
+mod answering;
+mod answering_model;
 mod client;
 mod exchange;
 mod pair;

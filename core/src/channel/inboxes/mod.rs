@@ -1,0 +1,351 @@
+//! The receiving half of a channel, for all its peers: fairness, order and a common memory limit.
+//!
+//! An event loop reads each stream while [`Inboxes`] wants input, and tries again when the stream is woken.
+//!
+//! ```
+//! use bytes::Bytes;
+//! use septa_core::{
+//!     ConnectionId, Identity,
+//!     channel::{Config, TotalLimits, inboxes::{Delivery, Inboxes, Opener, Readers}},
+//! };
+//!
+//! /// The event loop knows its streams by a token.
+//! #[derive(Default)]
+//! struct Loop { finished: Vec<u32>, to_read: Vec<u32>, has_messages: bool }
+//!
+//! impl Readers<u32> for Loop {
+//!     fn is_receiving(&self, token: &u32) -> bool { !self.finished.contains(token) }
+//!     fn wake_reader(&mut self, token: &mut u32) { self.to_read.push(*token) }
+//!     fn wake_receivers(&mut self) { self.has_messages = true }
+//! }
+//!
+//! # let (peer, connection) = (Identity::from_ed25519_seed([1; 32]).peer_id(), ConnectionId::from_bits(0));
+//! let limits = TotalLimits { max_received_bytes: 100, ..TotalLimits::default() };
+//! let (mut inboxes, mut io) = (Inboxes::new(&Config::default(), limits), Loop::default());
+//! let key = inboxes.add(peer, connection, Opener::Remote, 7, &io)?;
+//!
+//! assert!(inboxes.poll_read(&key, &mut io)?.wants_input);
+//! inboxes.handle_chunk(&key, &mut Bytes::from_static(b"\x05hello"), &mut io)?;
+//! assert!(!inboxes.poll_read(&key, &mut io)?.wants_input, "the channel is full");
+//!
+//! assert!(io.has_messages);
+//! assert!(matches!(inboxes.recv(&mut io), Some(Delivery::Message { message, .. }) if message.body == "hello"));
+//! assert_eq!(io.to_read, [7], "there is room again");
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+mod duplex;
+mod interface;
+mod peer;
+
+use alloc::collections::{BTreeMap, VecDeque};
+use core::mem;
+
+use bytes::Bytes;
+pub use interface::{AddError, Delivery, Ended, InboxKey, Opener, ReadStep, Readers, Stopped};
+
+use self::peer::{Entry, Next, Peer};
+use super::{
+    Config, Epoch, Inbox, InboxStats, TotalLimits,
+    capacity::{Capacity, Resume},
+    message,
+};
+use crate::{ConnectionId, PeerId};
+
+/// Maximum number of losses that wait to be delivered; further ones are discarded.
+///
+/// Stops an application that does not receive from filling memory.
+pub const MAX_LOST: usize = 1024;
+
+/// The inbound streams of a channel, and the messages received on them. `S` is the caller's handle for a stream.
+///
+/// Peers take turns, one message each. A stream that a peer has finished is delivered before that peer's later ones.
+///
+/// Memory is bounded by the [`TotalLimits`], by [`MAX_STREAMS_PER_PEER`](super::MAX_STREAMS_PER_PEER) and by the limits
+/// of each [`Inbox`]. The total of bytes counts whole messages and is checked in [`poll_read`](Self::poll_read), so it
+/// can be exceeded by:
+///
+/// * for each read in progress, the messages of one chunk, or the one that a chunk completes;
+/// * the messages of one chunk of the one peer that is read at the limit;
+/// * for each stream, the rest of its last chunk when its inbox was full.
+#[derive(Debug)]
+pub struct Inboxes<S> {
+    config: Config,
+    capacity: Capacity,
+    peers: BTreeMap<PeerId, Peer<S>>,
+    last_number: u64,
+    /// Peers with a message to take, each once, in the order in which they are served.
+    ready: VecDeque<PeerId>,
+    lost: VecDeque<(PeerId, Epoch)>,
+    is_closed: bool,
+    /// Counters of the streams that were removed.
+    past: InboxStats,
+}
+
+impl<S> Inboxes<S> {
+    /// Creates the receiving half of a channel, without streams. `config` should be [valid](Config::validate).
+    pub fn new(config: &Config, limits: TotalLimits) -> Self {
+        Self {
+            config: config.clone(),
+            capacity: Capacity::new(limits),
+            peers: BTreeMap::new(),
+            last_number: 0,
+            ready: VecDeque::new(),
+            lost: VecDeque::new(),
+            is_closed: false,
+            past: InboxStats::default(),
+        }
+    }
+
+    /// Adds a stream to be read. Its handle is kept until [`end`](Self::end).
+    ///
+    /// # Errors
+    /// See [`AddError`].
+    pub fn add(
+        &mut self,
+        peer: PeerId,
+        connection: ConnectionId,
+        opener: Opener,
+        stream: S,
+        readers: &impl Readers<S>,
+    ) -> Result<InboxKey, AddError> {
+        if self.is_closed {
+            return Err(AddError::Closed);
+        }
+        let is_open = |entry: &Entry<S>| entry.stream.as_ref().is_some_and(|stream| readers.is_receiving(stream));
+        if opener == Opener::Remote && self.remote_streams(&peer, connection).any(is_open) {
+            return Err(AddError::Duplicate);
+        }
+        if !self.capacity.admits_stream(self.peers.len(), self.peers.get(&peer).map_or(0, |peer| peer.entries.len())) {
+            return Err(AddError::Full);
+        }
+        self.last_number = self.last_number.saturating_add(1);
+        let inbox = Inbox::new(&self.config, Epoch::of(connection));
+        let entry = Entry::new(self.last_number, connection, opener, inbox, stream);
+        self.peers.entry(peer).or_insert_with(Peer::new).entries.push_back(entry);
+        Ok(InboxKey { number: self.last_number, peer })
+    }
+
+    /// Decides whether to read a chunk from a stream. If not, its reader is woken later. Call before every read.
+    ///
+    /// To avoid a deadlock at the memory limit, one peer at a time can still drain a finished stream that blocks its
+    /// later ones.
+    ///
+    /// # Errors
+    /// See [`Stopped`].
+    pub fn poll_read(&mut self, key: &InboxKey, readers: &mut impl Readers<S>) -> Result<ReadStep<'_, S>, Stopped> {
+        let peer = self.peers.get_mut(&key.peer).filter(|_| !self.is_closed).ok_or(Stopped::Closed)?;
+        let mut has_room = self.capacity.try_read();
+        if !has_room && let Next::BlockedBy(blocking) = peer.next(readers) {
+            if blocking.number == key.number {
+                has_room = self.capacity.try_read_blocking(key.peer);
+            } else {
+                // That stream may have begun to block others while its reader slept, and no other code wakes it.
+                blocking.wake(readers);
+            }
+        }
+        let entry = peer.entry(key).ok_or(Stopped::Closed)?;
+        let stream = entry.stream.as_mut().ok_or(Stopped::Closed)?;
+        if entry.inbox.failure().is_some() || entry.is_rejected {
+            return Err(Stopped::Violation);
+        }
+        entry.has_polled = true;
+        Ok(ReadStep { wants_input: has_room && entry.inbox.wants_input(), stream })
+    }
+
+    /// Takes the chunk that [`poll_read`](Self::poll_read) asked for. Leaves it if the stream's inbox is full.
+    ///
+    /// # Errors
+    /// See [`Stopped`]. Earlier messages can still be taken.
+    pub fn handle_chunk(
+        &mut self,
+        key: &InboxKey,
+        chunk: &mut Bytes,
+        readers: &mut impl Readers<S>,
+    ) -> Result<(), Stopped> {
+        self.handle_input(key, readers, |inbox| inbox.handle_chunk(chunk))
+    }
+
+    /// Handles a read that returned the end of the stream. Call [`end`](Self::end) next.
+    ///
+    /// # Errors
+    /// See [`Stopped`]. An end inside a message is a violation. Earlier messages can still be taken.
+    pub fn handle_eof(&mut self, key: &InboxKey, readers: &mut impl Readers<S>) -> Result<(), Stopped> {
+        self.handle_input(key, readers, Inbox::handle_eof)
+    }
+
+    /// Stops reading a stream, however it ended, and drops its handle. Its messages stay until they are taken.
+    pub fn end(&mut self, key: &InboxKey, readers: &mut impl Readers<S>) -> Ended {
+        let Some(entry) = self.entry(key) else { return Ended::default() };
+        entry.stream = None;
+        let stats = entry.stats();
+        let was_unanswered = entry.opener == Opener::Local && entry.has_sent && stats.received_messages == 0;
+        self.unblock(&key.peer, readers);
+        Ended { was_too_long: stats.too_long_messages > 0, was_unanswered }
+    }
+
+    /// Returns the next event: losses first, then a message of the peer whose turn it is.
+    pub fn recv(&mut self, readers: &mut impl Readers<S>) -> Option<Delivery> {
+        if let Some((peer, epoch)) = self.lost.pop_front() {
+            return Some(Delivery::Lost { peer, epoch });
+        }
+        while let Some(id) = self.ready.pop_front() {
+            let Some(peer) = self.peers.get_mut(&id) else { continue };
+            peer.is_queued = false;
+            let entry = match peer.next(readers) {
+                Next::Ready(entry) => entry,
+                Next::BlockedBy(entry) => {
+                    entry.wake(readers);
+                    continue;
+                }
+                Next::Empty => continue,
+            };
+            let before = entry.cost();
+            let message = entry.inbox.recv();
+            self.capacity.update(before, entry.cost());
+            if entry.inbox.wants_input() || entry.inbox.failure().is_some() {
+                entry.wake(readers);
+            }
+            let (number, connection, is_drained) = (entry.number, entry.connection, entry.is_drained());
+            if entry.has_messages() || peer.entries.len() > 1 {
+                peer.is_queued = true;
+                self.ready.push_back(id);
+            }
+            if is_drained {
+                self.remove_drained(&id);
+            }
+            self.resume(readers);
+            if let Ok(message) = message {
+                return Some(Delivery::Message { key: InboxKey { number, peer: id }, connection, message });
+            }
+        }
+        None
+    }
+
+    /// Rejects a message that the caller could not decode: drops the later ones of its stream, and stops the reader.
+    ///
+    /// With `is_too_long`, it counts in [`InboxStats::too_long_messages`], unless the stream was removed already.
+    pub fn reject(&mut self, key: &InboxKey, is_too_long: bool, readers: &mut impl Readers<S>) {
+        if let Some(entry) = self.entry(key) {
+            (entry.is_rejected, entry.is_too_long) = (true, is_too_long);
+            let before = entry.cost();
+            while entry.inbox.recv().is_ok() {}
+            entry.wake(readers);
+            self.capacity.update(before, 0);
+        }
+        self.unblock(&key.peer, readers);
+    }
+
+    /// Queues a [`Delivery::Lost`], unless [`MAX_LOST`] are queued or the channel is closed.
+    pub fn report_lost(&mut self, peer: PeerId, epoch: Epoch, readers: &mut impl Readers<S>) {
+        if self.lost.len() < MAX_LOST && !self.is_closed {
+            self.lost.push_back((peer, epoch));
+            readers.wake_receivers();
+        }
+    }
+
+    /// Stops accepting streams and input, and wakes all readers and receivers. Queued events can still be taken.
+    pub fn close(&mut self, readers: &mut impl Readers<S>) {
+        self.is_closed = true;
+        self.wake_all(readers);
+        readers.wake_receivers();
+    }
+
+    /// Whether [`close`](Self::close) was called.
+    pub fn is_closed(&self) -> bool {
+        self.is_closed
+    }
+
+    /// Returns the counters of a peer's streams that are open or hold untaken messages. `None` if there are none.
+    pub fn stats(&self, peer: &PeerId) -> Option<InboxStats> {
+        self.peers.get(peer)?.entries.iter().map(Entry::stats).reduce(InboxStats::plus)
+    }
+
+    /// Returns the counters of all streams, past and present. Takes time linear in the number of peers.
+    pub fn totals(&self) -> InboxStats {
+        self.peers.values().flat_map(|peer| &peer.entries).map(Entry::stats).fold(self.past, InboxStats::plus)
+    }
+
+    fn entry(&mut self, key: &InboxKey) -> Option<&mut Entry<S>> {
+        self.peers.get_mut(&key.peer)?.entry(key)
+    }
+
+    fn remote_streams(&self, peer: &PeerId, connection: ConnectionId) -> impl Iterator<Item = &Entry<S>> {
+        let entries = self.peers.get(peer).into_iter().flat_map(|peer| &peer.entries);
+        entries.filter(move |entry| entry.opener == Opener::Remote && entry.connection == connection)
+    }
+
+    fn handle_input(
+        &mut self,
+        key: &InboxKey,
+        readers: &mut impl Readers<S>,
+        input: impl FnOnce(&mut Inbox) -> Result<(), message::Error>,
+    ) -> Result<(), Stopped> {
+        let peer = self.peers.get_mut(&key.peer).filter(|_| !self.is_closed).ok_or(Stopped::Closed)?;
+        let entry = peer.entry(key).filter(|entry| entry.stream.is_some()).ok_or(Stopped::Closed)?;
+        if entry.is_rejected {
+            return Err(Stopped::Violation);
+        }
+        let before = entry.cost();
+        let result = input(&mut entry.inbox);
+        self.capacity.update(before, entry.cost());
+        if entry.has_messages() {
+            self.enqueue(&key.peer, readers);
+        }
+        result.map_err(|_| Stopped::Violation)
+    }
+
+    /// Lets the later streams of a peer proceed, after one has ended or dropped its messages.
+    fn unblock(&mut self, id: &PeerId, readers: &mut impl Readers<S>) {
+        self.remove_drained(id);
+        self.resume(readers);
+        self.enqueue(id, readers);
+    }
+
+    /// Queues a peer for its turn if it has a message to take.
+    fn enqueue(&mut self, id: &PeerId, readers: &mut impl Readers<S>) {
+        let Some(peer) = self.peers.get_mut(id) else { return };
+        match peer.next(readers) {
+            Next::Ready(_) => {}
+            Next::BlockedBy(entry) => return entry.wake(readers),
+            Next::Empty => return,
+        }
+        if !mem::replace(&mut peer.is_queued, true) {
+            self.ready.push_back(*id);
+        }
+        readers.wake_receivers();
+    }
+
+    fn remove_drained(&mut self, id: &PeerId) {
+        let Some(peer) = self.peers.get_mut(id) else { return };
+        let drained = peer.entries.iter().filter(|entry| entry.is_drained());
+        self.past = drained.map(Entry::stats).fold(self.past, InboxStats::plus);
+        peer.entries.retain(|entry| !entry.is_drained());
+        if peer.entries.is_empty() {
+            if peer.is_queued {
+                // Otherwise a peer that returns before its next turn would have two turns in each round.
+                self.ready.retain(|queued| queued != id);
+            }
+            self.peers.remove(id);
+        }
+    }
+
+    /// Wakes the readers that the memory limit no longer stops.
+    fn resume(&mut self, readers: &mut impl Readers<S>) {
+        match self.capacity.resume(|id| self.peers.get(id).is_some_and(Peer::has_messages)) {
+            Resume::None => {}
+            Resume::All => self.wake_all(readers),
+            Resume::Blocking => {
+                for peer in self.peers.values_mut() {
+                    if let Next::BlockedBy(entry) = peer.next(readers) {
+                        entry.wake(readers);
+                    }
+                }
+            }
+        }
+    }
+
+    fn wake_all(&mut self, readers: &mut impl Readers<S>) {
+        self.peers.values_mut().flat_map(|peer| &mut peer.entries).for_each(|entry| entry.wake(readers));
+    }
+}

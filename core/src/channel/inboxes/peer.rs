@@ -1,0 +1,122 @@
+//! The inbound streams of one peer, and the order of their messages.
+
+use alloc::collections::VecDeque;
+use core::mem;
+
+use super::{InboxKey, Opener, Readers};
+use crate::{
+    ConnectionId,
+    channel::{Inbox, InboxStats, capacity},
+};
+
+#[derive(Debug)]
+pub(super) struct Peer<S> {
+    /// The streams, oldest first.
+    pub(super) entries: VecDeque<Entry<S>>,
+    /// The peer is queued for its turn.
+    pub(super) is_queued: bool,
+}
+
+/// A stream that is open or holds untaken messages.
+#[derive(Debug)]
+pub(super) struct Entry<S> {
+    pub(super) number: u64,
+    pub(super) connection: ConnectionId,
+    pub(super) opener: Opener,
+    pub(super) inbox: Inbox,
+    /// `None` once the stream has ended.
+    pub(super) stream: Option<S>,
+    /// The reader has polled since it was last woken.
+    pub(super) has_polled: bool,
+    /// This end has sent a whole message on the stream.
+    pub(super) has_sent: bool,
+    /// This end sends no more on the stream.
+    pub(super) is_retired: bool,
+    /// The application rejected a message: no more are taken from this stream.
+    pub(super) is_rejected: bool,
+    /// That message was rejected for its length. The inbox counts those that it refuses itself.
+    pub(super) is_too_long: bool,
+}
+
+/// Where the next message of a peer is.
+pub(super) enum Next<'a, S> {
+    /// On this stream.
+    Ready(&'a mut Entry<S>),
+    /// On a later stream than this one, which is empty but must be read to its end first.
+    BlockedBy(&'a mut Entry<S>),
+    Empty,
+}
+
+impl<S> Peer<S> {
+    pub(super) fn new() -> Self {
+        Self { entries: VecDeque::new(), is_queued: false }
+    }
+
+    /// Finds the oldest stream that has a message.
+    ///
+    /// A stream that the peer has finished is read to its end first, so that messages sent on consecutive streams stay
+    /// in order.
+    pub(super) fn next(&mut self, readers: &impl Readers<S>) -> Next<'_, S> {
+        let mut finished = None;
+        for entry in &mut self.entries {
+            if entry.has_messages() {
+                return finished.map_or(Next::Ready(entry), Next::BlockedBy);
+            }
+            if finished.is_none() && entry.stream.as_ref().is_some_and(|stream| !readers.is_receiving(stream)) {
+                finished = Some(entry);
+            }
+        }
+        Next::Empty
+    }
+
+    pub(super) fn has_messages(&self) -> bool {
+        self.entries.iter().any(Entry::has_messages)
+    }
+
+    pub(super) fn entry(&mut self, key: &InboxKey) -> Option<&mut Entry<S>> {
+        self.entries.iter_mut().find(|entry| entry.number == key.number)
+    }
+}
+
+impl<S> Entry<S> {
+    pub(super) fn new(number: u64, connection: ConnectionId, opener: Opener, inbox: Inbox, stream: S) -> Self {
+        Self {
+            number,
+            connection,
+            opener,
+            inbox,
+            stream: Some(stream),
+            has_polled: false,
+            has_sent: false,
+            is_retired: false,
+            is_rejected: false,
+            is_too_long: false,
+        }
+    }
+
+    pub(super) fn has_messages(&self) -> bool {
+        self.inbox.stats().messages > 0
+    }
+
+    /// Whether the stream has ended and all its messages were taken.
+    pub(super) fn is_drained(&self) -> bool {
+        self.stream.is_none() && !self.has_messages()
+    }
+
+    pub(super) fn cost(&self) -> usize {
+        let InboxStats { messages, bytes, .. } = self.inbox.stats();
+        capacity::cost(messages, bytes)
+    }
+
+    pub(super) fn stats(&self) -> InboxStats {
+        self.inbox.stats().plus(InboxStats { too_long_messages: u64::from(self.is_too_long), ..InboxStats::default() })
+    }
+
+    pub(super) fn wake(&mut self, readers: &mut impl Readers<S>) {
+        if mem::take(&mut self.has_polled)
+            && let Some(stream) = &mut self.stream
+        {
+            readers.wake_reader(stream);
+        }
+    }
+}

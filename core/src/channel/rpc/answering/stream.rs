@@ -1,0 +1,258 @@
+//! One inbound stream: the requests that wait for the application, and those that it has taken.
+
+use alloc::collections::{BTreeSet, VecDeque};
+use core::mem;
+
+use bytes::Bytes;
+
+use super::{
+    Changes, Ending, Step, StreamKey, Wake,
+    budget::{Reservation, Room},
+    wire::{Event, Wire},
+};
+use crate::{
+    Instant,
+    channel::{
+        Payload,
+        rpc::{AnswerError, RequestId, ServerStats},
+    },
+};
+
+/// The reason sent for requests that are unanswered when this end is closed.
+const CLOSED: &str = "no more requests are answered";
+
+/// The requests and answers on one inbound stream. Created by [`Scheduler::admit`](super::Scheduler::admit).
+///
+/// | state of a request | until |
+/// |---|---|
+/// | unread, or held by the [`Server`](crate::channel::rpc::Server) | there is room |
+/// | waiting, in order of arrival | the application [takes](Self::take_request) it, or the peer cancels it |
+/// | taken | it is answered, refused or cancelled, or the stream ends |
+///
+/// Call [`settle`](Self::settle) after any other calls that take `&mut self`, including [`end`](Self::end).
+#[derive(Debug)]
+pub struct RequestStream {
+    key: StreamKey,
+    wire: Wire,
+    waiting: VecDeque<(RequestId, Bytes)>,
+    waiting_bytes: usize,
+    /// Covers the waiting requests and, in an exchange, the one that is arriving.
+    reservation: Reservation,
+    taken: BTreeSet<RequestId>,
+    /// The scheduler was told that a request waits.
+    is_announced: bool,
+    /// The scheduler was told that this stream waits for the common budget.
+    is_stalled: bool,
+    /// The stream must be woken when there is something to send.
+    is_idle: bool,
+    /// The stream must be woken when there is room for input.
+    waits_for_room: bool,
+    ending: Option<Ending>,
+}
+
+impl RequestStream {
+    pub(super) fn new(key: StreamKey, wire: Wire, reservation: Reservation) -> Self {
+        Self {
+            key,
+            wire,
+            waiting: VecDeque::new(),
+            waiting_bytes: 0,
+            reservation,
+            taken: BTreeSet::new(),
+            is_announced: false,
+            is_stalled: false,
+            is_idle: false,
+            waits_for_room: false,
+            ending: None,
+        }
+    }
+
+    /// Returns the key by which the scheduler knows the stream.
+    pub fn key(&self) -> StreamKey {
+        self.key
+    }
+
+    /// Processes input as far as there is room, updates the budgets and reports whom to wake.
+    pub fn settle(&mut self, wake: &mut dyn FnMut(Wake)) -> Changes {
+        // The decisions below share one reading of the budgets. Otherwise a refund on another thread could leave a
+        // request held without the stream being reported as stalled.
+        let mut room = self.update_reservation();
+        while self.ending.is_none() {
+            match self.wire.poll_event(room == Room::Available) {
+                Some(Event::Request(id, body)) => {
+                    self.waiting_bytes = self.waiting_bytes.saturating_add(body.len());
+                    self.waiting.push_back((id, body));
+                }
+                Some(Event::Cancelled(id)) => self.cancel(id, wake),
+                Some(Event::End(ending)) => self.end(ending, wake),
+                None => break,
+            }
+            room = self.update_reservation();
+        }
+        if self.ending.is_some()
+            || (self.is_idle && (self.wire.wants_transmit() || self.wire.is_finished()))
+            || (self.waits_for_room && self.wire.wants_input(room == Room::Available))
+        {
+            wake(Wake::Stream);
+        }
+        let is_stalled = self.ending.is_none() && room == Room::TotalFull;
+        Changes {
+            has_request: !self.waiting.is_empty() && !mem::replace(&mut self.is_announced, true),
+            is_stalled: is_stalled && !mem::replace(&mut self.is_stalled, true),
+            frees_peer: self.reservation.take_frees_peer(),
+        }
+    }
+
+    /// Records that [`Scheduler::next_to_resume`](super::Scheduler::next_to_resume) has returned this stream.
+    pub fn resume(&mut self) {
+        self.is_stalled = false;
+    }
+
+    /// Returns the next step. Call before every read, after writing as much as the stream accepts.
+    ///
+    /// `blocked_at` is the current time if output is left, and `None` if all was written.
+    pub fn next_step(&mut self, blocked_at: Option<Instant>) -> Step {
+        self.wire.update_write_deadline(blocked_at);
+        if let Some(ending) = self.ending.or(self.wire.is_finished().then_some(Ending::Finished)) {
+            return Step::End(ending);
+        }
+        self.is_idle = blocked_at.is_none();
+        self.waits_for_room = !self.wire.wants_input(self.reservation.room() == Room::Available);
+        if self.waits_for_room { Step::Wait } else { Step::Read }
+    }
+
+    /// Takes the chunk that [`Step::Read`] asked for.
+    pub fn handle_chunk(&mut self, chunk: &mut Bytes) {
+        self.wire.handle_chunk(chunk);
+    }
+
+    /// Handles a read that returned the end of the stream.
+    pub fn handle_eof(&mut self) {
+        self.wire.handle_eof();
+    }
+
+    /// Returns when [`handle_timeout`](Self::handle_timeout) is due. Only exchanges have deadlines.
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.wire.poll_timeout()
+    }
+
+    /// Refuses an exchange whose peer has exceeded [`Limits::read_timeout`](super::Limits::read_timeout).
+    pub fn handle_timeout(&mut self, now: Instant) {
+        self.wire.handle_timeout(now);
+    }
+
+    /// Whether there are bytes to write.
+    pub fn wants_transmit(&self) -> bool {
+        self.wire.wants_transmit()
+    }
+
+    /// Returns the next contiguous bytes to write; empty if there are none.
+    pub fn peek_transmit(&self) -> &[u8] {
+        self.wire.peek_transmit()
+    }
+
+    /// Returns the same bytes without copying, if they belong to a long, shared answer.
+    pub fn peek_shared(&self) -> Option<Bytes> {
+        self.wire.peek_shared()
+    }
+
+    /// Reports that `len` bytes of [`peek_transmit`](Self::peek_transmit) were written.
+    pub fn transmitted(&mut self, len: usize) {
+        self.wire.transmitted(len);
+    }
+
+    /// Takes the oldest request when it is this stream's [turn](super::Scheduler::next_turn).
+    ///
+    /// `None` if it was cancelled meanwhile. The request of an exchange has the number 0.
+    pub fn take_request(&mut self) -> Option<(RequestId, Bytes)> {
+        self.is_announced = false;
+        let (id, body) = self.waiting.pop_front()?;
+        self.waiting_bytes = self.waiting_bytes.saturating_sub(body.len());
+        self.taken.insert(id);
+        Some((id, body))
+    }
+
+    /// Whether a request was taken and the peer still awaits its answer.
+    pub fn is_awaited(&self, id: RequestId) -> bool {
+        self.taken.contains(&id)
+    }
+
+    /// Queues the answer to a request that was taken.
+    ///
+    /// # Errors
+    /// The answer is too long, or is not awaited. The state is unchanged.
+    pub fn respond<'m>(&mut self, id: RequestId, body: impl Into<Payload<'m>>) -> Result<(), AnswerError> {
+        self.answer(id, |wire| wire.respond(id, body.into()))
+    }
+
+    /// Refuses a request that was taken. An exchange ends with [`Ending::Refused`], and the reason is not sent.
+    ///
+    /// # Errors
+    /// The reason is too long, or no answer is awaited. The state is unchanged.
+    pub fn refuse(&mut self, id: RequestId, reason: &str, wake: &mut dyn FnMut(Wake)) -> Result<(), AnswerError> {
+        if let Some(ending) = self.answer(id, |wire| wire.refuse(id, reason))? {
+            self.end(ending, wake);
+        }
+        Ok(())
+    }
+
+    /// Stops reading and answering: drops waiting requests and cancels taken ones. The first call sets the ending.
+    pub fn end(&mut self, ending: Ending, wake: &mut dyn FnMut(Wake)) {
+        self.ending.get_or_insert(ending);
+        mem::take(&mut self.taken).into_iter().for_each(|id| wake(Wake::Cancelled(id)));
+        (self.waiting, self.waiting_bytes) = (VecDeque::new(), 0);
+        wake(Wake::Stream);
+    }
+
+    /// Refuses every waiting or taken request, and ends the stream.
+    pub fn close(&mut self, wake: &mut dyn FnMut(Wake)) {
+        let mut ending = Ending::Closed;
+        for id in self.taken.iter().chain(self.waiting.iter().map(|(id, _)| id)) {
+            if let Ok(Some(reset)) = self.wire.refuse(*id, CLOSED) {
+                ending = reset;
+            }
+        }
+        self.end(ending, wake);
+    }
+
+    /// Returns how the stream ends, once that is decided.
+    pub fn ending(&self) -> Option<Ending> {
+        self.ending
+    }
+
+    /// Returns the counters. Only taken requests count as being answered. An exchange counts only those and waiting
+    /// ones.
+    pub fn stats(&self) -> ServerStats {
+        let stats = self.wire.stats();
+        ServerStats { answering: self.taken.len(), waiting: stats.waiting.saturating_add(self.waiting.len()), ..stats }
+    }
+
+    fn answer<T>(
+        &mut self,
+        id: RequestId,
+        queue: impl FnOnce(&mut Wire) -> Result<T, AnswerError>,
+    ) -> Result<T, AnswerError> {
+        if !self.is_awaited(id) {
+            return Err(AnswerError::NotDue);
+        }
+        let result = queue(&mut self.wire)?;
+        self.taken.remove(&id);
+        Ok(result)
+    }
+
+    fn update_reservation(&mut self) -> Room {
+        let arriving = if self.ending.is_none() { self.wire.announced() } else { 0 };
+        self.reservation.resize(self.waiting_bytes.saturating_add(arriving));
+        self.reservation.room()
+    }
+
+    fn cancel(&mut self, id: RequestId, wake: &mut dyn FnMut(Wake)) {
+        if self.taken.remove(&id) {
+            wake(Wake::Cancelled(id));
+        } else if let Some(index) = self.waiting.iter().position(|(waiting, _)| *waiting == id)
+            && let Some((_, body)) = self.waiting.remove(index)
+        {
+            self.waiting_bytes = self.waiting_bytes.saturating_sub(body.len());
+        }
+    }
+}

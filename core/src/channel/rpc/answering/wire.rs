@@ -1,0 +1,210 @@
+//! One interface to the wire protocols of both modes.
+
+use core::{mem, time::Duration};
+
+use bytes::Bytes;
+
+use super::{Ending, Mode};
+use crate::{
+    Instant,
+    channel::{
+        Payload,
+        message::Error as MessageError,
+        rpc::{
+            AnswerError, Asked, Config, Error as FrameError, RequestId, Server, ServerStats,
+            exchange::{Error, Responder},
+        },
+    },
+};
+
+#[derive(Debug)]
+pub(super) enum Wire {
+    Multiplexed(Server),
+    Exchange(Exchange),
+}
+
+/// One request and its answer.
+#[derive(Debug)]
+pub(super) struct Exchange {
+    responder: Responder,
+    /// The request has arrived. Further data is discarded.
+    has_request: bool,
+    is_eof: bool,
+    /// How long the peer can go without reading any of the answer. Stops peers that send requests but do not read from
+    /// keeping answers in memory.
+    write_timeout: Duration,
+    /// Set while the stream accepts nothing.
+    write_deadline: Option<Instant>,
+    has_progressed: bool,
+    is_timed_out: bool,
+}
+
+pub(super) enum Event {
+    Request(RequestId, Bytes),
+    Cancelled(RequestId),
+    End(Ending),
+}
+
+/// Defines methods that the state machines of both modes have alike.
+macro_rules! forward {
+    ($($name:ident -> $result:ty;)*) => {
+        $(pub(super) fn $name(&self) -> $result {
+            match self {
+                Self::Multiplexed(server) => server.$name(),
+                Self::Exchange(exchange) => exchange.responder.$name(),
+            }
+        })*
+    };
+}
+
+impl Wire {
+    pub(super) fn new(mode: Mode, config: &Config, now: Instant, timeout: Duration) -> Self {
+        match mode {
+            Mode::Multiplexed => Self::Multiplexed(Server::new(config)),
+            Mode::Exchange => Self::Exchange(Exchange {
+                responder: Responder::new(config, now, timeout),
+                has_request: false,
+                is_eof: false,
+                write_timeout: timeout,
+                write_deadline: None,
+                has_progressed: false,
+                is_timed_out: false,
+            }),
+        }
+    }
+
+    forward! {
+        wants_transmit -> bool;
+        peek_transmit -> &[u8];
+        peek_shared -> Option<Bytes>;
+        is_finished -> bool;
+    }
+
+    /// Whether to keep reading.
+    ///
+    /// Without room, a server holds requests within limits of its own, and an exchange does not start. Once the length
+    /// of its request is known, the memory is reserved and the request is read to its end.
+    pub(super) fn wants_input(&self, has_room: bool) -> bool {
+        match self {
+            Self::Multiplexed(server) => server.wants_input(),
+            Self::Exchange(exchange) => !exchange.is_eof && (has_room || exchange.has_request || self.announced() > 0),
+        }
+    }
+
+    /// Returns the bytes to reserve for a request that is still arriving.
+    pub(super) fn announced(&self) -> usize {
+        match self {
+            Self::Multiplexed(_) => 0,
+            Self::Exchange(exchange) => exchange.responder.announced(),
+        }
+    }
+
+    pub(super) fn handle_chunk(&mut self, chunk: &mut Bytes) {
+        match self {
+            Self::Multiplexed(server) => server.handle_chunk(chunk),
+            Self::Exchange(exchange) => exchange.responder.handle_chunk(chunk),
+        }
+    }
+
+    pub(super) fn handle_eof(&mut self) {
+        match self {
+            Self::Multiplexed(server) => server.handle_eof(),
+            Self::Exchange(exchange) => {
+                exchange.is_eof = true;
+                exchange.responder.handle_eof();
+            }
+        }
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        match self {
+            Self::Multiplexed(_) => None,
+            Self::Exchange(exchange) => exchange.responder.poll_timeout().or(exchange.write_deadline),
+        }
+    }
+
+    pub(super) fn handle_timeout(&mut self, now: Instant) {
+        if let Self::Exchange(exchange) = self {
+            exchange.responder.handle_timeout(now);
+            exchange.is_timed_out |= exchange.write_deadline.is_some_and(|deadline| deadline <= now);
+        }
+    }
+
+    /// Returns the next event. Without room, a server keeps its requests; an exchange has reserved its room already.
+    pub(super) fn poll_event(&mut self, has_room: bool) -> Option<Event> {
+        match self {
+            Self::Multiplexed(server) => {
+                let asked = match has_room {
+                    true => server.poll_asked(),
+                    false => server.poll_cancelled().map(|id| Asked::Cancelled { id }),
+                };
+                Some(match asked {
+                    Some(Asked::Request { id, body }) => Event::Request(id, body),
+                    Some(Asked::Cancelled { id }) => Event::Cancelled(id),
+                    None => match server.failure()? {
+                        FrameError::Message(MessageError::TooLong { .. }) => Event::End(Ending::TooLong),
+                        _ => Event::End(Ending::Violation),
+                    },
+                })
+            }
+            Self::Exchange(exchange) if exchange.is_timed_out => Some(Event::End(Ending::Refused)),
+            Self::Exchange(exchange) => {
+                let request = exchange.responder.poll_request()?;
+                exchange.has_request = true;
+                Some(request.map_or_else(|error| Event::End(ending(error)), |body| Event::Request(RequestId(0), body)))
+            }
+        }
+    }
+
+    pub(super) fn respond(&mut self, id: RequestId, body: Payload<'_>) -> Result<(), AnswerError> {
+        match self {
+            Self::Multiplexed(server) => server.respond(id, body),
+            Self::Exchange(exchange) => exchange.responder.respond(body),
+        }
+    }
+
+    /// Queues a refusal. An exchange has no message for that: returns how its stream ends instead.
+    pub(super) fn refuse(&mut self, id: RequestId, reason: &str) -> Result<Option<Ending>, AnswerError> {
+        match self {
+            Self::Multiplexed(server) => server.refuse(id, reason).map(|()| None),
+            Self::Exchange(_) => Ok(Some(Ending::Refused)),
+        }
+    }
+
+    pub(super) fn transmitted(&mut self, len: usize) {
+        match self {
+            Self::Multiplexed(server) => server.transmitted(len),
+            Self::Exchange(exchange) => {
+                exchange.has_progressed |= len > 0;
+                exchange.responder.transmitted(len);
+            }
+        }
+    }
+
+    /// Starts, extends or clears the deadline of an answer after an attempt to write.
+    pub(super) fn update_write_deadline(&mut self, blocked_at: Option<Instant>) {
+        if let Self::Exchange(exchange) = self {
+            let has_progressed = mem::take(&mut exchange.has_progressed);
+            let running = exchange.write_deadline.filter(|_| !has_progressed);
+            exchange.write_deadline =
+                blocked_at.map(|now| running.unwrap_or(now.saturating_add(exchange.write_timeout)));
+        }
+    }
+
+    pub(super) fn stats(&self) -> ServerStats {
+        match self {
+            Self::Multiplexed(server) => server.stats(),
+            Self::Exchange(_) => ServerStats::default(),
+        }
+    }
+}
+
+/// Returns how an exchange ends that brought no valid request.
+fn ending(error: Error) -> Ending {
+    match error {
+        Error::TimedOut => Ending::Refused,
+        Error::Lost | Error::NoMessage | Error::Message(MessageError::UnexpectedEof) => Ending::Lost,
+        Error::Message(MessageError::TooLong { .. }) => Ending::TooLong,
+        Error::Message(MessageError::LengthNotMinimal) | Error::TrailingBytes => Ending::Violation,
+    }
+}
