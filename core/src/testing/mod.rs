@@ -7,6 +7,7 @@
 #[cfg(feature = "testing")]
 pub mod fuzz;
 pub mod hosts;
+pub mod machines;
 mod pair;
 mod raw_peer;
 pub mod swarm;

@@ -1,3 +1,7 @@
-mod counter;
-mod on_hosts;
+mod courier;
+mod dialogues;
+mod exchanges;
+mod messages;
+mod peers;
 mod swarm;
+mod world;

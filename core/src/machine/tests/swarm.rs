@@ -1,41 +1,92 @@
+//! The message-level harness.
+
+use alloc::{vec, vec::Vec};
 use core::time::Duration;
 
-use super::counter::Counter;
-use crate::testing::swarm::{Swarm, peer_id};
+use super::world::{SECOND, message, probes};
+use crate::{
+    machine::{Failure, Limits, Protocol, Question, Wish},
+    testing::{
+        hosts::addr,
+        machines::{Courier, Messages, PROBE, Questions, Receipt, Seen},
+        swarm::{Swarm, peer_id},
+    },
+};
 
-const SECOND: Duration = Duration::from_secs(1);
+const LATENCY: Duration = Duration::from_millis(20);
 
-#[test]
-fn a_thousand_nodes_agree() {
-    let mut swarm = Swarm::new((0..1000).map(|node| Counter::new(peer_id(node))), SECOND / 50);
-    for node in 1..1000 {
-        swarm.connect(node, node / 2);
-        swarm.connect(node, node * 7 % node.max(2) / 3);
-    }
-    for node in [3, 500, 999] {
-        swarm.machine(node).increase();
-    }
-    swarm.run(10 * SECOND);
-    assert!((0..1000).all(|node| swarm.machine(node).total() == 3));
+fn events<M: Protocol>(swarm: &mut Swarm<M>, node: usize) -> Vec<M::Event> {
+    core::iter::from_fn(|| swarm.machine_mut(node).poll_event()).collect()
+}
+
+fn question(to: usize, body: &'static str) -> Question {
+    Question { id: 0, to: peer_id(to), body: body.into(), timeout: 2 * SECOND }
 }
 
 #[test]
-fn a_node_that_is_full_catches_up_and_one_that_was_away_too() {
-    let mut swarm = Swarm::new((0..3).map(|node| Counter::new(peer_id(node))), SECOND / 50);
+fn a_courier_dials_and_times_out() {
+    let swarm = &mut Swarm::new((0..3).map(|_| Courier::default()), LATENCY);
+    swarm.set_online(2, false);
+    for to in [1, 1, 1, 1, 2, 1] {
+        let now = swarm.now();
+        swarm.machine_mut(0).send(now, peer_id(to), addr(to), "x".into()).unwrap();
+        swarm.run(Courier::TIMEOUT);
+        let receipt = events(swarm, 0);
+        assert!(matches!(receipt[..], [Receipt::Delivered(1..=4) | Receipt::Unreachable(5) | Receipt::TimedOut(6)]));
+    }
+}
+
+#[test]
+fn a_full_machine_holds_the_sender_at_one_window() {
+    let swarm = &mut Swarm::new(probes::<Messages>(2, Limits::default()), LATENCY);
     swarm.connect(0, 1);
-    swarm.connect(1, 2);
-    swarm.machine(1).is_full = true;
-    swarm.machine(0).increase();
+    swarm.machine_mut(1).form.set_full(true);
+    (0..10).for_each(|number| swarm.machine_mut(0).form.broadcast(vec![number; 65_536]));
     swarm.run(SECOND);
-    assert_eq!(swarm.machine(1).total(), 0);
-    swarm.machine(1).make_room();
+    assert_eq!((swarm.delivered(), swarm.machines()[0].form.queued()), (0, 6));
+    swarm.machine_mut(1).form.set_full(false);
     swarm.run(SECOND);
-    assert_eq!((swarm.machine(1).total(), swarm.machine(2).total()), (1, 1));
-    swarm.disconnect(1, 2);
-    swarm.machine(0).increase();
+    assert!(events(swarm, 1).into_iter().skip(1).eq((0..10).map(|number| message(vec![number; 65_536]))));
+}
+
+#[test]
+fn a_cut_loses_messages_in_transit_and_a_kept_peer_returns() {
+    let swarm = &mut Swarm::new(probes::<Messages>(2, Limits::default()), LATENCY);
+    swarm.machine_mut(0).wishes.push_back(Wish::Keep(peer_id(1)));
     swarm.run(SECOND);
-    assert_eq!((swarm.machine(1).total(), swarm.machine(2).total()), (2, 1));
-    swarm.connect(2, 1);
+    swarm.machine_mut(0).form.broadcast("lost");
+    swarm.run(LATENCY / 2);
+    swarm.disconnect(0, 1);
+    swarm.connect(0, 1);
+    for is_online in [true, false, true] {
+        swarm.set_online(1, is_online);
+        swarm.run(5 * SECOND);
+    }
+    let visit = [Seen::Peer(peer_id(0), PROBE), Seen::Gone(peer_id(0))];
+    assert_eq!(events(swarm, 1), Vec::from_iter(visit.into_iter().cycle().take(5)));
+}
+
+#[test]
+fn ten_thousand_nodes_ask_and_answer() {
+    let mut swarm = Swarm::of_exchanges(probes::<Questions>(10_000, Limits::default()), LATENCY);
+    (0..10_000).for_each(|node| swarm.machine_mut(node).form.unasked.push_back(question((node * 7 + 1) % 10_000, "x")));
     swarm.run(SECOND);
-    assert_eq!(swarm.machine(2).total(), 2);
+    assert!(swarm.machines().iter().all(|probe| probe.seen == [message("x"), Seen::Answer(0, Ok("x".into()))]));
+}
+
+#[test]
+fn questions_fail_as_they_do_on_hosts() {
+    let swarm =
+        &mut Swarm::of_exchanges(probes::<Questions>(4, Limits { max_outbound: 1, ..Limits::default() }), LATENCY);
+    swarm.machine_mut(2).protocols = Some(Vec::new());
+    swarm.machine_mut(3).form.replies = true;
+    let questions = [(3, "?"), (9, "x"), (2, "x"), (1, ""), (1, "?"), (1, "?")];
+    swarm.machine_mut(0).form.unasked.extend(questions.map(|(to, body)| question(to, body)));
+    swarm.run(3 * SECOND);
+    swarm.disconnect(1, 0);
+    let failures =
+        [Failure::Unreachable, Failure::Unsupported, Failure::Closed, Failure::TimedOut, Failure::Disconnected];
+    let outcomes = [Ok("?".into())].into_iter().chain(failures.map(Err));
+    assert_eq!(events(swarm, 0), Vec::from_iter(outcomes.map(|outcome| Seen::Answer(0, outcome))));
+    assert!(swarm.machines()[1].form.deferred.is_empty());
 }

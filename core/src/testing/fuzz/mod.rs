@@ -11,6 +11,7 @@
     reason = "a fuzz target reports by panicking"
 )]
 
+mod any_machine;
 mod channel;
 mod connection_bytes;
 mod connection_pair;
@@ -18,20 +19,24 @@ mod fast_crypto;
 mod host_operations;
 mod identify;
 mod input;
+mod machine_carrier;
 mod multistream;
 mod node_operations;
 mod noise_handshake;
 mod noise_record;
 mod parsers;
+mod scripted_node;
 mod signed_record;
 mod yamux_header;
 mod yamux_session;
 
+pub use any_machine::any_machine;
 pub use channel::{channel_inbox, channel_rpc};
 pub use connection_bytes::connection_bytes;
 pub use connection_pair::connection_pair;
 pub use host_operations::host_operations;
 pub use identify::identify;
+pub use machine_carrier::machine_carrier;
 pub use multistream::{multistream_dialer, multistream_listener};
 pub use node_operations::node_operations;
 pub use noise_handshake::noise_handshake;
@@ -75,6 +80,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "host_operations", run: host_operations, max_heap: 16 * 1024 * KIB },
     Target { name: "identify", run: identify, max_heap: 256 * KIB },
     Target { name: "signed_record", run: signed_record, max_heap: 128 * KIB },
+    Target { name: "machine_carrier", run: machine_carrier, max_heap: 1024 * KIB },
     Target { name: "channel_inbox", run: channel_inbox, max_heap: 1024 * KIB },
     Target { name: "channel_rpc", run: channel_rpc, max_heap: 512 * KIB },
 ];

@@ -1,0 +1,217 @@
+//! The streams of a [`Dialogue`]: admission, dials, turns and deadlines.
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
+use core::task::Poll;
+
+use super::{
+    conversation::{Conversation, Turn},
+    form::{Context, Form, Input, OPEN_RETRY},
+    inbound::Inbound,
+    schedule::{Deadlines, Turns},
+};
+use crate::{
+    Instant, PeerId, Role,
+    connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+    host::StreamId,
+    machine::{Dialogue, DialogueId, Failure, Handover, Wish},
+    time::earlier,
+};
+
+/// Every table is bounded by `max_outbound` plus `max_inbound`.
+#[derive(Default)]
+pub(super) struct Dialogues {
+    running: BTreeMap<DialogueId, Conversation>,
+    next_id: u64,
+    outbound: usize,
+    /// The dialogues that each peer began.
+    inbound: BTreeMap<PeerId, BTreeSet<DialogueId>>,
+    by_peer: BTreeSet<(PeerId, DialogueId)>,
+    by_stream: BTreeMap<StreamId, DialogueId>,
+    deadlines: Deadlines<DialogueId>,
+    retries: Deadlines<DialogueId>,
+    ready: Turns<DialogueId>,
+    /// Dialogues that wait for the application to take events.
+    stalled: Turns<DialogueId>,
+}
+
+impl<M: Dialogue> Form<M> for Dialogues {
+    fn handle(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, input: Input) {
+        match input {
+            Input::Connected(peer, _) | Input::Arrived(peer) => {
+                self.of_peer(peer).into_iter().for_each(|id| self.ready.push(id));
+            }
+            // An answer can arrive together with the end of its connection.
+            Input::Disconnected(peer) => self.of_peer(peer).into_iter().for_each(|id| self.advance(cx, machine, id)),
+            Input::Absent(peer) => {
+                for id in self.of_peer(peer) {
+                    let Some(waiting) = self.running.get(&id).filter(|known| !known.is_negotiated) else { continue };
+                    let failure = waiting.stream().map_or(Failure::Unreachable, |_| Failure::Disconnected);
+                    self.abort(cx, machine, id, NO_ERROR, Err(failure));
+                }
+            }
+            Input::Accepted(peer, stream) => self.accept(cx, machine, peer, stream),
+            Input::Stop => {
+                while let Some(id) = self.running.keys().next().copied() {
+                    self.abort(cx, machine, id, NO_ERROR, Err(Failure::Disconnected));
+                }
+            }
+        }
+    }
+
+    fn handle_ready(&mut self, stream: StreamId) -> bool {
+        self.by_stream.get(&stream).map(|id| self.ready.push(*id)).is_some()
+    }
+
+    fn drive(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M) {
+        while self.outbound < cx.shared.limits.max_outbound
+            && let Some(opening) = machine.poll_open(cx.now, DialogueId(self.next_id))
+        {
+            self.outbound = self.outbound.saturating_add(1);
+            self.insert(Conversation::new(opening.to, Role::Dialer), cx.after(opening.timeout));
+            if !cx.shared.connected.contains_key(&opening.to) {
+                cx.shared.dials.push(opening.to);
+            }
+        }
+        while let Some(id) = machine.poll_dialogue().or_else(|| self.retries.pop_due(cx.now)) {
+            self.ready.push(id);
+        }
+        for _ in 0..self.stalled.len() {
+            let Some(id) = cx.collect_events(machine).then(|| self.stalled.pop()).flatten() else { break };
+            self.advance(cx, machine, id);
+        }
+        for _ in 0..self.ready.len() {
+            let Some(id) = self.ready.pop() else { break };
+            self.advance(cx, machine, id);
+        }
+        while let Some(id) = self.deadlines.pop_due(cx.now) {
+            self.abort(cx, machine, id, NO_ERROR, Err(Failure::TimedOut));
+        }
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        earlier(self.deadlines.next(), self.retries.next())
+    }
+}
+
+impl Dialogues {
+    fn of_peer(&self, peer: PeerId) -> Vec<DialogueId> {
+        self.by_peer.range((peer, DialogueId(0))..=(peer, DialogueId(u64::MAX))).map(|(_, id)| *id).collect()
+    }
+
+    fn insert(&mut self, conversation: Conversation, deadline: Instant) -> DialogueId {
+        let id = DialogueId(self.next_id);
+        self.next_id = self.next_id.wrapping_add(1);
+        self.by_peer.insert((conversation.peer, id));
+        self.running.insert(id, conversation);
+        self.deadlines.set(id, deadline);
+        self.ready.push(id);
+        id
+    }
+
+    fn accept<M: Dialogue>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: PeerId, stream: StreamId) {
+        if !self.make_room(cx, machine, &peer) {
+            return cx.transport.release(stream, Some(RESOURCE_LIMIT));
+        }
+        cx.transport.set_priority(stream, machine.priority());
+        let mut conversation = Conversation::new(peer, Role::Listener);
+        conversation.inbound = Some(Inbound::new(stream, cx.shared.limits.max_message_len));
+        let id = self.insert(conversation, cx.after(cx.shared.limits.inbound_timeout));
+        self.by_stream.insert(stream, id);
+        self.inbound.entry(peer).or_default().insert(id);
+    }
+
+    /// Whether `peer` can begin another dialogue, if necessary at the expense of the peer with the most.
+    fn make_room<M: Dialogue>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: &PeerId) -> bool {
+        let wanted = self.inbound.get(peer).map_or(0, BTreeSet::len).saturating_add(1);
+        if wanted > cx.shared.limits.max_inbound_per_peer {
+            return false;
+        }
+        if self.running.len().saturating_sub(self.outbound) < cx.shared.limits.max_inbound {
+            return true;
+        }
+        let most = self.inbound.values().max_by_key(|held| held.len()).filter(|held| held.len() > wanted);
+        let Some(oldest) = most.and_then(BTreeSet::first).copied() else { return false };
+        self.abort(cx, machine, oldest, RESOURCE_LIMIT, Err(Failure::Reset));
+        true
+    }
+
+    /// Gives a dialogue its turn, and opens its stream first if necessary.
+    fn advance<M: Dialogue>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, id: DialogueId) {
+        cx.has_worked = true;
+        let Some(conversation) = self.running.get_mut(&id) else { return };
+        let peer = conversation.peer;
+        if conversation.inbound.is_none() {
+            let Some(connection) = cx.shared.connected.get(&peer).map(|known| known.connection) else { return };
+            let Some(stream) = cx.open(machine, connection) else { return self.retries.set(id, cx.after(OPEN_RETRY)) };
+            conversation.inbound = Some(Inbound::new(stream, cx.shared.limits.max_answer_len));
+            self.by_stream.insert(stream, id);
+        }
+        let (Poll::Ready(turn), Some(stream)) = (conversation.advance(cx, machine, id), conversation.stream()) else {
+            return;
+        };
+        match turn {
+            Ok(Turn::Yielded) => self.ready.push(id),
+            Ok(Turn::Stalled) => self.stalled.push(id),
+            // A peer that has finished its half may still wait for the messages that were sent.
+            Ok(Turn::Closed) | Err(Failure::Closed) => {
+                cx.transport.finish(stream);
+                cx.transport.release(stream, None);
+                self.end(cx, machine, id, turn.map(drop));
+            }
+            Ok(Turn::HandedOver) => {
+                cx.shared.handovers.push_back(Handover { dialogue: id, peer, stream });
+                self.end(cx, machine, id, Ok(()));
+            }
+            Ok(Turn::Reset) => self.abort(cx, machine, id, NO_ERROR, Ok(())),
+            Err(Failure::Violation) => {
+                cx.transport.grant(cx.now, &Wish::Report(peer));
+                self.abort(cx, machine, id, PROTOCOL_VIOLATION, Err(Failure::Violation));
+            }
+            Err(failure) => self.abort(cx, machine, id, NO_ERROR, Err(failure)),
+        }
+    }
+
+    /// Resets the stream of a dialogue with `code`, and ends the dialogue.
+    fn abort<M: Dialogue>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+        id: DialogueId,
+        code: u32,
+        outcome: Result<(), Failure>,
+    ) {
+        if let Some(stream) = self.running.get(&id).and_then(Conversation::stream) {
+            cx.transport.release(stream, Some(code));
+        }
+        self.end(cx, machine, id, outcome);
+    }
+
+    fn end<M: Dialogue>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+        id: DialogueId,
+        outcome: Result<(), Failure>,
+    ) {
+        let Some(ended) = self.running.remove(&id) else { return };
+        cx.has_worked = true;
+        if let Some(stream) = ended.stream() {
+            self.by_stream.remove(&stream);
+        }
+        self.by_peer.remove(&(ended.peer, id));
+        self.deadlines.stop(id);
+        self.retries.stop(id);
+        self.stalled.remove(id);
+        if ended.role == Role::Dialer {
+            self.outbound = self.outbound.saturating_sub(1);
+        } else if self.inbound.get_mut(&ended.peer).is_some_and(|held| held.remove(&id) && held.is_empty()) {
+            self.inbound.remove(&ended.peer);
+        }
+        if ended.role == Role::Dialer || ended.is_negotiated {
+            machine.handle_ended(cx.now, id, outcome);
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Runs an [`Exchange`] as dialogues of two messages.
+
+use alloc::collections::BTreeMap;
+use core::mem;
+
+use bytes::Bytes;
+
+use super::{
+    dialogues::Dialogues,
+    form::{Context, Form, Input},
+};
+use crate::{
+    Instant, PeerId, ProtocolId,
+    connection::Priority,
+    host::StreamId,
+    machine::{Dialogue, DialogueId, Exchange, Failure, Inquiry, Opening, Protocol, Reply, Step, Violation},
+};
+
+#[derive(Default)]
+pub(super) struct Exchanges {
+    dialogues: Dialogues,
+    /// One for each running dialogue.
+    states: BTreeMap<DialogueId, State>,
+}
+
+/// The asking end passes through the first three states, the answering end through the next two.
+enum State {
+    Asking(u64, Bytes),
+    Finishing(u64),
+    AwaitingAnswer(u64),
+    AwaitingQuestion(PeerId),
+    Replying(Reply),
+    Done,
+}
+
+/// Presents an exchange as a [`Dialogue`].
+struct Adapter<'a, M> {
+    machine: &'a mut M,
+    states: &'a mut BTreeMap<DialogueId, State>,
+}
+
+impl<M: Exchange> Form<M> for Exchanges {
+    fn handle(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, input: Input) {
+        self.dialogues.handle(cx, &mut Adapter { machine, states: &mut self.states }, input);
+    }
+
+    fn handle_ready(&mut self, stream: StreamId) -> bool {
+        Form::<Adapter<'_, M>>::handle_ready(&mut self.dialogues, stream)
+    }
+
+    fn drive(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M) {
+        self.dialogues.drive(cx, &mut Adapter { machine, states: &mut self.states });
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        Form::<Adapter<'_, M>>::poll_timeout(&self.dialogues)
+    }
+}
+
+/// Only the methods that [`Dialogues`] uses. The carrier calls the others on the machine itself.
+impl<M: Exchange> Protocol for Adapter<'_, M> {
+    type Event = M::Event;
+
+    fn protocols(&self) -> &[ProtocolId] {
+        self.machine.protocols()
+    }
+
+    fn priority(&self) -> Priority {
+        self.machine.priority()
+    }
+
+    fn poll_event(&mut self) -> Option<M::Event> {
+        self.machine.poll_event()
+    }
+}
+
+impl<M: Exchange> Dialogue for Adapter<'_, M> {
+    fn poll_open(&mut self, now: Instant, id: DialogueId) -> Option<Opening> {
+        let question = self.machine.poll_question(now)?;
+        self.states.insert(id, State::Asking(question.id, question.body));
+        Some(Opening { to: question.to, timeout: question.timeout })
+    }
+
+    fn handle_inbound(&mut self, _: Instant, id: DialogueId, from: &PeerId, _: &ProtocolId) {
+        self.states.insert(id, State::AwaitingQuestion(*from));
+    }
+
+    fn poll_step(&mut self, _: Instant, id: DialogueId) -> Step {
+        let Some(state) = self.states.get_mut(&id) else { return Step::Reset };
+        let (next, step) = match state {
+            State::Asking(question, body) => (State::Finishing(*question), Step::Send(mem::take(body))),
+            State::Finishing(question) => (State::AwaitingAnswer(*question), Step::Finish),
+            State::Replying(Reply::Now(answer)) => (State::Done, Step::Send(mem::take(answer))),
+            State::AwaitingAnswer(_) | State::AwaitingQuestion(_) => return Step::Receive,
+            State::Replying(Reply::Later) => return Step::Wait,
+            State::Replying(Reply::Never) | State::Done => return Step::Close,
+        };
+        *state = next;
+        step
+    }
+
+    fn handle_message(&mut self, now: Instant, id: DialogueId, message: Bytes) -> Result<(), Violation> {
+        let Some(state) = self.states.get_mut(&id) else { return Ok(()) };
+        match mem::replace(state, State::Done) {
+            State::AwaitingAnswer(question) => self.machine.handle_answer(now, question, Ok(message))?,
+            State::AwaitingQuestion(from) => {
+                *state = State::Replying(self.machine.handle_question(now, &from, Inquiry(id.0), message)?);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn poll_dialogue(&mut self) -> Option<DialogueId> {
+        let (Inquiry(id), reply) = self.machine.poll_reply()?;
+        if let Some(State::Replying(pending @ Reply::Later)) = self.states.get_mut(&DialogueId(id)) {
+            *pending = reply;
+        }
+        Some(DialogueId(id))
+    }
+
+    fn handle_ended(&mut self, now: Instant, id: DialogueId, outcome: Result<(), Failure>) {
+        let (Some(state), Err(failure)) = (self.states.remove(&id), outcome) else { return };
+        match state {
+            State::Asking(question, _) | State::Finishing(question) | State::AwaitingAnswer(question) => {
+                let _ = self.machine.handle_answer(now, question, Err(failure));
+            }
+            State::Replying(Reply::Later) => self.machine.handle_abandoned(now, Inquiry(id.0)),
+            _ => {}
+        }
+    }
+}

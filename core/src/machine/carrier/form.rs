@@ -1,0 +1,118 @@
+//! The interface between the carrier and the streams of one form of machine.
+
+use alloc::{
+    collections::{BTreeMap, VecDeque},
+    vec::Vec,
+};
+use core::{
+    task::{Poll, ready},
+    time::Duration,
+};
+
+use bytes::Bytes;
+
+use crate::{
+    ConnectionId, Instant, PeerId,
+    host::StreamId,
+    machine::{Failure, Handover, Limits, Protocol, Transport},
+};
+
+/// Time until the next attempt to open a stream on a connection that has too many.
+pub(super) const OPEN_RETRY: Duration = Duration::from_millis(250);
+
+/// Manages the streams of a machine.
+pub(super) trait Form<M: Protocol>: Send {
+    fn handle(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, input: Input);
+
+    /// Schedules a turn for a stream. False if the stream is not known.
+    fn handle_ready(&mut self, stream: StreamId) -> bool;
+
+    /// Handles deadlines, and gives each stream that is ready one turn.
+    fn drive(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M);
+
+    fn poll_timeout(&self) -> Option<Instant>;
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Input {
+    /// Streams to the peer can be opened.
+    Connected(PeerId, ConnectionId),
+    /// The machine knows the peer, so its messages can be read.
+    Arrived(PeerId),
+    /// The connection of `Connected` has ended or was replaced.
+    Disconnected(PeerId),
+    /// The peer is neither connected nor being dialed.
+    Absent(PeerId),
+    Accepted(PeerId, StreamId),
+    Stop,
+}
+
+/// A connected peer.
+pub(super) struct Connected {
+    pub(super) connection: ConnectionId,
+    /// The revision of the identify information that the machine knows; `None` until the peer has arrived.
+    pub(super) revision: Option<u64>,
+}
+
+/// The state that all parts of a carrier use.
+pub(super) struct Shared<E> {
+    pub(super) limits: Limits,
+    pub(super) connected: BTreeMap<PeerId, Connected>,
+    pub(super) events: VecDeque<E>,
+    pub(super) handovers: VecDeque<Handover<StreamId>>,
+    /// Peers to dial at the end of the round, for new dialogues.
+    pub(super) dials: Vec<PeerId>,
+}
+
+impl<E> Shared<E> {
+    pub(super) fn is_full(&self) -> bool {
+        self.events.len().saturating_add(self.handovers.len()) >= self.limits.max_events.max(1)
+    }
+
+    pub(super) fn has_arrived(&self, peer: &PeerId) -> bool {
+        self.connected.get(peer).is_some_and(|peer| peer.revision.is_some())
+    }
+}
+
+/// One round of a carrier.
+pub(super) struct Context<'a, E> {
+    pub(super) now: Instant,
+    pub(super) transport: &'a mut dyn Transport,
+    pub(super) shared: &'a mut Shared<E>,
+    /// Whether anything has happened, so that the machine must be asked again.
+    pub(super) has_worked: bool,
+}
+
+impl<E> Context<'_, E> {
+    /// Takes the machine's events. False if there is no room for another, and so none for input.
+    #[inline]
+    pub(super) fn collect_events(&mut self, machine: &mut impl Protocol<Event = E>) -> bool {
+        while !self.shared.is_full() {
+            let Some(event) = machine.poll_event() else { return true };
+            self.shared.events.push_back(event);
+            self.has_worked = true;
+        }
+        false
+    }
+
+    pub(super) fn after(&self, time: Duration) -> Instant {
+        self.now.saturating_add(time)
+    }
+
+    pub(super) fn open(&mut self, machine: &impl Protocol, connection: ConnectionId) -> Option<StreamId> {
+        let stream = self.transport.open_stream(self.now, connection, machine.protocols())?;
+        self.transport.set_priority(stream, machine.priority());
+        Some(stream)
+    }
+
+    /// Ready once the stream has taken all of `unsent`.
+    pub(super) fn flush(&mut self, stream: StreamId, unsent: &mut VecDeque<Bytes>) -> Poll<Result<(), Failure>> {
+        while let Some(chunk) = unsent.front_mut() {
+            ready!(self.transport.poll_write(stream, chunk))?;
+            if chunk.is_empty() {
+                unsent.pop_front();
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+}

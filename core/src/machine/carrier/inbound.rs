@@ -1,0 +1,62 @@
+//! Reads messages from a stream.
+
+use core::task::{Poll, ready};
+
+use bytes::Bytes;
+
+use crate::{
+    channel::message::MessageReader,
+    host::StreamId,
+    machine::{Failure, Transport},
+};
+
+/// Maximum number of bytes taken from a stream at once.
+const MAX_CHUNK: usize = 64 * 1024;
+
+/// The receiving half of a stream.
+pub(super) struct Inbound {
+    pub(super) stream: StreamId,
+    reader: MessageReader,
+    /// Bytes that were taken from the stream, but not by the reader.
+    rest: Bytes,
+    /// Bytes of the current message's body that [`poll_exact`](Self::poll_exact) has read.
+    received: usize,
+}
+
+impl Inbound {
+    pub(super) fn new(stream: StreamId, max_len: usize) -> Self {
+        Self { stream, reader: MessageReader::new(max_len), rest: Bytes::new(), received: 0 }
+    }
+
+    /// Tries to read a new stream once. That makes the connection confirm the protocol, which the peer waits for.
+    pub(super) fn confirm(&mut self, transport: &mut dyn Transport) {
+        if let Poll::Ready(Ok(chunk)) = transport.poll_read(self.stream, MAX_CHUNK) {
+            self.rest = chunk;
+        }
+    }
+
+    /// Polls for the next message, and reads ahead.
+    #[inline]
+    pub(super) fn poll_buffered(&mut self, transport: &mut dyn Transport) -> Poll<Result<Bytes, Failure>> {
+        loop {
+            if let Some(message) = self.reader.handle_chunk(&mut self.rest).map_err(|_| Failure::Violation)? {
+                return Poll::Ready(Ok(message));
+            }
+            self.rest = ready!(transport.poll_read(self.stream, MAX_CHUNK))?;
+        }
+    }
+
+    /// Polls for the next message, and leaves every byte after it in the stream.
+    pub(super) fn poll_exact(&mut self, transport: &mut dyn Transport) -> Poll<Result<Bytes, Failure>> {
+        loop {
+            // 0 until the length is complete, which is read a byte at a time.
+            let missing = self.reader.announced().saturating_sub(self.received);
+            let mut chunk = ready!(transport.poll_read(self.stream, missing.clamp(1, MAX_CHUNK)))?;
+            self.received = self.received.saturating_add(chunk.len().min(missing));
+            if let Some(message) = self.reader.handle_chunk(&mut chunk).map_err(|_| Failure::Violation)? {
+                self.received = 0;
+                return Poll::Ready(Ok(message));
+            }
+        }
+    }
+}

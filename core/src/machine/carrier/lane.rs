@@ -1,0 +1,115 @@
+//! The two streams between a [`Machine`] and one peer.
+
+use alloc::collections::VecDeque;
+use core::task::{Poll, ready};
+
+use bytes::Bytes;
+
+use super::{form::Context, inbound::Inbound};
+use crate::{
+    ConnectionId, Instant, PeerId, ProtocolId,
+    host::StreamId,
+    machine::{Failure, Machine, Out, Peer},
+};
+
+/// Bytes taken from the machine in one turn. Small messages share a write.
+const BATCH: usize = 16 * 1024;
+
+/// The streams of one peer on one connection.
+pub(super) struct Lane {
+    pub(super) peer: Peer,
+    pub(super) id: PeerId,
+    pub(super) connection: ConnectionId,
+    /// The protocol with which the machine knows the peer; `None` while it does not.
+    pub(super) protocol: Option<ProtocolId>,
+    pub(super) inbound: Option<Inbound>,
+    pub(super) outbound: Option<Outbound>,
+    /// Outbound streams in a row that did not last.
+    pub(super) failures: u32,
+    /// Whether reading has stopped because the machine had no room.
+    pub(super) awaits_room: bool,
+}
+
+pub(super) struct Outbound {
+    pub(super) stream: StreamId,
+    /// When the machine was told about the stream.
+    pub(super) since: Option<Instant>,
+    /// The rest of the last batch.
+    unsent: VecDeque<Bytes>,
+}
+
+impl Outbound {
+    pub(super) fn new(stream: StreamId) -> Self {
+        Self { stream, since: None, unsent: VecDeque::new() }
+    }
+}
+
+impl Lane {
+    pub(super) fn new(peer: Peer, id: PeerId, connection: ConnectionId) -> Self {
+        Self { peer, id, connection, protocol: None, inbound: None, outbound: None, failures: 0, awaits_room: false }
+    }
+
+    /// Gives the machine at most `count` messages. `Ready(Ok)` asks for another turn.
+    pub(super) fn read<M: Machine>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+        count: usize,
+    ) -> Poll<Result<(), Failure>> {
+        let (Some(inbound), Some(_)) = (&mut self.inbound, &self.protocol) else { return Poll::Pending };
+        for _ in 0..count {
+            if !cx.collect_events(machine) {
+                break;
+            }
+            self.awaits_room = !machine.has_room(self.peer);
+            if self.awaits_room {
+                return Poll::Pending;
+            }
+            let message = ready!(inbound.poll_buffered(cx.transport))?;
+            machine.handle_message(cx.now, self.peer, message).map_err(|_| Failure::Violation)?;
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    /// Whether the machine has yet to be told about the outbound stream.
+    pub(super) fn is_negotiating(&self) -> bool {
+        self.outbound.as_ref().is_some_and(|outbound| outbound.since.is_none())
+    }
+
+    /// Tells the machine about the outbound stream, once the peer has arrived and agreed on a protocol.
+    pub(super) fn negotiate<M: Machine>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+    ) -> Poll<Result<(), Failure>> {
+        let Some(outbound) = &mut self.outbound else { return Poll::Pending };
+        let protocol = ready!(cx.transport.poll_protocol(outbound.stream))?;
+        match &self.protocol {
+            Some(known) if *known == protocol => machine.handle_reopened(cx.now, self.peer),
+            // The peer now runs another version, so it has to go and arrive again.
+            Some(_) => return Poll::Ready(Err(Failure::Unsupported)),
+            None if !cx.shared.has_arrived(&self.id) => return Poll::Pending,
+            None => {
+                let arrival = cx.transport.arrival(self.connection).ok_or(Failure::Disconnected)?;
+                machine.handle_peer(cx.now, self.peer, self.protocol.insert(protocol), &arrival);
+            }
+        }
+        outbound.since = Some(cx.now);
+        Poll::Ready(Ok(()))
+    }
+
+    /// Writes one batch of messages. `Ready(Ok)` asks for another turn.
+    pub(super) fn write<M: Machine>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+        out: &mut Out,
+    ) -> Poll<Result<(), Failure>> {
+        let Some(Outbound { stream, since: Some(_), unsent }) = &mut self.outbound else { return Poll::Pending };
+        ready!(cx.flush(*stream, unsent))?;
+        let has_more = out.fill(cx.now, machine, self.peer, BATCH);
+        unsent.extend(out.drain());
+        ready!(cx.flush(*stream, unsent))?;
+        if has_more { Poll::Ready(Ok(())) } else { cx.transport.poll_lost(*stream).map(Err) }
+    }
+}

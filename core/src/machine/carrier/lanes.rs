@@ -1,0 +1,268 @@
+//! The streams of a [`Machine`]: whose turn it is, and when a stream is reopened.
+//!
+//! | outbound stream | next | when |
+//! |---|---|---|
+//! | none | proposed | the peer connects, opens a stream of its own, or a pause ends |
+//! | proposed | open | the peer has agreed and arrived: `handle_peer` or `handle_reopened` |
+//! | | none | the peer does not serve the protocol: `handle_gone` |
+//! | proposed, open | proposed | it was reset, at most `max_reopens` times in a row |
+//! | | none, for `reopen_pause` | it was reset more often: `handle_gone` |
+
+use alloc::{collections::BTreeMap, vec::Vec};
+use core::{task::Poll, time::Duration};
+
+use super::{
+    form::{Context, Form, Input, OPEN_RETRY},
+    inbound::Inbound,
+    lane::{Lane, Outbound},
+    schedule::{Deadlines, Turns},
+};
+use crate::{
+    ConnectionId, Instant, PeerId,
+    connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, SUPPLANTED},
+    host::StreamId,
+    machine::{Failure, Machine, Out, Peer, Wish},
+    time::earlier,
+};
+
+/// How long a stream on another connection waits for this node to move there, too. Stops it from keeping a duplicate
+/// connection alive.
+const PARKING_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of messages still read from a peer that has disconnected. Stops it from holding up the others with a
+/// window full of tiny messages.
+const MAX_LAST_MESSAGES: usize = 4096;
+
+/// One lane for each connected peer, and at most one parked stream for each connection.
+pub(super) struct Lanes {
+    lanes: Vec<Option<Lane>>,
+    free: Vec<Peer>,
+    by_id: BTreeMap<PeerId, Peer>,
+    by_stream: BTreeMap<StreamId, Peer>,
+    /// Inbound streams on connections without a lane. They are not read: their messages belong to another channel
+    /// binding than the one that the machine knows.
+    parked: BTreeMap<ConnectionId, (PeerId, StreamId)>,
+    parked_until: Deadlines<ConnectionId>,
+    reopen_at: Deadlines<Peer>,
+    /// Lanes that may have input for the machine. They keep their order while the application has no room.
+    readers: Turns<Peer>,
+    writers: Turns<Peer>,
+    out: Out,
+}
+
+impl<M: Machine> Form<M> for Lanes {
+    fn handle(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, input: Input) {
+        match input {
+            Input::Connected(id, connection) => self.add(cx, machine, id, connection),
+            Input::Arrived(id) => self.by_id.get(&id).into_iter().for_each(|peer| self.readers.push(*peer)),
+            Input::Disconnected(id) => self.remove(cx, machine, id),
+            Input::Accepted(id, stream) => self.accept(cx, machine, id, stream),
+            Input::Absent(id) => {
+                for (connection, _) in self.parked.iter().filter(|(_, (peer, _))| *peer == id) {
+                    self.parked_until.set(*connection, cx.now);
+                }
+            }
+            Input::Stop => self.expire_parked(cx, Instant::NEVER),
+        }
+    }
+
+    fn handle_ready(&mut self, stream: StreamId) -> bool {
+        let Some(lane) = self.by_stream.get(&stream).and_then(|peer| lane(&mut self.lanes, *peer)) else {
+            return self.parked.get(&stream.connection).is_some_and(|(_, parked)| *parked == stream);
+        };
+        let is_outbound = lane.outbound.as_ref().is_some_and(|outbound| outbound.stream == stream);
+        let turns = if is_outbound && !lane.is_negotiating() { &mut self.writers } else { &mut self.readers };
+        turns.push(lane.peer);
+        true
+    }
+
+    fn drive(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M) {
+        self.expire_parked(cx, cx.now);
+        while let Some(peer) = self.reopen_at.pop_due(cx.now) {
+            self.open(cx, machine, peer);
+        }
+        for _ in 0..self.readers.len() {
+            let Some(peer) = cx.collect_events(machine).then(|| self.readers.pop()).flatten() else { break };
+            cx.has_worked = true;
+            self.read(cx, machine, peer, cx.shared.limits.messages_per_turn.max(1));
+            self.negotiate(cx, machine, peer);
+        }
+        while let Some(peer) = machine.poll_peer() {
+            let Some(lane) = lane(&mut self.lanes, peer) else { continue };
+            self.writers.push(peer);
+            if lane.awaits_room {
+                self.readers.push(peer);
+            }
+        }
+        for _ in 0..self.writers.len() {
+            cx.has_worked = true;
+            let Some(lane) = self.writers.pop().and_then(|peer| lane(&mut self.lanes, peer)) else { continue };
+            let peer = lane.peer;
+            match lane.write(cx, machine, &mut self.out) {
+                Poll::Pending => {}
+                Poll::Ready(Ok(())) => self.writers.push(peer),
+                Poll::Ready(Err(failure)) => self.lose_outbound(cx, machine, peer, failure),
+            }
+        }
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        earlier(self.reopen_at.next(), self.parked_until.next())
+    }
+}
+
+fn lane(lanes: &mut [Option<Lane>], peer: Peer) -> Option<&mut Lane> {
+    lanes.get_mut(peer.index())?.as_mut()
+}
+
+impl Lanes {
+    pub(super) fn new() -> Self {
+        let (lanes, free, by_id, by_stream, parked, parked_until, reopen_at, readers, writers) = Default::default();
+        Self { lanes, free, by_id, by_stream, parked, parked_until, reopen_at, readers, writers, out: Out::framed() }
+    }
+
+    fn add<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M, id: PeerId, connection: ConnectionId) {
+        let peer = self.free.pop().unwrap_or(Peer(self.lanes.len()));
+        let lane = Some(Lane::new(peer, id, connection));
+        match self.lanes.get_mut(peer.index()) {
+            Some(free) => *free = lane,
+            None => self.lanes.push(lane),
+        }
+        self.by_id.insert(id, peer);
+        self.open(cx, machine, peer);
+        if let Some((_, stream)) = self.parked.remove(&connection) {
+            self.parked_until.stop(connection);
+            self.accept(cx, machine, id, stream);
+        }
+    }
+
+    fn remove<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, id: PeerId) {
+        let Some(peer) = self.by_id.remove(&id) else { return };
+        self.dismiss(cx, machine, peer);
+        self.release_inbound(cx, peer, NO_ERROR);
+        if let Some(outbound) = self.lanes.get_mut(peer.index()).and_then(|lane| lane.take()?.outbound) {
+            self.by_stream.remove(&outbound.stream);
+            cx.transport.finish(outbound.stream);
+            cx.transport.release(outbound.stream, None);
+        }
+        self.reopen_at.stop(peer);
+        self.free.push(peer);
+    }
+
+    /// Delivers the peer's last messages and tells the machine that it is gone, if the machine knows it.
+    fn dismiss<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
+        self.read(cx, machine, peer, MAX_LAST_MESSAGES);
+        if lane(&mut self.lanes, peer).and_then(|lane| lane.protocol.take()).is_some() {
+            machine.handle_gone(cx.now, peer);
+            // The machine has forgotten the peer. The reset makes the peer start over, too.
+            self.release_inbound(cx, peer, NO_ERROR);
+        }
+    }
+
+    /// Opens the outbound stream, unless it exists or has to wait.
+    fn open<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M, peer: Peer) {
+        let Some(lane) = lane(&mut self.lanes, peer) else { return };
+        if lane.outbound.is_some() || self.reopen_at.is_set(peer) {
+            return;
+        }
+        cx.has_worked = true;
+        let Some(stream) = cx.open(machine, lane.connection) else {
+            return self.reopen_at.set(peer, cx.after(OPEN_RETRY));
+        };
+        lane.outbound = Some(Outbound::new(stream));
+        self.by_stream.insert(stream, peer);
+        self.readers.push(peer);
+    }
+
+    /// Takes a stream that the peer has opened. It replaces an earlier one on its connection.
+    fn accept<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M, id: PeerId, stream: StreamId) {
+        let known = self.by_id.get(&id).and_then(|peer| lane(&mut self.lanes, *peer));
+        let Some(lane) = known.filter(|lane| lane.connection == stream.connection) else {
+            self.parked_until.set(stream.connection, cx.after(PARKING_TIMEOUT));
+            if let Some((_, earlier)) = self.parked.insert(stream.connection, (id, stream)) {
+                cx.transport.release(earlier, Some(SUPPLANTED));
+            }
+            return;
+        };
+        let (peer, mut inbound) = (lane.peer, Inbound::new(stream, cx.shared.limits.max_message_len));
+        inbound.confirm(cx.transport);
+        if let Some(earlier) = lane.inbound.replace(inbound) {
+            self.by_stream.remove(&earlier.stream);
+            cx.transport.release(earlier.stream, Some(SUPPLANTED));
+        }
+        self.by_stream.insert(stream, peer);
+        self.readers.push(peer);
+        // The peer may have begun to serve the protocol since it refused it.
+        self.open(cx, machine, peer);
+    }
+
+    fn expire_parked<E>(&mut self, cx: &mut Context<'_, E>, until: Instant) {
+        while let Some((_, stream)) = self.parked_until.pop_due(until).and_then(|id| self.parked.remove(&id)) {
+            cx.has_worked = true;
+            cx.transport.release(stream, Some(SUPPLANTED));
+        }
+    }
+
+    fn negotiate<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
+        let Some(lane) = lane(&mut self.lanes, peer).filter(|lane| lane.is_negotiating()) else { return };
+        match lane.negotiate(cx, machine) {
+            Poll::Pending => {}
+            Poll::Ready(Ok(())) => {
+                self.readers.push(peer);
+                self.writers.push(peer);
+            }
+            Poll::Ready(Err(failure)) => self.lose_outbound(cx, machine, peer, failure),
+        }
+    }
+
+    fn read<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer, count: usize) {
+        let Some(lane) = lane(&mut self.lanes, peer) else { return };
+        match lane.read(cx, machine, count) {
+            Poll::Pending => {}
+            Poll::Ready(Ok(())) => self.readers.push(peer),
+            Poll::Ready(Err(Failure::Violation)) => {
+                cx.transport.grant(cx.now, &Wish::Report(lane.id));
+                self.release_inbound(cx, peer, PROTOCOL_VIOLATION);
+            }
+            Poll::Ready(Err(_)) => self.release_inbound(cx, peer, NO_ERROR),
+        }
+    }
+
+    fn release_inbound<E>(&mut self, cx: &mut Context<'_, E>, peer: Peer, code: u32) {
+        if let Some(inbound) = lane(&mut self.lanes, peer).and_then(|lane| lane.inbound.take()) {
+            self.by_stream.remove(&inbound.stream);
+            cx.transport.release(inbound.stream, Some(code));
+        }
+    }
+
+    fn lose_outbound<M: Machine>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+        peer: Peer,
+        failure: Failure,
+    ) {
+        let Some(lane) = lane(&mut self.lanes, peer) else { return };
+        let Some(outbound) = lane.outbound.take() else { return };
+        self.by_stream.remove(&outbound.stream);
+        cx.transport.release(outbound.stream, Some(NO_ERROR));
+        match failure {
+            // The node reports this next.
+            Failure::Disconnected => return,
+            // If a new peer has opened a stream, its refusal may be older than that, and another attempt can succeed.
+            Failure::Unsupported if lane.inbound.is_none() || lane.protocol.is_some() => {
+                lane.failures = 0;
+                return self.dismiss(cx, machine, peer);
+            }
+            _ => {}
+        }
+        let limits = cx.shared.limits;
+        let has_lasted = outbound.since.is_some_and(|since| since.saturating_add(limits.reopen_pause) <= cx.now);
+        lane.failures = if has_lasted { 1 } else { lane.failures.saturating_add(1) };
+        if lane.failures <= limits.max_reopens {
+            self.open(cx, machine, peer);
+        } else {
+            self.reopen_at.set(peer, cx.after(limits.reopen_pause));
+            self.dismiss(cx, machine, peer);
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! Runs a machine on real streams. Hosts and the async driver share all of this policy.
+
+mod conversation;
+mod dialogues;
+mod exchanges;
+mod form;
+mod inbound;
+mod lane;
+mod lanes;
+mod peers;
+mod schedule;
+
+use alloc::{boxed::Box, collections::BTreeMap};
+use core::fmt;
+
+use crate::{
+    Instant, PeerId,
+    host::StreamId,
+    machine::{Dialogue, Exchange, Handover, Machine, Protocol, Transport},
+    node,
+    time::earlier,
+};
+use form::{Context, Form, Input, Shared};
+use peers::Peers;
+
+/// Runs a machine of any form: opens its streams, frames its messages and carries out its wishes.
+///
+/// On a [`Host`](crate::Host), first [serve](crate::Host::serve) the machine's [protocols](Protocol::served). Then, in
+/// each round of the event loop:
+///
+/// 1. Pass all events of the host to [`handle`](Self::handle).
+/// 2. Use the [machine](Self::machine_mut), and take its [events](Self::poll_event).
+/// 3. Call [`drive`](Self::drive). If it returns true, begin another round without sleeping.
+/// 4. Sleep no longer than until [`poll_timeout`](Self::poll_timeout).
+///
+/// The other `handle_*` methods are for owners of another [`Transport`].
+pub struct Carrier<M: Protocol> {
+    machine: M,
+    form: Box<dyn Form<M>>,
+    peers: Peers,
+    shared: Shared<M::Event>,
+    /// Streams that peers have opened since the last round.
+    accepted: BTreeMap<StreamId, PeerId>,
+}
+
+impl<M: Protocol> Carrier<M> {
+    /// Creates a carrier. Its first round finds the peers that are already connected.
+    pub fn new<F>(machine: M) -> Self
+    where
+        M: Runnable<F>,
+    {
+        machine.into_carrier()
+    }
+
+    fn with_form(machine: M, form: Box<dyn Form<M>>) -> Self {
+        let (connected, events, handovers, dials) = Default::default();
+        let shared = Shared { limits: machine.limits(), connected, events, handovers, dials };
+        Self { machine, form, peers: Peers::default(), shared, accepted: BTreeMap::new() }
+    }
+
+    /// The machine.
+    pub fn machine(&self) -> &M {
+        &self.machine
+    }
+
+    /// The machine, for its commands. Call [`drive`](Self::drive) afterwards.
+    pub fn machine_mut(&mut self) -> &mut M {
+        &mut self.machine
+    }
+
+    /// Handles an event of the node. Only `State`, `Opened`, `Closed` and `DialFailed` matter.
+    pub fn handle_node_event(&mut self, event: &node::Event) {
+        self.peers.handle_event(event);
+    }
+
+    /// Notes that a peer has sent new identify information.
+    pub fn handle_identified(&mut self, peer: PeerId) {
+        self.peers.handle_change(peer);
+    }
+
+    /// Takes over a stream that a peer has opened for a protocol of the machine.
+    pub fn handle_accepted(&mut self, peer: PeerId, stream: StreamId) {
+        // A stream can overtake the event about its connection.
+        if self.shared.connected.get(&peer).is_none_or(|known| known.connection != stream.connection) {
+            self.peers.handle_change(peer);
+        }
+        self.accepted.insert(stream, peer);
+    }
+
+    /// Notes that a stream may be able to continue. False if it does not belong to the machine.
+    pub fn handle_ready(&mut self, stream: StreamId) -> bool {
+        self.form.handle_ready(stream) || self.accepted.contains_key(&stream)
+    }
+
+    /// Runs one round: handles deadlines, peers and wishes, and gives each stream one turn.
+    ///
+    /// Returns true if anything has happened. Then another round is needed, but other work can go first.
+    #[must_use]
+    pub fn drive(&mut self, now: Instant, transport: &mut dyn Transport) -> bool {
+        let Self { machine, form, peers, shared, accepted } = self;
+        let cx = &mut Context { now, transport, shared, has_worked: !accepted.is_empty() };
+        while let Some((stream, peer)) = accepted.pop_first() {
+            form.handle(cx, machine, Input::Accepted(peer, stream));
+        }
+        peers.update(cx, machine, &mut **form);
+        form.drive(cx, machine);
+        // After the input, so that a late round does not time out a peer whose message has arrived.
+        if machine.poll_timeout().is_some_and(|deadline| deadline <= now) {
+            machine.handle_timeout(now);
+            cx.has_worked = true;
+        }
+        peers.grant_wishes(cx, machine);
+        cx.collect_events(machine);
+        cx.has_worked
+    }
+
+    /// Returns the machine's next event.
+    pub fn poll_event(&mut self) -> Option<M::Event> {
+        self.shared.events.pop_front()
+    }
+
+    /// Returns the next stream that a [`Dialogue`] has handed over. Read it at once: data may already be waiting.
+    pub fn poll_handover(&mut self) -> Option<Handover<StreamId>> {
+        self.shared.handovers.pop_front()
+    }
+
+    /// Whether [`max_events`](super::Limits::max_events) is reached. Input resumes in the round after one is taken.
+    pub fn is_full(&self) -> bool {
+        self.shared.is_full()
+    }
+
+    /// The earliest instant at which [`drive`](Self::drive) has something to do without further input.
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        earlier(self.machine.poll_timeout(), earlier(self.peers.poll_timeout(), self.form.poll_timeout()))
+    }
+
+    /// Runs a last round, then gives up all streams and [kept](super::Wish::Keep) peers.
+    ///
+    /// Open questions and dialogues fail, and the machine sees every peer disconnect. Messages that the streams of a
+    /// [`Machine`] have taken are still sent. Do not drive the carrier again.
+    pub fn stop(&mut self, now: Instant, transport: &mut dyn Transport) {
+        let _ = self.drive(now, transport);
+        let cx = &mut Context { now, transport, shared: &mut self.shared, has_worked: false };
+        self.form.handle(cx, &mut self.machine, Input::Stop);
+        self.peers.stop(cx, &mut self.machine, &mut *self.form);
+        cx.collect_events(&mut self.machine);
+    }
+}
+
+impl<M: Protocol> fmt::Debug for Carrier<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Carrier")
+            .field("protocols", &self.machine.protocols())
+            .field("peers", &self.shared.connected.len())
+            .finish_non_exhaustive()
+    }
+}
+
+/// Implemented for every [`Machine`], [`Exchange`] and [`Dialogue`]. The compiler infers the form `F`.
+#[diagnostic::on_unimplemented(note = "implement `Protocol` and one of `Machine`, `Exchange` and `Dialogue`")]
+pub trait Runnable<F>: Protocol + Sized {
+    /// The same as [`Carrier::new`].
+    fn into_carrier(self) -> Carrier<Self>;
+}
+
+/// The form of a [`Machine`], for [`Runnable`].
+#[derive(Debug)]
+pub enum AsMachine {}
+
+/// The form of an [`Exchange`], for [`Runnable`].
+#[derive(Debug)]
+pub enum AsExchange {}
+
+/// The form of a [`Dialogue`], for [`Runnable`].
+#[derive(Debug)]
+pub enum AsDialogue {}
+
+impl<M: Machine> Runnable<AsMachine> for M {
+    fn into_carrier(self) -> Carrier<Self> {
+        Carrier::with_form(self, Box::new(lanes::Lanes::new()))
+    }
+}
+
+impl<M: Exchange> Runnable<AsExchange> for M {
+    fn into_carrier(self) -> Carrier<Self> {
+        Carrier::with_form(self, Box::<exchanges::Exchanges>::default())
+    }
+}
+
+impl<M: Dialogue> Runnable<AsDialogue> for M {
+    fn into_carrier(self) -> Carrier<Self> {
+        Carrier::with_form(self, Box::<dialogues::Dialogues>::default())
+    }
+}

@@ -1,0 +1,213 @@
+//! Follows the node's peers, and carries out wishes.
+//!
+//! An event only marks its peer. The next round compares the peer's current status with what the machine knows, so
+//! events can be late, repeated or lost.
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
+use core::{mem, time::Duration};
+
+use super::{
+    form::{Connected, Context, Form, Input},
+    schedule::Deadlines,
+};
+use crate::{
+    Instant, PeerId,
+    machine::{Protocol, Status, Wish},
+    node::{Event, FailedAttempt},
+    time::earlier,
+};
+
+/// How often a peer with several connections is checked. The node can switch between them without an event.
+const DUPLICATE_CHECK: Duration = Duration::from_millis(500);
+
+/// Between rounds, each table holds only peers that the node holds, too. So the node's limits bound them.
+#[derive(Default)]
+pub(super) struct Peers {
+    /// `None` before the first round.
+    lost_events: Option<u64>,
+    changed: BTreeSet<PeerId>,
+    /// Connected peers about which the machine may need to be told.
+    unannounced: BTreeSet<PeerId>,
+    identifying: Deadlines<PeerId>,
+    duplicates: Deadlines<PeerId>,
+    /// Unanswered [`Wish::Connect`]s, with the last failure.
+    dialing: BTreeMap<PeerId, Vec<FailedAttempt>>,
+    /// Peers that are persistent only because the machine wished it.
+    kept: BTreeSet<PeerId>,
+}
+
+impl Peers {
+    pub(super) fn handle_event(&mut self, event: &Event) {
+        match event {
+            Event::DialFailed { peer, attempts, .. } => {
+                self.dialing.entry(*peer).and_modify(|known| known.clone_from(attempts));
+                self.handle_change(*peer);
+            }
+            Event::State { peer, .. } | Event::Opened { peer, .. } | Event::Closed { peer: Some(peer), .. } => {
+                self.handle_change(*peer);
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn handle_change(&mut self, peer: PeerId) {
+        self.changed.insert(peer);
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        earlier(self.identifying.next(), self.duplicates.next())
+    }
+
+    /// Tells the machine and its form about all changes.
+    pub(super) fn update<M: Protocol>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+        form: &mut dyn Form<M>,
+    ) {
+        let lost = cx.transport.lost_events();
+        if self.lost_events.replace(lost) != Some(lost) {
+            self.changed.extend(cx.transport.peers());
+            self.changed.extend(cx.shared.connected.keys().chain(self.dialing.keys()));
+        }
+        while let Some(peer) = self.identifying.pop_due(cx.now).or_else(|| self.duplicates.pop_due(cx.now)) {
+            self.changed.insert(peer);
+        }
+        while let Some(peer) = self.changed.pop_first() {
+            cx.has_worked = true;
+            self.compare(cx, machine, form, peer);
+        }
+        while cx.collect_events(machine)
+            && let Some(peer) = self.unannounced.pop_first()
+        {
+            cx.has_worked = true;
+            self.announce(cx, machine, form, peer);
+        }
+    }
+
+    fn compare<M: Protocol>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+        form: &mut dyn Form<M>,
+        peer: PeerId,
+    ) {
+        match cx.transport.status(&peer) {
+            Status::Established { connection, has_duplicate } => {
+                if cx.shared.connected.get(&peer).is_none_or(|known| known.connection != connection) {
+                    self.remove(cx, machine, form, peer);
+                    cx.shared.connected.insert(peer, Connected { connection, revision: None });
+                    self.identifying.set(peer, cx.after(cx.shared.limits.identify_timeout));
+                    form.handle(cx, machine, Input::Connected(peer, connection));
+                }
+                if has_duplicate {
+                    self.duplicates.set(peer, cx.after(DUPLICATE_CHECK));
+                }
+                self.unannounced.insert(peer);
+            }
+            Status::Connecting => self.remove(cx, machine, form, peer),
+            Status::Absent => {
+                self.remove(cx, machine, form, peer);
+                form.handle(cx, machine, Input::Absent(peer));
+                if let Some(attempts) = self.dialing.remove(&peer) {
+                    machine.handle_dial_failed(cx.now, &peer, &attempts);
+                }
+            }
+        }
+    }
+
+    fn announce<M: Protocol>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+        form: &mut dyn Form<M>,
+        peer: PeerId,
+    ) {
+        let Some(known) = cx.shared.connected.get_mut(&peer) else { return };
+        let Some(arrival) = cx.transport.arrival(known.connection) else { return };
+        let revision = arrival.info.as_ref().map_or(0, |info| info.revision());
+        if revision == 0 && self.identifying.is_set(peer) {
+            return;
+        }
+        match (known.revision.replace(revision), &arrival.info) {
+            (None, _) => {
+                self.identifying.stop(peer);
+                self.dialing.remove(&peer);
+                machine.handle_connected(cx.now, &arrival);
+                form.handle(cx, machine, Input::Arrived(peer));
+            }
+            (Some(told), Some(info)) if told != revision => machine.handle_identified(cx.now, &peer, info),
+            _ => {}
+        }
+    }
+
+    fn remove<M: Protocol>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+        form: &mut dyn Form<M>,
+        peer: PeerId,
+    ) {
+        let Some(revision) = cx.shared.connected.get(&peer).map(|known| known.revision) else { return };
+        self.unannounced.remove(&peer);
+        self.identifying.stop(peer);
+        self.duplicates.stop(peer);
+        form.handle(cx, machine, Input::Disconnected(peer));
+        cx.shared.connected.remove(&peer);
+        if revision.is_some() {
+            machine.handle_disconnected(cx.now, &peer);
+        }
+    }
+
+    pub(super) fn grant_wishes<M: Protocol>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M) {
+        while let Some(wish) = machine.poll_wish() {
+            cx.has_worked = true;
+            match wish {
+                Wish::Connect(peer) if cx.shared.has_arrived(&peer) => {}
+                Wish::Connect(peer) => {
+                    self.dialing.entry(peer).or_default();
+                    self.dial(cx, peer);
+                }
+                Wish::Keep(peer) => self.kept.extend(cx.transport.grant(cx.now, &wish).then_some(peer)),
+                Wish::Release(peer) if !self.kept.contains(&peer) => {}
+                Wish::Release(peer) | Wish::Disconnect(peer) => {
+                    self.kept.remove(&peer);
+                    cx.transport.grant(cx.now, &wish);
+                }
+                Wish::LastHeard(peer) => {
+                    let at =
+                        cx.shared.connected.get(&peer).and_then(|known| cx.transport.last_received(known.connection));
+                    // On another thread, bytes can arrive after the round has begun.
+                    machine.handle_last_heard(cx.now, &peer, at.map(|at| at.min(cx.now)));
+                }
+                Wish::Learn { .. } | Wish::Report(_) => _ = cx.transport.grant(cx.now, &wish),
+            }
+        }
+        for peer in mem::take(&mut cx.shared.dials) {
+            self.dial(cx, peer);
+        }
+    }
+
+    fn dial<E>(&mut self, cx: &mut Context<'_, E>, peer: PeerId) {
+        cx.transport.grant(cx.now, &Wish::Connect(peer));
+        // A dial that cannot begin causes no event.
+        self.changed.insert(peer);
+    }
+
+    pub(super) fn stop<M: Protocol>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+        form: &mut dyn Form<M>,
+    ) {
+        while let Some(peer) = cx.shared.connected.keys().next().copied() {
+            self.remove(cx, machine, form, peer);
+        }
+        for peer in mem::take(&mut self.kept) {
+            cx.transport.grant(cx.now, &Wish::Release(peer));
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! Limits on what peers can make a carrier hold or do.
+
+use core::time::Duration;
+
+/// The limits under which a machine runs; see [`Protocol::limits`](super::Protocol::limits).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Limits {
+    /// Maximum length of a message on a stream that the peer opened. A longer one is a
+    /// [`Violation`](super::Violation). Each such stream can hold this much memory. Default: 64 KiB.
+    pub max_message_len: usize,
+    /// Maximum length of a message received in an exchange or dialogue that this node began. A longer one is a
+    /// violation. Each of them can hold this much memory. Default: 1 MiB.
+    pub max_answer_len: usize,
+    /// Messages handled from one stream before other streams take their turn; 0 counts as 1. Raising it lets a peer
+    /// that floods delay the others for longer. Default: 32.
+    pub messages_per_turn: usize,
+    /// Maximum number of events and handed-over streams that wait for the application; 0 counts as 1. At the limit, no
+    /// message is read and no peer arrives. Stops peers from filling the memory of a slow application. Default: 1024.
+    pub max_events: usize,
+    /// Maximum number of running exchanges or dialogues that this node began. At the limit, the machine is not asked
+    /// for more. Default: 64.
+    pub max_outbound: usize,
+    /// Maximum number of running exchanges or dialogues that peers began. At the limit, the peer with the most loses
+    /// its oldest to a peer with at least two fewer. Stops a crowd from filling memory. Default: 1024.
+    pub max_inbound: usize,
+    /// Maximum number of running exchanges or dialogues that one peer began. Further streams are reset. Stops one peer
+    /// from occupying the machine. Default: 64.
+    pub max_inbound_per_peer: usize,
+    /// Time allowed for a whole exchange or dialogue that a peer began. Raising it lets silent peers keep their places
+    /// for longer. Default: 30 s.
+    pub inbound_timeout: Duration,
+    /// Time that a new peer has to identify itself. After it, the peer arrives without its addresses. Raising it delays
+    /// peers that do not support identify. Default: 2 s.
+    pub identify_timeout: Duration,
+    /// How often in a row the stream of a [`Machine`](super::Machine) is reopened at once after the peer has reset it.
+    /// After that, the peer is gone. Stops two incompatible ends from retrying in a tight loop. Default: 3.
+    pub max_reopens: u32,
+    /// Time until the next attempt once `max_reopens` is used up. A stream that lasts this long restores the count.
+    /// Raising it delays the return of a peer that has recovered. Default: 1 min.
+    pub reopen_pause: Duration,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self {
+            max_message_len: 64 * 1024,
+            max_answer_len: 1024 * 1024,
+            messages_per_turn: 32,
+            max_events: 1024,
+            max_outbound: 64,
+            max_inbound: 1024,
+            max_inbound_per_peer: 64,
+            inbound_timeout: Duration::from_secs(30),
+            identify_timeout: Duration::from_secs(2),
+            max_reopens: 3,
+            reopen_pause: Duration::from_secs(60),
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Connects a carrier to a [`Host`].
+
+use alloc::vec::Vec;
+use core::task::Poll;
+
+use bytes::Bytes;
+
+use super::{Arrival, Carrier, Failure, Protocol, Status, Transport, Wish};
+use crate::{
+    ConnectionId, Host, Instant, PeerId, ProtocolId,
+    connection::{Priority, ReadError, WriteError},
+    host::{Event, StreamId},
+};
+
+impl<M: Protocol> Carrier<M> {
+    /// Handles an event of a [`Host`]. Returns it unless it is about one of the machine's streams.
+    pub fn handle(&mut self, event: Event) -> Option<Event> {
+        match &event {
+            Event::Node(event) => self.handle_node_event(event),
+            Event::Identified { peer, .. } => self.handle_identified(*peer),
+            Event::Accepted { peer, stream, protocol, .. } if self.machine().served().contains(protocol) => {
+                self.handle_accepted(*peer, *stream);
+                return None;
+            }
+            Event::Negotiated { stream, .. }
+            | Event::Refused { stream, .. }
+            | Event::Readable { stream, .. }
+            | Event::Writable { stream, .. } => return (!self.handle_ready(*stream)).then_some(event),
+            _ => {}
+        }
+        Some(event)
+    }
+}
+
+impl Transport for Host {
+    fn lost_events(&mut self) -> u64 {
+        self.node().lost_events()
+    }
+
+    fn peers(&mut self) -> Vec<PeerId> {
+        self.node().tracked().map(|(peer, _)| peer).collect()
+    }
+
+    fn status(&mut self, peer: &PeerId) -> Status {
+        Status::of(self.node(), peer)
+    }
+
+    fn arrival(&mut self, id: ConnectionId) -> Option<Arrival> {
+        let (remote, info) = (self.node().endpoints(id)?.remote.clone(), self.remote_info(id).cloned());
+        let connection = self.connection(id)?;
+        Some(Arrival::new(connection.peer()?, connection.role(), remote, connection.channel_binding()?, info))
+    }
+
+    fn last_received(&mut self, connection: ConnectionId) -> Option<Instant> {
+        self.connection(connection)?.last_received()
+    }
+
+    fn grant(&mut self, now: Instant, wish: &Wish) -> bool {
+        wish.apply(now, self.node_mut())
+    }
+
+    fn open_stream(&mut self, now: Instant, connection: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId> {
+        self.open_on(now, connection, protocols).ok()
+    }
+
+    fn set_priority(&mut self, stream: StreamId, priority: Priority) {
+        if let Some(mut stream) = self.stream(stream) {
+            stream.set_priority(priority);
+        }
+    }
+
+    fn poll_protocol(&mut self, stream: StreamId) -> Poll<Result<ProtocolId, Failure>> {
+        match self.stream(stream).and_then(|stream| stream.protocol().cloned()) {
+            Some(protocol) => Poll::Ready(Ok(protocol)),
+            None => self.poll_lost(stream).map(Err),
+        }
+    }
+
+    fn poll_read(&mut self, stream: StreamId, max: usize) -> Poll<Result<Bytes, Failure>> {
+        match self.stream(stream).ok_or(Failure::Disconnected)?.read_chunk(max) {
+            Err(ReadError::Blocked) => Poll::Pending,
+            read => Poll::Ready(read?.ok_or(Failure::Closed)),
+        }
+    }
+
+    fn poll_write(&mut self, stream: StreamId, chunk: &mut Bytes) -> Poll<Result<(), Failure>> {
+        match self.stream(stream).ok_or(Failure::Disconnected)?.write_chunk(chunk) {
+            Err(WriteError::Blocked) => Poll::Pending,
+            written => Poll::Ready(written.map(drop).map_err(Failure::from)),
+        }
+    }
+
+    fn poll_lost(&mut self, stream: StreamId) -> Poll<Failure> {
+        match self.stream(stream).map(|mut stream| stream.lost()) {
+            Some(WriteError::Blocked | WriteError::Finished) => Poll::Pending,
+            lost => Poll::Ready(lost.map_or(Failure::Disconnected, Failure::from)),
+        }
+    }
+
+    fn finish(&mut self, stream: StreamId) {
+        // If the stream has failed, the next read reports it.
+        let _ = self.stream(stream).map(|mut stream| stream.finish());
+    }
+
+    fn release(&mut self, stream: StreamId, reset: Option<u32>) {
+        let Some(mut stream) = self.stream(stream) else { return };
+        if let Some(code) = reset {
+            stream.reset(code);
+        }
+        stream.release();
+    }
+}

@@ -1,0 +1,140 @@
+//! The part of the contract that all three forms share.
+
+use super::{Limits, Wish};
+use crate::{
+    Instant, Multiaddr, PeerId, ProtocolId, Role, SignedPeerRecord, connection::Priority, node::FailedAttempt,
+    protocol::identify::RemoteInfo,
+};
+
+/// The part of a machine that does not depend on its form: names, peers, time, wishes and events.
+///
+/// The same calls must have the same results. Time comes in as `now`, and randomness as a [`Seed`](crate::Seed) for the
+/// constructor. Every `poll_*` method is called again after any input, and after the application has used the machine.
+#[allow(unused_variables, reason = "the names document the methods")]
+pub trait Protocol {
+    /// The machine's output for the application.
+    type Event;
+
+    /// The protocols to propose on new streams, the preferred one first. Must not change.
+    fn protocols(&self) -> &[ProtocolId];
+
+    /// The protocols for which peers can open streams; by default the proposed ones. Must not change.
+    ///
+    /// Empty for an exchange or dialogue that is only a client.
+    fn served(&self) -> &[ProtocolId] {
+        self.protocols()
+    }
+
+    /// The limits under which the machine runs. Must not change.
+    fn limits(&self) -> Limits {
+        Limits::default()
+    }
+
+    /// The share of a connection's bandwidth for each of the machine's streams. Must not change.
+    fn priority(&self) -> Priority {
+        Priority::Normal
+    }
+
+    /// Handles a peer that has connected, whether or not it speaks the protocol. Comes before any message from it.
+    fn handle_connected(&mut self, now: Instant, arrival: &Arrival) {}
+
+    /// Handles new information that a connected peer has sent about itself.
+    fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {}
+
+    /// Handles the end of a peer's connection. A peer that moves to another connection disconnects and connects again.
+    fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {}
+
+    /// Handles a failed [`Wish::Connect`]. `attempts` is empty if the dial was cancelled or could not begin.
+    ///
+    /// A dial can fail without any time passing, so wait before the next one.
+    fn handle_dial_failed(&mut self, now: Instant, peer: &PeerId, attempts: &[FailedAttempt]) {}
+
+    /// Handles the answer to [`Wish::LastHeard`]. `at` is `None` if the peer is not connected.
+    fn handle_last_heard(&mut self, now: Instant, peer: &PeerId, at: Option<Instant>) {}
+
+    /// Returns the next request to the node.
+    fn poll_wish(&mut self) -> Option<Wish> {
+        None
+    }
+
+    /// Returns the next event for the application.
+    ///
+    /// Not called while [`Limits::max_events`] wait. Input from peers stops then, so the machine only needs to bound
+    /// the events that its own timers and requests cause.
+    fn poll_event(&mut self) -> Option<Self::Event> {
+        None
+    }
+
+    /// The earliest instant at which [`handle_timeout`](Self::handle_timeout) has something to do.
+    fn poll_timeout(&self) -> Option<Instant> {
+        None
+    }
+
+    /// Processes everything that is due at `now`. The call can be late.
+    fn handle_timeout(&mut self, now: Instant) {}
+}
+
+/// A peer that has connected.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Arrival {
+    /// The peer.
+    pub id: PeerId,
+    /// The role of this end of the connection.
+    pub role: Role,
+    /// The address of the peer's end of the connection.
+    pub remote: Multiaddr,
+    /// A value that is equal on both ends and unique to the connection. A proof that covers it cannot be replayed.
+    pub channel_binding: [u8; 32],
+    /// The peer's identify information; `None` if it sent none within [`Limits::identify_timeout`].
+    pub info: Option<RemoteInfo>,
+}
+
+impl Arrival {
+    /// Describes a peer, for a [`Transport`](super::Transport) or a unit test.
+    pub fn new(id: PeerId, role: Role, remote: Multiaddr, channel_binding: [u8; 32], info: Option<RemoteInfo>) -> Self {
+        Self { id, role, remote, channel_binding, info }
+    }
+
+    /// The addresses that the peer has announced: the signed ones if there is a [record](Self::record).
+    pub fn addrs(&self) -> &[Multiaddr] {
+        self.info.as_ref().map_or(&[], RemoteInfo::addrs)
+    }
+
+    /// The peer's signed record, if it has sent a valid one. It can be passed on to other peers.
+    pub fn record(&self) -> Option<&SignedPeerRecord> {
+        self.info.as_ref()?.peer_record()
+    }
+}
+
+/// The peer has broken the protocol. Its stream is reset, and it is reported to the node, which bans repeat offenders.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("the peer has broken the protocol")]
+pub struct Violation;
+
+/// Why an exchange or a dialogue has failed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Failure {
+    /// The peer was not connected, and the dial failed. Nothing was sent.
+    #[error("the peer cannot be reached")]
+    Unreachable,
+    /// The peer serves none of the proposed protocols.
+    #[error("the peer does not serve the protocol")]
+    Unsupported,
+    /// The time allowed has passed.
+    #[error("the peer did not answer in time")]
+    TimedOut,
+    /// The peer finished the stream where a message was expected.
+    #[error("the peer closed the stream without an answer")]
+    Closed,
+    /// One end reset the stream, for example because it had too many.
+    #[error("the stream was reset")]
+    Reset,
+    /// The connection has ended, or the machine was stopped.
+    #[error("the connection has ended")]
+    Disconnected,
+    /// A message was too long or malformed; see [`Violation`].
+    #[error("the peer has broken the protocol")]
+    Violation,
+}

@@ -1,0 +1,129 @@
+//! Questions and answers on hosts.
+
+use alloc::vec;
+
+use super::world::{SECOND, World, message, probes};
+use crate::{
+    ProtocolSet,
+    machine::{Failure, Limits, Question, Wish},
+    testing::{
+        hosts::{LATENCY, addr, peer},
+        machines::{Probe, Questions, Seen},
+    },
+};
+
+fn star(hosts: usize, limits: Limits) -> World<Probe<Questions>> {
+    World::new(hosts, probes(hosts, limits)).star()
+}
+
+fn ask(world: &mut World<Probe<Questions>>, from: usize, to: usize, body: &'static str) {
+    world.machine(from).form.unasked.push_back(Question {
+        id: 9,
+        to: peer(to),
+        body: body.into(),
+        timeout: 10 * SECOND,
+    });
+}
+
+fn answer(body: &'static str) -> Seen {
+    Seen::Answer(9, Ok(body.into()))
+}
+
+fn failed(failure: Failure) -> Seen {
+    Seen::Answer(9, Err(failure))
+}
+
+#[test]
+fn a_question_dials_and_the_next_takes_one_round_trip() {
+    let world = &mut World::new(2, probes::<Questions>(2, Limits::default()));
+    world.machine(0).wishes.push_back(Wish::Learn { peer: peer(1), addr: addr(1), source: None });
+    ask(world, 0, 1, "first");
+    assert_eq!(world.next_events(0), [answer("first")]);
+    ask(world, 0, 1, "second");
+    world.run(LATENCY * 5 / 2);
+    assert_eq!(world.events(0), [answer("second")]);
+    assert!(world.carriers.iter().all(|carrier| carrier.poll_timeout().is_none()));
+}
+
+#[test]
+fn each_failure_has_its_name() {
+    let world = &mut star(3, Limits { max_answer_len: 4, ..Limits::default() });
+    world.net.hosts[2].serve(world.net.now, &ProtocolSet::default());
+    for (to, body, expected) in [
+        (7, "x", failed(Failure::Unreachable)),
+        (2, "x", failed(Failure::Unsupported)),
+        (1, "", failed(Failure::Closed)),
+        (1, "!", failed(Failure::Reset)),
+        (1, "1234", answer("1234")),
+        (1, "12345", failed(Failure::Violation)),
+    ] {
+        ask(world, 0, to, body);
+        assert_eq!(world.next_events(0), [expected], "{body}");
+    }
+    assert!(world.has_reported(1));
+}
+
+#[test]
+fn both_ends_learn_of_a_timeout_and_of_a_lost_connection() {
+    let world = &mut star(2, Limits::default());
+    ask(world, 0, 1, "?");
+    world.run(SECOND * 19 / 2);
+    assert_eq!(world.events(0), []);
+    assert_eq!(world.next_events(0), [failed(Failure::TimedOut)]);
+    assert_eq!(world.events(1), [message("?"), Seen::Abandoned]);
+    ask(world, 0, 1, "?");
+    world.run(SECOND);
+    world.net.cut(world.net.sockets[0]);
+    assert_eq!(world.next_events(0), [failed(Failure::Disconnected)]);
+    assert_eq!(world.events(1), [message("?"), Seen::Abandoned]);
+}
+
+#[test]
+fn questions_beyond_the_limit_wait_in_the_machine() {
+    let world = &mut star(2, Limits { max_outbound: 2, ..Limits::default() });
+    (0..5).for_each(|_| ask(world, 0, 1, "?"));
+    assert_eq!(world.next_events(1).len(), 2);
+    world.machine(1).form.replies = true;
+    assert_eq!(world.next_events(0), vec![answer("?"); 5]);
+}
+
+#[test]
+fn questions_wait_for_a_connection_that_has_too_many_streams() {
+    let world = &mut star(2, Limits { max_outbound: 300, max_inbound_per_peer: 300, ..Limits::default() });
+    (0..300).for_each(|_| ask(world, 0, 1, "x"));
+    world.run(5 * SECOND);
+    assert_eq!(world.events(0), vec![answer("x"); 300]);
+}
+
+#[test]
+fn a_greedy_peer_is_limited_and_gives_way_to_another() {
+    let world = &mut star(3, Limits { max_inbound: 4, max_inbound_per_peer: 3, ..Limits::default() });
+    (0..4).for_each(|_| ask(world, 1, 0, "?"));
+    assert_eq!(world.next_events(1), [failed(Failure::Reset)]);
+    (0..3).for_each(|_| ask(world, 2, 0, "?"));
+    world.run(SECOND);
+    world.machine(0).form.replies = true;
+    for host in [1, 2] {
+        assert_eq!(world.next_events(host), [failed(Failure::Reset), answer("?"), answer("?")]);
+    }
+}
+
+#[test]
+fn an_unfinished_question_loses_its_place() {
+    let world = &mut star(2, Limits { max_inbound: 1, ..Limits::default() });
+    world.inject(1, b"\x05ab");
+    for (wait, expected) in [(28, failed(Failure::Reset)), (2, answer("x"))] {
+        world.run(wait * SECOND);
+        ask(world, 1, 0, "x");
+        assert_eq!(world.next_events(1), [expected]);
+    }
+}
+
+#[test]
+fn questions_wait_for_a_slow_application() {
+    let world = &mut star(2, Limits { max_events: 2, ..Limits::default() });
+    (0..5).for_each(|_| ask(world, 1, 0, "x"));
+    for count in [2, 2, 1] {
+        assert_eq!((world.next_events(0).len(), world.machine(0).seen.len()), (count, 0));
+    }
+}

@@ -1,0 +1,121 @@
+//! The interface between a carrier and the node that it runs on.
+
+use alloc::vec::Vec;
+use core::task::Poll;
+
+use bytes::Bytes;
+
+use super::{Arrival, Failure, Wish};
+use crate::{
+    ConnectionId, Instant, PeerId, ProtocolId,
+    connection::{Priority, ReadError, RefuseReason, WriteError},
+    host::StreamId,
+    node::{Node, PeerState},
+};
+
+/// A node with its connections, as a [`Carrier`](super::Carrier) uses it.
+///
+/// [`Host`](crate::Host) and the async driver implement it; applications need not. After a method has returned
+/// `Pending` for a stream, the owner must call [`handle_ready`](super::Carrier::handle_ready) when that may have changed.
+pub trait Transport {
+    /// Number of node events that did not reach the carrier. When it changes, the carrier checks every peer.
+    fn lost_events(&mut self) -> u64;
+
+    /// The peers that the node [tracks](Node::tracked).
+    fn peers(&mut self) -> Vec<PeerId>;
+
+    /// The current [`Status::of`] a peer.
+    fn status(&mut self, peer: &PeerId) -> Status;
+
+    /// Describes the peer of a connection that [`status`](Self::status) returned. `None` if it has ended.
+    fn arrival(&mut self, connection: ConnectionId) -> Option<Arrival>;
+
+    /// When authenticated bytes last arrived on a connection.
+    fn last_received(&mut self, connection: ConnectionId) -> Option<Instant>;
+
+    /// Calls [`Wish::apply`] and returns its result.
+    fn grant(&mut self, now: Instant, wish: &Wish) -> bool;
+
+    /// Opens a stream. `None` if the connection takes none now.
+    fn open_stream(&mut self, now: Instant, connection: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId>;
+
+    /// Sets a stream's share of the bandwidth.
+    fn set_priority(&mut self, stream: StreamId, priority: Priority);
+
+    /// Polls for the protocol of a stream.
+    fn poll_protocol(&mut self, stream: StreamId) -> Poll<Result<ProtocolId, Failure>>;
+
+    /// Reads 1 to `max` bytes. The end of the stream is [`Failure::Closed`].
+    fn poll_read(&mut self, stream: StreamId, max: usize) -> Poll<Result<Bytes, Failure>>;
+
+    /// Writes at least one byte, and removes the written ones from `chunk`.
+    fn poll_write(&mut self, stream: StreamId, chunk: &mut Bytes) -> Poll<Result<(), Failure>>;
+
+    /// Ready once a stream that this end has not finished can no longer be written to.
+    fn poll_lost(&mut self, stream: StreamId) -> Poll<Failure>;
+
+    /// Finishes this end's half of a stream.
+    fn finish(&mut self, stream: StreamId);
+
+    /// Gives up a stream. With a code it is reset first.
+    fn release(&mut self, stream: StreamId, reset: Option<u32>);
+}
+
+/// Whether a peer can be talked to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Status {
+    /// There is no usable connection, and none is being made.
+    Absent,
+    /// A dial or a handshake is running.
+    Connecting,
+    /// Streams can be opened.
+    Established {
+        /// The connection for new streams.
+        connection: ConnectionId,
+        /// Whether there is another connection, which can take over without an event.
+        has_duplicate: bool,
+    },
+}
+
+impl Status {
+    /// Returns the status of a peer of `node`.
+    pub fn of(node: &Node, peer: &PeerId) -> Self {
+        match (node.state(peer), node.connection_to(peer)) {
+            (PeerState::Established, Some(connection)) => {
+                Self::Established { connection, has_duplicate: node.connection_count(peer) > 1 }
+            }
+            (PeerState::Connecting | PeerState::Connected, _) => Self::Connecting,
+            _ => Self::Absent,
+        }
+    }
+}
+
+impl From<RefuseReason> for Failure {
+    fn from(reason: RefuseReason) -> Self {
+        match reason {
+            RefuseReason::Unsupported => Self::Unsupported,
+            RefuseReason::TimedOut => Self::TimedOut,
+            _ => Self::Reset,
+        }
+    }
+}
+
+impl From<ReadError> for Failure {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Refused(reason) => reason.into(),
+            ReadError::ConnectionLost(_) => Self::Disconnected,
+            _ => Self::Reset,
+        }
+    }
+}
+
+impl From<WriteError> for Failure {
+    fn from(error: WriteError) -> Self {
+        match error {
+            WriteError::Refused(reason) => reason.into(),
+            WriteError::ConnectionLost(_) => Self::Disconnected,
+            _ => Self::Reset,
+        }
+    }
+}

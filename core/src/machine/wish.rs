@@ -1,0 +1,66 @@
+//! Requests of a machine to its node.
+
+use crate::{
+    Instant, Multiaddr, PeerId,
+    node::{Intent, Misbehaviour, Node, PeerState, Provenance},
+};
+
+/// A request of a machine to its node. Wishes are carried out in order, and have no answer unless one is named here.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Wish {
+    /// Dial the peer. [`handle_connected`](super::Protocol::handle_connected) or
+    /// [`handle_dial_failed`](super::Protocol::handle_dial_failed) follows, unless the machine already knows the peer
+    /// as connected. Wishes for the same peer share one dial and one answer.
+    Connect(PeerId),
+    /// Make the peer [persistent](Intent::Persistent): dial it now, and again whenever its connection is lost.
+    Keep(PeerId),
+    /// Undo [`Keep`](Self::Keep); the connection stays open. A peer that was persistent before that wish remains so.
+    Release(PeerId),
+    /// Close the connections to the peer, for every protocol, and stop dialing it.
+    Disconnect(PeerId),
+    /// Add an address to the address book, with the rank of an unsigned one.
+    Learn {
+        /// The peer that the address leads to.
+        peer: PeerId,
+        /// The address.
+        addr: Multiaddr,
+        /// The peer that named the address, if one did. Stops strangers from pointing this node at its own machine or
+        /// network; see [`Node::add_addr_from`].
+        source: Option<PeerId>,
+    },
+    /// Report the peer for an invalid message that was recognised too late for a [`Violation`](super::Violation).
+    Report(PeerId),
+    /// Ask for the peer's last sign of life: when authenticated bytes of any protocol last arrived from it.
+    /// [`handle_last_heard`](super::Protocol::handle_last_heard) follows.
+    LastHeard(PeerId),
+}
+
+impl Wish {
+    /// Carries the wish out on a node, for a [`Transport`](super::Transport).
+    ///
+    /// Returns true if it has made a peer persistent. A wish that the node refuses, because the peer is banned or the
+    /// book is full, changes nothing.
+    pub fn apply(&self, now: Instant, node: &mut Node) -> bool {
+        let is_persistent = |peer| node.book().intent(peer) == Some(Intent::Persistent);
+        match self {
+            // The peer's status shows whether a dial has begun.
+            Self::Connect(peer) => _ = node.connect(now, *peer),
+            Self::Keep(peer) => {
+                return !is_persistent(peer) && node.add_peer(now, *peer, &[], Intent::Persistent).is_ok();
+            }
+            Self::Release(peer) if is_persistent(peer) => {
+                let _ = node.add_peer(now, *peer, &[], Intent::Dormant);
+                if node.state(peer) == PeerState::Backoff {
+                    node.cancel_reconnect(now, *peer);
+                }
+            }
+            Self::Disconnect(peer) => node.disconnect(now, *peer),
+            Self::Learn { peer, addr, source: Some(source) } => node.add_addr_from(now, source, *peer, addr),
+            Self::Learn { peer, addr, source: None } => _ = node.add_addr(now, *peer, addr, Provenance::Identify),
+            Self::Report(peer) => node.report(now, *peer, Misbehaviour::InvalidMessage),
+            Self::Release(_) | Self::LastHeard(_) => {}
+        }
+        false
+    }
+}

@@ -1,0 +1,135 @@
+//! A swarm of [`Exchange`]s.
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
+use core::mem;
+
+use bytes::Bytes;
+
+use super::network::{Due, End, Form, Network, Packet, peer_id};
+use crate::{
+    PeerId,
+    machine::{Arrival, Exchange, Failure, Inquiry, Question, Reply},
+};
+
+pub(super) struct Exchanges {
+    open: BTreeMap<u64, Open>,
+    /// The open questions of each node.
+    asked: Vec<BTreeSet<u64>>,
+    last_key: u64,
+}
+
+struct Open {
+    asker: usize,
+    question: Question,
+    /// The answering end, while its machine owes a reply.
+    deferred: Option<End>,
+    /// The failure that is on its way back in place of an answer.
+    failure: Option<Failure>,
+}
+
+impl Exchanges {
+    pub(super) fn new(nodes: usize) -> Self {
+        Self { open: BTreeMap::new(), asked: alloc::vec![BTreeSet::new(); nodes], last_key: 0 }
+    }
+
+    fn between(&self, node: usize, peer: PeerId) -> Vec<u64> {
+        self.asked[node].iter().copied().filter(|key| self.open[key].question.to == peer).collect()
+    }
+
+    fn ask(&mut self, net: &mut Network, from: End, exchange: u64) {
+        let message = mem::take(&mut self.open.get_mut(&exchange).expect("an open question").question.body);
+        net.send(from, Packet { exchange, message });
+    }
+
+    fn end<M: Exchange>(&mut self, net: &mut Network, machines: &mut [M], key: u64, answer: Result<Bytes, Failure>) {
+        let Some(Open { asker, question, deferred, .. }) = self.open.remove(&key) else { return };
+        self.asked[asker].remove(&key);
+        if let Some((node, _)) = deferred {
+            machines[node].handle_abandoned(net.now, Inquiry(key));
+            net.touched.push(node);
+        }
+        let len = answer.as_ref().ok().map(Bytes::len);
+        assert!(len <= Some(machines[asker].limits().max_answer_len), "node {asker} got an answer that is too long");
+        let verdict = machines[asker].handle_answer(net.now, question.id, answer);
+        assert!(verdict.is_ok() || len.is_none(), "node {asker} reports a violation");
+        net.delivered += u64::from(len.is_some());
+        net.touched.push(asker);
+    }
+}
+
+impl Open {
+    fn reply(&mut self, net: &mut Network, from: End, exchange: u64, reply: Reply) {
+        match reply {
+            Reply::Now(message) => net.send(from, Packet { exchange, message }),
+            Reply::Later => self.deferred = Some(from),
+            Reply::Never => self.refuse(net, from, exchange, Failure::Closed),
+        }
+    }
+
+    fn refuse(&mut self, net: &mut Network, from: End, exchange: u64, failure: Failure) {
+        self.failure = Some(failure);
+        net.send(from, Packet { exchange, message: Bytes::new() });
+    }
+}
+
+impl<M: Exchange> Form<M> for Exchanges {
+    fn connected(&mut self, net: &mut Network, _: &mut [M], end: End, arrival: &Arrival) {
+        self.between(end.0, arrival.id).into_iter().for_each(|key| self.ask(net, end, key));
+    }
+
+    fn disconnected(&mut self, net: &mut Network, machines: &mut [M], end: End, id: PeerId) {
+        self.between(end.0, id).into_iter().for_each(|key| self.end(net, machines, key, Err(Failure::Disconnected)));
+    }
+
+    fn unreachable(&mut self, net: &mut Network, machines: &mut [M], node: usize, id: PeerId) {
+        self.between(node, id).into_iter().for_each(|key| self.end(net, machines, key, Err(Failure::Unreachable)));
+    }
+
+    fn deliver(&mut self, net: &mut Network, machines: &mut [M], to: End, Packet { exchange, message }: Packet) {
+        let (node, Some(open)) = (to.0, self.open.get_mut(&exchange)) else { return };
+        if open.asker == node {
+            let answer = open.failure.map_or(Ok(message), Err);
+            return self.end(net, machines, exchange, answer);
+        }
+        if !machines[open.asker].protocols().iter().any(|protocol| machines[node].served().contains(protocol)) {
+            return open.refuse(net, to, exchange, Failure::Unsupported);
+        }
+        net.delivered += 1;
+        assert!(
+            message.len() <= machines[node].limits().max_message_len,
+            "node {node} got a question that is too long"
+        );
+        let reply = machines[node].handle_question(net.now, &peer_id(open.asker), Inquiry(exchange), message);
+        open.reply(net, to, exchange, reply.unwrap_or_else(|_| panic!("node {node} reports a violation")));
+    }
+
+    fn expire(&mut self, net: &mut Network, machines: &mut [M], key: u64) {
+        self.end(net, machines, key, Err(Failure::TimedOut));
+    }
+
+    fn transmit(&mut self, net: &mut Network, machines: &mut [M], node: usize) {
+        while let Some((Inquiry(key), reply)) = machines[node].poll_reply() {
+            if let Some(open) = self.open.get_mut(&key)
+                && let Some(from) = open.deferred.take()
+            {
+                open.reply(net, from, key, reply);
+            }
+        }
+        while self.asked[node].len() < machines[node].limits().max_outbound
+            && let Some(question) = machines[node].poll_question(net.now)
+        {
+            self.last_key += 1;
+            let (key, to) = (self.last_key, question.to);
+            net.schedule(question.timeout, Due::Deadline(key));
+            self.asked[node].insert(key);
+            self.open.insert(key, Open { asker: node, question, deferred: None, failure: None });
+            match net.nodes[node].peers.get(&to).copied() {
+                Some(peer) => self.ask(net, (node, peer), key),
+                None => net.dial(node, to, false),
+            }
+        }
+    }
+}

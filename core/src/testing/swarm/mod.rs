@@ -1,0 +1,236 @@
+//! A harness for thousands of machines that exchange whole messages, without connections.
+#![allow(
+    clippy::arithmetic_side_effects,
+    clippy::expect_used,
+    clippy::indexing_slicing,
+    reason = "a test helper reports by panicking"
+)]
+
+mod exchanges;
+mod messages;
+pub(super) mod network;
+
+use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
+use core::{fmt, time::Duration};
+
+pub use network::{node_of, peer_id};
+
+use crate::{
+    Instant, PeerId, Role,
+    machine::{Exchange, Machine, Peer, Protocol, Wish},
+};
+use network::{Due, Form, Link, Network, Node, arrival};
+
+/// Time between dials of a kept peer.
+const REDIAL: Duration = Duration::from_secs(1);
+
+/// Runs many [`Machine`]s or [`Exchange`]s in virtual time, on links with a fixed latency.
+///
+/// Nothing is encrypted or framed, and shared messages are not copied, so 10,000 nodes fit into a unit test. The same
+/// calls have the same results.
+///
+/// It differs from real nodes in these ways:
+///
+/// * A dial takes one round trip, needs no address, and succeeds if both nodes are online.
+/// * Peers have one unsigned address. Streams are never reset.
+/// * Events stay in the machines until the test polls them.
+/// * Of the [limits](crate::machine::Limits), only the two lengths and `max_outbound` apply.
+pub struct Swarm<M> {
+    machines: Vec<M>,
+    form: Box<dyn Form<M>>,
+    net: Network,
+    links_made: u64,
+}
+
+impl<M: Machine> Swarm<M> {
+    /// Creates unconnected nodes, numbered from 0.
+    pub fn new(machines: impl IntoIterator<Item = M>, latency: Duration) -> Self {
+        let machines = Vec::from_iter(machines);
+        Self::with_form(Box::new(messages::Messages::new(machines.len())), machines, latency)
+    }
+}
+
+impl<M: Exchange> Swarm<M> {
+    /// Creates unconnected nodes that ask and answer, numbered from 0.
+    pub fn of_exchanges(machines: impl IntoIterator<Item = M>, latency: Duration) -> Self {
+        let machines = Vec::from_iter(machines);
+        Self::with_form(Box::new(exchanges::Exchanges::new(machines.len())), machines, latency)
+    }
+}
+
+impl<M: Protocol> Swarm<M> {
+    fn with_form(form: Box<dyn Form<M>>, machines: Vec<M>, latency: Duration) -> Self {
+        let (nodes, touched) = (0..machines.len()).map(|node| (Node::default(), node)).unzip();
+        let net = Network { now: Instant::EPOCH, latency, nodes, agenda: BTreeMap::new(), touched, delivered: 0 };
+        Self { machines, form, net, links_made: 0 }
+    }
+
+    /// The virtual time.
+    pub fn now(&self) -> Instant {
+        self.net.now
+    }
+
+    /// Number of messages, questions and answers delivered.
+    pub fn delivered(&self) -> u64 {
+        self.net.delivered
+    }
+
+    /// The machines, by node.
+    pub fn machines(&self) -> &[M] {
+        &self.machines
+    }
+
+    /// The machine of a node, for its commands. They take effect in the next [`run`](Self::run).
+    pub fn machine_mut(&mut self, node: usize) -> &mut M {
+        self.net.touched.push(node);
+        &mut self.machines[node]
+    }
+
+    /// Links two nodes at once. Does nothing if they are already linked, or the same, or if one is offline.
+    ///
+    /// # Panics
+    /// Two [`Machine`]s have no protocol in common.
+    pub fn connect(&mut self, dialer: usize, listener: usize) {
+        let Self { machines, form, net, links_made } = self;
+        let is_offline = net.nodes[dialer].is_offline || net.nodes[listener].is_offline;
+        if is_offline || dialer == listener || net.nodes[dialer].peers.contains_key(&peer_id(listener)) {
+            return;
+        }
+        *links_made += 1;
+        let [near, far] = [dialer, listener].map(|number| {
+            let node = &mut net.nodes[number];
+            let peer = node.free.pop().unwrap_or(Peer(node.links.len()));
+            node.links.resize_with(node.links.len().max(peer.index() + 1), || None);
+            (number, peer)
+        });
+        for (end, other, role) in [(near, far, Role::Dialer), (far, near, Role::Listener)] {
+            let (node, arrival) = (&mut net.nodes[end.0], arrival(other.0, role, *links_made));
+            node.links[end.1.index()] = Some(Link { other, number: *links_made, last_heard: net.now });
+            node.peers.insert(arrival.id, end.1);
+            node.dialing.remove(&arrival.id);
+            machines[end.0].handle_connected(net.now, &arrival);
+            form.connected(net, machines, end, &arrival);
+            net.touched.push(end.0);
+        }
+    }
+
+    /// Cuts the link between two nodes, if there is one. Messages in transit are lost.
+    pub fn disconnect(&mut self, one: usize, other: usize) {
+        for (number, id) in [(one, peer_id(other)), (other, peer_id(one))] {
+            let node = &mut self.net.nodes[number];
+            let Some(peer) = node.peers.remove(&id) else { return };
+            node.links[peer.index()] = None;
+            node.free.push(peer);
+            self.form.disconnected(&mut self.net, &mut self.machines, (number, peer), id);
+            self.machines[number].handle_disconnected(self.net.now, &id);
+            self.net.schedule(REDIAL, Due::Redial(number, id));
+            self.net.touched.push(number);
+        }
+    }
+
+    /// Takes a node off the network, which cuts its links, or brings it back. Its machine keeps running.
+    pub fn set_online(&mut self, node: usize, is_online: bool) {
+        self.net.nodes[node].is_offline = !is_online;
+        while !is_online && let Some(other) = self.net.nodes[node].peers.keys().next().and_then(node_of) {
+            self.disconnect(node, other);
+        }
+    }
+
+    /// Lets time pass.
+    ///
+    /// # Panics
+    /// A message is too long, or a machine returns a violation. All peers run the same code, so either is a bug.
+    pub fn run(&mut self, time: Duration) {
+        let end = self.net.now.saturating_add(time);
+        self.settle();
+        while let Some(next) = self.net.agenda.first_entry().filter(|next| *next.key() <= end) {
+            self.net.now = *next.key();
+            for due in next.remove() {
+                self.handle(due);
+                self.settle();
+            }
+        }
+        self.net.now = end;
+    }
+
+    fn handle(&mut self, due: Due) {
+        let now = self.net.now;
+        match due {
+            Due::Packet { to, link, packet } => {
+                let Some(link) = self.net.link(to).filter(|current| current.number == link) else { return };
+                link.last_heard = now;
+                self.form.deliver(&mut self.net, &mut self.machines, to, packet);
+                self.net.touched.push(to.0);
+            }
+            Due::Timer(node) => {
+                self.net.nodes[node].armed.take_if(|armed| *armed <= now);
+                let machine = self.machine_mut(node);
+                if machine.poll_timeout().is_some_and(|deadline| deadline <= now) {
+                    machine.handle_timeout(now);
+                }
+            }
+            Due::Dialed(node, peer) => self.end_dial(node, peer),
+            Due::Redial(node, peer) if self.net.nodes[node].kept.contains(&peer) => self.net.dial(node, peer, false),
+            Due::Redial(..) => {}
+            Due::Deadline(key) => self.form.expire(&mut self.net, &mut self.machines, key),
+        }
+    }
+
+    fn end_dial(&mut self, node: usize, peer: PeerId) {
+        let Some(is_awaited) = self.net.nodes[node].dialing.remove(&peer) else { return };
+        if let Some(other) = node_of(&peer).filter(|other| *other < self.machines.len()) {
+            self.connect(node, other);
+        }
+        if !self.net.nodes[node].peers.contains_key(&peer) {
+            self.form.unreachable(&mut self.net, &mut self.machines, node, peer);
+            self.net.schedule(REDIAL, Due::Redial(node, peer));
+            if is_awaited {
+                self.machines[node].handle_dial_failed(self.net.now, &peer, &[]);
+                self.net.touched.push(node);
+            }
+        }
+    }
+
+    /// Takes the output of every machine that was called.
+    fn settle(&mut self) {
+        while let Some(node) = self.net.touched.pop() {
+            self.form.transmit(&mut self.net, &mut self.machines, node);
+            while let Some(wish) = self.machines[node].poll_wish() {
+                self.grant(node, &wish);
+            }
+            if let Some(deadline) = self.machines[node].poll_timeout()
+                && self.net.nodes[node].armed.is_none_or(|armed| deadline < armed)
+            {
+                self.net.nodes[node].armed = Some(deadline);
+                self.net.schedule(deadline.saturating_duration_since(self.net.now), Due::Timer(node));
+            }
+        }
+    }
+
+    fn grant(&mut self, node: usize, wish: &Wish) {
+        let (now, entry) = (self.net.now, &mut self.net.nodes[node]);
+        match *wish {
+            Wish::Connect(peer) => self.net.dial(node, peer, true),
+            Wish::Keep(peer) => {
+                entry.kept.insert(peer);
+                self.net.dial(node, peer, false);
+            }
+            Wish::Release(peer) => _ = entry.kept.remove(&peer),
+            Wish::Disconnect(peer) => {
+                entry.kept.remove(&peer);
+                node_of(&peer).into_iter().for_each(|other| self.disconnect(node, other));
+            }
+            Wish::LastHeard(id) => {
+                let at = entry.peers.get(&id).and_then(|peer| Some(entry.links[peer.index()].as_ref()?.last_heard));
+                self.machine_mut(node).handle_last_heard(now, &id, at);
+            }
+            Wish::Learn { .. } | Wish::Report(_) => {}
+        }
+    }
+}
+
+impl<M> fmt::Debug for Swarm<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Swarm").field("nodes", &self.machines.len()).field("now", &self.net.now).finish_non_exhaustive()
+    }
+}

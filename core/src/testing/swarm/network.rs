@@ -1,0 +1,134 @@
+//! The links of a swarm, and everything that is scheduled on them.
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
+use core::{net::Ipv4Addr, time::Duration};
+
+use bytes::Bytes;
+
+use crate::{
+    Instant, Multiaddr, PeerId, Role,
+    machine::{Arrival, Peer},
+    protocol::identify::{ClaimedKey, ClaimedRecord, Info, Received, RemoteInfo},
+};
+
+/// The peer id of a node of a swarm.
+pub fn peer_id(node: usize) -> PeerId {
+    let [a, b, c, d] = (node as u32).to_be_bytes();
+    PeerId::from_bytes(&[0, 4, a, b, c, d]).expect("an identity multihash")
+}
+
+/// The inverse of [`peer_id`].
+pub fn node_of(peer: &PeerId) -> Option<usize> {
+    let [0, 4, a, b, c, d] = *peer.as_bytes() else { return None };
+    Some(u32::from_be_bytes([a, b, c, d]) as usize)
+}
+
+/// How a node appears to a peer with `role` on the link with this number.
+pub(crate) fn arrival(node: usize, role: Role, link: u64) -> Arrival {
+    let addr = Multiaddr::from_socket_addr((Ipv4Addr::from_bits(0x0a00_0001 + node as u32), 4001).into());
+    let info = Info { listen_addrs: [addr.clone()].into(), ..Info::default() };
+    let received = Received { info, claimed_key: ClaimedKey::Absent, peer_record: ClaimedRecord::Absent, dropped: 0 };
+    let mut remote = RemoteInfo::default();
+    let ticket = remote.ticket();
+    remote.identified(ticket, &received);
+    let mut channel_binding = [0; 32];
+    channel_binding[..8].copy_from_slice(&link.to_be_bytes());
+    Arrival::new(peer_id(node), role, addr, channel_binding, Some(remote))
+}
+
+/// One end of a link: a node, and its name for the other end.
+pub(super) type End = (usize, Peer);
+
+pub(super) struct Link {
+    pub(super) other: End,
+    /// Tells this link from earlier ones in its place.
+    pub(super) number: u64,
+    pub(super) last_heard: Instant,
+}
+
+#[derive(Default)]
+pub(super) struct Node {
+    pub(super) links: Vec<Option<Link>>,
+    pub(super) free: Vec<Peer>,
+    pub(super) peers: BTreeMap<PeerId, Peer>,
+    /// Running dials, and whether the machine waits for the outcome.
+    pub(super) dialing: BTreeMap<PeerId, bool>,
+    pub(super) kept: BTreeSet<PeerId>,
+    /// The earliest `Timer` on the agenda.
+    pub(super) armed: Option<Instant>,
+    pub(super) is_offline: bool,
+}
+
+pub(super) enum Due {
+    Packet {
+        to: End,
+        link: u64,
+        packet: Packet,
+    },
+    Timer(usize),
+    Dialed(usize, PeerId),
+    Redial(usize, PeerId),
+    /// A deadline of the form.
+    Deadline(u64),
+}
+
+pub(super) struct Packet {
+    /// The exchange that the packet belongs to, if any.
+    pub(super) exchange: u64,
+    pub(super) message: Bytes,
+}
+
+pub(super) struct Network {
+    pub(super) now: Instant,
+    pub(super) latency: Duration,
+    pub(super) nodes: Vec<Node>,
+    pub(super) agenda: BTreeMap<Instant, Vec<Due>>,
+    /// Nodes whose machines may have output.
+    pub(super) touched: Vec<usize>,
+    pub(super) delivered: u64,
+}
+
+impl Network {
+    pub(super) fn link(&mut self, (node, peer): End) -> Option<&mut Link> {
+        self.nodes[node].links.get_mut(peer.index())?.as_mut()
+    }
+
+    pub(super) fn schedule(&mut self, after: Duration, due: Due) {
+        self.agenda.entry(self.now.saturating_add(after)).or_default().push(due);
+    }
+
+    pub(super) fn send(&mut self, from: End, packet: Packet) {
+        let Some(&mut Link { other, number, .. }) = self.link(from) else { return };
+        self.schedule(self.latency, Due::Packet { to: other, link: number, packet });
+    }
+
+    /// Begins a dial, which takes a round trip, unless the peer is connected or being dialed.
+    pub(super) fn dial(&mut self, node: usize, peer: PeerId, is_awaited: bool) {
+        if self.nodes[node].peers.contains_key(&peer) {
+            return;
+        }
+        if !self.nodes[node].dialing.contains_key(&peer) {
+            self.schedule(self.latency * 2, Due::Dialed(node, peer));
+        }
+        *self.nodes[node].dialing.entry(peer).or_default() |= is_awaited;
+    }
+}
+
+/// The part of a swarm that depends on the form of its machines.
+pub(super) trait Form<M> {
+    fn connected(&mut self, net: &mut Network, machines: &mut [M], end: End, arrival: &Arrival);
+
+    fn disconnected(&mut self, net: &mut Network, machines: &mut [M], end: End, id: PeerId);
+
+    fn unreachable(&mut self, _: &mut Network, _: &mut [M], _node: usize, _: PeerId) {}
+
+    fn deliver(&mut self, net: &mut Network, machines: &mut [M], to: End, packet: Packet);
+
+    fn expire(&mut self, _: &mut Network, _: &mut [M], _key: u64) {}
+
+    /// Sends the output of a node.
+    fn transmit(&mut self, net: &mut Network, machines: &mut [M], node: usize);
+}
