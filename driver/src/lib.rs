@@ -28,6 +28,7 @@ pub mod contract;
 mod disk;
 mod endpoint;
 mod error;
+pub mod machine;
 pub mod node;
 pub mod prelude;
 pub mod requests;

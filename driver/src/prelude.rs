@@ -18,6 +18,7 @@ pub use crate::{
         AcceptError, ConfigError, ConfigErrors, ConnectError, IdentifyError, ListenError, OpenStreamError, PerfError,
         PingError,
     },
+    machine,
     node::{
         self, Ban, DialError, Event, EventFilter, EventKind, InboundStream, IncomingStreams, Intent, Node, NodeBuilder,
         NodeLimits, OpenError, PeerError, PeerInfo, PeerState, ReachError, ShutDown, Subscription,

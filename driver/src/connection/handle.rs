@@ -7,7 +7,7 @@ use std::{
 };
 
 use septa_core::{
-    ConnectionId, Multiaddr, PeerId, ProtocolId, PublicKey, Role,
+    ConnectionId, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Role,
     connection::{CloseReason, OpenError, Stats, StreamId, codes},
 };
 
@@ -146,6 +146,17 @@ impl Connection {
     /// Whether the connection is closing or being replaced by another, so that no new stream can be opened.
     pub(crate) fn is_giving_way(&self) -> bool {
         self.handle.shared().quietly(|inner| !inner.core().is_ok_and(|core| core.takes_streams()))
+    }
+
+    /// Opens a stream without waiting for the stream limit or the peer. `None` if the connection takes none now.
+    pub(crate) fn try_open_stream(&self, now: Instant, protocols: &[ProtocolId]) -> Option<Stream> {
+        let id = self.handle.shared().command(|inner| inner.core().ok()?.open(now, protocols).ok())?;
+        Some(Stream::new(self.handle.clone(), id))
+    }
+
+    /// When authenticated bytes last arrived from the peer.
+    pub(crate) fn last_received(&self) -> Option<Instant> {
+        self.handle.shared().quietly(|inner| inner.core().ok()?.last_received())
     }
 
     pub(crate) fn handle(&self) -> &Handle {

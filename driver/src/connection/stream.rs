@@ -189,6 +189,10 @@ impl Stream {
         self.poll_read_with(cx, |stream| stream.read_chunk(MAX_CHUNK))
     }
 
+    pub(crate) fn poll_read_up_to(&self, cx: &mut Context<'_>, max: usize) -> Poll<Result<Option<Bytes>, ReadError>> {
+        self.poll_read_with(cx, |stream| stream.read_chunk(max))
+    }
+
     pub(crate) fn poll_write_chunk(&self, cx: &mut Context<'_>, chunk: &mut Bytes) -> Poll<Result<usize, WriteError>> {
         self.poll_write_with(cx, |stream| stream.write_chunk(chunk))
     }

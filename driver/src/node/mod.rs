@@ -37,7 +37,7 @@ pub use septa_core::node::{
     Backoff, Ban, BanSubject, BookError, Component, Config, DebugSnapshot, DialError, DialFailure, Event, EventKind,
     FailedAttempt, Intent, KnownAddr, KnownPeer, NodeStats, PeerInfo, PeerState, Provenance, WallTime,
 };
-use septa_core::{Identity, Multiaddr, PeerId, ProtocolId, PublicKey};
+use septa_core::{Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, node::Node as Core};
 use shared::NodeShared;
 pub use subscription::{EventFilter, MAX_WAITING_EVENTS, Subscription};
 
@@ -220,6 +220,16 @@ impl Node {
             })
         })
         .await
+    }
+
+    /// Reads the core's state.
+    pub(crate) fn with_core<T>(&self, read: impl FnOnce(&Core) -> T) -> T {
+        self.shared.look(|state| read(&state.core))
+    }
+
+    /// Gives the core a command, unless the node was shut down.
+    pub(crate) fn command_core<T>(&self, command: impl FnOnce(&mut Core, Instant) -> T) -> Result<T, ShutDown> {
+        self.shared.command(|state, now| command(&mut state.core, now))
     }
 
     /// Spawns a task that ends before the node does.

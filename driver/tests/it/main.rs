@@ -13,6 +13,7 @@ mod flush;
 mod host;
 mod identify_push;
 mod limits;
+mod machine;
 mod node;
 mod perf;
 mod pings;

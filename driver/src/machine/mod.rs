@@ -1,0 +1,169 @@
+//! Runs your own protocols, written as pure state machines, on a [`Node`].
+//!
+//! Implement [`Protocol`] and one of [`Machine`], [`Exchange`] and [`Dialogue`], and pass the machine to [`Node::run`].
+//! [`septa_core::machine`] describes the contract and makes every decision; this module only supplies a task.
+
+mod task;
+mod transport;
+mod wakeups;
+
+use std::{fmt, future::poll_fn, sync::Arc, task::Poll};
+
+pub use septa_core::machine::{
+    Arrival, Dialogue, DialogueId, Exchange, Failure, Handover, Inquiry, Limits, Machine, Opening, Out, Peer, Protocol,
+    Question, Reply, Runnable, Step, Violation, Wish,
+};
+use septa_core::{Instant, machine::Carrier};
+
+use crate::{
+    connection::Stream,
+    node::{AcceptError, Node},
+};
+use task::{Shared, State, Task};
+use wakeups::Source;
+
+impl Node {
+    /// Serves the protocols of a [`Machine`], [`Exchange`] or [`Dialogue`], and runs it in a task of its own.
+    ///
+    /// Peers that are already connected arrive, too. The machine runs until it is [stopped](Running::stop), its last
+    /// handle is dropped, or the node has shut down. If it panics, only its own task and streams end.
+    ///
+    /// # Errors
+    /// One of its protocols is already served, or the node was shut down. The machine is dropped.
+    pub fn run<F, M>(&self, machine: M) -> Result<Running<M>, AcceptError>
+    where
+        M: Runnable<F, Event: Send> + Send + 'static,
+    {
+        // A machine that serves nothing would not notice otherwise.
+        self.command_core(|_, _| ()).map_err(|_| AcceptError::ShutDown)?;
+        let incoming =
+            machine.served().iter().map(|protocol| self.accept(protocol.clone())).collect::<Result<_, _>>()?;
+        let mut task = Task::new(self, Carrier::new(machine), incoming);
+        let owner = Arc::new(Owner(task.shared.clone()));
+        self.spawn("machine", poll_fn(move |cx| task.poll(cx)));
+        Ok(Running { owner })
+    }
+}
+
+/// A handle to a running machine. Cheap to clone; dropping the last clone stops the machine.
+///
+/// Every method is cancel safe. Closures run under the machine's lock, so they must not block or use this handle.
+#[must_use = "dropping the handle stops the machine"]
+pub struct Running<M: Protocol> {
+    owner: Arc<Owner<M>>,
+}
+
+impl<M: Protocol> Running<M> {
+    /// Calls `command` with the machine and the current time. The machine's task then sends what has resulted.
+    ///
+    /// Still works after the machine has stopped, but nothing is sent.
+    pub fn with<T>(&self, command: impl FnOnce(&mut M, Instant) -> T) -> T {
+        let shared = &self.owner.0;
+        let result = command(shared.lock().carrier.machine_mut(), shared.runtime.now());
+        shared.wakeups.wake(Source::Application);
+        result
+    }
+
+    /// Waits until `condition` holds. False if the machine has stopped first.
+    ///
+    /// It is checked after each batch of input, so it can miss a state that does not last.
+    pub async fn until(&self, mut condition: impl FnMut(&M) -> bool) -> bool {
+        self.wait(|state| condition(state.carrier.machine()).then_some(())).await.is_some()
+    }
+
+    /// Waits for the machine's next event. `None` once it has stopped and all events were taken.
+    ///
+    /// Each event goes to one caller. While [`Limits::max_events`] wait, the machine receives no messages.
+    pub async fn next(&self) -> Option<M::Event> {
+        self.wait(|State { carrier, transport, .. }| {
+            // Without a task, nothing else takes the events for which the carrier had no room.
+            carrier.poll_event().or_else(|| transport.is_none().then(|| carrier.machine_mut().poll_event())?)
+        })
+        .await
+    }
+
+    /// Stops the machine for all handles, and waits until its protocols can be served again.
+    ///
+    /// See [`Carrier::stop`]. Dropping the future does not undo it.
+    pub async fn stop(&self) {
+        self.owner.stop();
+        self.wait(|_| None::<()>).await;
+    }
+
+    /// Waits until `take` returns something. `None` if the task has ended first.
+    async fn wait<T>(&self, mut take: impl FnMut(&mut State<M>) -> Option<T>) -> Option<T> {
+        let shared = &*self.owner.0;
+        let mut waiting = Waiting { shared, key: None };
+        poll_fn(|cx| {
+            let mut state = shared.lock();
+            let was_full = state.carrier.is_full();
+            let taken = take(&mut state);
+            if taken.is_none() && state.transport.is_some() {
+                state.waiters.wait(&mut waiting.key, cx.waker());
+                return Poll::Pending;
+            }
+            state.waiters.forget(waiting.key.take());
+            drop(state);
+            if was_full {
+                shared.wakeups.wake(Source::Application);
+            }
+            Poll::Ready(taken)
+        })
+        .await
+    }
+}
+
+impl<M: Dialogue> Running<M> {
+    /// Waits for the next stream that a dialogue [hands over](Step::HandOver).
+    ///
+    /// `None` once the machine has stopped, which resets the streams that were not taken.
+    pub async fn next_stream(&self) -> Option<Handover<Stream>> {
+        self.wait(|state| {
+            let Handover { dialogue, peer, stream } = state.carrier.poll_handover()?;
+            Some(Handover { dialogue, peer, stream: state.transport.as_mut()?.remove(stream)? })
+        })
+        .await
+    }
+}
+
+impl<M: Protocol> Clone for Running<M> {
+    fn clone(&self) -> Self {
+        Self { owner: self.owner.clone() }
+    }
+}
+
+impl<M: Protocol> fmt::Debug for Running<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Running").finish_non_exhaustive()
+    }
+}
+
+/// Stops the machine when the last handle is dropped.
+struct Owner<M: Protocol>(Arc<Shared<M>>);
+
+impl<M: Protocol> Owner<M> {
+    fn stop(&self) {
+        self.0.lock().should_stop = true;
+        self.0.wakeups.wake(Source::Application);
+    }
+}
+
+impl<M: Protocol> Drop for Owner<M> {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+/// A future's entry among the waiters.
+struct Waiting<'a, M: Protocol> {
+    shared: &'a Shared<M>,
+    key: Option<u64>,
+}
+
+impl<M: Protocol> Drop for Waiting<'_, M> {
+    fn drop(&mut self) {
+        if self.key.is_some() {
+            self.shared.lock().waiters.forget(self.key);
+        }
+    }
+}

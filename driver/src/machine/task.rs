@@ -1,0 +1,168 @@
+//! The task of a machine, and the state that it shares with the application's handles.
+
+use std::{
+    pin::pin,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    task::{Context, Poll},
+};
+
+use septa_core::{
+    Instant,
+    machine::{Carrier, Protocol},
+    node::EventKind,
+};
+
+use super::{
+    transport::NodeTransport,
+    wakeups::{Source, Wakeups},
+};
+use crate::{
+    node::{EventFilter, IncomingStreams, Node, Subscription},
+    runtime::{Runtime, Timer},
+    waiters::{Waiters, Woken},
+};
+
+/// Rounds of the carrier before the task yields. The second usually finds nothing, which saves a wake-up.
+const ROUNDS_PER_POLL: usize = 2;
+/// Node events, or streams of one protocol, taken before the task yields. Stops a flood from keeping it here.
+const ITEMS_PER_POLL: usize = 256;
+
+/// The locks of the node and its connections can be taken while `state` is held, never the other way round.
+pub(super) struct Shared<M: Protocol> {
+    state: Mutex<State<M>>,
+    pub(super) wakeups: Wakeups,
+    pub(super) runtime: Arc<dyn Runtime>,
+}
+
+pub(super) struct State<M: Protocol> {
+    pub(super) carrier: Carrier<M>,
+    /// `None` once the task has ended.
+    pub(super) transport: Option<NodeTransport>,
+    /// Futures of the application that wait for any change.
+    pub(super) waiters: Waiters,
+    pub(super) should_stop: bool,
+}
+
+impl<M: Protocol> Shared<M> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, State<M>> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+pub(super) struct Task<M: Protocol> {
+    pub(super) shared: Arc<Shared<M>>,
+    events: Subscription,
+    incoming: Vec<IncomingStreams>,
+    timer: Box<dyn Timer>,
+    /// The deadline of `timer`. Never later than the carrier's.
+    armed: Option<Instant>,
+}
+
+impl<M: Protocol> Task<M> {
+    pub(super) fn new(node: &Node, carrier: Carrier<M>, incoming: Vec<IncomingStreams>) -> Self {
+        let kinds = [EventKind::State, EventKind::Opened, EventKind::Closed, EventKind::DialFailed];
+        let events = node.subscribe(kinds.into_iter().fold(EventFilter::new(), EventFilter::kind));
+        let wakeups = Wakeups::default();
+        wakeups.wake(Source::NodeEvents);
+        wakeups.wake(Source::Incoming);
+        let transport = Some(NodeTransport::new(node.clone(), wakeups.clone()));
+        let state = Mutex::new(State { carrier, transport, waiters: Waiters::default(), should_stop: false });
+        let shared = Arc::new(Shared { state, wakeups, runtime: node.runtime().clone() });
+        Self { shared, events, incoming, timer: node.runtime().timer(), armed: None }
+    }
+
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let shared = self.shared.clone();
+        let sources = shared.wakeups.take(cx.waker());
+        let mut state = shared.lock();
+        let State { carrier, transport: Some(transport), waiters, should_stop } = &mut *state else {
+            return Poll::Ready(());
+        };
+        for source in sources {
+            match source {
+                Source::Application => {}
+                Source::NodeEvents => *should_stop |= self.poll_events(carrier, transport).is_ready(),
+                Source::Incoming => self.accept(carrier, transport),
+                Source::Identify(id) => {
+                    transport.poll_identified(id).into_iter().for_each(|peer| carrier.handle_identified(peer))
+                }
+                Source::Stream(id) => _ = carrier.handle_ready(id),
+            }
+        }
+        // Read under the lock, so that the machine never sees time go back after a call of the application.
+        let now = shared.runtime.now();
+        if *should_stop {
+            carrier.stop(now, transport);
+            return Poll::Ready(());
+        }
+        let is_busy = (0..ROUNDS_PER_POLL).all(|_| carrier.drive(now, transport));
+        let (deadline, mut woken) = (carrier.poll_timeout(), Woken::default());
+        waiters.wake_into(&mut woken);
+        drop(state);
+        woken.wake();
+        if is_busy || self.poll_timer(cx, deadline).is_ready() {
+            cx.waker().wake_by_ref();
+        }
+        Poll::Pending
+    }
+
+    fn poll_timer(&mut self, cx: &mut Context<'_>, deadline: Option<Instant>) -> Poll<()> {
+        let Some(deadline) = deadline else { return Poll::Pending };
+        if self.armed.is_none_or(|armed| deadline < armed) {
+            self.armed = Some(deadline);
+            self.timer.reset(self.armed);
+        }
+        self.timer.poll_expired(cx).map(|()| self.armed = None)
+    }
+
+    /// Ready once the node has ended.
+    fn poll_events(&mut self, carrier: &mut Carrier<M>, transport: &mut NodeTransport) -> Poll<()> {
+        let next = |cx: &mut Context<'_>| pin!(self.events.next()).poll(cx);
+        let end = drain(&self.shared.wakeups, Source::NodeEvents, next, |event| carrier.handle_node_event(&event));
+        transport.lost_events = self.events.lost_events();
+        end
+    }
+
+    fn accept(&mut self, carrier: &mut Carrier<M>, transport: &mut NodeTransport) {
+        for streams in &mut self.incoming {
+            let next = |cx: &mut Context<'_>| pin!(streams.next()).poll(cx);
+            // The streams end when a shutdown begins. The machine runs until it is complete.
+            let _ = drain(&self.shared.wakeups, Source::Incoming, next, |inbound| {
+                carrier.handle_accepted(inbound.peer, transport.insert(inbound.connection, inbound.stream));
+            });
+        }
+    }
+}
+
+/// Passes the items of a source to `handle`. Ready at its end.
+fn drain<T>(
+    wakeups: &Wakeups,
+    source: Source,
+    mut next: impl FnMut(&mut Context<'_>) -> Poll<Option<T>>,
+    mut handle: impl FnMut(T),
+) -> Poll<()> {
+    let waker = wakeups.waker(source);
+    for _ in 0..ITEMS_PER_POLL {
+        match next(&mut Context::from_waker(&waker)) {
+            Poll::Ready(Some(item)) => handle(item),
+            other => return other.map(drop),
+        }
+    }
+    waker.wake();
+    Poll::Pending
+}
+
+/// Also runs if the machine panics or the runtime ends, so that no caller waits forever.
+impl<M: Protocol> Drop for Task<M> {
+    fn drop(&mut self) {
+        // First, so that the protocols are free when a caller learns of the end.
+        self.incoming.clear();
+        let mut woken = Woken::default();
+        let mut state = self.shared.lock();
+        let transport = state.transport.take();
+        state.waiters.wake_into(&mut woken);
+        drop(state);
+        drop(transport);
+        woken.wake();
+    }
+}

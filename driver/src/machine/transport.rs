@@ -1,0 +1,163 @@
+//! A [`Node`] as the transport of a carrier.
+
+use std::{
+    collections::BTreeMap,
+    pin::pin,
+    task::{Context, Poll, Waker},
+};
+
+use bytes::Bytes;
+use septa_core::{
+    ConnectionId, Instant, PeerId, ProtocolId,
+    connection::{Priority, WriteError},
+    host::StreamId,
+    machine::{Arrival, Failure, Status, Transport, Wish},
+};
+
+use super::wakeups::{Source, Wakeups};
+use crate::{
+    connection::{Connection, Stream},
+    error::OpenStreamError,
+    node::Node,
+    runtime::BoxFuture,
+};
+
+pub(super) struct NodeTransport {
+    node: Node,
+    wakeups: Wakeups,
+    pub(super) lost_events: u64,
+    /// The connections that the carrier was told about, until they close.
+    connections: BTreeMap<ConnectionId, Watched>,
+    /// The streams that the carrier holds.
+    streams: BTreeMap<StreamId, (Stream, Waker)>,
+}
+
+struct Watched {
+    connection: Connection,
+    /// The next revision of the peer's identify information; `None` once the connection closes.
+    revision: BoxFuture<'static, Option<u64>>,
+}
+
+impl NodeTransport {
+    pub(super) fn new(node: Node, wakeups: Wakeups) -> Self {
+        Self { node, wakeups, lost_events: 0, connections: BTreeMap::new(), streams: BTreeMap::new() }
+    }
+
+    pub(super) fn insert(&mut self, connection: ConnectionId, stream: Stream) -> StreamId {
+        let id = StreamId { connection, stream: stream.id() };
+        self.streams.insert(id, (stream, self.wakeups.waker(Source::Stream(id))));
+        id
+    }
+
+    pub(super) fn remove(&mut self, id: StreamId) -> Option<Stream> {
+        self.streams.remove(&id).map(|(stream, _)| stream)
+    }
+
+    /// Returns the peer of a connection if it has sent new identify information.
+    pub(super) fn poll_identified(&mut self, id: ConnectionId) -> Option<PeerId> {
+        let waker = self.wakeups.waker(Source::Identify(id));
+        let polled = self.connections.get_mut(&id)?.revision.as_mut().poll(&mut Context::from_waker(&waker));
+        let Poll::Ready(revision) = polled else { return None };
+        let connection = self.connections.remove(&id)?.connection;
+        let peer = connection.peer_id();
+        self.watch(id, connection, revision?);
+        Some(peer)
+    }
+
+    fn watch(&mut self, id: ConnectionId, connection: Connection, known: u64) {
+        let watched = connection.clone();
+        let revision = Box::pin(async move { Some(watched.remote_identify_after(known).await.ok()?.revision()) });
+        self.connections.insert(id, Watched { connection, revision });
+        self.wakeups.wake(Source::Identify(id));
+    }
+
+    fn stream(&mut self, id: StreamId) -> Result<(&mut Stream, Context<'_>), Failure> {
+        let (stream, waker) = self.streams.get_mut(&id).ok_or(Failure::Disconnected)?;
+        Ok((stream, Context::from_waker(waker)))
+    }
+}
+
+impl Transport for NodeTransport {
+    fn lost_events(&mut self) -> u64 {
+        self.lost_events
+    }
+
+    fn peers(&mut self) -> Vec<PeerId> {
+        self.node.with_core(|core| core.tracked().map(|(peer, _)| peer).collect())
+    }
+
+    fn status(&mut self, peer: &PeerId) -> Status {
+        let status = self.node.with_core(|core| Status::of(core, peer));
+        // If the connection has been replaced in between, an event or the check of duplicates follows.
+        if let Status::Established { connection: id, .. } = status
+            && !self.connections.contains_key(&id)
+            && let Some(connection) = self.node.connection(peer).filter(|connection| connection.id() == Some(id))
+        {
+            self.watch(id, connection, 0);
+        }
+        status
+    }
+
+    fn arrival(&mut self, id: ConnectionId) -> Option<Arrival> {
+        let connection = &self.connections.get(&id)?.connection;
+        let (binding, info) = (connection.channel_binding()?, connection.remote_identify());
+        Some(Arrival::new(connection.peer_id(), connection.role(), connection.remote_addr(), binding, info))
+    }
+
+    fn last_received(&mut self, id: ConnectionId) -> Option<Instant> {
+        self.connections.get(&id)?.connection.last_received()
+    }
+
+    fn grant(&mut self, _: Instant, wish: &Wish) -> bool {
+        self.node.command_core(|core, now| wish.apply(now, core)).unwrap_or(false)
+    }
+
+    fn open_stream(&mut self, now: Instant, id: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId> {
+        let stream = self.connections.get(&id)?.connection.try_open_stream(now, protocols)?;
+        Some(self.insert(id, stream))
+    }
+
+    fn set_priority(&mut self, id: StreamId, priority: Priority) {
+        if let Ok((stream, _)) = self.stream(id) {
+            stream.set_priority(priority);
+        }
+    }
+
+    fn poll_protocol(&mut self, id: StreamId) -> Poll<Result<ProtocolId, Failure>> {
+        let (stream, mut cx) = self.stream(id)?;
+        // The future holds no state between polls, so a new one each time is fine.
+        pin!(stream.negotiated()).poll(&mut cx).map_err(|error| match error {
+            OpenStreamError::Refused(reason) => reason.into(),
+            _ => Failure::Disconnected,
+        })
+    }
+
+    fn poll_read(&mut self, id: StreamId, max: usize) -> Poll<Result<Bytes, Failure>> {
+        let (stream, mut cx) = self.stream(id)?;
+        stream.poll_read_up_to(&mut cx, max).map(|read| read?.ok_or(Failure::Closed))
+    }
+
+    fn poll_write(&mut self, id: StreamId, chunk: &mut Bytes) -> Poll<Result<(), Failure>> {
+        let (stream, mut cx) = self.stream(id)?;
+        stream.poll_write_chunk(&mut cx, chunk).map_ok(drop).map_err(Failure::from)
+    }
+
+    fn poll_lost(&mut self, id: StreamId) -> Poll<Failure> {
+        match self.stream(id).map(|(stream, mut cx)| stream.poll_lost(&mut cx)) {
+            Ok(Poll::Ready(WriteError::Finished)) => Poll::Pending,
+            Ok(lost) => lost.map(Failure::from),
+            Err(failure) => Poll::Ready(failure),
+        }
+    }
+
+    fn finish(&mut self, id: StreamId) {
+        // If the stream has failed, the next read reports it.
+        let _ = self.stream(id).map(|(stream, _)| stream.finish());
+    }
+
+    fn release(&mut self, id: StreamId, reset: Option<u32>) {
+        if let (Some(mut stream), Some(code)) = (self.remove(id), reset) {
+            stream.reset(code);
+        }
+    }
+}
