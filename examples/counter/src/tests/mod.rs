@@ -1,0 +1,26 @@
+//! The tests that `docs/your-own-protocol.md` shows.
+
+mod fuzzed;
+mod host;
+mod planted;
+mod runtimes;
+mod simulated;
+mod swarm;
+
+#[test]
+fn the_page_shows_every_file_and_the_machine_has_under_100_lines() {
+    let (page, machine) = (include_str!("../../../../docs/your-own-protocol.md"), include_str!("../lib.rs"));
+    assert!(machine.lines().count() < 100);
+    let shown: Vec<_> = page.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
+    let files = [
+        machine,
+        include_str!("runtimes.rs"),
+        include_str!("host.rs"),
+        include_str!("swarm.rs"),
+        include_str!("simulated.rs"),
+        include_str!("planted.rs"),
+        include_str!("fuzzed.rs"),
+    ];
+    assert_eq!(shown.len(), files.len());
+    shown.into_iter().zip(files).for_each(|(shown, file)| assert_eq!(shown, file));
+}
