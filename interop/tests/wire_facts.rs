@@ -7,19 +7,10 @@ use std::time::Duration;
 
 use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use libp2p::{PeerId, core::upgrade::OutboundConnectionUpgrade as _, identity::Keypair, multiaddr::Protocol, noise};
+use septa_core::yamux::raw::{self, ACK, DATA, FIN, GO_AWAY, PING, RST, SYN, WINDOW_UPDATE};
 use septa_interop::{ECHO, Event, RESET, RustPeer, RustPeerConfig, WAIT};
 use tokio::net::TcpStream;
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt as _};
-
-const DATA: u8 = 0;
-const WINDOW_UPDATE: u8 = 1;
-const PING: u8 = 2;
-const GO_AWAY: u8 = 3;
-
-const SYN: u16 = 1;
-const ACK: u16 = 2;
-const FIN: u16 = 4;
-const RST: u16 = 8;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Frame {
@@ -57,10 +48,7 @@ impl Session {
     }
 
     async fn send(&mut self, kind: u8, flags: u16, id: u32, length: u32, body: &[u8]) {
-        let mut frame = vec![0, kind];
-        frame.extend(flags.to_be_bytes());
-        frame.extend(id.to_be_bytes());
-        frame.extend(length.to_be_bytes());
+        let mut frame = raw::frame(kind, flags, id, length);
         frame.extend(body);
         self.io.write_all(&frame).await.unwrap();
         self.io.flush().await.unwrap();
