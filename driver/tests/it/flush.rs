@@ -16,10 +16,10 @@ use crate::{
 };
 
 /// A stream from a third node, whose socket calls are counted, to bob, who echoes. Nothing is under way.
-async fn counted_stream(world: &World, calls: &Arc<Calls>) -> (Connection, Stream) {
+pub(crate) async fn counted_stream(world: &World, calls: &Arc<Calls>) -> (Connection, Stream) {
     let runtime = Counting { host: world.simulation.host("carol"), calls: calls.clone() };
     let carol = Endpoint::builder(Identity::from_ed25519_seed([3; 32])).build(Arc::new(runtime)).unwrap();
-    let listener = world.bob.listen(&world.bob_addr()).await.unwrap();
+    let listener = world.listen().await;
     let connection = carol.connect(&world.bob_addr(), ExpectedPeer::Any).await.unwrap();
     world.serve_echo(listener.accept().await.unwrap());
     let mut stream = connection.open_stream(&[ECHO]).await.unwrap();

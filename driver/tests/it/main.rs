@@ -24,4 +24,5 @@ mod services;
 mod socket_calls;
 mod streams;
 mod throughput;
+mod wakeups;
 mod world;

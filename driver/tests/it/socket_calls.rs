@@ -13,10 +13,10 @@ use std::{
 };
 
 use futures_util::{AsyncReadExt, AsyncWriteExt};
-use septa_core::{ExpectedPeer, Identity, Multiaddr};
+use septa_core::{ExpectedPeer, Identity, Instant, Multiaddr};
 use septa_driver::{
     Endpoint,
-    runtime::{Acceptor, BoxFuture, Runtime, Socket, SocketReader, SocketWriter},
+    runtime::{Acceptor, BoxFuture, Runtime, Socket, SocketReader, SocketWriter, Timer},
 };
 use septa_sim::Simulation;
 
@@ -30,9 +30,10 @@ pub(crate) struct Calls {
     connects: AtomicUsize,
     accepts: AtomicUsize,
     reads: AtomicUsize,
-    /// How often a task looked for input, in vain or not.
+    /// Attempts to read, including those that found no input.
     pub(crate) looks: AtomicUsize,
     pub(crate) writes: AtomicUsize,
+    pub(crate) timer_resets: AtomicUsize,
     /// Every write fails from now on; reads wait.
     pub(crate) broken: AtomicBool,
     /// Halves of sockets that exist.
@@ -64,7 +65,11 @@ impl fmt::Debug for Counting {
 }
 
 impl Runtime for Counting {
-    forward!(now unix_time timer spawn spawn_blocking resolve seed provider);
+    forward!(now unix_time spawn spawn_blocking resolve seed provider);
+
+    fn timer(&self) -> Box<dyn Timer> {
+        Box::new(CountingTimer(self.host.timer(), self.calls.clone()))
+    }
 
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {
         let (connecting, calls) = (self.host.connect(addr), self.calls.clone());
@@ -80,6 +85,19 @@ impl Runtime for Counting {
             let acceptor = listening.await?;
             Ok(Box::new(CountingAcceptor { acceptor, calls }) as Box<dyn Acceptor>)
         })
+    }
+}
+
+struct CountingTimer(Box<dyn Timer>, Arc<Calls>);
+
+impl Timer for CountingTimer {
+    fn reset(&mut self, deadline: Option<Instant>) {
+        self.1.timer_resets.fetch_add(1, Relaxed);
+        self.0.reset(deadline);
+    }
+
+    fn poll_expired(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.0.poll_expired(cx)
     }
 }
 
