@@ -7,18 +7,80 @@ use alloc::{collections::VecDeque, vec::Vec};
 use super::{AttemptId, DialFailure, DialId, FailedAttempt, alternate_families, leading_ip};
 use crate::{ConnectionId, Instant, Multiaddr, connection::CloseReason};
 
-/// The addresses of one dial and the progress of each.
+/// Queued addresses `A` and running attempts `T`. Also used by endpoints, which dial without a node.
 ///
 /// Addresses are queued in order of preference. The first starts immediately. Each further one starts after the stagger
-/// delay, or as soon as an attempt fails. The addresses that a name resolves to replace it at the front of the queue.
-/// The dial has failed when no address is queued and no attempt is in progress.
+/// delay, or as soon as an attempt fails. The race has failed when no address is queued and no attempt is in progress.
+#[derive(Debug)]
+pub struct Race<A, T> {
+    waiting: VecDeque<A>,
+    /// The oldest first.
+    attempts: Vec<T>,
+    /// When the next address can start.
+    next: Instant,
+    /// When the oldest attempt must give its slot to the next address, if no other slot becomes free.
+    evict_at: Option<Instant>,
+}
+
+impl<A, T> Race<A, T> {
+    /// Creates a race whose first address can start at `now`.
+    pub fn new(now: Instant, waiting: VecDeque<A>) -> Self {
+        Self { waiting, attempts: Vec::new(), next: now, evict_at: None }
+    }
+
+    /// Whether no address is queued and none is being tried.
+    pub fn has_failed(&self) -> bool {
+        self.waiting.is_empty() && self.attempts.is_empty()
+    }
+
+    /// The running attempts, the oldest first.
+    pub fn attempts_mut(&mut self) -> &mut [T] {
+        &mut self.attempts
+    }
+
+    /// When the next address can start; `None` if none is queued.
+    pub fn next_start(&self) -> Option<Instant> {
+        (!self.waiting.is_empty()).then_some(self.next)
+    }
+
+    /// Takes the next address, if there is one and it can start now.
+    pub fn take_next(&mut self, now: Instant) -> Option<A> {
+        if self.next > now { None } else { self.waiting.pop_front() }
+    }
+
+    /// Adds an attempt. The next address can start at `next`.
+    pub fn begin(&mut self, attempt: T, next: Instant) {
+        self.attempts.push(attempt);
+        self.next = next;
+    }
+
+    /// Holds the next address back until `next`.
+    pub fn postpone(&mut self, next: Instant) {
+        self.next = next;
+    }
+
+    /// Ends an attempt. The next address can then start at once.
+    pub fn end(&mut self, index: usize, now: Instant) -> Option<T> {
+        (self.next, self.evict_at) = (self.next.min(now), None);
+        (index < self.attempts.len()).then(|| self.attempts.remove(index))
+    }
+
+    /// Handles the lack of a slot for the next address: postpones it, or ends and returns the oldest attempt.
+    ///
+    /// Each address gets an equal share of the time until `deadline`, so that a silent one cannot use up all of it.
+    pub fn make_room(&mut self, now: Instant, deadline: Instant) -> Option<T> {
+        let shares = u32::try_from(self.waiting.len()).unwrap_or(u32::MAX).saturating_add(1);
+        let share = deadline.saturating_duration_since(now).checked_div(shares).unwrap_or_default();
+        self.next = *self.evict_at.get_or_insert(now.saturating_add(share));
+        if self.next > now { None } else { self.end(0, now) }
+    }
+}
+
+/// A node's [`Race`] for one peer. The addresses that a name resolves to replace it at the front of the queue.
 #[derive(Debug)]
 pub(crate) struct Dial {
     pub(crate) id: DialId,
-    waiting: VecDeque<Candidate>,
-    attempts: Vec<Attempt>,
-    /// When the next address can start.
-    next: Instant,
+    race: Race<Candidate, Attempt>,
     /// Number of addresses queued so far, including resolved ones.
     taken: usize,
     /// The failed addresses, at most [`MAX_ADDRS`](Self::MAX_ADDRS).
@@ -60,7 +122,7 @@ impl Dial {
         let candidates = addrs.into_iter().map(|addr| Candidate { origin: addr.clone(), addr });
         let waiting: VecDeque<Candidate> = candidates.take(Self::MAX_ADDRS).collect();
         let taken = waiting.len();
-        Self { id, waiting, attempts: Vec::new(), next: now, taken, failed: Vec::new() }
+        Self { id, race: Race::new(now, waiting), taken, failed: Vec::new() }
     }
 
     /// Records why an address has failed. Called once for each address, so there are no more failures than addresses.
@@ -82,38 +144,36 @@ impl Dial {
 
     /// Whether no address is queued and none is being tried.
     pub(crate) fn has_failed(&self) -> bool {
-        self.waiting.is_empty() && self.attempts.is_empty()
+        self.race.has_failed()
     }
 
     pub(crate) fn attempts(&self) -> &[Attempt] {
-        &self.attempts
+        &self.race.attempts
     }
 
     pub(crate) fn attempt_mut(&mut self, id: AttemptId) -> Option<&mut Attempt> {
-        self.attempts.iter_mut().find(|attempt| attempt.id == id)
+        self.race.attempts.iter_mut().find(|attempt| attempt.id == id)
     }
 
     /// Takes the next address, if there is one and it can start now.
     pub(crate) fn take_next(&mut self, now: Instant) -> Option<Candidate> {
-        if self.next > now { None } else { self.waiting.pop_front() }
+        self.race.take_next(now)
     }
 
     /// Starts an attempt for an address that was [taken](Self::take_next). The next one can start at `next`.
     pub(crate) fn begin(&mut self, attempt: Attempt, next: Instant) {
-        self.attempts.push(attempt);
-        self.next = next;
+        self.race.begin(attempt, next);
     }
 
     /// Puts back an address that could not be tried now, as the first in the queue.
     pub(crate) fn put_back(&mut self, candidate: Candidate) {
-        self.waiting.push_front(candidate);
+        self.race.waiting.push_front(candidate);
     }
 
     /// Ends an attempt. The next address can then start at once.
     pub(crate) fn end(&mut self, id: AttemptId, now: Instant) -> Option<Attempt> {
-        let index = self.attempts.iter().position(|attempt| attempt.id == id)?;
-        self.next = self.next.min(now);
-        Some(self.attempts.swap_remove(index))
+        let index = self.race.attempts.iter().position(|attempt| attempt.id == id)?;
+        self.race.end(index, now)
     }
 
     /// Ends an attempt whose name was resolved, and queues its addresses first, alternating IPv6 and IPv4.
@@ -123,21 +183,22 @@ impl Dial {
         let addrs = alternate_families(addrs.iter().collect(), |addr| leading_ip(addr).is_some_and(|ip| ip.is_ipv6()));
         for addr in addrs.into_iter().take(room).rev() {
             self.taken = self.taken.saturating_add(1);
-            self.waiting.push_front(Candidate { addr: addr.clone(), origin: attempt.candidate.origin.clone() });
+            self.race.waiting.push_front(Candidate { addr: addr.clone(), origin: attempt.candidate.origin.clone() });
         }
         Some(attempt)
     }
 
     /// The time of the next timeout of an attempt, or of the next address if there is `room` for it.
     pub(crate) fn poll_timeout(&self, room: bool) -> Option<Instant> {
-        let timeout = self.attempts.iter().map(|attempt| attempt.deadline).filter(|at| *at != Instant::NEVER).min();
-        let next = (room && !self.waiting.is_empty()).then_some(self.next);
+        let timeout =
+            self.race.attempts.iter().map(|attempt| attempt.deadline).filter(|at| *at != Instant::NEVER).min();
+        let next = self.race.next_start().filter(|_| room);
         timeout.into_iter().chain(next).min()
     }
 
     /// Returns an attempt that has timed out. The caller must [end](Self::end) it.
     pub(crate) fn overdue(&self, now: Instant) -> Option<AttemptId> {
         let is_over = |attempt: &&Attempt| attempt.deadline <= now && attempt.deadline != Instant::NEVER;
-        self.attempts.iter().find(is_over).map(|attempt| attempt.id)
+        self.race.attempts.iter().find(is_over).map(|attempt| attempt.id)
     }
 }

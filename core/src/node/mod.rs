@@ -64,6 +64,8 @@ pub use changes::Changes;
 pub use commands::SetBackoffError;
 pub use component::Component;
 pub use config::Config;
+#[doc(hidden)]
+pub use dial::Race;
 pub use event_kind::EventKind;
 pub use families::alternate_families;
 pub use inspection::{BanInfo, ConnectionInfo, ConnectionPhase, DebugSnapshot, PeerInfo};

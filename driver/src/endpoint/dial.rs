@@ -7,10 +7,9 @@ use std::{
     sync::Arc,
     task::{Context, Poll, ready},
     time::Duration,
-    vec,
 };
 
-use septa_core::{ExpectedPeer, Instant, Link, Multiaddr, connection::CloseReason};
+use septa_core::{ExpectedPeer, Instant, Link, Multiaddr, connection::CloseReason, node::Race};
 
 use super::{
     inner::{EndpointInner, NoSlot, Slot},
@@ -53,113 +52,79 @@ pub(crate) async fn connect(
     let host = target.host().to_owned();
     let resolved = within(runtime, deadline, target.resolve(runtime)).await.ok_or_else(timed_out)?;
     let addrs = resolved.map_err(|error| ConnectError::of_resolver(host, &error))?;
-    let mut race = Race {
-        endpoint,
-        expected,
-        waiting: addrs.into_iter(),
-        attempts: Vec::new(),
-        next: runtime.now(),
-        deadline,
-        crowded_until: None,
-        awaits_slot: false,
-        timer: None,
-    };
-    let won = within(runtime, deadline, poll_fn(|cx| race.poll(cx))).await;
-    won.unwrap_or_else(|| Err(if race.is_crowded_out() { race.too_many() } else { timed_out() }))
+    let race = Race::new(runtime.now(), addrs.into());
+    let mut dial = Dial { endpoint, expected, race, deadline, awaits_slot: false, timer: None };
+    let won = within(runtime, deadline, poll_fn(|cx| dial.poll(cx))).await;
+    won.unwrap_or_else(|| Err(if dial.is_crowded_out() { dial.too_many() } else { timed_out() }))
 }
 
 type Attempt<'a> = Pin<Box<dyn Future<Output = Result<Connection, ConnectError>> + Send + 'a>>;
 
-/// The addresses of one name, tried a moment apart or as soon as the previous one has failed.
+/// Runs the attempts of a [`Race`] between the addresses of one name.
 ///
-/// The first connection that opens wins. Dropping the race abandons the others.
-struct Race<'a> {
+/// The first connection that opens wins. Dropping this abandons the others.
+struct Dial<'a> {
     endpoint: &'a Arc<EndpointInner>,
     expected: ExpectedPeer,
-    waiting: vec::IntoIter<SocketAddr>,
-    attempts: Vec<Attempt<'a>>,
-    /// When the next address can be tried.
-    next: Instant,
+    race: Race<SocketAddr, Attempt<'a>>,
     /// When all attempts are abandoned.
     deadline: Instant,
-    /// When the oldest attempt must give its slot to the next address, if no other slot becomes free.
-    crowded_until: Option<Instant>,
     /// An attempt was abandoned for its slot, which is released once its connection has ended.
     awaits_slot: bool,
     timer: Option<Box<dyn Timer>>,
 }
 
-impl Race<'_> {
+impl Dial<'_> {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<Connection, ConnectError>> {
         let endpoint = self.endpoint;
         let runtime = &*endpoint.runtime;
         loop {
             let mut index = 0;
-            while let Some(attempt) = self.attempts.get_mut(index) {
+            while let Some(attempt) = self.race.attempts_mut().get_mut(index) {
                 match attempt.as_mut().poll(cx) {
                     Poll::Pending => index += 1,
                     Poll::Ready(Err(error)) if error != ConnectError::ShutDown => {
-                        drop(self.attempts.remove(index));
-                        if self.attempts.is_empty() && self.waiting.as_slice().is_empty() {
+                        drop(self.race.end(index, runtime.now()));
+                        if self.race.has_failed() {
                             return Poll::Ready(Err(error));
                         }
-                        (self.next, self.crowded_until) = (runtime.now(), None);
                     }
                     outcome => return outcome,
                 }
             }
-            if self.waiting.as_slice().is_empty() {
-                return Poll::Pending;
-            }
-            if self.next > runtime.now() {
+            let Some(next) = self.race.next_start() else { return Poll::Pending };
+            if next > runtime.now() {
                 let timer = self.timer.get_or_insert_with(|| runtime.timer());
-                timer.reset(Some(self.next));
+                timer.reset(Some(next));
                 ready!(timer.poll_expired(cx));
             }
             let slot = match endpoint.reserve() {
                 Ok(slot) => slot,
                 Err(NoSlot::ShutDown) => return Poll::Ready(Err(ConnectError::ShutDown)),
-                Err(NoSlot::Full) if !self.attempts.is_empty() => {
-                    self.make_room(runtime.now());
+                Err(NoSlot::Full) if !self.race.attempts_mut().is_empty() => {
+                    self.awaits_slot |= self.race.make_room(runtime.now(), self.deadline).is_some();
                     continue;
                 }
                 Err(NoSlot::Full) if self.awaits_slot => {
-                    self.next = after(runtime, SLOT_POLL_INTERVAL);
+                    self.race.postpone(after(runtime, SLOT_POLL_INTERVAL));
                     continue;
                 }
                 Err(NoSlot::Full) => return Poll::Ready(Err(self.too_many())),
             };
             self.awaits_slot = false;
-            if let Some(addr) = self.waiting.next() {
-                self.attempts.push(Box::pin(attempt(endpoint, slot, addr, self.expected)));
-                self.next = after(runtime, STAGGER);
+            if let Some(addr) = self.race.take_next(next) {
+                self.race.begin(Box::pin(attempt(endpoint, slot, addr, self.expected)), after(runtime, STAGGER));
             }
         }
     }
 
     /// Whether nothing is tried, because the slot of an abandoned attempt went to another connection.
-    fn is_crowded_out(&self) -> bool {
-        self.awaits_slot && self.attempts.is_empty()
+    fn is_crowded_out(&mut self) -> bool {
+        self.awaits_slot && self.race.attempts_mut().is_empty()
     }
 
     fn too_many(&self) -> ConnectError {
         ConnectError::TooManyConnections { limit: self.endpoint.limits.max_connections }
-    }
-
-    /// Makes room for the next address when the endpoint has no free slot.
-    ///
-    /// Each address gets an equal share of the remaining time, so that one that does not answer cannot use up that of
-    /// the others.
-    fn make_room(&mut self, now: Instant) {
-        let waiting = u32::try_from(self.waiting.len()).unwrap_or(u32::MAX);
-        let share = self.deadline.saturating_duration_since(now) / waiting.saturating_add(1);
-        let until = *self.crowded_until.get_or_insert(now.saturating_add(share));
-        if until > now {
-            self.next = until;
-        } else {
-            (self.crowded_until, self.awaits_slot) = (None, true);
-            drop(self.attempts.remove(0));
-        }
     }
 }
 
