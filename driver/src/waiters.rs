@@ -88,3 +88,11 @@ impl Waiters {
         woken.extend(std::mem::take(&mut self.wakers).into_values());
     }
 }
+
+/// Stores `waker`, without cloning it if `slot` already wakes the same task.
+pub(crate) fn set_waker(slot: &mut Option<Waker>, waker: &Waker) {
+    match slot {
+        Some(present) => present.clone_from(waker),
+        None => *slot = Some(waker.clone()),
+    }
+}

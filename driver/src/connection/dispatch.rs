@@ -142,7 +142,7 @@ impl Inner {
     fn ended(&mut self, reason: CloseReason, effects: &mut Effects) {
         if !std::mem::replace(&mut self.over, true) {
             self.wake_all(effects);
-            effects.woken.extend(self.task.take());
+            effects.woken.extend(self.schedule.take_task());
             if !self.opened {
                 effects.report().upgraded = Some(Err(reason));
             }

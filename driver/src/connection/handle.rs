@@ -31,7 +31,7 @@ impl Connection {
 
     /// The connection's ID within its node; `None` if it belongs to none.
     pub fn id(&self) -> Option<ConnectionId> {
-        self.handle.shared().id
+        self.handle.shared().owner.id()
     }
 
     /// The peer's ID.

@@ -7,27 +7,22 @@ use std::{
 
 use septa_core::{
     Connection as Core, Instant, PeerId, ProtocolSet,
-    buf::SpareBlocks,
     connection::{CloseReason, RefuseReason, StreamId},
     link::{ToConnection, ToNode},
 };
 
-use super::output::Filled;
-use super::owner::Extension;
-use crate::waiters::{Waiters, Woken};
+use super::{
+    owner::Extension,
+    schedule::{Demand, Schedule},
+};
+use crate::waiters::{Waiters, Woken, set_waker};
 
 /// The state that the connection's lock guards: the core, the tasks that wait for it, and pending work.
 pub(crate) struct Inner {
     pub(super) core: Core,
     /// The core panicked, so its state cannot be trusted.
     pub(super) broken: bool,
-    /// The task will check the core for output before it sleeps, or waits until the socket is writable.
-    active: bool,
-    /// The deadline that the task's timer is set to.
-    armed: Option<Instant>,
-    pub(super) task: Option<Waker>,
-    /// The socket did not accept all of the last buffer, or failed while a handle was flushing.
-    unsent: bool,
+    pub(super) schedule: Schedule,
     /// Pending notifications to the node, if the connection belongs to one.
     pub(super) node: Option<NodeCall>,
     /// The application has set this peer's protocols, so changes of the general list do not apply to it.
@@ -63,12 +58,11 @@ pub(super) struct NodeCall {
     pub(super) is_last: bool,
 }
 
-/// What the task does before it sleeps.
-pub(crate) struct Settled {
-    /// The deadline to set its timer to.
-    pub(crate) deadline: Option<Instant>,
-    /// The connection is idle and can release memory.
-    pub(crate) is_idle: bool,
+/// The core as the schedule sees it.
+pub(super) struct CoreView<'a> {
+    /// `None` if it panicked.
+    core: Option<&'a Core>,
+    killed: bool,
 }
 
 /// The futures that wait for one stream, and the result of its negotiation.
@@ -85,10 +79,7 @@ impl Inner {
         Self {
             core,
             broken: false,
-            active: true,
-            armed: None,
-            task: None,
-            unsent: false,
+            schedule: Schedule::new(),
             node: has_node.then(NodeCall::default),
             prepared: false,
             opened: false,
@@ -143,14 +134,6 @@ impl Inner {
         self.killed = true;
     }
 
-    pub(crate) fn task(&mut self) -> Option<Waker> {
-        self.task.clone()
-    }
-
-    pub(crate) fn take_task(&mut self) -> Option<Waker> {
-        self.task.take()
-    }
-
     /// The core, unless it panicked.
     pub(crate) fn core(&mut self) -> Result<&mut Core, CloseReason> {
         if self.broken { Err(CloseReason::Io) } else { Ok(&mut self.core) }
@@ -171,9 +154,9 @@ impl Inner {
         self.over.then(|| self.reason().unwrap_or(CloseReason::Io))
     }
 
-    /// Whether the task should end.
-    pub(crate) fn is_done(&self) -> bool {
-        self.broken || self.killed || self.core.is_closed()
+    /// Reports an event to the schedule.
+    pub(super) fn with_schedule<T>(&mut self, event: impl FnOnce(&mut Schedule, &CoreView<'_>) -> T) -> T {
+        event(&mut self.schedule, &CoreView { core: (!self.broken).then_some(&self.core), killed: self.killed })
     }
 
     /// Notes that the application has set this peer's protocols.
@@ -203,11 +186,6 @@ impl Inner {
         self.streams.remove(&id);
     }
 
-    /// Sets the waker of the task, which is woken when there is work for it.
-    pub(crate) fn set_task(&mut self, waker: &Waker) {
-        set_waker(&mut self.task, waker);
-    }
-
     /// Passes the time to the core if one of its timers is due.
     pub(crate) fn expire(&mut self, now: Instant) {
         if let Ok(core) = self.core()
@@ -216,70 +194,23 @@ impl Inner {
             core.handle_timeout(now);
         }
     }
+}
 
-    /// Records how much output the core had, and whether the sender will check again.
-    pub(crate) fn filled(&mut self, length: usize) -> Filled {
-        let (rest, shut_down) =
-            self.core().map_or((false, false), |core| (core.wants_transmit(), core.wants_shutdown()));
-        // The first ping may be in this output, and its answer has a deadline.
-        let filled = Filled::new(length, rest, shut_down, self.concerns_task());
-        self.active = !filled.is_last();
-        filled
+impl Demand for CoreView<'_> {
+    fn has_output(&self) -> bool {
+        self.core.is_some_and(Core::wants_transmit)
     }
 
-    pub(crate) fn set_unsent(&mut self, unsent: bool) {
-        self.unsent = unsent;
+    fn wants_shutdown(&self) -> bool {
+        self.core.is_some_and(Core::wants_shutdown)
     }
 
-    /// Whether the task has output to send. If not, handles wake it when there is some.
-    pub(crate) fn has_output(&mut self) -> bool {
-        let unsent = self.unsent;
-        self.active = unsent || self.core().is_ok_and(|core| core.wants_transmit() || core.wants_shutdown());
-        self.active
+    fn is_done(&self) -> bool {
+        self.killed || self.core.is_none_or(Core::is_closed)
     }
 
-    /// Prepares the task to sleep until there is input or `task` is woken. Moves unneeded buffers of the core to
-    /// `spares`.
-    pub(crate) fn settle(&mut self, now: Instant, task: &Waker, spares: Option<&mut SpareBlocks>) -> Settled {
-        self.set_task(task);
-        if let (Some(spares), Ok(core)) = (spares, self.core()) {
-            core.reclaim_spare_blocks(spares);
-        }
-        // A running timer is never postponed. Each short stream has a deadline that ends with it, and moving the timer
-        // back and forth for each costs more than one early wake-up: in tokio, a system call and a thread switch.
-        let running = self.armed.filter(|armed| now < *armed);
-        let needed = if self.broken { None } else { self.core.poll_timeout() };
-        self.armed = running.into_iter().chain(needed).min();
-        Settled { deadline: self.armed, is_idle: self.core().is_ok_and(|core| core.is_idle()) }
-    }
-
-    pub(crate) fn wake_to_transmit(&mut self, woken: &mut Woken) {
-        if !self.active && !self.broken && self.core.wants_transmit() {
-            self.active = true;
-            woken.extend(self.task.clone());
-        }
-    }
-
-    /// Called after a handle has transmitted. The task takes over what the handle could not do, and any new work.
-    pub(crate) fn flushed(&mut self, needs_task: bool, woken: &mut Woken) {
-        self.active = needs_task;
-        #[cfg(not(septa_mutant = "wake-up-lost"))]
-        if needs_task {
-            woken.extend(self.task.clone());
-        }
-        self.wake_to_transmit(woken);
-    }
-
-    pub(crate) fn wake_for_command(&mut self, woken: &mut Woken) {
-        if self.concerns_task() {
-            woken.extend(self.task.clone());
-        }
-    }
-
-    /// Whether the task must end, or set its timer to an earlier time.
-    fn concerns_task(&self) -> bool {
-        let earlier = |deadline: Instant| self.armed.is_none_or(|armed| deadline < armed);
-        self.is_done() || self.core.wants_shutdown() || self.core.poll_timeout().is_some_and(earlier)
+    fn deadline(&self) -> Option<Instant> {
+        self.core?.poll_timeout()
     }
 }
 
@@ -302,12 +233,5 @@ impl StreamState {
 
     pub(super) fn wake_all(&mut self, woken: &mut Woken) {
         woken.extend([self.reader.take(), self.writer.take(), self.negotiator.take()].into_iter().flatten());
-    }
-}
-
-fn set_waker(slot: &mut Option<Waker>, waker: &Waker) {
-    match slot {
-        Some(present) => present.clone_from(waker),
-        None => *slot = Some(waker.clone()),
     }
 }

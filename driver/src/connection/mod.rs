@@ -1,6 +1,7 @@
 //! One connection: its task, its streams and the application's handles.
 //!
 //! This is the lowest layer of the driver. It reaches the layers above only through [`Owner`].
+//! [`schedule::Schedule`] decides who moves the next bytes; the task and the output carry that out.
 
 mod dispatch;
 mod handle;
@@ -8,9 +9,11 @@ mod handshake;
 mod inner;
 mod output;
 mod owner;
+mod schedule;
 mod shared;
 mod stream;
 mod task;
+mod try_lock;
 mod worker;
 
 pub use self::{handle::Connection, stream::Stream};

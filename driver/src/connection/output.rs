@@ -3,7 +3,7 @@
 use std::{
     io,
     sync::Arc,
-    task::{Context, Poll},
+    task::{Context, Poll, Waker},
 };
 
 use septa_core::{
@@ -11,20 +11,21 @@ use septa_core::{
     connection::{Framed, RecordOpener, RecordSealer},
 };
 
-use super::{inner::Inner, shared::Shared};
+use super::{
+    inner::Inner,
+    schedule::{Demand, Step},
+    shared::Shared,
+};
 use crate::runtime::SocketWriter;
 
 /// Maximum number of buffers sent before the sender does other work.
 const GATHERS: usize = 4;
-/// If less than this was framed and nothing is left, the sender does not check again at once, so that a message is sent
-/// sooner. After more, the next data is probably already being written.
-const SMALL: usize = 16 * 1024;
 
 /// The output half of a connection's socket, with the encryption in front of it.
 ///
 /// Its lock is held across system calls, so senders do not wait for it. A sender that finds it locked leaves the work
 /// to the holder ([`Shared::lock_output`]).
-pub(crate) struct Output {
+pub(super) struct Output {
     /// `None` once the task has ended: remaining handles must not keep the socket open.
     writer: Option<Box<dyn SocketWriter>>,
     /// Set once the record layer is detached; until then the core encrypts.
@@ -48,114 +49,42 @@ enum State {
     Failed,
 }
 
-/// How much was sent.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Progress {
-    Nothing,
-    /// Little, and nothing is left.
-    Small,
-    Much,
-}
-
-/// The result of [`Output::transmit`].
-#[derive(Clone, Copy)]
-pub(crate) struct Transmitted {
-    pub(crate) progress: Progress,
-    rest: Rest,
-    /// The task must end, or set its timer to an earlier time.
-    concerns_task: bool,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Rest {
-    Nothing,
-    /// Check again: there is more, or more is likely by then.
-    More,
-    /// The socket is full.
-    Blocked,
-}
-
-impl Transmitted {
-    /// True if everything was sent, or the output [has failed](Output::has_failed). From then on, a handle with data to
-    /// send must wake the task.
-    pub(crate) fn is_all(&self) -> bool {
-        self.rest == Rest::Nothing && !self.concerns_task
-    }
-
-    fn after(self, before: Progress, concerned_task: bool) -> Self {
-        let progress = if self.progress == Progress::Nothing { before } else { self.progress };
-        Self { progress, concerns_task: self.concerns_task || concerned_task, ..self }
-    }
-}
-
-/// The output that the core had.
-#[derive(Clone, Copy)]
-pub(crate) struct Filled {
-    length: usize,
-    /// Check again: there is more, or more is likely by then.
-    more: bool,
-    /// The output ends here.
-    shut_down: bool,
-    concerns_task: bool,
-}
-
-impl Filled {
-    /// `length` bytes were framed. `rest` tells whether more is left, and `shut_down` whether the output ends.
-    pub(crate) fn new(length: usize, rest: bool, shut_down: bool, concerns_task: bool) -> Self {
-        Self { length, more: rest || length >= SMALL, shut_down, concerns_task }
-    }
-
-    /// Whether the sender stops checking, so that a handle with data to send must wake the task.
-    pub(crate) fn is_last(self) -> bool {
-        !self.more
-    }
-
-    fn progress(self) -> Progress {
-        if self.more { Progress::Much } else { Progress::Small }
-    }
-}
-
 impl Output {
-    pub(crate) fn new(writer: Box<dyn SocketWriter>) -> Self {
+    pub(super) fn new(writer: Box<dyn SocketWriter>) -> Self {
         let (sealer, unsent, error) = (None, Vec::new(), None);
         Self { writer: Some(writer), sealer, unsent, sent: 0, stalled: false, state: State::Open, error }
     }
 
     /// Releases memory, because nothing will be sent for some time.
-    pub(crate) fn rest(&mut self) {
+    pub(super) fn rest(&mut self) {
         if let Some(sealer) = &mut self.sealer {
             sealer.rest();
         }
     }
 
     /// Drops this half of the socket permanently.
-    pub(crate) fn close(&mut self) {
+    pub(super) fn close(&mut self) {
         (self.writer, self.sealer, self.unsent) = (None, None, Vec::new());
         self.state = State::Failed;
     }
 
     /// Returns the error of the socket, once.
-    pub(crate) fn take_error(&mut self) -> Option<io::Error> {
+    pub(super) fn take_error(&mut self) -> Option<io::Error> {
         self.error.take()
     }
 
     /// Whether the socket failed.
-    pub(crate) fn has_failed(&self) -> bool {
+    pub(super) fn has_failed(&self) -> bool {
         self.state == State::Failed
     }
 
     /// Whether a handle can transmit: the connection is open, and the socket is not known to be full.
-    pub(crate) fn can_flush(&self) -> bool {
+    pub(super) fn can_flush(&self) -> bool {
         self.sealer.is_some() && self.state == State::Open && self.unsent.is_empty()
     }
 
-    /// Whether the task must send a remainder or handle an error.
-    pub(crate) fn needs_task(&self) -> bool {
-        self.state == State::Failed || !self.unsent.is_empty()
-    }
-
     /// Takes the encrypting half of the record layer once the core provides it, and returns the other.
-    pub(crate) fn detach_records(&mut self, shared: &Arc<Shared>) -> Option<RecordOpener> {
+    pub(super) fn detach_records(&mut self, shared: &Arc<Shared>) -> Option<RecordOpener> {
         if self.sealer.is_some() {
             return None;
         }
@@ -164,91 +93,83 @@ impl Output {
         Some(opener)
     }
 
-    /// Sends the core's output, at most [`GATHERS`] buffers. If the socket is full, `cx` is woken when it is writable.
-    pub(crate) fn transmit(
+    /// Sends at most [`GATHERS`] buffers for the task. Returns the length of the last one that had data, or 0.
+    ///
+    /// If the socket is full, `cx` is woken when it is writable.
+    pub(super) fn transmit(
         &mut self,
         shared: &Arc<Shared>,
         now: Instant,
         cx: &mut Context<'_>,
         scratch: &mut [u8],
-    ) -> Transmitted {
-        let mut before = Progress::Nothing;
-        if !self.unsent.is_empty() {
+    ) -> usize {
+        let mut last = self.unsent.len();
+        if last > 0 {
             match self.write_unsent(shared, now, cx) {
-                Poll::Ready(Ok(())) => before = Progress::Much,
+                Poll::Ready(Ok(())) => {}
                 Poll::Ready(Err(error)) => self.fail_with(shared, error),
-                Poll::Pending => {
-                    return Transmitted { progress: Progress::Nothing, rest: Rest::Blocked, concerns_task: false };
-                }
+                Poll::Pending => return 0,
             }
         }
-        let ((), sent) = self.transmit_after(|_| {}, shared, Some(now), cx, scratch);
-        sent.after(before, false)
+        for _ in 0..GATHERS {
+            let ((), length, next) = self.send_buffer(|_| {}, shared, Some(now), cx, scratch);
+            if length > 0 {
+                last = length;
+            }
+            if next != Step::Write {
+                break;
+            }
+        }
+        last
     }
 
-    /// Works like [`transmit`](Self::transmit) when nothing is [unsent](Self::can_flush), after calling `write` under
-    /// the same lock. Without `now`, it reads the clock only if the time matters.
-    pub(crate) fn transmit_after<T>(
+    /// Sends at most [`GATHERS`] buffers for a handle that [can flush](Self::can_flush). Calls `write` under the lock
+    /// that frames the first. Returns its result, and the step at which the handle stopped.
+    pub(super) fn flush_after<T>(
+        &mut self,
+        write: impl FnOnce(&mut Inner) -> T,
+        shared: &Arc<Shared>,
+        scratch: &mut [u8],
+    ) -> (T, Step) {
+        // If the socket is full, the task takes over and registers its own waker.
+        let cx = &mut Context::from_waker(Waker::noop());
+        let (written, _, next) = self.send_buffer(write, shared, None, cx, scratch);
+        (written, if next == Step::Write { self.flush_more(shared, cx, scratch) } else { next })
+    }
+
+    #[inline(never)]
+    fn flush_more(&mut self, shared: &Arc<Shared>, cx: &mut Context<'_>, scratch: &mut [u8]) -> Step {
+        for _ in 1..GATHERS {
+            let ((), _, next) = self.send_buffer(|_| {}, shared, None, cx, scratch);
+            if next != Step::Write {
+                return next;
+            }
+        }
+        Step::Write
+    }
+
+    /// Calls `write` and frames one buffer under the connection's lock, then encrypts and writes it outside the lock.
+    ///
+    /// Returns the result of `write`, the length offered to the socket and the next step. Without `now`, it reads the
+    /// clock only if the time matters.
+    fn send_buffer<T>(
         &mut self,
         write: impl FnOnce(&mut Inner) -> T,
         shared: &Arc<Shared>,
         now: Option<Instant>,
         cx: &mut Context<'_>,
         scratch: &mut [u8],
-    ) -> (T, Transmitted) {
-        let (written, data, filled) = self.fill(shared, now, scratch, write);
-        let sent = self.deliver(shared, now, cx, data, filled);
-        if sent.rest == Rest::More {
-            return (written, self.transmit_more(sent, shared, now, cx, scratch));
+    ) -> (T, usize, Step) {
+        let (written, data, (next, shut_down)) = self.fill(shared, now, scratch, write);
+        let data = if self.state == State::Open { data } else { &[] };
+        match self.write(shared, now, cx, data) {
+            Poll::Ready(Ok(())) if shut_down => self.half_close(shared, cx),
+            Poll::Ready(Ok(())) | Poll::Pending => {}
+            Poll::Ready(Err(error)) => self.fail_with(shared, error),
         }
-        (written, sent)
-    }
-
-    #[inline(never)]
-    fn transmit_more(
-        &mut self,
-        mut sent: Transmitted,
-        shared: &Arc<Shared>,
-        now: Option<Instant>,
-        cx: &mut Context<'_>,
-        scratch: &mut [u8],
-    ) -> Transmitted {
-        for _ in 1..GATHERS {
-            if sent.rest != Rest::More {
-                break;
-            }
-            let ((), data, filled) = self.fill(shared, now, scratch, |_| {});
-            sent = self.deliver(shared, now, cx, data, filled).after(sent.progress, sent.concerns_task);
-        }
-        sent
-    }
-
-    /// Writes the output taken from the core.
-    fn deliver(
-        &mut self,
-        shared: &Arc<Shared>,
-        now: Option<Instant>,
-        cx: &mut Context<'_>,
-        data: &[u8],
-        filled: Filled,
-    ) -> Transmitted {
-        let mut sent = Transmitted {
-            progress: Progress::Nothing,
-            rest: if filled.is_last() { Rest::Nothing } else { Rest::More },
-            concerns_task: filled.concerns_task,
-        };
-        if !data.is_empty() && self.state == State::Open {
-            sent.progress = filled.progress();
-            match self.write(shared, now, cx, data) {
-                Poll::Ready(Ok(())) => {}
-                Poll::Ready(Err(error)) => self.fail_with(shared, error),
-                Poll::Pending => return Transmitted { progress: Progress::Much, rest: Rest::Blocked, ..sent },
-            }
-        }
-        if filled.shut_down {
-            self.half_close(shared, cx);
-        }
-        sent
+        // A blocked socket was reported to the schedule, which outdates its answer.
+        let is_blocked = self.has_failed() || !self.unsent.is_empty();
+        (written, data.len(), if is_blocked { Step::Check } else { next })
     }
 
     /// Shuts down the output.
@@ -263,20 +184,16 @@ impl Output {
         }
     }
 
-    /// Calls `write` and takes output from the core, which frames it under its lock. Encryption happens here, outside
-    /// the lock.
-    ///
-    /// If there is no more output, handles must wake the task for new data.
+    /// Returns the result of `write`, the encrypted output and the result of [`report_framed`].
     fn fill<'s, T>(
         &mut self,
         shared: &Arc<Shared>,
         now: Option<Instant>,
         scratch: &'s mut [u8],
         write: impl FnOnce(&mut Inner) -> T,
-    ) -> (T, &'s [u8], Filled) {
+    ) -> (T, &'s [u8], (Step, bool)) {
         let Some(sealer) = &mut self.sealer else {
-            let (written, filled) = fill_early(shared, now, scratch, write);
-            return (written, &scratch[..filled.length], filled);
+            return fill_early(shared, now, scratch, write);
         };
         let frame = |inner: &mut Inner| {
             let written = write(inner);
@@ -294,16 +211,16 @@ impl Output {
             };
             (written, framed)
         };
-        let (written, framed, filled) = shared.task_then(frame, |inner, (written, framed)| {
-            let filled = inner.filled(framed.len());
-            (written, framed, filled)
+        let (written, framed, next) = shared.task_then(frame, |inner, (written, framed)| {
+            let next = report_framed(inner, framed.len());
+            (written, framed, next)
         });
         let sealed = sealer.seal(framed).unwrap_or_else(|_| {
             // All nonces of the key are used: nothing more can be sent.
             self.fail(shared);
             &[]
         });
-        (written, sealed, filled)
+        (written, sealed, next)
     }
 
     /// Writes all of `data`, or keeps the rest for later.
@@ -325,7 +242,6 @@ impl Output {
                 Poll::Pending => {
                     self.unsent = rest.to_vec();
                     self.sent = 0;
-                    shared.quietly(|inner| inner.set_unsent(true));
                     self.blocked(shared, now);
                     return Poll::Pending;
                 }
@@ -351,7 +267,7 @@ impl Output {
             }
         }
         self.unsent = Vec::new();
-        shared.quietly(|inner| inner.set_unsent(false));
+        shared.quietly(|inner| inner.schedule.drained());
         Poll::Ready(Ok(()))
     }
 
@@ -362,12 +278,15 @@ impl Output {
         }
     }
 
-    /// Notes that the socket is full. It will wake the task, which therefore stays active.
+    /// Reports that the socket is full, unless it has accepted nothing since the last report.
     #[cold]
     fn blocked(&mut self, shared: &Arc<Shared>, now: Option<Instant>) {
         if !std::mem::replace(&mut self.stalled, true) {
             let now = now.unwrap_or_else(|| shared.now());
-            shared.task(|inner| inner.core().map(|core| core.handle_transmit_blocked(now)).ok());
+            shared.task(|inner| {
+                inner.schedule.blocked();
+                inner.core().map(|core| core.handle_transmit_blocked(now)).ok()
+            });
         }
     }
 
@@ -379,21 +298,21 @@ impl Output {
 
     /// Marks the output as failed. The task keeps checking it until it has told the core.
     #[cold]
-    pub(crate) fn fail(&mut self, shared: &Shared) {
+    pub(super) fn fail(&mut self, shared: &Shared) {
         self.state = State::Failed;
         self.unsent = Vec::new();
-        shared.quietly(|inner| inner.set_unsent(true));
+        shared.quietly(|inner| inner.schedule.blocked());
     }
 }
 
 /// Works like [`Output::fill`], before the record layer was detached.
 #[cold]
-fn fill_early<T>(
+fn fill_early<'s, T>(
     shared: &Arc<Shared>,
     now: Option<Instant>,
-    scratch: &mut [u8],
+    scratch: &'s mut [u8],
     write: impl FnOnce(&mut Inner) -> T,
-) -> (T, Filled) {
+) -> (T, &'s [u8], (Step, bool)) {
     let now = now.unwrap_or_else(|| shared.now());
     let transmit = |inner: &mut Inner| {
         let written = write(inner);
@@ -401,7 +320,14 @@ fn fill_early<T>(
         let length = inner.core().map_or(0, |core| core.poll_transmit(now, scratch).unwrap_or(0));
         (written, length)
     };
-    shared.task_then(transmit, |inner, (written, length)| (written, inner.filled(length)))
+    let (written, length, next) =
+        shared.task_then(transmit, |inner, (written, length)| (written, length, report_framed(inner, length)));
+    (written, &scratch[..length], next)
+}
+
+/// Reports a framed buffer to the schedule. Returns the next step, and whether the output ends with this buffer.
+fn report_framed(inner: &mut Inner, length: usize) -> (Step, bool) {
+    inner.with_schedule(|schedule, core| (schedule.framed(core, length), core.wants_shutdown()))
 }
 
 /// Writes to the socket. One that accepts nothing has failed.

@@ -3,7 +3,7 @@
 use std::{any::Any, net::SocketAddr, sync::Arc};
 
 use septa_core::{
-    PeerId, ProtocolId,
+    ConnectionId, PeerId, ProtocolId,
     connection::{CloseReason, StreamId},
     protocol::identify,
 };
@@ -12,6 +12,9 @@ use super::shared::Shared;
 
 /// The endpoint that a connection belongs to.
 pub(crate) trait Owner: Send + Sync {
+    /// The connection's ID, if it belongs to a node.
+    fn id(&self) -> Option<ConnectionId>;
+
     /// Decides where an inbound stream goes. Only this method runs under the connection's lock; it must take no other.
     fn route(&self, protocol: &ProtocolId, extension: &mut Extension) -> Route;
 

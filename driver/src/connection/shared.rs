@@ -2,16 +2,15 @@
 
 use std::{
     net::SocketAddr,
-    sync::{
-        Arc, Mutex, MutexGuard, PoisonError, TryLockError,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
-    },
+    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicUsize},
     task::{Context, Poll, Waker},
 };
 
-use septa_core::{Connection as Core, ConnectionId, Instant, Role};
+use septa_core::{Connection as Core, Instant, Role};
 
-use super::{dispatch::Effects, inner::Inner, output::Output, owner::Owner, worker::Worker};
+use super::{
+    dispatch::Effects, inner::Inner, output::Output, owner::Owner, schedule::Step, try_lock::TryLock, worker::Worker,
+};
 use crate::{
     runtime::{Runtime, SocketWriter},
     tasks::Tasks,
@@ -29,36 +28,30 @@ pub(crate) struct Shared {
     pub(crate) local: SocketAddr,
     pub(crate) remote: SocketAddr,
     pub(crate) role: Role,
-    /// The ID within a node, if the connection belongs to one.
-    pub(crate) id: Option<ConnectionId>,
     /// Number of the application's handles. The connection closes when the last one is dropped.
     pub(super) handles: AtomicUsize,
     inner: Mutex<Inner>,
-    output: Mutex<Output>,
-    /// The task found the output locked, and must be woken when it is released.
-    output_wanted: AtomicBool,
+    output: TryLock<Output>,
 }
 
 impl Shared {
     pub(crate) fn new(
         owner: Box<dyn Owner>,
         tasks: Arc<Tasks>,
-        id: Option<ConnectionId>,
         (local, remote): (SocketAddr, SocketAddr),
         core: Core,
         writer: Box<dyn SocketWriter>,
     ) -> Arc<Self> {
+        let has_node = owner.id().is_some();
         Arc::new(Self {
             owner,
             tasks,
             local,
             remote,
             role: core.role(),
-            id,
             handles: AtomicUsize::new(0),
-            inner: Mutex::new(Inner::new(core, id.is_some())),
-            output: Mutex::new(Output::new(writer)),
-            output_wanted: AtomicBool::new(false),
+            inner: Mutex::new(Inner::new(core, has_node)),
+            output: TryLock::new(Output::new(writer)),
         })
     }
 
@@ -80,7 +73,7 @@ impl Shared {
         if result.is_ready() {
             inner.dispatch(&*self.owner, &mut effects);
         }
-        inner.wake_to_transmit(&mut effects.woken);
+        inner.with_schedule(|schedule, core| schedule.transferred(core, &mut effects.woken));
         drop(inner);
         drop(on_panic);
         self.apply(effects);
@@ -89,10 +82,7 @@ impl Shared {
 
     /// Runs `f`, which can change timers or end the connection, then wakes the task if that concerns it.
     pub(crate) fn command<T>(self: &Arc<Self>, f: impl FnOnce(&mut Inner) -> T) -> T {
-        self.with(f, |inner, woken| {
-            inner.wake_to_transmit(woken);
-            inner.wake_for_command(woken);
-        })
+        self.with(f, |inner, woken| inner.with_schedule(|schedule, core| schedule.commanded(core, woken)))
     }
 
     /// Runs `f`, which only reads the state, or causes no events in the core.
@@ -114,36 +104,27 @@ impl Shared {
         self.around_dispatch(f, |inner, _, result| then(inner, result))
     }
 
-    /// Locks the output for the task. `None` while a handle is flushing; then `task` is woken afterwards.
-    pub(crate) fn lock_output(self: &Arc<Self>, task: &Waker) -> Option<MutexGuard<'_, Output>> {
-        self.try_output().or_else(|| {
-            self.quietly(|inner| inner.set_task(task));
-            // Both sides swap the flag. If the holder swaps first, this sees it, and also that the output was released
-            // before. If the holder swaps second, it finds the flag set and wakes the task.
-            self.output_wanted.swap(true, Ordering::AcqRel);
-            self.try_output()
-        })
+    /// Locks the output for the task. `None` while a handle is flushing; the handle then wakes the task.
+    pub(super) fn lock_output(&self) -> Option<MutexGuard<'_, Output>> {
+        self.try_output().or_else(|| self.output.contend(|output| self.abandon(output)))
     }
 
     /// Releases the output, and wakes the task if it found the output locked.
     fn release_output(self: &Arc<Self>, output: MutexGuard<'_, Output>) {
-        drop(output);
-        if self.output_wanted.swap(false, Ordering::AcqRel) {
+        if self.output.release(output) {
             self.wake_task();
         }
     }
 
     fn try_output(&self) -> Option<MutexGuard<'_, Output>> {
-        match self.output.try_lock() {
-            Ok(output) => Some(output),
-            Err(TryLockError::Poisoned(poisoned)) => {
-                // The previous holder panicked, so it is unknown how much was sent.
-                let mut output = poisoned.into_inner();
-                output.fail(self);
-                Some(output)
-            }
-            Err(TryLockError::WouldBlock) => None,
-        }
+        self.output.try_lock(|output| self.abandon(output))
+    }
+
+    /// Fails an output whose holder panicked, since it is unknown how much was sent.
+    #[cold]
+    fn abandon(&self, output: &mut Output) {
+        output.fail(self);
+        self.wake_task();
     }
 
     /// Sends the pending output on the caller's thread, as far as the socket accepts it. If another thread is sending,
@@ -162,28 +143,19 @@ impl Shared {
         }
         let _on_panic = WakeOnPanic(self);
         let mut worker = Worker::take();
-        // If the socket is full, the task is woken below and registers its own waker.
-        let mut nobody = Context::from_waker(Waker::noop());
-        let (written, sent) = output.transmit_after(write, self, None, &mut nobody, &mut worker.scratch);
+        let (written, next) = output.flush_after(write, self, &mut worker.scratch);
         worker.put_back();
-        let needs_task = output.needs_task();
         self.release_output(output);
-        if needs_task || !sent.is_all() {
-            self.leave_to_task(needs_task);
+        if next != Step::Sleep {
+            self.leave_to_task();
         }
         written
     }
 
     /// Leaves unsent output and new work to the task.
     #[inline(never)]
-    fn leave_to_task(self: &Arc<Self>, needs_task: bool) {
-        self.with(
-            |_| {},
-            |inner, woken| {
-                inner.flushed(needs_task, woken);
-                inner.wake_for_command(woken);
-            },
-        );
+    fn leave_to_task(self: &Arc<Self>) {
+        self.with(|_| {}, |inner, woken| inner.with_schedule(|schedule, core| schedule.flushed(core, woken)));
     }
 
     /// Waits in the list that `list` returns until `check` has a result.
@@ -223,17 +195,18 @@ impl Shared {
 
     #[cold]
     pub(crate) fn wake_task(&self) {
-        let task = self.quietly(Inner::task);
-        task.into_iter().for_each(Waker::wake);
+        let mut woken = Woken::default();
+        self.lock().schedule.wake(&mut woken);
+        woken.wake();
     }
 
     /// Closes the connection after its task has ended, since no bytes are moved without it.
     pub(crate) fn task_ended(self: &Arc<Self>) {
         let now = self.now();
         // May wait for a handle that is flushing, which does not block.
-        self.output.lock().unwrap_or_else(PoisonError::into_inner).close();
+        self.output.lock().close();
         self.task(|inner| {
-            inner.take_task();
+            inner.schedule.take_task();
             if let Ok(core) = inner.core() {
                 core.handle_io_error(now);
             }
@@ -305,7 +278,7 @@ struct WakeOnPanic<'a>(&'a Shared);
 impl Drop for WakeOnPanic<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let task = self.0.lock().take_task();
+            let task = self.0.lock().schedule.take_task();
             task.into_iter().for_each(Waker::wake);
         }
     }

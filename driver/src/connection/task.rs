@@ -10,21 +10,20 @@ use std::{
 use septa_core::{Connection as Core, Instant, Role, buf::SpareBlocks, connection::RecordOpener};
 
 use super::{
-    inner::{Inner, Settled},
-    output::Progress,
+    inner::Inner,
+    schedule::{BULK, Input, Schedule, Step},
     shared::Shared,
     worker::Worker,
 };
 use crate::{
     runtime::{SocketReader, Timer},
     system_error::explain,
+    waiters::set_waker,
 };
 
 /// Rounds of transmit and receive before other tasks get their turn. With a single round, yielding each time would
 /// triple the round-trip time.
 const ROUNDS: usize = 8;
-/// Size of an input from which lending buffers to the core pays off.
-const MUCH: usize = 16 * 1024;
 
 // Functions that a simple exchange of messages does not need are not inlined. The code that runs for each message
 // starts with the instruction cache that the system call left, so its size matters.
@@ -46,34 +45,14 @@ pub(crate) struct ConnectionTask {
     yielded: bool,
 }
 
-/// The next step.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Todo {
-    /// Sleep unless there is input: every other source of work wakes the task.
-    Settled,
-    Receive,
-    Transmit,
-    /// The connection has ended.
-    End,
-}
-
-/// Whether a round without input transmits.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Look {
-    /// The record layer may be ready to be detached.
-    Always,
-    IfAny,
-    /// The last attempt sent nothing: the socket is full, or a handle holds the output. Either wakes the task.
-    Never,
-}
-
-struct Received {
-    progress: Progress,
-    next: Todo,
-}
-
-impl Received {
-    const NOTHING: Self = Self { progress: Progress::Nothing, next: Todo::Receive };
+/// The variables of one poll of the task.
+struct Run<'a> {
+    now: Instant,
+    step: Step,
+    spares: &'a mut SpareBlocks,
+    /// Bulk data was moved, so the core will soon need its spare blocks again.
+    is_busy: bool,
+    output_failed: bool,
 }
 
 impl ConnectionTask {
@@ -85,70 +64,68 @@ impl ConnectionTask {
     /// Drives the connection, reading before anything else. An incoming message is then handled under one lock. A task
     /// that was woken by a handle which has flushed since finds this out cheaply.
     fn drive(&mut self, cx: &mut Context<'_>, worker: &mut Worker) -> Poll<()> {
-        let mut now = self.shared.now();
-        let mut look = if self.opener.is_none() { Look::Always } else { Look::IfAny };
-        let (mut sent, mut failed, mut is_busy, mut is_settled) = (Progress::Nothing, false, false, false);
+        let Worker { scratch, spares } = worker;
+        let step = if self.opener.is_none() { Step::Upgrade } else { Step::Check };
+        let run = &mut Run { now: self.shared.now(), step, spares, is_busy: false, output_failed: false };
         for _ in 0..ROUNDS {
-            is_busy |= sent == Progress::Much;
-            let received = self.receive(cx, now, worker, is_busy, failed);
-            is_busy |= received.progress == Progress::Much;
-            let todo = match (received.next, sent) {
-                (Todo::End, _) => Todo::End,
-                // Much was sent, so there is probably more by now.
-                (_, Progress::Much) => Todo::Transmit,
-                _ if received.progress != Progress::Nothing => received.next,
-                _ if is_settled => Todo::Settled,
-                _ => self.settle(cx, now, (!is_busy).then_some(&mut worker.spares), look),
-            };
-            if received.progress == Progress::Much {
-                now = self.shared.now();
+            let is_decided = Schedule::is_decided(run.step);
+            let had_input = self.receive(cx, run, scratch);
+            if !had_input && !is_decided {
+                self.check(cx, run);
             }
-            sent = Progress::Nothing;
-            let after_input = is_settled;
-            is_settled = todo == Todo::Settled;
-            match todo {
-                Todo::End => return Poll::Ready(()),
-                Todo::Transmit if self.should_yield() => break,
-                Todo::Transmit => {
-                    (sent, failed) = self.transmit(cx, now, &mut worker.scratch);
-                    look = if sent == Progress::Nothing { Look::Never } else { Look::IfAny };
+            match run.step {
+                Step::End => return Poll::Ready(()),
+                Step::Write if self.should_yield() => break,
+                Step::Write => self.transmit(cx, run, scratch),
+                // The socket has the task's waker only after a pending read.
+                Step::Sleep if !had_input => {
+                    if (is_decided && self.is_timer_set(cx, run.now)) || self.poll_timer(cx).is_pending() {
+                        return Poll::Pending;
+                    }
+                    (run.now, run.step) = (self.shared.now(), Step::Check);
                 }
-                Todo::Receive => look = Look::IfAny,
-                Todo::Settled if received.progress != Progress::Nothing => {}
-                Todo::Settled if after_input && self.is_timer_set(cx, now) => return Poll::Pending,
-                Todo::Settled => match self.poll_timer(cx) {
-                    Poll::Ready(()) => (now, look, is_settled) = (self.shared.now(), Look::IfAny, false),
-                    Poll::Pending => return Poll::Pending,
-                },
+                Step::Upgrade | Step::Check | Step::Wait | Step::Sleep => {}
             }
         }
         cx.waker().wake_by_ref();
         Poll::Pending
     }
 
-    /// Checks for all other work after a read without input, and prepares for sleep. Returns buffers to the worker if
-    /// `spares` is given, which is when they are not needed again at once.
+    /// Asks the schedule after a read without input.
     #[inline(never)]
-    fn settle(&mut self, cx: &mut Context<'_>, now: Instant, spares: Option<&mut SpareBlocks>, look: Look) -> Todo {
-        let (todo, settled) = self.shared.task(|inner| {
-            inner.expire(now);
-            if inner.is_done() {
-                return (Todo::End, None);
-            }
-            if look == Look::Always || (look == Look::IfAny && inner.has_output()) {
-                inner.set_task(cx.waker());
-                return (Todo::Transmit, None);
-            }
-            (Todo::Settled, Some(inner.settle(now, cx.waker(), spares)))
-        });
-        self.prepare_sleep(cx, settled);
-        todo
+    fn check(&mut self, cx: &Context<'_>, run: &mut Run<'_>) {
+        self.advance(cx, run, Input::None, |inner, run| inner.expire(run.now));
     }
 
-    fn prepare_sleep(&mut self, cx: &mut Context<'_>, settled: Option<Settled>) {
-        let Some(Settled { deadline, is_idle }) = settled else { return };
+    /// Calls `update`, asks the schedule for the next step and prepares for sleep if that is next, all under one lock.
+    fn advance(
+        &mut self,
+        cx: &Context<'_>,
+        run: &mut Run<'_>,
+        input: Input,
+        update: impl FnOnce(&mut Inner, &mut Run<'_>),
+    ) {
+        let update = |inner: &mut Inner| {
+            update(inner, run);
+            run
+        };
+        let sleep = self.shared.task_then(update, |inner, run| {
+            inner.schedule.set_task(cx.waker());
+            run.step = inner.with_schedule(|schedule, core| schedule.read(core, run.step, input));
+            if run.step != Step::Sleep {
+                return None;
+            }
+            if !run.is_busy
+                && let Ok(core) = inner.core()
+            {
+                core.reclaim_spare_blocks(run.spares);
+            }
+            let deadline = inner.with_schedule(|schedule, core| schedule.arm(core, run.now));
+            Some((deadline, inner.core().is_ok_and(|core| core.is_idle())))
+        });
+        let Some((deadline, is_idle)) = sleep else { return };
         if is_idle {
-            self.rest(cx);
+            self.rest();
         }
         if deadline != self.deadline {
             self.timer.reset(deadline);
@@ -164,10 +141,7 @@ impl ConnectionTask {
     }
 
     fn poll_timer(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        match &mut self.timer_wakes {
-            Some(waker) => waker.clone_from(cx.waker()),
-            None => self.timer_wakes = Some(cx.waker().clone()),
-        }
+        set_waker(&mut self.timer_wakes, cx.waker());
         let expired = self.timer.poll_expired(cx);
         if expired.is_ready() {
             // The timer has used its waker, even if the clock has not reached the deadline.
@@ -190,144 +164,95 @@ impl ConnectionTask {
 
     /// Releases memory that an idle connection does not need.
     #[inline(never)]
-    fn rest(&mut self, cx: &mut Context<'_>) {
+    fn rest(&mut self) {
         if let Some(opener) = &mut self.opener {
             opener.rest();
         }
-        if let Some(mut output) = self.shared.lock_output(cx.waker()) {
+        if let Some(mut output) = self.shared.lock_output() {
             output.rest();
         }
     }
 
-    /// Transmits, unless a handle is doing so. The boolean tells whether the output has failed.
+    /// Transmits, unless a handle is doing so.
     #[inline(never)]
-    fn transmit(&mut self, cx: &mut Context<'_>, now: Instant, scratch: &mut [u8]) -> (Progress, bool) {
-        let Some(mut output) = self.shared.lock_output(cx.waker()) else { return (Progress::Nothing, false) };
-        if self.opener.is_none() {
-            self.opener = output.detach_records(&self.shared);
-        }
-        let sent = output.transmit(&self.shared, now, cx, scratch);
-        (sent.progress, output.has_failed())
+    fn transmit(&mut self, cx: &mut Context<'_>, run: &mut Run<'_>, scratch: &mut [u8]) {
+        let length = self.shared.lock_output().map_or(0, |mut output| {
+            if self.opener.is_none() {
+                self.opener = output.detach_records(&self.shared);
+            }
+            let length = output.transmit(&self.shared, run.now, cx, scratch);
+            run.output_failed = output.has_failed();
+            length
+        });
+        run.is_busy |= length >= BULK;
+        run.step = Schedule::wrote(length);
     }
 
-    /// Reads once. Decrypts the data before taking the connection's lock.
-    fn receive(
-        &mut self,
-        cx: &mut Context<'_>,
-        now: Instant,
-        worker: &mut Worker,
-        is_busy: bool,
-        output_failed: bool,
-    ) -> Received {
-        let scratch = &mut worker.scratch;
+    /// Reads once. True if there was data or the input has ended; the schedule has then chosen the next step.
+    fn receive(&mut self, cx: &mut Context<'_>, run: &mut Run<'_>, scratch: &mut [u8]) -> bool {
         let room = match &self.opener {
             Some(_) => scratch.len(),
             None => self.shared.quietly(|inner| inner.core().map_or(0, |core| core.recv_room())).min(scratch.len()),
         };
         let Some(buffer) = scratch.get_mut(..room).filter(|buffer| !buffer.is_empty()) else {
-            return Received::NOTHING;
+            return false;
         };
         match self.reader.poll_read(cx, buffer) {
-            Poll::Ready(Ok(0)) => self.end(|core, now| core.handle_recv_eof(now)),
-            Poll::Ready(Ok(count)) => {
-                let progress = if count < MUCH { Progress::Small } else { Progress::Much };
-                let data = buffer.get_mut(..count).unwrap_or_default();
-                let next = self.received(cx, now, data, &mut worker.spares, is_busy);
-                return Received { progress, next };
-            }
-            Poll::Ready(Err(error)) => self.end(|core, now| tell_failure(core, now, &error, true)),
-            Poll::Pending if output_failed => {
-                let error = self.shared.lock_output(cx.waker()).and_then(|mut output| output.take_error());
-                self.end(|core, now| match error {
+            Poll::Ready(Ok(0)) => self.end(cx, run, |core, now| core.handle_recv_eof(now)),
+            Poll::Ready(Ok(count)) => self.received(cx, run, buffer.get_mut(..count).unwrap_or_default()),
+            Poll::Ready(Err(error)) => self.end(cx, run, |core, now| tell_failure(core, now, &error, true)),
+            Poll::Pending if run.output_failed => {
+                let error = self.shared.lock_output().and_then(|mut output| output.take_error());
+                self.end(cx, run, |core, now| match error {
                     Some(error) => tell_failure(core, now, &error, false),
                     None => core.handle_io_error(now),
                 });
             }
-            Poll::Pending => return Received::NOTHING,
+            Poll::Pending => return false,
         }
-        // The end of the input is the end of the connection, unless earlier data waits for admission.
-        let is_done = self.shared.quietly(|inner| inner.is_done());
-        Received { progress: Progress::Small, next: if is_done { Todo::End } else { Todo::Transmit } }
+        true
     }
 
-    fn received(
-        &mut self,
-        cx: &mut Context<'_>,
-        now: Instant,
-        data: &mut [u8],
-        spares: &mut SpareBlocks,
-        is_busy: bool,
-    ) -> Todo {
-        let is_much = data.len() >= MUCH;
-        match &mut self.opener {
-            Some(opener) => {
-                let opened = opener.open(data);
-                self.hand_over(cx, now, spares, is_busy, is_much, |core| core.handle_opened(now, &opened))
-            }
-            None => self.received_early(cx, now, data, spares, is_busy),
-        }
+    /// Decrypts `data` before taking the connection's lock, and passes it to the core.
+    fn received(&mut self, cx: &Context<'_>, run: &mut Run<'_>, data: &mut [u8]) {
+        let Some(opener) = &mut self.opener else { return self.received_early(cx, run, data) };
+        let (length, opened) = (data.len(), opener.open(data));
+        self.deliver(cx, run, length, |core, now| core.handle_opened(now, &opened));
     }
 
     /// Works like [`received`](Self::received), before the record layer was detached.
     #[cold]
-    fn received_early(
-        &mut self,
-        cx: &mut Context<'_>,
-        now: Instant,
-        data: &mut [u8],
-        spares: &mut SpareBlocks,
-        is_busy: bool,
-    ) -> Todo {
-        let is_much = data.len() >= MUCH;
-        self.hand_over(cx, now, spares, is_busy, is_much, |core| {
-            // No more was read than the core has room for.
-            let _ = core.handle_recv(now, data);
-        })
+    fn received_early(&mut self, cx: &Context<'_>, run: &mut Run<'_>, data: &mut [u8]) {
+        // No more was read than the core has room for.
+        self.deliver(cx, run, data.len(), |core, now| _ = core.handle_recv(now, data));
     }
 
-    /// Passes input to the core with `handle`. After little input there is probably no more, so this also prepares for
-    /// sleep under the same lock.
-    fn hand_over(
-        &mut self,
-        cx: &mut Context<'_>,
-        now: Instant,
-        spares: &mut SpareBlocks,
-        is_busy: bool,
-        is_much: bool,
-        handle: impl FnOnce(&mut Core),
-    ) -> Todo {
-        let is_all = !is_much && self.opener.is_some();
-        let take = |inner: &mut Inner| {
-            inner.expire(now);
+    /// Passes `length` bytes of input to the core with `handle`.
+    fn deliver(&mut self, cx: &Context<'_>, run: &mut Run<'_>, length: usize, handle: impl FnOnce(&mut Core, Instant)) {
+        let is_bulk = length >= BULK;
+        let input = if is_bulk || self.opener.is_none() { Input::More } else { Input::Last };
+        self.advance(cx, run, input, |inner, run| {
+            inner.expire(run.now);
             if let Ok(core) = inner.core() {
-                if is_much {
-                    core.lend_spare_blocks(spares);
+                // Lending does not pay off for less.
+                if is_bulk {
+                    core.lend_spare_blocks(run.spares);
                 }
-                handle(core);
+                handle(core, run.now);
             }
-            spares
-        };
-        let (todo, settled) = self.shared.task_then(take, |inner, spares| {
-            if inner.is_done() {
-                return (Todo::End, None);
-            }
-            let has_output = inner.has_output();
-            if !has_output && is_all {
-                return (Todo::Settled, Some(inner.settle(now, cx.waker(), (!is_busy).then_some(spares))));
-            }
-            inner.set_task(cx.waker());
-            (if has_output { Todo::Transmit } else { Todo::Receive }, None)
         });
-        self.prepare_sleep(cx, settled);
-        todo
+        if is_bulk {
+            (run.now, run.is_busy) = (self.shared.now(), true);
+        }
     }
 
+    /// Reports the end of the input. That ends the connection, unless earlier data waits for admission.
     #[cold]
-    fn end(&mut self, tell: impl FnOnce(&mut septa_core::Connection, Instant)) {
-        let now = self.shared.now();
-        self.shared.task(|inner| {
+    fn end(&mut self, cx: &Context<'_>, run: &mut Run<'_>, report: impl FnOnce(&mut Core, Instant)) {
+        run.now = self.shared.now();
+        self.advance(cx, run, Input::More, |inner, run| {
             if let Ok(core) = inner.core() {
-                tell(core, now);
+                report(core, run.now);
             }
         });
     }

@@ -108,10 +108,10 @@ impl EndpointInner {
         origin: Origin,
         register: impl FnOnce(&Arc<Shared>),
     ) -> Arc<Shared> {
-        let (key, id, addrs) = (slot.id, link.id(), (socket.local, socket.remote));
+        let (key, addrs) = (slot.id, (socket.local, socket.remote));
         let core = Core::new(link, self.config.clone(), self.credentials.clone(), self.runtime.now());
         let owner = Box::new(Membership { slot, origin });
-        let shared = Shared::new(owner, self.tasks.clone(), id, addrs, core, socket.writer);
+        let shared = Shared::new(owner, self.tasks.clone(), addrs, core, socket.writer);
         register(&shared);
         let shut_down = self.state(|state| {
             state.connections.insert(key, Arc::downgrade(&shared));

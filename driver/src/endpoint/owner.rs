@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use septa_core::{ProtocolId, protocol::identify};
+use septa_core::{ConnectionId, ProtocolId, protocol::identify};
 
 use super::{inner::Slot, listener::Upgrade};
 use crate::{
@@ -22,7 +22,7 @@ pub(crate) trait Supervisor: Send + Sync {
     fn listener_changed(&self, local: SocketAddr, status: ListenerStatus);
 
     /// Handles the results of an operation on a connection. The streams of services are already being answered.
-    fn notify(&self, connection: &Arc<Shared>, report: Report);
+    fn notify(&self, id: ConnectionId, connection: &Arc<Shared>, report: Report);
 }
 
 /// Whether a listener accepts connections.
@@ -40,7 +40,7 @@ pub(crate) enum Origin {
     Dialer,
     /// A listener, until the connection has opened or failed.
     Listener(Mutex<Option<Upgrade>>),
-    Node(Arc<dyn Supervisor>),
+    Node(Arc<dyn Supervisor>, ConnectionId),
 }
 
 /// A connection's membership in an endpoint.
@@ -50,6 +50,10 @@ pub(super) struct Membership {
 }
 
 impl Owner for Membership {
+    fn id(&self) -> Option<ConnectionId> {
+        if let Origin::Node(_, id) = self.origin { Some(id) } else { None }
+    }
+
     fn route(&self, protocol: &ProtocolId, extension: &mut Extension) -> Route {
         self.slot.endpoint.services.route(protocol, extension)
     }
@@ -67,7 +71,7 @@ impl Owner for Membership {
                     upgrade.done(connection, outcome);
                 }
             }
-            Origin::Node(node) => node.notify(connection, report),
+            Origin::Node(node, id) => node.notify(*id, connection, report),
         }
     }
 

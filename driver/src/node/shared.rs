@@ -167,7 +167,7 @@ impl NodeShared {
         let endpoints = Endpoints { local: address(socket.local), remote: address(socket.remote) };
         let link = self.tell(|state, now| link(&mut state.core, now, endpoints));
         if let Some((id, link)) = link.and_then(|link| link.id().map(|id| (id, link))) {
-            self.endpoint.start(slot, socket, link, Origin::Node(self.clone()), |shared| self.register(id, shared));
+            self.endpoint.start(slot, socket, link, Origin::Node(self.clone(), id), |shared| self.register(id, shared));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use septa_core::{Multiaddr, node::Component};
+use septa_core::{ConnectionId, Multiaddr, node::Component};
 
 use super::shared::NodeShared;
 use crate::{
@@ -26,8 +26,7 @@ impl Supervisor for NodeShared {
         }
     }
 
-    fn notify(&self, connection: &Arc<Shared>, report: Report) {
-        let Some(id) = connection.id else { return };
+    fn notify(&self, id: ConnectionId, connection: &Arc<Shared>, report: Report) {
         if report.has_messages {
             self.called_by(id);
         }
