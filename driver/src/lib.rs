@@ -54,9 +54,6 @@ pub use runtime::Runtime;
 pub use septa_core::connection::{CloseReason, Priority, ReadError, RefuseReason, StreamId, WriteError};
 pub use storage::{FileStorage, Storage};
 
-#[allow(unused_imports)]
-use {connection as stream, node as refusals};
-
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;
