@@ -11,7 +11,7 @@ use crate::{Instant, PeerId, ProtocolId};
 ///
 /// A dialogue begins with [`poll_open`](Self::poll_open) or [`handle_inbound`](Self::handle_inbound), follows the
 /// machine's [steps](Step), and ends with exactly one [`handle_ended`](Self::handle_ended). It stays on its connection,
-/// even if the peer moves to another.
+/// which can differ from that of the peer's [`Arrival`](super::Arrival) while the peer moves to another.
 pub trait Dialogue: Protocol {
     /// Returns the next dialogue to begin, which gets the name `id`.
     ///

@@ -14,12 +14,14 @@ pub enum Wish {
     /// as connected. Wishes for the same peer share one dial and one answer.
     Connect(PeerId),
     /// Make the peer [persistent](Intent::Persistent): dial it now, and again whenever its connection is lost.
+    ///
+    /// The intent belongs to the node: it is stored with the address book, and shared with other machines.
     Keep(PeerId),
     /// Undo [`Keep`](Self::Keep); the connection stays open. A peer that was persistent before that wish remains so.
     Release(PeerId),
     /// Close the connections to the peer, for every protocol, and stop dialing it.
     Disconnect(PeerId),
-    /// Add an address to the address book, with the rank of an unsigned one.
+    /// Add an address to the address book, with the rank of the peer's own unsigned ones, which it can displace.
     Learn {
         /// The peer that the address leads to.
         peer: PeerId,

@@ -3,5 +3,7 @@ mod dialogues;
 mod exchanges;
 mod messages;
 mod peers;
+#[cfg(feature = "testing")]
+mod scripted;
 mod swarm;
 mod world;

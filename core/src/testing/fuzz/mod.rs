@@ -25,7 +25,7 @@ mod node_operations;
 mod noise_handshake;
 mod noise_record;
 mod parsers;
-mod scripted_node;
+pub(crate) mod scripted_node;
 mod signed_record;
 mod yamux_header;
 mod yamux_session;

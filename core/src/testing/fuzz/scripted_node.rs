@@ -14,32 +14,32 @@ use crate::{
     yamux,
 };
 
-pub(super) const PEERS: usize = 4;
+pub(crate) const PEERS: usize = 4;
 const MAX_STREAMS: usize = 32;
 /// Bytes that a stream holds in each direction.
-pub(super) const WINDOW: usize = 1024;
+pub(crate) const WINDOW: usize = 1024;
 
-pub(super) struct ScriptedNode {
-    pub(super) status: [Status; PEERS],
+pub(crate) struct ScriptedNode {
+    pub(crate) status: [Status; PEERS],
     /// Whether peers answer identify.
-    pub(super) identifies: bool,
-    pub(super) lost_events: u64,
+    pub(crate) identifies: bool,
+    pub(crate) lost_events: u64,
     /// The streams that the carrier holds.
-    pub(super) streams: BTreeMap<StreamId, ScriptedStream>,
+    pub(crate) streams: BTreeMap<StreamId, ScriptedStream>,
     last_number: u32,
 }
 
 #[derive(Default)]
-pub(super) struct ScriptedStream {
-    pub(super) protocol: Option<ProtocolId>,
-    pub(super) input: BytesMut,
-    pub(super) output: Vec<u8>,
+pub(crate) struct ScriptedStream {
+    pub(crate) protocol: Option<ProtocolId>,
+    pub(crate) input: BytesMut,
+    pub(crate) output: Vec<u8>,
     /// What follows the input.
-    pub(super) end: Option<Failure>,
+    pub(crate) end: Option<Failure>,
 }
 
 impl ScriptedNode {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             status: [Status::Absent; PEERS],
             identifies: true,
@@ -50,12 +50,12 @@ impl ScriptedNode {
     }
 
     /// A new id, from which the peer can be derived.
-    pub(super) fn add_connection(&mut self, peer: usize) -> ConnectionId {
+    pub(crate) fn add_connection(&mut self, peer: usize) -> ConnectionId {
         self.last_number += 1;
         ConnectionId::from_bits((self.last_number as usize * PEERS + peer) as u64)
     }
 
-    pub(super) fn add_stream(&mut self, connection: ConnectionId, protocol: Option<ProtocolId>) -> Option<StreamId> {
+    pub(crate) fn add_stream(&mut self, connection: ConnectionId, protocol: Option<ProtocolId>) -> Option<StreamId> {
         self.last_number += 1;
         let stream = yamux::StreamId::new(self.last_number).filter(|_| self.streams.len() < MAX_STREAMS)?;
         let id = StreamId { connection, stream };
@@ -63,7 +63,7 @@ impl ScriptedNode {
         Some(id)
     }
 
-    pub(super) fn stream(&mut self, id: StreamId) -> &mut ScriptedStream {
+    pub(crate) fn stream(&mut self, id: StreamId) -> &mut ScriptedStream {
         self.streams.get_mut(&id).expect("the carrier uses only streams that it holds")
     }
 
@@ -72,7 +72,7 @@ impl ScriptedNode {
     }
 }
 
-pub(super) fn peer_of(connection: ConnectionId) -> usize {
+pub(crate) fn peer_of(connection: ConnectionId) -> usize {
     connection.to_bits() as usize % PEERS
 }
 

@@ -139,7 +139,8 @@ impl<M: Protocol> Swarm<M> {
     /// Lets time pass.
     ///
     /// # Panics
-    /// A message is too long, or a machine returns a violation. All peers run the same code, so either is a bug.
+    /// A message is too long or a violation, which is a bug because all peers run the same code. Or a machine's
+    /// deadline is still due after `handle_timeout`.
     pub fn run(&mut self, time: Duration) {
         let end = self.net.now.saturating_add(time);
         self.settle();
@@ -167,6 +168,7 @@ impl<M: Protocol> Swarm<M> {
                 let machine = self.machine_mut(node);
                 if machine.poll_timeout().is_some_and(|deadline| deadline <= now) {
                     machine.handle_timeout(now);
+                    assert!(machine.poll_timeout().is_none_or(|next| next > now), "node {node} keeps a past deadline");
                 }
             }
             Due::Dialed(node, peer) => self.end_dial(node, peer),
