@@ -1,4 +1,4 @@
-//! What the fuzz targets share. Their bodies are in `septa_core::testing::fuzz`.
+//! Code shared by the fuzz targets. Their bodies are in `septa_core::testing::fuzz`.
 
 // The counting allocator of the benchmarks, without their dependencies.
 #[path = "../benches/src/counting_allocator.rs"]
@@ -11,12 +11,12 @@ use septa_core::testing::fuzz;
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-/// Runs the target called `name` on `data` and counts the heap that it takes.
+/// Runs the target `name` on `data` and measures its heap usage.
 pub fn check(name: &str, data: &[u8]) {
     fuzz::check(name, data, &ALLOCATOR);
 }
 
-/// The fuzzer's entry point for the target with this name.
+/// Defines the fuzzer's entry point for the named target.
 #[macro_export]
 macro_rules! target {
     ($name:ident) => {

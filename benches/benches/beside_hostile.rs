@@ -1,9 +1,9 @@
-//! What an honest connection keeps of its throughput while a hostile peer attacks the same node.
+//! Measures how much throughput an honest connection keeps while a hostile peer attacks the node.
 //!
-//! One node, on tokio with two workers over loopback TCP, takes bulk data from an honest peer. Rounds
-//! without and with an attacker alternate, and medians are compared. The attacker is a thread of the same
-//! process: it takes its share of the two cores too, so the node does better than the figures say. It dials
-//! again, up to a hundred times a second, whenever it is thrown out.
+//! One node, on tokio with two workers, receives bulk data from an honest peer over loopback TCP. Rounds with and
+//! without an attacker alternate, and their medians are compared. The attacker is a thread of the same process and
+//! competes for the two cores, so the figures understate the node's performance. It redials whenever it is
+//! disconnected, up to a hundred times a second.
 #![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock and runs threads")]
 
 use std::{
@@ -31,7 +31,7 @@ use septa_tokio::TokioRuntime;
 const SINK: ProtocolId = ProtocolId::from_static("/bench/sink/1");
 const ROUNDS: usize = 9;
 const BYTES: usize = 16 << 20;
-/// What the attacker seals into one record.
+/// Bytes that the attacker seals into one record.
 const BODY: usize = 12 * 1000;
 const HELLO: &[u8] = b"\x13/multistream/1.0.0\n\x07/noise\n";
 
@@ -133,7 +133,7 @@ fn under_attack<T>(to: SocketAddr, attack: Attack, dialed: &AtomicUsize, work: i
         scope.spawn(|| {
             while !stop.load(Ordering::Relaxed) {
                 dialed.fetch_add(1, Ordering::Relaxed);
-                // Being thrown out is what the attacker must expect.
+                // The attacker is expected to be disconnected.
                 let _ = attack(to, &stop);
                 std::thread::sleep(Duration::from_millis(10));
             }
@@ -158,7 +158,7 @@ fn repeat(to: SocketAddr, stop: &AtomicBool, bytes: &[u8]) -> Result<(), Box<dyn
     Ok(())
 }
 
-/// Takes connections and says no more than hello on each.
+/// Opens connections and stalls each one after sending `HELLO`.
 fn stopping(to: SocketAddr, stop: &AtomicBool) -> Result<(), Box<dyn Error>> {
     let mut held = Vec::new();
     while !stop.load(Ordering::Relaxed) && held.len() < 256 {
@@ -172,7 +172,7 @@ fn stopping(to: SocketAddr, stop: &AtomicBool) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Completes the handshake, then sends the n-th frame that `make` makes, for all n.
+/// Completes the handshake, then keeps sending frames. `make(n)` builds the n-th frame.
 fn frames(to: SocketAddr, stop: &AtomicBool, make: impl Fn(u32) -> [u8; 12]) -> Result<(), Box<dyn Error>> {
     let (mut socket, mut sealer) = handshake(to)?;
     let mut record = vec![0; BODY + RECORD_OVERHEAD];

@@ -1,8 +1,8 @@
-//! What fraction of the cipher's own speed a pair of connections reaches.
+//! Measures the throughput of a connection pair as a fraction of the raw cipher speed.
 //!
-//! Both ends run on one thread, so `1 / (1/seal + 1/open)` is the bound. Seal, open and transfer are
-//! measured in turns, many short rounds in one run, and compared by their medians: the machine's speed
-//! drifts, the ratio does not.
+//! Both ends run on one thread, so the upper bound is `1 / (1/seal + 1/open)`. Seal, open and transfer are interleaved
+//! over many short rounds of one run, and their medians are compared. The machine's speed drifts, but the ratio does
+//! not.
 #![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 
 use std::{

@@ -1,8 +1,9 @@
-//! What a handshake costs, both ends on one thread, against the least that it can cost: 8 X25519 operations
-//! and 2 Ed25519 verifications of the same provider.
+//! Compares the cost of a handshake with its lower bound, with both ends on one thread.
 //!
-//! The three are measured in turns, many short rounds in one run, and compared by their medians: the
-//! machine's speed drifts, the ratio does not. Then criterion measures each by itself.
+//! The bound is 8 X25519 operations and 2 Ed25519 verifications with the same provider.
+//!
+//! The three measurements are interleaved over many short rounds of one run, and their medians are compared. The
+//! machine's speed drifts, but the ratio does not. Criterion then measures each one separately.
 #![allow(missing_docs, reason = "criterion's macros make undocumented functions")]
 #![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 

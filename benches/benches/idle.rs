@@ -1,7 +1,7 @@
-//! How much heap an idle connection holds, counted by the allocator.
+//! Measures the heap usage of an idle connection with a counting allocator.
 //!
-//! What C code allocates by itself is not in it: the contexts of AWS-LC's keys. The race `idle` measures all
-//! that is resident, with driver and socket.
+//! Allocations made by C code, namely AWS-LC's key contexts, are not counted. The `idle` race measures all resident
+//! memory, including driver and socket.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ fn main() {
     }
 }
 
-/// What each end frees when it is dropped, after a minute without streams.
+/// Returns the bytes that each end frees when dropped, after a minute without streams.
 fn held(mut pair: Pair) -> [isize; 2] {
     pair.run_for(Duration::from_secs(60));
     [pair.dialer.connection, pair.listener.connection].map(|connection| {

@@ -1,7 +1,8 @@
-//! What a node does for each input and command, with more and more peers that it knows: a tenth of them persistent and
-//! in backoff, and a hundred connections.
+//! Measures the cost of each node input and command as the number of known peers grows.
 //!
-//! The sizes are measured in turns, in one run, and compared by their medians. Then criterion measures each by itself.
+//! A tenth of the peers are persistent and in backoff. The node has a hundred connections.
+//!
+//! The sizes are interleaved in one run, and their medians are compared. Criterion then measures each one separately.
 #![allow(missing_docs, reason = "criterion's macros make undocumented functions")]
 #![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 
@@ -21,10 +22,10 @@ use septa_core::{
 };
 
 const SIZES: [u32; 3] = [100, 10_000, 100_000];
-/// Where nothing is measured.
+/// The sizes for test runs, which measure nothing.
 const SIZES_OF_TEST: [u32; 2] = [100, 1000];
 const CONNECTIONS: u32 = 100;
-/// The first number of those to whom the connections lead. The others are numbered from 0.
+/// The index of the first connected peer. The other peers are numbered from 0.
 const STRANGERS: u32 = 1 << 24;
 
 const ROUNDS: usize = 301;
@@ -56,7 +57,7 @@ fn main() {
     Criterion::default().configure_from_args().final_summary();
 }
 
-/// Medians of all sizes, and the last one in multiples of the first.
+/// Prints the median for each size, and the ratio of the last to the first.
 fn table() {
     let mut worlds = SIZES.map(World::new);
     println!("medians in us with {SIZES:?} known peers, and the last divided by the first");
@@ -94,7 +95,7 @@ struct World {
     node: Node,
     now: Instant,
     known: u32,
-    /// Counts the operations, so that each is about another peer.
+    /// Advances with each operation, so that each uses a different peer.
     turn: u32,
     connections: Vec<ConnectionId>,
 }
@@ -117,7 +118,7 @@ impl World {
         world
     }
 
-    /// Each dial that is under way fails.
+    /// Fails every pending dial.
     fn fail_all(&mut self) {
         while let Some(action) = self.node.poll_action() {
             if let Action::StartDial { id, .. } = action {
@@ -132,7 +133,7 @@ impl World {
         while self.node.poll_event().is_some() {}
     }
 
-    /// A peer that is neither persistent nor connected, another one each time.
+    /// Returns a different peer on each call, one that is neither persistent nor connected.
     fn next(&mut self) -> u32 {
         self.turn = self.turn.wrapping_add(7919);
         let tens = self.known / 10;
@@ -163,7 +164,7 @@ impl World {
     }
 
     fn accept(&mut self, number: u32) -> ConnectionId {
-        // The rates count.
+        // Time must advance because rate limits apply.
         self.now = self.now.saturating_add(Duration::from_micros(1));
         let endpoints = Endpoints { local: addr(0), remote: addr(0x0a00_0000 + number) };
         let link = self.node.handle_incoming(self.now, endpoints).expect("there is room");
@@ -214,7 +215,7 @@ impl World {
     }
 }
 
-/// Nothing is due while this runs, and nothing is full.
+/// Returns a configuration with which no timer fires and no limit is reached during the run.
 fn config() -> Config {
     let rate = Rate { burst: 1_000_000, interval: Duration::from_nanos(1) };
     let rates = RateLimits { prefix: rate, overall: rate, max_prefixes: 4096 };
@@ -227,7 +228,7 @@ fn config() -> Config {
     config
 }
 
-/// Far from each other in their order, as the hashes of keys are.
+/// Returns a peer ID. The IDs are scattered in sort order, like real key hashes.
 fn id_of(number: u32) -> PeerId {
     let mut bytes = [0; 34];
     (bytes[0], bytes[1]) = (0x12, 32);

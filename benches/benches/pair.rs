@@ -1,7 +1,7 @@
 //! Two connections joined in memory on one thread.
 //!
-//! With both ends on one thread no more than `1 / (1/seal + 1/open)` is possible; the benchmark
-//! `bound` prints what fraction of it the connections reach.
+//! With both ends on one thread, throughput is at most `1 / (1/seal + 1/open)`. The `bound` benchmark prints the
+//! fraction of this that the connections reach.
 #![allow(missing_docs, reason = "criterion's macros make undocumented functions")]
 
 use std::{sync::Arc, time::Duration};
@@ -10,14 +10,14 @@ use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_m
 use septa_benches::{Bulk, Churn};
 use septa_core::{crypto::Provider, testing::providers};
 
-/// What one iteration moves on each stream of a hundred, times a hundred.
+/// Bytes per iteration: 32 KiB on each of a hundred streams.
 const BULK_LEN: usize = 100 * 32 * 1024;
 const MESSAGE_LEN: usize = 100;
 const MESSAGES: usize = 10_000;
 
 criterion_group! {
     name = benches;
-    // Ten benchmarks in less than a minute.
+    // Keeps the ten benchmarks under a minute in total.
     config = Criterion::default().warm_up_time(Duration::from_secs(1)).measurement_time(Duration::from_secs(3));
     targets = bulk, messages, churn
 }
@@ -43,7 +43,7 @@ fn bulk(criterion: &mut Criterion) {
     });
 }
 
-/// Each message is a write of its own; they leave when the stream takes no more.
+/// Writes each message separately, and transmits when the stream accepts no more.
 fn messages(criterion: &mut Criterion) {
     each_provider(criterion, |criterion, name, provider| {
         let mut group = criterion.benchmark_group(format!("messages {name}"));
@@ -56,7 +56,7 @@ fn messages(criterion: &mut Criterion) {
     });
 }
 
-/// Open, negotiate, two bytes there, one back, finish at both ends, release.
+/// Measures a stream's lifecycle: open, negotiate, two bytes out, one back, finish both ends, release.
 fn churn(criterion: &mut Criterion) {
     each_provider(criterion, |criterion, name, provider| {
         let mut group = criterion.benchmark_group(format!("stream churn {name}"));

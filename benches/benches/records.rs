@@ -8,7 +8,7 @@ use septa_core::{
     testing::providers,
 };
 
-/// Bytes of plaintext; the last is the most that a record holds.
+/// Plaintext sizes in bytes. The last is the maximum for a record.
 const SIZES: [usize; 4] = [64, 1024, 16 * 1024, MAX_RECORD_PLAINTEXT];
 
 criterion_group!(benches, records);
@@ -24,7 +24,7 @@ fn records(criterion: &mut Criterion) {
             group.bench_function(BenchmarkId::new("seal", size), |bencher| {
                 bencher.iter(|| dialer.sealer.seal_in_place(&mut record, size).expect("it fits"));
             });
-            // Each record opens once, in the order they were sealed.
+            // Records can be opened only once, and only in the order they were sealed.
             group.bench_function(BenchmarkId::new("open", size), |bencher| {
                 let seal = || {
                     let mut record = vec![1; size + RECORD_OVERHEAD];

@@ -12,28 +12,28 @@ use septa_core::{
 use crate::Ends;
 
 const BULK: ProtocolId = ProtocolId::from_static("/bench/bulk/1");
-/// What the application writes at once, if nothing else is asked for, and reads at once.
+/// The application's read size, and its default write size.
 const STEP: usize = 64 * 1024;
 
-/// An open pair with streams, and the buffers to move bytes with; it allocates nothing more.
+/// An open pair with its streams and transfer buffers. It allocates nothing after construction.
 pub struct Bulk {
     ends: Ends,
     ids: Vec<StreamId>,
-    /// What each stream has still to write.
+    /// Bytes left to write on each stream.
     left: Vec<usize>,
     data: Vec<u8>,
     buffer: Vec<u8>,
 }
 
 impl Default for Bulk {
-    /// One stream, pure Rust.
+    /// Uses one stream and the pure Rust provider.
     fn default() -> Self {
         Self::new(Arc::new(RustCrypto), 1, STEP)
     }
 }
 
 impl Bulk {
-    /// `streams` open streams on one connection; the application writes `step` bytes at once.
+    /// Opens `streams` streams on one connection. The application writes `step` bytes at a time.
     pub fn new(provider: Arc<dyn Provider>, streams: usize, step: usize) -> Self {
         let mut ends = Ends::new(provider, BULK);
         let ids: Vec<StreamId> = (0..streams).map(|_| ends.open()).collect();
@@ -42,14 +42,15 @@ impl Bulk {
         for _ in 0..streams {
             let listener = &mut bulk.ends.pair.listener.connection;
             let id = listener.accept().expect("a stream that was opened");
-            // There is an event for what comes only after a read that found nothing.
+            // New data raises an event only after a read has found the stream empty.
             assert_eq!(read(listener, id, &mut bulk.buffer), 0);
         }
         bulk
     }
 
-    /// Moves `len` bytes, in equal shares on all streams, from the dialer to the listener and returns how many
-    /// records that took.
+    /// Moves `len` bytes from the dialer to the listener, split evenly across the streams.
+    ///
+    /// Returns the number of records used.
     pub fn transfer(&mut self, len: usize) -> u64 {
         let streams = self.ids.len();
         assert!(len.is_multiple_of(streams), "{len} bytes on {streams} streams");

@@ -1,4 +1,4 @@
-//! The cipher alone, on records of the size that a connection makes.
+//! The raw cipher, on records of the size that a connection produces.
 
 use septa_core::crypto::{AeadKey, Provider, TAG_LEN};
 
@@ -14,7 +14,7 @@ pub struct Cipher {
 }
 
 impl Cipher {
-    /// The cipher of `provider`.
+    /// Creates a cipher from `provider`.
     pub fn new(provider: &dyn Provider) -> Self {
         let key = provider.chacha20_poly1305(&[7; 32]);
         let mut sealed = vec![1; RECORD];
@@ -27,7 +27,7 @@ impl Cipher {
         std::hint::black_box(self.key.seal_in_place(&[0; 12], &[], &mut self.record));
     }
 
-    /// Opens one record; a copy restores it, which costs one part in a hundred.
+    /// Opens one record. Restoring the record takes a copy, which adds 1% to the cost.
     pub fn open(&mut self) {
         self.record.copy_from_slice(&self.sealed);
         self.key.open_in_place(&[0; 12], &[], &mut self.record, &self.tag).expect("an authentic record");

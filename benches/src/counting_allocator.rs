@@ -1,4 +1,4 @@
-//! A global allocator that counts what each thread allocates.
+//! A global allocator that counts allocations per thread.
 
 #![allow(unsafe_code, reason = "a global allocator cannot be written without it")]
 
@@ -15,34 +15,32 @@ thread_local! {
     static ALLOCATIONS: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Passes everything on to the system allocator and counts, thread by thread, so that tests that run
-/// side by side do not disturb each other.
+/// Forwards to the system allocator and counts per thread, so that parallel tests do not interfere.
 pub struct CountingAllocator;
 
 impl CountingAllocator {
-    /// Bytes that this thread has allocated minus those that it has freed.
+    /// Returns the bytes that this thread has allocated, minus those that it has freed.
     pub fn live_bytes() -> isize {
         LIVE_BYTES.get()
     }
 
-    /// How often this thread has allocated or grown a block.
+    /// Returns how many times this thread has allocated or grown a block.
     pub fn allocations() -> usize {
         ALLOCATIONS.get()
     }
 
-    /// Takes [`live_bytes`](Self::live_bytes) for the highest so far.
+    /// Resets the peak to the current [`live_bytes`](Self::live_bytes).
     pub fn restart_peak() {
         PEAK_BYTES.set(LIVE_BYTES.get());
     }
 
-    /// The highest that [`live_bytes`](Self::live_bytes) has been since
-    /// [`restart_peak`](Self::restart_peak).
+    /// Returns the peak of [`live_bytes`](Self::live_bytes) since [`restart_peak`](Self::restart_peak).
     pub fn peak_bytes() -> isize {
         PEAK_BYTES.get()
     }
 
     fn count(allocations: usize, bytes: isize) {
-        // A thread that is ending may allocate after its counters are gone; that is nobody's figure.
+        // An exiting thread may allocate after its counters are destroyed. No measurement includes that.
         let _ = LIVE_BYTES.try_with(|live| {
             live.set(live.get() + bytes);
             let _ = PEAK_BYTES.try_with(|peak| peak.set(peak.get().max(live.get())));

@@ -1,4 +1,4 @@
-//! Two open connections on one thread, and one buffer through which their bytes go.
+//! Two open connections on one thread, joined by one wire buffer.
 
 use std::{sync::Arc, time::Duration};
 
@@ -43,7 +43,7 @@ impl Ends {
             .expect("room for one more stream")
     }
 
-    /// Carries all that `from` has to send to the other end, and has `receive` look at that after each piece.
+    /// Delivers all output of `from` to the other end, and calls `receive` on that end after each chunk.
     pub fn carry(&mut self, from: End, mut receive: impl FnMut(&mut Connection)) {
         let now = self.pair.now;
         let (dialer, listener) = (&mut self.pair.dialer.connection, &mut self.pair.listener.connection);

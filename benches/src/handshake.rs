@@ -1,4 +1,4 @@
-//! Whole handshakes, both ends on one thread, and the operations that no handshake can do without.
+//! Complete handshakes with both ends on one thread, and the operations that any handshake needs.
 
 use std::{hint::black_box, sync::Arc};
 
@@ -9,7 +9,7 @@ use septa_core::{
     noise::{Credentials, Finished, Handshake},
 };
 
-/// Two nodes that meet again and again.
+/// Two nodes that repeat the handshake with each other.
 pub struct Handshakes {
     provider: Arc<dyn Provider>,
     credentials: [Arc<Credentials>; 2],
@@ -27,7 +27,7 @@ struct Signed {
 }
 
 impl Handshakes {
-    /// Nodes with Ed25519 identities.
+    /// Creates nodes with Ed25519 identities.
     pub fn new(provider: Arc<dyn Provider>) -> Self {
         let identity = |byte| Identity::from_ed25519_seed([byte; 32]);
         let credentials = [1, 2]
@@ -46,8 +46,9 @@ impl Handshakes {
         }
     }
 
-    /// The least that one handshake costs both ends together: two ephemeral keys, six agreements and two
-    /// strict verifications with a key that was read before.
+    /// Performs the minimum work of one handshake, for both ends together.
+    ///
+    /// That is two ephemeral keys, six key agreements, and two strict verifications with an already parsed key.
     pub fn least(&mut self) {
         for byte in [1, 2] {
             black_box(self.provider.x25519_key(black_box(&[byte; 32])));
@@ -61,7 +62,7 @@ impl Handshakes {
         }
     }
 
-    /// The Noise handshake alone.
+    /// Runs only the Noise handshake.
     pub fn noise(&mut self) -> [Finished; 2] {
         let [dialer_seed, listener_seed] = self.seeds();
         let [dialer, listener] = self.credentials.clone();
@@ -78,7 +79,7 @@ impl Handshakes {
         [dialer, listener].map(|end| end.finish().expect("the handshake is complete"))
     }
 
-    /// From two new connections to two open ones.
+    /// Creates two connections and drives them until both are open.
     pub fn connections(&mut self) -> [Connection; 2] {
         let [dialer_seed, listener_seed] = self.seeds();
         let [dialer, listener] = self.credentials.clone();

@@ -84,7 +84,7 @@ fn drive(
                 }
             }
         }
-        // Only now, because events that arrived together with the end still count.
+        // Checked after the events, so that those which arrived with the close are still handled.
         if connection.is_closed() {
             break;
         }

@@ -1,9 +1,11 @@
 //! An RSA key for tests, because generating one is slow without optimisation.
 
-/// The RSA key of the libp2p peer-ids spec, from PKCS#1 to PKCS#8 (RFC 5958): version, algorithm, key.
+/// Returns the RSA key of the libp2p peer-ids spec, converted from PKCS#1 to PKCS#8.
+///
+/// PKCS#8 (RFC 5958) holds the version, the algorithm and the key.
 pub fn rsa_key() -> Vec<u8> {
     let vectors = include_str!("../../core/tests/vectors/peer_id_vectors.json");
-    // The message with its type and the length of 2350 bytes.
+    // The message starts with the key type and the length, 2350 bytes.
     let (_, digits) = vectors.split_once("\"080012ae12").unwrap();
     let (digits, _) = digits.split_once('"').unwrap();
     let key: Vec<u8> =

@@ -165,7 +165,9 @@ pub enum Event {
         /// libp2p's text.
         error: String,
     },
-    /// A stream of [`ECHO`](crate::ECHO), [`SINK`](crate::SINK), [`RESET`](crate::RESET) or [`PERF`](crate::PERF) was served.
+    /// The peer served a stream.
+    ///
+    /// The protocol is [`ECHO`](crate::ECHO), [`SINK`](crate::SINK), [`RESET`](crate::RESET) or [`PERF`](crate::PERF).
     StreamServed {
         /// The remote.
         peer: PeerId,

@@ -47,8 +47,9 @@ pub const SINK: StreamProtocol = StreamProtocol::new("/septa-interop/sink/1.0.0"
 /// first, it would send FIN instead: leave the stream open for writing to see a reset.
 pub const RESET: StreamProtocol = StreamProtocol::new("/septa-interop/reset/1.0.0");
 
-/// Reads eight bytes, big-endian, and the rest up to the end. Then writes as many bytes as the eight specify and
-/// closes: the perf protocol of libp2p, whose own crate does not work with this release.
+/// The libp2p perf protocol, whose own crate does not work with this release.
+///
+/// Reads an eight-byte big-endian length, then the rest of the stream. Writes that many bytes and closes.
 pub const PERF: StreamProtocol = StreamProtocol::new("/perf/1.0.0");
 
 /// Answers each message with its bytes reversed. Messages are framed by the codec of rust-libp2p's own protocols: each

@@ -1,8 +1,8 @@
-//! Streams of one protocol on connections that are told apart.
+//! A behaviour that opens streams of one protocol on a specific connection.
 //!
-//! `libp2p-stream` opens streams to a *peer*, on whichever connection to it, and drops inbound streams while
-//! one waits to be taken. Here each outbound connection has its own handle, and each inbound stream gets a
-//! task at once. Otherwise it does the same: a channel leads from the handle to the connection's handler.
+//! `libp2p-stream` opens streams to a *peer*, on any of its connections, and drops inbound streams while one is waiting
+//! to be accepted. Here each outbound connection has its own handle, and each inbound stream gets a task immediately.
+//! The design is otherwise the same: a channel links the handle to the connection's handler.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -27,18 +27,18 @@ use crate::network::RustLibp2p;
 
 const PROTOCOL: StreamProtocol = StreamProtocol::new("/race/1");
 
-/// Asks for a stream.
+/// A request for a stream.
 pub(crate) type Request = oneshot::Sender<Result<Stream, Failure>>;
 
 #[derive(Default)]
 pub(crate) struct Behaviour {
-    /// Who serves inbound streams, once there is a listener.
+    /// The server for inbound streams. Set when the node starts listening.
     pub(crate) server: Arc<OnceLock<Arc<Server>>>,
     dialed: HashMap<ConnectionId, mpsc::Sender<Request>>,
 }
 
 impl Behaviour {
-    /// The handle on a connection that was dialed. To be taken once.
+    /// Takes the handle of a dialed connection. Each handle can be taken only once.
     pub(crate) fn take(&mut self, connection: ConnectionId) -> Option<mpsc::Sender<Request>> {
         self.dialed.remove(&connection)
     }
@@ -133,7 +133,7 @@ impl ConnectionHandler for Handler {
                     tokio::spawn(async move { server.serve::<RustLibp2p>(stream).await });
                 }
             }
-            // All streams are alike, so whichever is ready first may go to who asked first.
+            // Streams are interchangeable, so the first one that is ready goes to the oldest request.
             ConnectionEvent::FullyNegotiatedOutbound(FullyNegotiatedOutbound { protocol: stream, .. }) => {
                 if let Some(request) = self.asked.pop_front() {
                     let _ = request.send(Ok(stream));

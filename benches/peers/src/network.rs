@@ -1,4 +1,4 @@
-//! A swarm in a task, and handles on it.
+//! A swarm that runs in a task, and its handles.
 
 use std::{
     collections::HashMap,
@@ -22,14 +22,13 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::behaviour::{Behaviour, Request};
 
-/// A node: TCP, Noise and Yamux as rust-libp2p sets them up by default, and no other protocol than the one
-/// that is raced.
+/// A node with rust-libp2p's default TCP, Noise and Yamux, serving only the benchmark protocol.
 pub(crate) struct RustLibp2p {
     commands: mpsc::Sender<Command>,
     server: Arc<OnceLock<Arc<Server>>>,
 }
 
-/// A connection that was dialed.
+/// An outbound connection.
 pub(crate) struct Connection {
     id: ConnectionId,
     requests: mpsc::Sender<Request>,
@@ -48,7 +47,7 @@ impl Network for RustLibp2p {
             .with_tokio()
             .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)?
             .with_behaviour(|_| behaviour)?
-            // The default of 128 drops the streams that exceed it, in silence.
+            // With the default of 128, further streams are dropped silently.
             .with_swarm_config(|swarm| swarm.with_max_negotiating_inbound_streams(512))
             .build();
         let (commands, inbox) = mpsc::channel(128);
@@ -116,7 +115,7 @@ impl Task {
                 event = self.swarm.select_next_some() => self.on_event(event),
                 command = inbox.recv(), if commanded => match command {
                     Some(command) => self.on_command(command),
-                    // Connections live on without their node, as Septa's do.
+                    // Connections outlive their node, as they do in Septa.
                     None => commanded = false,
                 },
             }
@@ -181,12 +180,12 @@ impl Task {
     }
 }
 
-/// The asker may have given up.
+/// The caller may have given up.
 fn answer<T>(reply: Reply<T>, result: Result<T, Failure>) {
     let _ = reply.send(result);
 }
 
-/// libp2p keeps the reason in the sources of an error.
+/// Formats an error with its sources, where libp2p keeps the reason.
 fn with_sources(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut next = error.source();

@@ -18,15 +18,15 @@ use crate::{
     server::{ANSWER, ASK, READ_LEN},
 };
 
-/// How many messages are written between two looks at the clock.
+/// The number of messages written between two clock reads.
 const MESSAGES_PER_LOOK: usize = 1000;
 const ROUND_TRIP_LEN: usize = 32;
 const CONNECTIONS_AT_ONCE: usize = 64;
-/// A port that was used cannot be used again for a second, and there are 28,000 of them.
+/// There are 28,000 ports, and a port cannot be reused for a second.
 const MAX_CONNECTIONS: u64 = 20_000;
 const IDLE_CONNECTIONS: usize = 1000;
 
-/// What one run of a scenario came to, by name.
+/// The named results of one run of a scenario.
 pub(crate) type Results = Vec<(&'static str, f64)>;
 
 /// A node that dials `address`.
@@ -36,7 +36,7 @@ pub(crate) struct Client<N: Network> {
 }
 
 impl<N: Network> Client<N> {
-    /// Makes sure that everything was done once before it is measured.
+    /// Exercises the whole scenario once before it is measured.
     pub(crate) async fn warm_up(self: &Arc<Self>, scenario: Scenario, length: Duration) -> Result<(), Failure> {
         match scenario {
             Scenario::Idle => self.connect_and_echo().await,
@@ -44,7 +44,7 @@ impl<N: Network> Client<N> {
         }
     }
 
-    /// Runs for about `length`. The connections that come back are to be held until all is measured.
+    /// Runs for about `length`. The caller must hold the returned connections until measuring ends.
     pub(crate) async fn run(
         self: &Arc<Self>,
         scenario: Scenario,
@@ -63,8 +63,9 @@ impl<N: Network> Client<N> {
         Ok((results, Vec::new()))
     }
 
-    /// Writes `piece` again and again, each in a call of its own. What counts is what the server says that it
-    /// has read, and the time until it says so.
+    /// Writes `piece` repeatedly, one call each.
+    ///
+    /// The result is the count that the server reports having read, and the time until that report arrives.
     async fn push(&self, piece: &[u8], pieces_per_look: usize, length: Duration) -> Result<Results, Failure> {
         let connection = self.network.dial(&self.address).await?;
         let mut stream = N::open(&connection).await?;
@@ -89,7 +90,7 @@ impl<N: Network> Client<N> {
         Ok(vec![("count", pieces as f64), ("bytes", sent as f64), ("seconds", elapsed.as_secs_f64())])
     }
 
-    /// Sends messages, and counts those that the server says it has received until it says so.
+    /// Sends messages, and measures the count that the server reports and the time until it does.
     async fn messages(&self, length: Duration) -> Result<Results, Failure> {
         let mut messages = self.network.messages(&self.address).await?;
         let started = Instant::now();
@@ -134,7 +135,7 @@ impl<N: Network> Client<N> {
         Ok(vec![("count", trips.len() as f64), ("p50_us", micros(50)), ("p99_us", micros(99))])
     }
 
-    /// One byte there and back. What comes back is to be held as long as nothing may be closed.
+    /// Echoes one byte. The connection and stream stay open while the caller holds the result.
     pub(crate) async fn echo_once(&self) -> Result<(N::Connection, N::Stream), Failure> {
         let connection = self.network.dial(&self.address).await?;
         let mut stream = N::open(&connection).await?;
@@ -213,8 +214,10 @@ impl<N: Network> Client<N> {
         Ok(vec![("count", done as f64), ("seconds", elapsed.as_secs_f64())])
     }
 
-    /// One after the other, so that what is measured is what connections keep, and not how much memory
-    /// many handshakes at once leave behind in the allocator.
+    /// Opens idle connections one at a time.
+    ///
+    /// This measures the memory that connections retain, not the memory that concurrent handshakes leave in the
+    /// allocator.
     async fn idle(&self) -> Result<Vec<N::Connection>, Failure> {
         let mut held = Vec::with_capacity(IDLE_CONNECTIONS);
         for _ in 0..IDLE_CONNECTIONS {
@@ -231,7 +234,7 @@ async fn ask<N: Network>(connection: &N::Connection) -> Result<(), Failure> {
     expect_end(&mut stream, ANSWER).await
 }
 
-/// Reads to the end; nothing but `expected` may come before it.
+/// Reads to the end of the stream, and fails unless the data equals `expected`.
 async fn expect_end(stream: &mut (impl AsyncReadExt + Unpin), expected: &[u8]) -> Result<(), Failure> {
     let mut rest = Vec::with_capacity(8);
     stream.read_to_end(&mut rest).await?;

@@ -1,8 +1,8 @@
-//! What the variants of a race do, written once for all of them.
+//! The race scenarios, shared by all variants.
 //!
-//! A variant brings a [`Network`]; [`node::main`] makes a process of it that serves or dials, and that the
-//! program `race` starts, instructs and reads over standard input and output. The code that moves and
-//! counts bytes is the same for Septa, for rust-libp2p and for plain TCP.
+//! A variant implements [`Network`], and [`node::main`] turns it into a process that serves or dials. The `race`
+//! program starts that process and communicates with it over standard input and output. The code that moves and counts
+//! bytes is the same for Septa, rust-libp2p and plain TCP.
 #![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 
 mod client;

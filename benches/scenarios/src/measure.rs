@@ -1,14 +1,14 @@
-//! What a process finds out about itself, on Linux.
+//! Measurements of the current process, on Linux.
 
 use std::{fs, time::Duration};
 
 use crate::network::Failure;
 
-/// CPU time that the living threads of this process have used.
+/// Returns the CPU time used by the live threads of this process.
 pub(crate) fn cpu_time() -> Result<Duration, Failure> {
     let mut total = 0;
     for task in fs::read_dir("/proc/self/task")? {
-        // A thread that has just ended has no file any more.
+        // The file is missing if the thread has just exited.
         let Ok(text) = fs::read_to_string(task?.path().join("schedstat")) else { continue };
         let nanos: u64 = text.split(' ').next().unwrap_or_default().parse()?;
         total += nanos;
@@ -16,15 +16,17 @@ pub(crate) fn cpu_time() -> Result<Duration, Failure> {
     Ok(Duration::from_nanos(total))
 }
 
-/// Memory of this process that is resident, in KiB. Summed page by page: the counters of `statm` may be
-/// behind by a fraction of a KiB for each of a thousand connections.
+/// Returns the resident memory of this process, in KiB.
+///
+/// It is summed page by page, because the `statm` counters may lag by a fraction of a KiB for each of a thousand
+/// connections.
 pub(crate) fn resident_kib() -> Result<f64, Failure> {
     let text = fs::read_to_string("/proc/self/smaps_rollup")?;
     let line = text.lines().find_map(|line| line.strip_prefix("Rss:")).ok_or("smaps_rollup has no Rss")?;
     Ok(line.trim().trim_end_matches(" kB").parse()?)
 }
 
-/// The value below which `percent` of `sorted` lie.
+/// Returns the given percentile of `sorted`.
 pub(crate) fn percentile(sorted: &[Duration], percent: usize) -> Option<Duration> {
     sorted.get(sorted.len() * percent / 100).or(sorted.last()).copied()
 }

@@ -4,15 +4,15 @@ use futures_util::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::network::{Failure, Network};
 
-/// How long a message is.
+/// The length of a message, in bytes.
 pub(crate) const MESSAGE_LEN: usize = 100;
 
 /// A flow of messages to the other node.
 pub trait Messages: Send + Sized + 'static {
-    /// Sends one.
+    /// Sends one message.
     fn send(&mut self, message: &[u8]) -> impl Future<Output = Result<(), Failure>> + Send;
 
-    /// Ends the flow, and returns how many messages the other node says that it has received.
+    /// Ends the flow, and returns the number of messages that the other node reports having received.
     fn finish(self) -> impl Future<Output = Result<u64, Failure>> + Send;
 }
 
@@ -23,10 +23,10 @@ pub struct StreamMessages<N: Network> {
 }
 
 impl<N: Network> StreamMessages<N> {
-    /// On a connection of its own.
+    /// Opens a flow on a new connection.
     ///
     /// # Errors
-    /// There is no connection, or no stream on it.
+    /// The connection or the stream cannot be opened.
     pub async fn dial(network: &N, address: &str) -> Result<Self, Failure> {
         let connection = network.dial(address).await?;
         let stream = N::open(&connection).await?;

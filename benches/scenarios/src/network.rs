@@ -1,4 +1,4 @@
-//! What a variant must be able to do.
+//! The interface that each variant implements.
 
 use std::{io, sync::Arc};
 
@@ -9,39 +9,40 @@ use crate::{
     server::{Server, read_to_end},
 };
 
-/// Why a node gives up, for people.
+/// A fatal error of a node, with a human-readable message.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// One node of a variant: it listens or dials.
 ///
-/// Its methods are called on tokio workers. Reads and writes go through the traits of `futures-io`, which
-/// are what both Septa and rust-libp2p offer; plain TCP is adapted to them.
+/// Its methods are called on tokio workers. Reads and writes use the `futures-io` traits, which both Septa and
+/// rust-libp2p implement. Plain TCP uses an adapter.
 pub trait Network: Send + Sync + Sized + 'static {
-    /// An open connection: secured and multiplexed, if the variant does that.
+    /// An open connection, secured and multiplexed if the variant supports it.
     type Connection: Send + Sync + 'static;
     /// A stream of bytes on a connection.
     type Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static;
-    /// A flow of messages. Where a variant knows only bytes, [`StreamMessages`](crate::StreamMessages).
+    /// A flow of messages. Variants that only carry bytes use [`StreamMessages`](crate::StreamMessages).
     type Messages: Messages;
 
-    /// Makes a node within the current tokio runtime.
+    /// Creates a node on the current tokio runtime.
     ///
     /// # Errors
-    /// The node cannot be made.
+    /// The node cannot be created.
     fn new() -> Result<Self, Failure>;
 
-    /// Listens on a free port of `127.0.0.1` and returns what [`dial`](Self::dial) takes. From then on each
-    /// connection is announced with [`Server::connection`], and each of its streams is given to
-    /// [`Server::serve`] in a task of its own.
+    /// Listens on a free port of `127.0.0.1` and returns the address for [`dial`](Self::dial).
+    ///
+    /// Each accepted connection is registered with [`Server::connection`]. Each of its streams is passed to
+    /// [`Server::serve`] in a separate task.
     fn listen(&self, server: Arc<Server>) -> impl Future<Output = Result<String, Failure>> + Send;
 
-    /// Connects and waits until streams are possible.
+    /// Connects and waits until streams can be opened.
     fn dial(&self, address: &str) -> impl Future<Output = Result<Self::Connection, Failure>> + Send;
 
-    /// Opens a stream, as far as that needs waiting in this variant.
+    /// Opens a stream, waiting only if the variant requires it.
     fn open(connection: &Self::Connection) -> impl Future<Output = Result<Self::Stream, Failure>> + Send;
 
-    /// Writes all of a message and sees to it that it leaves.
+    /// Writes a whole message and ensures that it is transmitted.
     fn send(stream: &mut Self::Stream, message: &[u8]) -> impl Future<Output = io::Result<()>> + Send {
         async {
             stream.write_all(message).await?;
@@ -57,6 +58,6 @@ pub trait Network: Send + Sync + Sized + 'static {
         async move { Ok(read_to_end(stream, |_| {}).await? / len as u64) }
     }
 
-    /// Closes the connection in good order and waits until it is gone.
+    /// Closes the connection gracefully and waits until it has closed.
     fn close(connection: Self::Connection) -> impl Future<Output = Result<(), Failure>> + Send;
 }

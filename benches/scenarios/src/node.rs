@@ -1,16 +1,16 @@
-//! A process that serves or dials, and the lines by which it is told what to do.
+//! A process that serves or dials, and the line protocol that controls it.
 //!
-//! Arguments: `serve SCENARIO WORKERS`, `dial SCENARIO WORKERS ADDRESS SECONDS`,
-//! `both SCENARIO WORKERS SECONDS`, or `once`. What a node writes to standard output, in this order, with what it waits
-//! for on standard input in brackets:
+//! The arguments are `serve SCENARIO WORKERS`, `dial SCENARIO WORKERS ADDRESS SECONDS`, `both SCENARIO WORKERS SECONDS`
+//! or `once`. A node writes the following to standard output, in order. Brackets show the lines that it waits for on
+//! standard input.
 //!
 //! * serving: `listening ADDRESS`, \[`mark`\], `marked`, \[`report`\], results, `done`, \[end of input\]
 //! * dialing, or both: `ready`, \[`go`\], results, `done`, \[end of input\]
-//! * once, which is for counting system calls: `listening ADDRESS`; then it connects to itself and sends one byte
-//!   there and back; `echoed`
+//! * once, for counting system calls: `listening ADDRESS`, then `echoed` after it has connected to itself and echoed
+//!   one byte
 //!
-//! A result is a line `result NAME NUMBER`. What is measured of a process begins with `mark` or `go`. A node
-//! that cannot go on writes `error TEXT` and ends.
+//! A result is a line `result NAME NUMBER`. Measurement of a process starts at `mark` or `go`. On a fatal error, a node
+//! writes `error TEXT` and exits.
 
 use std::{io, process::ExitCode, sync::Arc, time::Duration};
 
@@ -22,17 +22,17 @@ use crate::{
     server::Server,
 };
 
-/// What is read at the end of standard input.
+/// The line that stands for the end of standard input.
 const END: &str = "";
-/// From the last handshake to the measurement of memory.
+/// The delay between the last handshake and the memory measurement.
 const SETTLE: Duration = Duration::from_millis(500);
 
-/// How long a node may take for what should take `length`; then it fails instead of hanging.
+/// Returns the timeout for work that should take `length`, so that a node fails instead of hanging.
 pub fn time_limit(length: Duration) -> Duration {
     length * 3 + Duration::from_secs(20)
 }
 
-/// Runs a node of `N` as `args` say, without the name of the program.
+/// Runs a node of `N` with the arguments `args`, which exclude the program name.
 pub fn main<N: Network>(args: &[String]) -> ExitCode {
     match start::<N>(args) {
         Ok(()) => ExitCode::SUCCESS,
@@ -61,7 +61,7 @@ fn length(seconds: &str) -> Result<Duration, Failure> {
     Ok(Duration::try_from_secs_f64(seconds.parse()?)?)
 }
 
-/// Polls `node` on a worker: what `block_on` polls would wake another thread for every message.
+/// Polls `node` on a worker. Polling it in `block_on` would wake another thread for every message.
 fn on_workers(workers: &str, node: impl Future<Output = Result<(), Failure>> + Send + 'static) -> Result<(), Failure> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     let runtime = builder.worker_threads(workers.parse()?).enable_all().build()?;
@@ -82,7 +82,7 @@ async fn serve<N: Network>(scenario: Scenario) -> Result<(), Failure> {
     expect("report").await?;
     usage.report()?;
     for ((name, before), (_, now)) in before.into_iter().zip(server.counts()) {
-        // How many are open is not something that adds up.
+        // `open` is a gauge, not a cumulative counter.
         let count = if name == "open" { now } else { now - before };
         println!("result {name} {count}");
     }
@@ -143,7 +143,7 @@ fn print(results: &Results) {
     }
 }
 
-/// What the process had used when the measurement began.
+/// The resource usage of the process at the start of the measurement.
 struct Usage {
     cpu: Duration,
     resident_kib: f64,
@@ -169,7 +169,7 @@ async fn expect(order: &str) -> Result<(), Failure> {
     }
 }
 
-/// A line of standard input; empty at its end.
+/// Reads a line from standard input. Returns an empty string at the end of input.
 async fn next_line() -> Result<String, Failure> {
     let line = tokio::task::spawn_blocking(|| {
         let mut line = String::new();

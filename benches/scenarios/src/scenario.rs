@@ -4,31 +4,31 @@ use std::{fmt, str::FromStr};
 
 use crate::network::Failure;
 
-/// What is raced.
+/// A workload on which the variants are compared.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Scenario {
     /// One stream, one way, 64 KiB per write and read.
     Bulk,
     /// One stream, one way, 100 bytes per write and up to 64 KiB per read.
     Messages,
-    /// One way, messages of 100 bytes that arrive as such, where a variant has that.
+    /// One-way messages of 100 bytes, with their boundaries preserved if the variant supports it.
     Channel,
-    /// 32 bytes there and back, one at a time.
+    /// Round trips of 32 bytes, one at a time.
     RoundTrip,
-    /// The same with both ends in one process.
+    /// Round trips of 32 bytes, one at a time, with both ends in one process.
     RoundTripOneProcess,
-    /// 64 tasks, each of which connects, echoes one byte on one stream and closes, again and again.
+    /// 64 tasks that each repeatedly connect, echo one byte on one stream, and close.
     Connections,
-    /// One task that opens a stream, sends two bytes, reads one back, both ends finish, again and again.
+    /// One task that repeatedly opens a stream, sends two bytes and reads one. Both ends finish each stream.
     Streams1,
-    /// Sixteen such tasks on one connection.
+    /// Sixteen tasks like that of [`Self::Streams1`], on one connection.
     Streams16,
     /// A thousand connections without streams.
     Idle,
 }
 
 impl Scenario {
-    /// All of them, in the order in which they are shown.
+    /// All scenarios, in display order.
     pub const ALL: [Self; 9] = [
         Self::Bulk,
         Self::Messages,
@@ -41,7 +41,7 @@ impl Scenario {
         Self::Idle,
     ];
 
-    /// What it is called on command lines.
+    /// Returns the name used on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Self::Bulk => "bulk",
@@ -56,7 +56,7 @@ impl Scenario {
         }
     }
 
-    /// Whether it needs several streams on one connection, which plain TCP does not have.
+    /// Returns whether the scenario needs several streams per connection, which plain TCP lacks.
     pub fn needs_streams(self) -> bool {
         matches!(self, Self::Streams1 | Self::Streams16)
     }

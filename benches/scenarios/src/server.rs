@@ -12,13 +12,14 @@ use futures_util::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::{messages::MESSAGE_LEN, network::Network, scenario::Scenario};
 
-/// What readers read at once.
+/// The maximum number of bytes per read.
 pub const READ_LEN: usize = 64 * 1024;
-/// What a client sends on a short stream, and what it gets back.
+/// The client's request on a short stream.
 pub(crate) const ASK: &[u8] = b"ex";
+/// The server's answer on a short stream.
 pub(crate) const ANSWER: &[u8] = b"!";
 
-/// Serves streams and counts.
+/// Serves streams and keeps the counters.
 pub struct Server {
     scenario: Scenario,
     accepted: AtomicU64,
@@ -27,7 +28,7 @@ pub struct Server {
     failed: AtomicU64,
 }
 
-/// A connection that counts as open while this exists.
+/// A guard that counts a connection as open until it is dropped.
 pub struct ServedConnection(Arc<Server>);
 
 impl Drop for ServedConnection {
@@ -49,14 +50,14 @@ impl Server {
         ServedConnection(self.clone())
     }
 
-    /// Counts something that should not have happened, and says what.
+    /// Counts an unexpected error. The first three are printed.
     pub fn failed(&self, error: impl fmt::Display) {
         if self.failed.fetch_add(1, Relaxed) < 3 {
             eprintln!("server: {error}");
         }
     }
 
-    /// Does with a stream what the scenario asks for.
+    /// Serves one stream as the scenario requires.
     pub async fn serve<N: Network>(&self, mut stream: N::Stream) {
         let outcome = match self.scenario {
             Scenario::Bulk | Scenario::Messages => self.sink(&mut stream).await,
@@ -111,10 +112,12 @@ impl Server {
     }
 }
 
-/// Reads to the end, in pieces of at most [`READ_LEN`], shows each of them and returns how many bytes there were.
+/// Reads to the end of the stream and returns the number of bytes read.
+///
+/// Each chunk, of at most [`READ_LEN`] bytes, is passed to `seen`.
 ///
 /// # Errors
-/// Those of the stream.
+/// Reading from the stream failed.
 pub async fn read_to_end(stream: &mut (impl AsyncRead + Unpin), mut seen: impl FnMut(&[u8])) -> io::Result<u64> {
     let mut buffer = vec![0; READ_LEN];
     let mut total: u64 = 0;

@@ -1,4 +1,4 @@
-//! Reads what two ends have said, from the bytes on the wire and a key log.
+//! Decodes the traffic of both ends from the captured bytes and a key log.
 
 use std::sync::Arc;
 
@@ -8,17 +8,17 @@ use septa_core::{
     varint, yamux,
 };
 
-/// What goes wrong is for a person to read.
+/// A result with a human-readable error.
 pub(crate) type Result<T> = std::result::Result<T, String>;
 
-/// What each end has said.
+/// The frames that each end sent.
 #[derive(Debug)]
 pub(crate) struct Conversation {
-    /// The connection's name in the key log.
+    /// Identifies the connection in the key log.
     pub(crate) handshake_hash: [u8; 32],
-    /// The frames of the end that dialed.
+    /// The dialer's frames.
     pub(crate) dialer: Vec<Frame>,
-    /// The frames of the end that listened.
+    /// The listener's frames.
     pub(crate) listener: Vec<Frame>,
 }
 
@@ -28,16 +28,17 @@ pub(crate) struct Frame {
     pub(crate) kind: u8,
     pub(crate) flags: u16,
     pub(crate) stream: u32,
-    /// The field behind the stream: bytes of body, credit, ping value or close code.
+    /// The field after the stream ID: body length, credit, ping value or close code.
     pub(crate) length: u32,
-    /// Of a data frame, as much as was captured.
+    /// The captured part of a data frame's body.
     pub(crate) body: Vec<u8>,
 }
 
-/// Decrypts one connection: all bytes from the dialer, all from the listener, and the text of a key log that
-/// has its keys. A capture that ends early is read as far as it goes.
+/// Decrypts one connection, given all bytes from each end and the text of a key log with its keys.
+///
+/// A truncated capture is decoded as far as possible.
 pub(crate) fn read(dialer: &[u8], listener: &[u8], key_log: &str) -> Result<Conversation> {
-    // In the clear: multistream-select, then the handshake messages, each behind two bytes of length.
+    // Outside the records: multistream-select, then the handshake messages, each with a two-byte length prefix.
     let dialer = after_negotiation(dialer, noise::PROTOCOL.as_str())?;
     let listener = after_negotiation(listener, noise::PROTOCOL.as_str())?;
     let (message_1, dialer) = message(dialer).ok_or("the capture ends before the first handshake message")?;
@@ -57,7 +58,7 @@ pub(crate) fn read(dialer: &[u8], listener: &[u8], key_log: &str) -> Result<Conv
     })
 }
 
-/// Passes over multistream-select messages up to the one that names `protocol`: this end's proposal or consent.
+/// Skips multistream-select messages through this end's proposal or confirmation of `protocol`.
 fn after_negotiation<'b>(mut bytes: &'b [u8], protocol: &str) -> Result<&'b [u8]> {
     loop {
         let (len, prefix) = varint::decode(bytes, 1024)
@@ -75,13 +76,15 @@ fn after_negotiation<'b>(mut bytes: &'b [u8], protocol: &str) -> Result<&'b [u8]
     }
 }
 
-/// The first handshake message or record without its length, and what follows. `None` if it is not complete.
+/// Splits off the first handshake message or record, without its length prefix.
+///
+/// Returns it and the remaining bytes, or `None` if it is incomplete.
 fn message(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (len, rest) = bytes.split_first_chunk::<RECORD_HEADER_LEN>()?;
     rest.split_at_checked(usize::from(u16::from_be_bytes(*len)))
 }
 
-/// Noise mixes in what is on the wire: each key as it stands there, sealed or not, and each payload.
+/// Computes the handshake hash. Noise mixes in each key and payload as transmitted, encrypted or not.
 fn handshake_hash([message_1, message_2, message_3]: [&[u8]; 3]) -> Option<[u8; 32]> {
     const KEY: usize = 32;
     const SEALED_KEY: usize = KEY + 16;
@@ -89,7 +92,7 @@ fn handshake_hash([message_1, message_2, message_3]: [&[u8]; 3]) -> Option<[u8; 
     let (ephemeral_2, rest) = message_2.split_at_checked(KEY)?;
     let (static_2, payload_2) = rest.split_at_checked(SEALED_KEY)?;
     let (static_3, payload_3) = message_3.split_at_checked(SEALED_KEY)?;
-    // The name has the length of a hash and stands for its own. The prologue of libp2p is empty.
+    // The protocol name is as long as a hash, so it is used unhashed. The libp2p prologue is empty.
     let prologue: &[u8] = &[];
     let name = *b"Noise_XX_25519_ChaChaPoly_SHA256";
     let mixed = [prologue, ephemeral_1, payload_1, ephemeral_2, static_2, payload_2, static_3, payload_3];
@@ -99,7 +102,7 @@ fn handshake_hash([message_1, message_2, message_3]: [&[u8]; 3]) -> Option<[u8; 
 fn decrypt(mut bytes: &[u8], mut opener: Opener) -> Result<Vec<u8>> {
     let mut plaintext = Vec::new();
     while let Some((_, rest)) = message(bytes) {
-        // With the two bytes of its length.
+        // The record includes its two-byte length prefix.
         let (record, _) = bytes.split_at(bytes.len().saturating_sub(rest.len()));
         let mut record = record.to_vec();
         plaintext.extend_from_slice(opener.open_in_place(&mut record).map_err(|error| error.to_string())?);
@@ -109,7 +112,8 @@ fn decrypt(mut bytes: &[u8], mut opener: Opener) -> Result<Vec<u8>> {
 }
 
 fn frames(plaintext: &[u8]) -> Result<Vec<Frame>> {
-    // Yamux begins with its version 0, multistream-select with a length: then the muxer was not negotiated early.
+    // Yamux starts with its version, 0. Any other byte is a multistream-select length, which means that the muxer was
+    // not negotiated early.
     let mut bytes = match plaintext.first() {
         None | Some(0) => plaintext,
         Some(_) => after_negotiation(plaintext, "/yamux/1.0.0")?,

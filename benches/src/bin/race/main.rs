@@ -1,6 +1,6 @@
 //! Races Septa against rust-libp2p and plain TCP over loopback, two processes each.
 //!
-//! Started by the script `benches/race`, which builds what is needed. See `benches/README.md`.
+//! The `benches/race` script builds the required binaries and starts this program. See `benches/README.md`.
 #![allow(clippy::disallowed_methods, reason = "a benchmark runs threads and reads the clock")]
 
 mod metrics;
@@ -30,37 +30,37 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum NodeCommand {
-    /// What the race starts: one end of a run
+    /// Run one end of a race (started by the race itself)
     #[command(hide = true)]
     Node { variant: Variant, arguments: Vec<String> },
 }
 
 #[derive(Args)]
 struct Race {
-    /// Only scenarios whose names begin with one of these
+    /// Run only scenarios whose names start with one of these prefixes
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    /// Who runs
+    /// Variants to run
     #[arg(long, value_delimiter = ',', default_value = "septa,rust-libp2p,tcp")]
     variants: Vec<Variant>,
-    /// How often each runs; round is compared with round
+    /// Rounds per variant; variants are compared round by round
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=1000))]
     rounds: u32,
-    /// How long a run lasts, after a quarter of that to warm up
+    /// Duration of a run, which follows a warm-up of a quarter of that time
     #[arg(long, default_value_t = 1.0)]
     seconds: f64,
     /// Worker threads of each process
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=64))]
     workers: u32,
-    /// One JSON object per line instead of tables
+    /// Print one JSON object per line instead of tables
     #[arg(long)]
     json: bool,
-    /// The program in `benches/peers`
+    /// Path of the binary built from `benches/peers`
     #[arg(long, value_name = "FILE")]
     rust_libp2p: Option<PathBuf>,
 }
 
-/// Who runs.
+/// An implementation that takes part in a race.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Variant {
     Septa,
@@ -126,7 +126,7 @@ fn race(race: &Race) -> Result<(), Box<dyn Error>> {
             .map(|variant| Outcome::new(*variant, metrics(scenario)))
             .collect();
         for round in 0..race.rounds {
-            // Whoever ran last has warmed the machine up for the next; so everybody takes every place.
+            // Each run warms the machine up for the next, so the variants rotate through all positions.
             if round > 0 && !outcomes.is_empty() {
                 outcomes.rotate_left(1);
             }

@@ -1,14 +1,14 @@
-//! What is shown of each scenario.
+//! The metrics reported for each scenario.
 
 use septa_race_scenarios::Scenario;
 
 use crate::process::Run;
 
-/// A figure of a run.
+/// A figure computed from a run.
 #[derive(Clone, Copy)]
 pub(crate) struct Metric {
     pub(crate) unit: &'static str,
-    /// Digits after the point.
+    /// The number of decimal places.
     pub(crate) digits: usize,
     pub(crate) of: fn(&Run) -> f64,
 }
@@ -21,7 +21,7 @@ fn per_second(run: &Run) -> f64 {
     run.client("count") / run.client("seconds")
 }
 
-/// CPU microseconds of both ends for each of what was counted.
+/// Returns the CPU time of both ends per counted item, in microseconds.
 fn cpu_us_each(run: &Run) -> f64 {
     run.cpu() * 1e6 / run.client("count")
 }
@@ -48,7 +48,7 @@ const IDLE: &[Metric] = &[
     metric("server KiB each", 2, |run| kib_each(run.server("grown_kib"), run.server("open"))),
 ];
 
-/// What is shown of `scenario`, the figure that matters most first.
+/// Returns the metrics of `scenario`, most important first.
 pub(crate) fn metrics(scenario: Scenario) -> &'static [Metric] {
     match scenario {
         Scenario::Bulk => BULK,

@@ -1,4 +1,4 @@
-//! Runs of one variant: two processes, or one, that are told what to do line by line.
+//! Runs one variant in one or two processes, which are controlled line by line.
 
 use std::{
     collections::BTreeMap,
@@ -14,7 +14,7 @@ use septa_race_scenarios::{Scenario, node::time_limit};
 
 use crate::Variant;
 
-/// What the two ends measured, by name.
+/// The named measurements of both ends.
 #[derive(Default)]
 pub(crate) struct Run {
     pub(crate) client: BTreeMap<String, f64>,
@@ -37,7 +37,7 @@ impl Run {
     }
 }
 
-/// How processes are started.
+/// The settings for starting processes.
 pub(crate) struct Processes {
     this: PathBuf,
     rust_libp2p: Option<PathBuf>,
@@ -103,7 +103,7 @@ impl Processes {
     }
 }
 
-/// What must be true of every run: nothing failed, and both ends counted the same.
+/// Checks that nothing failed and that the counts of both ends match.
 fn check(run: &Run, scenario: Scenario) -> Result<(), Box<dyn Error>> {
     for (end, failed) in [("client", run.client.get("failed")), ("server", run.server.get("failed"))] {
         if let Some(failed) = failed.filter(|failed| **failed > 0.0) {
@@ -114,7 +114,7 @@ fn check(run: &Run, scenario: Scenario) -> Result<(), Box<dyn Error>> {
         Scenario::Connections => (run.client("count"), run.server("accepted")),
         Scenario::Streams1 | Scenario::Streams16 => (run.client("count"), run.server("served")),
         Scenario::Idle => (run.client("held"), run.server("open")),
-        // The client compares what it sent with what came back, or with what the server says it has read.
+        // The client itself checks the data it sent against the echo or the server's reported count.
         _ => return Ok(()),
     };
     if counted != seen || counted == 0.0 {
@@ -123,7 +123,7 @@ fn check(run: &Run, scenario: Scenario) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// A process. It is killed when this is dropped.
+/// A child process, killed on drop.
 struct Node {
     name: &'static str,
     child: Child,
@@ -150,7 +150,7 @@ impl Node {
         writeln!(stdin, "{order}").map_err(|error| format!("the {} takes no orders: {error}", self.name).into())
     }
 
-    /// The rest of the next line, which must begin with `word`.
+    /// Reads the next line, which must start with `word`, and returns the rest of it.
     fn expect(&self, word: &str) -> Result<String, Box<dyn Error>> {
         let (first, rest) = self.line(word)?;
         if first != word {
@@ -188,7 +188,7 @@ impl Node {
         Ok((word.to_owned(), rest.to_owned()))
     }
 
-    /// Ends the process in good order.
+    /// Stops the process gracefully.
     fn end(mut self) -> Result<(), Box<dyn Error>> {
         drop(self.stdin.take());
         let started = Instant::now();

@@ -51,7 +51,7 @@ impl Network for SeptaNode {
     }
 }
 
-/// Messages on a channel. An empty one asks for the count.
+/// Messages on a channel. An empty message requests the count.
 pub(crate) struct ChannelMessages {
     channel: Channel,
     peer: PeerId,

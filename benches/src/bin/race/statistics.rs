@@ -1,6 +1,6 @@
 //! Medians and ratios.
 
-/// The middle of `values`, or the mean of the two middle ones; NaN if there are none.
+/// Returns the middle value, or the mean of the two middle values. Returns NaN if `values` is empty.
 pub(crate) fn median(values: &[f64]) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
@@ -11,9 +11,10 @@ pub(crate) fn median(values: &[f64]) -> f64 {
     }
 }
 
-/// Each of `values` divided by the one of `others` in its place. What was measured side by side has shared what the
-/// machine was going through, so that these ratios vary less than their parts, and their median less than the ratio
-/// of the medians.
+/// Divides `values` by `others`, element by element.
+///
+/// Measurements taken side by side share the machine's conditions. Their ratios therefore vary less than the values,
+/// and the median ratio varies less than the ratio of the medians.
 pub(crate) fn ratios(values: &[f64], others: &[f64]) -> Vec<f64> {
     values.iter().zip(others).map(|(value, other)| value / other).collect()
 }
@@ -38,7 +39,7 @@ mod tests {
 
     #[test]
     fn ratios_are_of_rounds_that_ran_side_by_side() {
-        // Slow phases hit other rounds of one than of the other: the medians alone, 20 and 15, would say 1.33.
+        // Slow phases hit the variants in different rounds. The medians alone, 20 and 15, would give 1.33.
         let (septa, tcp) = ([20.0, 20.0, 11.0, 40.0, 12.0], [20.0, 15.0, 10.0, 40.0, 12.0]);
         assert_eq!(median(&ratios(&septa, &tcp)), 1.0);
     }

@@ -1,4 +1,4 @@
-//! Shows what came out.
+//! Prints the results.
 
 use septa_race_scenarios::Scenario;
 use serde_json::json;
@@ -14,7 +14,7 @@ use crate::{
 pub(crate) struct Outcome {
     pub(crate) variant: Variant,
     metrics: &'static [Metric],
-    /// For each metric the rounds in order.
+    /// The values of each metric, in round order.
     rounds: Vec<Vec<f64>>,
 }
 
@@ -29,7 +29,7 @@ impl Outcome {
         }
     }
 
-    /// For each metric the ratios to `other`, round by round.
+    /// Returns each metric's ratios to `other`, round by round.
     fn ratios(&self, other: &Self) -> impl Iterator<Item = Vec<f64>> {
         self.rounds.iter().zip(&other.rounds).map(|(rounds, others)| ratios(rounds, others))
     }
@@ -38,8 +38,9 @@ impl Outcome {
 const NAME_WIDTH: usize = 22;
 const WIDTH: usize = 28;
 
-/// A table: medians with the smallest and largest round, then the same of Septa's rounds divided by the others' that
-/// ran beside them.
+/// Prints a table with the median, minimum and maximum over the rounds.
+///
+/// The same statistics follow for the round-by-round ratios of Septa to each other variant.
 pub(crate) fn print(scenario: Scenario, outcomes: &[Outcome]) {
     let Some(first) = outcomes.first() else { return };
     let units: Vec<String> = first.metrics.iter().map(|metric| metric.unit.to_owned()).collect();
@@ -69,7 +70,7 @@ fn cell(rounds: &[f64], digits: usize) -> String {
     format!("{:.digits$} ({least:.digits$}-{most:.digits$})", median(rounds))
 }
 
-/// One object per variant and metric.
+/// Prints one JSON object per variant and metric.
 pub(crate) fn print_json(scenario: Scenario, outcomes: &[Outcome]) {
     for outcome in outcomes {
         for (metric, rounds) in outcome.metrics.iter().zip(&outcome.rounds) {

@@ -1,4 +1,4 @@
-//! Plain TCP through tokio: the floor. A connection is its only stream.
+//! Plain TCP on tokio, as the baseline. Each connection is a single stream.
 
 use std::{
     io,
@@ -57,7 +57,7 @@ impl Network for Tcp {
         Ok(frames.count)
     }
 
-    /// Its stream, which is the connection, was dropped.
+    /// Does nothing: dropping the stream has already closed the connection.
     async fn close(_: Self::Connection) -> Result<(), Failure> {
         Ok(())
     }
@@ -71,7 +71,7 @@ async fn serve(stream: TcpStream, server: Arc<Server>) {
     }
 }
 
-/// Messages behind prefixes of four bytes, collected until there are 64 KiB.
+/// Messages with four-byte length prefixes, buffered until 64 KiB are ready.
 pub(crate) struct Framed(BufWriter<Compat<TcpStream>>);
 
 impl Messages for Framed {
@@ -88,10 +88,10 @@ impl Messages for Framed {
     }
 }
 
-/// Finds the messages in what is read.
+/// Splits received bytes into messages.
 #[derive(Default)]
 struct Frames {
-    /// A message, or a prefix, that is not whole yet.
+    /// An incomplete message or prefix.
     begun: Vec<u8>,
     count: u64,
 }

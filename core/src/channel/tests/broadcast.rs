@@ -1,4 +1,4 @@
-//! The same for many peers.
+//! Broadcasting to many peers.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! Configs that can work and configs that cannot.
+//! Valid and invalid configurations.
 
 use alloc::{string::ToString, vec::Vec};
 

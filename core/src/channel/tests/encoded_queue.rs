@@ -1,4 +1,4 @@
-//! Messages in blocks.
+//! The queue that stores encoded messages in blocks.
 
 use alloc::{vec, vec::Vec};
 

@@ -1,4 +1,4 @@
-//! The handshake as a machine: its table, its limits, and every cut.
+//! The handshake state machine: transitions, limits, and input split at every byte.
 
 use alloc::{string::String, vec, vec::Vec};
 

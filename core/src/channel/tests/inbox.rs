@@ -1,4 +1,4 @@
-//! The receiving half: what comes out, what is held back, and what is refused.
+//! The receiving half: delivering, holding back and refusing messages.
 
 use alloc::{vec, vec::Vec};
 

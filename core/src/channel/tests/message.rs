@@ -1,4 +1,4 @@
-//! Messages, however the stream is cut.
+//! Message framing, for any split of the stream.
 
 use alloc::{vec, vec::Vec};
 

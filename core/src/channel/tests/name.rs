@@ -1,4 +1,4 @@
-//! Names, and the protocols that they stand for.
+//! Channel names and the protocols that they map to.
 
 use alloc::string::{String, ToString};
 

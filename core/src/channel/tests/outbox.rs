@@ -1,4 +1,4 @@
-//! The sending half: what is taken, what is handed out, and what is lost with a stream.
+//! The sending half: accepting messages, emitting them, and losing them with a stream.
 
 use alloc::{vec, vec::Vec};
 

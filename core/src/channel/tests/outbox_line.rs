@@ -1,4 +1,4 @@
-//! Senders that wait: their order, and what becomes of the places of those who give up.
+//! Waiting senders: their order, and the queue slots of cancelled sends.
 
 use alloc::{collections::VecDeque, vec, vec::Vec};
 

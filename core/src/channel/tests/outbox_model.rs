@@ -1,4 +1,4 @@
-//! The sending half against a plain account of the same rules.
+//! The sending half, checked against a simple model of the same rules.
 
 use alloc::{collections::VecDeque, vec, vec::Vec};
 

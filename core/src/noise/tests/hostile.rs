@@ -1,4 +1,4 @@
-//! Damage, truncation and keys of small order: a handshake fails, and says why.
+//! Corruption, truncation and small-order keys: the handshake fails and reports the reason.
 
 use alloc::{boxed::Box, format, vec::Vec};
 use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};

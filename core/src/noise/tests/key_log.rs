@@ -1,4 +1,4 @@
-//! The key log: complete where it was asked for, and silent everywhere else.
+//! The key log: complete when enabled, and never written otherwise.
 
 use alloc::{
     format,

@@ -1,4 +1,4 @@
-//! Early muxer negotiation: the table of noise-libp2p and what real peers send.
+//! Early muxer negotiation: the table in noise-libp2p, and the messages of real peers.
 
 use alloc::{format, vec::Vec};
 

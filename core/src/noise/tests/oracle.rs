@@ -1,4 +1,4 @@
-//! `snow`, another implementation of Noise, at the other end.
+//! Interoperability with `snow`, another Noise implementation.
 
 use alloc::{vec, vec::Vec};
 

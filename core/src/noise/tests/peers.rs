@@ -1,4 +1,4 @@
-//! Who the peer is: identities, signatures and the payload that carries them.
+//! Peer authentication: identities, signatures and the payload that carries them.
 
 use alloc::{vec, vec::Vec};
 

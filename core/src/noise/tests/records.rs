@@ -1,4 +1,4 @@
-//! Records: sizes, counters, damage.
+//! Record sizes, counters and corruption.
 
 use alloc::{sync::Arc, vec, vec::Vec};
 

@@ -1,4 +1,4 @@
-//! How the bytes are cut, and where a handshake stops taking them.
+//! Split input, and the point at which a handshake stops consuming bytes.
 
 use alloc::{vec, vec::Vec};
 

@@ -1,4 +1,4 @@
-//! What is too long for one message, as other implementations read it.
+//! Identify data that exceeds one message, as other implementations read it.
 
 use std::{format, vec, vec::Vec};
 

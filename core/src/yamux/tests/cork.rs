@@ -1,4 +1,4 @@
-//! Output that waits for more.
+//! Corking: holding output back until more is written.
 
 use std::vec;
 

@@ -1,4 +1,4 @@
-//! Pings and what they measure.
+//! Pings and round-trip time measurement.
 
 use alloc::vec::Vec;
 use core::time::Duration;

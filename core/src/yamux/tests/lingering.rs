@@ -1,4 +1,4 @@
-//! Streams that the application has finished and let go of before the remote was done.
+//! Streams that the application finished and released before the remote finished.
 
 use core::time::Duration;
 use std::{vec, vec::Vec};

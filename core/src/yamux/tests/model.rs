@@ -1,4 +1,4 @@
-//! Two sessions over a transport that cuts anywhere, against a model of what each stream must deliver.
+//! Two sessions over a transport that splits data anywhere, checked against a model of each stream.
 
 use std::{
     collections::{BTreeMap, VecDeque},

@@ -1,4 +1,4 @@
-//! How writable streams share the way out.
+//! How writable streams share the outbound bandwidth.
 
 use std::{collections::BTreeMap, vec, vec::Vec};
 

@@ -1,4 +1,4 @@
-//! What happens when the receive memory of the node is short.
+//! Behaviour when the node runs low on receive memory.
 
 use std::{vec, vec::Vec};
 

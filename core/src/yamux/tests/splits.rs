@@ -1,4 +1,4 @@
-//! Input cut at every byte, and input that is noise.
+//! Input split at every byte, and random input.
 
 use std::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! A session under test and the raw frames of a remote that need not behave.
+//! A session under test, and raw frames from a remote that may misbehave.
 
 use core::time::Duration;
 use std::{vec, vec::Vec};

@@ -1,4 +1,4 @@
-//! Windows that grow with the round-trip time, and what lends to them.
+//! Windows that grow with the round-trip time, and the budget that they borrow from.
 
 use core::time::Duration;
 use std::vec::Vec;

@@ -1,4 +1,4 @@
-//! What the session makes of wrong and odd input, one test for each row of the validation table.
+//! Invalid and unusual input, with one test for each row of the validation table.
 
 use std::{vec, vec::Vec};
 

@@ -1,4 +1,4 @@
-//! Shared channels with peers that keep one stream: their own.
+//! Shared channels with peers that keep only the stream they opened.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What a peer that is slow, dead or lying does to a channel.
+//! Channels with slow, dead or lying peers.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What a channel refuses, and what it says of it.
+//! Channel limits, and how refusals are reported.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Channels while connections come and go.
+//! Channels while connections open and close.
 
 use std::{fmt, time::Duration};
 

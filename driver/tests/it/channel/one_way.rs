@@ -1,4 +1,4 @@
-//! Channels of somebody else's protocol on which each end sends on its own stream.
+//! Channels for a third-party protocol in which each end sends on its own stream.
 
 use std::{pin::pin, time::Duration};
 

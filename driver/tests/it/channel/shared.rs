@@ -1,4 +1,4 @@
-//! Channels that speak somebody else's protocol, both ends on one stream.
+//! Channels for a third-party protocol in which both ends share one stream.
 
 use std::time::Duration;
 

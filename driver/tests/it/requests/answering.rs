@@ -1,4 +1,4 @@
-//! The answering end: what it takes, in which order, and what it leaves to wait.
+//! The answering end: which requests it accepts, in which order, and which must wait.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Requests that are answered, and deadlines at each stage of those that are not.
+//! Answered requests, and the deadlines at each stage of unanswered ones.
 
 use std::time::Duration;
 

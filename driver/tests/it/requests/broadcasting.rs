@@ -1,4 +1,4 @@
-//! The same request, or message, for many peers.
+//! Broadcasting a request or message to many peers.
 
 use std::{
     future::poll_fn,

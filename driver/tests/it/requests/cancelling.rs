@@ -1,4 +1,4 @@
-//! Requests that nobody wants any more.
+//! Cancelled requests.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Tasks that a runtime drops: whoever waits for them hears it.
+//! Tasks dropped by the runtime: callers that wait for them are notified.
 
 use std::sync::{Arc, Mutex};
 

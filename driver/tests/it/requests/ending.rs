@@ -1,4 +1,4 @@
-//! Connections that are lost, handles that are closed, nodes that end.
+//! Lost connections, closed handles and stopped nodes.
 
 use std::time::Duration;
 

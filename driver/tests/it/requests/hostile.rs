@@ -1,4 +1,4 @@
-//! Peers that break rules, or time.
+//! Peers that violate the protocol or stall.
 
 use std::time::Duration;
 

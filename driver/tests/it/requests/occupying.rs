@@ -1,4 +1,4 @@
-//! Peers that would have the application, or its room, for themselves.
+//! Peers that try to monopolise the application or its queue capacity.
 
 use std::{
     sync::{

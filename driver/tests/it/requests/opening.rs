@@ -1,4 +1,4 @@
-//! Requests that are opened again, and those that nobody could answer.
+//! Reopening a request protocol, and requests that no peer could answer.
 
 use std::time::Duration;
 

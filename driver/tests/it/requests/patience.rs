@@ -1,4 +1,4 @@
-//! Ends that have no room or no patience for each other.
+//! Requests when either end runs out of capacity or times out.
 
 use std::time::Duration;
 

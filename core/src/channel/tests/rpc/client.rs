@@ -1,4 +1,4 @@
-//! The asking end.
+//! The RPC client.
 
 use alloc::{boxed::Box, vec, vec::Vec};
 

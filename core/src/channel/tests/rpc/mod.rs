@@ -1,4 +1,4 @@
-//! Requests and answers: each end against bytes, and both against each other.
+//! Requests and answers: each end against raw bytes, and both against each other.
 
 use alloc::vec::Vec;
 use core::time::Duration;

@@ -1,4 +1,4 @@
-//! A client and a server, and any network between them.
+//! A client and a server over an arbitrary network.
 
 use alloc::{
     collections::{BTreeMap, VecDeque},

@@ -1,4 +1,4 @@
-//! The answering end.
+//! The RPC server.
 
 use alloc::{vec, vec::Vec};
 
