@@ -29,6 +29,9 @@ pub trait Machine: Protocol {
     fn handle_reopened(&mut self, now: Instant, peer: Peer);
 
     /// Handles a peer that has disconnected or stopped speaking the protocol. Messages in transit may be lost.
+    ///
+    /// Messages that have arrived come first. If there is no room for them, this waits about 5 seconds at most, or until
+    /// the peer has a new connection; then they are dropped.
     fn handle_gone(&mut self, now: Instant, peer: Peer);
 
     /// Handles a message from the peer. It can be a slice of a larger buffer, so copy small parts that are kept.

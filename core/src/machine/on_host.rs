@@ -55,8 +55,8 @@ impl Transport for Host {
         self.connection(connection)?.last_received()
     }
 
-    fn grant(&mut self, now: Instant, wish: &Wish) -> bool {
-        wish.apply(now, self.node_mut())
+    fn grant(&mut self, now: Instant, wish: &Wish) {
+        wish.apply(now, self.node_mut());
     }
 
     fn open_stream(&mut self, now: Instant, connection: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId> {

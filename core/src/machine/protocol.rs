@@ -117,6 +117,8 @@ pub struct Violation;
 #[non_exhaustive]
 pub enum Failure {
     /// The peer was not connected, and the dial failed. Nothing was sent.
+    ///
+    /// This can happen without any time passing, so wait before the next attempt.
     #[error("the peer cannot be reached")]
     Unreachable,
     /// The peer serves none of the proposed protocols.

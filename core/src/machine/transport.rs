@@ -33,8 +33,8 @@ pub trait Transport {
     /// When authenticated bytes last arrived on a connection.
     fn last_received(&mut self, connection: ConnectionId) -> Option<Instant>;
 
-    /// Calls [`Wish::apply`] and returns its result.
-    fn grant(&mut self, now: Instant, wish: &Wish) -> bool;
+    /// Calls [`Wish::apply`].
+    fn grant(&mut self, now: Instant, wish: &Wish);
 
     /// Opens a stream. `None` if the connection takes none now.
     fn open_stream(&mut self, now: Instant, connection: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId>;

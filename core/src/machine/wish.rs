@@ -2,7 +2,7 @@
 
 use crate::{
     Instant, Multiaddr, PeerId,
-    node::{Intent, Misbehaviour, Node, PeerState, Provenance},
+    node::{Misbehaviour, Node, Provenance},
 };
 
 /// A request of a machine to its node. Wishes are carried out in order, and have no answer unless one is named here.
@@ -13,11 +13,12 @@ pub enum Wish {
     /// [`handle_dial_failed`](super::Protocol::handle_dial_failed) follows, unless the machine already knows the peer
     /// as connected. Wishes for the same peer share one dial and one answer.
     Connect(PeerId),
-    /// Make the peer [persistent](Intent::Persistent): dial it now, and again whenever its connection is lost.
+    /// Dial the peer now, and again with the default [`Backoff`](crate::node::Backoff) whenever it is not connected.
     ///
-    /// The intent belongs to the node: it is stored with the address book, and shared with other machines.
+    /// The wish ends with the machine. It does not change the peer's stored [`Intent`](crate::node::Intent), so it does
+    /// not protect the peer from the watermark or from leaving a full address book.
     Keep(PeerId),
-    /// Undo [`Keep`](Self::Keep); the connection stays open. A peer that was persistent before that wish remains so.
+    /// Undo this machine's [`Keep`](Self::Keep). The connection stays open.
     Release(PeerId),
     /// Close the connections to the peer, for every protocol, and stop dialing it.
     Disconnect(PeerId),
@@ -41,28 +42,17 @@ pub enum Wish {
 impl Wish {
     /// Carries the wish out on a node, for a [`Transport`](super::Transport).
     ///
-    /// Returns true if it has made a peer persistent. A wish that the node refuses, because the peer is banned or the
-    /// book is full, changes nothing.
-    pub fn apply(&self, now: Instant, node: &mut Node) -> bool {
-        let is_persistent = |peer| node.book().intent(peer) == Some(Intent::Persistent);
+    /// A wish that the node refuses, because the peer is banned or the book is full, changes nothing.
+    pub fn apply(&self, now: Instant, node: &mut Node) {
         match self {
             // The peer's status shows whether a dial has begun.
             Self::Connect(peer) => _ = node.connect(now, *peer),
-            Self::Keep(peer) => {
-                return !is_persistent(peer) && node.add_peer(now, *peer, &[], Intent::Persistent).is_ok();
-            }
-            Self::Release(peer) if is_persistent(peer) => {
-                let _ = node.add_peer(now, *peer, &[], Intent::Dormant);
-                if node.state(peer) == PeerState::Backoff {
-                    node.cancel_reconnect(now, *peer);
-                }
-            }
             Self::Disconnect(peer) => node.disconnect(now, *peer),
             Self::Learn { peer, addr, source: Some(source) } => node.add_addr_from(now, source, *peer, addr),
             Self::Learn { peer, addr, source: None } => _ = node.add_addr(now, *peer, addr, Provenance::Identify),
             Self::Report(peer) => node.report(now, *peer, Misbehaviour::InvalidMessage),
-            Self::Release(_) | Self::LastHeard(_) => {}
+            // The carrier handles these itself.
+            Self::Keep(_) | Self::Release(_) | Self::LastHeard(_) => {}
         }
-        false
     }
 }

@@ -108,8 +108,9 @@ impl Transport for NodeTransport {
         self.connections.get(&id)?.connection.last_received()
     }
 
-    fn grant(&mut self, _: Instant, wish: &Wish) -> bool {
-        self.node.command_core(|core, now| wish.apply(now, core)).unwrap_or(false)
+    fn grant(&mut self, _: Instant, wish: &Wish) {
+        // A node that was shut down refuses every wish.
+        let _ = self.node.command_core(|core, now| wish.apply(now, core));
     }
 
     fn open_stream(&mut self, now: Instant, id: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId> {

@@ -24,6 +24,11 @@ pub(super) const OPEN_RETRY: Duration = Duration::from_millis(250);
 pub(super) trait Form<M: Protocol>: Send {
     fn handle(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, input: Input);
 
+    /// Whether the departure of a peer has to wait, because the machine is still taking its last messages.
+    fn is_draining(&mut self, _: &mut Context<'_, M::Event>, _: &mut M, _: PeerId) -> bool {
+        false
+    }
+
     /// Schedules a turn for a stream. False if the stream is not known.
     fn handle_ready(&mut self, stream: StreamId) -> bool;
 

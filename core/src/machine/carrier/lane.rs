@@ -1,7 +1,10 @@
 //! The two streams between a [`Machine`] and one peer.
 
 use alloc::collections::VecDeque;
-use core::task::{Poll, ready};
+use core::{
+    task::{Poll, ready},
+    time::Duration,
+};
 
 use bytes::Bytes;
 
@@ -14,6 +17,8 @@ use crate::{
 
 /// Bytes taken from the machine in one turn. Small messages share a write.
 const BATCH: usize = 16 * 1024;
+/// Time for a machine to take the last messages of a peer. Stops peers that have left from holding memory.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The streams of one peer on one connection.
 pub(super) struct Lane {
@@ -28,6 +33,8 @@ pub(super) struct Lane {
     pub(super) failures: u32,
     /// Whether reading has stopped because the machine had no room.
     pub(super) awaits_room: bool,
+    /// When a peer that is leaving is gone at the latest.
+    leaves_at: Option<Instant>,
 }
 
 pub(super) struct Outbound {
@@ -46,7 +53,17 @@ impl Outbound {
 
 impl Lane {
     pub(super) fn new(peer: Peer, id: PeerId, connection: ConnectionId) -> Self {
-        Self { peer, id, connection, protocol: None, inbound: None, outbound: None, failures: 0, awaits_room: false }
+        Self {
+            peer,
+            id,
+            connection,
+            protocol: None,
+            inbound: None,
+            outbound: None,
+            failures: 0,
+            awaits_room: false,
+            leaves_at: None,
+        }
     }
 
     /// Gives the machine at most `count` messages. `Ready(Ok)` asks for another turn.
@@ -71,6 +88,13 @@ impl Lane {
         Poll::Ready(Ok(()))
     }
 
+    /// Notes that the peer is leaving. True while its stream has not ended and there is time left to read it.
+    pub(super) fn can_drain(&mut self, now: Instant) -> bool {
+        self.protocol.is_some()
+            && self.inbound.is_some()
+            && now < *self.leaves_at.get_or_insert(now.saturating_add(DRAIN_TIMEOUT))
+    }
+
     /// Whether the machine has yet to be told about the outbound stream.
     pub(super) fn is_negotiating(&self) -> bool {
         self.outbound.as_ref().is_some_and(|outbound| outbound.since.is_none())
@@ -87,7 +111,7 @@ impl Lane {
         match &self.protocol {
             Some(known) if *known == protocol => machine.handle_reopened(cx.now, self.peer),
             // The peer now runs another version, so it has to go and arrive again.
-            Some(_) => return Poll::Ready(Err(Failure::Unsupported)),
+            Some(_) => return Poll::Ready(Err(Failure::Closed)),
             None if !cx.shared.has_arrived(&self.id) => return Poll::Pending,
             None => {
                 let arrival = cx.transport.arrival(self.connection).ok_or(Failure::Disconnected)?;
@@ -95,6 +119,7 @@ impl Lane {
             }
         }
         outbound.since = Some(cx.now);
+        self.leaves_at = None;
         Poll::Ready(Ok(()))
     }
 

@@ -28,7 +28,7 @@ use crate::{
 /// How long a stream on another connection waits for this node to move there, too. Stops it from keeping a duplicate
 /// connection alive.
 const PARKING_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum number of messages still read from a peer that has disconnected. Stops it from holding up the others with a
+/// Maximum number of messages read at once from a peer that is leaving. Stops it from holding up the others with a
 /// window full of tiny messages.
 const MAX_LAST_MESSAGES: usize = 4096;
 
@@ -63,6 +63,12 @@ impl<M: Machine> Form<M> for Lanes {
             }
             Input::Stop => self.expire_parked(cx, Instant::NEVER),
         }
+    }
+
+    fn is_draining(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, id: PeerId) -> bool {
+        let Some(peer) = self.by_id.get(&id).copied() else { return false };
+        let has_more = self.read(cx, machine, peer, MAX_LAST_MESSAGES);
+        lane(&mut self.lanes, peer).is_some_and(|lane| (has_more || lane.awaits_room) && lane.can_drain(cx.now))
     }
 
     fn handle_ready(&mut self, stream: StreamId) -> bool {
@@ -214,9 +220,11 @@ impl Lanes {
         }
     }
 
-    fn read<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer, count: usize) {
-        let Some(lane) = lane(&mut self.lanes, peer) else { return };
-        match lane.read(cx, machine, count) {
+    /// Reads at most `count` messages. True if the lane needs another turn.
+    fn read<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer, count: usize) -> bool {
+        let Some(lane) = lane(&mut self.lanes, peer) else { return false };
+        let turn = lane.read(cx, machine, count);
+        match turn {
             Poll::Pending => {}
             Poll::Ready(Ok(())) => self.readers.push(peer),
             Poll::Ready(Err(Failure::Violation)) => {
@@ -225,6 +233,7 @@ impl Lanes {
             }
             Poll::Ready(Err(_)) => self.release_inbound(cx, peer, NO_ERROR),
         }
+        turn == Poll::Ready(Ok(()))
     }
 
     fn release_inbound<E>(&mut self, cx: &mut Context<'_, E>, peer: Peer, code: u32) {
@@ -248,8 +257,10 @@ impl Lanes {
         match failure {
             // The node reports this next.
             Failure::Disconnected => return,
+            // The peer's machine has stopped, but its last messages are still arriving.
+            Failure::Unsupported if lane.can_drain(cx.now) => return self.reopen_at.set(peer, cx.after(OPEN_RETRY)),
             // If a new peer has opened a stream, its refusal may be older than that, and another attempt can succeed.
-            Failure::Unsupported if lane.inbound.is_none() || lane.protocol.is_some() => {
+            Failure::Unsupported | Failure::Closed if lane.inbound.is_none() || lane.protocol.is_some() => {
                 lane.failures = 0;
                 return self.dismiss(cx, machine, peer);
             }

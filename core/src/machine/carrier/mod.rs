@@ -5,6 +5,7 @@ mod dialogues;
 mod exchanges;
 mod form;
 mod inbound;
+mod kept;
 mod lane;
 mod lanes;
 mod peers;
@@ -22,6 +23,9 @@ use crate::{
 };
 use form::{Context, Form, Input, Shared};
 use peers::Peers;
+
+/// Maximum number of rounds before a stop. Each writes one batch to each peer.
+const LAST_ROUNDS: usize = 64;
 
 /// Runs a machine of any form: opens its streams, frames its messages and carries out its wishes.
 ///
@@ -104,12 +108,13 @@ impl<M: Protocol> Carrier<M> {
         }
         peers.update(cx, machine, &mut **form);
         form.drive(cx, machine);
-        // After the input, so that a late round does not time out a peer whose message has arrived.
+        peers.grant_wishes(cx, machine);
+        // After the input, so that a late round does not time out a peer whose message has arrived. After the
+        // wishes, so that messages leave before a `Disconnect` of the same call.
         if machine.poll_timeout().is_some_and(|deadline| deadline <= now) {
             machine.handle_timeout(now);
             cx.has_worked = true;
         }
-        peers.grant_wishes(cx, machine);
         cx.collect_events(machine);
         cx.has_worked
     }
@@ -134,12 +139,12 @@ impl<M: Protocol> Carrier<M> {
         earlier(self.machine.poll_timeout(), earlier(self.peers.poll_timeout(), self.form.poll_timeout()))
     }
 
-    /// Runs a last round, then gives up all streams and [kept](super::Wish::Keep) peers.
+    /// Writes what the streams take at once, then gives up all streams and [kept](super::Wish::Keep) peers.
     ///
     /// Open questions and dialogues fail, and the machine sees every peer disconnect. Messages that the streams of a
     /// [`Machine`] have taken are still sent. Do not drive the carrier again.
     pub fn stop(&mut self, now: Instant, transport: &mut dyn Transport) {
-        let _ = self.drive(now, transport);
+        let _ = (0..LAST_ROUNDS).all(|_| self.drive(now, transport));
         let cx = &mut Context { now, transport, shared: &mut self.shared, has_worked: false };
         self.form.handle(cx, &mut self.machine, Input::Stop);
         self.peers.stop(cx, &mut self.machine, &mut *self.form);

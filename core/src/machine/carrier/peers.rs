@@ -11,6 +11,7 @@ use core::{mem, time::Duration};
 
 use super::{
     form::{Connected, Context, Form, Input},
+    kept::Kept,
     schedule::Deadlines,
 };
 use crate::{
@@ -20,10 +21,10 @@ use crate::{
     time::earlier,
 };
 
-/// How often a peer with several connections is checked. The node can switch between them without an event.
-const DUPLICATE_CHECK: Duration = Duration::from_millis(500);
+/// How often a peer is checked that has several connections or is leaving. Both can end without an event.
+const RECHECK: Duration = Duration::from_millis(500);
 
-/// Between rounds, each table holds only peers that the node holds, too. So the node's limits bound them.
+/// Between rounds, the tables hold only peers of the node, leaving ones, and those that the machine has named.
 #[derive(Default)]
 pub(super) struct Peers {
     /// `None` before the first round.
@@ -32,11 +33,12 @@ pub(super) struct Peers {
     /// Connected peers about which the machine may need to be told.
     unannounced: BTreeSet<PeerId>,
     identifying: Deadlines<PeerId>,
-    duplicates: Deadlines<PeerId>,
+    rechecks: Deadlines<PeerId>,
     /// Unanswered [`Wish::Connect`]s, with the last failure.
     dialing: BTreeMap<PeerId, Vec<FailedAttempt>>,
-    /// Peers that are persistent only because the machine wished it.
-    kept: BTreeSet<PeerId>,
+    /// Peers that are connecting for any reason, until they are connected or absent.
+    connecting: BTreeSet<PeerId>,
+    kept: Kept,
 }
 
 impl Peers {
@@ -58,7 +60,7 @@ impl Peers {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        earlier(self.identifying.next(), self.duplicates.next())
+        earlier(self.identifying.next(), earlier(self.rechecks.next(), self.kept.dials.next()))
     }
 
     /// Tells the machine and its form about all changes.
@@ -71,9 +73,9 @@ impl Peers {
         let lost = cx.transport.lost_events();
         if self.lost_events.replace(lost) != Some(lost) {
             self.changed.extend(cx.transport.peers());
-            self.changed.extend(cx.shared.connected.keys().chain(self.dialing.keys()));
+            self.changed.extend(cx.shared.connected.keys().chain(&self.connecting));
         }
-        while let Some(peer) = self.identifying.pop_due(cx.now).or_else(|| self.duplicates.pop_due(cx.now)) {
+        while let Some(peer) = self.identifying.pop_due(cx.now).or_else(|| self.rechecks.pop_due(cx.now)) {
             self.changed.insert(peer);
         }
         while let Some(peer) = self.changed.pop_first() {
@@ -104,14 +106,21 @@ impl Peers {
                     form.handle(cx, machine, Input::Connected(peer, connection));
                 }
                 if has_duplicate {
-                    self.duplicates.set(peer, cx.after(DUPLICATE_CHECK));
+                    self.rechecks.set(peer, cx.after(RECHECK));
                 }
+                self.connecting.remove(&peer);
                 self.unannounced.insert(peer);
             }
-            Status::Connecting => self.remove(cx, machine, form, peer),
+            _ if form.is_draining(cx, machine, peer) => self.rechecks.set(peer, cx.after(RECHECK)),
+            Status::Connecting => {
+                self.remove(cx, machine, form, peer);
+                self.connecting.insert(peer);
+            }
             Status::Absent => {
                 self.remove(cx, machine, form, peer);
                 form.handle(cx, machine, Input::Absent(peer));
+                self.connecting.remove(&peer);
+                self.kept.handle_absent(cx.now, peer);
                 if let Some(attempts) = self.dialing.remove(&peer) {
                     machine.handle_dial_failed(cx.now, &peer, &attempts);
                 }
@@ -154,7 +163,7 @@ impl Peers {
         let Some(revision) = cx.shared.connected.get(&peer).map(|known| known.revision) else { return };
         self.unannounced.remove(&peer);
         self.identifying.stop(peer);
-        self.duplicates.stop(peer);
+        self.rechecks.stop(peer);
         form.handle(cx, machine, Input::Disconnected(peer));
         cx.shared.connected.remove(&peer);
         if revision.is_some() {
@@ -166,15 +175,17 @@ impl Peers {
         while let Some(wish) = machine.poll_wish() {
             cx.has_worked = true;
             match wish {
-                Wish::Connect(peer) if cx.shared.has_arrived(&peer) => {}
+                Wish::Connect(peer)
+                    if cx.shared.has_arrived(&peer)
+                        && matches!(cx.transport.status(&peer), Status::Established { .. }) => {}
                 Wish::Connect(peer) => {
                     self.dialing.entry(peer).or_default();
                     self.dial(cx, peer);
                 }
-                Wish::Keep(peer) => self.kept.extend(cx.transport.grant(cx.now, &wish).then_some(peer)),
-                Wish::Release(peer) if !self.kept.contains(&peer) => {}
-                Wish::Release(peer) | Wish::Disconnect(peer) => {
-                    self.kept.remove(&peer);
+                Wish::Keep(peer) => self.kept.keep(cx.now, peer),
+                Wish::Release(peer) => self.kept.release(peer),
+                Wish::Disconnect(peer) => {
+                    self.kept.release(peer);
                     cx.transport.grant(cx.now, &wish);
                 }
                 Wish::LastHeard(peer) => {
@@ -183,8 +194,11 @@ impl Peers {
                     // On another thread, bytes can arrive after the round has begun.
                     machine.handle_last_heard(cx.now, &peer, at.map(|at| at.min(cx.now)));
                 }
-                Wish::Learn { .. } | Wish::Report(_) => _ = cx.transport.grant(cx.now, &wish),
+                Wish::Learn { .. } | Wish::Report(_) => cx.transport.grant(cx.now, &wish),
             }
+        }
+        while let Some(peer) = self.kept.dials.pop_due(cx.now) {
+            self.dial(cx, peer);
         }
         for peer in mem::take(&mut cx.shared.dials) {
             self.dial(cx, peer);
@@ -192,6 +206,7 @@ impl Peers {
     }
 
     fn dial<E>(&mut self, cx: &mut Context<'_, E>, peer: PeerId) {
+        cx.has_worked = true;
         cx.transport.grant(cx.now, &Wish::Connect(peer));
         // A dial that cannot begin causes no event.
         self.changed.insert(peer);
@@ -206,8 +221,8 @@ impl Peers {
         while let Some(peer) = cx.shared.connected.keys().next().copied() {
             self.remove(cx, machine, form, peer);
         }
-        for peer in mem::take(&mut self.kept) {
-            cx.transport.grant(cx.now, &Wish::Release(peer));
+        for (peer, attempts) in mem::take(&mut self.dialing) {
+            machine.handle_dial_failed(cx.now, &peer, &attempts);
         }
     }
 }

@@ -106,16 +106,38 @@ fn every_dial_has_one_outcome() {
 }
 
 #[test]
-fn a_machine_releases_only_the_peers_that_it_kept() {
-    let mut world = world(3);
-    world.net.keep(0, 2);
-    world.machine(0).wishes.extend([learn(1), Wish::Keep(peer(1)), Wish::Keep(peer(2))]);
-    assert_eq!(world.next_events(0).len(), 2);
-    world.machine(0).wishes.extend([Wish::Release(peer(1)), Wish::Release(peer(2))]);
+fn a_kept_peer_is_dialed_again_until_it_is_released_and_nothing_is_stored() {
+    let mut world = world(2);
+    world.machine(0).wishes.push_back(Wish::Keep(peer(1)));
     world.run(SECOND);
-    let node = world.net.hosts[0].node();
-    assert_eq!([1, 2].map(|host| node.book().intent(&peer(host)).unwrap()), [Intent::Dormant, Intent::Persistent]);
-    assert_eq!(node.state(&peer(1)), PeerState::Established);
+    for (wish, state) in [(learn(1), PeerState::Established), (Wish::Release(peer(1)), PeerState::Disconnected)] {
+        world.machine(0).wishes.push_back(wish);
+        world.run(30 * SECOND);
+        world.net.cut(world.net.sockets[0]);
+        world.run(60 * SECOND);
+        let node = world.net.hosts[0].node();
+        assert_eq!((node.state(&peer(1)), node.book().intent(&peer(1))), (state, Some(Intent::Dormant)));
+    }
+}
+
+#[test]
+fn a_full_machine_has_five_seconds_for_the_last_messages_of_a_peer() {
+    for (disconnects, wait, count) in [(true, 4, 10), (false, 4, 10), (true, 6, 0), (false, 6, 0)] {
+        let mut world = world(2).star();
+        world.machine(0).form.set_full(true);
+        (0..10).for_each(|_| world.machine(1).form.broadcast([7; 4000].to_vec()));
+        let (now, host) = (world.net.now, &mut world.net.hosts[1]);
+        world.carriers.pop().unwrap().stop(now, host);
+        if disconnects {
+            host.shutdown(now)
+        } else {
+            host.serve(now, &Default::default())
+        }
+        world.run(wait * SECOND);
+        world.machine(0).form.set_full(false);
+        let mut seen = world.next_events(0);
+        assert_eq!((seen.pop(), seen.len()), (Some(Seen::Gone(peer(1))), count), "{disconnects}, {wait}");
+    }
 }
 
 #[test]

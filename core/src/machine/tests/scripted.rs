@@ -82,10 +82,12 @@ fn a_peer_holds_one_stream_on_each_connection_and_on_a_duplicate_for_five_second
 }
 
 #[test]
-fn a_departure_is_noticed_after_lost_events_and_its_last_messages_are_limited() {
+fn a_departure_is_noticed_after_lost_events_and_waits_for_the_last_messages() {
     let mut script = Script::new();
     script.send(script.current, &[0; 5000]);
     (script.node.status[0], script.node.lost_events) = (Status::Absent, 1);
-    let mut seen = script.after(Duration::ZERO);
-    assert_eq!((seen.pop(), seen.len(), script.node.streams.len()), (Some(Seen::Gone(peer_id(0))), 4096, 0));
+    assert!(script.carrier.drive(script.now, &mut script.node));
+    assert_eq!(iter::from_fn(|| script.carrier.poll_event()).count(), 4096 + 32);
+    let mut seen = script.after(SECOND);
+    assert_eq!((seen.pop(), seen.len(), script.node.streams.len()), (Some(Seen::Gone(peer_id(0))), 872, 0));
 }

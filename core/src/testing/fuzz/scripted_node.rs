@@ -101,13 +101,12 @@ impl Transport for ScriptedNode {
         Some(if peer_of(connection) < PEERS / 2 { Instant::EPOCH } else { Instant::NEVER })
     }
 
-    fn grant(&mut self, _: Instant, wish: &Wish) -> bool {
+    fn grant(&mut self, _: Instant, wish: &Wish) {
         if let Wish::Connect(peer) = wish
             && let Some(status @ Status::Absent) = self.status_mut(peer)
         {
             *status = Status::Connecting;
         }
-        matches!(wish, Wish::Keep(_))
     }
 
     fn open_stream(&mut self, _: Instant, connection: ConnectionId, _: &[ProtocolId]) -> Option<StreamId> {

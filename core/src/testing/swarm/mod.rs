@@ -123,7 +123,7 @@ impl<M: Protocol> Swarm<M> {
             node.free.push(peer);
             self.form.disconnected(&mut self.net, &mut self.machines, (number, peer), id);
             self.machines[number].handle_disconnected(self.net.now, &id);
-            self.net.schedule(REDIAL, Due::Redial(number, id));
+            self.redial_later(number, id);
             self.net.touched.push(number);
         }
     }
@@ -172,9 +172,19 @@ impl<M: Protocol> Swarm<M> {
                 }
             }
             Due::Dialed(node, peer) => self.end_dial(node, peer),
-            Due::Redial(node, peer) if self.net.nodes[node].kept.contains(&peer) => self.net.dial(node, peer, false),
-            Due::Redial(..) => {}
+            Due::Redial(node, peer) => {
+                self.net.nodes[node].redials.remove(&peer);
+                if self.net.nodes[node].kept.contains(&peer) {
+                    self.net.dial(node, peer, false);
+                }
+            }
             Due::Deadline(key) => self.form.expire(&mut self.net, &mut self.machines, key),
+        }
+    }
+
+    fn redial_later(&mut self, node: usize, peer: PeerId) {
+        if self.net.nodes[node].kept.contains(&peer) && self.net.nodes[node].redials.insert(peer) {
+            self.net.schedule(REDIAL, Due::Redial(node, peer));
         }
     }
 
@@ -185,7 +195,7 @@ impl<M: Protocol> Swarm<M> {
         }
         if !self.net.nodes[node].peers.contains_key(&peer) {
             self.form.unreachable(&mut self.net, &mut self.machines, node, peer);
-            self.net.schedule(REDIAL, Due::Redial(node, peer));
+            self.redial_later(node, peer);
             if is_awaited {
                 self.machines[node].handle_dial_failed(self.net.now, &peer, &[]);
                 self.net.touched.push(node);

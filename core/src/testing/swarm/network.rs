@@ -57,6 +57,8 @@ pub(super) struct Node {
     /// Running dials, and whether the machine waits for the outcome.
     pub(super) dialing: BTreeMap<PeerId, bool>,
     pub(super) kept: BTreeSet<PeerId>,
+    /// Peers with a `Redial` on the agenda.
+    pub(super) redials: BTreeSet<PeerId>,
     /// The earliest `Timer` on the agenda.
     pub(super) armed: Option<Instant>,
     pub(super) is_offline: bool,
