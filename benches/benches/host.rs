@@ -89,6 +89,7 @@ impl Loop for OnHost<'_> {
 }
 
 /// Reads until the stream is blocked, and writes each message back. Returns their number.
+#[inline(never)]
 fn echo(mut stream: Stream<'_>) -> u32 {
     let (mut count, mut message) = (0, [0; MESSAGE.len()]);
     while let Ok(len @ 1..) = stream.read(&mut message) {

@@ -8,6 +8,7 @@
 
 mod builtins;
 mod closing;
+mod deadlines;
 mod entry;
 mod output;
 mod parts;
@@ -35,7 +36,6 @@ use crate::{
     node::{AttemptId, Node},
     noise::Credentials,
     protocol::identify::Info,
-    time::earlier,
 };
 use entry::Entry;
 use slots::Slots;
@@ -95,6 +95,8 @@ pub struct Host {
     has_backlog: bool,
     /// The node's deadline, unless `has_backlog` is set.
     node_deadline: Option<Instant>,
+    /// The earliest of `deadlines` and `node_deadline`, unless `has_backlog` is set.
+    next_deadline: Option<Instant>,
     /// `None` in a bare host.
     builtins: Option<Box<Builtins>>,
     shutdown: Shutdown,
@@ -159,6 +161,7 @@ impl Host {
             backlog: VecDeque::new(),
             has_backlog: true,
             node_deadline: None,
+            next_deadline: None,
             builtins: None,
             shutdown: Shutdown::Running,
         }
@@ -224,44 +227,6 @@ impl Host {
     /// Returns the connection on which new streams to `peer` open.
     pub fn connection_to(&self, peer: &PeerId) -> Option<ConnectionId> {
         self.node.connection_to(peer)
-    }
-
-    /// Returns when to call [`handle_timeout`](Self::handle_timeout) next. It can be early, but never late.
-    ///
-    /// Until [`poll`](Self::poll) has returned `None`, this is the current time.
-    #[must_use]
-    #[inline]
-    pub fn poll_timeout(&self) -> Option<Instant> {
-        if self.has_backlog || !self.queue.is_empty() {
-            return Some(self.now);
-        }
-        earlier(self.deadlines.first().map(|(deadline, _)| *deadline), self.node_deadline)
-    }
-
-    /// Processes everything that is due at `now`. Early, late and repeated calls are harmless.
-    pub fn handle_timeout(&mut self, now: Instant) {
-        self.handle_timeout_with(now, |_, _| {});
-    }
-
-    /// Works like [`handle_timeout`](Self::handle_timeout), and calls `fired` for each connection whose timer fired.
-    pub fn handle_timeout_with(&mut self, now: Instant, mut fired: impl FnMut(ConnectionId, &Connection)) {
-        self.advance(now);
-        let now = self.now;
-        let node_deadline = if self.has_backlog { self.node.poll_timeout() } else { self.node_deadline };
-        if node_deadline.is_some_and(|deadline| deadline <= now) {
-            self.node_mut().handle_timeout(now);
-        }
-        while let Some((_, index)) = self.deadlines.first().copied().filter(|(deadline, _)| *deadline <= now) {
-            self.deadlines.pop_first();
-            let Some(entry) = self.slots.at(index) else { continue };
-            entry.armed = None;
-            entry.enqueue(&mut self.queue);
-            if entry.connection.poll_timeout().is_some_and(|deadline| deadline <= now) {
-                entry.connection.handle_timeout(now);
-                fired(entry.id, &entry.connection);
-            }
-            self.expire_services(index);
-        }
     }
 
     #[inline]

@@ -19,6 +19,8 @@ impl Host {
     /// [`TRANSMIT_BUFFER`](crate::connection::TRANSMIT_BUFFER) is a good length for `out`; with less than
     /// [`MIN_TRANSMIT`](crate::connection::MIN_TRANSMIT), nothing is sent.
     #[must_use]
+    // A loop has one call, which runs three times for each message. Inlined, it builds no `Output` in memory.
+    #[inline(always)]
     pub fn poll(&mut self, now: Instant, out: &mut [u8]) -> Option<Output> {
         self.advance(now);
         loop {
@@ -65,7 +67,7 @@ impl Host {
     }
 
     /// Takes the first connection, which has neither events nor output, off the queue and records what it waits for.
-    #[inline]
+    #[inline(always)]
     fn end_turn(&mut self, index: u32) {
         self.queue.pop_front();
         let Some(entry) = self.slots.at(index) else { return };
@@ -79,19 +81,16 @@ impl Host {
         }
         let services = entry.services.as_ref().and_then(|services| services.poll_timeout());
         // A deadline that moves later stays in the table, which costs one idle wake-up instead of an update per message.
-        if let Some(deadline) = earlier(entry.connection.poll_timeout(), services)
-            && entry.armed.is_none_or(|armed| deadline < armed)
-        {
-            if let Some(armed) = entry.armed.replace(deadline) {
-                self.deadlines.remove(&(armed, index));
-            }
-            self.deadlines.insert((deadline, index));
-        }
+        let deadline = earlier(entry.connection.poll_timeout(), services);
+        let deadline = deadline.filter(|deadline| entry.armed.is_none_or(|armed| *deadline < armed));
         let wants_node = entry.connection.wants_node();
         if entry.socket == Socket::Ready && entry.connection.wants_shutdown() {
             entry.socket = Socket::HalfClosed;
             let action = Action::Shutdown { id: entry.id, tag: entry.tag };
             self.push(Output::Action(action));
+        }
+        if let Some(deadline) = deadline {
+            self.arm(index, deadline);
         }
         if wants_node {
             self.report_to_node(index);
@@ -144,6 +143,7 @@ impl Host {
         self.backlog.give_back_if_empty();
         self.dialing.give_back_if_empty();
         (self.has_backlog, self.node_deadline) = (false, self.node.poll_timeout());
+        self.find_next_deadline();
         None
     }
 
@@ -174,7 +174,7 @@ impl Host {
     }
 
     /// Reports the end of a shutdown, once all other outputs are taken.
-    #[inline]
+    #[inline(always)]
     fn poll_idle(&mut self) -> Option<Output> {
         if self.queue.capacity() > KEPT_CAPACITY {
             self.queue = VecDeque::new();

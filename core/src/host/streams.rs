@@ -49,7 +49,7 @@ impl Host {
     }
 
     /// Turns an event of a connection into one for the application, unless the host handles it itself.
-    #[inline]
+    #[inline(always)]
     pub(super) fn translate(&mut self, index: u32, event: connection::Event) -> Option<Event> {
         let entry = self.slots.at(index)?;
         let connection = entry.id;

@@ -56,9 +56,11 @@ impl Services {
     #[inline]
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         // Called for every message, and usually there is no task.
-        if self.tasks.is_empty() {
-            return self.push.poll_due();
-        }
+        if self.tasks.is_empty() { self.push.poll_due() } else { self.earliest_deadline() }
+    }
+
+    #[inline(never)]
+    fn earliest_deadline(&self) -> Option<Instant> {
         self.tasks.values().map(Task::poll_timeout).fold(self.push.poll_due(), earlier)
     }
 
