@@ -8,7 +8,7 @@ use septa_core::{
     node::Node,
 };
 
-use super::{ledger::Ledger, memory::MemoryBound, work::Work};
+use super::{context::State, ledger::Ledger, memory::MemoryBound, work::Work};
 
 pub(super) const NOT_AGAIN: &str = "a timer that fired is not due again at once";
 const NOTHING_LEFT: &str = "who has said that nothing is left has nothing";
@@ -68,12 +68,16 @@ impl Checks {
         }
     }
 
-    /// Checks the node and the `used` connections of a host that has no more output. Poll the host afterwards.
-    pub(super) fn check_settled(&self, host: &mut Host, now: Instant, used: &mut Vec<ConnectionId>, work: &mut Work) {
-        let node = host.node_mut();
-        let left = (node.poll_action(), node.poll_event());
-        work.check(NOTHING_LEFT, || matches!(left, (None, None)), || format!("the node still had {left:?}"));
-        work.require(NOT_TOO_EARLY, || check_early_node_timeout(node, now));
+    /// Checks the node and the connections that were used, once the host has no more output. Poll it afterwards.
+    pub(super) fn check_settled(&self, host: &mut Host, state: &mut State, work: &mut Work) {
+        let now = state.now;
+        if std::mem::take(&mut state.has_used_node) {
+            let node = host.node_mut();
+            let left = (node.poll_action(), node.poll_event());
+            work.check(NOTHING_LEFT, || matches!(left, (None, None)), || format!("the node still had {left:?}"));
+            work.require(NOT_TOO_EARLY, || check_early_node_timeout(node, now));
+        }
+        let Some(used) = &mut state.used else { return };
         used.sort_unstable();
         used.dedup();
         for id in used.drain(..) {

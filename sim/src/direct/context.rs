@@ -25,12 +25,23 @@ pub(super) struct State {
     pub(super) reports: Vec<String>,
     /// Connections that were used since they were last checked. `None` without checks.
     pub(super) used: Option<Vec<ConnectionId>>,
+    /// Whether the node was used since it was last checked.
+    pub(super) has_used_node: bool,
 }
 
 impl State {
     pub(super) fn new(runtime: Arc<dyn Runtime>, now: Instant, is_checked: bool) -> Self {
         let used = is_checked.then(Vec::new);
-        Self { runtime, now, alarm: None, listening: Vec::new(), wants_shutdown: false, reports: Vec::new(), used }
+        Self {
+            runtime,
+            now,
+            alarm: None,
+            listening: Vec::new(),
+            wants_shutdown: false,
+            reports: Vec::new(),
+            used,
+            has_used_node: true,
+        }
     }
 
     pub(super) fn mark_used(&mut self, id: ConnectionId) {
@@ -48,6 +59,7 @@ impl Context<'_> {
 
     /// Borrows the node. Its actions and events are handled after the current callback returns.
     pub fn node(&mut self) -> &mut Node {
+        self.state.has_used_node = true;
         self.host.node_mut()
     }
 

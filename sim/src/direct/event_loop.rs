@@ -4,7 +4,7 @@ use std::{
     io,
     pin::Pin,
     sync::Arc,
-    task::{Context as TaskContext, Poll, Waker},
+    task::{Context as TaskContext, Poll},
     time::Duration,
 };
 
@@ -88,26 +88,25 @@ impl EventLoop {
 
     /// Gives every ready socket one turn. Ready once the host has shut down.
     fn run(&mut self, cx: &mut TaskContext<'_>, work: &mut Work) -> Poll<()> {
-        self.has_moved |= self.sockets.ready.begin(cx.waker());
+        self.has_moved |= self.sockets.ready.take(cx.waker(), &mut work.buffers.ready);
         self.state.now = self.state.runtime.now();
         if !std::mem::replace(&mut self.has_started, true) {
             self.application.started(&mut Context { host: self.host.parts(), state: &mut self.state });
             self.settle(work);
         }
         self.expire(work);
-        let mut ready = std::mem::take(&mut work.buffers.ready);
-        self.sockets.ready.swap(&mut ready);
-        ready.drain(..).for_each(|index| self.take_turn(index as usize, work));
-        work.buffers.ready = ready;
+        for turn in 0..work.buffers.ready.indexes.len() {
+            self.take_turn(work.buffers.ready.indexes[turn] as usize, work);
+        }
         self.settle(work);
-        if let (Some(checks), Some(used)) = (&self.checks, &mut self.state.used) {
-            checks.check_settled(&mut self.host, self.state.now, used, work);
+        if let Some(checks) = &self.checks {
+            checks.check_settled(&mut self.host, &mut self.state, work);
             self.settle(work);
         }
         if self.has_ended {
             return Poll::Ready(());
         }
-        if self.sockets.ready.end() || self.arm(cx) {
+        if self.arm(cx) {
             cx.waker().wake_by_ref();
         }
         Poll::Pending
@@ -117,14 +116,21 @@ impl EventLoop {
     fn expire(&mut self, work: &mut Work) {
         let now = self.state.now;
         let is_later = |next: Option<Instant>| next.is_none_or(|next| next > now);
-        self.host.handle_timeout_with(now, |id, connection| {
-            work.counts.timers += 1;
-            self.state.mark_used(id);
-            let next = || connection.poll_timeout();
-            work.check(NOT_AGAIN, || is_later(next()), || format!("a connection's timer is due again at {:?}", next()));
-        });
-        let next = || self.host.node().poll_timeout();
-        work.check(NOT_AGAIN, || is_later(next()), || format!("the node's timer is due again at {:?}", next()));
+        if !is_later(self.host.poll_timeout()) {
+            self.state.has_used_node = true;
+            self.host.handle_timeout_with(now, |id, connection| {
+                work.counts.timers += 1;
+                self.state.mark_used(id);
+                let next = || connection.poll_timeout();
+                work.check(
+                    NOT_AGAIN,
+                    || is_later(next()),
+                    || format!("a connection's timer is due again at {:?}", next()),
+                );
+            });
+            let next = || self.host.node().poll_timeout();
+            work.check(NOT_AGAIN, || is_later(next()), || format!("the node's timer is due again at {:?}", next()));
+        }
         if self.state.alarm.take_if(|at| *at <= now).is_some() {
             self.application.timer(&mut Context { host: self.host.parts(), state: &mut self.state });
         }
@@ -149,8 +155,15 @@ impl EventLoop {
         is_due
     }
 
-    /// Handles all outputs of the host.
+    /// Handles all outputs of the host. It has none unless its deadline is now.
+    #[inline]
     fn settle(&mut self, work: &mut Work) {
+        if self.host.poll_timeout().is_some_and(|deadline| deadline <= self.state.now) {
+            self.handle_outputs(work);
+        }
+    }
+
+    fn handle_outputs(&mut self, work: &mut Work) {
         let now = self.state.now;
         loop {
             if std::mem::take(&mut self.state.wants_shutdown) {
@@ -159,13 +172,14 @@ impl EventLoop {
             let Some(output) = self.host.poll(now, &mut work.buffers.bytes) else { return };
             if let Some(checks) = &mut self.checks {
                 checks.check_output(&self.host, &output, work);
+                self.state.has_used_node |= matches!(output, Output::Action(_) | Output::Event(Event::Node(_)));
             }
             match output {
                 Output::Action(action) => self.act(action),
                 Output::Transmit(transmit) => {
                     let (index, data) = (transmit.tag as usize, &work.buffers.bytes[..transmit.len]);
-                    if let (waker, Slot::Open(transport)) = (self.sockets.waker(index), self.sockets.slot(index)) {
-                        self.host.handle_sent(now, transmit.id, &data[transport.write(&waker, data)..]);
+                    if let (waker, Slot::Open(transport)) = self.sockets.get(index) {
+                        self.host.handle_sent(now, transmit.id, &data[transport.write(waker, data)..]);
                     }
                     self.state.mark_used(transmit.id);
                 }
@@ -199,9 +213,8 @@ impl EventLoop {
                 self.host.set_tag(id, index as u64);
             }
             Action::Shutdown { tag, .. } => {
-                let waker = self.sockets.waker(tag as usize);
-                if let Slot::Open(transport) = self.sockets.slot(tag as usize) {
-                    transport.shut_down(&waker);
+                if let (waker, Slot::Open(transport)) = self.sockets.get(tag as usize) {
+                    transport.shut_down(waker);
                 }
             }
             Action::Close { tag, .. } => self.sockets.remove(tag as usize),
@@ -211,40 +224,39 @@ impl EventLoop {
     }
 
     fn take_turn(&mut self, index: usize, work: &mut Work) {
-        self.sockets.mark(index).clear();
-        let (now, waker) = (self.state.now, self.sockets.waker(index));
-        match self.sockets.slot(index) {
+        let (now, (waker, slot)) = (self.state.now, self.sockets.get(index));
+        match slot {
             Slot::Open(transport) => {
                 let id = transport.id;
                 if transport.state == WriteState::Full {
-                    self.host.handle_flushed(now, id, transport.write(&waker, self.host.unsent(id)));
+                    self.host.handle_flushed(now, id, transport.write(waker, self.host.unsent(id)));
                 } else if transport.state == WriteState::Closing {
-                    transport.shut_down(&waker);
+                    transport.shut_down(waker);
                 }
                 self.state.mark_used(id);
-                self.read(index, &waker, work);
+                self.read(index, work);
             }
-            Slot::Dialing(dial) => match dial.connecting.as_mut().poll(&mut TaskContext::from_waker(&waker)) {
+            Slot::Dialing(dial) => match dial.connecting.as_mut().poll(&mut TaskContext::from_waker(waker)) {
                 Poll::Ready(Ok(socket)) => {
                     let (id, remote) = (dial.id, multiaddr(socket.remote, Some(dial.addr.clone())));
                     self.host.handle_connected(now, id, Endpoints { local: multiaddr(socket.local, None), remote });
-                    *self.sockets.slot(index) = Slot::Open(Transport::new(id, socket));
+                    *slot = Slot::Open(Transport::new(id, socket));
+                    waker.wake_by_ref();
                     self.count_connection(id, work);
-                    waker.wake();
                 }
                 Poll::Ready(Err(error)) => self.host.handle_dial_failed(now, dial.id, failure(&error)),
                 Poll::Pending => {}
             },
-            Slot::Listening(_) => self.accept(index, &waker, work),
+            Slot::Listening(_) => self.accept(index, work),
             Slot::Free { .. } => {}
         }
         self.settle(work);
     }
 
-    fn read(&mut self, index: usize, waker: &Waker, work: &mut Work) {
+    fn read(&mut self, index: usize, work: &mut Work) {
         let now = self.state.now;
         for _ in 0..READS {
-            let Slot::Open(transport) = self.sockets.slot(index) else { return };
+            let (waker, Slot::Open(transport)) = self.sockets.get(index) else { return };
             let (id, input) = (transport.id, &mut work.buffers.bytes[..READ_LEN]);
             let read = transport.reader.poll_read(&mut TaskContext::from_waker(waker), input);
             if let Poll::Ready(Ok(count @ 1..)) = read {
@@ -264,13 +276,13 @@ impl EventLoop {
             }
             return;
         }
-        waker.wake_by_ref();
+        self.sockets.get(index).0.wake_by_ref();
     }
 
     /// Accepts all waiting sockets.
-    fn accept(&mut self, index: usize, waker: &Waker, work: &mut Work) {
+    fn accept(&mut self, index: usize, work: &mut Work) {
         let now = self.state.now;
-        while let Slot::Listening(listener) = self.sockets.slot(index)
+        while let (waker, Slot::Listening(listener)) = self.sockets.get(index)
             && let Poll::Ready(accepted) = listener.acceptor.poll_accept(&mut TaskContext::from_waker(waker))
         {
             let Ok(socket) = accepted else {

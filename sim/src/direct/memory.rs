@@ -1,4 +1,4 @@
-//! How much a connection may hold.
+//! The memory bound of a connection.
 
 use septa_core::{
     channel,
@@ -7,20 +7,20 @@ use septa_core::{
 };
 
 const BLOCK: usize = 16 * 1024;
-/// What a stream takes that carries nothing.
+/// Bytes of a stream without data.
 const STREAM: usize = 2 * 1024;
 
-/// The most that a connection with certain limits may hold, by how many streams it has now. What streams have left behind
-/// that are over must fit in what is kept for the next ones, however many there might be.
+/// The maximum memory of a connection with given limits, as a function of its current number of streams.
+///
+/// Memory left by finished streams, however many, must fit into the spare blocks.
 pub(super) struct MemoryBound {
-    /// What every connection may hold: the blocks that are kept, what has come and is not understood yet, and what the
-    /// applications say to each other before it is ready.
+    /// For every connection: spare blocks, unparsed input and the messages of the application handshake.
     base: usize,
-    /// For each stream: the window that it begins with and a quota, in blocks that may be nearly empty at both ends.
+    /// For each stream: its initial window and a send quota, in blocks that may be nearly empty at both ends.
     of_stream: usize,
-    /// What the window of a stream may grow by.
+    /// Maximum growth of one stream's window.
     growth: usize,
-    /// What all windows together may grow by.
+    /// Maximum growth of all windows together.
     all_growth: usize,
 }
 
@@ -29,7 +29,7 @@ impl MemoryBound {
         let (yamux, window) = (&config.yamux, INITIAL_WINDOW as usize);
         let handshake = match config.handshake {
             HandshakeMode::Automatic => 0,
-            // Those that wait in both directions, and one in each that is on its way.
+            // In each direction, the queued messages and one in flight.
             _ => 2 * (channel::handshake::MAX_WAITING + 1) * channel::handshake::MAX_MESSAGE_LEN,
         };
         Self {
@@ -40,7 +40,7 @@ impl MemoryBound {
         }
     }
 
-    /// With so many streams.
+    /// Returns the bound for this number of streams.
     pub(super) fn of(&self, streams: usize) -> usize {
         let growth = streams.saturating_mul(self.growth).min(self.all_growth);
         streams.saturating_mul(self.of_stream).saturating_add(growth).saturating_add(self.base)

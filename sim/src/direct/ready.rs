@@ -1,69 +1,49 @@
 //! The queue of a node's sockets that are ready.
 
 use std::{
-    sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Wake, Waker},
 };
 
-/// The woken sockets of one node, each once and in order, so that a node with thousands does not scan them all.
+/// The woken sockets of one node, in order, so that a node with thousands does not scan them all.
 #[derive(Default)]
 pub(super) struct Ready(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    marked: Vec<u32>,
+    woken: Vec<u32>,
     /// The task of the node.
     task: Option<Waker>,
-    /// The task runs and will look again before it sleeps.
-    is_running: bool,
 }
 
-/// The waker of one socket.
-pub(super) struct Mark {
-    /// Small, as there is one of these for each connection.
+/// The sockets that have a turn in one run of a task.
+#[derive(Default)]
+pub(super) struct Batch {
+    pub(super) indexes: Vec<u32>,
+    /// Scratch space for removing duplicates. All false between calls.
+    seen: Vec<bool>,
+}
+
+struct SocketWaker {
     index: u32,
-    is_marked: AtomicBool,
     ready: Arc<Ready>,
 }
 
-impl Mark {
-    pub(super) fn new(index: usize, ready: Arc<Ready>) -> Arc<Self> {
-        let index = u32::try_from(index).expect("fewer than four thousand million sockets");
-        Arc::new(Self { index, is_marked: AtomicBool::new(false), ready })
-    }
-
-    /// Starts the socket's turn. From now on it can be marked again.
-    pub(super) fn clear(&self) {
-        self.is_marked.store(false, Ordering::Relaxed);
-    }
-
-    /// Schedules a turn for the socket.
-    pub(super) fn set(&self) {
-        // A run of the world has one thread.
-        if !self.is_marked.swap(true, Ordering::Relaxed) {
-            self.ready.push(self.index);
-        }
-    }
-}
-
-impl Wake for Mark {
-    fn wake(self: Arc<Self>) {
-        self.wake_by_ref();
-    }
-
-    fn wake_by_ref(self: &Arc<Self>) {
-        self.set();
-    }
-}
-
 impl Ready {
-    /// Starts a run of the node's task. True if the task may differ from that of the last run.
-    pub(super) fn begin(&self, task: &Waker) -> bool {
+    /// Creates a waker that schedules a turn for a socket.
+    pub(super) fn waker(self: &Arc<Self>, index: usize) -> Waker {
+        let index = u32::try_from(index).expect("fewer than four billion sockets");
+        Arc::new(SocketWaker { index, ready: self.clone() }).into()
+    }
+
+    /// Moves the woken sockets to `batch`, each once. Later ones wake `task`. True if that may be a new task.
+    pub(super) fn take(&self, task: &Waker, batch: &mut Batch) -> bool {
         let mut state = self.lock();
-        state.is_running = true;
+        batch.indexes.clear();
+        if !state.woken.is_empty() {
+            std::mem::swap(&mut state.woken, &mut batch.indexes);
+            batch.remove_duplicates();
+        }
         let is_known = state.task.as_ref().is_some_and(|known| known.will_wake(task));
         if !is_known {
             state.task = Some(task.clone());
@@ -71,31 +51,36 @@ impl Ready {
         !is_known
     }
 
-    /// Exchanges the list for `empty`.
-    pub(super) fn swap(&self, empty: &mut Vec<u32>) {
-        std::mem::swap(&mut self.lock().marked, empty);
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Batch {
+    fn remove_duplicates(&mut self) {
+        let Self { indexes, seen } = self;
+        if indexes.len() > 1 {
+            seen.resize(indexes.iter().fold(seen.len(), |len, index| len.max(*index as usize + 1)), false);
+            indexes.retain(|index| !std::mem::replace(&mut seen[*index as usize], true));
+            indexes.iter().for_each(|index| seen[*index as usize] = false);
+        }
+    }
+}
+
+impl Wake for SocketWaker {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
     }
 
-    /// Ends the run. True if sockets were marked in the meantime, so that the task must run again.
-    pub(super) fn end(&self) -> bool {
-        let mut state = self.lock();
-        state.is_running = false;
-        !state.marked.is_empty()
-    }
-
-    fn push(&self, index: u32) {
+    fn wake_by_ref(self: &Arc<Self>) {
         let task = {
-            let mut state = self.lock();
-            state.marked.push(index);
-            // The first one has woken it.
-            if state.is_running || state.marked.len() > 1 { None } else { state.task.clone() }
+            let mut state = self.ready.lock();
+            state.woken.push(self.index);
+            // Only the first socket has to wake the task.
+            if state.woken.len() > 1 { None } else { state.task.clone() }
         };
         if let Some(task) = task {
             task.wake();
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -10,13 +10,13 @@ use std::{
 use septa_core::{ConnectionId, Multiaddr, node::DialFailure};
 use septa_driver::runtime::{Acceptor, BoxFuture, Socket, SocketReader, SocketWriter};
 
-use super::ready::{Mark, Ready};
+use super::ready::Ready;
 use crate::growth;
 
 #[derive(Default)]
 pub(super) struct Sockets {
-    /// A mark outlives its socket. A late wake-up costs the next socket one idle turn.
-    table: Vec<(Arc<Mark>, Slot)>,
+    /// A waker outlives its socket. A late wake-up costs the next socket one idle turn.
+    table: Vec<(Waker, Slot)>,
     first_free: Option<usize>,
     pub(super) ready: Arc<Ready>,
 }
@@ -66,34 +66,30 @@ impl Sockets {
         let index = self.first_free.unwrap_or(self.table.len());
         if index == self.table.len() {
             growth::make_room(&mut self.table);
-            self.table.push((Mark::new(index, self.ready.clone()), slot));
-        } else if let Slot::Free { next } = std::mem::replace(self.slot(index), slot) {
+            self.table.push((self.ready.waker(index), slot));
+        } else if let Slot::Free { next } = std::mem::replace(&mut self.table[index].1, slot) {
             self.first_free = next;
         }
-        self.mark(index).set();
+        self.table[index].0.wake_by_ref();
         index
     }
 
     pub(super) fn remove(&mut self, index: usize) {
-        *self.slot(index) = Slot::Free { next: self.first_free.replace(index) };
+        self.table[index].1 = Slot::Free { next: self.first_free.replace(index) };
     }
 
-    pub(super) fn slot(&mut self, index: usize) -> &mut Slot {
-        &mut self.table[index].1
-    }
-
-    pub(super) fn mark(&self, index: usize) -> &Mark {
-        &self.table[index].0
-    }
-
-    /// Returns a waker that schedules a turn for the socket.
-    pub(super) fn waker(&self, index: usize) -> Waker {
-        self.table[index].0.clone().into()
+    /// Returns a socket with the waker that schedules a turn for it.
+    pub(super) fn get(&mut self, index: usize) -> (&Waker, &mut Slot) {
+        let (waker, slot) = &mut self.table[index];
+        (waker, slot)
     }
 
     /// Schedules a turn for the listeners, which are inserted first.
     pub(super) fn wake_listeners(&self) {
-        self.table.iter().take_while(|(_, slot)| matches!(slot, Slot::Listening(_))).for_each(|(mark, _)| mark.set());
+        self.table
+            .iter()
+            .take_while(|(_, slot)| matches!(slot, Slot::Listening(_)))
+            .for_each(|(waker, _)| waker.wake_by_ref());
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use septa_core::{Instant, connection::TRANSMIT_BUFFER};
 use septa_driver::runtime::Runtime;
 
+use super::ready::Batch;
 use crate::invariant::gist;
 
 pub(super) const MAX_VIOLATIONS: usize = 16;
@@ -73,26 +74,25 @@ struct State {
     violations: Vec<Violation>,
     reporter: Option<Reporter>,
     /// `None` while a node uses them.
-    buffers: Option<Buffers>,
+    buffers: Option<Box<Buffers>>,
 }
 
 /// Scratch memory. No node needs it between the runs of its task.
 pub(super) struct Buffers {
     /// For both input and output.
     pub(super) bytes: Vec<u8>,
-    /// Indexes of ready sockets.
-    pub(super) ready: Vec<u32>,
+    pub(super) ready: Batch,
 }
 
 impl Default for Buffers {
     fn default() -> Self {
-        Self { bytes: vec![0; TRANSMIT_BUFFER], ready: Vec::new() }
+        Self { bytes: vec![0; TRANSMIT_BUFFER], ready: Batch::default() }
     }
 }
 
 /// The buffers and results of one run of a node's task.
 pub(super) struct Work {
-    pub(super) buffers: Buffers,
+    pub(super) buffers: Box<Buffers>,
     pub(super) counts: Counts,
     pub(super) is_checked: bool,
     /// The first broken rule, with details.

@@ -2,6 +2,7 @@
 
 mod campaign;
 mod contract;
+mod direct;
 mod export;
 mod faults;
 mod golden;
