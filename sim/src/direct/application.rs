@@ -39,15 +39,16 @@ pub trait Application: Send + 'static {
 /// The identity and configuration of a node.
 #[derive(Debug)]
 pub struct Setup {
-    /// The node's identity.
+    /// The node's identity. Required.
     pub identity: Identity,
-    /// The cryptography of its connections.
+    /// The cryptography of its connections. Default: [`FastCrypto`].
     pub provider: Arc<dyn Provider>,
-    /// The node's limits and delays.
+    /// The node's limits and delays. Default: [`node::Config::default`].
     pub node: node::Config,
     /// The limits and delays of its connections, and the protocols that it serves.
+    /// [`serving`](Self::serving) adds the protocols. Default: [`connection::Config::default`].
     pub connection: connection::Config,
-    /// The addresses to listen at. A failure is reported as a violation, and the node does not start.
+    /// The addresses to listen at. A failure is reported as a violation, and the node does not start. Default: none.
     pub listen: Vec<SocketAddr>,
 }
 
