@@ -95,6 +95,13 @@ impl EventLoop {
             self.settle(work);
         }
         self.expire(work);
+        if work.counts.timers > 0 {
+            // Input comes before output, so that a ping and the answer to the peer's ping share a record.
+            for turn in 0..work.buffers.ready.indexes.len() {
+                self.read_once(work.buffers.ready.indexes[turn] as usize, work);
+            }
+            self.settle(work);
+        }
         for turn in 0..work.buffers.ready.indexes.len() {
             self.take_turn(work.buffers.ready.indexes[turn] as usize, work);
         }
@@ -254,29 +261,36 @@ impl EventLoop {
     }
 
     fn read(&mut self, index: usize, work: &mut Work) {
-        let now = self.state.now;
         for _ in 0..READS {
-            let (waker, Slot::Open(transport)) = self.sockets.get(index) else { return };
-            let (id, input) = (transport.id, &mut work.buffers.bytes[..READ_LEN]);
-            let read = transport.reader.poll_read(&mut TaskContext::from_waker(waker), input);
-            if let Poll::Ready(Ok(count @ 1..)) = read {
-                work.counts.deliveries += 1;
-                work.counts.bytes += count as u64;
-                self.host.handle_recv(now, id, &mut input[..count]);
-                self.settle(work);
-                continue;
+            if !self.read_once(index, work) {
+                return;
             }
-            if let Poll::Ready(Ok(0)) = read {
-                self.host.handle_recv_eof(now, id);
-            }
-            if (transport.state == WriteState::Failed || matches!(read, Poll::Ready(Err(_))))
-                && let Some(connection) = self.host.connection(id)
-            {
-                connection.handle_io_error(now);
-            }
-            return;
+            self.settle(work);
         }
         self.sockets.get(index).0.wake_by_ref();
+    }
+
+    /// Returns true if the socket had data.
+    fn read_once(&mut self, index: usize, work: &mut Work) -> bool {
+        let now = self.state.now;
+        let (waker, Slot::Open(transport)) = self.sockets.get(index) else { return false };
+        let (id, input) = (transport.id, &mut work.buffers.bytes[..READ_LEN]);
+        let read = transport.reader.poll_read(&mut TaskContext::from_waker(waker), input);
+        if let Poll::Ready(Ok(count @ 1..)) = read {
+            work.counts.deliveries += 1;
+            work.counts.bytes += count as u64;
+            self.host.handle_recv(now, id, &mut input[..count]);
+            return true;
+        }
+        if let Poll::Ready(Ok(0)) = read {
+            self.host.handle_recv_eof(now, id);
+        }
+        if (transport.state == WriteState::Failed || matches!(read, Poll::Ready(Err(_))))
+            && let Some(connection) = self.host.connection(id)
+        {
+            connection.handle_io_error(now);
+        }
+        false
     }
 
     /// Accepts all waiting sockets.

@@ -121,7 +121,7 @@ fn two_nodes_find_each_other_talk_and_part() {
     assert_eq!(simulation.live_tasks(), ["one: node"]);
     let counts = direct.counts();
     assert_eq!(counts.connections, 2);
-    assert!(counts.deliveries >= 6 && counts.bytes > 500, "{counts:?}");
+    assert!(counts.deliveries >= 5 && counts.bytes > 500, "{counts:?}");
 }
 
 #[test]
