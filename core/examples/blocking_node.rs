@@ -83,7 +83,8 @@ struct Socket {
 impl HostThread {
     /// Runs until the application has shut the host down.
     fn run(mut self, application: &mut Application) {
-        let mut buffer = vec![0; TRANSMIT_BUFFER];
+        // One record at a time: only a complete write shows the host that a slow peer is still reading.
+        let mut buffer = vec![0; TRANSMIT_BUFFER / 4];
         loop {
             let now = self.clock.now();
             self.host.handle_timeout(now);
@@ -208,7 +209,12 @@ fn start(id: ConnectionId, stream: TcpStream, host: &SyncSender<Message>) -> io:
     let (to_host, from_writer) = (host.clone(), host.clone());
     thread::spawn(move || {
         while let Ok(mut buffer) = buffers.recv() {
-            let result = reading.read(&mut buffer);
+            let result = loop {
+                match reading.read(&mut buffer) {
+                    Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                    result => break result,
+                }
+            };
             if to_host.send(Message::Received(id, buffer, result)).is_err() {
                 return;
             }

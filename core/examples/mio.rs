@@ -32,6 +32,9 @@ use septa_core::{
 use crate::application::{Application, Clock, endpoints, failure};
 
 const LISTENER: Token = Token(usize::MAX);
+const INTEREST: Interest = Interest::READABLE.add(Interest::WRITABLE);
+/// Maximum number of reads or accepts in a row, so that one fast peer cannot hold up the loop.
+const BATCH: usize = 16;
 /// How long nothing is accepted after an error such as "too many open files". Waiting connections are not reported again.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -127,16 +130,14 @@ impl EventLoop {
         if is_connected {
             stream.set_nodelay(true)?;
         }
-        // On a 64-bit system, the token is the id.
-        let token = Token(id.to_bits() as usize);
-        self.poll.registry().register(&mut stream, token, Interest::READABLE | Interest::WRITABLE)?;
+        self.poll.registry().register(&mut stream, token(id), INTEREST)?;
         self.sockets.insert(id, Socket { stream, is_connected });
         Ok(())
     }
 
     fn accept(&mut self) {
         self.accept_at = None;
-        loop {
+        for _ in 0..BATCH {
             match self.listener.accept() {
                 Ok((stream, remote)) => self.accepted(stream, remote),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return,
@@ -148,6 +149,7 @@ impl EventLoop {
                 }
             }
         }
+        self.accept_at = Some(self.clock.now());
     }
 
     fn accepted(&mut self, stream: TcpStream, remote: std::net::SocketAddr) {
@@ -183,9 +185,9 @@ impl EventLoop {
         }
     }
 
-    /// Reads until nothing is left, since readiness is reported only once.
     fn read(&mut self, now: Instant, id: ConnectionId) {
-        while let Some(socket) = self.sockets.get_mut(&id) {
+        let Some(socket) = self.sockets.get_mut(&id) else { return };
+        for _ in 0..BATCH {
             match socket.stream.read(&mut self.buffer) {
                 Ok(0) => return self.host.handle_recv_eof(now, id),
                 Ok(count) => self.host.handle_recv(now, id, &mut self.buffer[..count]),
@@ -195,7 +197,16 @@ impl EventLoop {
                 Err(error) => return self.host.handle_failure(now, id, &error.to_string()),
             }
         }
+        // Readiness is reported only once, unless the socket is registered again.
+        if let Err(error) = self.poll.registry().reregister(&mut socket.stream, token(id), INTEREST) {
+            self.host.handle_failure(now, id, &error.to_string());
+        }
     }
+}
+
+/// On a 64-bit system, the token is the id.
+fn token(id: ConnectionId) -> Token {
+    Token(id.to_bits() as usize)
 }
 
 /// Writes until the socket is full, and returns how many bytes it took.

@@ -12,6 +12,9 @@ impl Host {
     ///
     /// The socket gets no further output before this call. The host keeps a copy of the tail: when the socket is
     /// writable again, write [`unsent`](Self::unsent) and call [`handle_flushed`](Self::handle_flushed).
+    ///
+    /// The time until this call counts as a stall. A loop that reports only complete writes needs a buffer that its slowest
+    /// peer can take within [`write_stall_timeout`](crate::connection::Config::write_stall_timeout).
     #[inline]
     pub fn handle_sent(&mut self, now: Instant, id: ConnectionId, unsent: &[u8]) {
         self.advance(now);
