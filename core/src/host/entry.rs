@@ -10,6 +10,8 @@ use crate::{Connection, ConnectionId, Instant};
 #[derive(Debug)]
 pub(super) struct Entry {
     pub(super) id: ConnectionId,
+    /// Counts connections in the order of their creation. The id of a dial is assigned earlier. Wraps around.
+    pub(super) serial: u32,
     pub(super) connection: Connection,
     /// The application's tag for the socket.
     pub(super) tag: u64,
@@ -47,9 +49,10 @@ pub(super) enum Socket {
 }
 
 impl Entry {
-    pub(super) fn new(id: ConnectionId, connection: Connection, tag: u64) -> Self {
+    pub(super) fn new(id: ConnectionId, serial: u32, connection: Connection, tag: u64) -> Self {
         Self {
             id,
+            serial,
             connection,
             tag,
             socket: Socket::Ready,

@@ -44,10 +44,8 @@ impl Parts<'_> {
         self.0.connection(id)
     }
 
-    /// Lists all connections, including a borrowed one, in the order in which they were dialed or accepted.
+    /// Lists all connections, including a borrowed one, in the order in which they were connected or accepted.
     pub fn connections(&self) -> Vec<ConnectionId> {
-        let mut ids = self.0.slots.connections();
-        ids.sort_unstable();
-        ids
+        self.0.slots.connections()
     }
 }

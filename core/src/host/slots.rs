@@ -17,6 +17,7 @@ pub(super) struct Slots {
     free: Vec<u32>,
     /// Ids given out so far.
     count: u64,
+    next_serial: u32,
     /// Calls of [`at`](Self::at): a measure of work that does not depend on a clock.
     #[cfg(test)]
     pub(super) visits: usize,
@@ -28,7 +29,10 @@ enum Slot {
     Reserved(Box<Reserved>),
     Live(Box<Entry>),
     /// The entry is [lent](Slots::lend).
-    Lent(ConnectionId),
+    Lent {
+        id: ConnectionId,
+        serial: u32,
+    },
 }
 
 /// A socket that has no connection yet.
@@ -75,8 +79,8 @@ impl Slots {
     /// Takes an entry out of the table until [`fill`](Self::fill) puts it back.
     #[inline]
     pub(super) fn lend(&mut self, id: ConnectionId) -> Option<Box<Entry>> {
-        self.get(id)?;
-        match core::mem::replace(self.slots.get_mut(index_of(id) as usize)?, Slot::Lent(id)) {
+        let serial = self.get(id)?.serial;
+        match core::mem::replace(self.slots.get_mut(index_of(id) as usize)?, Slot::Lent { id, serial }) {
             Slot::Live(entry) => Some(entry),
             _ => None,
         }
@@ -128,14 +132,22 @@ impl Slots {
         }
     }
 
-    /// The ids of all connections.
+    pub(super) fn next_serial(&mut self) -> u32 {
+        let serial = self.next_serial;
+        self.next_serial = serial.wrapping_add(1);
+        serial
+    }
+
+    /// The ids of all connections, the oldest first.
     pub(super) fn connections(&self) -> Vec<ConnectionId> {
         let id = |slot: &Slot| match slot {
-            Slot::Live(entry) => Some(entry.id),
-            Slot::Lent(id) => Some(*id),
+            Slot::Live(entry) => Some((entry.id, entry.serial)),
+            Slot::Lent { id, serial } => Some((*id, *serial)),
             Slot::Free | Slot::Reserved(_) => None,
         };
-        self.slots.iter().filter_map(id).collect()
+        let mut all: Vec<_> = self.slots.iter().filter_map(id).collect();
+        all.sort_unstable_by_key(|(_, serial)| serial.wrapping_sub(self.next_serial));
+        all.into_iter().map(|(id, _)| id).collect()
     }
 
     /// Entries in use.

@@ -125,7 +125,8 @@ impl Host {
     fn begin(&mut self, id: ConnectionId, link: Link) {
         let tag = self.slots.reserved(id).map_or(0, |reserved| reserved.tag);
         let connection = Connection::new(link, self.config.clone(), self.credentials.clone(), self.now);
-        self.slots.fill(Box::new(Entry::new(id, connection, tag)));
+        let serial = self.slots.next_serial();
+        self.slots.fill(Box::new(Entry::new(id, serial, connection, tag)));
         self.touch(id);
     }
 

@@ -69,7 +69,7 @@ impl Context<'_> {
         self.host.connection(id)
     }
 
-    /// Lists the node's connections in the order in which they were dialed or accepted.
+    /// Lists the node's connections in the order in which they were connected or accepted.
     pub fn connections(&self) -> Vec<ConnectionId> {
         self.host.connections()
     }

@@ -119,11 +119,18 @@ impl EventLoop {
         Poll::Pending
     }
 
-    /// Fires the timers that are due.
+    /// Fires the timers that are due: the node's, the application's, then those of the connections.
     fn expire(&mut self, work: &mut Work) {
         let now = self.state.now;
         let is_later = |next: Option<Instant>| next.is_none_or(|next| next > now);
-        if !is_later(self.host.poll_timeout()) {
+        let is_due = !is_later(self.host.poll_timeout());
+        if is_due && !is_later(self.state.alarm) && !is_later(self.host.node().poll_timeout()) {
+            self.host.node_mut().handle_timeout(now);
+        }
+        if self.state.alarm.take_if(|at| *at <= now).is_some() {
+            self.application.timer(&mut Context { host: self.host.parts(), state: &mut self.state });
+        }
+        if is_due {
             self.state.has_used_node = true;
             self.host.handle_timeout_with(now, |id, connection| {
                 work.counts.timers += 1;
@@ -137,9 +144,6 @@ impl EventLoop {
             });
             let next = || self.host.node().poll_timeout();
             work.check(NOT_AGAIN, || is_later(next()), || format!("the node's timer is due again at {:?}", next()));
-        }
-        if self.state.alarm.take_if(|at| *at <= now).is_some() {
-            self.application.timer(&mut Context { host: self.host.parts(), state: &mut self.state });
         }
         if self.accept_at.take_if(|at| *at <= now).is_some() {
             self.sockets.wake_listeners();

@@ -9,7 +9,7 @@ use crate::{
     protocol::ping,
     testing::{
         credentials,
-        hosts::{Net, peer},
+        hosts::{Net, addr, peer},
     },
 };
 
@@ -60,4 +60,16 @@ fn two_connections_can_be_used_at_the_same_time() {
     assert_eq!(listed.unwrap(), [one, other]);
     net.wait(SECOND / 10);
     assert_eq!(net.hosts[0].held(), 0);
+}
+
+#[test]
+fn a_slow_dial_is_listed_after_a_socket_that_was_accepted_in_the_meantime() {
+    let mut net = super::net(2, 1, &node::Config::default(), &connection::Config::default());
+    net.keep(0, 1);
+    net.wait(Duration::ZERO);
+    let (_, dialed) = net.sockets[0];
+    let accepted = net.hosts[0].handle_accepted(net.now, node::Endpoints { local: addr(0), remote: addr(2) }).unwrap();
+    net.wait(SECOND);
+    assert!(dialed < accepted);
+    assert_eq!(net.hosts[0].parts().connections(), [accepted, dialed]);
 }
