@@ -71,11 +71,7 @@ impl Inner {
             Event::Readable { id } => self.stream_event(id, |state| effects.woken.extend(state.reader.take())),
             Event::Writable { id } => self.stream_event(id, |state| effects.woken.extend(state.writer.take())),
             Event::OpenUnblocked => self.opening.wake_into(&mut effects.woken),
-            Event::Ready => {
-                self.phase.wake_into(&mut effects.woken);
-                self.handshaking.wake_into(&mut effects.woken);
-            }
-            Event::HandshakeReadable => self.handshaking.wake_into(&mut effects.woken),
+            Event::Ready | Event::HandshakeReadable => self.phase.wake_into(&mut effects.woken),
             Event::Closed => {
                 let reason = self.core.close_reason().cloned().unwrap_or(CloseReason::Io);
                 self.ended(reason, effects);
@@ -150,8 +146,7 @@ impl Inner {
     }
 
     fn wake_all(&mut self, effects: &mut Effects) {
-        let extension = &mut self.extension_changed;
-        for list in [&mut self.accepting, &mut self.opening, &mut self.phase, &mut self.handshaking, extension] {
+        for list in [&mut self.accepting, &mut self.opening, &mut self.phase] {
             list.wake_into(&mut effects.woken);
         }
         self.streams.values_mut().for_each(|state| state.wake_all(&mut effects.woken));

@@ -39,7 +39,7 @@ impl Connection {
     /// The connection has ended. The error is the reason. All earlier messages were received before.
     pub async fn handshake_recv(&self) -> Result<Option<Bytes>, CloseReason> {
         let next = self.handle().shared().wait(
-            |inner| &mut inner.handshaking,
+            |inner| &mut inner.phase,
             |inner| {
                 let (message, is_ready) = match inner.core() {
                     Ok(core) => (core.handshake_recv(), core.is_ready()),

@@ -37,16 +37,13 @@ pub(crate) struct Inner {
     pub(super) streams: BTreeMap<StreamId, StreamState>,
     pub(super) inbound: VecDeque<StreamId>,
     pub(crate) extension: Extension,
-    /// Tasks that wait for a change of the extension. The end of the connection also wakes them.
-    pub(crate) extension_changed: Waiters,
     /// Tasks that wait for an inbound stream.
     pub(crate) accepting: Waiters,
     /// Tasks that wait until a stream can be opened.
     pub(crate) opening: Waiters,
-    /// Tasks that wait for the connection to open, to be ready or to end.
+    /// Tasks that wait for the connection to open, to be ready or to end, for a handshake message, or for a change of
+    /// the extension. These events are rare, so they share one list to keep idle connections small.
     pub(crate) phase: Waiters,
-    /// Tasks that wait for a message of the application handshake.
-    pub(crate) handshaking: Waiters,
 }
 
 /// Notifications of a connection to its node, which fetches the messages.
@@ -90,11 +87,9 @@ impl Inner {
             streams: BTreeMap::new(),
             inbound: VecDeque::new(),
             extension: Extension::default(),
-            extension_changed: Waiters::default(),
             accepting: Waiters::default(),
             opening: Waiters::default(),
             phase: Waiters::default(),
-            handshaking: Waiters::default(),
         }
     }
 

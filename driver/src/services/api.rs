@@ -60,12 +60,7 @@ impl Connection {
             let known = inner.services().remote_identify();
             known.filter(|known| known.revision() > revision).cloned()
         };
-        shared
-            .wait(
-                |inner| &mut inner.extension_changed,
-                |inner| later(inner).map(Ok).or_else(|| inner.reason().map(Err)),
-            )
-            .await
+        shared.wait(|inner| &mut inner.phase, |inner| later(inner).map(Ok).or_else(|| inner.reason().map(Err))).await
     }
 
     /// Sends the peer this node's current identify information. Returns immediately.

@@ -237,7 +237,7 @@ fn learn(shared: &Arc<Shared>, change: impl FnOnce(&mut RemoteInfo)) {
         let before = remote.revision();
         change(remote);
         if remote.revision() != before {
-            inner.extension_changed.wake_into(&mut woken);
+            inner.phase.wake_into(&mut woken);
         }
     });
     woken.wake();
