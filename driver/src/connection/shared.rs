@@ -135,13 +135,14 @@ impl Shared {
 
     /// Writes with `write`, then [flushes](Self::flush). If all is sent, the task is not woken.
     pub(crate) fn flush_after<T>(self: &Arc<Self>, write: impl FnOnce(&mut Inner) -> Poll<T>) -> Poll<T> {
+        // Declared first, so that a panic unlocks the output before it wakes the task.
+        let _on_panic = WakeOnPanic(self);
         // The holder of the output may not check it again, so the task is woken if it was not already.
         let Some(mut output) = self.try_output() else { return self.transfer(write) };
         if !output.can_flush() {
             self.release_output(output);
             return self.transfer(write);
         }
-        let _on_panic = WakeOnPanic(self);
         let mut worker = Worker::take();
         let (written, next) = output.flush_after(write, self, &mut worker.scratch);
         worker.put_back();

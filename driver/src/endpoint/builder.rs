@@ -120,7 +120,7 @@ impl EndpointBuilder {
         self
     }
 
-    /// Sets the cryptography provider. Without one, the [runtime's](Runtime::provider) is used. Default: none.
+    /// Sets an override for the [runtime's cryptography provider](Runtime::provider). Default: none.
     #[must_use]
     pub fn provider(mut self, provider: Arc<dyn Provider>) -> Self {
         self.provider = Some(provider);
