@@ -120,21 +120,61 @@ pub(super) fn verify(key: u64, length: u64, offset: u64, body: &[u8], referee: &
     if offset + body.len() as u64 > length {
         referee.blame(PREFIX, format!("received more than {length} bytes with key {key:x}"));
     }
-    let wrong = (offset..).zip(body).find(|(at, found)| byte(key, *at) != **found);
-    if let Some((at, found)) = wrong {
+    if let Some((at, found)) = first_difference(key, offset, body) {
         referee.blame(PREFIX, format!("byte {at} of {length} with key {key:x} is {found}, not {}", byte(key, at)));
     }
 }
 
-/// Fills `out` with the bytes derived from the key at `offset`.
-pub(super) fn fill(key: u64, offset: u64, out: &mut [u8]) {
-    (offset..).zip(out).for_each(|(at, byte_out)| *byte_out = byte(key, at));
+/// Returns the offset and the value of the first byte of `body` that [`fill`] would not write.
+fn first_difference(key: u64, offset: u64, body: &[u8]) -> Option<(u64, u8)> {
+    let mut expected = [0; 256];
+    let (start, chunk) =
+        (offset..).step_by(expected.len()).zip(body.chunks(expected.len())).find(|(start, chunk)| {
+            fill(key, *start, &mut expected[..chunk.len()]);
+            **chunk != expected[..chunk.len()]
+        })?;
+    (start..).zip(chunk.iter().copied()).find(|(at, found)| byte(key, *at) != *found)
 }
 
-/// Derives one byte from the key and its offset. Each hash covers eight bytes.
+/// Fills `out` with the bytes derived from the key at `offset`. Works on whole words, since all data passes here twice.
+pub(super) fn fill(key: u64, offset: u64, out: &mut [u8]) {
+    let end = offset + out.len() as u64;
+    let (head, rest) = out.split_at_mut((offset.next_multiple_of(8).min(end) - offset) as usize);
+    let (words, tail) = rest.as_chunks_mut();
+    (offset.div_ceil(8)..).zip(words).for_each(|(index, out)| *out = word(key, index));
+    for (start, part) in [(offset, head), (end - tail.len() as u64, tail)] {
+        (start..).zip(part).for_each(|(at, out)| *out = byte(key, at));
+    }
+}
+
+/// Derives one byte from the key and its offset.
 fn byte(key: u64, at: u64) -> u8 {
-    let mut word = key ^ (at / 8).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    word(key, at / 8)[(at % 8) as usize]
+}
+
+/// Derives the eight bytes that start at offset `8 * index`.
+fn word(key: u64, index: u64) -> [u8; 8] {
+    let mut word = key ^ index.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    word.to_be_bytes()[(at % 8) as usize]
+    word.to_be_bytes()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_changed_byte_is_found_at_every_alignment() {
+        for (offset, length) in (0..9).flat_map(|offset| [0, 1, 7, 8, 9, 256, 515].map(|length| (offset, length))) {
+            let mut body = vec![0; length];
+            fill(7, offset, &mut body);
+            assert!((offset..).zip(&body).all(|(at, found)| byte(7, at) == *found));
+            assert_eq!(first_difference(7, offset, &body), None);
+            for at in (0..length).rev() {
+                body[at] ^= 1;
+                assert_eq!(first_difference(7, offset, &body), Some((offset + at as u64, body[at])));
+            }
+        }
+    }
 }
