@@ -6,6 +6,7 @@ mod causes;
 mod channel;
 mod close;
 mod connect;
+mod defaults;
 mod families;
 mod faults;
 mod faulty;
