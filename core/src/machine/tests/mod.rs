@@ -1,9 +1,11 @@
 mod courier;
 mod dialogues;
 mod exchanges;
+mod leaving;
 mod messages;
 mod peers;
 #[cfg(feature = "testing")]
 mod scripted;
 mod swarm;
+mod swarm_dialogues;
 mod world;

@@ -6,10 +6,10 @@ use core::{iter, time::Duration};
 use super::world::{SECOND, message};
 use crate::{
     ConnectionId, Instant,
-    machine::{Carrier, Limits, Status},
+    machine::{Carrier, Failure, Limits, Question, Status},
     testing::{
         fuzz::scripted_node::ScriptedNode,
-        machines::{Messages, PROBE, Probe, Seen},
+        machines::{Messages, PROBE, Probe, Questions, Seen},
         swarm::peer_id,
     },
 };
@@ -90,4 +90,15 @@ fn a_departure_is_noticed_after_lost_events_and_waits_for_the_last_messages() {
     assert_eq!(iter::from_fn(|| script.carrier.poll_event()).count(), 4096 + 32);
     let mut seen = script.after(SECOND);
     assert_eq!((seen.pop(), seen.len(), script.node.streams.len()), (Some(Seen::Gone(peer_id(0))), 872, 0));
+}
+
+#[test]
+fn a_question_fails_at_once_if_the_event_of_its_failed_dial_is_lost() {
+    let (mut carrier, mut node) = (Carrier::new(Probe::<Questions>::default()), ScriptedNode::new());
+    carrier.machine_mut().form.unasked.push_back(Question { id: 0, to: peer_id(0), body: "x".into(), timeout: SECOND });
+    while carrier.drive(Instant::EPOCH, &mut node) {}
+    assert_eq!((node.status[0], carrier.poll_event()), (Status::Connecting, None));
+    (node.status[0], node.lost_events) = (Status::Absent, 1);
+    while carrier.drive(Instant::EPOCH, &mut node) {}
+    assert_eq!(carrier.poll_event(), Some(Seen::Answer(0, Err(Failure::Unreachable))));
 }

@@ -90,3 +90,19 @@ fn questions_fail_as_they_do_on_hosts() {
     assert_eq!(events(swarm, 0), Vec::from_iter(outcomes.map(|outcome| Seen::Answer(0, outcome))));
     assert!(swarm.machines()[1].form.deferred.is_empty());
 }
+
+#[test]
+fn other_failed_dials_do_not_add_redials_of_a_kept_peer() {
+    let swarm = &mut Swarm::new(probes::<Messages>(2, Limits::default()), LATENCY);
+    swarm.set_online(1, false);
+    for wish in [Wish::Keep, Wish::Connect] {
+        swarm.machine_mut(0).wishes.push_back(wish(peer_id(1)));
+        swarm.run(SECOND * 6 / 10);
+    }
+    // The next redial begins at 2.08 s. One that followed the `Connect` would begin at 1.64 s.
+    swarm.set_online(1, true);
+    for connected in [0, 1] {
+        swarm.run(SECOND * 6 / 10);
+        assert_eq!(swarm.machines()[0].connected.len(), connected);
+    }
+}

@@ -6,9 +6,11 @@
     reason = "a test helper reports by panicking"
 )]
 
+mod dialogues;
 mod exchanges;
 mod messages;
 pub(super) mod network;
+mod side;
 
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
 use core::{fmt, time::Duration};
@@ -17,14 +19,14 @@ pub use network::{node_of, peer_id};
 
 use crate::{
     Instant, PeerId, Role,
-    machine::{Exchange, Machine, Peer, Protocol, Wish},
+    machine::{Dialogue, Exchange, Machine, Peer, Protocol, Wish},
 };
 use network::{Due, Form, Link, Network, Node, arrival};
 
 /// Time between dials of a kept peer.
 const REDIAL: Duration = Duration::from_secs(1);
 
-/// Runs many [`Machine`]s or [`Exchange`]s in virtual time, on links with a fixed latency.
+/// Runs many [`Machine`]s, [`Exchange`]s or [`Dialogue`]s in virtual time, on links with a fixed latency.
 ///
 /// Nothing is encrypted or framed, and shared messages are not copied, so 10,000 nodes fit into a unit test. The same
 /// calls have the same results.
@@ -32,9 +34,12 @@ const REDIAL: Duration = Duration::from_secs(1);
 /// It differs from real nodes in these ways:
 ///
 /// * A dial takes one round trip, needs no address, and succeeds if both nodes are online.
-/// * Peers have one unsigned address. Streams are never reset.
+/// * Peers have one unsigned address. The streams of a [`Machine`] are never reset.
+/// * A dialogue can end with a handover, but there is no stream to take.
+/// * A dialogue that sends a full window to a peer that has closed it times out, instead of being reset.
 /// * Events stay in the machines until the test polls them.
-/// * Of the [limits](crate::machine::Limits), only the two lengths and `max_outbound` apply.
+/// * Of the [limits](crate::machine::Limits), only the two lengths and `max_outbound` apply, and to dialogues also
+///   `inbound_timeout`.
 pub struct Swarm<M> {
     machines: Vec<M>,
     form: Box<dyn Form<M>>,
@@ -55,6 +60,14 @@ impl<M: Exchange> Swarm<M> {
     pub fn of_exchanges(machines: impl IntoIterator<Item = M>, latency: Duration) -> Self {
         let machines = Vec::from_iter(machines);
         Self::with_form(Box::new(exchanges::Exchanges::new(machines.len())), machines, latency)
+    }
+}
+
+impl<M: Dialogue> Swarm<M> {
+    /// Creates unconnected nodes that hold dialogues, numbered from 0.
+    pub fn of_dialogues(machines: impl IntoIterator<Item = M>, latency: Duration) -> Self {
+        let machines = Vec::from_iter(machines);
+        Self::with_form(Box::new(dialogues::Dialogues::new(machines.len())), machines, latency)
     }
 }
 

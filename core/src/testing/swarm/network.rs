@@ -78,7 +78,7 @@ pub(super) enum Due {
 }
 
 pub(super) struct Packet {
-    /// The exchange that the packet belongs to, if any.
+    /// The exchange, or the side of a dialogue, that the packet belongs to, if any.
     pub(super) exchange: u64,
     pub(super) message: Bytes,
 }
