@@ -1,7 +1,7 @@
 //! The application that the examples `mio` and `blocking_node` run. Only their loops differ.
 //!
 //! One node listens. Two others keep a connection to it: each sends a message on a stream, receives the echo, and asks to
-//! be cut off. It loses the connection, waits for its backoff, returns, receives another echo, and leaves gracefully.
+//! be disconnected. It then waits for its backoff, reconnects, receives another echo, and leaves gracefully.
 
 mod node;
 mod streams;
@@ -26,19 +26,20 @@ use septa_core::{
 
 pub(crate) use node::Application;
 
-/// Everything sent on a stream of this protocol comes back.
+/// A protocol that echoes all data on its stream.
 pub(crate) const ECHO: ProtocolId = ProtocolId::from_static("/example/echo/1.0.0");
-/// A peer that opens a stream of this protocol is cut off, so that there is a loss to recover from.
+/// A protocol that makes the listener drop the connection, so that the peer has to reconnect.
 pub(crate) const HANG_UP: ProtocolId = ProtocolId::from_static("/example/hang-up/1.0.0");
-/// Length of each message in bytes: more than a stream's window, a send quota and a socket take at once.
+/// Length of each message in bytes: more than a stream's window, its send quota or a socket accepts at once.
 pub(crate) const MESSAGE_LEN: usize = 1024 * 1024;
-/// Number of visitors, and of visits of each.
+/// Number of nodes that dial the listener.
 pub(crate) const VISITORS: usize = 2;
+/// Number of connections that each visitor makes.
 pub(crate) const VISITS: usize = 2;
 /// The first delay before a lost peer is dialed again. Shorter than the default, so that the example ends soon.
 pub(crate) const BACKOFF: Duration = Duration::from_millis(200);
 
-/// The time of a host and all its connections.
+/// The clock of a host and all its connections.
 #[derive(Clone, Copy)]
 pub(crate) struct Clock(std::time::Instant);
 
@@ -88,7 +89,7 @@ fn host(now: Instant) -> Result<(Host, PeerId), Box<dyn Error>> {
     Ok((Host::new(node, connections, credentials, now, seed()?)?, identity.peer_id()))
 }
 
-/// 32 bytes from the operating system.
+/// Reads 32 random bytes from the operating system.
 fn seed() -> io::Result<Seed> {
     let mut bytes = [0; 32];
     File::open("/dev/urandom")?.read_exact(&mut bytes)?;

@@ -1,4 +1,4 @@
-//! What the application of one host does.
+//! Handles the events of one host.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub(crate) struct Application {
 }
 
 enum Part {
-    /// Waits until every visitor has come and gone as often as it wants.
+    /// Waits until every visitor has connected and disconnected `VISITS` times.
     Listener { gone: usize },
     /// Keeps a connection to the listener.
     Visitor { listener: PeerId, arrivals: usize, states: Vec<(Instant, PeerState)> },
@@ -32,7 +32,7 @@ impl Application {
         Self { name: "listener".to_owned(), part: Part::Listener { gone: 0 }, streams: BTreeMap::new() }
     }
 
-    /// Has the host keep a connection to the listener from now on.
+    /// Creates a visitor, and adds the listener to its host as a persistent peer.
     pub(crate) fn visitor(
         number: usize,
         host: &mut Host,
@@ -49,7 +49,7 @@ impl Application {
         match event {
             Event::Node(event) => self.handle_node(host, now, &event),
             Event::Accepted { stream, protocol, .. } if protocol == HANG_UP => {
-                // As if the network had failed: the socket is dropped, and the peer is not told.
+                // Simulates a network failure: the socket is dropped, and the peer is not told.
                 host.handle_failure(now, stream.connection, "the peer has asked for it");
             }
             Event::Accepted { stream, .. } => {
@@ -116,7 +116,7 @@ impl Application {
         }
     }
 
-    /// The node has ended. Panics unless everything happened that was to.
+    /// Panics unless all visits have taken place. Call it after the node has shut down.
     pub(crate) fn assert_is_done(&self) {
         match &self.part {
             Part::Listener { gone } => assert_eq!(*gone, VISITORS * VISITS),
@@ -129,7 +129,7 @@ impl Application {
     }
 }
 
-/// The peer was established, lost, left alone for the backoff at least, and established again.
+/// Whether the peer was established, lost, redialed after at least `BACKOFF`, and established again.
 fn has_come_back(states: &[(Instant, PeerState)]) -> bool {
     let next = |from: usize, wanted: PeerState| {
         let found = states.iter().skip(from).position(|(_, state)| *state == wanted)?;
@@ -143,7 +143,7 @@ fn has_come_back(states: &[(Instant, PeerState)]) -> bool {
     })
 }
 
-/// The end of a peer id, in which peers differ.
+/// Returns the last six characters of a peer id. The first ones are the same for all peers.
 fn short(peer: &PeerId) -> String {
     let text = peer.to_string();
     text[text.len().saturating_sub(6)..].to_owned()

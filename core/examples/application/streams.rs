@@ -1,10 +1,10 @@
-//! What the application does on its streams.
+//! Both ends of the echo protocol.
 
 use septa_core::connection::{ReadError, Stream, WriteError};
 
 use super::MESSAGE_LEN;
 
-/// What the application does on one stream. It never waits: a call that is blocked is repeated at the event that follows.
+/// The work on one stream. It never waits: a blocked call is retried at the stream's next event.
 pub(crate) enum Task {
     Echo(Echo),
     Ask(Asking),
@@ -12,7 +12,7 @@ pub(crate) enum Task {
 
 /// Data that was read from a stream and not yet written back.
 ///
-/// Nothing more is read until it is written, so the peer's window does not move: a peer that only writes costs one buffer.
+/// Reading pauses until it is written, so the peer gets no new credit. A peer that never reads costs only one buffer.
 #[derive(Default)]
 pub(crate) struct Echo {
     pending: Vec<u8>,
@@ -38,7 +38,7 @@ impl Task {
 /// Progress of a stream.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Progress {
-    /// An event follows.
+    /// An event follows when the stream can continue.
     Blocked,
     /// Both halves have ended.
     Ended,
@@ -91,7 +91,7 @@ impl Asking {
         }
     }
 
-    /// Writes what the stream takes, and ends this half after the last byte.
+    /// Writes as much as the stream accepts, and finishes this half after the last byte.
     fn write(&mut self, stream: &mut Stream<'_>) -> Result<(), WriteError> {
         if self.written == MESSAGE_LEN {
             return Ok(());
@@ -105,7 +105,7 @@ impl Asking {
     }
 }
 
-/// The message.
+/// Returns the byte of the message at `index`.
 fn byte_at(index: usize) -> u8 {
     (index % 251) as u8
 }

@@ -7,16 +7,16 @@ use septa_core::{
 };
 
 const BLOCK: usize = 16 * 1024;
-/// Bytes of a stream without data.
+/// Memory of a stream that holds no data, in bytes.
 const STREAM: usize = 2 * 1024;
 
 /// The maximum memory of a connection with given limits, as a function of its current number of streams.
 ///
-/// Memory left by finished streams, however many, must fit into the spare blocks.
+/// The memory that all finished streams leave allocated must fit into the spare blocks.
 pub(super) struct MemoryBound {
-    /// For every connection: spare blocks, unparsed input and the messages of the application handshake.
+    /// Fixed cost: spare blocks, unparsed input and the messages of the application handshake.
     base: usize,
-    /// For each stream: its initial window and a send quota, in blocks that may be nearly empty at both ends.
+    /// Cost of each stream: its initial window and a send quota, in blocks that may be nearly empty at both ends.
     of_stream: usize,
     /// Maximum growth of one stream's window.
     growth: usize,
