@@ -69,7 +69,7 @@ pub enum Step {
     /// Read one message. The machine can be asked again before the message has arrived.
     Receive,
     /// Read nothing until [`poll_dialogue`](Dialogue::poll_dialogue) names the dialogue. The machine can be asked again
-    /// before that. After `Finish`, a reset by the peer is only noticed by the next `Receive`.
+    /// before that. After `Finish`, a reset by the peer may go unnoticed until the next `Receive`.
     Wait,
     /// Tell the peer that this end sends nothing more. Messages can still be received.
     Finish,

@@ -1,9 +1,12 @@
 //! Machines of all three forms on nodes. The carrier's policy is tested in core.
 
-use std::time::Duration;
+use std::{pin::pin, time::Duration};
 
 use bytes::Bytes;
-use futures_util::{AsyncReadExt, FutureExt};
+use futures_util::{
+    AsyncReadExt, FutureExt,
+    future::{Either, select},
+};
 use septa_core::{
     Role,
     testing::{
@@ -22,6 +25,14 @@ use crate::{
 };
 
 const SECOND: Duration = Duration::from_secs(1);
+
+/// Fails a test that hangs. Keep-alives would otherwise keep the simulation running up to its step limit.
+async fn bounded<T>(world: &Nodes, test: impl Future<Output = T>) -> T {
+    match select(pin!(test), pin!(world.sleep(10 * LONG))).await {
+        Either::Left((output, _)) => output,
+        Either::Right(_) => panic!("the test hangs"),
+    }
+}
 
 /// Two listening nodes that know each other's address, each with a probe.
 async fn probes<F: Default + Send + 'static, K>(world: &Nodes, limits: Limits) -> [Running<Probe<F>>; 2]
@@ -126,7 +137,7 @@ fn after_crossing_dials_messages_flow_on_the_connection_that_stays() {
 #[test]
 fn a_slow_application_holds_the_sender_back_and_loses_nothing() {
     let world = Nodes::new(calm(), 2);
-    world.run(async {
+    world.run(bounded(&world, async {
         let [alice, bob] = connected(&world, Limits { max_events: 3, ..Limits::default() }).await;
         let body = |number: u8| Bytes::from(vec![number; 20_000]);
         alice.with(|probe, _| (100..200).for_each(|number| probe.form.broadcast(body(number))));
@@ -135,14 +146,14 @@ fn a_slow_application_holds_the_sender_back_and_loses_nothing() {
         for number in 100..200 {
             assert!(bob.next().await == Some(Seen::Message(body(number))));
         }
-    });
+    }));
     world.end();
 }
 
 #[test]
 fn a_machine_ends_with_its_handle_or_its_node_and_can_start_late() {
     let world = Nodes::new(calm(), 2);
-    world.run(async {
+    world.run(bounded(&world, async {
         let ([alice, bob], peer) = (connected(&world, Limits::default()).await, world.peer(0));
         let run = || world.nodes[0].run(Probe::<Messages>::default());
         assert_eq!(run().err(), Some(AcceptError::Taken { protocol: PROBE }));
@@ -157,14 +168,14 @@ fn a_machine_ends_with_its_handle_or_its_node_and_can_start_late() {
         world.nodes[0].shutdown(LONG).await;
         assert_eq!([alice.next().await, alice.next().await], [Some(Seen::Gone(world.peer(1))), None]);
         assert_eq!(run().err(), Some(AcceptError::ShutDown));
-    });
+    }));
     world.end();
 }
 
 #[test]
 fn a_panic_ends_only_the_machine() {
     let world = Nodes::new(calm(), 2);
-    let outcome = world.simulation.block_on(async {
+    let outcome = world.simulation.block_on(bounded(&world, async {
         let [alice, bob] = connected(&world, Limits::default()).await;
         // The probe panics at a message above its limit, which the carrier has read only once.
         bob.with(|probe, _| probe.limits.max_message_len = 0);
@@ -172,7 +183,7 @@ fn a_panic_ends_only_the_machine() {
         assert!(!bob.until(|_| false).await);
         assert_eq!(alice.next().await, Some(Seen::Gone(world.peer(1))));
         world.nodes[0].connection(&world.peer(1)).unwrap().ping().await
-    });
+    }));
     assert!(matches!(outcome, Ok(Ok(_))));
     assert_eq!(world.nodes[1].health().panicked_tasks, 1);
 }

@@ -1,6 +1,7 @@
 //! Machines that disconnect a peer or stop.
 
 use alloc::vec;
+use core::time::Duration;
 
 use bytes::Bytes;
 
@@ -74,17 +75,19 @@ impl Machine for Goodbye {
 #[test]
 fn a_message_leaves_before_a_disconnect_from_the_same_timeout() {
     let mut world = World::new(2, [Goodbye::default(), Goodbye::default()]).star();
-    world.machine(1).deadline = Some(world.net.now.saturating_add(SECOND));
-    world.run(2 * SECOND);
+    world.machine(1).deadline = Some(world.net.now);
+    // The host reports its events between the round of the timeout and the next.
+    assert!(world.carriers[1].drive(world.net.now, &mut world.net.hosts[1]));
+    world.net.wait(Duration::ZERO);
+    world.run(SECOND);
     assert_eq!((world.machine(0).received.take(), world.machine(0).peer), (Some("bye".into()), None));
 }
 
 #[test]
-fn a_connect_directly_after_a_disconnect_has_an_outcome() {
+fn a_connect_directly_after_a_disconnect_dials_again() {
     let mut world = World::new(2, probes::<Messages>(2, Limits::default())).star();
     world.machine(1).wishes.extend([Wish::Disconnect(peer(0)), Wish::Connect(peer(0))]);
-    let seen = world.next_events(1);
-    assert!(matches!(seen[..], [Seen::Gone(_), Seen::Peer(..) | Seen::DialFailed { .. }]), "{seen:?}");
+    assert_eq!(world.next_events(1), [Seen::Gone(peer(0)), Seen::Peer(peer(0), PROBE)]);
 }
 
 #[test]

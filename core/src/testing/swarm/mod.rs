@@ -37,6 +37,7 @@ const REDIAL: Duration = Duration::from_secs(1);
 /// * Peers have one unsigned address. The streams of a [`Machine`] are never reset.
 /// * A dialogue can end with a handover, but there is no stream to take.
 /// * A dialogue that sends a full window to a peer that has closed it times out, instead of being reset.
+/// * A dialogue that waits after `Finish` notices a reset at once.
 /// * Events stay in the machines until the test polls them.
 /// * Of the [limits](crate::machine::Limits), only the two lengths and `max_outbound` apply, and to dialogues also
 ///   `inbound_timeout`.

@@ -95,9 +95,10 @@ impl Side {
         }
     }
 
-    /// Resets the stream, which loses the frames of the current turn.
+    /// Resets the stream, which loses the frames of the current turn, except for the agreement.
     pub(super) fn reset(&mut self) {
-        self.unsent = alloc::vec![Frame::Fail(self.stream.failure.unwrap_or(Failure::Reset))];
+        self.unsent.retain(|frame| matches!(frame, Frame::Agree(_)));
+        self.unsent.push(Frame::Fail(self.stream.failure.unwrap_or(Failure::Reset)));
     }
 
     /// Takes one turn. Ready once the dialogue has ended.
@@ -147,7 +148,8 @@ impl Side {
                     stream.unread += message.len() + 1;
                     self.unsent.push(Frame::Message(message));
                 }
-                Step::Wait if stream.is_finished => return Poll::Pending,
+                // A stream that both sides have finished cannot be reset.
+                Step::Wait if stream.is_finished && stream.has_peer_finished => return Poll::Pending,
                 Step::Wait => break,
                 Step::Finish => {
                     stream.is_finished = true;
