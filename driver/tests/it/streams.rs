@@ -344,14 +344,13 @@ fn an_answer_leaves_as_soon_as_its_stream_was_read_empty() {
         let begun = world.simulation.now();
         let mut stream = near.open_stream(&[ECHO]).await.unwrap();
         stream.write_all(b"question").await.unwrap();
-        // The end of the question does not leave before the answer to the protocol proposal has come.
-        stream.close().await.unwrap();
         let mut inbound = far.accept_stream().await.unwrap();
         let mut question = [0; 8];
         inbound.read_exact(&mut question).await.unwrap();
         // By now the connection is idle: the read that waits has to wake it.
         world.simulation.sleep(Duration::from_millis(1)).await;
-        assert_eq!(read_to_end(&mut inbound).await.unwrap(), b"");
+        assert!(futures_util::FutureExt::now_or_never(inbound.read_chunk()).is_none());
+        stream.negotiated().await.unwrap();
         let took = world.simulation.now().saturating_duration_since(begun);
         assert_eq!(took, Duration::from_millis(1), "no time passes on this link");
     });

@@ -65,9 +65,12 @@ fn the_end_of_the_dialers_half_follows_the_answer() {
     let id = pair.dialer.connection.open(now, &[ECHO]).unwrap();
     pair.dialer.connection.stream(id).finish().unwrap();
     assert_eq!(pair.dialer.connection.stream(id).write(b"more"), Err(WriteError::Finished));
+    pair.transmit(End::Dialer);
+    assert!(pair.deliver(End::Listener) || pair.deliver(End::Dialer));
+    assert_eq!(pair.listener.connection.accept(), Some(id));
+    assert_eq!(read_all(&mut pair.listener.connection, id), (alloc::vec![], Err(ReadError::Blocked)), "no FIN yet");
     pair.settle();
     assert_eq!(events(&mut pair, End::Dialer), [Event::Negotiated { id }]);
-    assert_eq!(pair.listener.connection.accept(), Some(id));
     assert_eq!(read_all(&mut pair.listener.connection, id), (alloc::vec![], Ok(())));
     pair.listener.connection.stream(id).finish().unwrap();
     pair.settle();
