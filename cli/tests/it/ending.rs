@@ -91,6 +91,7 @@ fn pings_that_are_interrupted_have_statistics() {
 }
 
 /// The peer is stopped, so that the goodbye takes as long as it may.
+#[cfg(target_os = "linux")]
 #[test]
 fn what_is_known_is_said_before_the_goodbye() {
     let listen = Listen::start(&[]);
@@ -98,11 +99,12 @@ fn what_is_known_is_said_before_the_goodbye() {
     let args = ["ping", &listen.address, "--count", "1000", "--interval", "60", "--json"];
     let mut process = Running::start(command(&args).stdout(stdout));
     lines.line();
+    let connected = process.sockets();
     listen.process.signal("STOP");
     process.signal("INT");
     assert!(lines.line().contains("statistics"));
     assert!(lines.line().contains("interrupted"));
-    assert!(process.is_running(), "it has said goodbye first");
+    assert_eq!(process.sockets(), connected, "it has closed its connection first");
     listen.process.signal("CONT");
     assert_eq!(process.wait().code(), Some(1));
 }

@@ -57,6 +57,14 @@ impl Running {
         assert!(sent.expect("kill runs").success());
     }
 
+    /// The number of sockets that the process has open.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn sockets(&self) -> usize {
+        let descriptors = std::fs::read_dir(format!("/proc/{}/fd", self.0.id())).expect("the process is ours");
+        let targets = descriptors.filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok());
+        targets.filter(|target| target.to_string_lossy().starts_with("socket:")).count()
+    }
+
     pub(crate) fn is_running(&mut self) -> bool {
         self.0.try_wait().expect("the process is ours").is_none()
     }
