@@ -80,6 +80,10 @@ impl Connection {
     /// Whether [`poll_node`](Self::poll_node) has a message. Cheap enough to call after every operation.
     pub fn wants_node(&self) -> bool {
         let Some(reporting) = &self.reporting else { return false };
+        // The usual case, which event loops ask about for every message.
+        if matches!((&reporting.reported, &reporting.query, &self.phase), (Reported::Ready, None, Phase::Open(_))) {
+            return false;
+        }
         match reporting.reported {
             Reported::Closed => false,
             _ if self.is_closed() => self.reason.is_some(),

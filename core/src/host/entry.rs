@@ -5,7 +5,7 @@ use alloc::{boxed::Box, collections::VecDeque};
 use bytes::Bytes;
 
 use super::{services::Services, slots::index_of};
-use crate::{Connection, ConnectionId, Instant};
+use crate::{Connection, ConnectionId, Instant, connection::StreamId};
 
 #[derive(Debug)]
 pub(super) struct Entry {
@@ -77,5 +77,11 @@ impl Entry {
     #[inline]
     pub(super) fn may_have_event(&self) -> bool {
         self.may_accept || self.connection.may_have_event()
+    }
+
+    /// Whether a stream belongs to ping or identify, not to the application.
+    #[inline]
+    pub(super) fn is_service(&self, stream: StreamId) -> bool {
+        self.services.as_ref().is_some_and(|services| services.has(stream))
     }
 }

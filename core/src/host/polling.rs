@@ -2,9 +2,9 @@
 
 use alloc::collections::VecDeque;
 
-use super::{Action, Event, Host, Output, Shutdown, Transmit, entry::Socket};
+use super::{Action, Event, Host, Output, Shutdown, StreamId, Transmit, entry::Socket};
 use crate::{
-    Instant, node,
+    Instant, connection, node,
     room::{self, GiveBack},
     time::earlier,
 };
@@ -48,6 +48,13 @@ impl Host {
                     let Some(event) = self.accept(index) else { continue };
                     return Some(Output::Event(event));
                 } else if let Some(event) = entry.connection.poll_event() {
+                    // Nearly every event. Handled here, it needs no second lookup of the entry.
+                    if let connection::Event::Readable { id } = event
+                        && !entry.is_service(id)
+                    {
+                        let stream = StreamId { connection: entry.id, stream: id };
+                        return Some(Output::Event(Event::Readable { stream, tag: entry.connection.stream(id).tag() }));
+                    }
                     let Some(event) = self.translate(index, event) else { continue };
                     return Some(Output::Event(event));
                 }
@@ -69,8 +76,8 @@ impl Host {
     /// Takes the first connection, which has neither events nor output, off the queue and records what it waits for.
     #[inline(always)]
     fn end_turn(&mut self, index: u32) {
-        self.queue.pop_front();
         let Some(entry) = self.slots.at(index) else { return };
+        self.queue.pop_front();
         entry.is_queued = false;
         if entry.connection.is_closed() {
             return self.end_connection(index);

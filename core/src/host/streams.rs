@@ -49,7 +49,7 @@ impl Host {
     }
 
     /// Turns an event of a connection into one for the application, unless the host handles it itself.
-    #[inline(always)]
+    #[inline(never)]
     pub(super) fn translate(&mut self, index: u32, event: connection::Event) -> Option<Event> {
         let entry = self.slots.at(index)?;
         let connection = entry.id;
@@ -71,7 +71,7 @@ impl Host {
             // The node reports these.
             connection::Event::Secured { .. } | connection::Event::Ready | connection::Event::Closed => return None,
         };
-        if entry.services.as_ref().is_some_and(|services| services.has(id)) {
+        if entry.is_service(id) {
             match event {
                 connection::Event::Refused { reason, .. } => self.refuse_service(index, id, reason),
                 _ => self.advance_service(index, id),

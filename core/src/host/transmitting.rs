@@ -18,6 +18,18 @@ impl Host {
     #[inline]
     pub fn handle_sent(&mut self, now: Instant, id: ConnectionId, unsent: &[u8]) {
         self.advance(now);
+        match self.slots.get_mut(id) {
+            Some(entry) if unsent.is_empty() && entry.socket == Socket::Writing && entry.unsent.is_none() => {
+                entry.socket = Socket::Ready;
+                entry.enqueue(&mut self.queue);
+            }
+            _ => self.handle_late_or_partial(now, id, unsent),
+        }
+    }
+
+    /// Handles the result of a write that has stalled or left a tail.
+    #[inline(never)]
+    fn handle_late_or_partial(&mut self, now: Instant, id: ConnectionId, unsent: &[u8]) {
         let Some(entry) = self.slots.get_mut(id).filter(|entry| entry.unsent.is_none()) else { return };
         match entry.socket {
             Socket::Writing => {}
