@@ -38,6 +38,10 @@ impl Moment {
         Self(Self::at(clocks.now).0.saturating_sub(i64::try_from(age).unwrap_or(i64::MAX)))
     }
 
+    pub(super) fn nanos_earlier(self, nanos: u32) -> Self {
+        Self(self.0.saturating_sub(nanos.into()))
+    }
+
     pub(super) fn to_wall(self, clocks: Clocks) -> WallTime {
         let age = Self::at(clocks.now).0.saturating_sub(self.0);
         let age = Duration::from_nanos(u64::try_from(age).unwrap_or(0));

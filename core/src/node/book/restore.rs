@@ -74,7 +74,8 @@ impl Book {
                 Ok(addr) => addrs.push(Address {
                     addr,
                     provenance: stored.provenance,
-                    last_success: stored.last_success.map(|then| Moment::from_wall(then, clocks)),
+                    // Stored times are whole seconds, so within a second only the position tells which came last.
+                    last_success: stored.last_success.map(|then| Moment::from_wall(then, clocks).nanos_earlier(place)),
                     failures: stored.failures,
                     place: if stored.provenance == Provenance::Manual { place } else { 0 },
                 }),

@@ -47,6 +47,7 @@ pub fn node_operations(data: &[u8]) {
             world.drain();
         }
     }
+    world.successor();
     world.tear_down();
 }
 
@@ -385,12 +386,16 @@ impl World {
         }
     }
 
-    /// Restarts the node from its stored state.
-    fn restart(&mut self) {
+    /// Restores a node from the stored state, and asserts that it has all of it.
+    fn successor(&self) -> Node {
         let snapshot = self.node.snapshot(self.now, self.wall);
         let node = restored(&self.config, self.now, snapshot.clone(), self.wall);
         assert_eq!(node.snapshot(self.now, self.wall), snapshot, "something was forgotten");
-        self.node = node;
+        node
+    }
+
+    fn restart(&mut self) {
+        self.node = self.successor();
         self.dials.clear();
         self.resolves.clear();
         self.attempts.clear();

@@ -46,6 +46,19 @@ fn what_happened_before_this_process_keeps_its_order() {
 }
 
 #[test]
+fn addresses_that_were_reached_in_the_same_second_keep_their_order() {
+    let mut book = book(10);
+    for (port, millis) in [(1, 100), (3, 200), (2, 300)] {
+        book.add_addr(peer(1), &addr(port), Provenance::Identify, at(0)).unwrap();
+        book.dial_succeeded(&peer(1), &addr(port), at(0).saturating_add(Duration::from_millis(millis)));
+    }
+    let stored = book.snapshot(at(5), WALL);
+    let (restored, _) = Book::restore(BookLimits::default(), stored.clone(), at(0), WALL);
+    assert_eq!(ports(&restored, 1), [2, 3, 1]);
+    assert_eq!(restored.snapshot(at(0), WALL), stored);
+}
+
+#[test]
 fn times_in_the_future_count_as_now() {
     let mut from_the_future = known(1, i64::MAX);
     from_the_future.addrs = vec![known_addr(1, Some(i64::MAX)), known_addr(2, Some(WALL.as_secs()))];
