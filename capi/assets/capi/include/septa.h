@@ -1,0 +1,317 @@
+/* Septa: a libp2p node (TCP, Noise, Yamux, ping, identify) for your own event loop. C99 and C++.
+ * SPDX-License-Identifier: MIT OR Apache-2.0
+ *
+ * The library opens no socket, reads no clock, starts no thread and has no callbacks. Your loop does this:
+ *
+ *     for (;;) {
+ *         while (septa_poll(host, now(), buffer, sizeof buffer, &event) > 0) handle(&event);
+ *         if (stopped) break;
+ *         wait for your sockets, at most septa_timeout_ms(host, now());
+ *         report what happened: septa_accepted, septa_connected, septa_recv, septa_writable, septa_failed;
+ *     }
+ *
+ * Any call can create events, even septa_read, so always poll before you wait. `handle` can call any function.
+ *
+ * Results   0 or more on success, otherwise a negative error. septa_last_error has the details.
+ * Memory    Only the host must be freed. No pointer is used after the call that it was passed to. `user` pointers are
+ *           returned in events and never followed. NULL gets SEPTA_INVALID, except for a buffer of length 0 and where
+ *           stated. The arguments of one call must not overlap.
+ * Handles   Sockets, lookups and streams are numbers of one host. They are never 0 and never used twice. A stale one
+ *           gets SEPTA_UNKNOWN.
+ * Text      UTF-8 that ends in a zero byte; other bytes get SEPTA_INVALID. A function that writes text to `out` works
+ *           like snprintf: it returns the full length, and if that is `len` or more, the text was cut between two
+ *           characters. Control characters in text from peers are replaced.
+ * Time      `now` is nanoseconds on a clock that never goes back, such as CLOCK_MONOTONIC; below 2^63.
+ * Threads   Any thread can use a host, one at a time. Hosts are independent of each other.
+ */
+#ifndef SEPTA_H
+#define SEPTA_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/* The version of this header. Before 1.0, the ABI can change with each minor version. */
+#define SEPTA_VERSION_MAJOR 0
+#define SEPTA_VERSION_MINOR 1
+#define SEPTA_VERSION_PATCH 0
+#define SEPTA_VERSION "0.1.0"
+
+/* Sizes in bytes. */
+#define SEPTA_BUFFER 65656  /* the best buffer for septa_poll and septa_recv */
+#define SEPTA_MIN_BUFFER 64 /* the smallest buffer for septa_poll */
+#define SEPTA_KEY_SIZE 68   /* the key that septa_key writes */
+#define SEPTA_SEED_SIZE 32  /* the seed of septa_new */
+#define SEPTA_PEER_SIZE 64  /* enough for any peer id as text */
+#define SEPTA_TEXT_SIZE 512 /* the text of an event */
+
+/* Errors. Any function that takes a host can return SEPTA_INVALID, SEPTA_BUSY, SEPTA_BROKEN and SEPTA_FORKED. */
+enum {
+    SEPTA_OK = 0,
+    SEPTA_BLOCKED = -1,       /* not possible yet; one event follows when it is worth trying again */
+    SEPTA_INVALID = -2,       /* an argument is invalid */
+    SEPTA_UNKNOWN = -3,       /* there is no such socket, lookup, stream, setting or item */
+    SEPTA_ENDED = -4,         /* you have finished or reset the stream */
+    SEPTA_RESET = -5,         /* the peer has reset the stream; see septa_reset_code */
+    SEPTA_REFUSED = -6,       /* the peer did not agree on the protocol */
+    SEPTA_LOST = -7,          /* the connection has closed, or the peer does not answer */
+    SEPTA_NOT_CONNECTED = -8, /* there is no open connection to the peer */
+    SEPTA_DENIED = -9,        /* this node does not admit the connection: a ban, a limit or the shutdown */
+    SEPTA_BUSY = -10,         /* another thread is using the host; nothing was done */
+    SEPTA_BROKEN = -11,       /* a bug in Septa (a panic) has disabled the host; free it */
+    SEPTA_STATE = -12,        /* the call is out of order, such as septa_poll before septa_start */
+    SEPTA_FORKED = -13,       /* the host was created before fork(), and the child would repeat its nonces; free it */
+    SEPTA_LIMIT = -14,        /* a limit of this node is reached */
+    SEPTA_SYSTEM = -15        /* the operating system provides no randomness or no fork handler */
+};
+
+/* Kinds of events. Ignore those that you do not know. */
+enum {
+    /* Requests to your loop. `user` is that of the socket. */
+
+    /* Connect `socket` by TCP to the IP address `text`, port `value`. Answer with septa_connected or septa_failed. */
+    SEPTA_CONNECT = 1,
+    /* Look up the DNS name `text`. `socket` is the number of the lookup. Answer with septa_resolved. */
+    SEPTA_RESOLVE = 2,
+    /* Write the first `value` bytes of the buffer to `socket`. Answer with septa_sent. */
+    SEPTA_SEND = 3,
+    /* Call shutdown(SHUT_WR) on `socket`, and continue to read. */
+    SEPTA_SHUTDOWN = 4,
+    /* Close `socket`, connected or not. Comes once for each socket, and is the last event with its `user`. */
+    SEPTA_CLOSE = 5,
+
+    /* Peers. `user` is NULL. */
+
+    /* A connection to `peer` is open on `socket`. `text` is the remote address. `value` is 1 if this node dialed. */
+    SEPTA_OPENED = 10,
+    /* The connection on `socket` has ended, and `text` says why. `value` is 1 if it was open, and 0 if its handshake
+     * failed; then `peer` can be empty. Its streams can still be read, and must still be closed. */
+    SEPTA_CLOSED = 11,
+    /* No address of `peer` worked. `text` has the reason for each. `value` is 1 if the node will dial again. */
+    SEPTA_DIAL_FAILED = 12,
+    /* septa_shutdown is complete: no socket is left. The last event. */
+    SEPTA_STOPPED = 13,
+    /* This node turned a connection away. `text` has the remote address and the reason. `peer` can be empty. */
+    SEPTA_PEER_DENIED = 14,
+    /* `peer` has described itself on `socket`, or changed. `text` is its agent; septa_peer_info has the rest. */
+    SEPTA_IDENTIFIED = 15,
+    /* septa_open was blocked for `peer`, on `socket`. Open streams until it is blocked again. */
+    SEPTA_OPEN_UNBLOCKED = 16,
+    /* `peer` has answered septa_ping on `socket` after `value` nanoseconds. If `error` is set, `text` says why not. */
+    SEPTA_PONG = 17,
+
+    /* Streams. All have `stream`, its `user` and its `socket`. */
+
+    /* `peer` has opened a stream for the protocol `text`, whose number is `value`. End it with septa_close. */
+    SEPTA_ACCEPTED = 20,
+    /* septa_read has data, the end or an error. Comes once at first, and then once after each SEPTA_BLOCKED. */
+    SEPTA_READABLE = 21,
+    /* septa_write was blocked. Now it takes data or fails. */
+    SEPTA_WRITABLE = 22,
+    /* The peer did not agree on the protocol of septa_open, and `text` says why. Call septa_close. */
+    SEPTA_STREAM_REFUSED = 23,
+    /* The peer has agreed on the protocol of septa_open. There is no need to wait for this. */
+    SEPTA_NEGOTIATED = 24
+};
+
+/* Fields of septa_peer_info. They are the peer's claims, which nothing proves. */
+enum {
+    SEPTA_INFO_AGENT = 1,            /* its program, such as "kubo/0.30.0" */
+    SEPTA_INFO_PROTOCOL_VERSION = 2, /* its family of protocols, such as "ipfs/0.1.0" */
+    SEPTA_INFO_OBSERVED_ADDRESS = 3, /* the address at which it sees this node */
+    SEPTA_INFO_LISTEN_ADDRESS = 4,   /* a list: where it listens */
+    SEPTA_INFO_PROTOCOL = 5          /* a list: what it serves */
+};
+
+/* A node with its connections and streams. */
+typedef struct septa_host septa_host;
+
+/* A result of septa_poll. Fields that its kind does not mention are 0, NULL or "". */
+typedef struct septa_event {
+    int kind;
+    int error; /* negative in SEPTA_DIAL_FAILED, SEPTA_PEER_DENIED, SEPTA_STREAM_REFUSED and a failed SEPTA_PONG */
+    uint64_t socket;
+    uint64_t stream;
+    void *user;
+    uint64_t value;
+    char peer[SEPTA_PEER_SIZE];
+    char text[SEPTA_TEXT_SIZE]; /* a reason that does not fit ends in "..." */
+} septa_event;
+
+/* ---- The host. Only the functions of this part work before septa_start. ---- */
+
+/* Returns the version of the library, in the form of SEPTA_VERSION. The text is constant. */
+const char *septa_version(void);
+
+/* Describes an error. The text is constant and never NULL. */
+const char *septa_strerror(int error);
+
+/* Creates a host and stores it in `*host`, or NULL on failure.
+ * `key` is a result of septa_key or the content of an identity file of the `septa` program. NULL creates a new key.
+ * `seed` should be NULL, which takes randomness from the system. Tests can pass SEPTA_SEED_SIZE bytes to repeat a run.
+ * Anyone who knows a seed can decrypt the traffic, and using one twice repeats nonces. */
+int septa_new(const uint8_t *key, size_t key_len, const uint8_t *seed, septa_host **host);
+
+/* Frees a host without telling its peers. Close its sockets yourself. No other call on the host may run at the same
+ * time or later. Does nothing for NULL. */
+void septa_free(septa_host *host);
+
+/* Writes the cause of the host's latest error as text. SEPTA_BLOCKED does not count. If the host cannot be used
+ * (NULL, busy, broken or forked), writes the text of that error and returns the error. */
+int septa_last_error(septa_host *host, char *out, size_t len);
+
+/* Writes the private key (Ed25519, in libp2p's protobuf format) and returns its length. `len` must be at least
+ * SEPTA_KEY_SIZE. To keep the peer id, store the key in a file that only you can read. */
+int septa_key(septa_host *host, uint8_t *out, size_t len);
+
+/* Writes the host's peer id as text. */
+int septa_peer_id(septa_host *host, char *out, size_t len);
+
+/* Changes a setting, before septa_start. Names and defaults:
+ *
+ *   max_connections         1024       all connections
+ *   max_inbound             768        inbound ones; unless set, three quarters of max_connections
+ *   max_per_prefix          64         connections from one prefix: an IPv4 address or an IPv6 /64
+ *   max_pending_inbound     128        inbound connections in their handshake
+ *   max_pending_per_prefix  16         the share of one prefix in those
+ *   connect_burst           32         connections that one prefix can make at once
+ *   connect_interval_ms     250        the time until it can make one more
+ *   handshake_burst         16         handshakes that one prefix can make at once
+ *   handshake_interval_ms   500        the time until it can make one more
+ *   max_dials               64         addresses being dialed at once
+ *   dial_timeout_ms         10000      to look up a name, and again to connect
+ *   upgrade_timeout_ms      10000      for the handshake of a connection
+ *   negotiation_timeout_ms  10000      to agree on the protocol of a stream
+ *   write_stall_timeout_ms  30000      for a full socket to take data again
+ *   drain_timeout_ms        1000       to send what is left when a connection closes; at most 10000
+ *   max_streams             256        streams of one connection
+ *   max_held_streams        262144     streams of the host that you have not closed; peers' further ones are reset
+ *   send_quota              262144     unsent bytes of one stream
+ *   max_window              33554432   unread bytes of one stream; at least 262144
+ *   memory_budget           134217728  unread bytes of one connection; needs 262144 for each stream, plus max_window
+ */
+int septa_set(septa_host *host, const char *name, uint64_t value);
+
+/* Lets peers open streams for a protocol such as "/echo/1", before or after septa_start. Returns its number, which
+ * counts from 0 and is the same if the call is repeated. The host itself serves ping and identify. SEPTA_LIMIT: it has
+ * 128 protocols already. */
+int septa_serve(septa_host *host, const char *protocol);
+
+/* Sets the listen addresses that identify tells peers, before or after septa_start. Spaces separate them:
+ * "/ip4/192.0.2.1/tcp/4001 /dns/example.com/tcp/4001". SEPTA_LIMIT: there are more than 32. */
+int septa_announce(septa_host *host, const char *addresses);
+
+/* Starts the host, once. SEPTA_INVALID: the settings cannot work; septa_last_error names them, and you can retry. */
+int septa_start(septa_host *host, uint64_t now);
+
+/* ---- The loop ---- */
+
+/* Runs the timers that are due, stores the next event and returns its kind, or 0 if there is none. `buffer` receives
+ * the bytes of SEPTA_SEND. It can be the one that you use for septa_recv and septa_read. */
+int septa_poll(septa_host *host, uint64_t now, uint8_t *buffer, size_t len, septa_event *event);
+
+/* Returns how long the loop can wait, rounded up, or -1 for no limit, as poll() and epoll_wait() take it. Instead of an
+ * error it returns 0, so that septa_poll reports the error. */
+int septa_timeout_ms(septa_host *host, uint64_t now);
+
+/* Closes all connections after their data was sent, and admits no more. Run the loop until SEPTA_STOPPED. */
+int septa_shutdown(septa_host *host, uint64_t now);
+
+/* ---- Sockets. Make them non-blocking, and set TCP_NODELAY. ---- */
+
+/* Reports a socket that was accepted from `ip` ("192.0.2.1" or "2001:db8::1") and `port`, and stores its number. On any
+ * error, such as SEPTA_DENIED, close the socket yourself: no SEPTA_CLOSE follows. */
+int septa_accepted(septa_host *host, uint64_t now, const char *ip, uint16_t port, uint64_t *socket);
+
+/* Reports that the socket of SEPTA_CONNECT is connected. */
+int septa_connected(septa_host *host, uint64_t now, uint64_t socket);
+
+/* Reports that connecting, reading or writing has failed. `error` is errno, or 0 if there is none. SEPTA_CLOSE follows.
+ */
+int septa_failed(septa_host *host, uint64_t now, uint64_t socket, int error);
+
+/* Answers SEPTA_RESOLVE. Spaces separate the addresses: "192.0.2.1 2001:db8::1". Pass "" if the lookup failed. A late
+ * answer is harmless. Of more than 4096 unanswered lookups, the oldest are forgotten. */
+int septa_resolved(septa_host *host, uint64_t now, uint64_t lookup, const char *ips);
+
+/* Passes in bytes that were read from a socket. All are taken, and `data` is overwritten, because they are decrypted in
+ * place. A `len` of 0 is the end of the input, as read() reports it. */
+int septa_recv(septa_host *host, uint64_t now, uint64_t socket, uint8_t *data, size_t len);
+
+/* Answers SEPTA_SEND, at once or later; until then the socket gets no other. `rest` is the tail that the socket did not
+ * take, which is copied. If `len` is not 0, call septa_writable when the socket has room. */
+int septa_sent(septa_host *host, uint64_t now, uint64_t socket, const uint8_t *rest, size_t len);
+
+/* Reports that a socket has room. If it has a rest, SEPTA_SEND follows. Otherwise this does nothing. */
+int septa_writable(septa_host *host, uint64_t now, uint64_t socket);
+
+/* Sets the `user` of a socket's SEPTA_SEND, SEPTA_SHUTDOWN and SEPTA_CLOSE. It can be NULL, as it is at first. */
+int septa_set_socket_user(septa_host *host, uint64_t socket, void *user);
+
+/* ---- Peers. An `address` is "/ip4/192.0.2.1/tcp/4001/p2p/12D3KooW...", or the same with ip6, dns, dns4 or dns6.
+ * A `peer` is a peer id, or an address that ends in one. ---- */
+
+/* Dials a peer once. Returns 1 if it is connected already. Otherwise returns 0, and SEPTA_OPENED or SEPTA_DIAL_FAILED
+ * follows, unless you disconnect, ban or shut down first. For a peer whose address is known, its id is enough. */
+int septa_connect(septa_host *host, uint64_t now, const char *address);
+
+/* Keeps a connection to a peer until septa_disconnect: dials now, and with growing delays after each failure or loss.
+ */
+int septa_keep(septa_host *host, uint64_t now, const char *address);
+
+/* Closes the connections to a peer after their data was sent, and stops dialing it. */
+int septa_disconnect(septa_host *host, uint64_t now, const char *peer);
+
+/* Disconnects a peer and denies it for `ms` milliseconds, or until septa_unban if `ms` is 0. */
+int septa_ban(septa_host *host, uint64_t now, const char *peer, uint64_t ms);
+
+/* Lifts the ban of a peer, if it has one. */
+int septa_unban(septa_host *host, uint64_t now, const char *peer);
+
+/* Measures the round trip to a connected peer. SEPTA_PONG follows; one answers all calls that were made until then.
+ * Like septa_open, it can return SEPTA_BLOCKED. */
+int septa_ping(septa_host *host, uint64_t now, const char *peer);
+
+/* Writes a SEPTA_INFO_ field of the peer on `socket` as text, after SEPTA_IDENTIFIED. `index` counts the items of a
+ * list from 0, and is 0 for other fields. SEPTA_UNKNOWN: the list has ended, or the peer did not send the field. */
+int septa_peer_info(septa_host *host, uint64_t socket, int field, size_t index, char *out, size_t len);
+
+/* ---- Streams ---- */
+
+/* Opens a stream to a connected peer and stores its number. You can write at once. `user` can be NULL.
+ * SEPTA_BLOCKED: the connection has too many streams. Try again at the peer's SEPTA_OPEN_UNBLOCKED or SEPTA_CLOSED. */
+int septa_open(septa_host *host, uint64_t now, const char *peer, const char *protocol, void *user, uint64_t *stream);
+
+/* Sets the `user` of a stream's events. It can be NULL, as it is for an accepted stream. */
+int septa_set_user(septa_host *host, uint64_t stream, void *user);
+
+/* Reads at most `len` bytes, which must not be 0. Returns their number, or 0 once the peer has finished. Read until
+ * SEPTA_BLOCKED to get the next SEPTA_READABLE. While you do not read, the peer has to wait. */
+ptrdiff_t septa_read(septa_host *host, uint64_t stream, uint8_t *buffer, size_t len);
+
+/* Copies as many bytes as send_quota allows and returns their number. Write the others until SEPTA_BLOCKED, and then
+ * wait for SEPTA_WRITABLE. */
+ptrdiff_t septa_write(septa_host *host, uint64_t stream, const uint8_t *data, size_t len);
+
+/* Ends your half of a stream after the written data. You can continue to read. */
+int septa_finish(septa_host *host, uint64_t stream);
+
+/* Aborts both halves of a stream and sends the peer `code`. Unsent data is lost. You must still call septa_close. */
+int septa_reset(septa_host *host, uint64_t stream, uint32_t code);
+
+/* Stores the peer's code, after a call or an event has reported that it reset the stream; otherwise returns
+ * SEPTA_STATE. The code is 0 if the peer sent none. */
+int septa_reset_code(septa_host *host, uint64_t stream, uint32_t *code);
+
+/* Gives up a stream. Call it once for each, however it ended. No later event has its number or its `user`.
+ * After septa_finish, written data is still sent. Without it, the stream is reset with code 0. */
+int septa_close(septa_host *host, uint64_t stream);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

@@ -1,0 +1,209 @@
+//! One error type for all calls: a kind that programs match on, and a cause that people read.
+
+use std::{ffi::CStr, fmt};
+
+use septa_core::{
+    connection::{OpenError, ReadError, RefuseReason, WriteError},
+    host::PingError,
+    node::DialError,
+};
+
+/// The result of a call.
+pub type Result<T> = std::result::Result<T, Error>;
+
+/// The kind of an [`Error`]. The numbers are those of `septa.h`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ErrorKind {
+    /// Not possible yet; wait for the event.
+    Blocked = -1,
+    /// An argument is invalid.
+    Invalid = -2,
+    /// No such socket, lookup, stream, setting or item.
+    Unknown = -3,
+    /// This node has finished or reset the stream.
+    Ended = -4,
+    /// The peer reset the stream.
+    Reset = -5,
+    /// The peer did not agree on the protocol.
+    Refused = -6,
+    /// The connection has closed, or the peer does not answer.
+    Lost = -7,
+    /// There is no open connection to the peer; connect first.
+    NotConnected = -8,
+    /// This node does not admit the connection.
+    Denied = -9,
+    /// Another thread is using the host.
+    Busy = -10,
+    /// A bug in Septa has disabled the host; create a new one.
+    Broken = -11,
+    /// The call is out of order.
+    State = -12,
+    /// The host was created before fork(); create a new one in the child.
+    Forked = -13,
+    /// A limit of this node is reached.
+    Limit = -14,
+    /// The operating system provides no randomness or no fork handler.
+    System = -15,
+}
+
+impl ErrorKind {
+    /// Every kind.
+    pub const ALL: &[Self] = &[
+        Self::Blocked,
+        Self::Invalid,
+        Self::Unknown,
+        Self::Ended,
+        Self::Reset,
+        Self::Refused,
+        Self::Lost,
+        Self::NotConnected,
+        Self::Denied,
+        Self::Busy,
+        Self::Broken,
+        Self::State,
+        Self::Forked,
+        Self::Limit,
+        Self::System,
+    ];
+
+    /// Describes the kind.
+    pub fn text(self) -> &'static CStr {
+        match self {
+            Self::Blocked => c"not possible yet; wait for the event",
+            Self::Invalid => c"an argument is invalid",
+            Self::Unknown => c"no such socket, lookup, stream, setting or item",
+            Self::Ended => c"this node has finished or reset the stream",
+            Self::Reset => c"the peer reset the stream",
+            Self::Refused => c"the peer did not agree on the protocol",
+            Self::Lost => c"the connection has closed, or the peer does not answer",
+            Self::NotConnected => c"there is no open connection to the peer; connect first",
+            Self::Denied => c"this node does not admit the connection",
+            Self::Busy => c"another thread is using the host",
+            Self::Broken => c"a bug in Septa has disabled the host; create a new one",
+            Self::State => c"the call is out of order",
+            Self::Forked => c"the host was created before fork(); create a new one in the child",
+            Self::Limit => c"a limit of this node is reached",
+            Self::System => c"the operating system provides no randomness or no fork handler",
+        }
+    }
+
+    #[cold]
+    pub(crate) fn because(self, cause: impl fmt::Display) -> Error {
+        Error { cause: Some(cause.to_string().into()), ..self.into() }
+    }
+}
+
+/// Why a call has failed. A blocked read or write allocates nothing.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Error {
+    kind: ErrorKind,
+    reset_code: Option<u32>,
+    cause: Option<Box<str>>,
+}
+
+impl Error {
+    /// Returns the kind.
+    #[inline]
+    pub fn kind(&self) -> ErrorKind {
+        self.kind
+    }
+
+    /// Returns the peer's code if it has reset the stream, before or after agreeing on the protocol.
+    #[inline]
+    pub fn reset_code(&self) -> Option<u32> {
+        self.reset_code
+    }
+
+    fn with_code(self, code: u32) -> Self {
+        Self { reset_code: Some(code), ..self }
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.cause {
+            Some(cause) => f.write_str(cause),
+            None => f.write_str(&self.kind.text().to_string_lossy()),
+        }
+    }
+}
+
+impl std::error::Error for Error {}
+
+impl From<ErrorKind> for Error {
+    #[inline]
+    fn from(kind: ErrorKind) -> Self {
+        Self { kind, reset_code: None, cause: None }
+    }
+}
+
+impl From<RefuseReason> for Error {
+    fn from(reason: RefuseReason) -> Self {
+        match reason {
+            RefuseReason::Reset(code) => ErrorKind::Refused.because(reason).with_code(code),
+            RefuseReason::ResourceLimit => ErrorKind::Limit.because(reason),
+            _ => ErrorKind::Refused.because(reason),
+        }
+    }
+}
+
+impl From<ReadError> for Error {
+    #[inline]
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Blocked => ErrorKind::Blocked.into(),
+            ReadError::Reset(code) => ErrorKind::Reset.because(error).with_code(code),
+            ReadError::ResourceLimit => ErrorKind::Limit.because(error),
+            ReadError::Refused(reason) => reason.into(),
+            ReadError::Unknown => ErrorKind::Ended.because(error),
+            _ => ErrorKind::Lost.because(error),
+        }
+    }
+}
+
+impl From<WriteError> for Error {
+    #[inline]
+    fn from(error: WriteError) -> Self {
+        match error {
+            WriteError::Blocked => ErrorKind::Blocked.into(),
+            WriteError::Reset(code) => ErrorKind::Reset.because(error).with_code(code),
+            WriteError::ResourceLimit => ErrorKind::Limit.because(error),
+            WriteError::Refused(reason) => reason.into(),
+            WriteError::Finished | WriteError::Unknown => ErrorKind::Ended.because(error),
+            _ => ErrorKind::Lost.because(error),
+        }
+    }
+}
+
+impl From<OpenError> for Error {
+    fn from(error: OpenError) -> Self {
+        match error {
+            OpenError::Blocked | OpenError::NotReady => ErrorKind::Blocked.into(),
+            OpenError::NotOpen => ErrorKind::NotConnected.into(),
+            OpenError::InvalidProposals(_) => ErrorKind::Invalid.because(error),
+            OpenError::IdsExhausted => ErrorKind::Limit.because(error),
+            _ => ErrorKind::Lost.because(error),
+        }
+    }
+}
+
+impl From<PingError> for Error {
+    fn from(error: PingError) -> Self {
+        match error {
+            PingError::Open(error) => error.into(),
+            PingError::Refused(_) => ErrorKind::Refused.because(error),
+            _ => ErrorKind::Lost.because(error),
+        }
+    }
+}
+
+impl From<DialError> for Error {
+    fn from(error: DialError) -> Self {
+        match error {
+            DialError::NoAddresses | DialError::SelfDial | DialError::OtherPeer { .. } => ErrorKind::Invalid,
+            DialError::Full => ErrorKind::Limit,
+            _ => ErrorKind::Denied,
+        }
+        .because(error)
+    }
+}

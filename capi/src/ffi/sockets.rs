@@ -1,0 +1,96 @@
+//! Reports about sockets and lookups.
+
+use std::{
+    ffi::{c_char, c_int, c_void},
+    io,
+};
+
+use super::{
+    arguments::{bytes, bytes_mut, place, text, user_bits},
+    entry::{enter, septa_host, status},
+};
+use crate::{Result, parse_ip};
+
+/// See [`Host::accepted`](crate::Host::accepted).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_accepted(
+    host: *mut septa_host,
+    now: u64,
+    ip: *const c_char,
+    port: u16,
+    socket: *mut u64,
+) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live, `ip` is terminated and `socket` is writable.
+    status(unsafe {
+        enter(host, |host| {
+            let socket = place(socket)?;
+            socket.write(host.accepted(now, (parse_ip(text(ip)?)?, port).into())?);
+            Ok(())
+        })
+    })
+}
+
+/// See [`Host::connected`](crate::Host::connected).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_connected(host: *mut septa_host, now: u64, socket: u64) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.connected(now, socket)) })
+}
+
+/// See [`Host::failed`](crate::Host::failed).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_failed(host: *mut septa_host, now: u64, socket: u64, error: c_int) -> c_int {
+    let error = match error {
+        0 => io::Error::other("the socket failed"),
+        // io_uring and libuv report errno negated.
+        errno => io::Error::from_raw_os_error(errno.saturating_abs()),
+    };
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.failed(now, socket, &error)) })
+}
+
+/// See [`Host::resolved`](crate::Host::resolved).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_resolved(host: *mut septa_host, now: u64, lookup: u64, ips: *const c_char) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live and `ips` is terminated.
+    status(unsafe {
+        enter(host, |host| {
+            let ips = text(ips)?.split_whitespace().map(parse_ip).collect::<Result<Vec<_>>>()?;
+            host.resolved(now, lookup, &ips)
+        })
+    })
+}
+
+/// See [`Host::recv`](crate::Host::recv).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_recv(host: *mut septa_host, now: u64, socket: u64, data: *mut u8, len: usize) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live and `data` has `len` bytes.
+    status(unsafe { enter(host, |host| host.recv(now, socket, bytes_mut(data, len)?)) })
+}
+
+/// See [`Host::sent`](crate::Host::sent).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_sent(
+    host: *mut septa_host,
+    now: u64,
+    socket: u64,
+    rest: *const u8,
+    len: usize,
+) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live and `rest` has `len` bytes.
+    status(unsafe { enter(host, |host| host.sent(now, socket, bytes(rest, len)?)) })
+}
+
+/// See [`Host::writable`](crate::Host::writable).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_writable(host: *mut septa_host, now: u64, socket: u64) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.writable(now, socket)) })
+}
+
+/// See [`Host::set_socket_user`](crate::Host::set_socket_user).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_set_socket_user(host: *mut septa_host, socket: u64, user: *mut c_void) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.set_socket_user(socket, user_bits(user))) })
+}

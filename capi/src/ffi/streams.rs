@@ -1,0 +1,82 @@
+//! Opening, using and closing streams.
+
+use std::ffi::{c_char, c_int, c_void};
+
+use super::{
+    arguments::{bytes, bytes_mut, place, text, user_bits},
+    entry::{enter, length, septa_host, status},
+};
+
+/// See [`Host::open`](crate::Host::open).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_open(
+    host: *mut septa_host,
+    now: u64,
+    peer: *const c_char,
+    protocol: *const c_char,
+    user: *mut c_void,
+    stream: *mut u64,
+) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live, the texts are terminated and `stream` is writable.
+    status(unsafe {
+        enter(host, |host| {
+            let stream = place(stream)?;
+            stream.write(host.open(now, text(peer)?, text(protocol)?, user_bits(user))?);
+            Ok(())
+        })
+    })
+}
+
+/// See [`Host::set_user`](crate::Host::set_user).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_set_user(host: *mut septa_host, stream: u64, user: *mut c_void) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.set_user(stream, user_bits(user))) })
+}
+
+/// See [`Host::read`](crate::Host::read).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_read(host: *mut septa_host, stream: u64, buffer: *mut u8, len: usize) -> isize {
+    // SAFETY: by the contract, unless null, `host` is live and `buffer` has `len` bytes.
+    length(unsafe { enter(host, |host| host.read(stream, bytes_mut(buffer, len)?)) })
+}
+
+/// See [`Host::write`](crate::Host::write).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_write(host: *mut septa_host, stream: u64, data: *const u8, len: usize) -> isize {
+    // SAFETY: by the contract, unless null, `host` is live and `data` has `len` bytes.
+    length(unsafe { enter(host, |host| host.write(stream, bytes(data, len)?)) })
+}
+
+/// See [`Host::finish`](crate::Host::finish).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_finish(host: *mut septa_host, stream: u64) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.finish(stream)) })
+}
+
+/// See [`Host::reset`](crate::Host::reset).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_reset(host: *mut septa_host, stream: u64, code: u32) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.reset(stream, code)) })
+}
+
+/// See [`Host::reset_code`](crate::Host::reset_code).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_reset_code(host: *mut septa_host, stream: u64, code: *mut u32) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live and `code` is writable.
+    status(unsafe {
+        enter(host, |host| {
+            place(code)?.write(host.reset_code(stream)?);
+            Ok(())
+        })
+    })
+}
+
+/// See [`Host::close`](crate::Host::close).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_close(host: *mut septa_host, stream: u64) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live.
+    status(unsafe { enter(host, |host| host.close(stream)) })
+}

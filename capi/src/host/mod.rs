@@ -1,0 +1,233 @@
+//! A host in the types that every language has, and its life from creation to shutdown.
+
+mod peers;
+mod polling;
+mod sockets;
+mod streams;
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    fmt,
+    sync::Arc,
+};
+
+#[cfg(feature = "aws-lc-rs")]
+use septa_core::crypto::AwsLc as Crypto;
+#[cfg(not(feature = "aws-lc-rs"))]
+use septa_core::crypto::RustCrypto as Crypto;
+use septa_core::{
+    Identity, Instant, Multiaddr, PeerId, ProtocolId, Seed,
+    node::{AttemptId, Node},
+    noise::Credentials,
+    protocol::{identify, ping},
+};
+use zeroize::Zeroizing;
+
+pub use peers::InfoField;
+
+use crate::{
+    ErrorKind, Result,
+    address::{is_dialable, parse},
+    settings::Settings,
+};
+
+/// Maximum number of served protocols. Bounds the size of identify, which any peer can request.
+pub const MAX_PROTOCOLS: usize = 128;
+/// Maximum number of announced addresses. Bounds the size of identify, which any peer can request.
+pub const MAX_ANNOUNCED: usize = 32;
+/// Maximum number of unanswered lookups; beyond it, the oldest is forgotten. Stops redials from filling the memory of a
+/// program whose resolver never answers.
+pub const MAX_LOOKUPS: usize = 4096;
+
+/// A libp2p node without I/O. Each method has the contract of the function of the same name in `septa.h`.
+///
+/// `now` is nanoseconds on a monotonic clock, below 2^63. After any call, [`poll`](Self::poll) until it returns `None`,
+/// and then wait for at most [`timeout`](Self::timeout).
+///
+/// # Errors
+/// Calls about sockets, peers and streams fail with [`State`](ErrorKind::State) before [`start`](Self::start), with
+/// [`Unknown`](ErrorKind::Unknown) for a stale handle, and with [`Invalid`](ErrorKind::Invalid) for text that cannot be
+/// parsed.
+pub struct Host {
+    identity: Identity,
+    seed: Seed,
+    settings: Settings,
+    /// The index is the protocol's number.
+    protocols: Vec<ProtocolId>,
+    info: identify::Info,
+    running: Option<Running>,
+}
+
+/// The state of a started host.
+struct Running {
+    core: septa_core::Host,
+    /// The latest `now` seen.
+    now: Instant,
+    /// The sockets that the program knows, by the bits of their connection id. The node's limits bound them.
+    sockets: BTreeMap<u64, sockets::Socket>,
+    /// Sockets that have room for their rest, each at most once.
+    flushable: VecDeque<u64>,
+    lookups: BTreeMap<u64, (AttemptId, Multiaddr)>,
+    /// By handle, which is also the stream's tag in the core.
+    streams: BTreeMap<u64, streams::Held>,
+    max_held_streams: usize,
+    last_handle: u64,
+}
+
+impl Host {
+    /// Creates a host with a stored [`key`](Self::key) or a new one.
+    ///
+    /// Only tests pass a `seed`: it reveals all secrets of the host, and using it twice repeats nonces.
+    pub fn new(key: Option<&[u8]>, seed: Option<[u8; 32]>) -> Result<Self> {
+        let mut seed = seed.map(Seed::from_bytes).map_or_else(system_seed, Ok)?;
+        let identity = match key {
+            Some(key) => Identity::from_protobuf(key)
+                .map_err(|error| ErrorKind::Invalid.because(format_args!("the key cannot be used: {error}")))?,
+            None => Identity::generate(seed.child("identity")),
+        };
+        let info = identify::Info {
+            agent_version: Some(concat!("septa/", env!("CARGO_PKG_VERSION")).to_owned()),
+            protocol_version: Some("ipfs/0.1.0".to_owned()),
+            ..identify::Info::default()
+        };
+        Ok(Self { identity, seed, settings: Settings::default(), protocols: Vec::new(), info, running: None })
+    }
+
+    /// Returns the private key, as an identity file of the `septa` program holds it.
+    pub fn key(&self) -> Zeroizing<Vec<u8>> {
+        self.identity.to_protobuf()
+    }
+
+    /// Returns the id of this node.
+    pub fn peer_id(&self) -> PeerId {
+        self.identity.peer_id()
+    }
+
+    /// Changes one of the settings that `septa.h` lists, before the start.
+    pub fn set(&mut self, name: &str, value: u64) -> Result<()> {
+        self.check_not_started()?;
+        self.settings.set(name, value)
+    }
+
+    /// Lets peers open streams for a protocol, before or after the start. Returns its number, which counts from 0.
+    pub fn serve(&mut self, protocol: &str) -> Result<usize> {
+        let protocol = parse(protocol, "a protocol")?;
+        if [ping::PROTOCOL, identify::PROTOCOL, identify::PUSH_PROTOCOL].contains(&protocol) {
+            return Err(ErrorKind::Invalid.because(format_args!("the host serves {protocol} itself")));
+        }
+        if let Some(number) = self.protocols.iter().position(|served| *served == protocol) {
+            return Ok(number);
+        }
+        let number = self.protocols.len();
+        if number == MAX_PROTOCOLS {
+            return Err(ErrorKind::Limit.because(format_args!("a host serves at most {MAX_PROTOCOLS} protocols")));
+        }
+        self.protocols.push(protocol);
+        if let Some(running) = &mut self.running {
+            running.core.serve(running.now, &self.protocols.iter().cloned().collect());
+        }
+        Ok(number)
+    }
+
+    /// Replaces the listen addresses that identify tells peers, before or after the start.
+    pub fn announce(&mut self, addresses: impl IntoIterator<Item: AsRef<str>>) -> Result<()> {
+        let mut parsed = Vec::new();
+        for address in addresses {
+            if parsed.len() == MAX_ANNOUNCED {
+                return Err(
+                    ErrorKind::Limit.because(format_args!("a host announces at most {MAX_ANNOUNCED} addresses"))
+                );
+            }
+            parsed.extend(parse::<Multiaddr>(address.as_ref(), "an address")?.without_peer());
+        }
+        self.info.listen_addrs = parsed;
+        self.publish_info()
+    }
+
+    /// Starts the host, once. If the settings cannot work, the error names them and they can still be changed.
+    pub fn start(&mut self, now: u64) -> Result<()> {
+        self.check_not_started()?;
+        let now = instant(now)?;
+        let mut node = Node::new(self.settings.node(), self.peer_id(), now, self.seed.child("node"))
+            .map_err(|errors| ErrorKind::Invalid.because(errors))?;
+        node.set_dialable(is_dialable);
+        let mut config = self.settings.connection();
+        config.protocols = self.protocols.iter().cloned().collect();
+        let credentials = Arc::new(Credentials::new(&self.identity, Arc::new(Crypto), self.seed.child("noise")));
+        let core = septa_core::Host::new(node, config, credentials, now, self.seed.child("host"))
+            .map_err(|errors| ErrorKind::Invalid.because(errors))?;
+        self.running = Some(Running {
+            core,
+            now,
+            sockets: BTreeMap::new(),
+            flushable: VecDeque::new(),
+            lookups: BTreeMap::new(),
+            streams: BTreeMap::new(),
+            max_held_streams: self.settings.max_held_streams,
+            last_handle: 0,
+        });
+        self.publish_info()
+    }
+
+    /// Closes all connections after their data was sent. [`Stopped`](crate::Event::Stopped) follows.
+    pub fn shutdown(&mut self, now: u64) -> Result<()> {
+        let (running, now) = self.at(now)?;
+        running.core.shutdown(now);
+        Ok(())
+    }
+
+    fn publish_info(&mut self) -> Result<()> {
+        if let Some(running) = &mut self.running {
+            running.core.announce(self.info.clone()).map_err(|error| ErrorKind::Invalid.because(error))?;
+        }
+        Ok(())
+    }
+
+    fn check_not_started(&self) -> Result<()> {
+        if self.running.is_some() { Err(ErrorKind::State.because("the host is started already")) } else { Ok(()) }
+    }
+
+    #[inline]
+    fn running(&mut self) -> Result<&mut Running> {
+        self.running.as_mut().ok_or_else(|| ErrorKind::State.because("the host is not started yet"))
+    }
+
+    /// Advances the time of a started host.
+    #[inline]
+    fn at(&mut self, now: u64) -> Result<(&mut Running, Instant)> {
+        let running = self.running()?;
+        let now = running.now.max(instant(now)?);
+        running.now = now;
+        Ok((running, now))
+    }
+}
+
+impl fmt::Debug for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Host").field("peer_id", &self.peer_id()).finish_non_exhaustive()
+    }
+}
+
+impl Running {
+    fn new_handle(&mut self) -> u64 {
+        self.last_handle += 1;
+        self.last_handle
+    }
+}
+
+/// Refuses a negative time that was cast to unsigned. Deadlines after it would saturate and always be due.
+#[inline]
+fn instant(now: u64) -> Result<Instant> {
+    match i64::try_from(now) {
+        Ok(_) => Ok(Instant::from_nanos(now)),
+        Err(_) => Err(ErrorKind::Invalid.because("now must be below 2^63 nanoseconds")),
+    }
+}
+
+#[allow(clippy::disallowed_methods, reason = "this is the boundary where randomness enters")]
+fn system_seed() -> Result<Seed> {
+    let mut bytes = Zeroizing::new([0; 32]);
+    getrandom::fill(&mut *bytes)
+        .map_err(|error| ErrorKind::System.because(format_args!("the system gives no randomness: {error}")))?;
+    Ok(Seed::from_bytes(*bytes))
+}

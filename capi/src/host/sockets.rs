@@ -1,0 +1,191 @@
+//! Reports of the event loop about its sockets and lookups, checked against the state of each.
+
+use std::{
+    io,
+    net::{IpAddr, Ipv4Addr, SocketAddr},
+};
+
+use septa_core::{
+    ConnectionId, Multiaddr,
+    host::Action,
+    node::{DialFailure, Endpoints, alternate_families},
+};
+
+use super::{Host, MAX_LOOKUPS, Running};
+use crate::{ErrorKind, Event, Result, address::Named};
+
+pub(super) struct Socket {
+    user: u64,
+    state: State,
+}
+
+#[derive(Clone, Copy)]
+enum State {
+    Connecting(SocketAddr),
+    /// The program owes no answer.
+    Idle,
+    /// The program was asked to send `len` bytes, which are new or the front of the core's rest.
+    Sending {
+        len: usize,
+        is_rest: bool,
+    },
+    /// The core holds a rest, and the socket has no room.
+    Full,
+    /// The socket is in the queue of those that have room for their rest.
+    Flushable,
+}
+
+impl Host {
+    /// Reports an accepted socket and returns its number. After an error, the caller closes the socket.
+    pub fn accepted(&mut self, now: u64, remote: SocketAddr) -> Result<u64> {
+        let (running, now) = self.at(now)?;
+        let id = running.core.handle_accepted(now, endpoints(remote)).map_err(|why| ErrorKind::Denied.because(why))?;
+        running.sockets.insert(id.to_bits(), Socket { user: 0, state: State::Idle });
+        Ok(id.to_bits())
+    }
+
+    /// Reports that the socket of [`Event::Connect`] is connected.
+    pub fn connected(&mut self, now: u64, socket: u64) -> Result<()> {
+        let (running, now) = self.at(now)?;
+        let state = &mut running.socket(socket)?.state;
+        let State::Connecting(remote) = *state else {
+            return Err(ErrorKind::State.because("the socket is connected already"));
+        };
+        *state = State::Idle;
+        running.core.handle_connected(now, ConnectionId::from_bits(socket), endpoints(remote));
+        Ok(())
+    }
+
+    /// Reports that connecting, reading or writing has failed. [`Event::Close`] follows.
+    pub fn failed(&mut self, now: u64, socket: u64, error: &io::Error) -> Result<()> {
+        let (running, now) = self.at(now)?;
+        let (id, cause) = (ConnectionId::from_bits(socket), error.to_string());
+        match running.socket(socket)?.state {
+            State::Connecting(_) => running.core.handle_dial_failed(now, id, DialFailure::System { cause }),
+            _ if error.kind() == io::ErrorKind::ConnectionReset => running.core.handle_reset(now, id),
+            _ => running.core.handle_failure(now, id, &cause),
+        }
+        Ok(())
+    }
+
+    /// Answers [`Event::Resolve`]. Without addresses, the lookup has failed.
+    pub fn resolved(&mut self, now: u64, lookup: u64, ips: &[IpAddr]) -> Result<()> {
+        let (running, now) = self.at(now)?;
+        let (attempt, address) = running.lookups.remove(&lookup).ok_or(ErrorKind::Unknown)?;
+        let Named { port, accepts, .. } = Named::of(&address).ok_or(ErrorKind::Unknown)?;
+        let ips = alternate_families(ips.iter().copied().filter(accepts).collect(), IpAddr::is_ipv6);
+        let addresses: Vec<_> = ips.into_iter().map(|ip| Multiaddr::from_socket_addr((ip, port).into())).collect();
+        running.core.handle_resolved(now, attempt, &addresses);
+        Ok(())
+    }
+
+    /// Passes in received bytes, which are decrypted in place. Empty `data` is the end of the input.
+    #[inline]
+    pub fn recv(&mut self, now: u64, socket: u64, data: &mut [u8]) -> Result<()> {
+        let (running, now) = self.at(now)?;
+        match running.socket(socket)?.state {
+            State::Connecting(_) => return Err(ErrorKind::State.because("report the socket as connected first")),
+            _ if data.is_empty() => running.core.handle_recv_eof(now, ConnectionId::from_bits(socket)),
+            _ => running.core.handle_recv(now, ConnectionId::from_bits(socket), data),
+        }
+        Ok(())
+    }
+
+    /// Answers [`Event::Send`], at once or later. `rest` is the tail that the socket did not take, which is offered again
+    /// after [`writable`](Self::writable).
+    #[inline]
+    pub fn sent(&mut self, now: u64, socket: u64, rest: &[u8]) -> Result<()> {
+        let (running, now) = self.at(now)?;
+        let (id, state) = (ConnectionId::from_bits(socket), &mut running.socket(socket)?.state);
+        let State::Sending { len, is_rest } = *state else {
+            return Err(ErrorKind::State.because("the socket was not asked to send"));
+        };
+        let Some(taken) = len.checked_sub(rest.len()) else {
+            return Err(ErrorKind::Invalid.because("the rest is longer than the data to send"));
+        };
+        *state = if rest.is_empty() { State::Idle } else { State::Full };
+        if !is_rest {
+            running.core.handle_sent(now, id, rest);
+            return Ok(());
+        }
+        running.core.handle_flushed(now, id, taken);
+        // The buffer of the poll was shorter than the rest.
+        if rest.is_empty() && !running.core.unsent(id).is_empty() {
+            running.queue_flush(socket)?;
+        }
+        Ok(())
+    }
+
+    /// Reports that a socket has room. Does nothing unless it has a rest.
+    pub fn writable(&mut self, now: u64, socket: u64) -> Result<()> {
+        let (running, _) = self.at(now)?;
+        if let State::Full = running.socket(socket)?.state { running.queue_flush(socket) } else { Ok(()) }
+    }
+
+    /// Sets the value that requests about a socket return. It is 0 at first.
+    pub fn set_socket_user(&mut self, socket: u64, user: u64) -> Result<()> {
+        self.running()?.socket(socket)?.user = user;
+        Ok(())
+    }
+}
+
+impl Running {
+    #[inline]
+    fn socket(&mut self, socket: u64) -> Result<&mut Socket> {
+        self.sockets.get_mut(&socket).ok_or_else(|| ErrorKind::Unknown.because("there is no such socket"))
+    }
+
+    fn queue_flush(&mut self, socket: u64) -> Result<()> {
+        self.socket(socket)?.state = State::Flushable;
+        self.flushable.push_back(socket);
+        Ok(())
+    }
+
+    /// Asks the program to send the first `len` bytes of its buffer.
+    #[inline]
+    pub(super) fn send(&mut self, socket: u64, len: usize, is_rest: bool) -> Option<Event> {
+        let entry = self.sockets.get_mut(&socket)?;
+        entry.state = State::Sending { len, is_rest };
+        Some(Event::Send { socket, user: entry.user, len })
+    }
+
+    /// Asks the program to send a socket's rest, unless its connection has closed since.
+    pub(super) fn flush(&mut self, socket: u64, buffer: &mut [u8]) -> Option<Event> {
+        let rest = self.core.unsent(ConnectionId::from_bits(socket));
+        let len = rest.len().min(buffer.len());
+        buffer[..len].copy_from_slice(&rest[..len]);
+        if len == 0 { None } else { self.send(socket, len, true) }
+    }
+
+    /// Records a request of the core and passes it on. The node only has addresses that can be dialed.
+    pub(super) fn request(&mut self, action: Action) -> Option<Event> {
+        Some(match action {
+            Action::Connect { id, addr } => {
+                let (socket, address) = (id.to_bits(), addr.socket_addr()?);
+                self.sockets.insert(socket, Socket { user: 0, state: State::Connecting(address) });
+                Event::Connect { socket, address }
+            }
+            Action::Resolve { id, addr } => {
+                let (lookup, name) = (self.new_handle(), Named::of(&addr)?.name.to_owned());
+                if self.lookups.len() == MAX_LOOKUPS {
+                    self.lookups.pop_first();
+                }
+                self.lookups.insert(lookup, (id, addr));
+                Event::Resolve { lookup, name }
+            }
+            Action::Shutdown { id, .. } => {
+                Event::Shutdown { socket: id.to_bits(), user: self.sockets.get(&id.to_bits())?.user }
+            }
+            Action::Close { id, .. } => {
+                Event::Close { socket: id.to_bits(), user: self.sockets.remove(&id.to_bits())?.user }
+            }
+            _ => return None,
+        })
+    }
+}
+
+/// The node decides by the remote address alone, so programs are not asked for the local one.
+fn endpoints(remote: SocketAddr) -> Endpoints {
+    let local = Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, 0).into());
+    Endpoints { local, remote: Multiaddr::from_socket_addr(remote) }
+}

@@ -1,0 +1,121 @@
+//! Settings by name, so that a new one does not change the ABI. `septa.h` describes them.
+
+use std::{sync::Arc, time::Duration};
+
+use septa_core::{connection, node, yamux};
+
+use crate::{ErrorKind, Result};
+
+#[derive(Debug)]
+pub(crate) struct Settings {
+    node: node::Config,
+    connection: connection::Config,
+    yamux: yamux::Config,
+    max_inbound: Option<usize>,
+    /// Maximum number of streams that the program has not closed. Stops peers that connect again and again from filling
+    /// the memory of a program that forgets streams. Default: all streams of all connections at their default limits.
+    pub(crate) max_held_streams: usize,
+}
+
+/// The place of a setting.
+enum Field<'a> {
+    Size(&'a mut usize),
+    OptionalSize(&'a mut Option<usize>),
+    Count(&'a mut u32),
+    Millis(&'a mut Duration),
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        let (node, yamux) = (node::Config::default(), yamux::Config::default());
+        let max_held_streams = node.max_connections * yamux.max_streams;
+        Self { node, connection: connection::Config::default(), yamux, max_inbound: None, max_held_streams }
+    }
+}
+
+impl Settings {
+    fn fields(&mut self) -> Vec<(&'static str, Field<'_>)> {
+        let Self { node, connection, yamux, max_inbound, max_held_streams } = self;
+        vec![
+            ("max_connections", Field::Size(&mut node.max_connections)),
+            ("max_inbound", Field::OptionalSize(max_inbound)),
+            ("max_per_prefix", Field::Count(&mut node.max_per_prefix)),
+            ("max_pending_inbound", Field::Size(&mut node.max_pending_inbound)),
+            ("max_pending_per_prefix", Field::Size(&mut node.max_pending_per_prefix)),
+            ("connect_burst", Field::Count(&mut node.connect_rates.prefix.burst)),
+            ("connect_interval_ms", Field::Millis(&mut node.connect_rates.prefix.interval)),
+            ("handshake_burst", Field::Count(&mut node.handshake_rates.prefix.burst)),
+            ("handshake_interval_ms", Field::Millis(&mut node.handshake_rates.prefix.interval)),
+            ("max_dials", Field::Size(&mut node.max_dials)),
+            ("dial_timeout_ms", Field::Millis(&mut node.dial_timeout)),
+            ("upgrade_timeout_ms", Field::Millis(&mut connection.upgrade_timeout)),
+            ("negotiation_timeout_ms", Field::Millis(&mut connection.negotiation_timeout)),
+            ("write_stall_timeout_ms", Field::Millis(&mut connection.write_stall_timeout)),
+            ("drain_timeout_ms", Field::Millis(&mut connection.drain_timeout)),
+            ("max_streams", Field::Size(&mut yamux.max_streams)),
+            ("max_held_streams", Field::Size(max_held_streams)),
+            ("send_quota", Field::Size(&mut yamux.send_quota)),
+            ("max_window", Field::Count(&mut yamux.max_window)),
+            ("memory_budget", Field::Size(&mut yamux.memory_budget)),
+        ]
+    }
+
+    pub(crate) fn set(&mut self, name: &str, value: u64) -> Result<()> {
+        let mut fields = self.fields();
+        let Some((_, field)) = fields.iter_mut().find(|(known, _)| *known == name) else {
+            let names = fields.iter().map(|(known, _)| *known).collect::<Vec<_>>().join(", ");
+            return Err(ErrorKind::Unknown.because(format_args!("there is no setting {name:?}; there are {names}")));
+        };
+        let too_large = |_| ErrorKind::Invalid.because(format_args!("{value} is too large for {name}"));
+        match field {
+            Field::Size(size) => **size = value.try_into().map_err(too_large)?,
+            Field::OptionalSize(size) => **size = Some(value.try_into().map_err(too_large)?),
+            Field::Count(count) => **count = value.try_into().map_err(too_large)?,
+            Field::Millis(time) => **time = Duration::from_millis(value),
+        }
+        Ok(())
+    }
+
+    /// Returns the node's configuration. Limits that depend on a setting follow it, so that one change is enough.
+    pub(crate) fn node(&self) -> node::Config {
+        let (mut node, default) = (self.node.clone(), node::Config::default());
+        let scaled = |limit: usize| self.node.max_connections.saturating_mul(limit).div_ceil(default.max_connections);
+        node.max_inbound = self.max_inbound.unwrap_or(scaled(default.max_inbound));
+        node.high_watermark = scaled(default.high_watermark);
+        node.low_watermark = scaled(default.low_watermark);
+        for rates in [&mut node.connect_rates, &mut node.handshake_rates] {
+            rates.overall.burst = rates.overall.burst.max(rates.prefix.burst);
+            rates.overall.interval = rates.overall.interval.min(rates.prefix.interval);
+        }
+        node
+    }
+
+    pub(crate) fn connection(&self) -> connection::Config {
+        connection::Config { yamux: Arc::new(self.yamux.clone()), ..self.connection.clone() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_header_lists_every_setting_with_its_default() {
+        let header = include_str!("../assets/capi/include/septa.h");
+        let table = header.lines().skip_while(|line| !line.ends_with("Names and defaults:")).skip(2);
+        let listed = table.map_while(|line| {
+            let mut words = line.split_whitespace().skip(1);
+            Some((words.next()?, words.next()?.to_owned()))
+        });
+        let mut settings = Settings::default();
+        assert_eq!(settings.node(), node::Config::default());
+        settings.max_inbound = Some(settings.node().max_inbound);
+        let defaults = settings.fields().into_iter().map(|(name, field)| match field {
+            Field::Size(size) => (name, size.to_string()),
+            Field::OptionalSize(size) => (name, size.unwrap().to_string()),
+            Field::Count(count) => (name, count.to_string()),
+            Field::Millis(time) => (name, time.as_millis().to_string()),
+        });
+        assert_eq!(listed.collect::<Vec<_>>(), defaults.collect::<Vec<_>>());
+    }
+}
