@@ -31,6 +31,8 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: "3.13"
+      # For cargo-c, and the oldest and newest CPython.
+      - uses: mamba-org/setup-micromamba@v2
       - uses: dtolnay/rust-toolchain@stable
         with:
           components: rustfmt, clippy
