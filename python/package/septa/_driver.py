@@ -1,0 +1,111 @@
+"""Polls a host from an asyncio loop, and resumes the tasks that wait for its streams."""
+
+import asyncio
+import math
+from collections.abc import Callable
+from functools import partial
+
+from ._native import Host
+from ._sockets import Sockets
+from ._wakeup import Wakeup
+from .events import Close, Connect, Event, Readable, Refused, Resolve, Send, Shutdown, Stopped, Writable
+
+# uvloop's clock counts milliseconds: a deadline appears to move by that much, and a shorter timer would spin.
+TIMER_SLACK = 0.002
+
+
+class Driver:
+    """Handles the events of sockets and of waiting streams, and passes the others to `on_event`."""
+
+    def __init__(self, host: Host, on_event: Callable[[Event], None]) -> None:
+        self.host = host
+        self.loop = asyncio.get_running_loop()
+        self.sockets = Sockets(host, self._poll, self.poll_soon)
+        self.new_wakeup = partial(Wakeup, loop=self.loop)
+        self.readers: dict[int, Wakeup] = {}
+        self.writers: dict[int, Wakeup] = {}
+        self._on_event = on_event
+        self._will_poll = False
+        self._timer: asyncio.TimerHandle | None = None
+        self._deadline = math.inf
+
+    def poll_soon(self) -> None:
+        """Poll before the loop next waits. Must follow every call of the host; many calls share one poll."""
+        if not self._will_poll:
+            self._will_poll = True
+            self.loop.call_soon(self._poll)
+
+    def wake_stream(self, stream: int) -> None:
+        """Make the tasks that wait for a stream try again."""
+        for wakeup in self.readers.get(stream), self.writers.get(stream):
+            if wakeup:
+                wakeup.wake_soon()
+
+    def abort(self) -> None:
+        """Drop all sockets and stop polling."""
+        self.sockets.abort()
+        if self._timer:
+            self._timer.cancel()
+
+    def _poll(self) -> None:
+        if self.sockets.aborted:
+            return
+        self._will_poll = True
+        ready: list[Wakeup] = []
+        try:
+            self._drain(ready)
+            if ready:
+                # A request is read and its answer is sent in one turn of the loop. Tasks that become ready by that
+                # wait for the next turn, so that a busy stream cannot starve the rest of the program.
+                for wakeup in ready:
+                    wakeup.wake_now()
+                ready.clear()
+                if self.sockets.aborted:
+                    return
+                self._drain(ready)
+            timeout = self.host.timeout()
+        except BaseException:
+            self.loop.call_soon(self._recover)
+            raise
+        finally:
+            self._will_poll = False
+            for wakeup in ready:
+                wakeup.wake_soon()
+        # A timer that is too early costs one empty poll, which is less than moving it for each message.
+        if timeout is not None and (deadline := self.loop.time() + timeout) < self._deadline - TIMER_SLACK:
+            if self._timer:
+                self._timer.cancel()
+            self._timer, self._deadline = self.loop.call_at(deadline + TIMER_SLACK, self._expire), deadline
+
+    def _recover(self) -> None:
+        """Continue after an exception in a poll, such as the SystemExit of a task."""
+        try:
+            self.host.timeout()
+        except RuntimeError:
+            # The host is disabled, so no event would ever end a wait.
+            for stream in [*self.readers, *self.writers]:
+                self.wake_stream(stream)
+            self._on_event(Stopped())
+        else:
+            self._poll()
+
+    def _expire(self) -> None:
+        self._timer, self._deadline = None, math.inf
+        self._poll()
+
+    def _drain(self, ready: list[Wakeup]) -> None:
+        while (event := self.host.poll()) is not None:
+            if type(event) is Send:
+                self.sockets.by_handle[event.socket].send(event.data)
+            elif type(event) is Readable:
+                if wakeup := self.readers.get(event.stream):
+                    ready.append(wakeup)
+            elif type(event) is Writable:
+                if wakeup := self.writers.get(event.stream):
+                    ready.append(wakeup)
+            elif type(event) is Refused:
+                self.wake_stream(event.stream)
+            elif isinstance(event, Connect | Resolve | Shutdown | Close):
+                self.sockets.handle(event)
+            else:
+                self._on_event(event)

@@ -1,0 +1,70 @@
+"""The tasks that serve streams which peers open."""
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from contextvars import Context
+
+from ._stream import Stream
+from .errors import ConnectionLostError, StreamResetError
+
+Handler = Callable[[Stream], Awaitable[object]]
+
+# Stops peers from piling up tasks whose streams or connections they have already dropped.
+MAX_HANDLERS = 16384
+# libp2p's reset code for a limit that is reached.
+RESOURCE_LIMIT = 0x1002
+
+log = logging.getLogger("septa")
+
+
+class Handlers:
+    """Runs one task for each inbound stream, at most `limit` at once."""
+
+    def __init__(self, limit: int) -> None:
+        if limit < 1:
+            raise ValueError("max_handlers must be at least 1")
+        self.by_protocol: dict[str, Handler] = {}
+        self.tasks: dict[asyncio.Task[None], Stream] = {}
+        self._limit = limit
+        self._refused = 0
+
+    def start(self, stream: Stream, context: Context) -> None:
+        """Serve a stream, or reset it at the limit."""
+        if len(self.tasks) >= self._limit:
+            if not self._refused:
+                log.warning("%d handlers are running, so new streams are reset; raise max_handlers", self._limit)
+            self._refused += 1
+            stream.reset(RESOURCE_LIMIT)
+            return
+        # Not by the loop's task factory: an eager one would run the handler in the middle of a poll.
+        task = asyncio.Task(self._run(stream), name=f"septa {stream.protocol}", context=context.copy())
+        self.tasks[task] = stream
+        task.add_done_callback(self._end)
+
+    async def _run(self, stream: Stream) -> None:
+        try:
+            async with stream:
+                await self.by_protocol[stream.protocol](stream)
+        except Exception as error:
+            if _is_caused_by_peer(error):
+                log.info("the handler of %r has ended: %s", stream, error)
+            else:
+                message = f"the handler of {stream!r} has raised an exception"
+                asyncio.get_running_loop().call_exception_handler({"message": message, "exception": error})
+
+    def _end(self, task: asyncio.Task[None]) -> None:
+        # The stream is still open if the task was cancelled before it began.
+        self.tasks.pop(task).reset()
+        if self._refused and len(self.tasks) <= self._limit // 2:
+            log.warning("new streams are served again; %d were reset", self._refused)
+            self._refused = 0
+
+
+def _is_caused_by_peer(error: Exception) -> bool:
+    """Return whether any peer can cause `error`. Tracebacks for that would let it flood the log."""
+    if isinstance(error, ExceptionGroup):
+        return all(map(_is_caused_by_peer, error.exceptions))
+    return isinstance(
+        error, ConnectionLostError | StreamResetError | asyncio.IncompleteReadError | asyncio.LimitOverrunError
+    )

@@ -1,0 +1,291 @@
+"""The node for asyncio."""
+
+import asyncio
+import inspect
+import os
+from collections.abc import Callable, Mapping, Sequence
+from contextvars import copy_context
+from typing import Self
+from weakref import WeakSet
+
+from . import events
+from ._addresses import multiaddr, parse_listen
+from ._driver import Driver
+from ._handlers import MAX_HANDLERS, Handler, Handlers, log
+from ._native import Host, peer_id_of
+from ._peers import News, Peers
+from ._sockets import Socket
+from ._stream import Stream
+from .errors import ClosedError, ConnectionLostError, DialError, Error
+
+# Seconds. A peer need not answer identify at all.
+IDENTIFY_TIMEOUT = 30
+
+
+class Node:
+    """A libp2p node for asyncio. It runs inside `async with`, and belongs to that event loop and process.
+
+    A `peer` is an address such as "/ip4/192.0.2.1/tcp/4001/p2p/12D3KooW...", also with ip6 or dns. For a peer that is
+    connected or was dialed before, its id is enough. Every coroutine can be cancelled.
+
+    Args:
+        key: The private key, from `load_or_create_key` or `Node.key`. Default: a new one.
+        listen: (host, port), "/ip4/0.0.0.0/tcp/4001", or None to only dial. Default: a free port on loopback.
+        serve: A handler for each protocol; see `Node.serve`. Default: only ping and identify.
+        announce: The addresses that peers are told, without "/p2p/...". Default: those of `listen`.
+        on_event: A plain function that is called with each `events.PeerEvent`. Default: they are only logged.
+        max_handlers: The most handlers that run at once. Further streams are reset. Default: 16384.
+        settings: Limits and timeouts, such as max_streams=512; see `Host`.
+
+    """
+
+    def __init__(
+        self,
+        *,
+        key: bytes | None = None,
+        listen: str | tuple[str, int] | None = ("127.0.0.1", 0),
+        serve: Mapping[str, Handler] | None = None,
+        announce: Sequence[str] | None = None,
+        on_event: Callable[[events.PeerEvent], object] | None = None,
+        max_handlers: int = MAX_HANDLERS,
+        **settings: int,
+    ) -> None:
+        if on_event is not None and (not callable(on_event) or inspect.iscoroutinefunction(on_event)):
+            raise TypeError("on_event must be a plain function; it can create a task")
+        self._host = Host(key=key, clock=None, **settings)
+        self._listen = None if listen is None else parse_listen(listen)
+        self._announced = announce
+        self._on_event = on_event
+        self._handlers = Handlers(max_handlers)
+        self._peers = Peers()
+        self._streams: WeakSet[Stream] = WeakSet()
+        self._addresses: list[str] = []
+        self._driver: Driver | None = None
+        self._server: asyncio.Server | None = None
+        self._pid = os.getpid()
+        # Otherwise handlers would inherit the variables of the task that happened to dial.
+        self._context = copy_context()
+        self._closing = False
+        self._stopped = asyncio.Event()
+        for protocol, handler in (serve or {}).items():
+            self.serve(protocol, handler)
+
+    @property
+    def peer_id(self) -> str:
+        """The name by which peers know this node. It follows from the key."""
+        return self._host.peer_id
+
+    @property
+    def key(self) -> bytes:
+        """The private key. Keep it secret; `Node(key=...)` has the same id again."""
+        return self._host.key
+
+    @property
+    def addresses(self) -> list[str]:
+        """The addresses that reach this node, with its id. Loopback stands for 0.0.0.0 and ::."""
+        return [f"{address}/p2p/{self.peer_id}" for address in self._addresses]
+
+    @property
+    def peers(self) -> frozenset[str]:
+        """The ids of the connected peers."""
+        return frozenset(self._peers.connections)
+
+    def serve(self, protocol: str, handler: Handler) -> None:
+        """Run `await handler(stream)` in a new task for each stream that a peer opens for `protocol`.
+
+        The stream is closed when the handler returns. An exception resets it and goes to the loop's exception handler,
+        which prints it. Those that any peer can cause are only logged: StreamResetError, ConnectionLostError, and
+        asyncio's IncompleteReadError and LimitOverrunError.
+        """
+        if not callable(handler):
+            raise TypeError(f"the handler of {protocol!r} must be an async function that takes a stream")
+        self._host.serve(protocol)
+        self._handlers.by_protocol[protocol] = handler
+        if self._driver:
+            self._driver.poll_soon()
+
+    async def connect(self, peer: str) -> str:
+        """Dial a peer unless it is connected, and return its id. Raise DialError with the cause."""
+        peer_id = peer_id_of(peer)
+        try:
+            connected = self._command().connect(peer)
+        except ValueError as error:
+            if "/" in peer:
+                raise
+            # The id is valid, but the peer has left and its address is unknown.
+            raise DialError(f"cannot connect to {peer_id}: {error}") from None
+        if not connected:
+            event = await self._peers.wait(peer_id, events.Opened, events.DialFailed)
+            if isinstance(event, events.DialFailed):
+                raise DialError(f"cannot connect to {peer_id}: {event.reason}")
+        return peer_id
+
+    async def open(self, peer: str, protocol: str) -> Stream:
+        """Connect to a peer and open a stream. While the connection has `max_streams`, calls wait their turn.
+
+        This does not wait for the peer's answer. If it does not serve `protocol`, reading raises StreamRefusedError.
+        """
+        peer = await self.connect(peer)
+        async with self._peers.open_lock(peer):
+            while (handle := self._command().open(peer, protocol)) is None:
+                await self._wait_connected(peer, events.OpenUnblocked)
+        return self._new_stream(handle, peer, protocol)
+
+    async def ping(self, peer: str) -> float:
+        """Connect to a peer and return the round-trip time in seconds. Raise Error if it does not answer."""
+        peer = await self.connect(peer)
+        while not self._command().ping(peer):
+            await self._wait_connected(peer, events.OpenUnblocked)
+        event = await self._peers.wait(peer, events.Pong, events.PingFailed)
+        if isinstance(event, events.PingFailed):
+            raise event.error
+        assert isinstance(event, events.Pong)
+        return event.seconds
+
+    async def identify(self, peer: str) -> events.Identified:
+        """Connect to a peer and return its latest description of itself. Raise Error if none comes in 30 seconds."""
+        peer = await self.connect(peer)
+        try:
+            async with asyncio.timeout(IDENTIFY_TIMEOUT):
+                while (identity := self._peers.identity(peer)) is None:
+                    await self._wait_connected(peer, events.Identified)
+        except TimeoutError:
+            raise Error(f"{peer} has not answered identify in {IDENTIFY_TIMEOUT} s") from None
+        return identity
+
+    def keep(self, peer: str) -> None:
+        """Stay connected to a peer until `disconnect`: dial now, and with growing delays after each failure or loss."""
+        self._command().keep(peer)
+
+    def disconnect(self, peer: str) -> None:
+        """Close the connections to a peer after their data was sent, and stop dialing it."""
+        self._command().disconnect(peer)
+        self._fail_dial(peer, "this program has disconnected it")
+
+    def ban(self, peer: str, seconds: float | None = None) -> None:
+        """Disconnect a peer and deny it for `seconds`, or until `unban`."""
+        self._command().ban(peer, seconds)
+        self._fail_dial(peer, "this program has banned it")
+
+    def unban(self, peer: str) -> None:
+        """Lift the ban of a peer, if it has one."""
+        self._command().unban(peer)
+
+    async def serve_forever(self) -> None:
+        """Wait until the node is closed or this task is cancelled."""
+        self._running()
+        await self._stopped.wait()
+
+    async def start(self) -> None:
+        """Start the node, as `async with` does. Raise OSError if it cannot listen."""
+        if self._driver or self._closing:
+            raise RuntimeError("a node starts only once; create another with the same key")
+        driver = self._driver = Driver(self._host, self._handle)
+        try:
+            if self._listen:
+                self._server = await driver.loop.create_server(lambda: Socket(driver.sockets), *self._listen)
+                self._addresses = [multiaddr(*socket.getsockname()[:2]) for socket in self._server.sockets]
+            self._command().announce(self._addresses if self._announced is None else self._announced)
+        except BaseException:
+            if self._server:
+                self._server.close()
+            await self.aclose()
+            raise
+
+    async def aclose(self) -> None:
+        """Stop the node, as the end of `async with` does.
+
+        This cancels the handlers, closes all streams, and gives queued data `drain_timeout_ms` to leave.
+        """
+        if self._closing or not self._driver:
+            if self._driver and asyncio.current_task() not in self._handlers.tasks:
+                await self._stopped.wait()
+            return
+        driver = self._running()
+        if os.getpid() != self._pid:
+            # Closing would take the sockets out of a selector that the parent shares.
+            raise RuntimeError("the node was created before fork(); create a new one in the child")
+        self._closing = True
+        try:
+            if self._server:
+                self._server.close()
+            handlers = [task for task in self._handlers.tasks if task is not asyncio.current_task()]
+            for task in handlers:
+                task.cancel()
+            self._peers.close()
+            await asyncio.gather(*handlers, return_exceptions=True)
+            # Streams that were just garbage collected close in this turn.
+            await asyncio.sleep(0)
+            for stream in list(self._streams):
+                stream.close()
+            self._host.shutdown()
+            driver.poll_soon()
+            await self._stopped.wait()
+        finally:
+            driver.abort()
+            self._stopped.set()
+            for stream in list(self._streams):
+                stream.reset()
+        await asyncio.gather(*driver.sockets.tasks, return_exceptions=True)
+
+    async def __aenter__(self) -> Self:
+        await self.start()
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is not None:
+            # Peers must not mistake interrupted streams for complete ones. Handlers see to their own.
+            for stream in set(self._streams).difference(self._handlers.tasks.values()):
+                await stream.__aexit__(kind)
+        await self.aclose()
+
+    def __repr__(self) -> str:
+        return f"<septa.Node {self.peer_id}>"
+
+    def _running(self) -> Driver:
+        if self._closing:
+            raise ClosedError("the node is closed")
+        if not self._driver:
+            raise RuntimeError("the node is not started; use it inside `async with septa.Node() as node`")
+        if self._driver.loop is not asyncio.get_running_loop():
+            raise RuntimeError("the node belongs to another event loop; each loop and forked process needs its own")
+        return self._driver
+
+    def _command(self) -> Host:
+        """Return the host for one call, which a poll will follow."""
+        self._running().poll_soon()
+        return self._host
+
+    def _new_stream(self, handle: int, peer: str, protocol: str) -> Stream:
+        stream = Stream(self._running(), handle, peer, protocol)
+        self._streams.add(stream)
+        return stream
+
+    def _fail_dial(self, peer: str, reason: str) -> None:
+        """End the waits for a dial that the host has given up without an event."""
+        self._peers.handle(events.DialFailed(peer_id_of(peer), will_retry=False, reason=reason))
+
+    async def _wait_connected(self, peer: str, kind: type[News]) -> None:
+        """Wait for an event of `kind`, or for a change of the connections that the peer survives."""
+        reason = "it has closed"
+        if peer in self._peers.connections:
+            event = await self._peers.wait(peer, kind, events.Opened, events.Closed)
+            reason = event.reason if isinstance(event, events.Closed) else reason
+        if peer not in self._peers.connections:
+            raise ConnectionLostError(f"connection to {peer} lost: {reason}")
+
+    def _handle(self, event: events.Event) -> None:
+        if isinstance(event, events.Accepted):
+            if self._closing:
+                self._host.close(event.stream)
+            else:
+                self._handlers.start(self._new_stream(event.stream, event.peer, event.protocol), self._context)
+        elif isinstance(event, events.Stopped):
+            self._peers.close()
+            self._stopped.set()
+        elif isinstance(event, News):
+            self._peers.handle(event)
+        if isinstance(event, events.PeerEvent):
+            log.info("%r", event)
+            if self._on_event:
+                asyncio.get_running_loop().call_soon(self._on_event, event, context=self._context)

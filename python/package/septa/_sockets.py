@@ -1,0 +1,151 @@
+"""The sockets and DNS lookups of a host, on asyncio's transports."""
+
+import asyncio
+import socket
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from typing import cast
+
+from . import events
+from ._native import Host
+from .errors import Error
+
+RECEIVE_BUFFER = 256 * 1024
+
+
+class Sockets:
+    """Carries out a host's requests. `poll_now` can run tasks, so only the arrival of data calls it."""
+
+    def __init__(self, host: Host, poll_now: Callable[[], None], poll_soon: Callable[[], None]) -> None:
+        self.host, self.poll_now, self.poll_soon = host, poll_now, poll_soon
+        self.by_handle: dict[int, Socket] = {}
+        # All sockets share it, because the host takes everything before the next one reads.
+        self.buffer = memoryview(bytearray(RECEIVE_BUFFER))
+        self.tasks: set[asyncio.Task[None]] = set()
+        self.aborted = False
+        self._loop = asyncio.get_running_loop()
+
+    def handle(self, event: events.Connect | events.Resolve | events.Shutdown | events.Close) -> None:
+        """Carry out a request."""
+        match event:
+            case events.Connect(handle, ip, port):
+                new = self.by_handle[handle] = Socket(self, handle)
+                new.dial = self._spawn(self._dial(new, ip, port))
+            case events.Resolve(lookup, name):
+                self._spawn(self._resolve(lookup, name))
+            case events.Shutdown(handle):
+                self.by_handle[handle].shutdown()
+            case events.Close(handle):
+                self.by_handle.pop(handle).close()
+
+    def abort(self) -> None:
+        """Close every socket without telling the host."""
+        self.aborted = True
+        while self.by_handle:
+            self.by_handle.popitem()[1].close()
+        for task in self.tasks:
+            task.cancel()
+
+    def _spawn(self, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
+        task = self._loop.create_task(work)
+        self.tasks.add(task)
+        task.add_done_callback(self.tasks.discard)
+        return task
+
+    async def _dial(self, new: "Socket", ip: str, port: int) -> None:
+        try:
+            await self._loop.create_connection(lambda: new, ip, port)
+        except OSError as error:
+            new.connection_lost(error)
+
+    async def _resolve(self, lookup: int, name: str) -> None:
+        ips = []
+        # ValueError: the name cannot be encoded.
+        with suppress(OSError, ValueError):
+            ips = [str(entry[4][0]) for entry in await self._loop.getaddrinfo(name, 0, type=socket.SOCK_STREAM)]
+        # The host may have given up waiting.
+        with suppress(ValueError):
+            self.host.resolved(lookup, ips)
+        self.poll_soon()
+
+
+class Socket(asyncio.BufferedProtocol):
+    """One TCP connection. An inbound one has the handle 0 until the host admits it."""
+
+    def __init__(self, sockets: Sockets, handle: int = 0) -> None:
+        self.dial: asyncio.Task[None] | None = None
+        self._sockets, self._host, self._handle = sockets, sockets.host, handle
+        self._transport: asyncio.Transport | None = None
+        self._full = self._closed = False
+
+    def send(self, data: bytes) -> None:
+        """Write `data`, and tell the host once the kernel has all of it."""
+        if self._transport and not self._transport.is_closing():
+            self._transport.write(data)
+            if not self._full:
+                self._host.sent(self._handle)
+
+    def shutdown(self) -> None:
+        """End the output."""
+        if self._transport and not self._transport.is_closing():
+            try:
+                self._transport.write_eof()
+            except OSError as error:
+                self.connection_lost(error)
+
+    def close(self) -> None:
+        """Drop the socket. The transport's `close` would wait for ever for a peer that does not read."""
+        self._closed = True
+        if self._transport:
+            self._transport.abort()
+        elif self.dial:
+            self.dial.cancel()
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast("asyncio.Transport", transport)
+        if self._closed or self._sockets.aborted:
+            self.close()
+            return
+        # Unsent data then stays in the host, which limits it.
+        self._transport.set_write_buffer_limits(0)
+        if self._handle:
+            self._host.connected(self._handle)
+        else:
+            self._admit(transport.get_extra_info("peername"))
+        self._sockets.poll_soon()
+
+    def _admit(self, remote: tuple[str, int] | None) -> None:
+        # A socket that was reset in the backlog has no address. The host reports a denial as an event.
+        if remote:
+            with suppress(Error):
+                self._handle = self._host.accepted(remote[0].partition("%")[0], remote[1])
+                self._sockets.by_handle[self._handle] = self
+                return
+        self.close()
+
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._sockets.buffer
+
+    def buffer_updated(self, nbytes: int) -> None:
+        if not self._closed:
+            self._host.recv(self._handle, self._sockets.buffer[:nbytes])
+            self._sockets.poll_now()
+
+    def eof_received(self) -> bool:
+        self.buffer_updated(0)
+        return True
+
+    def pause_writing(self) -> None:
+        self._full = True
+
+    def resume_writing(self) -> None:
+        self._full = False
+        if not self._closed:
+            self._host.sent(self._handle)
+            self._sockets.poll_soon()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        if self._handle and not self._closed:
+            self._closed = True
+            self._host.failed(self._handle, getattr(exc, "errno", None))
+            self._sockets.poll_soon()

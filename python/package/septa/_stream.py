@@ -1,0 +1,237 @@
+"""One stream of a node, for asyncio."""
+
+import asyncio
+from contextlib import suppress
+from typing import Self
+
+from ._driver import Driver
+from .errors import ClosedError, Error
+
+CHUNK = 256 * 1024
+MAX_LINE = 64 * 1024
+MAX_READ_ALL = 16 * 1024 * 1024
+
+
+class Stream:
+    """Ordered bytes to and from one peer, from `Node.open` or passed to a handler.
+
+    `async for chunk in stream` reads until the peer finishes. `async with stream` closes it at the end of the block;
+    an exception resets it unless it was finished. A stream that is garbage collected is closed.
+
+    One task can read while others write. Every read can be cancelled without losing data. Reads and writes raise
+    StreamRefusedError, StreamResetError, ConnectionLostError or ClosedError, after all earlier data was read.
+    """
+
+    def __init__(self, driver: Driver, handle: int, peer: str, protocol: str) -> None:
+        self._driver, self._host, self._handle = driver, driver.host, handle
+        self._peer, self._protocol = peer, protocol
+        # Data that a read took from the host but did not return.
+        self._buffer = bytearray()
+        self._write_lock = asyncio.Lock()
+        self._waiting_writes = 0
+        self._closed = self._finished = self._eof = False
+
+    @property
+    def peer(self) -> str:
+        """The id of the peer, proven by its key."""
+        return self._peer
+
+    @property
+    def protocol(self) -> str:
+        """The name of the protocol, such as "/echo/1"."""
+        return self._protocol
+
+    async def read(self, n: int = CHUNK) -> bytes:
+        """Return up to `n` bytes as soon as there are any, or b"" once the peer has finished.
+
+        Unlike in asyncio, `read()` does not wait for the end of the stream. `read_all` does.
+        """
+        if n < 0:
+            raise ValueError("n is negative; read_all() reads to the end of the stream")
+        self._check_readable()
+        return self._take(n) if self._buffer or n == 0 else await self._receive(n)
+
+    async def readexactly(self, n: int) -> bytes:
+        """Return `n` bytes. Raise asyncio.IncompleteReadError if the peer finishes first."""
+        if n < 0:
+            raise ValueError("n is negative")
+        self._check_readable()
+        while (missing := n - len(self._buffer)) > 0:
+            data = await self._receive(missing)
+            if len(data) == n:
+                return data
+            if not data:
+                raise asyncio.IncompleteReadError(self._take(n), n)
+            self._buffer += data
+        return self._take(n)
+
+    async def readuntil(self, separator: bytes = b"\n", *, limit: int = MAX_LINE) -> bytes:
+        """Return the data up to and including `separator`.
+
+        Raise asyncio.IncompleteReadError if the peer finishes first. Raise asyncio.LimitOverrunError if the result
+        would be longer than `limit`; the data can still be read.
+        """
+        if not separator:
+            raise ValueError("the separator is empty")
+        self._check_readable()
+        searched = 0
+        while (found := self._buffer.find(separator, searched, limit)) < 0:
+            if len(self._buffer) >= limit:
+                raise asyncio.LimitOverrunError(f"no separator within the limit of {limit} bytes", limit)
+            searched = max(0, len(self._buffer) - len(separator) + 1)
+            if not (data := await self._receive(limit - len(self._buffer))):
+                raise asyncio.IncompleteReadError(self._take(limit), None)
+            self._buffer += data
+        return self._take(found + len(separator))
+
+    async def readline(self, *, limit: int = MAX_LINE) -> bytes:
+        """Return a line as `readuntil` does. At the end of the stream, return the rest, and then b""."""
+        try:
+            return await self.readuntil(limit=limit)
+        except asyncio.IncompleteReadError as end:
+            return end.partial
+
+    async def read_all(self, *, limit: int = MAX_READ_ALL) -> bytes:
+        """Return all data until the peer finishes.
+
+        Raise asyncio.LimitOverrunError if there are more than `limit` bytes; they can still be read.
+        """
+        self._check_readable()
+        while len(self._buffer) <= limit:
+            if not (data := await self._receive(limit + 1 - len(self._buffer))):
+                return self._take(limit)
+            self._buffer += data
+        raise asyncio.LimitOverrunError(f"the stream is longer than the limit of {limit} bytes", limit)
+
+    def at_eof(self) -> bool:
+        """Return whether a read has met the end of the stream and no data is left."""
+        return self._eof and not self._buffer
+
+    async def write(self, data: bytes | bytearray | memoryview) -> None:
+        """Queue all of `data`, and wait while the queue is full. The data is sent once this task next waits.
+
+        Writes of several tasks do not interleave. A write that is cancelled before any of it was queued has no effect.
+        If a part was queued, the stream is reset, so that the peer cannot mistake that part for the whole.
+        """
+        self._check_open()
+        if not isinstance(data, bytes):
+            data = memoryview(data).tobytes()
+        done = 0
+        if not self._waiting_writes:
+            done = self._host.write(self._handle, data)
+            self._driver.poll_soon()
+        if done < len(data):
+            await self._write_rest(data, done)
+
+    def finish(self) -> None:
+        """End this side of the stream after the queued data, like asyncio's `write_eof`. Reading can continue."""
+        if self._waiting_writes:
+            raise RuntimeError("a write is still waiting; await it before finish()")
+        if not self._finished:
+            self._check_open()
+            self._host.finish(self._handle)
+            self._finished = True
+            self._driver.poll_soon()
+
+    def close(self) -> None:
+        """Finish the stream and stop reading. Queued data is still sent, but a waiting write causes a reset."""
+        if not self._closed and not self._waiting_writes:
+            with suppress(Error):
+                self.finish()
+        self._release()
+
+    def reset(self, code: int = 0) -> None:
+        """Abort both directions and drop unsent data. The peer gets StreamResetError with `code`, of 32 bits."""
+        if not self._closed:
+            with suppress(Error):
+                self._host.reset(self._handle, code)
+            self._release()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is None:
+            self.close()
+        else:
+            self._release()
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> bytes:
+        if data := await self.read():
+            return data
+        raise StopAsyncIteration
+
+    def __repr__(self) -> str:
+        return f"<septa.Stream {self._protocol!r} with {self._peer}{', closed' if self._closed else ''}>"
+
+    def __del__(self) -> None:
+        # The collector can run in any thread and inside a call of the host, so the loop does the work.
+        if not self._closed:
+            with suppress(RuntimeError):
+                self._driver.loop.call_soon_threadsafe(self.close)
+
+    def _check_open(self) -> None:
+        if self._closed:
+            raise ClosedError("this program has closed the stream or its node")
+
+    def _check_readable(self) -> None:
+        self._check_open()
+        if self._handle in self._driver.readers:
+            raise RuntimeError("another task is already reading this stream")
+
+    def _take(self, n: int) -> bytes:
+        data = bytes(memoryview(self._buffer)[:n])
+        del self._buffer[:n]
+        return data
+
+    async def _receive(self, n: int) -> bytes:
+        driver, handle = self._driver, self._handle
+        while True:
+            data = self._host.read(handle, n)
+            # A read can grant the peer credit, or release the answer to its proposal of a protocol.
+            driver.poll_soon()
+            if data is not None:
+                self._eof = not data
+                return data
+            driver.readers[handle] = wakeup = driver.new_wakeup()
+            try:
+                await wakeup
+            finally:
+                del driver.readers[handle]
+            self._check_open()
+
+    async def _write_rest(self, data: bytes, done: int) -> None:
+        driver, handle = self._driver, self._handle
+        self._waiting_writes += 1
+        try:
+            async with self._write_lock:
+                while done < len(data):
+                    self._check_open()
+                    if count := self._host.write(handle, data, done):
+                        done += count
+                        driver.poll_soon()
+                        continue
+                    driver.writers[handle] = wakeup = driver.new_wakeup()
+                    try:
+                        await wakeup
+                    finally:
+                        del driver.writers[handle]
+        except asyncio.CancelledError:
+            if done:
+                self.reset()
+            raise
+        finally:
+            self._waiting_writes -= 1
+
+    def _release(self) -> None:
+        """Give the stream up. The host resets it unless it is finished."""
+        if not self._closed:
+            self._closed = True
+            self._buffer.clear()
+            with suppress(Error):
+                self._host.close(self._handle)
+            self._driver.wake_stream(self._handle)
+            self._driver.poll_soon()

@@ -1,0 +1,31 @@
+"""Failures of peers and of the network. Wrong calls raise ValueError, TypeError or RuntimeError instead."""
+
+__all__ = ["ClosedError", "ConnectionLostError", "DialError", "Error", "StreamRefusedError", "StreamResetError"]
+
+
+class Error(ConnectionError):
+    """The base of all errors here. Its text names the cause."""
+
+
+class DialError(Error):
+    """No connection to the peer could be made."""
+
+
+class ConnectionLostError(Error):
+    """The connection to the peer has ended, or there is none."""
+
+
+class ClosedError(Error, BrokenPipeError):
+    """The program has finished or closed the stream, or has closed the node."""
+
+
+class StreamRefusedError(Error, ConnectionRefusedError):
+    """The peer did not agree on the protocol of a stream, usually because it does not serve it."""
+
+
+class StreamResetError(Error, ConnectionResetError):
+    """The stream was aborted. `code` is the number that was given to `reset`; 0 if the peer sends none."""
+
+    def __init__(self, message: str, code: int = 0) -> None:
+        super().__init__(message)
+        self.code = code

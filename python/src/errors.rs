@@ -1,0 +1,45 @@
+//! Errors as the exceptions of `septa.errors` and of Python itself.
+
+use pyo3::{
+    exceptions::{PyOSError, PyRuntimeError, PyValueError},
+    import_exception,
+    prelude::*,
+};
+use septa_capi::{ErrorKind, Result};
+
+import_exception!(septa.errors, ClosedError);
+import_exception!(septa.errors, ConnectionLostError);
+import_exception!(septa.errors, DialError);
+import_exception!(septa.errors, Error);
+import_exception!(septa.errors, StreamRefusedError);
+import_exception!(septa.errors, StreamResetError);
+
+/// libp2p's reset code for a protocol that is not served.
+const NEGOTIATION_FAILED: u32 = 0x1001;
+
+#[cold]
+pub(crate) fn exception(error: septa_capi::Error) -> PyErr {
+    let text = error.to_string();
+    match error.kind() {
+        ErrorKind::Refused if error.reset_code().is_none_or(|code| code == NEGOTIATION_FAILED) => {
+            StreamRefusedError::new_err(text)
+        }
+        // A handler's reset can overtake its agreement on the protocol. The program sees the same either way.
+        ErrorKind::Refused | ErrorKind::Reset => StreamResetError::new_err((text, error.reset_code().unwrap_or(0))),
+        ErrorKind::Ended => ClosedError::new_err(text),
+        ErrorKind::Lost | ErrorKind::NotConnected => ConnectionLostError::new_err(text),
+        ErrorKind::Denied => DialError::new_err(text),
+        ErrorKind::Blocked | ErrorKind::Limit => Error::new_err(text),
+        ErrorKind::Invalid | ErrorKind::Unknown => PyValueError::new_err(text),
+        ErrorKind::Busy | ErrorKind::Broken | ErrorKind::State | ErrorKind::Forked => PyRuntimeError::new_err(text),
+        ErrorKind::System => PyOSError::new_err(text),
+    }
+}
+
+/// Returns `None` for a blocked call, which is too common for an exception.
+pub(crate) fn unless_blocked<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::Blocked => Ok(None),
+        other => other.map(Some),
+    }
+}

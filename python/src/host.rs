@@ -1,0 +1,253 @@
+//! The class `septa.Host`.
+
+use std::io;
+
+use pyo3::{
+    PyTraverseError, PyVisit,
+    buffer::PyBuffer,
+    exceptions::PyValueError,
+    prelude::*,
+    types::{PyBytes, PyDict},
+};
+use septa_capi::{BUFFER, Event, Guard, Result, parse_ip};
+
+use crate::{
+    clock::{Clock, duration},
+    errors::{exception, unless_blocked},
+    events,
+};
+
+/// The most bytes of one read or `Send`. More than in C, because each call costs more in Python.
+const SCRATCH: usize = 4 * BUFFER;
+
+/// A libp2p node without I/O, for any event loop. With asyncio, use `Node`.
+///
+/// Handle the events of `poll` until it returns None, wait for your sockets for at most `timeout()`, report what they
+/// did, and repeat. Any call can create events, even `read`. Set TCP_NODELAY on each socket.
+///
+/// Sockets, lookups and streams are numbers; a stale one raises ValueError. A `peer` is a peer id or an address that
+/// ends in one. Any thread can use a host, one at a time. In a forked child, every call raises RuntimeError.
+///
+/// Args:
+///     key: The private key, from `load_or_create_key` or `Host.key`. Default: a new one.
+///     clock: Returns seconds, and never goes back. Default: the system's monotonic clock.
+///     settings: Limits and timeouts, such as max_connections, max_streams, max_window and dial_timeout_ms. An unknown
+///         name raises a ValueError that lists them all.
+#[pyclass(frozen, module = "septa")]
+pub(crate) struct Host {
+    /// No Python code runs while this is held, because it could switch threads or call the host again.
+    state: Guard<State>,
+    clock: Clock,
+}
+
+struct State {
+    host: septa_capi::Host,
+    scratch: Vec<u8>,
+}
+
+#[pymethods]
+impl Host {
+    #[new]
+    #[pyo3(signature = (*, key = None, clock = None, **settings))]
+    fn new(key: Option<&[u8]>, clock: Option<Py<PyAny>>, settings: Option<&Bound<'_, PyDict>>) -> PyResult<Self> {
+        let mut host = septa_capi::Host::new(key, None).map_err(exception)?;
+        for (name, value) in settings.into_iter().flatten() {
+            let Ok(value) = value.extract() else {
+                return Err(PyValueError::new_err(format!("{name} is not a setting, or {value:?} is not an int >= 0")));
+            };
+            host.set(name.extract()?, value).map_err(exception)?;
+        }
+        let state = Guard::new(State { host, scratch: vec![0; SCRATCH] }).map_err(exception)?;
+        let this = Self { state, clock: Clock::new(clock) };
+        this.timed(septa_capi::Host::start)?;
+        Ok(this)
+    }
+
+    /// The name by which peers know this node. It follows from the key.
+    #[getter]
+    fn peer_id(&self) -> PyResult<String> {
+        self.with(|host, _| Ok(host.peer_id().to_string()))
+    }
+
+    /// The private key: Ed25519, in libp2p's protobuf format. Keep it secret.
+    #[getter]
+    fn key<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyBytes>> {
+        self.with(|host, _| Ok(PyBytes::new(py, &host.key())))
+    }
+
+    /// Let peers open streams for a protocol such as "/echo/1". The host itself serves ping and identify.
+    fn serve(&self, protocol: &str) -> PyResult<()> {
+        self.with(|host, _| host.serve(protocol).map(drop))
+    }
+
+    /// Set the listen addresses that identify tells peers, such as ["/ip4/192.0.2.1/tcp/4001"].
+    fn announce(&self, addresses: Vec<String>) -> PyResult<()> {
+        self.with(|host, _| host.announce(addresses))
+    }
+
+    /// Run the timers that are due, and return the next event of `septa.events` or None.
+    fn poll<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
+        let (now, mut data) = (self.clock.now()?, None);
+        let event = self.with(|host, scratch| {
+            let event = host.poll(now, scratch)?;
+            if let Some(Event::Send { len, .. }) = event {
+                data = Some(PyBytes::new(py, &scratch[..len]));
+            }
+            Ok(event)
+        })?;
+        let info = |socket, field| {
+            self.with(|host, _| (0..).map_while(|index| host.peer_info(socket, field, index).transpose()).collect())
+        };
+        event.map(|event| events::convert(py, event, data, info)).transpose()
+    }
+
+    /// Return the seconds until `poll` is due, or None if only a socket can cause an event.
+    fn timeout(&self) -> PyResult<Option<f64>> {
+        Ok(self.timed(septa_capi::Host::timeout)?.map(|timeout| timeout.as_secs_f64()))
+    }
+
+    /// Close all connections after their data was sent, and admit no more. Run the loop until `Stopped`.
+    fn shutdown(&self) -> PyResult<()> {
+        self.timed(septa_capi::Host::shutdown)
+    }
+
+    /// Report a socket that was accepted, and return its number. If this raises Error, close the socket yourself.
+    fn accepted(&self, ip: &str, port: u16) -> PyResult<u64> {
+        self.timed(|host, now| host.accepted(now, (parse_ip(ip)?, port).into()))
+    }
+
+    /// Report that the socket of `Connect` is connected.
+    fn connected(&self, socket: u64) -> PyResult<()> {
+        self.timed(|host, now| host.connected(now, socket))
+    }
+
+    /// Report that connecting, reading or writing has failed, with the `errno` of the OSError. `Close` follows.
+    #[pyo3(signature = (socket, errno = None))]
+    fn failed(&self, socket: u64, errno: Option<i32>) -> PyResult<()> {
+        let error = errno.map_or_else(|| io::ErrorKind::ConnectionAborted.into(), io::Error::from_raw_os_error);
+        self.timed(|host, now| host.failed(now, socket, &error))
+    }
+
+    /// Answer `Resolve` with IP addresses, or with none if the lookup has failed.
+    fn resolved(&self, lookup: u64, ips: Vec<String>) -> PyResult<()> {
+        let ips: Result<Vec<_>> = ips.iter().map(|ip| parse_ip(ip)).collect();
+        self.timed(|host, now| host.resolved(now, lookup, &ips?))
+    }
+
+    /// Pass in bytes that were read from a socket. All are taken. b"" is the end of its input.
+    fn recv(&self, py: Python<'_>, socket: u64, data: PyBuffer<u8>) -> PyResult<()> {
+        let now = self.clock.now()?;
+        // The host decrypts in place, and safe Rust cannot borrow Python's memory for that.
+        self.with(|host, scratch| {
+            let copy = match scratch.get_mut(..data.len_bytes()) {
+                Some(copy) => copy,
+                None => &mut vec![0; data.len_bytes()],
+            };
+            match data.copy_to_slice(py, copy) {
+                Ok(()) => host.recv(now, socket, copy).map(Ok),
+                failure => Ok(failure),
+            }
+        })?
+    }
+
+    /// Answer `Send`, at once or later; until then the socket gets no other.
+    ///
+    /// `rest` is the tail that the socket did not take. If there is one, call `writable` when the socket has room.
+    #[pyo3(signature = (socket, rest = None))]
+    fn sent(&self, socket: u64, rest: Option<&[u8]>) -> PyResult<()> {
+        self.timed(|host, now| host.sent(now, socket, rest.unwrap_or_default()))
+    }
+
+    /// Report that a socket has room. If it has a rest, `Send` follows.
+    fn writable(&self, socket: u64) -> PyResult<()> {
+        self.timed(|host, now| host.writable(now, socket))
+    }
+
+    /// Return True if a peer is connected. Otherwise dial it once: `Opened` or `DialFailed` follows.
+    fn connect(&self, peer: &str) -> PyResult<bool> {
+        self.timed(|host, now| host.connect(now, peer))
+    }
+
+    /// Stay connected to a peer until `disconnect`: dial now, and with growing delays after each failure or loss.
+    fn keep(&self, peer: &str) -> PyResult<()> {
+        self.timed(|host, now| host.keep(now, peer))
+    }
+
+    /// Close the connections to a peer after their data was sent. A dial ends without `DialFailed`.
+    fn disconnect(&self, peer: &str) -> PyResult<()> {
+        self.timed(|host, now| host.disconnect(now, peer))
+    }
+
+    /// Disconnect a peer and deny it for `seconds`, or until `unban`.
+    #[pyo3(signature = (peer, seconds = None))]
+    fn ban(&self, peer: &str, seconds: Option<f64>) -> PyResult<()> {
+        let length = seconds.map(duration).transpose()?;
+        self.timed(|host, now| host.ban(now, peer, length))
+    }
+
+    /// Lift the ban of a peer, if it has one.
+    fn unban(&self, peer: &str) -> PyResult<()> {
+        self.timed(|host, now| host.unban(now, peer))
+    }
+
+    /// Ping a connected peer: `Pong` or `PingFailed` follows. Return False if this is blocked, as `open` can be.
+    fn ping(&self, peer: &str) -> PyResult<bool> {
+        Ok(self.timed(|host, now| unless_blocked(host.ping(now, peer)))?.is_some())
+    }
+
+    /// Open a stream to a connected peer and return its number. You can write at once.
+    ///
+    /// Return None if the connection has too many streams: try again at the peer's `OpenUnblocked` or `Closed`.
+    fn open(&self, peer: &str, protocol: &str) -> PyResult<Option<u64>> {
+        self.timed(|host, now| unless_blocked(host.open(now, peer, protocol, 0)))
+    }
+
+    /// Return up to `n` bytes, or b"" once the peer has finished. None means that nothing has come: `Readable` follows.
+    #[pyo3(signature = (stream, n = SCRATCH))]
+    fn read<'py>(&self, py: Python<'py>, stream: u64, n: usize) -> PyResult<Option<Bound<'py, PyBytes>>> {
+        self.with(|host, scratch| {
+            let len = unless_blocked(host.read(stream, &mut scratch[..n.min(SCRATCH)]))?;
+            Ok(len.map(|len| PyBytes::new(py, &scratch[..len])))
+        })
+    }
+
+    /// Queue as much of `data[start:]` as fits, and return its length. If nothing fits, `Writable` follows.
+    #[pyo3(signature = (stream, data, start = 0))]
+    fn write(&self, stream: u64, data: &[u8], start: usize) -> PyResult<usize> {
+        let data = data.get(start..).unwrap_or_default();
+        Ok(self.with(|host, _| unless_blocked(host.write(stream, data)))?.unwrap_or(0))
+    }
+
+    /// End this side of a stream after the queued data. Reading can continue.
+    fn finish(&self, stream: u64) -> PyResult<()> {
+        self.with(|host, _| host.finish(stream))
+    }
+
+    /// Abort both directions of a stream and send the peer `code`. You must still call `close`.
+    #[pyo3(signature = (stream, code = 0))]
+    fn reset(&self, stream: u64, code: u32) -> PyResult<()> {
+        self.with(|host, _| host.reset(stream, code))
+    }
+
+    /// Give up a stream, however it ended. After `finish`, queued data is still sent; without it, the stream is reset.
+    fn close(&self, stream: u64) -> PyResult<()> {
+        self.with(|host, _| host.close(stream))
+    }
+
+    fn __traverse__(&self, visit: PyVisit<'_>) -> std::result::Result<(), PyTraverseError> {
+        if let Clock::Custom(clock) = &self.clock { visit.call(clock) } else { Ok(()) }
+    }
+}
+
+impl Host {
+    /// Calls `f` with the host and the scratch buffer.
+    fn with<T>(&self, f: impl FnOnce(&mut septa_capi::Host, &mut [u8]) -> Result<T>) -> PyResult<T> {
+        self.state.with(|state| f(&mut state.host, &mut state.scratch)).map_err(exception)
+    }
+
+    /// Calls `f` with the host and the time.
+    fn timed<T>(&self, f: impl FnOnce(&mut septa_capi::Host, u64) -> Result<T>) -> PyResult<T> {
+        let now = self.clock.now()?;
+        self.with(|host, _| f(host, now))
+    }
+}

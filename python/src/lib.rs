@@ -1,0 +1,22 @@
+//! `septa._native`: the safe layer of `septa-capi` as a Python class. Its doc comments are what `help()` shows.
+
+mod clock;
+mod errors;
+mod events;
+mod host;
+
+use pyo3::prelude::*;
+
+/// Return the peer id that an address ends in, as events write it.
+#[pyfunction]
+fn peer_id_of(peer: &str) -> PyResult<String> {
+    septa_capi::parse_peer(peer).map(|peer| peer.to_string()).map_err(errors::exception)
+}
+
+/// The native part of septa.
+#[pymodule]
+fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
+    module.add("__version__", env!("CARGO_PKG_VERSION"))?;
+    module.add_function(wrap_pyfunction!(peer_id_of, module)?)?;
+    module.add_class::<host::Host>()
+}

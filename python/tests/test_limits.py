@@ -1,0 +1,133 @@
+"""Slow readers, many streams and dead peers."""
+
+import asyncio
+import os
+import subprocess
+
+import pytest
+import septa
+from nodes import (
+    EXAMPLE,
+    KIB,
+    MAX_STREAMS,
+    MIB,
+    PROTOCOL,
+    QUOTA,
+    WINDOW,
+    cancel,
+    echo,
+    served,
+    server_process,
+    settle,
+    until,
+    waiting,
+)
+
+
+def resident_bytes() -> int:
+    return int(subprocess.check_output(["ps", "-o", "rss=", "-p", str(os.getpid())])) * KIB
+
+
+async def test_a_slow_reader_holds_the_writer_back() -> None:
+    written = 0
+
+    async def flood(stream: septa.Stream) -> None:
+        nonlocal written
+        while written < 256 * MIB:
+            await stream.write(b"x" * 16 * KIB)
+            written += 16 * KIB
+
+    async with septa.Node(serve={PROTOCOL: flood}) as server, septa.Node(max_window=WINDOW) as node:
+        stream = await node.open(server.addresses[0], PROTOCOL)
+        before = resident_bytes()
+        await until(lambda: written >= WINDOW)
+        for read in range(0, 64 * MIB, MIB):
+            await settle(node, stream.peer)
+            assert written - read <= WINDOW + QUOTA
+            await stream.readexactly(MIB)
+        assert resident_bytes() - before < 16 * MIB
+
+
+async def test_1000_streams_at_once_wait_their_turn() -> None:
+    opened: list[int] = []
+    go = asyncio.Event()
+
+    async def visit(number: int) -> bytes:
+        async with await node.open(address, PROTOCOL) as stream:
+            opened.append(number)
+            await stream.write(b"%d" % number)
+            await go.wait()
+            stream.finish()
+            return await stream.read_all()
+
+    async with served() as (node, address):
+        visits = asyncio.gather(*map(visit, range(1000)))
+        await until(lambda: len(opened) >= MAX_STREAMS)
+        await asyncio.sleep(0.05)
+        assert len(opened) == MAX_STREAMS
+        go.set()
+        assert await visits == [b"%d" % number for number in range(1000)]
+        assert opened == list(range(1000))
+
+
+async def test_streams_that_are_dropped_make_room() -> None:
+    async def visit() -> bytes:
+        stream = await node.open(address, PROTOCOL)
+        await stream.write(b"x")
+        return await stream.read()
+
+    with server_process(EXAMPLE, "listen") as (_, address):
+        async with septa.Node() as node:
+            assert await asyncio.gather(*(visit() for _ in range(1000))) == [b"x"] * 1000
+
+
+async def test_a_cancelled_open_passes_its_turn_on() -> None:
+    async with served() as (node, address):
+        await cancel(await waiting(node.open(address, PROTOCOL)))
+        streams = [await node.open(address, PROTOCOL) for _ in range(MAX_STREAMS)]
+        for turns in range(8):
+            first, second = [await waiting(node.open(address, PROTOCOL)) for _ in range(2)]
+            streams.pop().reset()
+            for _ in range(turns):
+                await asyncio.sleep(0)
+            if not first.cancel():
+                first.result().reset()
+            streams.append(await second)
+
+
+async def test_a_killed_peer_ends_every_wait() -> None:
+    with server_process(EXAMPLE, "listen") as (process, address):
+        async with septa.Node() as node:
+            streams = [await node.open(address, PROTOCOL) for _ in range(MAX_STREAMS)]
+            waits = (
+                streams[0].read(),
+                streams[1].write(bytes(64 * MIB)),
+                node.open(address, PROTOCOL),
+                node.open(address, PROTOCOL),
+                node.ping(address),
+            )
+            tasks = [await waiting(wait) for wait in waits]
+            process.kill()
+            for task in tasks:
+                with pytest.raises(septa.ConnectionLostError):
+                    await task
+            assert not node.peers
+
+
+async def test_streams_beyond_max_handlers_are_reset(caplog: pytest.LogCaptureFixture) -> None:
+    async def visit() -> septa.Stream:
+        stream = await node.open(server.addresses[0], PROTOCOL)
+        await stream.write(b"x")
+        await stream.read()
+        return stream
+
+    async with septa.Node(serve={PROTOCOL: echo}, max_handlers=2) as server, septa.Node() as node:
+        held = [await visit(), await visit()]
+        for _ in range(3):
+            with pytest.raises(septa.StreamResetError) as reset:
+                await visit()
+            assert reset.value.code == 0x1002
+        held[0].close()
+        await until(lambda: "3 were reset" in caplog.text)
+        assert caplog.text.count("raise max_handlers") == 1
+        await visit()
