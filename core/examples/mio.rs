@@ -6,6 +6,8 @@
 //!
 //! Three hosts talk over TCP: one listens, and two keep a connection to it, lose it, return by themselves, and leave
 //! gracefully. Their application is in `application/`, which the example `blocking_node` runs too.
+//!
+//! For an echo between two processes, give one the argument `listen` and the other `dial ADDRESS BYTES COUNT`.
 #![allow(clippy::disallowed_methods, reason = "an example is the boundary where clocks and threads are real")]
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, reason = "only on lengths that it has checked")]
 #![allow(clippy::expect_used, clippy::panic, reason = "an example that goes wrong must not pass")]

@@ -2,7 +2,10 @@
 //!
 //! One node listens. Two others keep a connection to it: each sends a message on a stream, receives the echo, and asks to
 //! be disconnected. It then waits for its backoff, reconnects, receives another echo, and leaves gracefully.
+//!
+//! With arguments, a process runs a single host instead, which listens or dials: see `command`.
 
+mod command;
 mod node;
 mod streams;
 
@@ -19,7 +22,7 @@ use std::{
 
 use septa_core::{
     Host, Identity, Instant, Multiaddr, PeerId, ProtocolId, Seed, connection,
-    crypto::RustCrypto,
+    crypto::AwsLc,
     node::{Backoff, Config, DialFailure, Endpoints, Node},
     noise::Credentials,
 };
@@ -53,10 +56,17 @@ impl Clock {
     }
 }
 
-/// Runs three hosts, each on a thread with the example's `event_loop`, which returns once its host has shut down.
-pub(crate) fn run(
-    event_loop: fn(Clock, Host, &mut Application, TcpListener) -> io::Result<()>,
-) -> Result<(), Box<dyn Error>> {
+/// An example's loop, which returns once its host has shut down.
+type EventLoop = fn(Clock, Host, &mut Application, TcpListener) -> io::Result<()>;
+
+/// Runs the command in the program's arguments, or three hosts if there are none.
+pub(crate) fn run(event_loop: EventLoop) -> Result<(), Box<dyn Error>> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    if arguments.is_empty() { three_hosts(event_loop) } else { command::run(event_loop, &arguments) }
+}
+
+/// Runs the listener and its visitors, each on a thread.
+fn three_hosts(event_loop: EventLoop) -> Result<(), Box<dyn Error>> {
     let clock = Clock::start();
     let start = |host, mut application: Application, socket| {
         thread::spawn(move || event_loop(clock, host, &mut application, socket).map(|()| application.assert_is_done()))
@@ -81,7 +91,7 @@ pub(crate) fn run(
 /// Creates a host with a new identity. A real program stores its identity.
 fn host(now: Instant) -> Result<(Host, PeerId), Box<dyn Error>> {
     let identity = Identity::generate(seed()?);
-    let credentials = Arc::new(Credentials::new(&identity, Arc::new(RustCrypto), seed()?));
+    let credentials = Arc::new(Credentials::new(&identity, Arc::new(AwsLc), seed()?));
     let config = Config { backoff: Backoff { initial: BACKOFF, ..Backoff::default() }, ..Config::default() };
     let node = Node::new(config, identity.peer_id(), now, seed()?)?;
     let protocols = [ECHO, HANG_UP].into_iter().collect();

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use septa_core::{
-    Host, Instant, Multiaddr, PeerId, Role,
+    ConnectionId, Host, Instant, Multiaddr, PeerId, Role,
     host::{Event, StreamId},
     node::{self, DialError, Intent, PeerState},
 };
 
 use super::{
-    BACKOFF, ECHO, HANG_UP, VISITORS, VISITS,
-    streams::{Progress, Task},
+    BACKOFF, ECHO, HANG_UP, MESSAGE_LEN, VISITORS, VISITS,
+    streams::{Asking, PIECE, Progress, Task},
 };
 
 /// The application of one host: it handles the host's events, and shuts the host down when its part is done.
@@ -18,6 +18,8 @@ pub(crate) struct Application {
     name: String,
     part: Part,
     streams: BTreeMap<StreamId, Task>,
+    /// For the input of all streams.
+    buffer: Vec<u8>,
 }
 
 enum Part {
@@ -25,11 +27,27 @@ enum Part {
     Listener { gone: usize },
     /// Keeps a connection to the listener.
     Visitor { listener: PeerId, arrivals: usize, states: Vec<(Instant, PeerState)> },
+    /// Echoes until it is killed.
+    Server,
+    /// Times the echoes of `count` messages of `len` bytes, on a single connection.
+    Client { len: usize, count: usize, opened: Instant, is_done: bool },
 }
 
 impl Application {
+    fn new(name: &str, part: Part) -> Self {
+        Self { name: name.to_owned(), part, streams: BTreeMap::new(), buffer: vec![0; PIECE] }
+    }
+
+    pub(crate) fn server() -> Self {
+        Self::new("server", Part::Server)
+    }
+
+    pub(crate) fn client(len: usize, count: usize) -> Self {
+        Self::new("client", Part::Client { len, count, opened: Instant::EPOCH, is_done: false })
+    }
+
     pub(crate) fn listener() -> Self {
-        Self { name: "listener".to_owned(), part: Part::Listener { gone: 0 }, streams: BTreeMap::new() }
+        Self::new("listener", Part::Listener { gone: 0 })
     }
 
     /// Creates a visitor, and adds the listener to its host as a persistent peer.
@@ -42,7 +60,7 @@ impl Application {
     ) -> Result<Self, DialError> {
         host.node_mut().add_peer(now, listener, std::slice::from_ref(addr), Intent::Persistent)?;
         let part = Part::Visitor { listener, arrivals: 0, states: Vec::new() };
-        Ok(Self { name: format!("visitor {number}"), part, streams: BTreeMap::new() })
+        Ok(Self::new(&format!("visitor {number}"), part))
     }
 
     pub(crate) fn handle(&mut self, host: &mut Host, now: Instant, event: Event) {
@@ -85,11 +103,14 @@ impl Application {
             }
             (Part::Visitor { arrivals, .. }, node::Event::Opened { connection, role: Role::Dialer, .. }) => {
                 *arrivals += 1;
-                // With one protocol to propose, data can be written at once.
-                let stream = host.open_on(now, *connection, &[ECHO]).expect("it has just opened");
-                self.streams.insert(stream, Task::Ask(Default::default()));
-                self.advance(host, now, stream);
+                self.ask(host, now, *connection, Asking::new(MESSAGE_LEN, 1));
             }
+            (Part::Client { len, count, opened, .. }, node::Event::Opened { connection, role: Role::Dialer, .. }) => {
+                *opened = now;
+                let asking = Asking::new(*len, *count);
+                self.ask(host, now, *connection, asking);
+            }
+            (Part::Client { .. }, node::Event::State { state: PeerState::Backoff, .. }) => host.shutdown(now),
             (Part::Visitor { listener, states, .. }, node::Event::State { peer, state }) if peer == listener => {
                 states.push((now, *state));
             }
@@ -97,23 +118,44 @@ impl Application {
         }
     }
 
+    fn ask(&mut self, host: &mut Host, now: Instant, connection: ConnectionId, asking: Asking) {
+        // With one protocol to propose, data can be written at once.
+        let stream = host.open_on(now, connection, &[ECHO]).expect("it has just opened");
+        self.streams.insert(stream, Task::Ask(asking));
+        self.advance(host, now, stream);
+    }
+
     /// Continues a stream until it is blocked.
     fn advance(&mut self, host: &mut Host, now: Instant, id: StreamId) {
         let (Some(task), Some(mut stream)) = (self.streams.get_mut(&id), host.stream(id)) else { return };
-        let progress = task.advance(&mut stream);
+        let progress = task.advance(&mut stream, &mut self.buffer);
         if progress == Progress::Blocked {
             return;
         }
         stream.release();
-        let task = self.streams.remove(&id);
-        if let (Some(Task::Ask(_)), Progress::Ended, Part::Visitor { arrivals, .. }) = (task, progress, &self.part) {
-            if *arrivals == VISITS {
+        let Some(Task::Ask(_)) = self.streams.remove(&id) else { return };
+        match (&mut self.part, progress) {
+            (Part::Visitor { arrivals: VISITS, .. }, Progress::Ended) => {
                 println!("{}: leaving", self.name);
                 host.shutdown(now);
-            } else {
+            }
+            (Part::Visitor { .. }, Progress::Ended) => {
                 host.open_on(now, id.connection, &[HANG_UP]).expect("it was open a moment ago");
             }
+            (Part::Client { len, count, opened, is_done }, Progress::Ended) => {
+                let seconds = now.saturating_duration_since(*opened).as_secs_f64();
+                println!("echoed {} bytes in {seconds:.6} s", *len * *count);
+                *is_done = true;
+                host.shutdown(now);
+            }
+            (Part::Client { .. }, _) => host.shutdown(now),
+            _ => {}
         }
+    }
+
+    /// Whether this is a client that has not received its whole echo.
+    pub(crate) fn is_waiting(&self) -> bool {
+        matches!(self.part, Part::Client { is_done: false, .. })
     }
 
     /// Panics unless all visits have taken place. Call it after the node has shut down.
@@ -124,6 +166,7 @@ impl Application {
                 assert_eq!(*arrivals, VISITS);
                 assert!(has_come_back(states), "{}: {states:?}", self.name);
             }
+            Part::Server | Part::Client { .. } => {}
         }
         println!("{}: done", self.name);
     }

@@ -2,7 +2,10 @@
 
 use septa_core::connection::{ReadError, Stream, WriteError};
 
-use super::MESSAGE_LEN;
+/// Maximum length of one read or write, in bytes.
+pub(crate) const PIECE: usize = 64 * 1024;
+/// Byte `i` of a stream is `i % PERIOD`. A prime, so that a lost or repeated piece shows.
+const PERIOD: usize = 251;
 
 /// The work on one stream. It never waits: a blocked call is retried at the stream's next event.
 pub(crate) enum Task {
@@ -18,19 +21,23 @@ pub(crate) struct Echo {
     pending: Vec<u8>,
 }
 
-/// A message that is being sent while its echo comes back.
-#[derive(Default)]
+/// Messages that are sent while their echo comes back. Each waits for the whole echo of the previous one.
 pub(crate) struct Asking {
+    /// Long enough for a piece to start anywhere in the first period.
+    pattern: Vec<u8>,
+    message_len: usize,
+    total_len: usize,
+    is_finished: bool,
     written: usize,
     echoed: usize,
 }
 
 impl Task {
     /// Continues until the stream is blocked or has ended.
-    pub(crate) fn advance(&mut self, stream: &mut Stream<'_>) -> Progress {
+    pub(crate) fn advance(&mut self, stream: &mut Stream<'_>, buffer: &mut [u8]) -> Progress {
         match self {
-            Self::Echo(echo) => echo.advance(stream),
-            Self::Ask(asking) => asking.advance(stream),
+            Self::Echo(echo) => echo.advance(stream, buffer),
+            Self::Ask(asking) => asking.advance(stream, buffer),
         }
     }
 }
@@ -46,8 +53,7 @@ pub(crate) enum Progress {
 }
 
 impl Echo {
-    fn advance(&mut self, stream: &mut Stream<'_>) -> Progress {
-        let mut buffer = [0; 16 * 1024];
+    fn advance(&mut self, stream: &mut Stream<'_>, buffer: &mut [u8]) -> Progress {
         loop {
             while !self.pending.is_empty() {
                 match stream.write(&self.pending) {
@@ -56,10 +62,14 @@ impl Echo {
                     Err(_) => return Progress::Failed,
                 }
             }
-            match stream.read(&mut buffer) {
+            match stream.read(buffer) {
                 Ok(0) if stream.finish().is_ok() => return Progress::Ended,
                 Ok(0) => return Progress::Failed,
-                Ok(count) => self.pending.extend_from_slice(&buffer[..count]),
+                Ok(count) => {
+                    // Only the rest is copied. After an error, the next write returns it again.
+                    let written = stream.write(&buffer[..count]).unwrap_or(0);
+                    self.pending.extend_from_slice(&buffer[written..count]);
+                }
                 Err(ReadError::Blocked) => return Progress::Blocked,
                 Err(_) => return Progress::Failed,
             }
@@ -68,44 +78,47 @@ impl Echo {
 }
 
 impl Asking {
-    fn advance(&mut self, stream: &mut Stream<'_>) -> Progress {
-        match self.write(stream) {
-            Ok(()) | Err(WriteError::Blocked) => {}
-            Err(_) => return Progress::Failed,
-        }
-        let mut buffer = [0; 16 * 1024];
+    pub(crate) fn new(message_len: usize, count: usize) -> Self {
+        let pattern = (0..PERIOD + PIECE).map(|index| (index % PERIOD) as u8).collect();
+        Self { pattern, message_len, total_len: message_len * count, is_finished: false, written: 0, echoed: 0 }
+    }
+
+    fn advance(&mut self, stream: &mut Stream<'_>, buffer: &mut [u8]) -> Progress {
         loop {
-            match stream.read(&mut buffer) {
+            match stream.read(buffer) {
                 Ok(0) => {
-                    assert_eq!(self.echoed, MESSAGE_LEN, "the echo is as long as the message");
+                    assert_eq!(self.echoed, self.total_len, "the echo is as long as the messages");
                     return Progress::Ended;
                 }
                 Ok(count) => {
-                    let expected = (self.echoed..).map(byte_at);
-                    assert!(buffer[..count].iter().copied().eq(expected.take(count)), "the echo is what was sent");
+                    assert!(&buffer[..count] == self.piece(self.echoed, count), "the echo is what was sent");
                     self.echoed += count;
                 }
-                Err(ReadError::Blocked) => return Progress::Blocked,
+                Err(ReadError::Blocked) => break,
                 Err(_) => return Progress::Failed,
             }
         }
+        match self.write(stream) {
+            Ok(()) | Err(WriteError::Blocked) => Progress::Blocked,
+            Err(_) => Progress::Failed,
+        }
     }
 
-    /// Writes as much as the stream accepts, and finishes this half after the last byte.
+    /// Writes as much of the current message as the stream accepts, and finishes this half after the last one.
     fn write(&mut self, stream: &mut Stream<'_>) -> Result<(), WriteError> {
-        if self.written == MESSAGE_LEN {
-            return Ok(());
+        let returned = self.echoed.checked_div(self.message_len).unwrap_or(0);
+        let end = self.total_len.min((returned + 1) * self.message_len);
+        while self.written < end {
+            self.written += stream.write(self.piece(self.written, PIECE.min(end - self.written)))?;
         }
-        while self.written < MESSAGE_LEN {
-            let end = MESSAGE_LEN.min(self.written + 16 * 1024);
-            let piece: Vec<u8> = (self.written..end).map(byte_at).collect();
-            self.written += stream.write(&piece)?;
+        if self.written == self.total_len && !self.is_finished {
+            stream.finish()?;
+            self.is_finished = true;
         }
-        stream.finish()
+        Ok(())
     }
-}
 
-/// Returns the byte of the message at `index`.
-fn byte_at(index: usize) -> u8 {
-    (index % 251) as u8
+    fn piece(&self, offset: usize, len: usize) -> &[u8] {
+        &self.pattern[offset % PERIOD..][..len]
+    }
 }
