@@ -3,7 +3,10 @@
 //! `README.md` tells how to build the peers and to run one case. The peers of a case are processes of their own, Septa
 //! too, so that each sees the others as strangers do.
 
+mod bindings;
 mod cases;
+#[path = "../cli/mod.rs"]
+mod cli;
 mod peer;
 
 /// Names a test for each peer, each end that dials and each case: `go::septa_dials::pings`.

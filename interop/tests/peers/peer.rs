@@ -15,7 +15,7 @@ use tokio::{
 };
 
 /// The bound of an answer; far above what the slowest case needs on a busy machine.
-const ANSWER: Duration = Duration::from_secs(90);
+pub(crate) const ANSWER: Duration = Duration::from_secs(90);
 
 /// The programs that can be started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -5,6 +5,8 @@
 //! One test binary, because linking libp2p takes longer than most of the tests.
 
 mod binary;
+#[path = "../cli/mod.rs"]
+mod cli;
 mod closing;
 mod connecting;
 mod identify_push;
