@@ -1,0 +1,328 @@
+#include "calls.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "arguments.h"
+
+/* In the order of septa.h: those after START need a started host. */
+enum function {
+    LAST_ERROR,
+    KEY,
+    PEER_ID,
+    SET,
+    SERVE,
+    ANNOUNCE,
+    START,
+    POLL,
+    TIMEOUT_MS,
+    SHUTDOWN,
+    ACCEPTED,
+    CONNECTED,
+    FAILED,
+    RESOLVED,
+    RECV,
+    SENT,
+    WRITABLE,
+    SET_SOCKET_USER,
+    CONNECT,
+    KEEP,
+    DISCONNECT,
+    BAN,
+    UNBAN,
+    PING,
+    PEER_INFO,
+    OPEN,
+    SET_USER,
+    READ,
+    WRITE,
+    FINISH,
+    RESET,
+    RESET_CODE,
+    CLOSE,
+    FUNCTIONS
+};
+
+static const struct signature SIGNATURES[FUNCTIONS] = {
+    [LAST_ERROR] = {.name = "septa_last_error", .buffer = TEXT_OUT},
+    [KEY] = {.name = "septa_key", .buffer = BYTES_OUT, .min_len = SEPTA_KEY_SIZE},
+    [PEER_ID] = {.name = "septa_peer_id", .buffer = TEXT_OUT},
+    [SET] = {.name = "septa_set", .texts = {SETTING}},
+    [SERVE] = {.name = "septa_serve", .texts = {PROTOCOL_NAME}},
+    [ANNOUNCE] = {.name = "septa_announce", .texts = {ADDRESSES}},
+    [START] = {.name = "septa_start"},
+    [POLL] = {.name = "septa_poll", .buffer = BYTES_OUT, .min_len = SEPTA_MIN_BUFFER, .out_size = sizeof(septa_event)},
+    [TIMEOUT_MS] = {.name = "septa_timeout_ms"},
+    [SHUTDOWN] = {.name = "septa_shutdown"},
+    [ACCEPTED] = {.name = "septa_accepted", .texts = {IPS}, .out_size = sizeof(uint64_t)},
+    [CONNECTED] = {.name = "septa_connected", .handle = SOCKET},
+    [FAILED] = {.name = "septa_failed", .handle = SOCKET},
+    [RESOLVED] = {.name = "septa_resolved", .handle = LOOKUP, .texts = {IPS}},
+    [RECV] = {.name = "septa_recv", .handle = SOCKET, .buffer = BYTES_IN},
+    [SENT] = {.name = "septa_sent", .handle = SOCKET, .buffer = BYTES_IN},
+    [WRITABLE] = {.name = "septa_writable", .handle = SOCKET},
+    [SET_SOCKET_USER] = {.name = "septa_set_socket_user", .handle = SOCKET},
+    [CONNECT] = {.name = "septa_connect", .texts = {PEER}},
+    [KEEP] = {.name = "septa_keep", .texts = {PEER}},
+    [DISCONNECT] = {.name = "septa_disconnect", .texts = {PEER}},
+    [BAN] = {.name = "septa_ban", .texts = {PEER}},
+    [UNBAN] = {.name = "septa_unban", .texts = {PEER}},
+    [PING] = {.name = "septa_ping", .texts = {PEER}},
+    [PEER_INFO] = {.name = "septa_peer_info", .handle = SOCKET, .buffer = TEXT_OUT},
+    [OPEN] = {.name = "septa_open", .texts = {PEER, PROTOCOL_NAME}, .out_size = sizeof(uint64_t)},
+    [SET_USER] = {.name = "septa_set_user", .handle = STREAM},
+    [READ] = {.name = "septa_read", .handle = STREAM, .buffer = BYTES_OUT, .min_len = 1},
+    [WRITE] = {.name = "septa_write", .handle = STREAM, .buffer = PATTERN_IN},
+    [FINISH] = {.name = "septa_finish", .handle = STREAM},
+    [RESET] = {.name = "septa_reset", .handle = STREAM},
+    [RESET_CODE] = {.name = "septa_reset_code", .handle = STREAM, .out_size = sizeof(uint32_t)},
+    [CLOSE] = {.name = "septa_close", .handle = STREAM},
+};
+
+static ptrdiff_t invoke(struct world *world, enum function function, const struct arguments *a) {
+    switch (function) {
+    case LAST_ERROR: return septa_last_error(a->host, a->buffer, a->len);
+    case KEY: return septa_key(a->host, a->buffer, a->len);
+    case PEER_ID: return septa_peer_id(a->host, a->buffer, a->len);
+    case SET: return septa_set(a->host, a->texts[0], a->value);
+    case SERVE: return septa_serve(a->host, a->texts[0]);
+    case ANNOUNCE: return septa_announce(a->host, a->texts[0]);
+    case START: return septa_start(a->host, a->now);
+    case POLL: return septa_poll(a->host, a->now, a->buffer, a->len, a->out);
+    case TIMEOUT_MS: return septa_timeout_ms(a->host, a->now);
+    case SHUTDOWN: return septa_shutdown(a->host, a->now);
+    case ACCEPTED: return septa_accepted(a->host, a->now, a->texts[0], (uint16_t)a->value, a->out);
+    case CONNECTED: return septa_connected(a->host, a->now, a->number);
+    case FAILED: return septa_failed(a->host, a->now, a->number, (int)a->value);
+    case RESOLVED: return septa_resolved(a->host, a->now, a->number, a->texts[0]);
+    case RECV: return septa_recv(a->host, a->now, a->number, a->buffer, a->len);
+    case SENT: return septa_sent(a->host, a->now, a->number, a->buffer, a->len);
+    case WRITABLE: return septa_writable(a->host, a->now, a->number);
+    case SET_SOCKET_USER: return septa_set_socket_user(a->host, a->number, a->user);
+    case CONNECT: return septa_connect(a->host, a->now, a->texts[0]);
+    case KEEP: return septa_keep(a->host, a->now, a->texts[0]);
+    case DISCONNECT: return septa_disconnect(a->host, a->now, a->texts[0]);
+    case BAN: return septa_ban(a->host, a->now, a->texts[0], a->value);
+    case UNBAN: return septa_unban(a->host, a->now, a->texts[0]);
+    case PING: return septa_ping(a->host, a->now, a->texts[0]);
+    case PEER_INFO: return septa_peer_info(a->host, a->number, (int)choose(world, 8) - 1, a->value, a->buffer, a->len);
+    case OPEN: return septa_open(a->host, a->now, a->texts[0], a->texts[1], a->user, a->out);
+    case SET_USER: return septa_set_user(a->host, a->number, a->user);
+    case READ: return septa_read(a->host, a->number, a->buffer, a->len);
+    case WRITE: return septa_write(a->host, a->number, a->buffer, a->len);
+    case FINISH: return septa_finish(a->host, a->number);
+    case RESET: return septa_reset(a->host, a->number, (uint32_t)a->value);
+    case RESET_CODE: return septa_reset_code(a->host, a->number, a->out);
+    case CLOSE: return septa_close(a->host, a->number);
+    default: abort();
+    }
+}
+
+/* A call with several mistakes can report any of them. */
+static bool is_allowed(const struct side *side, enum function function, const struct arguments *a, ptrdiff_t result) {
+    bool early = function > START && !side->started;
+    bool late = (function == SET || function == START) && side->started;
+    bool unknown = SIGNATURES[function].handle && (!a->handle || a->handle->stale);
+    if (function == TIMEOUT_MS) return a->invalid || early || side->disabled ? result == 0 : result >= -1;
+    if (!a->host) return result == SEPTA_INVALID;
+    if (side->disabled) return result == side->disabled || (a->invalid && result == SEPTA_INVALID);
+    /* The description of a peer can outlive its socket. */
+    if (function == PEER_INFO && a->handle) unknown = false;
+    switch (result) {
+    case SEPTA_BUSY:
+    case SEPTA_BROKEN:
+    case SEPTA_FORKED: return false;
+    case SEPTA_INVALID:
+        return a->invalid || a->texts[0] || function == START || function == SENT || function == PEER_INFO;
+    case SEPTA_STATE:
+        return early || late || function == CONNECTED || function == RECV || function == SENT || function == RESET_CODE;
+    case SEPTA_UNKNOWN: return unknown || function == SET || function == RESOLVED || function == PEER_INFO;
+    default: return result > SEPTA_SYSTEM && !a->invalid && !early && !late && !unknown;
+    }
+}
+
+/* A cut costs the zero byte and at most three bytes of a character. */
+static void check_written_text(const char *text, size_t size, size_t full_len) {
+    if (size == 0) return;
+    check_text(text, size);
+    CHECK(full_len < size ? strlen(text) == full_len : strlen(text) + 4 >= size);
+}
+
+static void record_on_handle(struct coverage *coverage, enum function function, const struct arguments *a,
+                             size_t result) {
+    struct handle *handle = a->handle;
+    const uint8_t *bytes = a->buffer;
+    switch (function) {
+    case SENT:
+        handle->unanswered = false;
+        handle->full |= a->len > 0;
+        break;
+    case SET_SOCKET_USER:
+    case SET_USER: handle->user = a->user; break;
+    case READ:
+        CHECK(result <= a->len);
+        handle->awaits_readable = false;
+        if (handle->foreign) break;
+        for (size_t i = 0; i < result; i++) CHECK(bytes[i] == pattern(handle->read + i));
+        handle->read += result;
+        coverage->bytes_read += result;
+        coverage->ends_read += result == 0;
+        break;
+    case WRITE:
+        CHECK(result <= a->len && (a->len == 0 || (result > 0 && !handle->finished && !handle->aborted)));
+        handle->written += result;
+        handle->awaits_writable = false;
+        break;
+    case FINISH: handle->finished = true; break;
+    case RESET: handle->aborted = true; break;
+    case RESOLVED:
+    case CLOSE: handle->stale = true; break;
+    default: break;
+    }
+}
+
+static void record_success(struct world *world, struct side *side, enum function function, const struct arguments *a,
+                           size_t result) {
+    if (SIGNATURES[function].buffer == TEXT_OUT) check_written_text(a->buffer, a->len, result);
+    if (a->handle) record_on_handle(world->coverage, function, a, result);
+    switch (function) {
+    case KEY: CHECK(result == SEPTA_KEY_SIZE); break;
+    case START: side->started = true; break;
+    case PING: side->awaits_pong = true; break;
+    case ACCEPTED: add_handle(side, SOCKET, *(uint64_t *)a->out); break;
+    case OPEN: {
+        struct handle *stream = add_handle(side, STREAM, *(uint64_t *)a->out);
+        stream->user = a->user;
+        stream->foreign = strcmp(a->texts[1], PROTOCOL) != 0;
+        break;
+    }
+    case POLL: {
+        const septa_event *event = a->out;
+        if (result == 0) break;
+        CHECK(event->kind == (int)result && (result != SEPTA_SEND || event->value <= a->len));
+        handle_event(world, side, event, a->buffer, (enum answer)choose(world, ANSWERS));
+        break;
+    }
+    default: break;
+    }
+}
+
+static void call(struct world *world, struct side *side, enum function function) {
+    struct arguments a = choose_arguments(world, side, &SIGNATURES[function]);
+    ptrdiff_t result = invoke(world, function, &a);
+    if (!is_allowed(side, function, &a, result)) {
+        (void)fprintf(stderr, "check failed: %s must not return %td here\n", SIGNATURES[function].name, result);
+        abort();
+    }
+    if (result >= 0) {
+        world->coverage->succeeded[function]++;
+        record_success(world, side, function, &a, (size_t)result);
+    } else {
+        world->coverage->failed[function]++;
+        world->coverage->errors[-result]++;
+        if (a.handle && !a.invalid && function == READ) a.handle->awaits_readable = result == SEPTA_BLOCKED;
+        if (a.handle && !a.invalid && function == WRITE) a.handle->awaits_writable = result == SEPTA_BLOCKED;
+    }
+    free_arguments(&a);
+}
+
+void call_each_function(struct world *world, struct side *side) {
+    for (enum function function = 0; function < FUNCTIONS; function++) call(world, side, function);
+}
+
+/* The functions that need no host. A stored key, damaged or not, gives the same peer id or no host. */
+static void call_without_host(struct world *world, const struct side *side) {
+    CHECK(strcmp(septa_version(), SEPTA_VERSION) == 0);
+    check_text(septa_strerror((int)choose(world, 64) - 32), SEPTA_TEXT_SIZE);
+    CHECK(septa_new(NULL, 0, NULL, NULL) == SEPTA_INVALID);
+
+    uint8_t stored[SEPTA_KEY_SIZE + 8] = {0};
+    CHECK(septa_key(side->host, stored, SEPTA_KEY_SIZE) == SEPTA_KEY_SIZE);
+    size_t mistake = choose(world, 3);
+    size_t len = mistake == 1 ? 1 + choose(world, sizeof stored) : SEPTA_KEY_SIZE;
+    if (mistake == 2) stored[choose(world, len)] ^= 1;
+    uint8_t *key = memcpy(allocate(len), stored, len);
+    septa_host *host;
+    int result = septa_new(key, len, NULL, &host);
+    free(key);
+    char peer[SEPTA_PEER_SIZE];
+    if (result == SEPTA_OK) {
+        CHECK(septa_peer_id(host, peer, sizeof peer) > 0 && strcmp(peer, side->peer) == 0);
+    } else {
+        CHECK(mistake && result == SEPTA_INVALID && !host);
+    }
+    septa_free(host);
+}
+
+/* Favours calls on streams, because most of the others soon end a connection. */
+static void step(struct world *world) {
+    static const enum function COMMON[] = {OPEN,  OPEN,  READ,   READ,  READ,       WRITE,
+                                           WRITE, WRITE, FINISH, CLOSE, RESET_CODE, PEER_INFO};
+    struct side *side = &world->sides[choose(world, 2)];
+    size_t action = choose(world, 128);
+    if (action < 56) {
+        call(world, side, COMMON[choose(world, COUNT(COMMON))]);
+    } else if (action < 96) {
+        enum function function = (enum function)choose(world, FUNCTIONS);
+        if (function != SHUTDOWN || choose(world, 16) == 0) call(world, side, function);
+    } else if (action < 106) {
+        call(world, side, POLL);
+    } else if (action < 118) {
+        world_settle(world);
+    } else if (action < 123) {
+        world_connect(world);
+    } else if (action < 127) {
+        world->now += MILLISECOND << choose(world, 18);
+    } else {
+        call_without_host(world, side);
+    }
+}
+
+void misuse_run(const uint8_t *input, size_t len, struct coverage *coverage) {
+    struct coverage ignored = {0};
+    struct world world = {.input = input, .input_len = len, .coverage = coverage ? coverage : &ignored};
+    world_create(&world);
+    world.now = (uint64_t)choose(&world, 4) << 61;
+    size_t ending = choose(&world, 4);
+    for (size_t i = choose(&world, 4); i > 0; i--) call(&world, &world.sides[i % 2], SET);
+    if (choose(&world, 2) == 0) world_connect(&world);
+    while (world.input_len > 0) step(&world);
+    if (ending == 0) { /* the latest time that a host accepts */
+        CHECK(septa_shutdown(world.sides[0].host, UINT64_MAX) < 0);
+        world.now = INT64_MAX;
+        call_each_function(&world, &world.sides[0]);
+    } else if (ending > 1) {
+        world_stop(&world);
+    }
+    world_free(&world);
+}
+
+static bool occurred(size_t count, const char *situation, const char *name) {
+    if (count == 0) (void)fprintf(stderr, "never occurred: %s %s\n", situation, name);
+    return count > 0;
+}
+
+void check_coverage(const struct coverage *coverage) {
+    bool complete = occurred(coverage->bytes_read, "data of", PROTOCOL);
+    complete &= occurred(coverage->ends_read, "end of", PROTOCOL);
+    size_t calls = 0;
+    for (int function = 0; function < FUNCTIONS; function++) {
+        complete &= occurred(coverage->succeeded[function], "success of", SIGNATURES[function].name);
+        complete &= occurred(coverage->failed[function], "failure of", SIGNATURES[function].name);
+        calls += coverage->succeeded[function] + coverage->failed[function];
+    }
+    for (int error = SEPTA_BLOCKED; error > SEPTA_SYSTEM; error--) {
+        if (error == SEPTA_BUSY || error == SEPTA_BROKEN || error == SEPTA_FORKED) continue;
+        complete &= occurred(coverage->errors[-error], "error", septa_strerror(error));
+    }
+    for (int kind = SEPTA_CONNECT; kind <= SEPTA_NEGOTIATED; kind++) {
+        if ((kind > SEPTA_CLOSE && kind < SEPTA_OPENED) || (kind > SEPTA_PONG && kind < SEPTA_ACCEPTED)) continue;
+        char number[16];
+        (void)snprintf(number, sizeof number, "%d", kind);
+        complete &= occurred(coverage->events[kind], "event", number);
+    }
+    CHECK(complete);
+    printf("%zu random calls, %zu connections opened, %zu streams accepted, %zu bytes read\n", calls,
+           coverage->events[SEPTA_OPENED] / 2, coverage->events[SEPTA_ACCEPTED], coverage->bytes_read);
+}

@@ -1,0 +1,155 @@
+/* Uses libsepta wrongly, and aborts if it breaks a promise of septa.h. capi/sanitize builds and runs this.
+ *
+ *     misuse RUNS [FILE...]    random calls from RUNS fixed seeds, inputs of the fuzzer, threads, a panic and a fork
+ */
+#include <pthread.h>
+#include <sched.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "calls.h"
+
+/* Panics inside a call. Only in a library with the feature `test-panic`. */
+int septa_test_panic(septa_host *host);
+
+enum { INPUT_SIZE = 4096, WRITES_PER_THREAD = 1000 };
+
+/* Knuth's linear congruential generator, so that a seed means the same with any C library. */
+static void fill_randomly(uint8_t input[INPUT_SIZE], uint64_t state) {
+    for (size_t i = 0; i < INPUT_SIZE; i++) {
+        state = (state * UINT64_C(6364136223846793005)) + UINT64_C(1442695040888963407);
+        input[i] = (uint8_t)(state >> 56);
+    }
+}
+
+static void run_seed(uint64_t seed, struct coverage *coverage) {
+    uint8_t input[INPUT_SIZE];
+    fill_randomly(input, seed);
+    misuse_run(input, sizeof input, coverage);
+}
+
+static void run_file(const char *path, struct coverage *coverage) {
+    uint8_t input[INPUT_SIZE];
+    FILE *file = fopen(path, "rb");
+    CHECK(file);
+    size_t len = fread(input, 1, sizeof input, file);
+    CHECK(!ferror(file) && fclose(file) == 0);
+    misuse_run(input, len, coverage);
+}
+
+/* Two connected hosts with a stream from the first to the second. */
+struct fixture {
+    struct world world;
+    struct coverage coverage;
+    uint8_t input[INPUT_SIZE];
+    septa_host *host;
+    uint64_t stream;
+    atomic_bool done;
+};
+
+static void set_up(struct fixture *fixture) {
+    *fixture =
+        (struct fixture){.world = {.input = fixture->input, .input_len = INPUT_SIZE, .coverage = &fixture->coverage}};
+    struct world *world = &fixture->world;
+    fill_randomly(fixture->input, 0);
+    world_create(world);
+    world_connect(world);
+    fixture->host = world->sides[0].host;
+    CHECK(septa_open(fixture->host, world->now, world->sides[1].peer, PROTOCOL, NULL, &fixture->stream) == SEPTA_OK);
+    add_handle(&world->sides[0], STREAM, fixture->stream);
+}
+
+/* Checks that the stream delivers exactly `len` bytes, and that the hosts can still shut down. */
+static void tear_down(struct fixture *fixture, size_t len) {
+    const struct side *reader = &fixture->world.sides[1];
+    world_settle(&fixture->world);
+    uint8_t byte;
+    size_t received = 0;
+    while (septa_read(reader->host, reader->handles->number, &byte, 1) == 1) received++;
+    CHECK(received == len);
+    world_stop(&fixture->world);
+    world_free(&fixture->world);
+}
+
+static void check_disabled(struct fixture *fixture, int error) {
+    struct world *world = &fixture->world;
+    world->sides[0].disabled = error;
+    while (world->input_len > 0) call_each_function(world, &world->sides[0]);
+    world_free(world);
+    run_seed(0, NULL); /* new hosts work */
+}
+
+/* Continues until the threads have collided. The flag is relaxed, so that only the library orders their accesses. */
+static void *contend(void *argument) {
+    struct fixture *fixture = argument;
+    int written = 0;
+    while (written < WRITES_PER_THREAD || !atomic_load_explicit(&fixture->done, memory_order_relaxed)) {
+        ptrdiff_t result = septa_set_user(fixture->host, fixture->stream, &written);
+        if (result == SEPTA_OK && written < WRITES_PER_THREAD)
+            result = septa_write(fixture->host, fixture->stream, (const uint8_t *)"x", 1);
+        CHECK(result >= 0 || result == SEPTA_BUSY);
+        written += result == 1;
+        if (result == SEPTA_BUSY) {
+            atomic_store_explicit(&fixture->done, true, memory_order_relaxed);
+            sched_yield();
+        }
+        /* Errors are stored in the host too. */
+        CHECK(septa_serve(fixture->host, NULL) < 0);
+    }
+    run_seed(0, NULL); /* hosts of one thread are never busy */
+    return NULL;
+}
+
+static void two_threads(void) {
+    struct fixture fixture;
+    set_up(&fixture);
+    pthread_t threads[2];
+    for (int i = 0; i < 2; i++) CHECK(pthread_create(&threads[i], NULL, contend, &fixture) == 0);
+    for (int i = 0; i < 2; i++) CHECK(pthread_join(threads[i], NULL) == 0);
+    CHECK(septa_set_user(fixture.host, fixture.stream, NULL) == SEPTA_OK);
+    tear_down(&fixture, COUNT(threads) * WRITES_PER_THREAD);
+}
+
+static void forced_panic(void) {
+    struct fixture fixture;
+    set_up(&fixture);
+    CHECK(septa_test_panic(fixture.host) == SEPTA_BROKEN);
+    CHECK(septa_serve(fixture.world.sides[1].host, PROTOCOL) == 0);
+    check_disabled(&fixture, SEPTA_BROKEN);
+}
+
+/* A byte is waiting to be encrypted, which only the parent may do. */
+static void forked_child(void) {
+    struct fixture fixture;
+    set_up(&fixture);
+    CHECK(septa_write(fixture.host, fixture.stream, (const uint8_t *)"x", 1) == 1);
+    CHECK(fflush(stdout) == 0);
+    pid_t child = fork();
+    CHECK(child >= 0);
+    if (child == 0) {
+        check_disabled(&fixture, SEPTA_FORKED);
+        exit(EXIT_SUCCESS); /* _exit would skip the search for leaks */
+    }
+    int status;
+    CHECK(waitpid(child, &status, 0) == child && WIFEXITED(status) && WEXITSTATUS(status) == 0);
+    tear_down(&fixture, 1);
+}
+
+int main(int argc, char **argv) {
+    uint64_t runs = argc > 1 ? strtoull(argv[1], NULL, 10) : 0;
+    if (runs == 0) {
+        (void)fputs("usage: misuse RUNS [FILE...]\n", stderr);
+        return EXIT_FAILURE;
+    }
+    forked_child();
+    forced_panic();
+    two_threads();
+    struct coverage coverage = {0};
+    for (uint64_t seed = 0; seed < runs; seed++) run_seed(seed, &coverage);
+    for (int i = 2; i < argc; i++) run_file(argv[i], &coverage);
+    check_coverage(&coverage);
+    return EXIT_SUCCESS;
+}
