@@ -41,8 +41,11 @@ pub(super) unsafe fn bytes<'a>(data: *const u8, len: usize) -> Result<&'a [u8]> 
 
 #[inline]
 pub(super) unsafe fn bytes_mut<'a>(data: *mut u8, len: usize) -> Result<&'a mut [u8]> {
-    // SAFETY: `start` rules out null and a length above `isize::MAX`. By the contract, this is the only access. C need
-    // not initialise an output buffer, which is harmless because the host reads only bytes of it that it has written.
+    // SAFETY: `start` rules out null and a length above `isize::MAX`. By the contract, this is the only access.
+    //
+    // C need not initialise the buffers of `septa_poll` and `septa_read`, and clearing them would cost more than a call.
+    // The host reads only bytes that it has written, which `capi/sanitize` checks under valgrind. That a reference to
+    // the others can exist is true of the compiler, but the documentation of `from_raw_parts_mut` does not promise it.
     Ok(unsafe { slice::from_raw_parts_mut(start(data, len)?, len) })
 }
 
@@ -53,14 +56,25 @@ pub(super) unsafe fn place<'a, T>(place: *mut T) -> Result<&'a mut MaybeUninit<T
     unsafe { place.cast::<MaybeUninit<T>>().as_mut() }.ok_or_else(null)
 }
 
+/// Copies `data` to the front of an output buffer, which need not be initialised.
+pub(super) unsafe fn write_bytes(out: *mut u8, len: usize, data: &[u8]) -> Result<()> {
+    if len < data.len() {
+        return Err(ErrorKind::Invalid.because(format_args!("the buffer needs {} bytes", data.len())));
+    }
+    // SAFETY: `start` rules out null. By the contract, `out` has `len` bytes of the program, and `data` is the library's.
+    unsafe { start(out, len)?.copy_from_nonoverlapping(data.as_ptr(), data.len()) };
+    Ok(())
+}
+
 /// Writes text like `snprintf`, and returns its full length.
 pub(super) unsafe fn write_text(out: *mut c_char, len: usize, text: &str) -> Result<c_int> {
-    // SAFETY: the caller passes an output buffer of the contract, and `c_char` is one byte.
-    let out = unsafe { bytes_mut(out.cast(), len) }?;
     if let Some(room) = len.checked_sub(1) {
         let kept = cut(text, room);
-        out[..kept.len()].copy_from_slice(kept.as_bytes());
-        out[kept.len()] = 0;
+        // SAFETY: `out` is an output buffer of the contract. It is not null if the copy succeeds, and `kept` is shorter.
+        unsafe {
+            write_bytes(out.cast(), len, kept.as_bytes())?;
+            out.add(kept.len()).write(0);
+        }
     }
     Ok(saturated(text.len()))
 }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{
-    arguments::{bytes, bytes_mut, place, saturated, text, write_text},
+    arguments::{bytes, place, saturated, text, write_bytes, write_text},
     constants::{SEPTA_OK, SEPTA_SEED_SIZE, SEPTA_VERSION},
     entry::{State, enter, number, septa_host, status, with_state},
 };
@@ -83,8 +83,7 @@ pub unsafe extern "C" fn septa_key(host: *mut septa_host, out: *mut u8, len: usi
     number(unsafe {
         enter(host, |host| {
             let key = host.key();
-            let too_short = || ErrorKind::Invalid.because("the key needs SEPTA_KEY_SIZE bytes");
-            bytes_mut(out, len)?.get_mut(..key.len()).ok_or_else(too_short)?.copy_from_slice(&key);
+            write_bytes(out, len, &key)?;
             Ok(saturated(key.len()))
         })
     })

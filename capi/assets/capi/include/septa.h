@@ -23,6 +23,8 @@
  *           characters. Control characters in text from peers are replaced.
  * Time      `now` is nanoseconds on a clock that never goes back, such as CLOCK_MONOTONIC; below 2^63.
  * Threads   Any thread can use a host, one at a time. Hosts are independent of each other.
+ * Forks     After fork(), the child can only free its parent's hosts, and create new ones. _Fork() and a raw clone()
+ *           are not detected.
  */
 #ifndef SEPTA_H
 #define SEPTA_H
@@ -88,7 +90,8 @@ enum {
     /* A connection to `peer` is open on `socket`. `text` is the remote address. `value` is 1 if this node dialed. */
     SEPTA_OPENED = 10,
     /* The connection on `socket` has ended, and `text` says why. `value` is 1 if it was open, and 0 if its handshake
-     * failed; then `peer` can be empty. Its streams can still be read, and must still be closed. */
+     * failed; then `peer` can be empty. Its streams can still be read, and must still be closed. Unread data is kept
+     * for the latest 256 such connections. */
     SEPTA_CLOSED = 11,
     /* No address of `peer` worked. `text` has the reason for each. `value` is 1 if the node will dial again. */
     SEPTA_DIAL_FAILED = 12,
@@ -276,7 +279,8 @@ int septa_unban(septa_host *host, uint64_t now, const char *peer);
 int septa_ping(septa_host *host, uint64_t now, const char *peer);
 
 /* Writes a SEPTA_INFO_ field of the peer on `socket` as text, after SEPTA_IDENTIFIED. `index` counts the items of a
- * list from 0, and is 0 for other fields. SEPTA_UNKNOWN: the list has ended, or the peer did not send the field. */
+ * list from 0, and is 0 for other fields. SEPTA_UNKNOWN: the list has ended, or the peer did not send the field.
+ * After SEPTA_CLOSE, the fields last only while streams of the connection do. */
 int septa_peer_info(septa_host *host, uint64_t socket, int field, size_t index, char *out, size_t len);
 
 /* ---- Streams ---- */

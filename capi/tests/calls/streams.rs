@@ -1,0 +1,101 @@
+//! Streams, their handles and full sockets.
+
+use std::{io, time::Duration};
+
+use septa_capi::{ErrorKind::*, Event, MIN_BUFFER};
+use septa_core::connection::codes::stream::RESOURCE_LIMIT;
+
+use crate::pair::{ECHO, Pair, assert_fails};
+
+#[test]
+fn the_rest_of_a_full_socket_is_sent_in_order_through_any_buffer() {
+    let mut pair = Pair::joined(&[]);
+    let (a, b) = pair.stream();
+    let data: Vec<u8> = (0..251).cycle().take(10_000).collect();
+    assert_eq!(pair.a.host.write(a, &data), Ok(data.len()));
+    pair.a.host.finish(a).unwrap();
+    assert_fails(pair.a.host.write(a, b"more"), Ended, "finished");
+    pair.a.host.close(a).unwrap();
+    pair.a.room = 10;
+    pair.settle();
+    pair.a.buffer.truncate(MIN_BUFFER);
+    for room in [0, 1, MIN_BUFFER, 1000, usize::MAX] {
+        pair.a.room = room;
+        (0..2).for_each(|_| pair.a.host.writable(0, pair.a.socket).unwrap());
+        assert_eq!(pair.a.host.timeout(0), Ok(Some(Duration::ZERO)));
+        pair.settle();
+    }
+    assert_eq!(pair.b.read(b), Ok(data));
+    assert_eq!(pair.b.read(b), Ok(Vec::new()));
+}
+
+#[test]
+fn only_an_offered_tail_can_be_handed_back() {
+    let Pair { mut a, b } = Pair::joined(&[]);
+    assert_fails(a.host.sent(0, a.socket, b"x"), State, "not asked");
+    a.host.ping(0, &b.id).unwrap();
+    let Ok(Some(Event::Send { len, .. })) = a.host.poll(0, &mut a.buffer) else { panic!("nothing to send") };
+    assert_fails(a.host.sent(0, a.socket, &a.buffer[..=len]), Invalid, "longer");
+    a.host.sent(0, a.socket, &a.buffer[..len]).unwrap();
+}
+
+#[test]
+fn a_reset_code_reaches_the_peer() {
+    let mut pair = Pair::joined(&[]);
+    let (a, b) = pair.stream();
+    assert_fails(pair.a.host.reset_code(a), State, "no reset");
+    pair.a.host.set_user(a, 8).unwrap();
+    pair.b.host.reset(b, u32::MAX).unwrap();
+    pair.settle();
+    take!(pair.a, Event::Readable { user: 8, .. } => ());
+    assert_fails(pair.a.read(a), Reset, "reset");
+    assert_eq!(pair.a.host.reset_code(a), Ok(u32::MAX));
+    assert_fails(pair.b.read(b), Ended, "");
+    pair.b.host.close(b).unwrap();
+    pair.stream();
+    assert_fails(pair.b.host.close(b), Unknown, "no such stream");
+}
+
+#[test]
+fn streams_of_a_lost_connection_are_woken_and_keep_their_data() {
+    let mut pair = Pair::joined(&[]);
+    let [(full, b), (waiting, _), (closed, _)] = [(); 3].map(|()| pair.stream());
+    pair.b.host.write(b, b"last").unwrap();
+    pair.settle();
+    pair.a.events.clear();
+    pair.a.host.failed(0, pair.a.socket, &io::Error::other("no cable")).unwrap();
+    pair.a.host.close(closed).unwrap();
+    pair.settle();
+    assert_eq!(take!(pair.a, Event::Readable { stream, .. } => stream), waiting);
+    assert!(!pair.a.events.iter().any(|event| matches!(event, Event::Readable { .. })));
+    assert_fails(pair.a.host.read(full, &mut []), Invalid, "0 bytes");
+    assert_eq!(pair.a.read(full).unwrap(), b"last");
+    assert_fails(pair.a.read(waiting), Lost, "no cable");
+}
+
+#[test]
+fn a_blocked_open_is_told_when_to_try_again() {
+    let mut pair = Pair::joined(&[]);
+    let streams: Vec<_> = (0..256).map(|_| pair.stream().0).collect();
+    assert_fails(pair.open(ECHO), Blocked, "");
+    pair.a.host.close(streams[0]).unwrap();
+    pair.settle();
+    assert_eq!(take!(pair.a, Event::OpenUnblocked { peer, .. } => peer.to_string()), pair.b.id);
+    pair.open(ECHO).unwrap();
+}
+
+#[test]
+fn forgotten_streams_are_bounded_across_connections() {
+    let mut pair = Pair::joined(&[("max_held_streams", 2)]);
+    let (_, old) = pair.stream();
+    pair.a.host.failed(0, pair.a.socket, &io::ErrorKind::ConnectionReset.into()).unwrap();
+    pair.settle();
+    pair.join();
+    pair.stream();
+    let excess = pair.open(ECHO).unwrap();
+    assert_eq!(pair.a.read(excess).unwrap_err().reset_code(), Some(RESOURCE_LIMIT));
+    assert_fails(pair.b.host.open(0, &pair.a.id, ECHO, 0), Limit, "max_held_streams");
+    pair.b.host.close(old).unwrap();
+    pair.a.events.clear();
+    pair.stream();
+}
