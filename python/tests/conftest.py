@@ -31,7 +31,7 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
             assert not (await asyncio.wait(others, timeout=30))[1]
 
     try:
-        with asyncio.Runner(loop_factory=LOOPS[str(fixtures["loop_name"])]) as runner:
+        with asyncio.Runner(loop_factory=LOOPS[str(pyfuncitem.callspec.params["loop_name"])]) as runner:
             runner.run(run())
     finally:
         assert unhandled == []

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import signal
 import subprocess
 
 import pytest
@@ -67,7 +68,21 @@ async def test_1000_streams_at_once_wait_their_turn() -> None:
         assert len(opened) == MAX_STREAMS
         go.set()
         assert await visits == [b"%d" % number for number in range(1000)]
-        assert opened == list(range(1000))
+
+
+async def test_opens_wait_for_a_peer_with_a_lower_limit() -> None:
+    async def visit() -> bytes:
+        async with await node.open(server.addresses[0], PROTOCOL) as stream:
+            await stream.write(b"x")
+            return await stream.read()
+
+    async with septa.Node(serve={PROTOCOL: echo}, max_streams=8) as server, septa.Node() as node:
+        assert await asyncio.gather(*(visit() for _ in range(40))) == [b"x"] * 40
+
+
+async def test_open_does_not_wait_for_the_handler() -> None:
+    async with served(lambda _: asyncio.Event().wait()) as (node, address):
+        await node.open(address, PROTOCOL)
 
 
 async def test_streams_that_are_dropped_make_room() -> None:
@@ -104,7 +119,6 @@ async def test_a_killed_peer_ends_every_wait() -> None:
                 streams[1].write(bytes(64 * MIB)),
                 node.open(address, PROTOCOL),
                 node.open(address, PROTOCOL),
-                node.ping(address),
             )
             tasks = [await waiting(wait) for wait in waits]
             process.kill()
@@ -114,7 +128,27 @@ async def test_a_killed_peer_ends_every_wait() -> None:
             assert not node.peers
 
 
-async def test_streams_beyond_max_handlers_are_reset(caplog: pytest.LogCaptureFixture) -> None:
+async def test_a_peer_killed_before_it_answers_ends_open_and_ping() -> None:
+    async def visit() -> bytes:
+        return await (await node.open(address, PROTOCOL)).read()
+
+    with server_process(EXAMPLE, "listen") as (process, address):
+        async with septa.Node() as node:
+            await node.identify(address)
+            process.send_signal(signal.SIGSTOP)
+            os.waitpid(process.pid, os.WUNTRACED)  # noqa: ASYNC222 - it stops at once
+            tasks = await waiting(visit()), await waiting(node.ping(address))
+            process.kill()
+            for task in tasks:
+                with pytest.raises(septa.ConnectionLostError):
+                    await task
+
+
+async def test_streams_beyond_max_handlers_are_reset(
+    caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("septa._node.RETRY_TIMEOUT", 0)
+
     async def visit() -> septa.Stream:
         stream = await node.open(server.addresses[0], PROTOCOL)
         await stream.write(b"x")

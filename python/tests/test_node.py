@@ -96,7 +96,7 @@ async def test_a_dial_to_a_silent_peer_ends() -> None:
             await dial
 
 
-async def test_a_banned_peer_is_reported_and_a_kept_one_returns() -> None:
+async def test_a_banned_peer_is_reported() -> None:
     seen: list[events.PeerEvent] = []
     async with septa.Node(on_event=seen.append) as server, septa.Node() as node:
         server.ban(node.peer_id)
@@ -105,7 +105,9 @@ async def test_a_banned_peer_is_reported_and_a_kept_one_returns() -> None:
             lambda: any(isinstance(e, events.Denied) and e.peer == node.peer_id and "ban" in e.reason for e in seen)
         )
         server.unban(node.peer_id)
-        await until(lambda: server.peers)
+        async with septa.Node(key=node.key) as again:
+            node.disconnect(server.peer_id)
+            await again.ping(server.addresses[0])
 
 
 async def test_a_socket_beyond_the_limit_is_reported() -> None:

@@ -144,10 +144,8 @@ async def test_data_written_just_before_the_node_closes_arrives(dropped: bool) -
 
 async def test_an_unknown_protocol_is_refused() -> None:
     async with served() as (node, address):
-        stream = await node.open(address, "/other/1")
-        await stream.write(b"hello")
         with pytest.raises(septa.StreamRefusedError, match="does not support"):
-            await stream.read()
+            await node.open(address, "/other/1")
 
 
 async def test_wrong_calls_leave_the_stream_usable() -> None:

@@ -8,7 +8,8 @@ from functools import partial
 from ._native import Host
 from ._sockets import Sockets
 from ._wakeup import Wakeup
-from .events import Close, Connect, Event, Readable, Refused, Resolve, Send, Shutdown, Stopped, Writable
+from .errors import Error
+from .events import Close, Connect, Event, Negotiated, Readable, Refused, Resolve, Send, Shutdown, Stopped, Writable
 
 # uvloop's clock counts milliseconds: a deadline appears to move by that much, and a shorter timer would spin.
 TIMER_SLACK = 0.002
@@ -24,6 +25,7 @@ class Driver:
         self.new_wakeup = partial(Wakeup, loop=self.loop)
         self.readers: dict[int, Wakeup] = {}
         self.writers: dict[int, Wakeup] = {}
+        self._refusals: dict[int, Error | None] = {}
         self._on_event = on_event
         self._will_poll = False
         self._timer: asyncio.TimerHandle | None = None
@@ -34,6 +36,17 @@ class Driver:
         if not self._will_poll:
             self._will_poll = True
             self.loop.call_soon(self._poll)
+
+    async def negotiated(self, stream: int) -> Error | None:
+        """Wait until the peer answers a stream that was just opened, or until it ends. Return a refusal."""
+        self._refusals[stream] = None
+        self.readers[stream] = wakeup = self.new_wakeup()
+        try:
+            await wakeup
+        finally:
+            del self.readers[stream]
+            refusal = self._refusals.pop(stream)
+        return refusal
 
     def wake_stream(self, stream: int) -> None:
         """Make the tasks that wait for a stream try again."""
@@ -103,7 +116,9 @@ class Driver:
             elif type(event) is Writable:
                 if wakeup := self.writers.get(event.stream):
                     ready.append(wakeup)
-            elif type(event) is Refused:
+            elif isinstance(event, Negotiated | Refused):
+                if isinstance(event, Refused) and event.stream in self._refusals:
+                    self._refusals[event.stream] = event.error
                 self.wake_stream(event.stream)
             elif isinstance(event, Connect | Resolve | Shutdown | Close):
                 self.sockets.handle(event)

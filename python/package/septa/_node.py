@@ -11,15 +11,17 @@ from weakref import WeakSet
 from . import events
 from ._addresses import multiaddr, parse_listen
 from ._driver import Driver
-from ._handlers import MAX_HANDLERS, Handler, Handlers, log
+from ._handlers import MAX_HANDLERS, RESOURCE_LIMIT, Handler, Handlers, log
 from ._native import Host, peer_id_of
 from ._peers import News, Peers
 from ._sockets import Socket
 from ._stream import Stream
-from .errors import ClosedError, ConnectionLostError, DialError, Error
+from .errors import ClosedError, ConnectionLostError, DialError, Error, StreamResetError
 
 # Seconds. A peer need not answer identify at all.
 IDENTIFY_TIMEOUT = 30
+# Seconds. A peer at its limit gets one retry in each interval, which stays below what Septa takes for a flood.
+RETRY_INTERVAL, RETRY_TIMEOUT = 0.004, 10
 
 
 class Node:
@@ -123,13 +125,35 @@ class Node:
     async def open(self, peer: str, protocol: str) -> Stream:
         """Connect to a peer and open a stream. While the connection has `max_streams`, calls wait their turn.
 
-        This does not wait for the peer's answer. If it does not serve `protocol`, reading raises StreamRefusedError.
+        Return once the peer has agreed; raise StreamRefusedError if it does not serve `protocol`. A peer that is at
+        its own limit is asked again for 10 seconds, and then StreamResetError is raised.
         """
-        peer = await self.connect(peer)
-        async with self._peers.open_lock(peer):
-            while (handle := self._command().open(peer, protocol)) is None:
-                await self._wait_connected(peer, events.OpenUnblocked)
-        return self._new_stream(handle, peer, protocol)
+        peer, driver = await self.connect(peer), self._running()
+        # Yamux has no credit for streams, and the two ends count them at different moments. So the peer can be full
+        # while this end is not. Asking again is safe, because the program has not written anything yet.
+        give_up: float | None = None
+        while True:
+            async with self._peers.open_lock(peer):
+                if give_up is not None:
+                    await asyncio.sleep(RETRY_INTERVAL)
+                while (handle := self._command().open(peer, protocol)) is None:
+                    await self._wait_connected(peer, events.OpenUnblocked)
+            stream = self._new_stream(handle, peer, protocol)
+            try:
+                if not (refusal := await driver.negotiated(handle)):
+                    # Raises if it was the end of the node that woke this task.
+                    self._running()
+                    return stream
+            except BaseException:
+                stream.reset()
+                raise
+            if isinstance(refusal, StreamResetError) and refusal.code != RESOURCE_LIMIT:
+                # The reset of a handler has overtaken the agreement. The first read raises it, as it otherwise would.
+                return stream
+            stream.reset()
+            give_up = give_up or driver.loop.time() + RETRY_TIMEOUT
+            if not isinstance(refusal, StreamResetError) or driver.loop.time() >= give_up:
+                raise refusal
 
     async def ping(self, peer: str) -> float:
         """Connect to a peer and return the round-trip time in seconds. Raise Error if it does not answer."""
@@ -173,7 +197,8 @@ class Node:
 
     async def serve_forever(self) -> None:
         """Wait until the node is closed or this task is cancelled."""
-        self._running()
+        if not self._closing:
+            self._running()
         await self._stopped.wait()
 
     async def start(self) -> None:

@@ -19,7 +19,7 @@ class Stream:
     an exception resets it unless it was finished. A stream that is garbage collected is closed.
 
     One task can read while others write. Every read can be cancelled without losing data. Reads and writes raise
-    StreamRefusedError, StreamResetError, ConnectionLostError or ClosedError, after all earlier data was read.
+    StreamResetError, ConnectionLostError or ClosedError, after all earlier data was read.
     """
 
     def __init__(self, driver: Driver, handle: int, peer: str, protocol: str) -> None:
