@@ -15,6 +15,9 @@ static ALLOCATOR: CountingAllocator = CountingAllocator;
 const MAX_FILES: usize = 128;
 const MAX_BYTES: usize = 256 * 1024;
 
+/// The target whose body is written in C. `capi/sanitize` runs its corpus.
+const C_TARGET: &str = "c_calls";
+
 fn fuzz() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz")
 }
@@ -29,6 +32,7 @@ fn names(folder: &Path) -> Vec<String> {
 
 fn target_names() -> Vec<String> {
     let mut names: Vec<_> = TARGETS.iter().map(|target| target.name.to_owned()).collect();
+    names.push(C_TARGET.to_owned());
     names.sort();
     names
 }
@@ -62,7 +66,9 @@ fn every_target_has_a_corpus_and_a_program_and_nothing_else_has() {
     assert_eq!(manifest.matches("[[bin]]").count(), expected.len());
     for name in expected {
         let program = fs::read_to_string(fuzz().join("fuzz_targets").join(format!("{name}.rs"))).unwrap();
-        assert_eq!(program, format!("#![no_main]\n\nsepta_fuzz::target!({name});\n"));
+        if name != C_TARGET {
+            assert_eq!(program, format!("#![no_main]\n\nsepta_fuzz::target!({name});\n"));
+        }
         let entry = format!("[[bin]]\nname = \"{name}\"\npath = \"fuzz_targets/{name}.rs\"\n");
         assert!(manifest.contains(&entry), "fuzz/Cargo.toml has no program {name}");
     }

@@ -255,6 +255,21 @@ static void call_without_host(struct world *world, const struct side *side) {
     septa_free(host);
 }
 
+/* By chance alone, a random answer would rarely meet a request that is waiting for one. */
+static void poll_and_answer(struct world *world, struct side *side) {
+    call(world, side, POLL);
+    const struct handle *handle = side->handles;
+    while (handle && (handle->stale || handle->type == STREAM)) handle = handle->older;
+    if (!handle || (handle->remote && !handle->unanswered)) return;
+    enum function answer = handle->type == LOOKUP ? RESOLVED : CONNECTED;
+    /* The answers do not consume the input, so a change in the number of requests does not shift all later calls. */
+    const uint8_t *input = world->input;
+    size_t input_len = world->input_len;
+    for (int i = 0; i < 3; i++) call(world, side, handle->unanswered ? SENT : answer);
+    world->input = input;
+    world->input_len = input_len;
+}
+
 /* Favours calls on streams, because most of the others soon end a connection. */
 static void step(struct world *world) {
     static const enum function COMMON[] = {OPEN,  OPEN,  READ,   READ,  READ,       WRITE,
@@ -267,7 +282,7 @@ static void step(struct world *world) {
         enum function function = (enum function)choose(world, FUNCTIONS);
         if (function != SHUTDOWN || choose(world, 16) == 0) call(world, side, function);
     } else if (action < 106) {
-        call(world, side, POLL);
+        poll_and_answer(world, side);
     } else if (action < 118) {
         world_settle(world);
     } else if (action < 123) {
