@@ -17,7 +17,7 @@ use crate::{
     events,
 };
 
-/// The most bytes of one read or `Send`. More than in C, because each call costs more in Python.
+/// The most bytes of one read. A `Send` is smaller, so that the peer decrypts one while this end encrypts the next.
 const SCRATCH: usize = 4 * BUFFER;
 
 /// A libp2p node without I/O, for any event loop. With asyncio, use `Node`.
@@ -89,7 +89,7 @@ impl Host {
     fn poll<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         let (now, mut data) = (self.clock.now()?, None);
         let event = self.with(|host, scratch| {
-            let event = host.poll(now, scratch)?;
+            let event = host.poll(now, &mut scratch[..BUFFER])?;
             if let Some(Event::Send { len, .. }) = event {
                 data = Some(PyBytes::new(py, &scratch[..len]));
             }
