@@ -34,6 +34,8 @@ impl Default for Settings {
 }
 
 impl Settings {
+    // Inlined, the search by name is unrolled, and LLVM's constraint elimination then takes minutes at opt-level 3.
+    #[inline(never)]
     fn fields(&mut self) -> Vec<(&'static str, Field<'_>)> {
         let Self { node, connection, yamux, max_inbound, max_held_streams } = self;
         vec![
