@@ -1,0 +1,11 @@
+//! Gossipsub and peer discovery as pure state machines.
+
+#![no_std]
+#![cfg_attr(
+    test,
+    allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::float_arithmetic, clippy::unreachable)
+)]
+
+extern crate alloc;
+#[cfg(any(test, feature = "testing"))]
+extern crate std;
