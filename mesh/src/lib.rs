@@ -9,3 +9,7 @@
 extern crate alloc;
 #[cfg(any(test, feature = "testing"))]
 extern crate std;
+
+pub mod gossip;
+#[cfg(feature = "testing")]
+pub mod testing;

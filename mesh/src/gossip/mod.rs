@@ -1,0 +1,3 @@
+//! Gossipsub.
+
+pub mod wire;

@@ -1,0 +1,170 @@
+//! Decodes RPCs in place.
+
+use septa_core::protobuf::{Error, Reader, Value};
+
+use super::{Message, schema};
+
+/// A well-formed RPC, borrowed from its frame.
+///
+/// Nothing is copied or allocated, so a frame of a million empty entries costs no memory. Unknown fields are skipped.
+/// Topics are bytes: one that is not UTF-8 matches no subscription.
+#[derive(Clone, Copy, Debug)]
+pub struct Rpc<'a> {
+    frame: &'a [u8],
+}
+
+/// Announces that the sender joined or left a topic.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Subscription<'a> {
+    /// The name of the topic.
+    pub topic: &'a [u8],
+    /// True if the sender joined.
+    pub subscribe: bool,
+}
+
+/// A control message.
+#[derive(Clone, Debug)]
+pub enum Control<'a> {
+    /// Offers messages from the sender's cache.
+    IHave {
+        /// The topic of the messages.
+        topic: &'a [u8],
+        /// The messages offered.
+        ids: Ids<'a>,
+    },
+    /// Asks for messages that were offered.
+    IWant {
+        /// The messages asked for.
+        ids: Ids<'a>,
+    },
+    /// Announces that the sender added the receiver to its mesh.
+    Graft {
+        /// The topic of the mesh.
+        topic: &'a [u8],
+    },
+    /// Announces that the sender removed the receiver from its mesh. Exchanged peers are skipped.
+    Prune {
+        /// The topic of the mesh.
+        topic: &'a [u8],
+        /// Seconds before the next GRAFT is allowed. The sender can choose any value.
+        backoff: Option<u64>,
+    },
+    /// Declines messages that the sender already has.
+    IDontWant {
+        /// The messages declined.
+        ids: Ids<'a>,
+    },
+}
+
+/// Iterates over the message ids of a control message.
+#[derive(Clone, Debug)]
+pub struct Ids<'a>(Repeated<'a>);
+
+impl<'a> Rpc<'a> {
+    /// Checks a whole frame, given without its length prefix.
+    ///
+    /// # Errors
+    /// The frame or an entry in it is not valid protobuf, or a known field has the wrong type.
+    pub fn decode(frame: &'a [u8]) -> Result<Self, Error> {
+        for field in Reader::new(frame) {
+            match field? {
+                (schema::RPC_SUBSCRIPTION, value) => _ = Subscription::decode(value.bytes()?)?,
+                (schema::RPC_MESSAGE, value) => _ = Message::decode(value.bytes()?)?,
+                (schema::RPC_CONTROL, value) => {
+                    for control in Reader::new(value.bytes()?) {
+                        Control::decode(control?)?;
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok(Self { frame })
+    }
+
+    /// Returns the subscriptions in wire order.
+    pub fn subscriptions(&self) -> impl Iterator<Item = Subscription<'a>> + use<'a> {
+        Repeated::new(self.frame, schema::RPC_SUBSCRIPTION).filter_map(|entry| Subscription::decode(entry).ok())
+    }
+
+    /// Returns the published messages in wire order.
+    pub fn messages(&self) -> impl Iterator<Item = Message<'a>> + use<'a> {
+        Repeated::new(self.frame, schema::RPC_MESSAGE).filter_map(|entry| Message::decode(entry).ok())
+    }
+
+    /// Returns the control messages in wire order.
+    pub fn controls(&self) -> impl Iterator<Item = Control<'a>> + use<'a> {
+        // Protobuf merges the occurrences of a nested message.
+        Repeated::new(self.frame, schema::RPC_CONTROL)
+            .flat_map(Reader::new)
+            .filter_map(|field| field.and_then(Control::decode).ok().flatten())
+    }
+}
+
+impl<'a> Subscription<'a> {
+    fn decode(entry: &'a [u8]) -> Result<Self, Error> {
+        Ok(Self {
+            topic: last(entry, schema::SUBSCRIPTION_TOPIC, Value::bytes)?.unwrap_or_default(),
+            subscribe: last(entry, schema::SUBSCRIPTION_FLAG, Value::uint64)?.is_some_and(|flag| flag != 0),
+        })
+    }
+}
+
+impl<'a> Control<'a> {
+    /// Returns `None` for an unknown kind, such as the extensions of version 1.3.
+    fn decode((kind, value): (u32, Value<'a>)) -> Result<Option<Self>, Error> {
+        let topic = || last(value.bytes()?, schema::CONTROL_TOPIC, Value::bytes).map(Option::unwrap_or_default);
+        let backoff = || last(value.bytes()?, schema::PRUNE_BACKOFF, Value::uint64);
+        let ids = |number| {
+            let entry = value.bytes()?;
+            last(entry, number, Value::bytes).map(|_| Ids(Repeated::new(entry, number)))
+        };
+        Ok(Some(match kind {
+            schema::IHAVE => Self::IHave { topic: topic()?, ids: ids(schema::IHAVE_ID)? },
+            schema::IWANT => Self::IWant { ids: ids(schema::WANT_ID)? },
+            schema::GRAFT => Self::Graft { topic: topic()? },
+            schema::PRUNE => Self::Prune { topic: topic()?, backoff: backoff()? },
+            schema::IDONTWANT => Self::IDontWant { ids: ids(schema::WANT_ID)? },
+            _ => return Ok(None),
+        }))
+    }
+}
+
+impl<'a> Iterator for Ids<'a> {
+    type Item = &'a [u8];
+
+    fn next(&mut self) -> Option<&'a [u8]> {
+        self.0.next()
+    }
+}
+
+/// Checks `entry` and the type of each occurrence of a field. Returns the last one, which wins in protobuf.
+fn last<'a, T>(entry: &'a [u8], number: u32, read: fn(Value<'a>) -> Result<T, Error>) -> Result<Option<T>, Error> {
+    Reader::new(entry).try_fold(None, |last, field| match field? {
+        (found, value) if found == number => read(value).map(Some),
+        _ => Ok(last),
+    })
+}
+
+/// The occurrences of a `bytes` field in a message that has been checked.
+#[derive(Clone, Debug)]
+struct Repeated<'a> {
+    fields: Reader<'a>,
+    number: u32,
+}
+
+impl<'a> Repeated<'a> {
+    fn new(message: &'a [u8], number: u32) -> Self {
+        Self { fields: Reader::new(message), number }
+    }
+}
+
+impl<'a> Iterator for Repeated<'a> {
+    type Item = &'a [u8];
+
+    fn next(&mut self) -> Option<&'a [u8]> {
+        self.fields.find_map(|field| match field {
+            Ok((number, Value::Bytes(bytes))) if number == self.number => Some(bytes),
+            _ => None,
+        })
+    }
+}

@@ -1,0 +1,22 @@
+//! Bodies of the fuzz targets, under the rules of [`septa_core::testing::fuzz`].
+#![allow(
+    clippy::arithmetic_side_effects,
+    clippy::expect_used,
+    clippy::indexing_slicing,
+    clippy::unwrap_used,
+    reason = "a fuzz target reports by panicking"
+)]
+
+mod gossip_wire;
+
+pub use gossip_wire::{gossip_id, gossip_message, gossip_rpc};
+use septa_core::testing::fuzz::Target;
+
+/// All targets of this crate.
+pub const TARGETS: &[Target] = &[
+    Target { name: "gossip_rpc", run: gossip_rpc, max_heap: 64 * KIB },
+    Target { name: "gossip_message", run: gossip_message, max_heap: 64 * KIB },
+    Target { name: "gossip_id", run: gossip_id, max_heap: 4 * KIB },
+];
+
+const KIB: usize = 1024;
