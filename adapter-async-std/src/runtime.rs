@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use async_io::Async;
 use async_std::{
     net::{TcpListener, TcpStream, ToSocketAddrs as _},
     task,
@@ -18,7 +19,7 @@ use septa_core::crypto::RustCrypto as DefaultProvider;
 use septa_core::{Instant, Seed, crypto::Provider};
 use septa_driver::{
     adapter::{self, AcceptByFuture, MonotonicClock, OsSeeds, SleepTimer},
-    runtime::{Acceptor, BoxFuture, Runtime, Socket, Timer},
+    runtime::{Acceptor, BoxFuture, InterfaceAddr, Runtime, Socket, Timer, UdpBind, UdpSocket},
 };
 
 /// Runs the driver on async-std's executor, which starts with the first task and ends with the process.
@@ -74,6 +75,17 @@ impl Runtime for AsyncStdRuntime {
     fn resolve(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
         let host = host.to_owned();
         Box::pin(async move { Ok((&*host, port).to_socket_addrs().await?.collect()) })
+    }
+
+    fn bind_udp(&self, bind: UdpBind) -> BoxFuture<'static, io::Result<Box<dyn UdpSocket>>> {
+        Box::pin(async move {
+            let socket = Async::new_nonblocking(adapter::bind_udp(&bind)?)?;
+            Ok(adapter::udp_socket(socket, Async::poll_readable, Async::poll_writable))
+        })
+    }
+
+    fn interfaces(&self) -> BoxFuture<'static, io::Result<Vec<InterfaceAddr>>> {
+        adapter::interfaces(self)
     }
 
     fn seed(&self) -> Seed {

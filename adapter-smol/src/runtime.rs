@@ -14,7 +14,7 @@ use septa_core::crypto::RustCrypto as DefaultProvider;
 use septa_core::{Instant, Seed, crypto::Provider};
 use septa_driver::{
     adapter::{self, AcceptByFuture, MonotonicClock, OsSeeds, SleepTimer},
-    runtime::{Acceptor, BoxFuture, Runtime, Socket, Timer},
+    runtime::{Acceptor, BoxFuture, InterfaceAddr, Runtime, Socket, Timer, UdpBind, UdpSocket},
 };
 use smol::Async;
 
@@ -70,6 +70,17 @@ impl Runtime for SmolRuntime {
 
     fn resolve(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
         Box::pin(smol::net::resolve((host.to_owned(), port)))
+    }
+
+    fn bind_udp(&self, bind: UdpBind) -> BoxFuture<'static, io::Result<Box<dyn UdpSocket>>> {
+        Box::pin(async move {
+            let socket = Async::new_nonblocking(adapter::bind_udp(&bind)?)?;
+            Ok(adapter::udp_socket(socket, Async::poll_readable, Async::poll_writable))
+        })
+    }
+
+    fn interfaces(&self) -> BoxFuture<'static, io::Result<Vec<InterfaceAddr>>> {
+        adapter::interfaces(self)
     }
 
     fn seed(&self) -> Seed {

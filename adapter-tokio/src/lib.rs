@@ -17,6 +17,7 @@
 
 mod runtime;
 mod stream;
+mod udp;
 
 pub use runtime::TokioRuntime;
 use septa_driver::adapter;

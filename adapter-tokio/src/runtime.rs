@@ -15,8 +15,10 @@ use septa_core::crypto::AwsLc as DefaultProvider;
 use septa_core::crypto::RustCrypto as DefaultProvider;
 use septa_core::{Instant, Seed, crypto::Provider};
 use septa_driver::{
-    adapter::{OsSeeds, listen, unix_time},
-    runtime::{Acceptor, BoxFuture, Runtime, Socket, SocketReader, SocketWriter, Timer},
+    adapter::{OsSeeds, bind_udp, interfaces, listen, unix_time},
+    runtime::{
+        Acceptor, BoxFuture, InterfaceAddr, Runtime, Socket, SocketReader, SocketWriter, Timer, UdpBind, UdpSocket,
+    },
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
@@ -28,6 +30,8 @@ use tokio::{
     task::unconstrained,
     time::Sleep,
 };
+
+use crate::udp::TokioUdpSocket;
 
 /// Runs the driver on a tokio runtime, whose I/O and time drivers must be enabled.
 pub struct TokioRuntime {
@@ -93,6 +97,17 @@ impl Runtime for TokioRuntime {
     fn resolve(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
         let host = host.to_owned();
         self.within(async move { Ok(tokio::net::lookup_host((host, port)).await?.collect()) })
+    }
+
+    fn bind_udp(&self, bind: UdpBind) -> BoxFuture<'static, io::Result<Box<dyn UdpSocket>>> {
+        self.within(async move {
+            let socket = tokio::net::UdpSocket::from_std(bind_udp(&bind)?)?;
+            Ok(Box::new(TokioUdpSocket(socket)) as Box<dyn UdpSocket>)
+        })
+    }
+
+    fn interfaces(&self) -> BoxFuture<'static, io::Result<Vec<InterfaceAddr>>> {
+        interfaces(self)
     }
 
     fn seed(&self) -> Seed {

@@ -13,7 +13,7 @@ use septa_core::{Identity, Instant, Multiaddr, PeerId, Seed, crypto::Provider};
 use septa_driver::{
     Node, Runtime,
     node::{EventFilter, EventKind, Intent, PeerState, Subscription},
-    runtime::{Acceptor, BoxFuture, Socket, Timer},
+    runtime::{Acceptor, BoxFuture, InterfaceAddr, Socket, Timer, UdpBind, UdpSocket},
 };
 use septa_tokio::TokioRuntime;
 
@@ -65,6 +65,18 @@ impl Runtime for Noting {
 
     fn resolve(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
         self.runtime.resolve(host, port)
+    }
+
+    fn resolve_txt(&self, name: &str) -> BoxFuture<'static, io::Result<Vec<String>>> {
+        self.runtime.resolve_txt(name)
+    }
+
+    fn bind_udp(&self, bind: UdpBind) -> BoxFuture<'static, io::Result<Box<dyn UdpSocket>>> {
+        self.runtime.bind_udp(bind)
+    }
+
+    fn interfaces(&self) -> BoxFuture<'static, io::Result<Vec<InterfaceAddr>>> {
+        self.runtime.interfaces()
     }
 
     fn seed(&self) -> Seed {

@@ -38,6 +38,8 @@ pub(crate) enum Event<'e> {
     Ended { socket: u64 },
     /// A socket was closed, with or without unread input.
     Closed { socket: u64, has_unread: bool },
+    /// A host sent a datagram, which may be lost.
+    Datagram { host: HostId, from: SocketAddr, to: SocketAddr, bytes: &'e [u8] },
     /// A fault begins. Its effects follow this event.
     FaultBegins { fault: Fault },
     /// A fault is about to end. The effects of that, such as a restart, follow this event.

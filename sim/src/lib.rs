@@ -1,4 +1,4 @@
-//! A deterministic [`Runtime`](septa_driver::runtime::Runtime): virtual time, one thread, TCP in memory.
+//! A deterministic [`Runtime`](septa_driver::runtime::Runtime): virtual time, one thread, TCP and UDP in memory.
 //!
 //! A [`Simulation`] runs futures until the requested one is done. When no task can run, time jumps to the next timer.
 //! If there is no timer either, the simulation reports which tasks are stalled instead of hanging. The same seed gives
@@ -66,6 +66,7 @@ mod storage;
 pub mod suite;
 mod timer;
 mod trace;
+mod udp;
 mod world;
 
 pub use campaign::{Campaign, Findings, RUNS_THAT_PROVE, Summary};

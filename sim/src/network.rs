@@ -28,7 +28,7 @@ use crate::{
 /// Maximum number of connections that wait for an accept, per listener; further ones are refused.
 const BACKLOG: usize = 128;
 /// The first of the ports that are chosen when port 0 is requested.
-const FIRST_FREE_PORT: u16 = 49152;
+pub(crate) const FIRST_FREE_PORT: u16 = 49152;
 
 pub(crate) struct Network {
     /// True time, which all data in transit uses, unlike the clocks of hosts.
@@ -43,6 +43,7 @@ struct State {
     common: Arc<Common>,
     listeners: BTreeMap<Port, Listening>,
     names: BTreeMap<String, Vec<IpAddr>>,
+    txt: BTreeMap<String, Vec<String>>,
     next_port: BTreeMap<HostId, u16>,
     connections: Vec<Connection>,
     last_connection: u64,
@@ -54,7 +55,7 @@ struct State {
     /// Dials that are blocked by stalls, in the order in which they were blocked.
     held_dials: BTreeMap<u64, Waker>,
     last_held_dial: u64,
-    /// The randomness of dials.
+    /// The randomness of dials and datagrams.
     rng: LazyRng,
 }
 
@@ -99,6 +100,7 @@ impl Network {
             common: Arc::new(common),
             listeners: BTreeMap::new(),
             names: BTreeMap::new(),
+            txt: BTreeMap::new(),
             next_port: BTreeMap::new(),
             connections: Vec::new(),
             last_connection: 0,
@@ -137,6 +139,14 @@ impl Network {
         };
         let addrs = addrs.ok_or(io::ErrorKind::NotFound)?;
         Ok(addrs.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
+    }
+
+    pub(crate) fn add_txt(&self, name: &str, records: Vec<String>) {
+        self.lock(|state| state.txt.insert(name.to_owned(), records));
+    }
+
+    pub(crate) fn resolve_txt(&self, name: &str) -> io::Result<Vec<String>> {
+        self.lock(|state| state.txt.get(name).cloned()).ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
     /// Silently cuts all connections, including future ones, or restores them.
@@ -281,6 +291,18 @@ impl Network {
     pub(crate) fn draw_arrival(&self) -> Instant {
         let latency = self.lock(|state| state.common.options.draw_latency(&mut state.rng));
         self.now().saturating_add(latency)
+    }
+
+    /// When a datagram that is sent now arrives. `None` if a cut or a stall loses it; the stall is counted.
+    pub(crate) fn datagram_arrival(&self, from: HostId, to: HostId) -> Option<Instant> {
+        if from == to {
+            return Some(self.now());
+        }
+        let is_lost = self.lock(|state| {
+            let stall = state.stalls.iter().find(|stall| (stall.from, stall.to) == (from, to));
+            stall.inspect(|stall| self.sink.fired_between(stall.why.kind, from, to)).is_some() || state.is_cut
+        });
+        (!is_lost).then(|| self.draw_arrival())
     }
 
     /// Lets a dial pass in these directions, or wakes it when it can ask again.

@@ -89,7 +89,11 @@ impl Recorder {
                 }
             }
             // The size of a report does not grow with the steps of a run.
-            Event::Polled { .. } | Event::TimerExpired | Event::Alarm { .. } | Event::DialFailed { .. } => {}
+            Event::Polled { .. }
+            | Event::TimerExpired
+            | Event::Alarm { .. }
+            | Event::DialFailed { .. }
+            | Event::Datagram { .. } => {}
             Event::Connected { socket, dialer, listener, .. } => self.connect(now, socket, dialer, listener),
             Event::Sent { socket, bytes, .. } => {
                 if let Some((connection, end)) = self.connection(socket) {

@@ -3,9 +3,9 @@
 use std::{fmt, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use septa_core::{Instant, Seed, crypto::Provider};
-use septa_driver::runtime::{Acceptor, BoxFuture, Runtime, Socket, Timer};
+use septa_driver::runtime::{Acceptor, BoxFuture, InterfaceAddr, Runtime, Socket, Timer, UdpBind, UdpSocket};
 
-use crate::{dial::dial, host::SimHost, timer::SimTimer, world::World};
+use crate::{dial::dial, host::SimHost, timer::SimTimer, udp, world::World};
 
 /// The runtime of one life of a host. After a crash, it cannot spawn, connect or listen.
 pub(crate) struct SimRuntime {
@@ -74,6 +74,23 @@ impl Runtime for SimRuntime {
     fn resolve(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
         let (network, host) = (self.world.network.clone(), host.to_owned());
         Box::pin(async move { network.resolve(&host, port) })
+    }
+
+    fn resolve_txt(&self, name: &str) -> BoxFuture<'static, io::Result<Vec<String>>> {
+        let (network, name) = (self.world.network.clone(), name.to_owned());
+        Box::pin(async move { network.resolve_txt(&name) })
+    }
+
+    fn bind_udp(&self, bind: UdpBind) -> BoxFuture<'static, io::Result<Box<dyn UdpSocket>>> {
+        let (udp, id, alive) = (self.world.udp.clone(), self.host.id, self.check_alive());
+        Box::pin(async move {
+            alive?;
+            udp.bind(id, &bind)
+        })
+    }
+
+    fn interfaces(&self) -> BoxFuture<'static, io::Result<Vec<InterfaceAddr>>> {
+        Box::pin(std::future::ready(Ok(udp::interfaces(self.host.id))))
     }
 
     fn seed(&self) -> Seed {

@@ -323,7 +323,7 @@ impl Simulation {
         panics.into_iter().map(|(task, message)| Panicked { task, message }).collect()
     }
 
-    /// Sets the behaviour of future connections.
+    /// Sets the behaviour of future connections, and the latency and jitter of future datagrams.
     pub fn set_link(&self, options: LinkOptions) {
         self.world.network.set_options(options);
     }
@@ -333,7 +333,12 @@ impl Simulation {
         self.world.network.add_name(name, addrs);
     }
 
-    /// Silently stops delivery on all connections. Dials hang.
+    /// Sets the TXT records of `name`. Names that were not added have none.
+    pub fn add_txt(&self, name: &str, records: Vec<String>) {
+        self.world.network.add_txt(name, records);
+    }
+
+    /// Silently stops delivery on all connections. Dials hang. Datagrams are lost.
     pub fn cut_network(&self) {
         self.world.network.set_cut(true);
     }

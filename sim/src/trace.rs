@@ -59,6 +59,8 @@ enum Kind {
     Read = 10,
     /// A read (0) or a write (1) fails.
     Fail = 11,
+    /// A host sends a datagram: one entry for its addresses, one for its bytes.
+    Datagram = 12,
 }
 
 /// SHA-256 over all entries in order. Each entry has a kind and a length, so the encoding is unambiguous.
@@ -94,6 +96,10 @@ impl Trace {
             Event::Connected { socket, dialer, listener, ports: [local, remote] } => {
                 let numbers = [socket, dialer.into(), listener.into(), local.into(), remote.into()];
                 self.record(Kind::Dial, now, dialer.into(), numbers.map(u64::to_be_bytes).as_flattened());
+            }
+            Event::Datagram { host, from, to, bytes } => {
+                self.record(Kind::Datagram, now, host.into(), format!("{from} {to}").as_bytes());
+                self.record(Kind::Datagram, now, host.into(), bytes);
             }
             Event::Host { .. }
             | Event::Alarm { .. }

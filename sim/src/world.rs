@@ -26,6 +26,7 @@ use crate::{
     sink::Sink,
     storage::SimStorage,
     timer::SimTimer,
+    udp::Udp,
 };
 
 pub(crate) struct World {
@@ -34,6 +35,7 @@ pub(crate) struct World {
     pub(crate) clock: Arc<Clock>,
     pub(crate) sink: Arc<Sink>,
     pub(crate) network: Arc<Network>,
+    pub(crate) udp: Arc<Udp>,
     pub(crate) executor: Executor,
     state: Mutex<State>,
 }
@@ -74,7 +76,8 @@ impl World {
         };
         let executor = Executor::new(schedule.clone());
         let network = Arc::new(network);
-        Self { schedule, clock, sink, network, executor, state: Mutex::new(state) }
+        let udp = Arc::new(Udp::new(network.clone(), clock.clone()));
+        Self { schedule, clock, sink, network, udp, executor, state: Mutex::new(state) }
     }
 
     /// Adds a host.

@@ -5,16 +5,20 @@
 
 mod build;
 mod identity;
+mod interfaces;
 mod listen;
 mod sockets;
 mod system;
 mod timer;
+mod udp;
 
 pub use build::{BuildError, build, build_node, start_node};
 pub use identity::{
     IdentityError, is_readable_by_others, load_identity, load_or_create_identity, new_identity, save_identity,
 };
+pub use interfaces::interfaces;
 pub use listen::listen;
 pub use sockets::{AcceptByFuture, socket};
 pub use system::{MonotonicClock, OsSeeds, unix_time};
 pub use timer::SleepTimer;
+pub use udp::{bind_udp, udp_socket};

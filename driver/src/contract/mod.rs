@@ -19,6 +19,7 @@ pub mod runtime;
 pub mod shutting_down;
 mod spawned;
 pub mod streams;
+pub mod udp;
 pub mod world;
 
 pub use descriptors::descriptors_run_out;
@@ -130,5 +131,40 @@ macro_rules! contract {
                 }
             )*
         })*
+    };
+}
+
+/// Works like [`contract!`](crate::contract!), for the cases that only a runtime with UDP must pass.
+///
+/// The test that sends multicast runs only on request, in a network namespace. With `simulated` before the argument, it
+/// always runs.
+#[macro_export]
+#[doc(hidden)]
+macro_rules! udp_contract {
+    (@cases $ends:expr, $($more:ident)*) => {
+        $crate::contract! { @cases $ends,
+            udp {
+                datagrams_arrive_whole_with_their_sender
+                a_new_socket_sends_at_once
+                a_datagram_wakes_the_last_receiver
+                a_socket_survives_oversized_datagrams
+                a_port_is_taken_until_its_socket_is_dropped
+                the_interfaces_include_loopback
+                $($more)*
+            }
+        }
+    };
+    (simulated $ends:expr) => {
+        $crate::udp_contract! { @cases $ends, multicast_stays_on_its_interface }
+    };
+    ($ends:expr) => {
+        $crate::udp_contract! { @cases $ends, }
+
+        #[test]
+        #[ignore = "sends multicast: run it under interop/netns"]
+        fn multicast_stays_on_its_interface() {
+            assert!(std::env::var_os("SEPTA_NETNS").is_some(), "run this test under interop/netns");
+            $ends.run($crate::contract::udp::multicast_stays_on_its_interface);
+        }
     };
 }

@@ -140,7 +140,7 @@ struct SabotagedReader {
 }
 
 impl Runtime for Sabotaged {
-    forward!(now unix_time timer spawn spawn_blocking listen resolve seed);
+    forward!(now unix_time timer spawn spawn_blocking listen resolve seed resolve_txt udp);
 
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {
         let (connecting, armed) = (self.host.connect(addr), self.armed.clone());

@@ -55,7 +55,7 @@ impl fmt::Debug for Faulty {
 }
 
 impl Runtime for Faulty {
-    forward!(now unix_time timer spawn spawn_blocking seed);
+    forward!(now unix_time timer spawn spawn_blocking seed resolve_txt udp);
 
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {
         let (connecting, faults) = (self.host.connect(addr), self.faults.clone());

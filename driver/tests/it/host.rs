@@ -53,6 +53,25 @@ macro_rules! forward {
             self.host.resolve(host, port)
         }
     };
+    (@resolve_txt) => {
+        fn resolve_txt(&self, name: &str) -> septa_driver::runtime::BoxFuture<'static, std::io::Result<Vec<String>>> {
+            self.host.resolve_txt(name)
+        }
+    };
+    (@udp) => {
+        fn bind_udp(
+            &self,
+            bind: septa_driver::runtime::UdpBind,
+        ) -> septa_driver::runtime::BoxFuture<'static, std::io::Result<Box<dyn septa_driver::runtime::UdpSocket>>> {
+            self.host.bind_udp(bind)
+        }
+
+        fn interfaces(
+            &self,
+        ) -> septa_driver::runtime::BoxFuture<'static, std::io::Result<Vec<septa_driver::runtime::InterfaceAddr>>> {
+            self.host.interfaces()
+        }
+    };
     (@seed) => {
         fn seed(&self) -> septa_core::Seed {
             self.host.seed()

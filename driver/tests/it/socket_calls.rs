@@ -65,7 +65,7 @@ impl fmt::Debug for Counting {
 }
 
 impl Runtime for Counting {
-    forward!(now unix_time spawn spawn_blocking resolve seed provider);
+    forward!(now unix_time spawn spawn_blocking resolve seed provider resolve_txt udp);
 
     fn timer(&self) -> Box<dyn Timer> {
         Box::new(CountingTimer(self.host.timer(), self.calls.clone()))

@@ -121,6 +121,9 @@ impl Exporter {
             Event::DialFailed { dialer, remote, why } => {
                 self.emit(moment, dialer, format_args!("cannot dial {remote}: {why}"));
             }
+            Event::Datagram { host, to, bytes, .. } => {
+                self.emit(moment, host, format_args!("sends a datagram of {} bytes to {to}", bytes.len()));
+            }
             Event::Connected { socket, dialer, listener, .. } => self.connected(moment, socket, dialer, listener),
             Event::Sent { socket, bytes, .. } => self.sent(moment, socket, bytes),
             Event::Read { socket, count: 0 } => self.emit_for_socket(moment, socket, format_args!("reads the end")),

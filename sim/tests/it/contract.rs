@@ -27,4 +27,5 @@ fn at_random() -> Ends {
 
 mod at_random {
     septa_driver::contract!(crate::contract::at_random());
+    septa_driver::udp_contract!(simulated crate::contract::at_random());
 }

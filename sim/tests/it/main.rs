@@ -10,3 +10,4 @@ mod hosts;
 mod recording;
 mod simulation;
 mod suite;
+mod udp;

@@ -40,7 +40,7 @@ impl Jumping {
 }
 
 impl Runtime for Jumping {
-    forward!(timer spawn spawn_blocking connect listen resolve seed provider);
+    forward!(timer spawn spawn_blocking connect listen resolve seed provider resolve_txt udp);
 
     fn now(&self) -> Instant {
         let nanos =

@@ -30,7 +30,7 @@ impl fmt::Debug for Hanging {
 }
 
 impl Runtime for Hanging {
-    forward!(now unix_time timer spawn connect listen resolve seed);
+    forward!(now unix_time timer spawn connect listen resolve seed resolve_txt udp);
 
     fn spawn_blocking(&self, work: Work) {
         self.begun.lock().unwrap().push(work);

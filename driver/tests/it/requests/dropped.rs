@@ -44,7 +44,7 @@ impl Dropping {
 }
 
 impl Runtime for Dropping {
-    forward!(now unix_time timer spawn_blocking connect listen resolve seed);
+    forward!(now unix_time timer spawn_blocking connect listen resolve seed resolve_txt udp);
 
     fn spawn(&self, name: &str, task: BoxFuture<'static, ()>) {
         if name != self.victim {

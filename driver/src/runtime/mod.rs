@@ -1,5 +1,7 @@
 //! The interface of async runtimes and their networks.
 
+mod udp;
+
 use std::{
     fmt,
     future::poll_fn,
@@ -15,15 +17,18 @@ use septa_core::{
     Instant, Seed,
     crypto::{Provider, RustCrypto},
 };
+pub use udp::{InterfaceAddr, RecvMeta, Transmit, UdpBind, UdpSocket};
 
 /// A boxed future that can move between threads.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A clock, a spawner, a TCP network and a source of seeds.
+/// A clock, a spawner, a network and a source of seeds.
 ///
 /// It is held as `Arc<dyn Runtime>`, so that one set of driver types serves every runtime and the simulator. Wake-ups
 /// follow the rules of [`Future::poll`]: a `poll_*` method that returns pending has stored the waker of its last
 /// caller.
+///
+/// A runtime that wraps another must also forward the methods that have a default.
 pub trait Runtime: Send + Sync + fmt::Debug + 'static {
     /// Time since an epoch of the runtime's choice. Should be monotonic.
     fn now(&self) -> Instant;
@@ -62,6 +67,28 @@ pub trait Runtime: Send + Sync + fmt::Debug + 'static {
     /// Resolves `host` to addresses with `port`, in the order in which they should be tried.
     fn resolve(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>>;
 
+    /// Looks up the TXT records of `name`, and returns each with its strings joined.
+    ///
+    /// An unknown name is [`NotFound`](io::ErrorKind::NotFound). The default is
+    /// [`Unsupported`](io::ErrorKind::Unsupported).
+    fn resolve_txt(&self, name: &str) -> BoxFuture<'static, io::Result<Vec<String>>> {
+        let _ = name;
+        unsupported("this runtime cannot look up TXT records")
+    }
+
+    /// Binds a UDP socket. The default is [`Unsupported`](io::ErrorKind::Unsupported).
+    fn bind_udp(&self, bind: UdpBind) -> BoxFuture<'static, io::Result<Box<dyn UdpSocket>>> {
+        let _ = bind;
+        unsupported("this runtime has no UDP")
+    }
+
+    /// Lists the addresses of the network interfaces that are up, loopback included.
+    ///
+    /// Link-local IPv6 addresses may be left out. The default is [`Unsupported`](io::ErrorKind::Unsupported).
+    fn interfaces(&self) -> BoxFuture<'static, io::Result<Vec<InterfaceAddr>>> {
+        unsupported("this runtime cannot list network interfaces")
+    }
+
     /// Returns an unpredictable seed, a different one each time. A simulator derives them from its root seed.
     fn seed(&self) -> Seed;
 
@@ -69,6 +96,10 @@ pub trait Runtime: Send + Sync + fmt::Debug + 'static {
     fn provider(&self) -> Arc<dyn Provider> {
         Arc::new(RustCrypto)
     }
+}
+
+fn unsupported<T>(why: &'static str) -> BoxFuture<'static, io::Result<T>> {
+    Box::pin(async move { Err(io::Error::new(io::ErrorKind::Unsupported, why)) })
 }
 
 /// A timer that can be set repeatedly.

@@ -1,0 +1,212 @@
+//! Simulates UDP. All hosts share one link, so multicast reaches every member of a group.
+//!
+//! A datagram takes the latency and the jitter of the link, so it can overtake another. It is lost if its direction is
+//! cut or stalled when it is sent, or if the receiver's queue is full. Within a host it arrives at once.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    sync::{Arc, Mutex, PoisonError},
+    task::{Context, Poll, Waker},
+};
+
+use septa_core::Instant;
+use septa_driver::runtime::{InterfaceAddr, RecvMeta, Timer as _, Transmit, UdpBind, UdpSocket};
+
+use crate::{
+    clock::Clock,
+    event::Event,
+    ids::{HostId, host_at, ip_of},
+    network::{FIRST_FREE_PORT, Network},
+    timer::SimTimer,
+};
+
+/// Maximum number of datagrams for one socket, in flight or unread.
+const MAX_QUEUED: usize = 1024;
+/// Maximum number of bytes for one socket, in flight or unread.
+const MAX_QUEUED_BYTES: usize = 2 * 1024 * 1024;
+/// The largest payload that fits an IPv4 packet.
+const MAX_DATAGRAM: usize = 65_507;
+
+/// The addresses of a host.
+pub(crate) fn interfaces(host: HostId) -> Vec<InterfaceAddr> {
+    vec![
+        InterfaceAddr::new("lo", 1, Ipv4Addr::LOCALHOST.into(), 8),
+        InterfaceAddr::new("lo", 1, Ipv6Addr::LOCALHOST.into(), 128),
+        InterfaceAddr::new("eth0", 2, ip_of(host, false), 16),
+        InterfaceAddr::new("eth0", 2, ip_of(host, true), 64),
+    ]
+}
+
+/// The UDP sockets of all hosts.
+pub(crate) struct Udp {
+    network: Arc<Network>,
+    /// True time.
+    clock: Arc<Clock>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    sockets: BTreeMap<Key, Inbox>,
+    /// Numbers sockets and datagrams.
+    last_serial: u64,
+}
+
+/// The port, the host and the serial number of a socket. In this order the receivers of a datagram are one range.
+type Key = (u16, HostId, u64);
+
+fn keys(port: u16, first: HostId, last: HostId) -> std::ops::RangeInclusive<Key> {
+    (port, first, 0)..=(port, last, u64::MAX)
+}
+
+/// The sender and the payload.
+type Datagram = (SocketAddr, Arc<[u8]>);
+
+struct Inbox {
+    /// The bound address or the group.
+    ip: IpAddr,
+    is_on_loopback: bool,
+    /// By time of arrival and serial number.
+    queue: BTreeMap<(Instant, u64), Datagram>,
+    bytes: usize,
+    timer: SimTimer,
+    waker: Option<Waker>,
+}
+
+impl Inbox {
+    fn accepts(&self, from: IpAddr, to: IpAddr) -> bool {
+        if to.is_multicast() {
+            return self.ip == to && self.is_on_loopback == from.is_loopback();
+        }
+        self.ip == to || (self.ip.is_unspecified() && self.ip.is_ipv6() == to.is_ipv6())
+    }
+
+    fn conflicts_with(&self, ip: IpAddr) -> bool {
+        let overlaps = self.ip.is_unspecified() || ip.is_unspecified() || (self.ip == ip && !ip.is_multicast());
+        overlaps && self.ip.is_ipv6() == ip.is_ipv6()
+    }
+
+    fn has_room_for(&self, data: &[u8]) -> bool {
+        self.queue.len() < MAX_QUEUED && self.bytes + data.len() <= MAX_QUEUED_BYTES
+    }
+}
+
+impl Udp {
+    pub(crate) fn new(network: Arc<Network>, clock: Arc<Clock>) -> Self {
+        Self { network, clock, state: Mutex::default() }
+    }
+
+    pub(crate) fn bind(self: Arc<Self>, host: HostId, bind: &UdpBind) -> io::Result<Box<dyn UdpSocket>> {
+        let ip = bind.addr.ip();
+        let source = bind.interface.as_ref().map_or(ip, |interface| interface.ip);
+        if bind.interface.is_some() != ip.is_multicast() || source.is_ipv6() != ip.is_ipv6() {
+            return Err(io::ErrorKind::InvalidInput.into());
+        }
+        if !(source.is_unspecified() || source.is_loopback() || host_at(source) == Some(host)) {
+            return Err(io::ErrorKind::AddrNotAvailable.into());
+        }
+        let key = self.lock(|state| {
+            let users = |port| state.sockets.range(keys(port, host, host));
+            let port = match bind.addr.port() {
+                0 => (FIRST_FREE_PORT..=u16::MAX).find(|port| users(*port).next().is_none()),
+                port => users(port).all(|(_, other)| !other.conflicts_with(ip)).then_some(port),
+            }?;
+            state.last_serial += 1;
+            let (key, timer) = ((port, host, state.last_serial), SimTimer::new(self.clock.clone()));
+            let is_on_loopback = source.is_loopback();
+            state
+                .sockets
+                .insert(key, Inbox { ip, is_on_loopback, queue: BTreeMap::new(), bytes: 0, timer, waker: None });
+            Some(key)
+        });
+        Ok(Box::new(SimUdpSocket { key: key.ok_or(io::ErrorKind::AddrInUse)?, udp: self, ip, source }))
+    }
+
+    fn send(&self, host: HostId, from: SocketAddr, to: SocketAddr, bytes: &[u8]) {
+        self.network.sink.emit(Event::Datagram { host, from, to, bytes });
+        let receivers = match self.network.host_of(host, to.ip()) {
+            _ if from.ip().is_loopback() && to.ip().is_multicast() => keys(to.port(), host, host),
+            _ if to.ip().is_multicast() => keys(to.port(), 0, HostId::MAX),
+            Some(receiver) if receiver == host || !from.ip().is_loopback() => keys(to.port(), receiver, receiver),
+            _ => return,
+        };
+        let (data, mut woken) = (Arc::<[u8]>::from(bytes), Vec::new());
+        self.lock(|state| {
+            state.last_serial += 1;
+            for (&(_, receiver, _), inbox) in state.sockets.range_mut(receivers) {
+                if inbox.accepts(from.ip(), to.ip())
+                    && inbox.has_room_for(bytes)
+                    && let Some(arrival) = self.network.datagram_arrival(host, receiver)
+                {
+                    if inbox.queue.keys().next().is_none_or(|(first, _)| arrival < *first) {
+                        woken.extend(inbox.waker.take());
+                    }
+                    inbox.bytes += bytes.len();
+                    inbox.queue.insert((arrival, state.last_serial), (from, data.clone()));
+                }
+            }
+        });
+        woken.into_iter().for_each(Waker::wake);
+    }
+
+    fn lock<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {
+        f(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+struct SimUdpSocket {
+    udp: Arc<Udp>,
+    key: Key,
+    ip: IpAddr,
+    /// The source of its datagrams. If unspecified, it depends on the destination.
+    source: IpAddr,
+}
+
+impl UdpSocket for SimUdpSocket {
+    fn poll_send(&self, _cx: &mut Context<'_>, transmit: &Transmit<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(self.try_send(transmit))
+    }
+
+    fn try_send(&self, &Transmit { to, data, .. }: &Transmit<'_>) -> io::Result<()> {
+        if data.len() > MAX_DATAGRAM || to.is_ipv6() != self.ip.is_ipv6() {
+            return Err(io::ErrorKind::InvalidInput.into());
+        }
+        let (port, host, _) = self.key;
+        let source = match self.source {
+            source if !source.is_unspecified() => source,
+            _ if to.ip().is_loopback() => to.ip(),
+            _ => ip_of(host, to.is_ipv6()),
+        };
+        self.udp.send(host, SocketAddr::new(source, port), to, data);
+        Ok(())
+    }
+
+    fn poll_recv(&self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<RecvMeta>> {
+        self.udp.lock(|state| {
+            let inbox = state.sockets.get_mut(&self.key).expect("a socket has its inbox until it is dropped");
+            inbox.timer.reset(inbox.queue.keys().next().map(|(arrival, _)| *arrival));
+            if inbox.timer.poll_expired(cx).is_ready()
+                && let Some((_, (from, data))) = inbox.queue.pop_first()
+            {
+                inbox.bytes -= data.len();
+                let len = data.len().min(buffer.len());
+                buffer[..len].copy_from_slice(&data[..len]);
+                return Poll::Ready(Ok(RecvMeta::new(from, len)));
+            }
+            inbox.waker = Some(cx.waker().clone());
+            Poll::Pending
+        })
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        Ok(SocketAddr::new(self.ip, self.key.0))
+    }
+}
+
+impl Drop for SimUdpSocket {
+    fn drop(&mut self) {
+        drop(self.udp.lock(|state| state.sockets.remove(&self.key)));
+    }
+}
