@@ -8,6 +8,7 @@ use crate::{
     machine::{Failure, Limits, Protocol, Question, Wish},
     testing::{
         hosts::addr,
+        identity,
         machines::{Courier, Messages, PROBE, Questions, Receipt, Seen},
         swarm::{Swarm, peer_id},
     },
@@ -105,4 +106,41 @@ fn other_failed_dials_do_not_add_redials_of_a_kept_peer() {
         swarm.run(SECOND * 6 / 10);
         assert_eq!(swarm.machines()[0].connected.len(), connected);
     }
+}
+
+#[test]
+fn each_link_has_its_own_latency() {
+    let swarm = Swarm::new(probes::<Messages>(3, Limits::default()), LATENCY);
+    let mut swarm = swarm.with_latencies(|_, to| SECOND * to as u32);
+    (1..3).for_each(|node| swarm.connect(0, node));
+    swarm.machine_mut(0).form.broadcast("x");
+    for delivered in [0, 1, 1, 2] {
+        swarm.run(SECOND / 2);
+        assert_eq!(swarm.delivered(), delivered);
+    }
+}
+
+#[test]
+fn peers_take_turns_on_a_slow_uplink_and_the_rest_stays_in_the_machine() {
+    let swarm = Swarm::new(probes::<Messages>(3, Limits::default()), LATENCY);
+    let swarm = &mut swarm.with_upload(50_000.try_into().unwrap());
+    (1..3).for_each(|node| swarm.connect(0, node));
+    (0..10).for_each(|number| swarm.machine_mut(0).form.broadcast(vec![number; 49_999]));
+    swarm.run(10 * SECOND + LATENCY);
+    assert_eq!((swarm.delivered(), swarm.machines()[0].form.queued()), (10, 8));
+    assert_eq!([1, 2].map(|node| events(swarm, node).len() - 1), [6, 4]);
+    swarm.run(10 * SECOND);
+    assert_eq!(swarm.delivered(), 20);
+}
+
+#[test]
+fn a_restarted_node_keeps_its_peer_id_and_forgets_its_wishes() {
+    let ids = [0, 1, 2].map(|number| identity(number).peer_id());
+    let swarm = &mut Swarm::new(probes::<Messages>(3, Limits::default()), LATENCY).with_peer_ids(ids);
+    (0..2).for_each(|node| swarm.machine_mut(node).wishes.push_back(Wish::Keep(ids[node + 1])));
+    swarm.run(SECOND);
+    assert_eq!(swarm.restart(1, Default::default()).seen.len(), 4);
+    swarm.run(2 * SECOND);
+    assert!(swarm.neighbours(1).eq([0]));
+    assert_eq!(events(swarm, 0), [Seen::Peer(ids[1], PROBE), Seen::Gone(ids[1]), Seen::Peer(ids[1], PROBE)]);
 }

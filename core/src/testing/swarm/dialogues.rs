@@ -9,7 +9,7 @@ use core::{mem, task::Poll};
 use bytes::Bytes;
 
 use super::{
-    network::{Due, End, Form, Network, Packet, peer_id},
+    network::{Due, End, Form, Network, Packet},
     side::{Frame, Side},
 };
 use crate::{
@@ -53,7 +53,7 @@ impl Dialogues {
     /// Opens the stream of a dialogue whose peer is connected.
     fn open<M: Dialogue>(&mut self, net: &mut Network, machines: &[M], from: End, key: u64) {
         let listener = net.link(from).expect("the peer is connected").other.0;
-        self.insert(opposite(key), Side::new(listener, peer_id(from.0), machines[listener].limits().max_message_len));
+        self.insert(opposite(key), Side::new(listener, net.ids[from.0], machines[listener].limits().max_message_len));
         let proposal = Frame::Propose(machines[from.0].protocols().to_vec());
         self.sides.get_mut(&key).expect("a running dialogue").unsent.push(proposal);
         self.ready.push_back(key);

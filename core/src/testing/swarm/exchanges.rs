@@ -8,7 +8,7 @@ use core::mem;
 
 use bytes::Bytes;
 
-use super::network::{Due, End, Form, Network, Packet, peer_id};
+use super::network::{Due, End, Form, Network, Packet};
 use crate::{
     PeerId,
     machine::{Arrival, Exchange, Failure, Inquiry, Question, Reply},
@@ -102,7 +102,7 @@ impl<M: Exchange> Form<M> for Exchanges {
             message.len() <= machines[node].limits().max_message_len,
             "node {node} got a question that is too long"
         );
-        let reply = machines[node].handle_question(net.now, &peer_id(open.asker), Inquiry(exchange), message);
+        let reply = machines[node].handle_question(net.now, &net.ids[open.asker], Inquiry(exchange), message);
         open.reply(net, to, exchange, reply.unwrap_or_else(|_| panic!("node {node} reports a violation")));
     }
 

@@ -4,16 +4,18 @@ use alloc::{collections::VecDeque, vec::Vec};
 
 use bytes::Bytes;
 
-use super::network::{End, Form, Network, Packet};
+use super::network::{Due, End, Form, Network, Packet};
 use crate::{
     PeerId,
-    machine::{Arrival, Machine, Out},
+    machine::{Arrival, Machine, Out, Peer},
     yamux::INITIAL_WINDOW,
 };
 
 pub(super) struct Messages {
     /// By node and peer.
     flows: Vec<Vec<Flow>>,
+    /// By node: the peers that take turns on its uplink. While there are any, a `Deadline` is on the agenda.
+    turns: Vec<VecDeque<Peer>>,
     out: Out,
 }
 
@@ -29,18 +31,47 @@ struct Flow {
 
 impl Messages {
     pub(super) fn new(nodes: usize) -> Self {
-        Self { flows: (0..nodes).map(|_| Vec::new()).collect(), out: Out::unframed() }
+        let (flows, turns) = (0..nodes).map(|_| Default::default()).unzip();
+        Self { flows, turns, out: Out::unframed() }
     }
 
-    fn write<M: Machine>(&mut self, net: &mut Network, machines: &mut [M], from: End) {
-        let Some(to) = net.link(from).map(|link| link.other) else { return };
+    fn write<M: Machine>(&mut self, net: &mut Network, machines: &mut [M], (node, peer): End) {
+        if net.nodes[node].uplink.is_none() {
+            self.pull(net, machines, (node, peer), usize::MAX);
+        } else if !self.turns[node].contains(&peer) {
+            self.turns[node].push_back(peer);
+            if self.turns[node].len() == 1 {
+                self.upload(net, machines, node);
+            }
+        }
+    }
+
+    /// Sends one message for each peer in turn, while the uplink has room.
+    fn upload<M: Machine>(&mut self, net: &mut Network, machines: &mut [M], node: usize) {
+        while let Some(&peer) = self.turns[node].front() {
+            let wait = net.nodes[node].uplink.as_ref().expect("only an uplink has turns").wait(net.now);
+            if !wait.is_zero() {
+                return net.schedule(wait, Due::Deadline(node as u64));
+            }
+            self.turns[node].pop_front();
+            if self.pull(net, machines, (node, peer), 1) {
+                self.turns[node].push_back(peer);
+            }
+        }
+    }
+
+    /// Sends about `len` bytes at most. True if the window has room left and the machine may have more.
+    fn pull<M: Machine>(&mut self, net: &mut Network, machines: &mut [M], from: End, len: usize) -> bool {
+        let Some(to) = net.link(from).map(|link| link.other) else { return false };
         let flow = flow(&mut self.flows, to);
         let room = (INITIAL_WINDOW as usize).saturating_sub(flow.unread);
-        flow.is_sender_blocked = self.out.fill(net.now, &mut machines[from.0], from.1, room);
+        let has_more = self.out.fill(net.now, &mut machines[from.0], from.1, room.min(len));
         for message in self.out.drain() {
             flow.unread += message.len() + 1;
             net.send(from, Packet { exchange: 0, message });
         }
+        flow.is_sender_blocked = has_more && flow.unread >= INITIAL_WINDOW as usize;
+        has_more && !flow.is_sender_blocked
     }
 
     fn read<M: Machine>(&mut self, net: &mut Network, machines: &mut [M], (node, peer): End, message: Bytes) {
@@ -85,6 +116,11 @@ impl<M: Machine> Form<M> for Messages {
         } else {
             waiting.push_back(packet.message);
         }
+    }
+
+    fn expire(&mut self, net: &mut Network, machines: &mut [M], node: u64) {
+        self.upload(net, machines, node as usize);
+        net.touched.push(node as usize);
     }
 
     fn transmit(&mut self, net: &mut Network, machines: &mut [M], node: usize) {

@@ -11,22 +11,24 @@ mod exchanges;
 mod messages;
 pub(super) mod network;
 mod side;
+mod uplink;
 
-use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
-use core::{fmt, time::Duration};
+use alloc::{boxed::Box, vec::Vec};
+use core::{fmt, mem, num::NonZeroU64, time::Duration};
 
 pub use network::{node_of, peer_id};
 
 use crate::{
     Instant, PeerId, Role,
-    machine::{Dialogue, Exchange, Machine, Peer, Protocol, Wish},
+    machine::{Arrival, Dialogue, Exchange, Machine, Peer, Protocol, Wish},
 };
-use network::{Due, Form, Link, Network, Node, arrival};
+use network::{Due, Form, Link, Network, arrival};
+use uplink::Uplink;
 
 /// Time between dials of a kept peer.
 const REDIAL: Duration = Duration::from_secs(1);
 
-/// Runs many [`Machine`]s, [`Exchange`]s or [`Dialogue`]s in virtual time, on links with a fixed latency.
+/// Runs many [`Machine`]s, [`Exchange`]s or [`Dialogue`]s in virtual time, on links with a latency.
 ///
 /// Nothing is encrypted or framed, and shared messages are not copied, so 10,000 nodes fit into a unit test. The same
 /// calls have the same results.
@@ -54,6 +56,26 @@ impl<M: Machine> Swarm<M> {
         let machines = Vec::from_iter(machines);
         Self::with_form(Box::new(messages::Messages::new(machines.len())), machines, latency)
     }
+
+    /// Limits the rate at which each node sends, on all of its links together.
+    ///
+    /// Once 64 KiB wait to leave a node, further messages stay in its machine, and its peers take turns.
+    #[must_use]
+    pub fn with_upload(mut self, bytes_per_second: NonZeroU64) -> Self {
+        self.net.nodes.iter_mut().for_each(|node| node.uplink = Some(Uplink::new(bytes_per_second)));
+        self
+    }
+
+    /// Starts a node again with the same peer id and a new machine, and returns the old one.
+    ///
+    /// Its links are cut and its wishes forgotten. It is online afterwards.
+    pub fn restart(&mut self, node: usize, machine: M) -> M {
+        self.set_online(node, false);
+        self.set_online(node, true);
+        self.net.nodes[node].kept.clear();
+        self.net.nodes[node].dialing.clear();
+        mem::replace(self.machine_mut(node), machine)
+    }
 }
 
 impl<M: Exchange> Swarm<M> {
@@ -74,9 +96,30 @@ impl<M: Dialogue> Swarm<M> {
 
 impl<M: Protocol> Swarm<M> {
     fn with_form(form: Box<dyn Form<M>>, machines: Vec<M>, latency: Duration) -> Self {
-        let (nodes, touched) = (0..machines.len()).map(|node| (Node::default(), node)).unzip();
-        let net = Network { now: Instant::EPOCH, latency, nodes, agenda: BTreeMap::new(), touched, delivered: 0 };
-        Self { machines, form, net, links_made: 0 }
+        Self { net: Network::new(machines.len(), latency), machines, form, links_made: 0 }
+    }
+
+    /// Replaces the ids of [`peer_id`], for machines that sign with real identities.
+    ///
+    /// # Panics
+    /// The number of distinct ids is not the number of nodes, or nodes have been linked already.
+    #[must_use]
+    pub fn with_peer_ids(mut self, ids: impl IntoIterator<Item = PeerId>) -> Self {
+        assert_eq!(self.links_made, 0, "peer ids are set before the first link");
+        self.net.set_ids(Vec::from_iter(ids));
+        self
+    }
+
+    /// Gives each new link its own latency: `latency(from, to)` in each direction.
+    #[must_use]
+    pub fn with_latencies(mut self, latency: impl Fn(usize, usize) -> Duration + 'static) -> Self {
+        self.net.latency = Box::new(latency);
+        self
+    }
+
+    /// The nodes to which a node is linked.
+    pub fn neighbours(&self, node: usize) -> impl Iterator<Item = usize> {
+        self.net.nodes[node].links.iter().flatten().map(|link| link.other.0)
     }
 
     /// The virtual time.
@@ -107,7 +150,7 @@ impl<M: Protocol> Swarm<M> {
     pub fn connect(&mut self, dialer: usize, listener: usize) {
         let Self { machines, form, net, links_made } = self;
         let is_offline = net.nodes[dialer].is_offline || net.nodes[listener].is_offline;
-        if is_offline || dialer == listener || net.nodes[dialer].peers.contains_key(&peer_id(listener)) {
+        if is_offline || dialer == listener || net.nodes[dialer].peers.contains_key(&net.ids[listener]) {
             return;
         }
         *links_made += 1;
@@ -118,8 +161,9 @@ impl<M: Protocol> Swarm<M> {
             (number, peer)
         });
         for (end, other, role) in [(near, far, Role::Dialer), (far, near, Role::Listener)] {
-            let (node, arrival) = (&mut net.nodes[end.0], arrival(other.0, role, *links_made));
-            node.links[end.1.index()] = Some(Link { other, number: *links_made, last_heard: net.now });
+            let arrival = Arrival { id: net.ids[other.0], ..arrival(other.0, role, *links_made) };
+            let (node, latency) = (&mut net.nodes[end.0], (net.latency)(end.0, other.0));
+            node.links[end.1.index()] = Some(Link { other, number: *links_made, latency, last_heard: net.now });
             node.peers.insert(arrival.id, end.1);
             node.dialing.remove(&arrival.id);
             machines[end.0].handle_connected(net.now, &arrival);
@@ -130,7 +174,7 @@ impl<M: Protocol> Swarm<M> {
 
     /// Cuts the link between two nodes, if there is one. Messages in transit are lost.
     pub fn disconnect(&mut self, one: usize, other: usize) {
-        for (number, id) in [(one, peer_id(other)), (other, peer_id(one))] {
+        for (number, id) in [(one, self.net.ids[other]), (other, self.net.ids[one])] {
             let node = &mut self.net.nodes[number];
             let Some(peer) = node.peers.remove(&id) else { return };
             node.links[peer.index()] = None;
@@ -145,7 +189,9 @@ impl<M: Protocol> Swarm<M> {
     /// Takes a node off the network, which cuts its links, or brings it back. Its machine keeps running.
     pub fn set_online(&mut self, node: usize, is_online: bool) {
         self.net.nodes[node].is_offline = !is_online;
-        while !is_online && let Some(other) = self.net.nodes[node].peers.keys().next().and_then(node_of) {
+        while !is_online
+            && let Some(other) = self.net.nodes[node].peers.keys().next().and_then(|id| self.net.node_of(id))
+        {
             self.disconnect(node, other);
         }
     }
@@ -204,7 +250,7 @@ impl<M: Protocol> Swarm<M> {
 
     fn end_dial(&mut self, node: usize, peer: PeerId) {
         let Some(is_awaited) = self.net.nodes[node].dialing.remove(&peer) else { return };
-        if let Some(other) = node_of(&peer).filter(|other| *other < self.machines.len()) {
+        if let Some(other) = self.net.node_of(&peer) {
             self.connect(node, other);
         }
         if !self.net.nodes[node].peers.contains_key(&peer) {
@@ -244,7 +290,7 @@ impl<M: Protocol> Swarm<M> {
             Wish::Release(peer) => _ = entry.kept.remove(&peer),
             Wish::Disconnect(peer) => {
                 entry.kept.remove(&peer);
-                node_of(&peer).into_iter().for_each(|other| self.disconnect(node, other));
+                self.net.node_of(&peer).into_iter().for_each(|other| self.disconnect(node, other));
             }
             Wish::LastHeard(id) => {
                 let at = entry.peers.get(&id).and_then(|peer| Some(entry.links[peer.index()].as_ref()?.last_heard));

@@ -1,6 +1,7 @@
 //! The links of a swarm, and everything that is scheduled on them.
 
 use alloc::{
+    boxed::Box,
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
@@ -8,13 +9,14 @@ use core::{net::Ipv4Addr, time::Duration};
 
 use bytes::Bytes;
 
+use super::uplink::Uplink;
 use crate::{
     Instant, Multiaddr, PeerId, Role,
     machine::{Arrival, Peer},
     protocol::identify::{ClaimedKey, ClaimedRecord, Info, Received, RemoteInfo},
 };
 
-/// The peer id of a node of a swarm.
+/// The peer id of a node of a swarm, unless it has [another](super::Swarm::with_peer_ids).
 pub fn peer_id(node: usize) -> PeerId {
     let [a, b, c, d] = (node as u32).to_be_bytes();
     PeerId::from_bytes(&[0, 4, a, b, c, d]).expect("an identity multihash")
@@ -46,6 +48,7 @@ pub(super) struct Link {
     pub(super) other: End,
     /// Tells this link from earlier ones in its place.
     pub(super) number: u64,
+    pub(super) latency: Duration,
     pub(super) last_heard: Instant,
 }
 
@@ -62,6 +65,8 @@ pub(super) struct Node {
     /// The earliest `Timer` on the agenda.
     pub(super) armed: Option<Instant>,
     pub(super) is_offline: bool,
+    /// `None` if the bandwidth is unlimited.
+    pub(super) uplink: Option<Uplink>,
 }
 
 pub(super) enum Due {
@@ -85,8 +90,13 @@ pub(super) struct Packet {
 
 pub(super) struct Network {
     pub(super) now: Instant,
-    pub(super) latency: Duration,
+    /// The time from one node to another.
+    pub(super) latency: Box<dyn Fn(usize, usize) -> Duration>,
     pub(super) nodes: Vec<Node>,
+    /// By node.
+    pub(super) ids: Vec<PeerId>,
+    /// The inverse of `ids`.
+    numbers: BTreeMap<PeerId, usize>,
     pub(super) agenda: BTreeMap<Instant, Vec<Due>>,
     /// Nodes whose machines may have output.
     pub(super) touched: Vec<usize>,
@@ -94,6 +104,29 @@ pub(super) struct Network {
 }
 
 impl Network {
+    pub(super) fn new(nodes: usize, latency: Duration) -> Self {
+        Self {
+            now: Instant::EPOCH,
+            latency: Box::new(move |_, _| latency),
+            nodes: (0..nodes).map(|_| Node::default()).collect(),
+            ids: (0..nodes).map(peer_id).collect(),
+            numbers: (0..nodes).map(peer_id).zip(0..).collect(),
+            agenda: BTreeMap::new(),
+            touched: (0..nodes).collect(),
+            delivered: 0,
+        }
+    }
+
+    pub(super) fn set_ids(&mut self, ids: Vec<PeerId>) {
+        self.numbers = ids.iter().copied().zip(0..).collect();
+        assert!([ids.len(), self.numbers.len()] == [self.nodes.len(); 2], "each node needs a peer id of its own");
+        self.ids = ids;
+    }
+
+    pub(super) fn node_of(&self, peer: &PeerId) -> Option<usize> {
+        self.numbers.get(peer).copied()
+    }
+
     pub(super) fn link(&mut self, (node, peer): End) -> Option<&mut Link> {
         self.nodes[node].links.get_mut(peer.index())?.as_mut()
     }
@@ -103,8 +136,9 @@ impl Network {
     }
 
     pub(super) fn send(&mut self, from: End, packet: Packet) {
-        let Some(&mut Link { other, number, .. }) = self.link(from) else { return };
-        self.schedule(self.latency, Due::Packet { to: other, link: number, packet });
+        let Some(&mut Link { other, number, latency, .. }) = self.link(from) else { return };
+        let upload = self.nodes[from.0].uplink.as_mut().map(|uplink| uplink.send(self.now, packet.message.len() + 1));
+        self.schedule(upload.unwrap_or_default() + latency, Due::Packet { to: other, link: number, packet });
     }
 
     /// Begins a dial, which takes a round trip, unless the peer is connected or being dialed.
@@ -113,7 +147,8 @@ impl Network {
             return;
         }
         if !self.nodes[node].dialing.contains_key(&peer) {
-            self.schedule(self.latency * 2, Due::Dialed(node, peer));
+            let other = self.node_of(&peer).unwrap_or(node);
+            self.schedule((self.latency)(node, other) + (self.latency)(other, node), Due::Dialed(node, peer));
         }
         *self.nodes[node].dialing.entry(peer).or_default() |= is_awaited;
     }
