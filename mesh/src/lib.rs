@@ -10,6 +10,8 @@ extern crate alloc;
 #[cfg(any(test, feature = "testing"))]
 extern crate std;
 
+#[cfg(feature = "adversary")]
+pub mod adversary;
 pub mod gossip;
 #[cfg(feature = "testing")]
 pub mod testing;
