@@ -1,7 +1,7 @@
 //! The interface to a cryptography library: the [`Provider`] trait and its implementations.
 //!
 //! A provider is passed as a value, so no feature flag can weaken a build. That includes the simulator's fast but
-//! insecure cipher. Ed25519 *verification* always uses dalek's `verify_strict` instead of the provider, because
+//! insecure cipher. Ed25519 *verification* always uses dalek, with strict rules, instead of the provider, because
 //! libraries differ in which forgeries they accept (see [`crate::identity`]).
 
 #[cfg(feature = "aws-lc-rs")]

@@ -1,7 +1,7 @@
 use alloc::vec::Vec;
 use core::{cmp::Ordering, fmt};
 
-use ed25519_dalek::{Signature, VerifyingKey};
+use ed25519_dalek::{Signature, Verifier, VerifyingKey};
 
 #[cfg(feature = "ecdsa")]
 use super::ecdsa::EcdsaKey;
@@ -127,7 +127,12 @@ impl PublicKey {
         match &self.0 {
             Key::Ed25519(key) => {
                 let signature = Signature::from_slice(signature).map_err(|_| BadSignature)?;
-                key.verify_strict(message, &signature).map_err(|_| BadSignature)
+                // Accepts the same as `verify_strict`, but saves decompressing R. No `PublicKey` has small order, and
+                // `verify` accepts only the canonical encoding of R.
+                if has_small_order(signature.r_bytes()) {
+                    return Err(BadSignature);
+                }
+                key.verify(message, &signature).map_err(|_| BadSignature)
             }
             #[cfg(feature = "rsa")]
             Key::Rsa(key) => key.verify(message, signature),
@@ -137,6 +142,22 @@ impl PublicKey {
             Key::Secp256k1(key) => key.verify(message, signature),
         }
     }
+}
+
+/// The y coordinates of the eight points of small order, each as its low and its high half.
+const SMALL_ORDER: [[u128; 2]; 5] = [
+    [0, 0],
+    [1, 0],
+    [0xf098_eff2_89f4_c345_b027_b2c2_8f95_e826, 0x05fc_536d_8802_38b1_3933_c6d3_05ac_dfd5],
+    [0x0f67_100d_760b_3cba_4fd8_4d3d_706a_17c7, 0x7a03_ac92_77fd_c74e_c6cc_392c_fa53_202a],
+    [0xffff_ffff_ffff_ffff_ffff_ffff_ffff_ffec, 0x7fff_ffff_ffff_ffff_ffff_ffff_ffff_ffff],
+];
+
+/// Whether a canonically encoded point has small order.
+fn has_small_order(point: &[u8; 32]) -> bool {
+    // The highest bit is the sign of x.
+    matches!(point.as_chunks().0, [low, high]
+        if SMALL_ORDER.contains(&[u128::from_le_bytes(*low), u128::from_le_bytes(*high) & (u128::MAX >> 1)]))
 }
 
 /// Whether the encoded y is below the prime 2^255 - 19, as the canonical encoding requires.

@@ -1,4 +1,5 @@
 mod key_types;
+mod small_order;
 
 use super::*;
 use crate::{InvalidPeerId, crypto::RustCrypto};
