@@ -72,6 +72,7 @@
 //! # Layers
 //!
 //! ```text
+//! group                      closes a machine to peers without a shared key
 //! machine                    protocols among peers as state machines, run on a host
 //! host                       a node with all its connections, for one event loop
 //! node                       many peers: dialing, admission, duplicate connections; does no I/O
@@ -101,6 +102,7 @@ pub mod connection;
 #[cfg(any(feature = "multiaddr", feature = "libp2p-identity"))]
 mod conversions;
 pub mod crypto;
+pub mod group;
 pub mod host;
 pub mod identity;
 pub mod link;

@@ -1,6 +1,7 @@
 mod courier;
 mod dialogues;
 mod exchanges;
+mod gate;
 mod leaving;
 mod messages;
 mod peers;

@@ -16,6 +16,7 @@ mod channel;
 mod connection_bytes;
 mod connection_pair;
 mod fast_crypto;
+mod group_gate;
 mod host_operations;
 mod identify;
 mod input;
@@ -34,6 +35,7 @@ pub use any_machine::any_machine;
 pub use channel::{channel_inbox, channel_rpc};
 pub use connection_bytes::connection_bytes;
 pub use connection_pair::connection_pair;
+pub use group_gate::group_gate;
 pub use host_operations::host_operations;
 pub use identify::identify;
 pub use machine_carrier::machine_carrier;
@@ -81,6 +83,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "identify", run: identify, max_heap: 256 * KIB },
     Target { name: "signed_record", run: signed_record, max_heap: 128 * KIB },
     Target { name: "machine_carrier", run: machine_carrier, max_heap: 1024 * KIB },
+    Target { name: "group_gate", run: group_gate, max_heap: 512 * KIB },
     Target { name: "channel_inbox", run: channel_inbox, max_heap: 1024 * KIB },
     Target { name: "channel_rpc", run: channel_rpc, max_heap: 512 * KIB },
 ];

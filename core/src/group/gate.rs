@@ -1,0 +1,282 @@
+//! Closes a machine to peers that have not proved a group's key.
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    format,
+    vec::Vec,
+};
+use core::{mem, time::Duration};
+
+use bytes::Bytes;
+
+use super::{Group, PROOF_LEN, Refusal};
+use crate::{
+    Instant, InvalidProtocolId, PeerId, ProtocolId,
+    connection::Priority,
+    machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation, Wish},
+    node::FailedAttempt,
+    protocol::identify::RemoteInfo,
+    time::earlier,
+};
+
+/// Precedes the protocol names of a closed machine, so that peers which expect no proof never get one.
+pub const PROTOCOL_PREFIX: &str = "/septa/group/1.0.0";
+/// Time after which a silent peer is reported as refused. A later proof still admits it.
+pub const PROOF_TIMEOUT: Duration = Duration::from_secs(10);
+/// Length of the first message of a stream.
+const GREETING_LEN: usize = 32 + PROOF_LEN;
+
+/// A [`Machine`] that exchanges messages only with the members of a [`Group`].
+///
+/// To the inner machine, a stranger is a connected peer that does not speak its protocol. The stranger gets nothing but
+/// a proof, and its messages are dropped. It is not disconnected, because it may use other protocols.
+///
+/// Each stream begins with one message that holds the channel binding and the proof. The binding tells it from the
+/// inner machine's messages, which pass unchanged. The latest proof counts, so a peer can restart its machine with
+/// another key on the same connection.
+#[derive(Debug)]
+pub struct Gate<M> {
+    inner: M,
+    group: Option<Group>,
+    protocols: Vec<ProtocolId>,
+    served: Vec<ProtocolId>,
+    /// Empty without a group. Like the following tables, it holds only peers of the carrier.
+    peers: BTreeMap<Peer, Candidate>,
+    by_id: BTreeMap<PeerId, Peer>,
+    deadlines: BTreeSet<(Instant, Peer)>,
+    /// New members, for which the inner machine has yet to be polled.
+    admitted: BTreeSet<Peer>,
+    /// Unreported verdicts. Each needs a message or an arrival, and the carrier stops both while events wait.
+    verdicts: VecDeque<(PeerId, Result<(), Refusal>)>,
+}
+
+/// The output of a [`Gate`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Event<E> {
+    /// An event of the inner machine.
+    Inner(E),
+    /// A peer is kept out. Further bad proofs are not reported; [`Gate::refused`] has the latest reason.
+    Refused {
+        /// The peer.
+        peer: PeerId,
+        /// The reason.
+        reason: Refusal,
+    },
+    /// A refused peer has now proved the key, on the same connection.
+    Admitted {
+        /// The peer.
+        peer: PeerId,
+    },
+}
+
+#[derive(Debug)]
+struct Candidate {
+    arrival: Arrival,
+    /// The inner machine's name for the agreed protocol.
+    protocol: ProtocolId,
+    deadline: Instant,
+    /// `None` until the first message or the deadline. The inner machine knows the peer while this is `Ok`.
+    verdict: Option<Result<(), Refusal>>,
+    /// Whether the current outbound stream has our proof.
+    is_greeted: bool,
+}
+
+impl<M: Machine> Gate<M> {
+    /// Closes `inner` to peers outside `group`. Without a group the gate changes nothing, not even protocol names.
+    ///
+    /// # Errors
+    /// A protocol name is too long with the [`PROTOCOL_PREFIX`].
+    pub fn new(inner: M, group: Option<Group>) -> Result<Self, InvalidProtocolId> {
+        let prefix = if group.is_some() { PROTOCOL_PREFIX } else { "" };
+        let rename = |names: &[ProtocolId]| -> Result<Vec<_>, _> {
+            names.iter().map(|name| ProtocolId::new(&format!("{prefix}{name}"))).collect()
+        };
+        let (protocols, served) = (rename(inner.protocols())?, rename(inner.served())?);
+        let (peers, by_id, deadlines, admitted, verdicts) = Default::default();
+        Ok(Self { inner, group, protocols, served, peers, by_id, deadlines, admitted, verdicts })
+    }
+
+    /// Returns the inner machine.
+    pub fn inner(&self) -> &M {
+        &self.inner
+    }
+
+    /// Returns the inner machine, for its commands.
+    pub fn inner_mut(&mut self) -> &mut M {
+        &mut self.inner
+    }
+
+    /// Returns the group, if the machine is closed.
+    pub fn group(&self) -> Option<&Group> {
+        self.group.as_ref()
+    }
+
+    /// Returns the connected peers that are kept out, each with the reason.
+    pub fn refused(&self) -> impl Iterator<Item = (PeerId, Refusal)> {
+        self.peers.values().filter_map(|candidate| Some((candidate.arrival.id, candidate.verdict?.err()?)))
+    }
+
+    fn admits(&self, peer: Peer) -> bool {
+        self.group.is_none() || self.peers.get(&peer).is_some_and(|candidate| candidate.verdict == Some(Ok(())))
+    }
+
+    fn judge(&mut self, now: Instant, peer: Peer, verdict: Result<(), Refusal>) {
+        let Some(candidate) = self.peers.get_mut(&peer) else { return };
+        self.deadlines.remove(&(candidate.deadline, peer));
+        let previous = candidate.verdict.replace(verdict);
+        match (previous, verdict) {
+            (None | Some(Err(_)), Ok(())) => {
+                self.inner.handle_peer(now, peer, &candidate.protocol, &candidate.arrival);
+                self.admitted.insert(peer);
+            }
+            (Some(Ok(())), Err(_)) => self.inner.handle_gone(now, peer),
+            _ => {}
+        }
+        if matches!(previous, Some(Err(_))) != verdict.is_err() {
+            self.verdicts.push_back((candidate.arrival.id, verdict));
+        }
+    }
+}
+
+#[deny(clippy::missing_trait_methods, reason = "a default would hide the inner machine's method")]
+impl<M: Machine> Machine for Gate<M> {
+    fn handle_peer(&mut self, now: Instant, peer: Peer, protocol: &ProtocolId, arrival: &Arrival) {
+        if self.group.is_none() {
+            return self.inner.handle_peer(now, peer, protocol, arrival);
+        }
+        let mut names = self.protocols.iter().zip(self.inner.protocols());
+        let Some(protocol) = names.find_map(|(outer, inner)| (outer == protocol).then(|| inner.clone())) else {
+            return;
+        };
+        let deadline = now.saturating_add(PROOF_TIMEOUT);
+        self.peers
+            .insert(peer, Candidate { arrival: arrival.clone(), protocol, deadline, verdict: None, is_greeted: false });
+        self.by_id.insert(arrival.id, peer);
+        self.deadlines.insert((deadline, peer));
+    }
+
+    fn handle_reopened(&mut self, now: Instant, peer: Peer) {
+        self.peers.entry(peer).and_modify(|candidate| candidate.is_greeted = false);
+        if self.admits(peer) {
+            self.inner.handle_reopened(now, peer);
+        }
+    }
+
+    fn handle_gone(&mut self, now: Instant, peer: Peer) {
+        if self.admits(peer) {
+            self.inner.handle_gone(now, peer);
+        }
+        if let Some(candidate) = self.peers.remove(&peer) {
+            self.by_id.remove(&candidate.arrival.id);
+            self.deadlines.remove(&(candidate.deadline, peer));
+            self.admitted.remove(&peer);
+        }
+    }
+
+    fn handle_message(&mut self, now: Instant, peer: Peer, message: Bytes) -> Result<(), Violation> {
+        let Some(group) = &self.group else { return self.inner.handle_message(now, peer, message) };
+        let Some(Candidate { arrival, verdict, .. }) = self.peers.get(&peer) else { return Ok(()) };
+        let proof = message.strip_prefix(&arrival.channel_binding).filter(|proof| proof.len() == PROOF_LEN);
+        let verdict = match (proof, verdict) {
+            (Some(proof), _) => group.verify(&arrival.channel_binding, arrival.role, proof),
+            (None, None) => Err(Refusal::NoProof),
+            // No violation: an honest peer still sends while our proof of a new key is in transit.
+            (None, Some(Err(_))) => return Ok(()),
+            // The carrier's limit can be higher, to let proofs pass.
+            (None, Some(Ok(()))) if message.len() > self.inner.limits().max_message_len => return Err(Violation),
+            (None, Some(Ok(()))) => return self.inner.handle_message(now, peer, message),
+        };
+        self.judge(now, peer, verdict);
+        Ok(())
+    }
+
+    fn has_room(&self, peer: Peer) -> bool {
+        !self.admits(peer) || self.inner.has_room(peer)
+    }
+
+    fn poll_peer(&mut self) -> Option<Peer> {
+        self.admitted.pop_first().or_else(|| self.inner.poll_peer())
+    }
+
+    fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out) {
+        if let (Some(group), Some(Candidate { arrival, is_greeted, .. })) = (&self.group, self.peers.get_mut(&peer))
+            && !mem::replace(is_greeted, true)
+        {
+            let proof = group.prove(&arrival.channel_binding, arrival.role);
+            out.write(&[arrival.channel_binding.as_slice(), &proof].concat());
+        } else if self.admits(peer) {
+            self.inner.poll_message(now, peer, out);
+        }
+    }
+}
+
+#[deny(clippy::missing_trait_methods, reason = "a default would hide the inner machine's method")]
+impl<M: Machine> Protocol for Gate<M> {
+    type Event = Event<M::Event>;
+
+    fn protocols(&self) -> &[ProtocolId] {
+        &self.protocols
+    }
+
+    fn served(&self) -> &[ProtocolId] {
+        &self.served
+    }
+
+    fn limits(&self) -> Limits {
+        let (limits, needed) = (self.inner.limits(), if self.group.is_some() { GREETING_LEN } else { 0 });
+        Limits { max_message_len: limits.max_message_len.max(needed), ..limits }
+    }
+
+    fn priority(&self) -> Priority {
+        self.inner.priority()
+    }
+
+    fn handle_connected(&mut self, now: Instant, arrival: &Arrival) {
+        self.inner.handle_connected(now, arrival);
+    }
+
+    fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {
+        if let Some(candidate) = self.by_id.get(peer).and_then(|peer| self.peers.get_mut(peer)) {
+            candidate.arrival.info = Some(info.clone());
+        }
+        self.inner.handle_identified(now, peer, info);
+    }
+
+    fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
+        self.inner.handle_disconnected(now, peer);
+    }
+
+    fn handle_dial_failed(&mut self, now: Instant, peer: &PeerId, attempts: &[FailedAttempt]) {
+        self.inner.handle_dial_failed(now, peer, attempts);
+    }
+
+    fn handle_last_heard(&mut self, now: Instant, peer: &PeerId, at: Option<Instant>) {
+        self.inner.handle_last_heard(now, peer, at);
+    }
+
+    fn poll_wish(&mut self) -> Option<Wish> {
+        self.inner.poll_wish()
+    }
+
+    fn poll_event(&mut self) -> Option<Self::Event> {
+        match self.verdicts.pop_front() {
+            Some((peer, Ok(()))) => Some(Event::Admitted { peer }),
+            Some((peer, Err(reason))) => Some(Event::Refused { peer, reason }),
+            None => self.inner.poll_event().map(Event::Inner),
+        }
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        earlier(self.deadlines.first().map(|(deadline, _)| *deadline), self.inner.poll_timeout())
+    }
+
+    fn handle_timeout(&mut self, now: Instant) {
+        while let Some((_, peer)) = self.deadlines.first().copied().filter(|(deadline, _)| *deadline <= now) {
+            self.deadlines.pop_first();
+            self.judge(now, peer, Err(Refusal::NoProof));
+        }
+        if self.inner.poll_timeout().is_some_and(|deadline| deadline <= now) {
+            self.inner.handle_timeout(now);
+        }
+    }
+}
