@@ -206,7 +206,7 @@ impl Connection {
             Phase::Secured(upgrade) => !matches!(upgrade.muxer, Muxer::Negotiating(_)) && !upgrade.ended,
             _ => false,
         };
-        if speaks_yamux {
+        if speaks_yamux && !self.is_holding_back() {
             self.sealed_output.extend_from_slice(&yamux::go_away_frame(code));
             self.linger(reason);
         } else {

@@ -157,7 +157,7 @@ impl TimerKey for Timer {
 impl Connection {
     /// Creates a connection over a transport that was established at `now`.
     pub fn new(link: Link, config: Arc<Config>, credentials: Arc<Credentials>, now: Instant) -> Self {
-        let Link { role, expected, mut seed, id } = link;
+        let Link { role, expected, mut seed, id, is_tentative } = link;
         let mut negotiation = Negotiation::of_connection(role, NOISE);
         let mut clear_output = Vec::new();
         negotiation.drain_into(&mut clear_output);
@@ -192,7 +192,7 @@ impl Connection {
             blocked_at: None,
             discarded: 0,
             counters: Counters::default(),
-            reporting: id.map(|_| Box::default()),
+            reporting: id.map(|_| Box::new(Reporting::new(is_tentative))),
         }
     }
 

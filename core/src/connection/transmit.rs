@@ -31,8 +31,10 @@ impl Connection {
     /// looks at every stream while a [`close`](Self::close) waits for the peer to take the last data.
     #[must_use]
     pub fn wants_transmit(&self) -> bool {
-        !self.clear_output.is_empty()
-            || !self.sealed_output.is_empty()
+        if !self.clear_output.is_empty() {
+            return !self.is_holding_back();
+        }
+        !self.sealed_output.is_empty()
             || match &self.phase {
                 Phase::Open(streams) => {
                     streams.session.wants_transmit()
@@ -69,6 +71,9 @@ impl Connection {
             return Err(TransmitError::Detached);
         }
         self.advance(now);
+        if self.is_holding_back() {
+            return Ok(0);
+        }
         let clear = take_front(&mut self.clear_output, out);
         let framed = out.get_mut(clear..).map_or(0, |room| self.frame(room, clear > 0));
         let mut written = clear;

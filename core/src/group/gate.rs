@@ -14,7 +14,7 @@ use crate::{
     Instant, InvalidProtocolId, PeerId, ProtocolId,
     connection::Priority,
     machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation, Wish},
-    node::FailedAttempt,
+    node::{Dialed, FailedAttempt},
     protocol::identify::RemoteInfo,
     time::earlier,
 };
@@ -248,6 +248,14 @@ impl<M: Machine> Protocol for Gate<M> {
 
     fn handle_dial_failed(&mut self, now: Instant, peer: &PeerId, attempts: &[FailedAttempt]) {
         self.inner.handle_dial_failed(now, peer, attempts);
+    }
+
+    fn handle_dialed(&mut self, now: Instant, outcome: &Dialed) {
+        self.inner.handle_dialed(now, outcome);
+    }
+
+    fn handle_known_peers(&mut self, now: Instant, peers: &[PeerId]) {
+        self.inner.handle_known_peers(now, peers);
     }
 
     fn handle_last_heard(&mut self, now: Instant, peer: &PeerId, at: Option<Instant>) {

@@ -38,6 +38,10 @@ pub struct Limits {
     /// Time until the next attempt once `max_reopens` is used up. A stream that lasts this long restores the count.
     /// Raising it delays the return of a peer that has recovered. Default: 1 min.
     pub reopen_pause: Duration,
+    /// How often in total an agreed stream of a [`Machine`](super::Machine) is reopened on one connection. After that,
+    /// the peer is gone, and the connection is replaced once it is as old as `reopen_pause`. For peers that ignore
+    /// further streams, as rust-libp2p's gossipsub does from the fifth on. Default: none.
+    pub max_reopens_per_connection: Option<u32>,
 }
 
 impl Default for Limits {
@@ -54,6 +58,7 @@ impl Default for Limits {
             identify_timeout: Duration::from_secs(2),
             max_reopens: 3,
             reopen_pause: Duration::from_secs(60),
+            max_reopens_per_connection: None,
         }
     }
 }

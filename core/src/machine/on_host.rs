@@ -7,9 +7,10 @@ use bytes::Bytes;
 
 use super::{Arrival, Carrier, Failure, Protocol, Status, Transport, Wish};
 use crate::{
-    ConnectionId, Host, Instant, PeerId, ProtocolId,
+    ConnectionId, Host, Instant, Multiaddr, PeerId, ProtocolId,
     connection::{Priority, ReadError, WriteError},
     host::{Event, StreamId},
+    node::{DialFailure, DialId, Scope},
 };
 
 impl<M: Protocol> Carrier<M> {
@@ -57,6 +58,14 @@ impl Transport for Host {
 
     fn grant(&mut self, now: Instant, wish: &Wish) {
         wish.apply(now, self.node_mut());
+    }
+
+    fn dial_addr(&mut self, now: Instant, addr: &Multiaddr, scope: Scope) -> Result<DialId, DialFailure> {
+        self.node_mut().dial_addr(now, addr, scope)
+    }
+
+    fn dial_candidates(&mut self, max: usize) -> Vec<PeerId> {
+        self.node().dial_candidates(max)
     }
 
     fn open_stream(&mut self, now: Instant, connection: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId> {

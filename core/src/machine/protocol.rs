@@ -2,7 +2,9 @@
 
 use super::{Limits, Wish};
 use crate::{
-    Instant, Multiaddr, PeerId, ProtocolId, Role, SignedPeerRecord, connection::Priority, node::FailedAttempt,
+    Instant, Multiaddr, PeerId, ProtocolId, Role, SignedPeerRecord,
+    connection::Priority,
+    node::{Dialed, FailedAttempt},
     protocol::identify::RemoteInfo,
 };
 
@@ -48,6 +50,14 @@ pub trait Protocol {
     ///
     /// A dial can fail without any time passing, so wait before the next one.
     fn handle_dial_failed(&mut self, now: Instant, peer: &PeerId, attempts: &[FailedAttempt]) {}
+
+    /// Handles the end of a [`Wish::Dial`]. The peers that it has reached can arrive before or after this call.
+    ///
+    /// A dial can fail without any time passing, so wait before the next one.
+    fn handle_dialed(&mut self, now: Instant, outcome: &Dialed) {}
+
+    /// Handles the answer to [`Wish::KnownPeers`], the most promising peer first.
+    fn handle_known_peers(&mut self, now: Instant, peers: &[PeerId]) {}
 
     /// Handles the answer to [`Wish::LastHeard`]. `at` is `None` if the peer is not connected.
     fn handle_last_heard(&mut self, now: Instant, peer: &PeerId, at: Option<Instant>) {}

@@ -7,10 +7,10 @@ use bytes::Bytes;
 
 use super::{Arrival, Failure, Wish};
 use crate::{
-    ConnectionId, Instant, PeerId, ProtocolId,
+    ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
     connection::{Priority, ReadError, RefuseReason, WriteError},
     host::StreamId,
-    node::{Node, PeerState},
+    node::{DialFailure, DialId, Node, PeerState, Scope},
 };
 
 /// A node with its connections, as a [`Carrier`](super::Carrier) uses it.
@@ -35,6 +35,15 @@ pub trait Transport {
 
     /// Calls [`Wish::apply`].
     fn grant(&mut self, now: Instant, wish: &Wish);
+
+    /// Calls [`Node::dial_addr`].
+    ///
+    /// # Errors
+    /// No dial has begun.
+    fn dial_addr(&mut self, now: Instant, addr: &Multiaddr, scope: Scope) -> Result<DialId, DialFailure>;
+
+    /// Calls [`Node::dial_candidates`].
+    fn dial_candidates(&mut self, max: usize) -> Vec<PeerId>;
 
     /// Opens a stream. `None` if the connection takes none now.
     fn open_stream(&mut self, now: Instant, connection: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId>;

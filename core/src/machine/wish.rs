@@ -2,7 +2,7 @@
 
 use crate::{
     Instant, Multiaddr, PeerId,
-    node::{Misbehaviour, Node, Provenance},
+    node::{Misbehaviour, Node, Provenance, Scope},
 };
 
 /// A request of a machine to its node. Wishes are carried out in order, and have no answer unless one is named here.
@@ -13,6 +13,15 @@ pub enum Wish {
     /// [`handle_dial_failed`](super::Protocol::handle_dial_failed) follows, unless the machine already knows the peer
     /// as connected. Wishes for the same peer share one dial and one answer.
     Connect(PeerId),
+    /// Dial an address once, whichever peers are there; see [`Node::dial_addr`].
+    ///
+    /// [`handle_dialed`](super::Protocol::handle_dialed) follows. Equal wishes share one dial and one answer.
+    Dial {
+        /// The address, with or without a peer id.
+        addr: Multiaddr,
+        /// The narrowest scope that is dialed. For an address from a peer, use the scope of that peer's own address.
+        scope: Scope,
+    },
     /// Dial the peer now, and again with the default [`Backoff`](crate::node::Backoff) whenever it is not connected.
     ///
     /// The wish ends with the machine. It does not change the peer's stored [`Intent`](crate::node::Intent), so it does
@@ -22,7 +31,9 @@ pub enum Wish {
     Release(PeerId),
     /// Close the connections to the peer, for every protocol, and stop dialing it.
     Disconnect(PeerId),
-    /// Add an address to the address book, with the rank of the peer's own unsigned ones, which it can displace.
+    /// Close the connections to the peer, for every protocol, and dial it again.
+    Reconnect(PeerId),
+    /// Add an address to the address book. It ranks below the peer's own addresses, and cannot displace them.
     Learn {
         /// The peer that the address leads to.
         peer: PeerId,
@@ -37,6 +48,9 @@ pub enum Wish {
     /// Ask for the peer's last sign of life: when authenticated bytes of any protocol last arrived from it.
     /// [`handle_last_heard`](super::Protocol::handle_last_heard) follows.
     LastHeard(PeerId),
+    /// Ask for at most this many [peers of the book that are worth dialing](Node::dial_candidates).
+    /// [`handle_known_peers`](super::Protocol::handle_known_peers) follows.
+    KnownPeers(usize),
 }
 
 impl Wish {
@@ -49,10 +63,11 @@ impl Wish {
             Self::Connect(peer) => _ = node.connect(now, *peer),
             Self::Disconnect(peer) => node.disconnect(now, *peer),
             Self::Learn { peer, addr, source: Some(source) } => node.add_addr_from(now, source, *peer, addr),
-            Self::Learn { peer, addr, source: None } => _ = node.add_addr(now, *peer, addr, Provenance::Identify),
+            Self::Learn { peer, addr, source: None } => _ = node.add_addr(now, *peer, addr, Provenance::Local),
+            Self::Reconnect(peer) => node.reconnect(now, *peer),
             Self::Report(peer) => node.report(now, *peer, Misbehaviour::InvalidMessage),
             // The carrier handles these itself.
-            Self::Keep(_) | Self::Release(_) | Self::LastHeard(_) => {}
+            Self::Keep(_) | Self::Release(_) | Self::LastHeard(_) | Self::Dial { .. } | Self::KnownPeers(_) => {}
         }
     }
 }

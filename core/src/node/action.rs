@@ -3,7 +3,7 @@
 use alloc::{string::String, vec::Vec};
 use core::time::Duration;
 
-use super::{AttemptId, Ban, BookError, Component, DialId, Endpoints, LimitName, PeerState};
+use super::{AttemptId, Ban, BookError, Component, DialId, Dialed, Endpoints, LimitName, PeerState};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId, Role,
     connection::{CloseReason, DenyReason},
@@ -166,6 +166,13 @@ pub enum Event {
         /// The longest message that is accepted, in bytes.
         max_len: usize,
     },
+    /// A dial of [`dial_addr`](super::Node::dial_addr) has ended.
+    AddrDialed {
+        /// The dial.
+        dial: DialId,
+        /// The peers that were reached, and the addresses that failed.
+        outcome: Dialed,
+    },
 }
 
 /// An address that could not be dialed.
@@ -212,6 +219,9 @@ pub enum DialFailure {
     /// This node does not allow the connection now: the network is banned, or a connection limit is reached.
     #[error("denied by this node: {0}")]
     Denied(DenyReason),
+    /// The address has a narrower [`Scope`](super::Scope) than the dial allows.
+    #[error("not dialed: a private or loopback address from a source that is not trusted with those")]
+    OutOfScope,
 }
 
 /// Why a dial was not started.

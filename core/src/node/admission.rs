@@ -102,13 +102,20 @@ impl Node {
         entry.is_admitted = verdict.is_ok();
         entry.phase = if entry.is_admitted { Phase::Admitted } else { Phase::Leaving { since: None } };
         entry.outbox.put(ToConnection(ConnectionMessage::Admission(verdict)));
-        entry.peer = Some(peer);
-        let (role, remote) = (entry.role, entry.endpoints.remote.clone());
+        let was_expected = entry.peer.replace(peer).is_some();
+        let remote = entry.endpoints.remote.clone();
         self.pending_outboxes.insert(id);
         self.send_policy(id);
         match verdict {
-            Ok(()) if role == Role::Dialer => {}
+            Ok(()) if was_expected => {}
             Ok(()) => self.peer_entry(peer).connections.push(id),
+            // The dial of an address has found a peer that is already connected.
+            Err(DenyReason::Duplicate) => {
+                if let Some(attempt) = self.connections.get_mut(&id).and_then(|entry| entry.attempt.take()) {
+                    self.attempt_succeeded(peer, attempt);
+                    self.start_queued_dials();
+                }
+            }
             Err(reason) => {
                 self.pending.remove(&id);
                 self.tell(Event::Denied { peer: Some(peer), remote, reason });
@@ -120,6 +127,7 @@ impl Node {
     fn admit_peer(&mut self, id: ConnectionId, peer: PeerId) -> Result<(), DenyReason> {
         let Some(entry) = self.connection(&id) else { return Ok(()) };
         let (role, is_reserved) = (entry.role, entry.is_reserved);
+        let is_tentative = role == Role::Dialer && entry.peer.is_none();
         if self.is_banned_addr(&entry.endpoints.remote) {
             return Err(DenyReason::Banned);
         }
@@ -140,6 +148,8 @@ impl Node {
             Err(DenyReason::Banned)
         } else if known.is_some_and(|peer| peer.dial_state == DialState::Cooldown) {
             Err(DenyReason::Cooldown)
+        } else if is_tentative && known.is_some_and(|peer| peer.connections.iter().any(|id| self.is_staying(id))) {
+            Err(DenyReason::Duplicate)
         } else if others >= self.config.max_per_peer {
             Err(DenyReason::Limit)
         } else if is_reserved && !self.make_room_for(&peer, role) {
@@ -148,6 +158,10 @@ impl Node {
         } else {
             Ok(())
         }
+    }
+
+    fn is_staying(&self, id: &ConnectionId) -> bool {
+        self.connection(id).is_some_and(|entry| entry.is_admitted && !entry.is_leaving())
     }
 
     /// Closes an inbound connection that has not completed its handshake.

@@ -161,6 +161,12 @@ impl Node {
         self.command(now, id, Input::Disconnect);
     }
 
+    /// Closes the connections to a peer gracefully and dials it again, if it has an address. Its intent stays.
+    pub(crate) fn reconnect(&mut self, now: Instant, id: PeerId) {
+        self.command(now, id, Input::Disconnect);
+        let _ = self.connect(now, id);
+    }
+
     /// Closes the connections to a peer and removes it from the book.
     pub fn remove_peer(&mut self, now: Instant, id: PeerId) {
         if let Some(peer) = self.peers.get_mut(&id) {
@@ -176,6 +182,7 @@ impl Node {
         self.advance(now);
         self.shutting_down = true;
         self.dial_queue.clear();
+        self.addr_dial_ids().into_iter().for_each(|id| self.end_addr_dial(id));
         let peers: alloc::vec::Vec<PeerId> = self.peers.keys().copied().collect();
         for id in peers {
             if let Some(peer) = self.peers.get_mut(&id) {

@@ -4,7 +4,7 @@ use core::fmt;
 
 use crate::Multiaddr;
 
-/// A component that depends on the operating system; see [`Event::Failing`](super::Event::Failing).
+/// A component that depends on the operating system or the network; see [`Event::Failing`](super::Event::Failing).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[non_exhaustive]
 pub enum Component {
@@ -12,6 +12,10 @@ pub enum Component {
     Listener(Multiaddr),
     /// The storage of the address book and the bans.
     Storage,
+    /// The search for peers on the local network.
+    Mdns,
+    /// The search for the first peers. It fails while the node reaches none.
+    Bootstrap,
 }
 
 impl fmt::Display for Component {
@@ -19,6 +23,8 @@ impl fmt::Display for Component {
         match self {
             Self::Listener(addr) => write!(f, "the listener on {addr}"),
             Self::Storage => f.write_str("the storage"),
+            Self::Mdns => f.write_str("mDNS"),
+            Self::Bootstrap => f.write_str("the search for peers"),
         }
     }
 }

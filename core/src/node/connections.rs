@@ -3,7 +3,8 @@
 use alloc::boxed::Box;
 
 use super::{
-    Action, AttemptId, DialFailure, Endpoints, Event, Misbehaviour, Node, Prefix, loss::Loss, transition::Input,
+    Action, AttemptId, DialFailure, Endpoints, Event, Misbehaviour, Node, Prefix, dial::Target, loss::Loss,
+    transition::Input,
 };
 use crate::{
     ConnectionId, Instant, PeerId, Role,
@@ -14,7 +15,7 @@ use crate::{
 /// The node's record of a connection. Removed once the connection has closed.
 #[derive(Debug)]
 pub(super) struct Entry {
-    /// The peer that a dialer expects. For a listener, known once the peer is authenticated.
+    /// The peer that is being dialed. For a listener or the dial of an address, known once the peer is authenticated.
     pub(super) peer: Option<PeerId>,
     pub(super) role: Role,
     pub(super) endpoints: Endpoints,
@@ -76,8 +77,8 @@ impl Entry {
         Self::new(Role::Listener, None, None, endpoints)
     }
 
-    pub(super) fn dialed(peer: PeerId, attempt: AttemptId, endpoints: Endpoints) -> Self {
-        Self::new(Role::Dialer, Some(peer), Some(attempt), endpoints)
+    pub(super) fn dialed(peer: Option<PeerId>, attempt: AttemptId, endpoints: Endpoints) -> Self {
+        Self::new(Role::Dialer, peer, Some(attempt), endpoints)
     }
 
     pub(super) fn is_ready(&self) -> bool {
@@ -212,13 +213,19 @@ impl Node {
             self.tell(Event::Closed { peer: entry.peer, connection: id, was_open, reason: reported.clone() });
         }
         self.tell(Event::Closed { peer: entry.peer, connection: id, was_open, reason: reported });
-        let Some(peer) = entry.peer else { return };
-        if let Some(known) = self.peers.get_mut(&peer) {
+        if let Some(known) = entry.peer.and_then(|peer| self.peers.get_mut(&peer)) {
             known.connections.retain(|other| *other != id);
         }
-        if let Some(attempt) = entry.attempt {
-            self.attempt_failed(peer, attempt, DialFailure::Closed(reason.clone()));
+        if let Some(attempt) = entry.attempt
+            && let Some(target) = self.attempts.get(&attempt).copied()
+        {
+            let why = match (target, &reason) {
+                (Target::Addr(_), CloseReason::Denied(reason)) => DialFailure::Denied(*reason),
+                _ => DialFailure::Closed(reason.clone()),
+            };
+            self.attempt_failed(target, attempt, why);
         }
+        let Some(peer) = entry.peer else { return };
         // Score the peer before closing its other connections, whose close code depends on a ban. Errors before
         // authentication do not count, because a third party could have caused them.
         let misbehaviour = Misbehaviour::of(&reason).filter(|_| entry.phase != Phase::Upgrading);

@@ -5,7 +5,7 @@
 use alloc::{collections::VecDeque, vec::Vec};
 
 use super::{AttemptId, DialFailure, DialId, FailedAttempt, alternate_families, leading_ip};
-use crate::{ConnectionId, Instant, Multiaddr, connection::CloseReason};
+use crate::{ConnectionId, Instant, Multiaddr, PeerId, connection::CloseReason};
 
 /// Queued addresses `A` and running attempts `T`. Also used by endpoints, which dial without a node.
 ///
@@ -76,7 +76,15 @@ impl<A, T> Race<A, T> {
     }
 }
 
-/// A node's [`Race`] for one peer. The addresses that a name resolves to replace it at the front of the queue.
+/// The owner of a [`Dial`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Target {
+    Peer(PeerId),
+    /// A dial of [`Node::dial_addr`](super::Node::dial_addr).
+    Addr(DialId),
+}
+
+/// A node's [`Race`] for one target. The addresses that a name resolves to replace it at the front of the queue.
 #[derive(Debug)]
 pub(crate) struct Dial {
     pub(crate) id: DialId,

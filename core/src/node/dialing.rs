@@ -3,9 +3,9 @@
 use alloc::{boxed::Box, vec::Vec};
 
 use super::{
-    Action, AttemptId, DialFailure, DialId, Endpoints, LimitName, Node,
+    Action, AttemptId, DialFailure, DialId, Endpoints, LimitName, Node, Scope,
     connections::Entry,
-    dial::{Attempt, Candidate, Dial, Step},
+    dial::{Attempt, Candidate, Dial, Step, Target},
     stats,
 };
 use crate::{
@@ -18,19 +18,19 @@ impl Node {
     /// Handles the addresses that a name was resolved to, with their ports.
     pub fn handle_resolved(&mut self, now: Instant, id: AttemptId, addrs: &[Multiaddr]) {
         self.advance(now);
-        let Some(peer) = self.attempts.get(&id).copied() else { return };
-        let resolved = self.dial_of(&peer).filter(|dial| is_at(dial, id, Step::Resolving)).is_some();
+        let Some(target) = self.attempts.get(&id).copied() else { return };
+        let resolved = self.dial_of(&target).filter(|dial| is_at(dial, id, Step::Resolving)).is_some();
         if !resolved {
             return;
         }
         self.attempts.remove(&id);
         let now = self.now;
-        if let Some(attempt) = self.dial_of(&peer).and_then(|dial| dial.resolved(id, now, addrs))
+        if let Some(attempt) = self.dial_of(&target).and_then(|dial| dial.resolved(id, now, addrs))
             && addrs.is_empty()
         {
-            self.note_failure(peer, attempt.candidate, DialFailure::ResolveFailed);
+            self.note_failure(target, attempt.candidate, DialFailure::ResolveFailed);
         }
-        self.advance_dial(peer);
+        self.advance_dial(target);
         self.start_queued_dials();
     }
 
@@ -50,12 +50,16 @@ impl Node {
         choose_id: impl FnOnce(&mut Self) -> ConnectionId,
     ) -> Option<Link> {
         self.advance(now);
-        let peer = self.attempts.get(&id).copied()?;
-        self.dial_of(&peer).filter(|dial| is_at(dial, id, Step::Connecting))?;
+        let target = self.attempts.get(&id).copied()?;
+        self.dial_of(&target).filter(|dial| is_at(dial, id, Step::Connecting))?;
+        let (owner, expected) = match target {
+            Target::Peer(peer) => (Some(peer), Some(peer)),
+            Target::Addr(dial) => (None, self.addr_dial(dial)?.addr.peer_id()),
+        };
         // The network may have been banned in the meantime.
         let denied = match () {
             () if self.is_banned_addr(&endpoints.remote) => Some(DenyReason::Banned),
-            () if !self.has_slot_for(&peer) => Some(DenyReason::Limit),
+            () if !self.has_slot_for(expected.as_ref()) => Some(DenyReason::Limit),
             () => None,
         };
         if let Some(reason) = denied {
@@ -63,29 +67,32 @@ impl Node {
             if reason == DenyReason::Limit {
                 self.limit_reached(LimitName::Connections);
             }
-            self.attempt_failed(peer, id, DialFailure::Denied(reason));
+            self.attempt_failed(target, id, DialFailure::Denied(reason));
             return None;
         }
         let is_reserved = self.connections.len() >= self.config.max_connections;
         let connection = choose_id(self);
-        let attempt = self.dial_of(&peer)?.attempt_mut(id)?;
+        let attempt = self.dial_of(&target)?.attempt_mut(id)?;
         // From here on, the connection has its own deadline and reports its end.
         (attempt.step, attempt.deadline) = (Step::Upgrading(connection), Instant::NEVER);
         let seed = self.seeds.child("dialed");
-        self.connections.insert(connection, Box::new(Entry { is_reserved, ..Entry::dialed(peer, id, endpoints) }));
-        self.peer_entry(peer).connections.push(connection);
-        self.settle_peer(peer);
-        Some(Link::dialer(ExpectedPeer::Exactly(peer), seed).of_node(connection))
+        self.connections.insert(connection, Box::new(Entry { is_reserved, ..Entry::dialed(owner, id, endpoints) }));
+        if let Some(peer) = owner {
+            self.peer_entry(peer).connections.push(connection);
+            self.settle_peer(peer);
+        }
+        let link = Link::dialer(expected.map_or(ExpectedPeer::Any, ExpectedPeer::Exactly), seed).of_node(connection);
+        Some(Link { is_tentative: owner.is_none(), ..link })
     }
 
     /// Handles a failed attempt: its name could not be resolved, or no connection was established.
     pub fn handle_dial_failed(&mut self, now: Instant, id: AttemptId, why: DialFailure) {
         self.advance(now);
-        let Some(peer) = self.attempts.get(&id).copied() else { return };
-        let attempt = self.dial_of(&peer).and_then(|dial| dial.attempt_mut(id));
+        let Some(target) = self.attempts.get(&id).copied() else { return };
+        let attempt = self.dial_of(&target).and_then(|dial| dial.attempt_mut(id));
         // Once there is a transport, the connection reports the failure.
         if attempt.is_some_and(|attempt| !matches!(attempt.step, Step::Upgrading(_))) {
-            self.attempt_failed(peer, id, why);
+            self.attempt_failed(target, id, why);
         }
     }
 
@@ -97,7 +104,7 @@ impl Node {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.dial = Some(Box::new(dial));
         }
-        self.advance_dial(id);
+        self.advance_dial(Target::Peer(id));
     }
 
     /// Aborts every attempt of a dial.
@@ -111,7 +118,14 @@ impl Node {
     /// continue.
     pub(super) fn end_dial(&mut self, id: PeerId) -> Vec<ConnectionId> {
         let Some(dial) = self.peers.get_mut(&id).and_then(|peer| peer.dial.take()) else { return Vec::new() };
-        self.leave_queue(id);
+        self.leave_queue(Target::Peer(id));
+        let upgrading = self.end_attempts(&dial);
+        self.start_queued_dials();
+        upgrading
+    }
+
+    /// Frees the slots of a dial that has ended. Returns the connections that are still in their handshake.
+    pub(super) fn end_attempts(&mut self, dial: &Dial) -> Vec<ConnectionId> {
         let mut upgrading = Vec::new();
         for attempt in dial.attempts() {
             self.attempts.remove(&attempt.id);
@@ -125,21 +139,26 @@ impl Node {
                 Step::Resolving | Step::Connecting => self.actions.push_back(Action::AbortDial { id: attempt.id }),
             }
         }
-        self.start_queued_dials();
         upgrading
     }
 
     /// Starts the addresses that are due while slots are free, or ends the dial if all have failed.
-    pub(super) fn advance_dial(&mut self, id: PeerId) {
+    pub(super) fn advance_dial(&mut self, id: Target) {
         while self.begin_next(id, false) {}
         let failed = self.dial_of(&id).is_some_and(|dial| dial.has_failed());
-        if failed {
-            self.dial_failed(id);
+        match id {
+            Target::Peer(id) => {
+                if failed {
+                    self.dial_failed(id);
+                }
+                self.settle_peer(id);
+            }
+            Target::Addr(id) if failed => self.end_addr_dial(id),
+            Target::Addr(_) => {}
         }
-        self.settle_peer(id);
     }
 
-    pub(super) fn expire_dial(&mut self, id: PeerId) {
+    pub(super) fn expire_dial(&mut self, id: Target) {
         let now = self.now;
         while let Some(attempt) = self.dial_of(&id).and_then(|dial| dial.overdue(now)) {
             self.actions.push_back(Action::AbortDial { id: attempt });
@@ -149,7 +168,7 @@ impl Node {
     }
 
     /// Handles the failure of an attempt.
-    pub(super) fn attempt_failed(&mut self, id: PeerId, attempt: AttemptId, why: DialFailure) {
+    pub(super) fn attempt_failed(&mut self, id: Target, attempt: AttemptId, why: DialFailure) {
         let now = self.now;
         self.attempts.remove(&attempt);
         #[cfg(septa_mutant = "dial-place-lost")]
@@ -163,25 +182,28 @@ impl Node {
         self.start_queued_dials();
     }
 
-    fn note_failure(&mut self, id: PeerId, candidate: Candidate, why: DialFailure) {
-        self.book.dial_failed(&id, &candidate.origin);
+    fn note_failure(&mut self, id: Target, candidate: Candidate, why: DialFailure) {
+        if let Target::Peer(peer) = id {
+            self.book.dial_failed(&peer, &candidate.origin);
+        }
         if let Some(dial) = self.dial_of(&id) {
             dial.note_failure(candidate.addr, why);
         }
     }
 
-    /// Ends the attempt of a connection that has opened. The state transition that follows ends the dial.
+    /// Ends the attempt of a connection that has opened. The state transition that follows ends a peer's dial.
     pub(super) fn attempt_succeeded(&mut self, id: PeerId, attempt: AttemptId) {
         let now = self.now;
-        self.attempts.remove(&attempt);
-        if let Some(ended) = self.dial_of(&id).and_then(|dial| dial.end(attempt, now)) {
+        if let Some(Target::Addr(dial)) = self.attempts.remove(&attempt) {
+            self.addr_reached(dial, attempt, id);
+        } else if let Some(ended) = self.dial_of(&Target::Peer(id)).and_then(|dial| dial.end(attempt, now)) {
             stats::increase(&mut self.counters.dials_succeeded);
             self.book.dial_succeeded(&id, &ended.candidate.origin, now);
         }
     }
 
-    /// Starts the next address of a peer if it is due. `is_first`: the peer is the first in the queue.
-    fn begin_next(&mut self, id: PeerId, is_first: bool) -> bool {
+    /// Starts the next address of a dial if it is due. `is_first`: the dial is the first in the queue.
+    fn begin_next(&mut self, id: Target, is_first: bool) -> bool {
         let (now, config) = (self.now, self.config.clone());
         let may_begin = self.has_room_to_dial() && (is_first || self.dial_queue.is_empty());
         let Some(dial) = self.dial_of(&id) else { return false };
@@ -189,10 +211,10 @@ impl Node {
             return false;
         }
         let Some(candidate) = dial.take_next(now) else { return false };
-        if self.is_banned_addr(&candidate.addr) {
+        if let Some(why) = self.forbids(id, &candidate.addr) {
             // A ban says nothing about reachability, so the book records no failure.
             if let Some(dial) = self.dial_of(&id) {
-                dial.note_failure(candidate.addr, DialFailure::Denied(DenyReason::Banned));
+                dial.note_failure(candidate.addr, why);
             }
             return true;
         }
@@ -225,18 +247,26 @@ impl Node {
         true
     }
 
-    fn queue(&mut self, id: PeerId) {
+    /// Why an address of a dial must not be tried.
+    fn forbids(&mut self, target: Target, addr: &Multiaddr) -> Option<DialFailure> {
+        if self.is_banned_addr(addr) {
+            return Some(DialFailure::Denied(DenyReason::Banned));
+        }
+        let Target::Addr(id) = target else { return None };
+        let scope = self.addr_dial(id)?.scope;
+        (scope > Scope::Machine && !is_name(addr) && !scope.allows(addr)).then_some(DialFailure::OutOfScope)
+    }
+
+    fn queue(&mut self, id: Target) {
         let place = self.new_id();
-        if let Some(peer) = self.peers.get_mut(&id)
-            && peer.queued.is_none()
-        {
-            peer.queued = Some(place);
+        if let Some(queued @ None) = self.place_in_queue(id) {
+            *queued = Some(place);
             self.dial_queue.insert(place, id);
         }
     }
 
-    pub(super) fn leave_queue(&mut self, id: PeerId) {
-        if let Some(place) = self.peers.get_mut(&id).and_then(|peer| peer.queued.take()) {
+    pub(super) fn leave_queue(&mut self, id: Target) {
+        if let Some(place) = self.place_in_queue(id).and_then(Option::take) {
             self.dial_queue.remove(&place);
         }
     }
@@ -247,16 +277,24 @@ impl Node {
             && self.has_room_to_dial()
             && let Some((_, id)) = self.dial_queue.pop_first()
         {
-            if let Some(peer) = self.peers.get_mut(&id) {
-                peer.queued = None;
-            }
+            self.leave_queue(id);
             self.begin_next(id, true);
             self.advance_dial(id);
         }
     }
 
-    fn dial_of(&mut self, id: &PeerId) -> Option<&mut Dial> {
-        self.peers.get_mut(id)?.dial.as_deref_mut()
+    fn dial_of(&mut self, target: &Target) -> Option<&mut Dial> {
+        match target {
+            Target::Peer(id) => self.peers.get_mut(id)?.dial.as_deref_mut(),
+            Target::Addr(id) => Some(&mut self.addr_dial(*id)?.dial),
+        }
+    }
+
+    fn place_in_queue(&mut self, target: Target) -> Option<&mut Option<u64>> {
+        match target {
+            Target::Peer(id) => Some(&mut self.peers.get_mut(&id)?.queued),
+            Target::Addr(id) => Some(&mut self.addr_dial(id)?.queued),
+        }
     }
 }
 

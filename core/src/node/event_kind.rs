@@ -34,6 +34,8 @@ pub enum EventKind {
     Recovered,
     /// [`Event::MessageTooLong`].
     MessageTooLong,
+    /// [`Event::AddrDialed`].
+    AddrDialed,
 }
 
 impl Event {
@@ -53,6 +55,7 @@ impl Event {
             Self::Failing { .. } => EventKind::Failing,
             Self::Recovered { .. } => EventKind::Recovered,
             Self::MessageTooLong { .. } => EventKind::MessageTooLong,
+            Self::AddrDialed { .. } => EventKind::AddrDialed,
         }
     }
 
@@ -66,6 +69,7 @@ impl Event {
             | Self::MessageTooLong { peer, .. } => Some(*peer),
             Self::Closed { peer, .. } | Self::Denied { peer, .. } | Self::HandshakeFailed { peer, .. } => *peer,
             Self::Banned { ban } | Self::Unbanned { ban } => ban.subject.peer(),
+            Self::AddrDialed { outcome, .. } => outcome.addr.peer_id(),
             Self::LimitReached { .. } | Self::Failing { .. } | Self::Recovered { .. } => None,
         }
     }

@@ -75,8 +75,8 @@ impl Node {
 
     /// Whether an outbound connection can start its handshake. Above the limit, this is true only for a kept peer.
     /// Another connection [makes room](Self::make_room_for) once that peer is authenticated.
-    pub(super) fn has_slot_for(&self, peer: &PeerId) -> bool {
-        if self.is_kept(peer) {
+    pub(super) fn has_slot_for(&self, peer: Option<&PeerId>) -> bool {
+        if peer.is_some_and(|peer| self.is_kept(peer)) {
             let reserve = self.config.reserved_connections;
             self.counted_for_reserve().0 < self.config.max_connections.saturating_add(reserve)
         } else {

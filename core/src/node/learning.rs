@@ -1,8 +1,8 @@
-//! Learns addresses from identify messages.
+//! Learns addresses from identify messages and from discovery.
 
-use core::net::IpAddr;
+use alloc::vec::Vec;
 
-use super::{Node, Provenance};
+use super::{Node, Provenance, Scope};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId,
     protocol::identify::{ClaimedRecord, Received},
@@ -45,8 +45,24 @@ impl Node {
             None => Scope::of(addr) == Some(Scope::Global),
         };
         if is_allowed && peer != self.local {
-            let _ = self.add_addr(now, peer, addr, Provenance::Identify);
+            let _ = self.add_addr(now, peer, addr, Provenance::Exchange);
         }
+    }
+
+    /// Removes an address that discovery has added, unless the peer, the user or a dial has confirmed it since.
+    ///
+    /// A peer about which nothing else is known leaves the book with it.
+    pub fn withdraw_addr(&mut self, now: Instant, peer: &PeerId, addr: &Multiaddr) {
+        self.advance(now);
+        self.book.withdraw_addr(peer, addr);
+    }
+
+    /// Returns at most `max` peers of the book that are worth dialing, in time linear in its size.
+    ///
+    /// The most recently reached come first, then the most recently seen. Left out are banned and
+    /// [tracked](Self::tracked) peers, and those whose addresses are only hearsay.
+    pub fn dial_candidates(&self, max: usize) -> Vec<PeerId> {
+        self.book.best_peers(max, |peer| *peer != self.local && !self.peers.contains_key(peer) && !self.is_banned(peer))
     }
 
     /// Returns the number of connections to a peer, including those that are opening or closing.
@@ -60,35 +76,10 @@ impl Node {
     }
 }
 
-/// How far an address reaches: this machine, the local network, or the internet.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Scope {
-    Machine,
-    Network,
-    Global,
-}
-
-impl Scope {
-    fn of(addr: &Multiaddr) -> Option<Self> {
-        // A name could resolve to anything. IPv4-mapped IPv6 is dialed as IPv4.
-        let ip = addr.socket_addr()?.ip().to_canonical();
-        let is_private = match ip {
-            IpAddr::V4(ip) => ip.is_private() || ip.is_link_local(),
-            IpAddr::V6(ip) => ip.is_unique_local() || ip.is_unicast_link_local(),
-        };
-        match () {
-            () if ip.is_unspecified() => None,
-            () if ip.is_loopback() => Some(Self::Machine),
-            () if is_private => Some(Self::Network),
-            () => Some(Self::Global),
-        }
-    }
-}
-
 /// Whether `addr` has at least the scope of `remote`. Stops a peer from making this node dial into its own machine or
 /// private network.
 fn is_plausible(addr: &Multiaddr, remote: &Multiaddr) -> bool {
-    Scope::of(addr).is_some_and(|claimed| Scope::of(remote).is_none_or(|seen| claimed >= seen))
+    Scope::of(remote).unwrap_or(Scope::Machine).allows(addr)
 }
 
 #[cfg(test)]
@@ -105,6 +96,8 @@ mod tests {
             ("/ip6/2001:db8::1/tcp/1", [true, true, true]),
             ("/ip4/10.0.0.1/tcp/1", [false, true, true]),
             ("/ip4/169.254.1.1/tcp/1", [false, true, true]),
+            ("/ip4/100.127.0.1/tcp/1", [false, true, true]),
+            ("/ip4/224.0.0.1/tcp/1", [false; 3]),
             ("/ip6/fd00::1/tcp/1", [false, true, true]),
             ("/ip4/127.0.0.1/tcp/1", [false, false, true]),
             ("/ip6/::1/tcp/1", [false, false, true]),

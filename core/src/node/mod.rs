@@ -5,6 +5,7 @@
 //! exchanges messages with the node through a [`Mailbox`](crate::link::Mailbox) in each direction.
 
 mod action;
+mod addr_dials;
 mod admission;
 mod backoff;
 mod ban_record;
@@ -36,6 +37,7 @@ mod prefix;
 mod prefix_count;
 mod rate_limit;
 mod retry;
+mod scope;
 mod score;
 mod snapshot;
 mod stats;
@@ -56,6 +58,7 @@ use alloc::{
 };
 
 pub use action::{Action, DialError, DialFailure, Event, FailedAttempt};
+pub use addr_dials::{Dialed, MAX_ADDR_DIALS};
 pub use backoff::Backoff;
 pub use ban_record::{Ban, BanPhase, BanReason, BanRecord, BanSubject};
 pub use bans::{BanConfig, BansFull};
@@ -75,6 +78,7 @@ pub use limits::{LimitName, LimitNear};
 pub use prefix::{InvalidPrefix, Prefix, leading_ip};
 pub use prefix_count::PrefixFull;
 pub use rate_limit::{Limited, RateLimits};
+pub use scope::Scope;
 pub use score::{MAX_SCORE, Misbehaviour, ScoreConfig, Threshold};
 pub use snapshot::{KnownAddr, KnownPeer, Provenance, Snapshot};
 pub use stats::{Counters, NodeStats, Refusals};
@@ -82,10 +86,12 @@ pub use token_bucket::{MAX_FILL_TIME, Rate};
 pub use wall::WallTime;
 
 use crate::{ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet, Seed, SeedStream, room::GiveBack};
+use addr_dials::AddrDials;
 use banning::Scores;
 use bans::Bans;
 use changes::BanAge;
 use connections::Entry;
+use dial::Target;
 use peer::Peer;
 use prefix_count::PrefixCounts;
 use rate_limit::RateLimiter;
@@ -97,7 +103,7 @@ use transition::{Cell, DialState, Effect, Input, Presence, Refusal, State};
 /// separately and is never lost.
 pub const MAX_EVENTS: usize = 4096;
 
-/// Identifies a dial of a peer.
+/// Identifies a dial of a peer or an address.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct DialId(u64);
 
@@ -145,7 +151,7 @@ pub enum PeerState {
 ///   [`handle_dial_failed`](Self::handle_dial_failed), [`handle_incoming`](Self::handle_incoming),
 ///   [`handle_connection`](Self::handle_connection), [`handle_connection_lost`](Self::handle_connection_lost),
 ///   [`handle_timeout`](Self::handle_timeout).
-/// * **Commands**: [`add_peer`](Self::add_peer), [`connect`](Self::connect),
+/// * **Commands**: [`add_peer`](Self::add_peer), [`connect`](Self::connect), [`dial_addr`](Self::dial_addr),
 ///   [`cancel_reconnect`](Self::cancel_reconnect), [`disconnect`](Self::disconnect),
 ///   [`remove_peer`](Self::remove_peer), [`shutdown`](Self::shutdown).
 /// * **Outputs**: after any of these, check [`poll_action`](Self::poll_action), [`poll_event`](Self::poll_event) and
@@ -180,9 +186,11 @@ pub struct Node {
     timers: BTreeSet<(Instant, PeerId)>,
     /// Peers that are tracked only for their cooldown, at most [`Config::max_cooling`].
     cooling: BTreeSet<(Instant, PeerId)>,
-    attempts: BTreeMap<AttemptId, PeerId>,
-    /// Peers waiting for a dial slot ([`Config::max_dials`]) or held back by pacing, in order of arrival.
-    dial_queue: BTreeMap<u64, PeerId>,
+    /// Boxed, because usually there are none.
+    addr_dials: Option<Box<AddrDials>>,
+    attempts: BTreeMap<AttemptId, Target>,
+    /// Dials waiting for a slot ([`Config::max_dials`]) or held back by pacing, in order of arrival.
+    dial_queue: BTreeMap<u64, Target>,
     /// When the last address was dialed.
     last_attempt: Option<Instant>,
     connections: BTreeMap<ConnectionId, Box<Entry>>,
@@ -239,6 +247,7 @@ impl Node {
             peers: BTreeMap::new(),
             timers: BTreeSet::new(),
             cooling: BTreeSet::new(),
+            addr_dials: None,
             attempts: BTreeMap::new(),
             dial_queue: BTreeMap::new(),
             last_attempt: None,
@@ -363,7 +372,14 @@ impl Node {
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let peers = self.timers.first().map(|(deadline, _)| *deadline);
-        peers.into_iter().chain(self.bans.next_expiry()).chain(self.next_trim()).chain(self.next_turn()).min()
+        let addrs = self.next_addr_deadline().map(|(deadline, _)| deadline);
+        peers
+            .into_iter()
+            .chain(addrs)
+            .chain(self.bans.next_expiry())
+            .chain(self.next_trim())
+            .chain(self.next_turn())
+            .min()
     }
 
     /// Processes everything that is due at `now`. Early, late and repeated calls are harmless.
@@ -376,6 +392,9 @@ impl Node {
             self.expire(peer);
             // Everything due is done, so this removes the deadline.
             self.settle_peer(peer);
+        }
+        while let Some((_, id)) = self.next_addr_deadline().filter(|(deadline, _)| *deadline <= self.now) {
+            self.expire_dial(Target::Addr(id));
         }
         self.trim();
     }
@@ -418,7 +437,7 @@ impl Node {
             peer.until = None;
             let _ = self.step(id, Input::TimerExpired);
         }
-        self.expire_dial(id);
+        self.expire_dial(Target::Peer(id));
         self.expire_settling(id);
     }
 

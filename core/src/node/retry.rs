@@ -9,6 +9,7 @@ use core::time::Duration;
 use super::{
     Config, Event, Intent, Node,
     connections::Entry,
+    dial::Target,
     loss::Loss,
     peer::Peer,
     transition::{DialState, Input, Presence},
@@ -30,7 +31,7 @@ impl Peer {
 impl Node {
     /// Ends a dial whose addresses have all failed, and schedules the next one or gives up.
     pub(super) fn dial_failed(&mut self, id: PeerId) {
-        self.leave_queue(id);
+        self.leave_queue(Target::Peer(id));
         let Some(peer) = self.peers.get_mut(&id) else { return };
         let Some(dial) = peer.dial.take() else { return };
         // An early redial would be denied again.

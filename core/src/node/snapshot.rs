@@ -5,6 +5,7 @@
 //! metadata as base64url. Unknown fields are ignored.
 
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
+use core::cmp::Ordering;
 
 use super::{BanRecord, Intent, WallTime};
 use crate::{Multiaddr, PeerId};
@@ -58,17 +59,49 @@ pub struct KnownAddr {
     pub failures: u32,
 }
 
-/// The source of an address, ordered from least to most trusted.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+/// The source of an address.
+///
+/// Ordered from least to most trusted: `Inbound`, `Exchange`, `Local`, `Identify`, `PeerRecord`, `Manual`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
 #[non_exhaustive]
 pub enum Provenance {
     /// The source address of an inbound connection. The peer rarely listens on that port.
     Inbound,
-    /// An unsigned claim, made by the peer in identify or by a third party.
+    /// An unsigned claim, made by the peer in identify or by answering at the address.
     Identify,
     /// A peer record that the peer signed.
     PeerRecord,
     /// The application or its user.
     Manual,
+    // New variants go last, because binary formats store the position.
+    /// Another peer.
+    Exchange,
+    /// This node's own discovery, such as an unsigned mDNS packet.
+    Local,
+}
+
+impl Provenance {
+    fn trust(self) -> u8 {
+        match self {
+            Self::Inbound => 0,
+            Self::Exchange => 1,
+            Self::Local => 2,
+            Self::Identify => 3,
+            Self::PeerRecord => 4,
+            Self::Manual => 5,
+        }
+    }
+}
+
+impl Ord for Provenance {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.trust().cmp(&other.trust())
+    }
+}
+
+impl PartialOrd for Provenance {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }

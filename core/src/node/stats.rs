@@ -116,6 +116,8 @@ impl Counters {
             Event::Denied { reason, .. } => self.refused.count(*reason),
             Event::Banned { .. } => increase(&mut self.bans_begun),
             Event::DialFailed { .. } => increase(&mut self.dials_failed),
+            Event::AddrDialed { outcome, .. } if outcome.reached.is_empty() => increase(&mut self.dials_failed),
+            Event::AddrDialed { .. } => increase(&mut self.dials_succeeded),
             Event::State { .. }
             | Event::Unbanned { .. }
             | Event::AddrRefused { .. }

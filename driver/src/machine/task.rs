@@ -60,7 +60,8 @@ pub(super) struct Task<M: Protocol> {
 
 impl<M: Protocol> Task<M> {
     pub(super) fn new(node: &Node, carrier: Carrier<M>, incoming: Vec<IncomingStreams>) -> Self {
-        let kinds = [EventKind::State, EventKind::Opened, EventKind::Closed, EventKind::DialFailed];
+        let kinds =
+            [EventKind::State, EventKind::Opened, EventKind::Closed, EventKind::DialFailed, EventKind::AddrDialed];
         let events = node.subscribe(kinds.into_iter().fold(EventFilter::new(), EventFilter::kind));
         let wakeups = Wakeups::default();
         wakeups.wake(Source::NodeEvents);

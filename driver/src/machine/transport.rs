@@ -8,10 +8,11 @@ use std::{
 
 use bytes::Bytes;
 use septa_core::{
-    ConnectionId, Instant, PeerId, ProtocolId,
-    connection::{Priority, WriteError},
+    ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
+    connection::{DenyReason, Priority, WriteError},
     host::StreamId,
     machine::{Arrival, Failure, Status, Transport, Wish},
+    node::{DialFailure, DialId, Scope},
 };
 
 use super::wakeups::{Source, Wakeups};
@@ -111,6 +112,15 @@ impl Transport for NodeTransport {
     fn grant(&mut self, _: Instant, wish: &Wish) {
         // A node that was shut down refuses every wish.
         let _ = self.node.command_core(|core, now| wish.apply(now, core));
+    }
+
+    fn dial_addr(&mut self, _: Instant, addr: &Multiaddr, scope: Scope) -> Result<DialId, DialFailure> {
+        let dial = self.node.command_core(|core, now| core.dial_addr(now, addr, scope));
+        dial.unwrap_or(Err(DialFailure::Denied(DenyReason::ShuttingDown)))
+    }
+
+    fn dial_candidates(&mut self, max: usize) -> Vec<PeerId> {
+        self.node.with_core(|core| core.dial_candidates(max))
     }
 
     fn open_stream(&mut self, now: Instant, id: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId> {

@@ -7,7 +7,7 @@ use septa_core::node::{Component, Event};
 use super::shared::{NodeShared, State};
 use crate::waiters::Woken;
 
-/// The failing components with the causes. At most one entry for each listener and one for the storage.
+/// The failing components with the causes. At most one entry for each listener and each other component.
 pub(super) type Failing = BTreeMap<Component, String>;
 
 impl NodeShared {
@@ -41,5 +41,22 @@ impl NodeShared {
             }
         });
         woken.wake();
+    }
+}
+
+/// For components that run outside the node.
+#[cfg(feature = "mesh")]
+#[allow(dead_code)]
+impl super::Node {
+    pub(crate) fn component_fails(&self, component: &Component, cause: String) {
+        self.shared.component_fails(component, cause);
+    }
+
+    pub(crate) fn component_works(&self, component: &Component) {
+        self.shared.component_works(component);
+    }
+
+    pub(crate) fn component_ended(&self, component: &Component) {
+        self.shared.component_ended(component);
     }
 }

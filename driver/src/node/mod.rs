@@ -34,8 +34,9 @@ pub(crate) use incoming::Served;
 pub use incoming::{InboundStream, IncomingStreams};
 pub(crate) use refusals::Refusals;
 pub use septa_core::node::{
-    Backoff, Ban, BanSubject, BookError, Component, Config, DebugSnapshot, DialError, DialFailure, Event, EventKind,
-    FailedAttempt, Intent, KnownAddr, KnownPeer, NodeStats, PeerInfo, PeerState, Provenance, WallTime,
+    Backoff, Ban, BanSubject, BookError, Component, Config, DebugSnapshot, DialError, DialFailure, Dialed, Event,
+    EventKind, FailedAttempt, Intent, KnownAddr, KnownPeer, NodeStats, PeerInfo, PeerState, Provenance, Scope,
+    WallTime,
 };
 use septa_core::{Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, node::Node as Core};
 use shared::NodeShared;

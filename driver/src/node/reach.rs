@@ -9,11 +9,13 @@ use std::{
 
 use septa_core::{
     ConnectionId, Multiaddr, PeerId,
-    node::{Backoff, Ban, BanSubject, DialError, DialId, Intent, PeerState, Provenance},
+    node::{
+        Backoff, Ban, BanSubject, DialError, DialId, Dialed, Event, EventKind, Intent, PeerState, Provenance, Scope,
+    },
 };
 
 use super::{
-    Node,
+    EventFilter, Node,
     error::{BanError, PeerError, ReachError, ShutDown},
     shared::{NodeShared, State},
 };
@@ -127,6 +129,7 @@ impl Node {
     /// Calls [`connect`](Self::connect) for the peer that `addr` names, and stores the address.
     ///
     /// The peer ID is at the end of `addr`. The intent for the peer does not change; a new peer becomes dormant.
+    /// For an address without one, use [`dial_addr`](Self::dial_addr).
     ///
     /// # Errors
     /// See [`ReachError`].
@@ -145,6 +148,32 @@ impl Node {
         })?;
         added.map_err(|error| ReachError::Refused { peer, error })?;
         self.connect(peer).await
+    }
+
+    /// Dials an address once, whichever peers are there, and returns them with the failures.
+    ///
+    /// Every IP of a name is tried, because each can be another peer or this node itself. Unless `addr` ends in a peer
+    /// ID, an impostor cannot be recognised. Limits, bans and the allow-list apply; see
+    /// [`septa_core::node::Node::dial_addr`]. Dropping the future does not stop the dial.
+    ///
+    /// # Errors
+    /// The node was shut down.
+    pub async fn dial_addr(&self, addr: &Multiaddr) -> Result<Dialed, ShutDown> {
+        loop {
+            let mut events = self.subscribe(EventFilter::new().kind(EventKind::AddrDialed));
+            let id = match self.command_core(|core, now| core.dial_addr(now, addr, Scope::Machine))? {
+                Ok(id) => id,
+                Err(why) => return Ok(Dialed::failure(addr.clone(), why)),
+            };
+            // If the outcome may be lost, the next round joins the dial or repeats it.
+            while events.lost_events() == 0 {
+                if let Event::AddrDialed { dial, outcome } = events.next().await.ok_or(ShutDown)?
+                    && dial == id
+                {
+                    return self.command_core(|_, _| outcome);
+                }
+            }
+        }
     }
 
     /// Stops trying to reach a peer.

@@ -12,7 +12,7 @@ use super::{form::Context, inbound::Inbound};
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     host::StreamId,
-    machine::{Failure, Machine, Out, Peer},
+    machine::{Failure, Limits, Machine, Out, Peer},
 };
 
 /// Bytes taken from the machine in one turn. Small messages share a write.
@@ -31,6 +31,9 @@ pub(super) struct Lane {
     pub(super) outbound: Option<Outbound>,
     /// Outbound streams in a row that did not last.
     pub(super) failures: u32,
+    /// Outbound streams that the peer has agreed on and then reset.
+    pub(super) resets: u32,
+    pub(super) created: Instant,
     /// Whether reading has stopped because the machine had no room.
     pub(super) awaits_room: bool,
     /// When a peer that is leaving is gone at the latest.
@@ -52,7 +55,7 @@ impl Outbound {
 }
 
 impl Lane {
-    pub(super) fn new(peer: Peer, id: PeerId, connection: ConnectionId) -> Self {
+    pub(super) fn new(peer: Peer, id: PeerId, connection: ConnectionId, created: Instant) -> Self {
         Self {
             peer,
             id,
@@ -61,6 +64,8 @@ impl Lane {
             inbound: None,
             outbound: None,
             failures: 0,
+            resets: 0,
+            created,
             awaits_room: false,
             leaves_at: None,
         }
@@ -86,6 +91,11 @@ impl Lane {
             machine.handle_message(cx.now, self.peer, message).map_err(|_| Failure::Violation)?;
         }
         Poll::Ready(Ok(()))
+    }
+
+    /// Whether the connection must be replaced before another stream is opened.
+    pub(super) fn is_spent(&self, limits: &Limits) -> bool {
+        limits.max_reopens_per_connection.is_some_and(|max| self.resets > max)
     }
 
     /// Notes that the peer is leaving. True while its stream has not ended and there is time left to read it.

@@ -7,6 +7,7 @@
 //! | | none | the peer does not serve the protocol: `handle_gone` |
 //! | proposed, open | proposed | it was reset, at most `max_reopens` times in a row |
 //! | | none, for `reopen_pause` | it was reset more often: `handle_gone` |
+//! | | none, until a new connection | `max_reopens_per_connection` is used up: `handle_gone` |
 
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::{task::Poll, time::Duration};
@@ -128,7 +129,7 @@ impl Lanes {
 
     fn add<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M, id: PeerId, connection: ConnectionId) {
         let peer = self.free.pop().unwrap_or(Peer(self.lanes.len()));
-        let lane = Some(Lane::new(peer, id, connection));
+        let lane = Some(Lane::new(peer, id, connection, cx.now));
         match self.lanes.get_mut(peer.index()) {
             Some(free) => *free = lane,
             None => self.lanes.push(lane),
@@ -171,6 +172,11 @@ impl Lanes {
             return;
         }
         cx.has_worked = true;
+        if lane.is_spent(&cx.shared.limits) {
+            // Another stream of the peer must not cancel the new dial.
+            self.reopen_at.set(peer, cx.after(cx.shared.limits.reopen_pause.max(OPEN_RETRY)));
+            return cx.transport.grant(cx.now, &Wish::Reconnect(lane.id));
+        }
         let Some(stream) = cx.open(machine, lane.connection) else {
             return self.reopen_at.set(peer, cx.after(OPEN_RETRY));
         };
@@ -269,7 +275,12 @@ impl Lanes {
         let limits = cx.shared.limits;
         let has_lasted = outbound.since.is_some_and(|since| since.saturating_add(limits.reopen_pause) <= cx.now);
         lane.failures = if has_lasted { 1 } else { lane.failures.saturating_add(1) };
-        if lane.failures <= limits.max_reopens {
+        lane.resets = lane.resets.saturating_add(outbound.since.is_some().into());
+        if lane.is_spent(&limits) {
+            // The minimum age stops a peer that resets every stream from causing a tight loop of connections.
+            self.reopen_at.set(peer, lane.created.saturating_add(limits.reopen_pause));
+            self.dismiss(cx, machine, peer);
+        } else if lane.failures <= limits.max_reopens {
             self.open(cx, machine, peer);
         } else {
             self.reopen_at.set(peer, cx.after(limits.reopen_pause));

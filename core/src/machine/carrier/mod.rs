@@ -72,7 +72,7 @@ impl<M: Protocol> Carrier<M> {
         &mut self.machine
     }
 
-    /// Handles an event of the node. Only `State`, `Opened`, `Closed` and `DialFailed` matter.
+    /// Handles an event of the node. Only `State`, `Opened`, `Closed`, `DialFailed` and `AddrDialed` matter.
     pub fn handle_node_event(&mut self, event: &node::Event) {
         self.peers.handle_event(event);
     }

@@ -15,9 +15,9 @@ use super::{
     schedule::Deadlines,
 };
 use crate::{
-    Instant, PeerId,
+    Instant, Multiaddr, PeerId,
     machine::{Protocol, Status, Wish},
-    node::{Event, FailedAttempt},
+    node::{DialFailure, DialId, Dialed, Event, FailedAttempt},
     time::earlier,
 };
 
@@ -39,6 +39,10 @@ pub(super) struct Peers {
     /// Peers that are connecting for any reason, until they are connected or absent.
     connecting: BTreeSet<PeerId>,
     kept: Kept,
+    /// Running [`Wish::Dial`]s.
+    addr_dials: BTreeMap<DialId, Multiaddr>,
+    /// Outcomes for the next round.
+    dialed: Vec<Dialed>,
 }
 
 impl Peers {
@@ -50,6 +54,9 @@ impl Peers {
             }
             Event::State { peer, .. } | Event::Opened { peer, .. } | Event::Closed { peer: Some(peer), .. } => {
                 self.handle_change(*peer);
+            }
+            Event::AddrDialed { dial, outcome } => {
+                self.dialed.extend(self.addr_dials.remove(dial).map(|_| outcome.clone()))
             }
             _ => {}
         }
@@ -74,6 +81,8 @@ impl Peers {
         if self.lost_events.replace(lost) != Some(lost) {
             self.changed.extend(cx.transport.peers());
             self.changed.extend(cx.shared.connected.keys().chain(&self.connecting));
+            // Their outcomes may be among the lost events.
+            self.abandon_addr_dials();
         }
         while let Some(peer) = self.identifying.pop_due(cx.now).or_else(|| self.rechecks.pop_due(cx.now)) {
             self.changed.insert(peer);
@@ -88,6 +97,15 @@ impl Peers {
             cx.has_worked = true;
             self.announce(cx, machine, form, peer);
         }
+        for outcome in mem::take(&mut self.dialed) {
+            cx.has_worked = true;
+            machine.handle_dialed(cx.now, &outcome);
+        }
+    }
+
+    fn abandon_addr_dials(&mut self) {
+        let abandoned = mem::take(&mut self.addr_dials).into_values();
+        self.dialed.extend(abandoned.map(|addr| Dialed::failure(addr, DialFailure::Other)));
     }
 
     fn compare<M: Protocol>(
@@ -182,6 +200,11 @@ impl Peers {
                     self.dialing.entry(peer).or_default();
                     self.dial(cx, peer);
                 }
+                Wish::Dial { addr, scope } => match cx.transport.dial_addr(cx.now, &addr, scope) {
+                    Ok(dial) => _ = self.addr_dials.insert(dial, addr),
+                    Err(why) => self.dialed.push(Dialed::failure(addr, why)),
+                },
+                Wish::KnownPeers(max) => machine.handle_known_peers(cx.now, &cx.transport.dial_candidates(max)),
                 Wish::Keep(peer) => self.kept.keep(cx.now, peer),
                 Wish::Release(peer) => self.kept.release(peer),
                 Wish::Disconnect(peer) => {
@@ -194,7 +217,7 @@ impl Peers {
                     // On another thread, bytes can arrive after the round has begun.
                     machine.handle_last_heard(cx.now, &peer, at.map(|at| at.min(cx.now)));
                 }
-                Wish::Learn { .. } | Wish::Report(_) => cx.transport.grant(cx.now, &wish),
+                Wish::Learn { .. } | Wish::Report(_) | Wish::Reconnect(_) => cx.transport.grant(cx.now, &wish),
             }
         }
         while let Some(peer) = self.kept.dials.pop_due(cx.now) {
@@ -221,6 +244,8 @@ impl Peers {
         while let Some(peer) = cx.shared.connected.keys().next().copied() {
             self.remove(cx, machine, form, peer);
         }
+        self.abandon_addr_dials();
+        self.dialed.drain(..).for_each(|outcome| machine.handle_dialed(cx.now, &outcome));
         for (peer, attempts) in mem::take(&mut self.dialing) {
             machine.handle_dial_failed(cx.now, &peer, &attempts);
         }

@@ -9,9 +9,9 @@ use super::world::{SECOND, World, message, probes};
 use crate::{
     ProtocolId,
     connection::{ReadError, RefuseReason, codes},
-    machine::Limits,
+    machine::{Limits, Wish},
     testing::{
-        hosts::{Trouble, peer},
+        hosts::{Trouble, addr, peer},
         machines::{Messages, PROBE, Probe, Seen},
     },
 };
@@ -102,6 +102,27 @@ fn a_stream_is_reopened_three_times_and_then_after_a_pause() {
         world.run(70 * SECOND);
         assert_eq!(world.events(0), [Seen::Peer(peer(1), PROBE), message("x")]);
     }
+}
+
+#[test]
+fn a_connection_whose_streams_are_used_up_is_replaced_at_most_once_a_minute() {
+    let world = &mut World::new(2, probes(1, Limits { max_reopens_per_connection: Some(3), ..Limits::default() }));
+    world
+        .machine(0)
+        .wishes
+        .extend([Wish::Learn { peer: peer(1), addr: addr(1), source: None }, Wish::Connect(peer(1))]);
+    assert_eq!(world.next_events(0), [Seen::Peer(peer(1), PROBE)]);
+    let first = world.net.hosts[0].connection_to(&peer(1));
+    for _ in 0..3 {
+        assert_eq!(reset(world), [Seen::Reopened(peer(1))]);
+        world.run(70 * SECOND);
+    }
+    assert_eq!(reset(world), [Seen::Gone(peer(1)), Seen::Peer(peer(1), PROBE)]);
+    assert_ne!(world.net.hosts[0].connection_to(&peer(1)), first);
+    (0..3).for_each(|_| assert_eq!(reset(world), [Seen::Reopened(peer(1))]));
+    assert_eq!(reset(world), [Seen::Gone(peer(1))]);
+    world.run(60 * SECOND);
+    assert_eq!(world.events(0), [Seen::Peer(peer(1), PROBE)]);
 }
 
 #[test]

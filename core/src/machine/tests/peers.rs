@@ -6,9 +6,10 @@ use core::time::Duration;
 use super::world::{SECOND, World, message, probes};
 use crate::{
     Role, SignedPeerRecord,
+    connection::DenyReason,
     crypto::RustCrypto,
     machine::{Limits, Wish},
-    node::{Intent, PeerState},
+    node::{DialFailure, Dialed, Intent, PeerState, Scope},
     protocol::identify::Info,
     testing::{
         hosts::{LATENCY, addr, peer},
@@ -160,4 +161,24 @@ fn bytes_that_the_machine_has_not_read_are_a_sign_of_life() {
     world.run(2 * SECOND);
     world.machine(0).wishes.extend([Wish::LastHeard(peer(1)), Wish::LastHeard(peer(5))]);
     assert_eq!(world.next_events(0), [Seen::LastHeard(Some(heard)), Seen::LastHeard(None)]);
+}
+
+#[test]
+fn dialing_the_address_of_a_connected_peer_confirms_it_and_disturbs_neither_end() {
+    let world = &mut world(2);
+    let dial = |host| Wish::Dial { addr: addr(host), scope: Scope::Machine };
+    let reached = |host| Seen::Dialed(Dialed { addr: addr(host), reached: [peer(host)].into(), failed: Vec::new() });
+    world.machine(0).wishes.push_back(dial(1));
+    assert_eq!(world.next_events(0), [reached(1), Seen::Peer(peer(1), PROBE)]);
+    assert_eq!(world.events(1), [Seen::Peer(peer(0), PROBE)]);
+    for (from, to) in [(0, 1), (1, 0)] {
+        world.machine(from).wishes.extend([dial(to), dial(to)]);
+        assert_eq!(world.next_events(from), [reached(to)]);
+        assert_eq!((world.events(to), world.net.hosts[to].node().stats().counters.connections_opened), (Vec::new(), 1));
+    }
+    world.machine(0).wishes.push_back(dial(0));
+    assert_eq!(
+        world.next_events(0),
+        [Seen::Dialed(Dialed::failure(addr(0), DialFailure::Denied(DenyReason::SelfDial)))]
+    );
 }

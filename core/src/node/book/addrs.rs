@@ -1,5 +1,7 @@
 //! The addresses of a peer: which are kept, and the results of dialing them.
 
+use alloc::{collections::BTreeSet, vec::Vec};
+
 use super::{
     AddrAdded, Book, BookError,
     entry::{Address, Entry, Place, without_peer},
@@ -74,6 +76,33 @@ impl Book {
             entry.addrs.len() < before
         });
         removed.unwrap_or(false)
+    }
+
+    /// Removes an address that is only hearsay, and its peer if nothing else is known about it.
+    pub(in crate::node) fn withdraw_addr(&mut self, peer: &PeerId, addr: &Multiaddr) {
+        let (Some(entry), Ok(addr)) = (self.peers.get(peer), without_peer(addr, peer)) else { return };
+        if !entry.addrs.iter().any(|known| known.addr == addr && known.is_hearsay()) {
+            return;
+        }
+        if entry.addrs.len() == 1 && !entry.has_user_data() && self.accounting(peer, entry).evictable.is_some() {
+            self.remove(peer);
+        } else {
+            self.remove_addr(peer, &addr);
+        }
+    }
+
+    /// Returns the `max` wanted peers that a dial is most likely to reach, best first.
+    pub(in crate::node) fn best_peers(&self, max: usize, is_wanted: impl Fn(&PeerId) -> bool) -> Vec<PeerId> {
+        let mut best = BTreeSet::new();
+        for (peer, entry) in &self.peers {
+            // Dials count first: an attacker can connect with any number of identities, and so be seen last.
+            let reached = entry.addrs.iter().filter(|known| !known.is_hearsay()).map(|known| known.last_success).max();
+            best.extend(reached.filter(|_| is_wanted(peer)).map(|reached| (reached, entry.last_seen, peer)));
+            if best.len() > max {
+                best.pop_first();
+            }
+        }
+        best.into_iter().rev().map(|(.., peer)| *peer).collect()
     }
 
     /// Records a successful dial of `addr`. Marks the peer as seen even if the address is unknown.

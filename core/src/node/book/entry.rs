@@ -74,6 +74,11 @@ impl Address {
         self.provenance == Provenance::Manual
     }
 
+    /// Whether neither the peer, the user nor a dial has confirmed it.
+    pub(super) fn is_hearsay(&self) -> bool {
+        self.provenance < Provenance::Identify && self.last_success.is_none()
+    }
+
     /// The order in which addresses are dialed.
     pub(super) fn compare(&self, other: &Self) -> Ordering {
         self.rank().cmp(&other.rank())

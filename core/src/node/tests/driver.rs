@@ -6,7 +6,7 @@ use crate::{
     ConnectionId, Instant, Link, Multiaddr, PeerId, Seed,
     connection::CloseReason,
     link::{ConnectionMessage, NodeMessage, ToConnection, ToNode},
-    node::{Action, AttemptId, Config, DialFailure, Endpoints, Event, Intent, Node},
+    node::{Action, AttemptId, Config, DialFailure, Endpoints, Event, Intent, Node, dial::Target},
     testing::identity,
 };
 
@@ -26,6 +26,13 @@ pub(super) fn addr(number: u8) -> Multiaddr {
 
 pub(super) fn endpoints(number: u8) -> Endpoints {
     Endpoints { local: addr(200), remote: addr(number) }
+}
+
+impl Target {
+    pub(super) fn peer(self) -> PeerId {
+        let Self::Peer(peer) = self else { panic!("{self:?} is not a peer") };
+        peer
+    }
 }
 
 /// A node, the time, and what the node has asked for.

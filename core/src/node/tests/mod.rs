@@ -1,3 +1,4 @@
+mod addr_dials;
 mod addresses;
 mod admission;
 mod backoff;

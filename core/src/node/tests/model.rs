@@ -170,7 +170,7 @@ impl World {
 
     /// The attempts to reach a peer, in the order in which they began.
     fn attempts(&self, peer: usize) -> Vec<AttemptId> {
-        let attempts = self.driver.node.attempts.iter().filter(|(_, id)| **id == id_of(peer));
+        let attempts = self.driver.node.attempts.iter().filter(|(_, id)| id.peer() == id_of(peer));
         attempts.map(|(attempt, _)| *attempt).collect()
     }
 
@@ -311,6 +311,7 @@ impl World {
             | Event::Failing { .. }
             | Event::Recovered { .. }
             | Event::MessageTooLong { .. } => panic!("only drivers say {event:?}"),
+            Event::AddrDialed { .. } => panic!("no address was dialed"),
             Event::State { peer, state, .. } => {
                 assert_eq!(state, reference.state(number_of(peer)), "the application is told something else");
                 return;
@@ -345,7 +346,7 @@ impl World {
             let entry = &node.connections[&self.tasks[*number].id];
             assert_eq!(phase_of(entry), connection.phase, "the phase of connection {number}");
         }
-        let queue: Vec<usize> = node.dial_queue.values().map(|id| number_of(*id)).collect();
+        let queue: Vec<usize> = node.dial_queue.values().map(|id| number_of(id.peer())).collect();
         assert_eq!(queue, reference.queue);
     }
 
@@ -390,7 +391,7 @@ impl World {
             assert_eq!(peer.announced, node.state(id), "the application was not told");
             assert_eq!(peer.armed, peer.poll_timeout(node.config.max_dials_per_peer), "{id}");
             assert_eq!(peer.cooling, node.cools_until(id, peer), "{id}");
-            assert!(peer.queued.is_none_or(|place| node.dial_queue.get(&place) == Some(id)));
+            assert!(peer.queued.is_none_or(|place| node.dial_queue[&place].peer() == *id));
         }
         let armed: Vec<_> = node.peers.iter().filter_map(|(id, peer)| Some((peer.armed?, *id))).collect();
         assert_eq!(node.timers.len(), armed.len());

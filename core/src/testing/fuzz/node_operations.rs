@@ -14,8 +14,8 @@ use crate::{
     connection::{CloseReason, ProtocolError},
     link::{ConnectionMessage, Mailbox, NodeMessage, Query, Report, SLOTS, ToConnection, ToNode},
     node::{
-        Action, AttemptId, Backoff, BanPhase, BanReason, BanRecord, BanSubject, Config, DialFailure, Endpoints, Event,
-        Intent, KnownAddr, KnownPeer, MAX_EVENTS, Node, PeerState, Provenance, Snapshot, WallTime,
+        Action, AttemptId, Backoff, BanPhase, BanReason, BanRecord, BanSubject, Config, DialFailure, DialId, Endpoints,
+        Event, Intent, KnownAddr, KnownPeer, MAX_EVENTS, Node, PeerState, Provenance, Scope, Snapshot, WallTime,
     },
     yamux::Violation,
 };
@@ -32,6 +32,7 @@ use crate::{
 /// * limits hold;
 /// * aborts, messages and events refer to something that exists;
 /// * each connection is closed exactly once, and reported as opened only if it was;
+/// * each dial of an address ends exactly once;
 /// * the reported state of a peer is its state;
 /// * no expired deadline is left;
 /// * restored state is kept;
@@ -186,6 +187,7 @@ struct World {
     resolves: BTreeSet<AttemptId>,
     /// All attempts so far, for late results.
     attempts: Vec<AttemptId>,
+    addr_dials: BTreeSet<DialId>,
     tasks: BTreeMap<ConnectionId, Task>,
     /// Connections that have ended, but were not reported as closed yet.
     ending: BTreeMap<ConnectionId, bool>,
@@ -207,6 +209,7 @@ impl World {
             dials: BTreeSet::new(),
             resolves: BTreeSet::new(),
             attempts: Vec::new(),
+            addr_dials: BTreeSet::new(),
             tasks: BTreeMap::new(),
             ending: BTreeMap::new(),
             over: Vec::new(),
@@ -249,7 +252,9 @@ impl World {
                 let len = input.below(80);
                 let _ = self.node.set_metadata(now, peer, &key, input.bytes(len));
             }
-            40..42 => {
+            // Three bytes, like the next operation: stored inputs depend on the length of each.
+            41 => self.discover(now, input.byte(), &pick_addr(input)),
+            40 => {
                 let (peer, addr) = (pick_peer(input), pick_addr(input));
                 let _ = self.node.add_addr(now, peer, &addr, Provenance::Identify);
             }
@@ -299,6 +304,17 @@ impl World {
                 self.now = self.now.saturating_add(pick_time(input));
                 self.wake();
             }
+        }
+    }
+
+    fn discover(&mut self, now: Instant, choice: u8, addr: &Multiaddr) {
+        let peer = id_of(choice % PEERS);
+        match choice / PEERS {
+            1 => drop(self.node.add_addr(now, peer, addr, Provenance::Local)),
+            2 => self.node.withdraw_addr(now, &peer, addr),
+            3 => self.node.reconnect(now, peer),
+            4 => self.addr_dials.extend(self.node.dial_addr(now, addr, Scope::Global)),
+            _ => self.addr_dials.extend(self.node.dial_addr(now, addr, Scope::Machine)),
         }
     }
 
@@ -399,6 +415,7 @@ impl World {
         self.dials.clear();
         self.resolves.clear();
         self.attempts.clear();
+        self.addr_dials.clear();
         self.tasks.clear();
         self.ending.clear();
         self.over.clear();
@@ -459,6 +476,12 @@ impl World {
                 Event::DialFailed { retry_at, attempts, .. } => {
                     assert!(attempts.len() <= 32 && retry_at.is_none_or(|at| at > Instant::EPOCH));
                 }
+                Event::AddrDialed { dial, outcome } => {
+                    assert!(self.addr_dials.remove(&dial), "a dial ends twice");
+                    assert!(outcome.reached.len() + outcome.failed.len() <= 32);
+                    let allowed = |peer| self.config.allow_list.as_ref().is_none_or(|list| list.contains(peer));
+                    assert!(outcome.reached.iter().all(|peer| *peer != id_of(MYSELF) && allowed(peer)));
+                }
                 _ => {}
             }
         }
@@ -483,6 +506,7 @@ impl World {
         }
         let busy = !(self.dials.is_empty() && self.resolves.is_empty() && self.tasks.is_empty());
         assert_eq!(self.node.is_idle(), !busy);
+        assert!(busy || self.addr_dials.is_empty() || self.now == Instant::NEVER, "a dial waits for nothing");
     }
 
     /// Lets time pass without an answer of any peer, then shuts down and checks that nothing is left.
@@ -502,7 +526,7 @@ impl World {
         }
         self.node.shutdown(self.now);
         self.drain();
-        assert!(self.dials.is_empty() && self.resolves.is_empty(), "a dial goes on");
+        assert!(self.dials.is_empty() && self.resolves.is_empty() && self.addr_dials.is_empty(), "a dial goes on");
         for id in self.tasks.keys().copied().collect::<Vec<_>>() {
             self.end(id);
             let message = NodeMessage::Closed { reason: CloseReason::Local, last: Box::default() };

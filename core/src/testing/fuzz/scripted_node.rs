@@ -6,10 +6,11 @@ use core::task::Poll;
 use bytes::{Bytes, BytesMut};
 
 use crate::{
-    ConnectionId, Instant, PeerId, ProtocolId, Role,
+    ConnectionId, Instant, Multiaddr, PeerId, ProtocolId, Role,
     connection::Priority,
     host::StreamId,
     machine::{Arrival, Failure, Status, Transport, Wish},
+    node::{DialFailure, DialId, Scope},
     testing::swarm::{network::arrival, node_of, peer_id},
     yamux,
 };
@@ -107,6 +108,14 @@ impl Transport for ScriptedNode {
         {
             *status = Status::Connecting;
         }
+    }
+
+    fn dial_addr(&mut self, _: Instant, _: &Multiaddr, _: Scope) -> Result<DialId, DialFailure> {
+        Err(DialFailure::Refused)
+    }
+
+    fn dial_candidates(&mut self, max: usize) -> Vec<PeerId> {
+        (0..PEERS).filter(|peer| self.status[*peer] == Status::Absent).map(peer_id).take(max).collect()
     }
 
     fn open_stream(&mut self, _: Instant, connection: ConnectionId, _: &[ProtocolId]) -> Option<StreamId> {

@@ -13,7 +13,7 @@ use crate::{
         Arrival, Dialogue, DialogueId, Exchange, Failure, Inquiry, Limits, Machine, Opening, Out, Peer, Protocol,
         Question, Reply, Step, Violation, Wish,
     },
-    node::FailedAttempt,
+    node::{Dialed, FailedAttempt},
     protocol::identify::RemoteInfo,
 };
 
@@ -44,6 +44,7 @@ pub struct Probe<F> {
 #[allow(missing_docs, reason = "each is named after its method")]
 pub enum Seen {
     DialFailed { peer: PeerId, attempts: usize },
+    Dialed(Dialed),
     LastHeard(Option<Instant>),
     Peer(PeerId, ProtocolId),
     Reopened(PeerId),
@@ -91,6 +92,10 @@ impl<F> Protocol for Probe<F> {
     fn handle_dial_failed(&mut self, _: Instant, peer: &PeerId, attempts: &[FailedAttempt]) {
         assert!(!self.connected.contains_key(peer), "a dial fails only without a connection");
         self.seen.push_back(Seen::DialFailed { peer: *peer, attempts: attempts.len() });
+    }
+
+    fn handle_dialed(&mut self, _: Instant, outcome: &Dialed) {
+        self.seen.push_back(Seen::Dialed(outcome.clone()));
     }
 
     fn handle_last_heard(&mut self, _: Instant, _: &PeerId, at: Option<Instant>) {

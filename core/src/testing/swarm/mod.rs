@@ -21,6 +21,7 @@ pub use network::{node_of, peer_id};
 use crate::{
     Instant, PeerId, Role,
     machine::{Arrival, Dialogue, Exchange, Machine, Peer, Protocol, Wish},
+    node::{DialFailure, Dialed},
 };
 use network::{Due, Form, Link, Network, arrival};
 use uplink::Uplink;
@@ -292,6 +293,15 @@ impl<M: Protocol> Swarm<M> {
                 entry.kept.remove(&peer);
                 self.net.node_of(&peer).into_iter().for_each(|other| self.disconnect(node, other));
             }
+            Wish::Reconnect(peer) => {
+                self.net.node_of(&peer).into_iter().for_each(|other| self.disconnect(node, other));
+                self.net.dial(node, peer, false);
+            }
+            // A swarm has neither addresses nor a book.
+            Wish::Dial { ref addr, .. } => {
+                self.machine_mut(node).handle_dialed(now, &Dialed::failure(addr.clone(), DialFailure::Unsupported));
+            }
+            Wish::KnownPeers(_) => self.machine_mut(node).handle_known_peers(now, &[]),
             Wish::LastHeard(id) => {
                 let at = entry.peers.get(&id).and_then(|peer| Some(entry.links[peer.index()].as_ref()?.last_heard));
                 self.machine_mut(node).handle_last_heard(now, &id, at);

@@ -1,0 +1,129 @@
+//! Dials of an address instead of a peer. They share attempts, slots and the queue with [all others](super::dialing).
+
+use alloc::{collections::BTreeMap, vec::Vec};
+
+use super::{
+    AttemptId, DialFailure, DialId, Event, FailedAttempt, Node, Provenance, Scope,
+    dial::{Dial, Target},
+    stats,
+};
+use crate::{Instant, Multiaddr, PeerId, connection::DenyReason};
+
+/// Maximum number of running [`Node::dial_addr`] dials. Stops a flood of discovered addresses from filling memory.
+pub const MAX_ADDR_DIALS: usize = 128;
+
+/// The outcome of [`Node::dial_addr`]. Both lists together have at most 32 entries.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Dialed {
+    /// The address, as it was given.
+    pub addr: Multiaddr,
+    /// The peers that proved their identity there. Each got a connection, or already had one.
+    pub reached: Vec<PeerId>,
+    /// The failure of each other address that was tried.
+    pub failed: Vec<FailedAttempt>,
+}
+
+impl Dialed {
+    /// Describes a dial that failed as a whole.
+    pub fn failure(addr: Multiaddr, why: DialFailure) -> Self {
+        Self { failed: [FailedAttempt { addr: addr.clone(), why }].into(), reached: Vec::new(), addr }
+    }
+}
+
+#[derive(Default, Debug)]
+pub(super) struct AddrDials(BTreeMap<DialId, AddrDial>);
+
+#[derive(Debug)]
+pub(super) struct AddrDial {
+    pub(super) addr: Multiaddr,
+    pub(super) scope: Scope,
+    pub(super) dial: Dial,
+    /// The key in `Node::dial_queue`.
+    pub(super) queued: Option<u64>,
+    reached: Vec<PeerId>,
+}
+
+impl Node {
+    /// Dials an address once, whichever peer is there. Exactly one [`Event::AddrDialed`] follows.
+    ///
+    /// Every IP of a name is tried, because each can be another peer. If `addr` ends in a peer id, only that peer is
+    /// accepted, and no further IP is tried once it is reached. Without one, an impostor cannot be recognised. IPs of a
+    /// narrower scope than `scope` are not dialed; [`Scope::Machine`] allows all. Equal calls share one dial.
+    ///
+    /// Limits, bans and the allow-list apply as for [`connect`](Self::connect). A peer that is reached enters the book
+    /// with its IP, dormant if it is new. If it is already connected, the handshake stops once the peer has proved its
+    /// identity, which confirms the address and leaves the existing connection alone.
+    ///
+    /// # Errors
+    /// The address cannot be dialed or names a banned peer or this node, [`MAX_ADDR_DIALS`] are running, or the node is
+    /// shutting down. The state is unchanged, and no event follows.
+    pub fn dial_addr(&mut self, now: Instant, addr: &Multiaddr, scope: Scope) -> Result<DialId, DialFailure> {
+        self.advance(now);
+        let bare = addr.without_peer().filter(self.is_dialable).ok_or(DialFailure::Unsupported)?;
+        if let Some(running) = self.addr_dials().find(|running| running.addr == *addr && running.scope == scope) {
+            return Ok(running.dial.id);
+        }
+        let denied = match addr.peer_id() {
+            _ if self.shutting_down => Some(DenyReason::ShuttingDown),
+            Some(peer) if peer == self.local => Some(DenyReason::SelfDial),
+            Some(peer) if self.is_banned(&peer) => Some(DenyReason::Banned),
+            _ => (self.addr_dials().count() >= MAX_ADDR_DIALS).then_some(DenyReason::Limit),
+        };
+        if let Some(reason) = denied {
+            return Err(DialFailure::Denied(reason));
+        }
+        stats::increase(&mut self.counters.dials_begun);
+        let id = DialId(self.new_id());
+        let dial = Dial::new(id, self.now, [bare]);
+        let new = AddrDial { addr: addr.clone(), scope, dial, queued: None, reached: Vec::new() };
+        self.addr_dials.get_or_insert_default().0.insert(id, new);
+        self.advance_dial(Target::Addr(id));
+        Ok(id)
+    }
+
+    pub(super) fn addr_dial(&mut self, id: DialId) -> Option<&mut AddrDial> {
+        self.addr_dials.as_mut()?.0.get_mut(&id)
+    }
+
+    fn addr_dials(&self) -> impl Iterator<Item = &AddrDial> {
+        self.addr_dials.iter().flat_map(|dials| dials.0.values())
+    }
+
+    /// Ends an attempt at whose address `peer` has proved its identity.
+    pub(super) fn addr_reached(&mut self, id: DialId, attempt: AttemptId, peer: PeerId) {
+        let now = self.now;
+        let Some(running) = self.addr_dial(id) else { return };
+        let Some(ended) = running.dial.end(attempt, now) else { return };
+        if !running.reached.contains(&peer) {
+            running.reached.push(peer);
+        }
+        let is_done = running.addr.peer_id().is_some();
+        // Not the name, which can lead to another peer next time. A full book is harmless here.
+        let _ = self.add_addr(now, peer, &ended.candidate.addr, Provenance::Identify);
+        self.book.dial_succeeded(&peer, &ended.candidate.addr, now);
+        if is_done { self.end_addr_dial(id) } else { self.advance_dial(Target::Addr(id)) }
+    }
+
+    /// Reports a dial's outcome. Handshakes in progress continue.
+    pub(super) fn end_addr_dial(&mut self, id: DialId) {
+        self.leave_queue(Target::Addr(id));
+        let Some(ended) = self.addr_dials.as_mut().and_then(|dials| dials.0.remove(&id)) else { return };
+        self.addr_dials.take_if(|dials| dials.0.is_empty());
+        self.end_attempts(&ended.dial);
+        let outcome = Dialed { addr: ended.addr, reached: ended.reached, failed: ended.dial.into_failed() };
+        self.tell(Event::AddrDialed { dial: id, outcome });
+    }
+
+    pub(super) fn addr_dial_ids(&self) -> Vec<DialId> {
+        self.addr_dials().map(|running| running.dial.id).collect()
+    }
+
+    /// The earliest deadline, and the dial that has it.
+    pub(super) fn next_addr_deadline(&self) -> Option<(Instant, DialId)> {
+        let deadline = |AddrDial { dial, queued, .. }: &AddrDial| {
+            let has_room = queued.is_none() && dial.attempts().len() < self.config.max_dials_per_peer;
+            Some((dial.poll_timeout(has_room).filter(|at| *at != Instant::NEVER)?, dial.id))
+        };
+        self.addr_dials().filter_map(deadline).min()
+    }
+}

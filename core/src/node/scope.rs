@@ -1,0 +1,43 @@
+//! How far an address reaches.
+
+use core::net::IpAddr;
+
+use crate::Multiaddr;
+
+/// How far an address reaches, ordered from the narrowest to the widest.
+///
+/// An address from a stranger must have at least the scope of that stranger. Otherwise it could make this node dial
+/// into its own machine or private network.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Scope {
+    /// Loopback addresses.
+    Machine,
+    /// Private and link-local addresses, and those of carrier-grade NAT (100.64.0.0/10).
+    Network,
+    /// The internet.
+    Global,
+}
+
+impl Scope {
+    /// Returns the scope of a TCP address with the IP of one host. `None` for all others: a name could lead anywhere.
+    pub fn of(addr: &Multiaddr) -> Option<Self> {
+        // IPv4-mapped IPv6 is dialed as IPv4.
+        let ip = addr.socket_addr()?.ip().to_canonical();
+        let is_private = match ip {
+            IpAddr::V4(ip) if ip.is_broadcast() => return None,
+            IpAddr::V4(ip) => ip.is_private() || ip.is_link_local() || matches!(ip.octets(), [100, 64..128, ..]),
+            IpAddr::V6(ip) => ip.is_unique_local() || ip.is_unicast_link_local(),
+        };
+        match () {
+            () if ip.is_unspecified() || ip.is_multicast() => None,
+            () if ip.is_loopback() => Some(Self::Machine),
+            () if is_private => Some(Self::Network),
+            () => Some(Self::Global),
+        }
+    }
+
+    /// Whether `addr` has this scope or a wider one.
+    pub fn allows(self, addr: &Multiaddr) -> bool {
+        Self::of(addr).is_some_and(|scope| scope >= self)
+    }
+}
