@@ -61,6 +61,12 @@ pub trait Machine: Protocol {
 pub struct Peer(pub(crate) usize);
 
 impl Peer {
+    /// Creates the peer with this number, for a unit test of a machine.
+    #[cfg(any(test, feature = "testing"))]
+    pub fn new(index: usize) -> Self {
+        Self(index)
+    }
+
     /// A small number, so that a machine can keep its state for each peer in a `Vec`.
     pub fn index(self) -> usize {
         self.0
@@ -84,8 +90,9 @@ impl Out {
         Self { is_framed: true, chunks: VecDeque::new(), gathered: Vec::new(), written: 0 }
     }
 
+    /// Creates a collector whose [`drain`](Self::drain) returns single messages, for a unit test of a machine.
     #[cfg(any(test, feature = "testing"))]
-    pub(crate) fn unframed() -> Self {
+    pub fn unframed() -> Self {
         Self { is_framed: false, ..Self::framed() }
     }
 
@@ -139,8 +146,8 @@ impl Out {
         true
     }
 
-    /// Takes everything that was written.
-    pub(crate) fn drain(&mut self) -> impl Iterator<Item = Bytes> {
+    /// Takes everything that was written. For the caller of a machine, not for the machine itself.
+    pub fn drain(&mut self) -> impl Iterator<Item = Bytes> {
         self.end_chunk();
         self.written = 0;
         self.chunks.drain(..)

@@ -38,6 +38,7 @@ pub use connection_pair::connection_pair;
 pub use group_gate::group_gate;
 pub use host_operations::host_operations;
 pub use identify::identify;
+pub use input::Input;
 pub use machine_carrier::machine_carrier;
 pub use multistream::{multistream_dialer, multistream_listener};
 pub use node_operations::node_operations;
@@ -47,8 +48,6 @@ pub use parsers::{multiaddr, peer_id, protobuf, varint};
 pub use signed_record::signed_record;
 pub use yamux_header::yamux_header;
 pub use yamux_session::yamux_session;
-
-use input::Input;
 
 /// Maximum length of an input, in bytes. The rest is ignored.
 pub const MAX_INPUT: usize = 4096;
@@ -106,10 +105,21 @@ pub trait Heap {
 /// If the target finds a fault, exceeds its heap limit, leaks memory, or does not exist.
 pub fn check(name: &str, data: &[u8], heap: &dyn Heap) {
     let Some(target) = TARGETS.iter().find(|target| target.name == name) else { panic!("no target is called {name}") };
-    let before = heap.live();
-    heap.restart_peak();
-    (target.run)(&data[..data.len().min(MAX_INPUT)]);
-    let peak = usize::try_from(heap.peak() - before).unwrap_or(0);
-    assert!(peak <= target.max_heap, "{name} held {peak} bytes of heap, more than {}", target.max_heap);
-    assert_eq!(heap.live(), before, "{name} keeps memory");
+    target.check(data, heap);
+}
+
+impl Target {
+    /// Runs the target on `data`.
+    ///
+    /// # Panics
+    /// If it finds a fault, exceeds its heap limit or leaks memory.
+    pub fn check(&self, data: &[u8], heap: &dyn Heap) {
+        let name = self.name;
+        let before = heap.live();
+        heap.restart_peak();
+        (self.run)(&data[..data.len().min(MAX_INPUT)]);
+        let peak = usize::try_from(heap.peak() - before).unwrap_or(0);
+        assert!(peak <= self.max_heap, "{name} held {peak} bytes of heap, more than {}", self.max_heap);
+        assert_eq!(heap.live(), before, "{name} keeps memory");
+    }
 }
