@@ -1,0 +1,264 @@
+//! The settings and limits of gossip.
+
+use alloc::{sync::Arc, vec, vec::Vec};
+use core::{fmt, time::Duration};
+
+use septa_core::{PeerId, ProtocolId};
+use sha2::{Digest, Sha256};
+
+use super::InvalidConfig;
+
+/// Gossipsub 1.2, which adds IDONTWANT.
+pub const MESHSUB_1_2: ProtocolId = ProtocolId::from_static("/meshsub/1.2.0");
+/// Gossipsub 1.1.
+pub const MESHSUB_1_1: ProtocolId = ProtocolId::from_static("/meshsub/1.1.0");
+/// Maximum length of a topic's name in bytes. It leaves room for the longest message in a frame that all peers read.
+pub const MAX_TOPIC_LEN: usize = 256;
+/// Maximum length of a message id in bytes. Longer ones are neither advertised nor requested.
+pub const MAX_ID_LEN: usize = 1200;
+
+/// Room for a message's topic, author, signature and key. With the default length, a frame has at most 56 KiB.
+const ENVELOPE_LEN: usize = 1344;
+/// By how much a message can be too long to forward and still be delivered: by default, up to rust-libp2p's 64 KiB.
+const TOLERATED_LEN: usize = 8 * 1024;
+/// go-libp2p packs this much into one RPC.
+const STOCK_RPC_LEN: usize = 1024 * 1024;
+
+/// The settings of a [`Gossip`](super::Gossip). The defaults work with stock peers in go, js, py and rust.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// The protocols to speak, the preferred one first. An id that ends in `/1.1.0` means gossipsub 1.1, and any other
+    /// means 1.2. Default: [`MESHSUB_1_2`] and [`MESHSUB_1_1`].
+    pub protocols: Vec<ProtocolId>,
+    /// Whether messages name and prove their author. All peers must agree. Default: [`Signing::Signed`].
+    pub signing: Signing,
+    /// The function that names messages. All peers must agree. Without one, a signed message is named by its author and
+    /// sequence number, in each peer's own form, and an unsigned one by [`IdFunction::sha256`]. Default: `None`.
+    pub message_id: Option<IdFunction>,
+    /// Number of peers that a topic's mesh aims for (D). Each adds a copy of every message. Default: 6.
+    pub mesh_size: usize,
+    /// A mesh with fewer peers is filled up (D_low). Default: 5.
+    pub mesh_low: usize,
+    /// A mesh with this many peers refuses peers that dialed this node, and a larger one is cut (D_high). Default: 12.
+    pub mesh_high: usize,
+    /// Minimum number of peers in a mesh that this node has dialed (D_out). Stops a crowd that connects from taking
+    /// over the mesh. Default: 2.
+    pub mesh_outbound: usize,
+    /// Number of subscribers outside the mesh that are offered recent messages in a heartbeat (D_lazy), or a quarter
+    /// of them if that is more. Raising it repairs losses sooner and costs traffic. Default: 6.
+    pub gossip_peers: usize,
+    /// Whether an own message goes to every subscriber. Otherwise it goes to the mesh, or on a topic that is not joined
+    /// to `mesh_size` subscribers, which saves the author's bandwidth and adds a hop. Default: true.
+    pub flood_publish: bool,
+    /// Time between two rounds of mesh upkeep and gossip. Raising it delays repairs. Default: 1 s.
+    pub heartbeat: Duration,
+    /// Time for which a pruned peer stays out of the mesh, rounded up to seconds. Default: 1 min.
+    pub prune_backoff: Duration,
+    /// Time for which the mesh peers of a topic that was left are not grafted, rounded up to seconds. Default: 10 s.
+    pub unsubscribe_backoff: Duration,
+    /// Longest backoff that a peer can ask for. Stops it from occupying the table of backoffs. Default: 1 h.
+    pub max_backoff: Duration,
+    /// Maximum number of backoffs, each for one peer and topic. At the limit, no peer is grafted. Stops changing
+    /// identities from filling memory. Default: 102,400.
+    pub max_backoffs: usize,
+    /// Maximum number of topics that this node joins. rust-libp2p ignores a peer with more than 100. Default: 100.
+    pub max_topics: usize,
+    /// Maximum number of a peer's topics that are remembered besides those that this node has joined, at 8 bytes each.
+    /// Stops floods of subscriptions. Default: 1024.
+    pub max_topics_per_peer: usize,
+    /// Maximum length of the data of a published message. A received message is forwarded if its frame is at most
+    /// 1,344 bytes longer, and delivered up to 8 KiB beyond that. Raise it only if all peers read longer frames: stock
+    /// rust-libp2p does not. Default: 56,000.
+    pub max_message_len: usize,
+    /// Maximum number of messages queued for a peer. The oldest forwarded one is dropped first. Stops a slow peer from
+    /// filling memory. Default: 512.
+    pub max_queue_messages: usize,
+    /// Maximum number of bytes of the messages queued for a peer; one message always fits. Stops a slow peer from
+    /// filling memory. Default: 256 KiB.
+    pub max_queue_bytes: usize,
+    /// Time for which a message that was published to no peer is kept for peers that subscribe. All such messages
+    /// together have the limits of one queue, and the oldest is dropped first. Default: 10 s.
+    pub hold_time: Duration,
+    /// Maximum number of messages that wait for a verdict. From three quarters on, a peer that adds one is not read.
+    /// At the limit, new ones are dropped. Stops a slow validator from filling memory. Default: 1024.
+    pub max_pending_messages: usize,
+    /// Maximum number of bytes of the messages that wait for a verdict. Stops a slow validator from filling memory.
+    /// Default: 16 MiB.
+    pub max_pending_bytes: usize,
+    /// Time after which a message without a verdict is ignored. Default: 5 s.
+    pub validation_timeout: Duration,
+    /// Time for which the id of a message is remembered. Lowering it lets late copies count as new. Default: 2 min.
+    pub seen_time: Duration,
+    /// Maximum number of remembered ids, at about 120 bytes each. A full table refuses new messages, and its last
+    /// quarter is shared out among the peers. Allow 160 ids for each message a second. Default: 500,000.
+    pub max_seen: usize,
+    /// Whether a signed message is refused if its sequence number lies among those that its author has used. A number
+    /// counts after half to all of `seen_time`. Authors that draw random numbers are exempt. Default: true.
+    pub replay_window: bool,
+    /// Maximum number of authors with a replay window. At the limit, the half that was silent longest is forgotten.
+    /// Stops invented authors from filling memory. Default: 65,536.
+    pub max_authors: usize,
+    /// Maximum size of the messages kept for 5 heartbeats to answer IWANT, with their bookkeeping. Lowering it lets
+    /// fewer losses be repaired. Default: 16 MiB.
+    pub max_cache_bytes: usize,
+    /// How often a peer's IWANT for one message is answered. Stops amplification. Default: 3.
+    pub max_answers_per_id: usize,
+    /// Maximum number of ids requested from a peer in a heartbeat, and of ids read from one RPC for each of IHAVE,
+    /// IWANT and IDONTWANT. Stops floods of IHAVE. Default: 5000.
+    pub max_asked_ids: usize,
+    /// Maximum number of ids remembered from a peer's IDONTWANT, each for 3 heartbeats. Stops floods of IDONTWANT.
+    /// Default: 1024.
+    pub max_unwanted_ids: usize,
+    /// Length of data from which the mesh is sent IDONTWANT. Lowering it trades copies for control. Default: 1024.
+    pub idontwant_len: usize,
+    /// The [penalty](super::Gossip::penalty) from which a peer is kept out of every mesh. Default: 30.
+    pub prune_penalty: u32,
+    /// The [penalty](super::Gossip::penalty) from which no messages are exchanged with a peer. Default: 100.
+    pub ignore_penalty: u32,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self {
+            protocols: vec![MESHSUB_1_2, MESHSUB_1_1],
+            signing: Signing::Signed,
+            message_id: None,
+            mesh_size: 6,
+            mesh_low: 5,
+            mesh_high: 12,
+            mesh_outbound: 2,
+            gossip_peers: 6,
+            flood_publish: true,
+            heartbeat: Duration::from_secs(1),
+            prune_backoff: Duration::from_secs(60),
+            unsubscribe_backoff: Duration::from_secs(10),
+            max_backoff: Duration::from_secs(3600),
+            max_backoffs: 102_400,
+            max_topics: 100,
+            max_topics_per_peer: 1024,
+            max_message_len: 56_000,
+            max_queue_messages: 512,
+            max_queue_bytes: 256 * 1024,
+            hold_time: Duration::from_secs(10),
+            max_pending_messages: 1024,
+            max_pending_bytes: 16 * 1024 * 1024,
+            validation_timeout: Duration::from_secs(5),
+            seen_time: Duration::from_secs(120),
+            max_seen: 500_000,
+            replay_window: true,
+            max_authors: 65_536,
+            max_cache_bytes: 16 * 1024 * 1024,
+            max_answers_per_id: 3,
+            max_asked_ids: 5000,
+            max_unwanted_ids: 1024,
+            idontwant_len: 1024,
+            prune_penalty: 30,
+            ignore_penalty: 100,
+        }
+    }
+}
+
+impl Config {
+    /// Checks that the settings fit together.
+    ///
+    /// # Errors
+    /// The first rule that is broken.
+    pub fn validate(&self) -> Result<(), InvalidConfig> {
+        let rules = [
+            (!self.protocols.is_empty(), "`protocols` must not be empty"),
+            (self.mesh_low <= self.mesh_size, "`mesh_low` must not exceed `mesh_size`"),
+            (self.mesh_size <= self.mesh_high, "`mesh_size` must not exceed `mesh_high`"),
+            (self.mesh_outbound <= self.mesh_size, "`mesh_outbound` must not exceed `mesh_size`"),
+            (!self.heartbeat.is_zero(), "`heartbeat` must not be zero"),
+            (!self.seen_time.is_zero(), "`seen_time` must not be zero"),
+            (self.max_seen > 0, "`max_seen` must not be zero"),
+            (self.max_authors > 1, "`max_authors` must be at least 2"),
+            (self.max_queue_messages > 0, "`max_queue_messages` must not be zero"),
+            (self.prune_penalty > 0, "`prune_penalty` must not be zero"),
+            (self.prune_penalty <= self.ignore_penalty, "`prune_penalty` must not exceed `ignore_penalty`"),
+        ];
+        rules.into_iter().try_for_each(|(holds, rule)| if holds { Ok(()) } else { Err(InvalidConfig(rule)) })
+    }
+
+    pub(super) fn max_forwarded_len(&self) -> usize {
+        self.max_message_len.saturating_add(ENVELOPE_LEN)
+    }
+
+    pub(super) fn max_delivered_len(&self) -> usize {
+        self.max_forwarded_len().saturating_add(TOLERATED_LEN)
+    }
+
+    pub(super) fn max_rpc_len(&self) -> usize {
+        self.max_delivered_len().max(STOCK_RPC_LEN).saturating_add(ENVELOPE_LEN)
+    }
+
+    pub(super) fn heartbeats(&self, count: u32) -> Duration {
+        self.heartbeat.saturating_mul(count)
+    }
+}
+
+/// Whether messages name and prove their author.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Signing {
+    /// Every message has an author, a sequence number and a signature (`StrictSign`).
+    Signed,
+    /// No message has an author, a sequence number or a signature (`StrictNoSign`).
+    Unsigned,
+}
+
+/// The settings of one topic.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct TopicConfig {
+    /// Whether each message waits for a verdict; see [`Event::Validate`](super::Event::Validate). Default: false.
+    pub validate: bool,
+    /// The average time between two messages of all authors together: 100 ms for 10 messages a second.
+    ///
+    /// Stops peers that join the mesh and forward nothing. While a mesh peer delivers less than a tenth of this rate,
+    /// messages are offered to every subscriber. If few deliver, the others are penalised and replaced. That can hit an
+    /// honest peer that has no other source than this node. Default: `None`.
+    pub expected_interval: Option<Duration>,
+}
+
+/// A function that names messages. Messages with the same id count as one, even on different topics.
+///
+/// It runs for every copy, before the signature is checked. Its result should have at most [`MAX_ID_LEN`] bytes.
+#[derive(Clone)]
+pub struct IdFunction(Arc<Naming>);
+
+type Naming = dyn Fn(&IdInput<'_>) -> Vec<u8> + Send + Sync;
+
+impl IdFunction {
+    /// Wraps a function. It must return the same id for the same input.
+    pub fn new(function: impl Fn(&IdInput<'_>) -> Vec<u8> + Send + Sync + 'static) -> Self {
+        Self(Arc::new(function))
+    }
+
+    /// Names a message by the SHA-256 of its data.
+    pub fn sha256() -> Self {
+        Self::new(|message| Sha256::digest(message.data).to_vec())
+    }
+
+    pub(super) fn call(&self, input: &IdInput<'_>) -> Vec<u8> {
+        self.0(input)
+    }
+}
+
+impl fmt::Debug for IdFunction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("IdFunction").finish_non_exhaustive()
+    }
+}
+
+/// The parts of a message from which an [`IdFunction`] computes its id.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct IdInput<'a> {
+    /// The topic.
+    pub topic: &'a str,
+    /// The claimed author; `None` if messages are unsigned.
+    pub author: Option<PeerId>,
+    /// The sequence number; `None` if messages are unsigned.
+    pub seqno: Option<u64>,
+    /// The payload.
+    pub data: &'a [u8],
+}

@@ -1,0 +1,46 @@
+//! Why a command has failed. A failed command changes nothing.
+
+use super::MAX_TOPIC_LEN;
+
+/// The settings contradict each other.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("invalid gossip settings: {0}")]
+pub struct InvalidConfig(pub(super) &'static str);
+
+/// Why a topic was not joined.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SubscribeError {
+    /// The name is empty or longer than [`MAX_TOPIC_LEN`].
+    #[error("a topic's name must have 1 to {MAX_TOPIC_LEN} bytes")]
+    InvalidTopic,
+    /// The node has joined [`Config::max_topics`](super::Config::max_topics) topics.
+    #[error("the limit of {limit} topics is reached (`max_topics`); leave a topic first")]
+    TooManyTopics {
+        /// The configured maximum.
+        limit: usize,
+    },
+}
+
+/// Why a message was not published.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum PublishError {
+    /// The topic's name is empty or longer than [`MAX_TOPIC_LEN`].
+    #[error("a topic's name must have 1 to {MAX_TOPIC_LEN} bytes")]
+    InvalidTopic,
+    /// The data is longer than [`Config::max_message_len`](super::Config::max_message_len).
+    #[error("the message has {len} bytes, and the limit is {limit} (`max_message_len`)")]
+    TooLong {
+        /// The length of the data.
+        len: usize,
+        /// The configured maximum.
+        limit: usize,
+    },
+    /// A recent message has the same id, so peers would drop this one. Only happens with ids made from the content.
+    #[error("a message with the same id was seen within `seen_time`; make the data differ, for example by a counter")]
+    Duplicate,
+    /// No subscriber's queue has room; see [`Gossip::can_publish`](super::Gossip::can_publish).
+    #[error("every subscriber's queue is full (`max_queue_messages`, `max_queue_bytes`); try again later")]
+    QueuesFull,
+}

@@ -1,0 +1,156 @@
+//! Who has joined which topic: this node, and peers that come and go.
+
+use alloc::{sync::Arc, vec::Vec};
+
+use septa_core::Instant;
+
+use super::Gossip;
+use crate::gossip::{
+    MAX_TOPIC_LEN, SubscribeError, TopicConfig,
+    state::{
+        control::MeshChange,
+        keys::TopicKey,
+        peer_set::{PeerSet, Slot},
+        topic::Topic,
+    },
+    wire::{IdForm, Origin},
+};
+
+pub(super) fn is_valid_topic(name: &str) -> bool {
+    (1..=MAX_TOPIC_LEN).contains(&name.len())
+}
+
+impl Gossip {
+    /// Joins a topic with the default settings.
+    ///
+    /// # Errors
+    /// See [`subscribe_with`](Self::subscribe_with).
+    pub fn subscribe(&mut self, now: Instant, topic: &str) -> Result<bool, SubscribeError> {
+        self.subscribe_with(now, topic, TopicConfig::default())
+    }
+
+    /// Joins a topic and grafts its mesh at once. If it is joined already, replaces its settings and returns false.
+    ///
+    /// # Errors
+    /// The name is empty or too long, or too many topics are joined.
+    pub fn subscribe_with(&mut self, now: Instant, topic: &str, config: TopicConfig) -> Result<bool, SubscribeError> {
+        self.advance(now);
+        if !is_valid_topic(topic) {
+            return Err(SubscribeError::InvalidTopic);
+        }
+        let key = self.keys.topic(topic);
+        if let Some(joined) = self.topics.get_mut(&key) {
+            joined.audit.take_if(|_| joined.config.expected_interval != config.expected_interval);
+            joined.config = config;
+            return Ok(false);
+        }
+        if self.topics.len() >= self.config.max_topics {
+            return Err(SubscribeError::TooManyTopics { limit: self.config.max_topics });
+        }
+        let name = Arc::from(topic);
+        self.announce(&name, true);
+        let subscribers = self.peers.iter_mut().filter_map(|(slot, peer)| peer.remove_topic(key).then_some(slot));
+        self.topics.insert(key, Topic { name, config, subscribers: subscribers.collect(), ..Topic::default() });
+        self.maintain_mesh(key);
+        Ok(true)
+    }
+
+    /// Leaves a topic and prunes its mesh. Returns false if it was not joined.
+    pub fn unsubscribe(&mut self, now: Instant, topic: &str) -> bool {
+        self.advance(now);
+        let key = self.keys.topic(topic);
+        for slot in self.mesh_of(key).iter() {
+            self.prune(key, slot, self.config.unsubscribe_backoff);
+        }
+        let Some(topic) = self.topics.remove(&key) else { return false };
+        self.announce(&topic.name, false);
+        topic.subscribers.iter().for_each(|slot| self.add_subscriber(key, slot));
+        true
+    }
+
+    fn announce(&mut self, name: &Arc<str>, is_joined: bool) {
+        for slot in self.peers.slots().iter() {
+            self.peers.send(slot, |control| control.announce(name, is_joined));
+        }
+    }
+
+    /// The peers that have joined a topic, whether or not this node has.
+    pub(super) fn subscribers(&self, key: TopicKey) -> PeerSet {
+        match self.topics.get(&key) {
+            Some(topic) => topic.subscribers.clone(),
+            None => self.peers.iter().filter(|(_, peer)| peer.has_topic(key)).map(|(slot, _)| slot).collect(),
+        }
+    }
+
+    pub(super) fn add_subscriber(&mut self, key: TopicKey, slot: Slot) {
+        let Some(peer) = self.peers.get_mut(slot) else { return };
+        match self.topics.get_mut(&key) {
+            Some(topic) => _ = topic.subscribers.insert(slot),
+            None => peer.add_topic(&self.config, key),
+        }
+        self.held.expire(self.now, &self.config);
+        for message in self.held.release(self.now, key, slot) {
+            self.enqueue(slot, &message);
+        }
+    }
+
+    pub(super) fn remove_subscriber(&mut self, key: TopicKey, slot: Slot) {
+        self.drop_from_mesh(key, slot);
+        if let Some(topic) = self.topics.get_mut(&key) {
+            topic.subscribers.remove(slot);
+        } else if let Some(peer) = self.peers.get_mut(slot) {
+            peer.remove_topic(key);
+        }
+    }
+
+    /// Queues the first RPC of a stream.
+    pub(super) fn greet(&mut self, slot: Slot) {
+        let Some(peer) = self.peers.get_mut(slot) else { return };
+        for topic in self.topics.values() {
+            peer.traffic().control.announce(&topic.name, true);
+        }
+        // Naming a message that never exists is harmless, and shows another Septa node which ids to send.
+        if self.config.message_id.is_none() {
+            let id = IdForm::Go.id(&Origin { author: self.identity.peer_id(), seqno: 0 });
+            if peer.reads_idontwant {
+                peer.traffic().control.decline(&id);
+            } else {
+                peer.traffic().control.ask(&id);
+            }
+        }
+    }
+
+    /// Repeats all that a reset stream may have lost. Messages are repeated by offering them.
+    pub(super) fn start_over(&mut self, slot: Slot) {
+        let Some(id) = self.peers.get(slot).map(|peer| peer.id) else { return };
+        self.cache.forget(slot);
+        self.held.forget(slot);
+        self.greet(slot);
+        let mut pruned = Vec::new();
+        for (key, topic) in &mut self.topics {
+            topic.warned.remove(slot);
+            if topic.mesh.contains(slot) {
+                self.peers.send(slot, |control| control.change(&topic.name, MeshChange::Graft));
+            } else if let Some(rest) = self.backoffs.remaining(self.now, &id, *key) {
+                pruned.push((*key, rest));
+            }
+        }
+        pruned.into_iter().for_each(|(key, rest)| self.prune(key, slot, rest));
+    }
+
+    pub(super) fn remove_peer(&mut self, slot: Slot) {
+        let Some(peer) = self.peers.remove(slot) else { return };
+        self.departed.keep(self.now, peer.id, peer.penalty);
+        for topic in self.topics.values_mut() {
+            topic.leave_mesh(slot);
+            topic.subscribers.remove(slot);
+            topic.warned.remove(slot);
+        }
+        for peers in [&mut self.throttled, &mut self.yielding, &mut self.paused] {
+            peers.remove(slot);
+        }
+        self.cache.forget(slot);
+        self.held.forget(slot);
+        self.pending.forget(slot);
+    }
+}

@@ -1,0 +1,286 @@
+//! The gossipsub router: its state, and its side of the contract for protocols.
+
+mod audit;
+mod membership;
+mod mesh;
+mod publish;
+mod queries;
+mod receive;
+mod repair;
+mod send;
+mod trouble;
+mod verdict;
+
+use alloc::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    vec::Vec,
+};
+use core::{fmt, mem, time::Duration};
+
+use bytes::Bytes;
+use septa_core::{
+    Identity, Instant, PeerId, ProtocolId, Seed, SeedStream,
+    crypto::Provider,
+    machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation},
+};
+
+use super::{
+    Config, Event, IdFunction, InvalidConfig, Signing, Stats,
+    state::{
+        backoff::Backoffs,
+        cache::{self, Cache},
+        held::Held,
+        keys::{IdKey, Keys, TopicKey},
+        peer::{PeerState, Peers},
+        peer_set::{PeerSet, Slot},
+        penalty::Departed,
+        pending::Pending,
+        recent::Recent,
+        replay::Replays,
+        seen::Seen,
+        topic::Topic,
+    },
+    wire::{KeyCache, Rpc},
+};
+
+/// Maximum number of requested ids of an unknown form that are remembered. Stops floods of IHAVE from filling memory.
+const MAX_FOREIGN_IDS: usize = 8192;
+/// rust-libp2p switches gossip off for good on a connection that has seen a fifth stream.
+const MAX_REOPENS: u32 = 3;
+
+/// A gossipsub node; see the [module](super).
+///
+/// To stop it, drop it without leaving its topics. Leaving sets backoffs, which would outlast a quick restart.
+pub struct Gossip {
+    config: Config,
+    identity: Arc<Identity>,
+    provider: Arc<dyn Provider>,
+    keys: Keys,
+    rng: SeedStream,
+    next_seqno: u64,
+    /// The time of the latest input.
+    now: Instant,
+    next_beat: Instant,
+    /// Counts heartbeats from a random start.
+    beat: u64,
+
+    /// The number of connected peers, whether or not they speak gossipsub.
+    connected: usize,
+    peers: Peers,
+    topics: BTreeMap<TopicKey, Topic>,
+    backoffs: Backoffs,
+    departed: Departed,
+
+    author_keys: KeyCache,
+    seen: Seen,
+    replays: Replays,
+    pending: Pending,
+    cache: Cache,
+    held: Held,
+    foreign_ids: Recent<IdKey, ()>,
+
+    /// Peers whose control waits for its rate limit, and when the first can go on.
+    throttled: PeerSet,
+    throttled_until: Instant,
+    /// Peers that are not read until the queues that they have filled have had a turn.
+    yielding: PeerSet,
+    /// Peers that are not read until the validator has caught up.
+    paused: PeerSet,
+    /// Holds the RPC in which small messages are gathered.
+    batch: Vec<u8>,
+    events: VecDeque<Event>,
+    stats: Stats,
+}
+
+impl Gossip {
+    /// Creates a node that has joined no topic. `identity` signs its messages, and must be that of its connections.
+    ///
+    /// `unix_nanos` is the wall clock, and becomes the first sequence number. If a restarted node repeats a number,
+    /// peers drop the message.
+    ///
+    /// # Errors
+    /// See [`Config::validate`].
+    pub fn new(
+        mut config: Config,
+        identity: Arc<Identity>,
+        provider: Arc<dyn Provider>,
+        mut seed: Seed,
+        now: Instant,
+        unix_nanos: u64,
+    ) -> Result<Self, InvalidConfig> {
+        config.validate()?;
+        if config.signing == Signing::Unsigned {
+            config.message_id.get_or_insert_with(IdFunction::sha256);
+        }
+        let mut rng = seed.public_stream();
+        // Nodes that start together must not beat together.
+        let period = u64::try_from(config.heartbeat.as_nanos()).unwrap_or(u64::MAX);
+        let phase = Duration::from_nanos(rng.next_u64().checked_rem(period).unwrap_or(0));
+        Ok(Self {
+            identity,
+            provider,
+            keys: Keys::new(seed.secret_stream()),
+            // The greeting uses 0.
+            next_seqno: unix_nanos.max(1),
+            now,
+            next_beat: now.saturating_add(phase),
+            beat: rng.next_u64() >> 48,
+            rng,
+            connected: 0,
+            peers: Peers::default(),
+            topics: BTreeMap::new(),
+            backoffs: Backoffs::new(&config),
+            departed: Departed::default(),
+            author_keys: KeyCache::default(),
+            seen: Seen::default(),
+            replays: Replays::new(&config),
+            pending: Pending::default(),
+            cache: Cache::default(),
+            held: Held::default(),
+            foreign_ids: Recent::new(MAX_FOREIGN_IDS),
+            throttled: PeerSet::default(),
+            throttled_until: Instant::NEVER,
+            yielding: PeerSet::default(),
+            paused: PeerSet::default(),
+            batch: Vec::new(),
+            events: VecDeque::new(),
+            stats: Stats::default(),
+            config,
+        })
+    }
+
+    fn advance(&mut self, now: Instant) {
+        self.now = self.now.max(now);
+    }
+
+    fn after(&self, duration: Duration) -> Instant {
+        self.now.saturating_add(duration)
+    }
+
+    fn heartbeat(&mut self) {
+        let now = self.now;
+        self.beat = self.beat.wrapping_add(1);
+        self.seen.expire(now);
+        self.backoffs.expire(now);
+        self.departed.expire(now);
+        self.held.expire(now, &self.config);
+        if self.beat.is_multiple_of(cache::KEPT) {
+            self.foreign_ids.age();
+        }
+        self.end_losses();
+        for topic in self.topics.keys().copied().collect::<Vec<_>>() {
+            let was_sound = self.end_audit(topic);
+            self.maintain_mesh(topic);
+            self.begin_audit(topic, was_sound);
+        }
+        self.emit_gossip();
+        self.cache.shift(now);
+    }
+
+    /// Picks at most `count` of `slots` at random.
+    fn choose(&mut self, mut slots: Vec<Slot>, count: usize) -> Vec<Slot> {
+        (0..count).map_while(|_| wrap(self.rng.next_u64(), slots.len()).map(|index| slots.swap_remove(index))).collect()
+    }
+}
+
+/// Reduces `number` to an index below `len`.
+fn wrap(number: u64, len: usize) -> Option<usize> {
+    usize::try_from(number.checked_rem(len as u64)?).ok()
+}
+
+fn count(counter: &mut u64, amount: usize) {
+    *counter = counter.saturating_add(amount as u64);
+}
+
+impl Protocol for Gossip {
+    type Event = Event;
+
+    fn protocols(&self) -> &[ProtocolId] {
+        &self.config.protocols
+    }
+
+    fn limits(&self) -> Limits {
+        let max_message_len = self.config.max_rpc_len();
+        Limits { max_message_len, max_reopens: MAX_REOPENS, ..Limits::default() }
+    }
+
+    fn handle_connected(&mut self, _: Instant, _: &Arrival) {
+        self.connected = self.connected.saturating_add(1);
+    }
+
+    fn handle_disconnected(&mut self, _: Instant, _: &PeerId) {
+        self.connected = self.connected.saturating_sub(1);
+    }
+
+    fn poll_event(&mut self) -> Option<Event> {
+        self.events.pop_front()
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        let verdict = self.pending.first().map_or(Instant::NEVER, |(_, deadline)| deadline);
+        Some(self.next_beat.min(self.throttled_until).min(verdict)).filter(|next| *next < Instant::NEVER)
+    }
+
+    fn handle_timeout(&mut self, now: Instant) {
+        self.advance(now);
+        self.expire_tickets();
+        if self.throttled_until <= now {
+            self.throttled_until = Instant::NEVER;
+            mem::take(&mut self.throttled).iter().for_each(|slot| self.peers.wake(slot));
+        }
+        if self.next_beat <= now {
+            let on_schedule = self.next_beat.saturating_add(self.config.heartbeat);
+            self.next_beat = if now < on_schedule { on_schedule } else { self.after(self.config.heartbeat) };
+            self.heartbeat();
+        }
+    }
+}
+
+impl Machine for Gossip {
+    fn handle_peer(&mut self, now: Instant, peer: Peer, protocol: &ProtocolId, arrival: &Arrival) {
+        self.advance(now);
+        self.peers.insert(PeerState::new(peer, protocol, arrival, &self.config, self.departed.take(&arrival.id)));
+        self.greet(peer.index());
+    }
+
+    fn handle_reopened(&mut self, now: Instant, peer: Peer) {
+        self.advance(now);
+        self.start_over(peer.index());
+    }
+
+    fn handle_gone(&mut self, now: Instant, peer: Peer) {
+        self.advance(now);
+        self.remove_peer(peer.index());
+    }
+
+    fn handle_message(&mut self, now: Instant, peer: Peer, message: Bytes) -> Result<(), Violation> {
+        self.advance(now);
+        let rpc = Rpc::decode(&message).map_err(|_| Violation)?;
+        self.handle_rpc(peer.index(), &rpc);
+        Ok(())
+    }
+
+    fn has_room(&self, peer: Peer) -> bool {
+        !self.yielding.contains(peer.index()) && !self.paused.contains(peer.index())
+    }
+
+    fn poll_peer(&mut self) -> Option<Peer> {
+        self.peers.next_ready().inspect(|peer| _ = self.yielding.remove(peer.index()))
+    }
+
+    fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out) {
+        self.advance(now);
+        match self.next_control(peer.index()) {
+            Some(rpc) => out.write(&rpc),
+            None => self.write_messages(peer.index(), out),
+        }
+    }
+}
+
+impl fmt::Debug for Gossip {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (topics, peers) = (self.topics.len(), self.peers.slots().len());
+        f.debug_struct("Gossip").field("topics", &topics).field("peers", &peers).finish_non_exhaustive()
+    }
+}

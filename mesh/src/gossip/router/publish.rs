@@ -1,0 +1,112 @@
+//! This node's own messages.
+
+use alloc::{sync::Arc, vec::Vec};
+
+use septa_core::Instant;
+
+use super::{Gossip, count, membership::is_valid_topic};
+use crate::gossip::{
+    PublishError, Signing,
+    state::{
+        cache::Envelope,
+        keys::TopicKey,
+        peer_set::{PeerSet, Slot},
+        queue::{Purpose, Queue, Queued},
+        seen::{Outcome, Sighting},
+    },
+    wire::{self, Origin, RpcBuilder},
+};
+
+/// An own message's frame is at most this much longer than its topic and data.
+const MAX_OVERHEAD: usize = 136;
+
+impl Gossip {
+    /// Publishes a message, and returns the number of peers for which it was queued. The topic need not be joined.
+    ///
+    /// If no peer has subscribed, the message is kept for [`hold_time`](crate::gossip::Config::hold_time) and sent to
+    /// each that does. A peer whose queue is full is offered it later. This node gets no event for it.
+    ///
+    /// # Errors
+    /// The topic or the data is too long, the id is not new, or every queue is full.
+    pub fn publish(&mut self, now: Instant, topic: &str, data: &[u8]) -> Result<usize, PublishError> {
+        self.advance(now);
+        if !is_valid_topic(topic) {
+            return Err(PublishError::InvalidTopic);
+        }
+        if data.len() > self.config.max_message_len {
+            return Err(PublishError::TooLong { len: data.len(), limit: self.config.max_message_len });
+        }
+        let topic_key = self.keys.topic(topic);
+        let recipients = self.recipients(topic_key);
+        if !recipients.is_empty() && recipients.iter().all(|slot| self.full_queue(*slot, topic, data.len()).is_some()) {
+            return Err(PublishError::QueuesFull);
+        }
+        let message = self.seal(topic, data).ok_or(PublishError::Duplicate)?;
+        count(&mut self.stats.published, 1);
+        if let Some(audit) = self.topics.get_mut(&topic_key).and_then(|topic| topic.audit.as_mut()) {
+            count(&mut audit.published, 1);
+        }
+        if recipients.is_empty() && self.subscribers(topic_key).iter().all(|slot| self.is_ignored(slot)) {
+            count(&mut self.stats.dropped, self.held.push(&self.config, message));
+            return Ok(0);
+        }
+        Ok(recipients.into_iter().filter(|slot| self.enqueue(*slot, &message)).count())
+    }
+
+    /// Whether a message of `len` bytes would be queued for every peer that keeps up. Wait for it, to lose nothing.
+    ///
+    /// A peer for which a message has waited 2 seconds does not count, unless no peer has room. Also true if
+    /// [`publish`](Self::publish) would fail for a reason that waiting does not change.
+    pub fn can_publish(&self, topic: &str, len: usize) -> bool {
+        let recipients = self.recipients(self.keys.topic(topic));
+        let full = || recipients.iter().filter_map(|slot| self.full_queue(*slot, topic, len));
+        len > self.config.max_message_len
+            || recipients.is_empty()
+            || (full().count() < recipients.len() && full().all(|queue| queue.is_lagging(self.now)))
+    }
+
+    /// Whether no own message is queued for a peer. Messages that wait for a first subscriber do not count.
+    pub fn is_flushed(&self) -> bool {
+        !self.peers.iter().any(|(_, peer)| peer.traffic.as_ref().is_some_and(|traffic| traffic.queue.has_own()))
+    }
+
+    fn full_queue(&self, slot: Slot, topic: &str, len: usize) -> Option<&Queue> {
+        let len = len.saturating_add(topic.len()).saturating_add(MAX_OVERHEAD);
+        Some(&self.peers.get(slot)?.traffic.as_ref()?.queue).filter(|queue| !queue.admits(&self.config, len))
+    }
+
+    fn recipients(&self, key: TopicKey) -> Vec<Slot> {
+        let uses_mesh = !self.config.flood_publish && self.topics.contains_key(&key);
+        let peers = if uses_mesh { self.mesh_of(key) } else { self.subscribers(key) };
+        let mut slots: Vec<Slot> = peers.iter().filter(|slot| !self.is_ignored(*slot)).collect();
+        if !self.config.flood_publish && !uses_mesh {
+            // A secret order gives a stable fanout without any state.
+            slots.sort_by_cached_key(|slot| self.peers.get(*slot).map(|peer| self.keys.hash(peer.id.as_bytes())));
+            slots.truncate(self.config.mesh_size);
+        }
+        slots
+    }
+
+    /// Signs a message and records it. Returns `None` if its id has been seen.
+    fn seal(&mut self, topic: &str, data: &[u8]) -> Option<Queued> {
+        let (author, seqno) = (self.identity.peer_id(), self.next_seqno);
+        let origin = (self.config.signing == Signing::Signed).then_some(Origin { author, seqno });
+        let (key, custom_id) = self.identify(topic, origin, data).filter(|(key, _)| self.seen.get(*key).is_none())?;
+        self.next_seqno = seqno.wrapping_add(1);
+        let encoded = match origin {
+            Some(_) => wire::signed(&self.identity, &*self.provider, seqno, topic.as_bytes(), data),
+            None => wire::unsigned(topic.as_bytes(), data),
+        };
+        let frame = RpcBuilder::new().message(&encoded).finish().into();
+        let envelope = Arc::new(Envelope { frame, topic: self.keys.topic(topic), key, origin, custom_id });
+
+        // A flood that fills the table must not silence this node. The message then only misses repairs.
+        let (own, mut serial) = (self.keys.hash(author.as_bytes()), None);
+        if self.seen.has_room(&self.config, own, self.peers.slots().len()) {
+            serial = self.cache.insert(self.now, &self.config, topic, envelope.clone(), PeerSet::default());
+            let sighting = Sighting { fingerprint: self.keys.hash(&encoded), outcome: Outcome::Accepted(serial) };
+            self.seen.insert(self.after(self.config.seen_time), key, own, sighting);
+        }
+        Some(Queued { envelope, serial, purpose: Purpose::Publish, since: self.now })
+    }
+}

@@ -1,0 +1,219 @@
+//! Incoming RPCs, and the checks that a message passes before the application sees it.
+//!
+//! Duplicates are dropped before the signature is checked, so a message costs one verification. Its id counts as seen,
+//! and IDONTWANT is sent, only after the check. Ids can be predicted, so a forged copy could otherwise suppress it.
+
+use alloc::sync::Arc;
+
+use bytes::Bytes;
+
+use super::{Gossip, count};
+use crate::gossip::{
+    IdInput, Loss, Message, Signing,
+    state::{
+        cache::Envelope,
+        keys::{IdKey, TopicKey},
+        peer_set::{PeerSet, Slot},
+        penalty,
+        pending::Verified,
+        seen::{Outcome, Sighting},
+    },
+    wire::{self, Control, Flaw, MessageId, Origin, Rpc, RpcBuilder, Validity, field_len},
+};
+
+/// Maximum number of messages, of subscriptions and of control entries read from one RPC. The rest is skipped without
+/// a penalty. Stops one frame of tiny entries from holding up the node or causing a mass of events.
+const MAX_ENTRIES: usize = 5000;
+
+impl Gossip {
+    pub(super) fn handle_rpc(&mut self, slot: Slot, rpc: &Rpc<'_>) {
+        // Even an ignored peer's subscriptions and PRUNEs count: it does not repeat them when its penalty has decayed.
+        for subscription in rpc.subscriptions().take(MAX_ENTRIES.max(self.config.max_topics_per_peer)) {
+            let key = self.keys.topic(subscription.topic);
+            if subscription.subscribe {
+                self.add_subscriber(key, slot);
+                self.graft_if_needed(key, slot);
+            } else {
+                self.remove_subscriber(key, slot);
+            }
+        }
+        let Some(peer) = self.peers.get_mut(slot) else { return };
+        peer.topics.shrink_to_fit();
+
+        for message in rpc.messages().take(MAX_ENTRIES) {
+            let key = self.keys.topic(message.topic);
+            if self.is_ignored(slot) {
+                count(&mut self.stats.refused, 1);
+            } else if let Err(cause) = self.receive(key, slot, &message) {
+                count(&mut self.stats.refused, 1);
+                self.report_loss_at(key, slot, cause);
+            }
+        }
+
+        let [mut offers, mut requests, mut declines] = [(); 3].map(|()| 0..self.config.max_asked_ids);
+        for control in rpc.controls().take(MAX_ENTRIES) {
+            match control {
+                Control::Graft { topic } => self.handle_graft(self.keys.topic(topic), slot),
+                Control::Prune { topic, backoff } => self.handle_prune(self.keys.topic(topic), slot, backoff),
+                Control::IHave { .. } | Control::IWant { .. } if self.is_ignored(slot) => {}
+                Control::IHave { topic, ids } => {
+                    let key = self.keys.topic(topic);
+                    ids.zip(&mut offers).for_each(|(id, _)| self.handle_ihave(key, slot, id));
+                }
+                Control::IWant { ids } => ids.zip(&mut requests).for_each(|(id, _)| self.handle_iwant(slot, id)),
+                Control::IDontWant { ids } => {
+                    ids.zip(&mut declines).for_each(|(id, _)| self.handle_idontwant(slot, id))
+                }
+            }
+        }
+    }
+
+    /// Returns a message's key in the tables, and the result of the id function if there is one.
+    pub(super) fn identify(
+        &self,
+        topic: &str,
+        origin: Option<Origin>,
+        data: &[u8],
+    ) -> Option<(IdKey, Option<MessageId>)> {
+        let Some(function) = &self.config.message_id else { return Some((self.keys.origin(&origin?), None)) };
+        let (author, seqno) = origin.map(|origin| (origin.author, origin.seqno)).unzip();
+        let id = function.call(&IdInput { topic, author, seqno, data });
+        Some((self.keys.id(&id), Some(id)))
+    }
+
+    pub(super) fn is_replay(&self, origin: &Origin) -> bool {
+        self.replays.is_replay(self.now, self.keys.hash(origin.author.as_bytes()), origin.seqno)
+    }
+
+    fn receive(&mut self, topic: TopicKey, slot: Slot, message: &wire::Message<'_>) -> Result<(), Loss> {
+        let (Some(joined), Some(peer)) = (self.topics.get(&topic), self.peers.get(slot)) else { return Ok(()) };
+        let (name, validate, via) = (joined.name.clone(), joined.config.validate, peer.id);
+        let len = field_len(message.encoded.len());
+        if len > self.config.max_delivered_len() {
+            return Err(Loss::TooLong);
+        }
+        let is_signed = self.config.signing == Signing::Signed;
+        let origin = message.origin().filter(|_| is_signed);
+        let id = (origin.is_some() == is_signed).then(|| self.identify(&name, origin, message.data)).flatten();
+        let Some((key, custom_id)) = id else { return self.verify(slot, message) };
+
+        let (fingerprint, forwarder) = (self.keys.hash(message.encoded), self.keys.hash(via.as_bytes()));
+        let first = self.seen.get(key);
+        if let Some(first) = first {
+            if !self.receive_duplicate(topic, slot, key, first, fingerprint) {
+                return Ok(());
+            }
+            if let Outcome::Accepted(_) = first.outcome {
+                return self.verify(slot, message).map(|()| self.note_sender(topic, slot, first.outcome));
+            }
+        } else if origin.is_some_and(|origin| self.is_replay(&origin)) {
+            return Err(Loss::Replayed);
+        } else if !self.seen.has_room(&self.config, forwarder, self.peers.slots().len()) {
+            return Err(Loss::SeenFull);
+        }
+        if validate && !self.pending.admits(&self.config, len) {
+            return Err(Loss::SlowValidator);
+        }
+
+        let expiry = self.after(self.config.seen_time);
+        if cfg!(septa_mutant = "seen-before-verified") && self.verify(slot, message).is_err() {
+            self.seen.insert(expiry, key, forwarder, Sighting { fingerprint, outcome: Outcome::Accepted(None) });
+            return Err(Loss::Invalid);
+        }
+        if cfg!(septa_mutant = "idontwant-too-early") {
+            let envelope = Envelope { frame: Bytes::new(), topic, key, origin, custom_id: custom_id.clone() };
+            self.decline(slot, &envelope, message.data.len());
+        }
+        self.verify(slot, message)?;
+        match origin {
+            // From before a restart.
+            Some(origin) if origin.author == self.identity.peer_id() => return Ok(()),
+            Some(origin) if self.config.replay_window => {
+                self.replays.record(self.now, self.keys.hash(origin.author.as_bytes()), origin.seqno);
+            }
+            _ => {}
+        }
+
+        let (frame, data) = copy_out(message, is_signed);
+        let envelope = Arc::new(Envelope { frame, topic, key, origin, custom_id });
+        self.decline(slot, &envelope, data.len());
+        let (author, seqno) = origin.map(|origin| (origin.author, origin.seqno)).unzip();
+        let message = Message { topic: name, author, seqno, via, data };
+        let verified = Verified { envelope, message, fingerprint, senders: PeerSet::from_iter([slot]) };
+        let outcome = if validate { self.request_verdict(slot, verified) } else { self.accept(verified) };
+        self.seen.insert(expiry, key, forwarder, Sighting { fingerprint, outcome });
+        // If an earlier copy was not accepted, this one takes its place.
+        if let (Some(_), Outcome::Accepted(_)) = (first, outcome) {
+            self.revise(key, Sighting { fingerprint, outcome });
+        }
+        Ok(())
+    }
+
+    /// Handles a copy under a seen id. True if it has other bytes and must be checked: once for each forwarder.
+    fn receive_duplicate(
+        &mut self,
+        topic: TopicKey,
+        slot: Slot,
+        key: IdKey,
+        first: Sighting,
+        fingerprint: u64,
+    ) -> bool {
+        count(&mut self.stats.duplicates, 1);
+        if first.fingerprint == fingerprint {
+            self.note_sender(topic, slot, first.outcome);
+            return false;
+        }
+        self.peers.get_mut(slot).is_some_and(|peer| peer.recheck(key))
+    }
+
+    /// Notes that the peer, too, has sent a known message.
+    fn note_sender(&mut self, topic: TopicKey, slot: Slot, outcome: Outcome) {
+        match outcome {
+            Outcome::Unaccepted(ticket) => _ = self.pending.add_sender(ticket, slot),
+            Outcome::Rejected => self.penalise(slot, penalty::REJECTED),
+            Outcome::Accepted(serial) => {
+                if self.cache.get(serial).is_some_and(|cached| cached.holders.insert(slot))
+                    && let Some(topic) = self.topics.get_mut(&topic)
+                {
+                    topic.credit(slot);
+                }
+            }
+        }
+    }
+
+    /// Checks a message against the signing policy, and penalises the peer if every implementation refuses it.
+    fn verify(&mut self, slot: Slot, message: &wire::Message<'_>) -> Result<(), Loss> {
+        let validity = match self.config.signing {
+            Signing::Signed => {
+                count(&mut self.stats.verifications, message.signature.is_some().into());
+                message.check_signed(&mut self.author_keys)
+            }
+            Signing::Unsigned => message.check_unsigned(),
+        };
+        if let Validity::Invalid(_) = validity {
+            self.penalise(slot, penalty::INVALID);
+        }
+        match validity {
+            Validity::Valid | Validity::Disputed(Flaw::Attributed) => Ok(()),
+            Validity::Disputed(Flaw::Signed | Flaw::Unsigned) | Validity::Invalid(Flaw::Signed | Flaw::Unsigned) => {
+                Err(Loss::SigningDiffers)
+            }
+            Validity::Disputed(_) => Err(Loss::Disputed),
+            Validity::Invalid(_) => Err(Loss::Invalid),
+        }
+    }
+}
+
+/// Returns an RPC with only this message, and the data within it.
+///
+/// This is the only copy. A slice would keep the peer's whole buffer alive, which no limit counts.
+fn copy_out(message: &wire::Message<'_>, is_signed: bool) -> (Bytes, Bytes) {
+    // py-libp2p names the author of an unsigned message. The others accept it only without.
+    let is_attributed = !is_signed && message.check_unsigned() != Validity::Valid;
+    let stripped = is_attributed.then(|| wire::unsigned(message.topic, message.data));
+    let encoded = stripped.as_deref().unwrap_or(message.encoded);
+    let frame = Bytes::from(RpcBuilder::new().message(encoded).finish());
+    let copy = frame.get(frame.len().saturating_sub(encoded.len())..).and_then(|copy| wire::Message::decode(copy).ok());
+    let data = copy.map(|copy| frame.slice_ref(copy.data)).unwrap_or_default();
+    (frame, data)
+}

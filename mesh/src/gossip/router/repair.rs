@@ -1,0 +1,201 @@
+//! The control messages that carry ids: IHAVE, IWANT and IDONTWANT.
+//!
+//! Each implementation writes default ids in its own form. A peer that is offered an id in another form requests it,
+//! does not recognise the answer, and penalises this node for a broken promise. So a peer whose form is unknown is
+//! offered one id, once. It then has a message to offer in turn, which shows its form.
+
+use alloc::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    vec::Vec,
+};
+
+use super::{Gossip, count, wrap};
+use crate::gossip::{
+    MAX_ID_LEN,
+    state::{
+        cache::Envelope,
+        keys::{IdKey, TopicKey},
+        peer::Dialect,
+        peer_set::{PeerSet, Slot},
+        queue::{PROMISE, Purpose, Queued},
+        seen::Outcome,
+    },
+    wire::{IdForm, Origin},
+};
+
+/// Heartbeats for which an IDONTWANT holds.
+const UNWANTED_HEARTBEATS: u32 = 3;
+
+impl Gossip {
+    /// Reads an id that the peer has written itself, and learns its form. Returns `None` for a foreign id.
+    fn read_id(&mut self, slot: Slot, id: &[u8]) -> Option<(IdKey, Option<Origin>)> {
+        let parsed = IdForm::parse(id);
+        if self.config.message_id.is_some() {
+            let key = self.keys.id(id);
+            // A default id is foreign, unless the function makes the same.
+            let is_ours = |origin| self.identify("", Some(origin), &[]).is_some_and(|(ours, _)| ours == key);
+            let is_foreign = parsed.is_some_and(|(_, origin)| self.seen.get(key).is_none() && !is_ours(origin));
+            self.peers.get_mut(slot)?.dialect = if is_foreign { Dialect::Foreign } else { Dialect::Custom };
+            return (!is_foreign).then_some((key, None));
+        }
+        let dialect = &mut self.peers.get_mut(slot)?.dialect;
+        let was_probed = matches!(dialect, Dialect::Probed(_));
+        if !matches!(dialect, Dialect::Known(_)) {
+            *dialect = parsed.map_or(Dialect::Foreign, |(form, _)| Dialect::Known(form));
+        }
+        // The messages that the probe left out may be too old by the next heartbeat.
+        if was_probed {
+            for (key, name) in self.cache.topics() {
+                if self.subscribers(key).contains(slot) {
+                    self.offer(key, &name, slot, false);
+                }
+            }
+        }
+        parsed.map(|(_, origin)| (self.keys.origin(&origin), Some(origin)))
+    }
+
+    /// Requests an unseen message from every peer that offers it, so a peer that never answers suppresses nothing.
+    pub(super) fn handle_ihave(&mut self, topic: TopicKey, slot: Slot, id: &[u8]) {
+        count(&mut self.stats.offers_received, 1);
+        let read = self.read_id(slot, id);
+        let is_wanted = match read.map(|(key, origin)| (self.seen.get(key), origin)) {
+            Some((Some(sighting), _)) => {
+                if let Outcome::Accepted(serial) = sighting.outcome
+                    && let Some(cached) = self.cache.get(serial)
+                {
+                    cached.holders.insert(slot);
+                }
+                false
+            }
+            Some((None, Some(origin))) => origin.author != self.identity.peer_id() && !self.is_replay(&origin),
+            Some((None, None)) => true,
+            // It may name a seen message, so it is requested only once.
+            None => self.foreign_ids.get(&self.keys.id(id)).is_none(),
+        };
+        let Some(peer) = self.peers.get_mut(slot).filter(|_| is_wanted && self.topics.contains_key(&topic)) else {
+            return;
+        };
+        let traffic = peer.traffic();
+        if traffic.asked < self.config.max_asked_ids && traffic.control.ask(id) {
+            traffic.asked = traffic.asked.saturating_add(1);
+            count(&mut self.stats.asked, 1);
+            self.peers.wake(slot);
+            if read.is_none() {
+                self.foreign_ids.insert(self.keys.id(id), ());
+            }
+        }
+    }
+
+    /// Answers a request, even after an IDONTWANT. The id is an echo of ours, so it does not show the peer's form.
+    pub(super) fn handle_iwant(&mut self, slot: Slot, id: &[u8]) {
+        count(&mut self.stats.requests_received, 1);
+        let key = match self.config.message_id {
+            Some(_) => self.keys.id(id),
+            None => {
+                let Some((_, origin)) = IdForm::parse(id) else { return };
+                // An author is not offered its own message, so this is no echo but the greeting of version 1.1.
+                if self.peers.get(slot).is_some_and(|peer| peer.id == origin.author) {
+                    self.read_id(slot, id);
+                }
+                self.keys.origin(&origin)
+            }
+        };
+        let Some(Outcome::Accepted(serial)) = self.seen.get(key).map(|sighting| sighting.outcome) else { return };
+        let Some(cached) = self.cache.get(serial) else { return };
+        if cached.count_answer(slot, self.config.max_answers_per_id) {
+            let answer =
+                Queued { envelope: cached.envelope.clone(), serial, purpose: Purpose::Answer, since: self.now };
+            let is_queued = self.enqueue(slot, &answer);
+            count(&mut self.stats.answered, is_queued.into());
+        }
+    }
+
+    pub(super) fn handle_idontwant(&mut self, slot: Slot, id: &[u8]) {
+        let expiry = self.after(self.config.heartbeats(UNWANTED_HEARTBEATS));
+        let (Some((key, origin)), Some(peer)) = (self.read_id(slot, id), self.peers.get_mut(slot)) else { return };
+        // An author is never sent its own message.
+        let is_author = origin.is_some_and(|origin| origin.author == peer.id);
+        if !is_author && peer.traffic().unwanted.len() < self.config.max_unwanted_ids {
+            peer.traffic().unwanted.insert(key, expiry);
+        }
+    }
+
+    /// Sends the mesh IDONTWANT for a message with `len` bytes of data that came from `source`.
+    pub(super) fn decline(&mut self, source: Slot, envelope: &Envelope, len: usize) {
+        if len < self.config.idontwant_len {
+            return;
+        }
+        for slot in self.mesh_of(envelope.topic).iter().filter(|slot| *slot != source) {
+            let peer = self.peers.get(slot).filter(|peer| peer.reads_idontwant && !envelope.is_by(&peer.id));
+            if let Some(form) = peer.and_then(|peer| peer.dialect.form()) {
+                self.peers.send(slot, |control| control.decline(&envelope.id(form)));
+            }
+        }
+    }
+
+    /// Offers recent messages to the mesh, to peers that have missed one, and to some other subscribers.
+    pub(super) fn emit_gossip(&mut self) {
+        let mut missed = BTreeMap::<TopicKey, PeerSet>::new();
+        for (slot, peer) in self.peers.iter_mut() {
+            for topic in peer.beat(self.now, &self.config).into_iter().flatten() {
+                missed.entry(topic).or_default().insert(slot);
+            }
+        }
+        // Topics take turns in going first, because they share the room in a peer's queue.
+        let mut topics = self.cache.topics();
+        let first = wrap(self.beat, topics.len()).unwrap_or(0);
+        topics.rotate_left(first);
+        for (key, name) in topics {
+            let (mesh, missed) = (self.mesh_of(key), missed.remove(&key).unwrap_or_default());
+            let subscribers = self.subscribers(key).iter().filter(|slot| !self.is_ignored(*slot));
+            let (due, others): (Vec<_>, Vec<_>) =
+                subscribers.partition(|slot| mesh.contains(*slot) || missed.contains(*slot));
+            let is_in_doubt = self.topics.get(&key).is_some_and(|topic| topic.is_in_doubt());
+            let share = if is_in_doubt {
+                others.len()
+            } else {
+                self.config.gossip_peers.min(others.len()).max(others.len() / 4)
+            };
+            // Taking turns reaches more peers in a message's three heartbeats than drawing lots.
+            let start = wrap(self.beat.wrapping_mul(share as u64), others.len()).unwrap_or(0);
+            for slot in due.iter().chain(others.iter().cycle().skip(start).take(share)) {
+                // A mesh peer would not offer the message in turn, so the probe would be wasted.
+                self.offer(key, &name, *slot, !mesh.contains(*slot));
+            }
+        }
+    }
+
+    /// Offers the peer the messages that it may lack, as far as they could leave in time, and pins them until then.
+    fn offer(&mut self, topic: TopicKey, name: &Arc<str>, slot: Slot, can_probe: bool) {
+        // The offer itself can wait for a heartbeat.
+        let pinned_until = self.after(PROMISE.saturating_add(self.config.heartbeat));
+        let Some(peer) = self.peers.get_mut(slot) else { return };
+        let (form, is_probe) = match (peer.dialect, peer.dialect.form()) {
+            (Dialect::Known(_) | Dialect::Custom, Some(form)) => (form, false),
+            (Dialect::Guessed(form), _) if can_probe => (form, true),
+            _ => return,
+        };
+        let mut ids = VecDeque::new();
+        self.cache.visit_missing(topic, slot, |cached| {
+            let id = cached.envelope.id(form);
+            if cached.envelope.is_by(&peer.id) || id.len() > MAX_ID_LEN {
+                return true;
+            }
+            if !peer.traffic().queue.promise(&self.config, cached.envelope.frame.len().max(id.len())) {
+                return false;
+            }
+            cached.pinned_until = pinned_until;
+            ids.push_front(id);
+            !is_probe
+        });
+        if ids.is_empty() {
+            return;
+        }
+        if is_probe {
+            peer.dialect = Dialect::Probed(form);
+        }
+        count(&mut self.stats.offered, ids.len());
+        self.peers.send(slot, |control| control.offer(name, ids));
+    }
+}

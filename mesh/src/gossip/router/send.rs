@@ -1,0 +1,117 @@
+//! Queues messages for peers, and writes them when a stream has room.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use bytes::Bytes;
+use septa_core::machine::Out;
+
+use super::{Gossip, count};
+use crate::gossip::{
+    Loss,
+    state::{
+        peer_set::Slot,
+        queue::{Purpose, Queued},
+    },
+};
+
+/// Messages up to this length share an RPC. For longer ones, the copy would cost more than it saves.
+const MAX_BATCHED_LEN: usize = 512;
+/// Maximum number of messages in an RPC. go-libp2p drops those that find its queue of 32 for validation full.
+const MAX_BATCH: usize = 16;
+
+impl Gossip {
+    /// Queues a message for the peer. False if it is not meant for the peer or has no room.
+    pub(super) fn enqueue(&mut self, slot: Slot, message: &Queued) -> bool {
+        // Stock peers penalise the sender of their own message.
+        if self.is_ignored(slot) || self.peers.get(slot).is_none_or(|peer| message.envelope.is_by(&peer.id)) {
+            return false;
+        }
+        while let Some(peer) = self.peers.get_mut(slot) {
+            let queue = &mut peer.traffic().queue;
+            if !queue.admits(&self.config, message.len()) {
+                self.drop_for(slot, message);
+                return false;
+            }
+            let Some(oldest) = queue.displace(&self.config, message.len()) else {
+                queue.push(message.clone());
+                break;
+            };
+            self.drop_for(slot, &oldest);
+        }
+        if let Some(cached) = self.cache.get(message.serial) {
+            cached.served.insert(slot);
+        }
+        self.peers.wake(slot);
+        true
+    }
+
+    fn drop_for(&mut self, slot: Slot, message: &Queued) {
+        count(&mut self.stats.dropped, 1);
+        self.report_loss_at(message.envelope.topic, slot, Loss::QueueFull);
+        self.offer_later(slot, message);
+    }
+
+    /// Has the next heartbeat offer the peer a message that it was not sent.
+    fn offer_later(&mut self, slot: Slot, message: &Queued) {
+        if let (Some(cached), Some(peer)) = (self.cache.get(message.serial), self.peers.get_mut(slot)) {
+            cached.served.remove(slot);
+            peer.traffic().missed.insert(message.envelope.topic);
+        }
+    }
+
+    pub(super) fn next_control(&mut self, slot: Slot) -> Option<Vec<u8>> {
+        let peer = self.peers.get_mut(slot)?;
+        let control = &mut peer.traffic.as_mut()?.control;
+        // The peer counts a backoff from the PRUNE's arrival, however long it has waited here.
+        let rpc = control.next_rpc(self.now, &mut peer.pacer, |topic, seconds| {
+            self.backoffs.extend(
+                peer.id,
+                self.keys.topic(topic),
+                self.now.saturating_add(Duration::from_secs(seconds)),
+            );
+        });
+        if rpc.is_none() && control.has_essential() {
+            self.throttled.insert(slot);
+            self.throttled_until = self.throttled_until.min(peer.pacer.next_allowed());
+        }
+        rpc
+    }
+
+    /// Writes one RPC of messages, if any are queued.
+    pub(super) fn write_messages(&mut self, slot: Slot, out: &mut Out) {
+        let Some(first) = self.next_frame(slot, usize::MAX) else { return };
+        let second = if first.len() <= MAX_BATCHED_LEN { self.next_frame(slot, MAX_BATCHED_LEN) } else { None };
+        let Some(second) = second else { return out.share(first) };
+        // In protobuf, RPCs that follow each other read as one.
+        self.batch.clear();
+        self.batch.extend_from_slice(&first);
+        self.batch.extend_from_slice(&second);
+        for _ in 2..MAX_BATCH {
+            let Some(frame) = self.next_frame(slot, MAX_BATCHED_LEN) else { break };
+            self.batch.extend_from_slice(&frame);
+        }
+        out.write(&self.batch);
+    }
+
+    /// Takes the next message that the peer still needs, unless it is longer than `max_len`.
+    fn next_frame(&mut self, slot: Slot, max_len: usize) -> Option<Bytes> {
+        loop {
+            let traffic = self.peers.get_mut(slot)?.traffic.as_mut()?;
+            let message = traffic.queue.pop(max_len)?;
+            if message.purpose != Purpose::Answer {
+                if self.cache.get(message.serial).is_some_and(|cached| cached.holders.contains(slot)) {
+                    continue;
+                }
+                // go-libp2p sends IDONTWANT for forged copies, too, so the peer may still lack the message.
+                if traffic.unwanted.contains_key(&message.envelope.key) {
+                    count(&mut self.stats.held_back, 1);
+                    self.offer_later(slot, &message);
+                    continue;
+                }
+            }
+            count(&mut self.stats.sent, 1);
+            return Some(message.envelope.frame.clone());
+        }
+    }
+}

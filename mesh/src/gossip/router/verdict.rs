@@ -1,0 +1,123 @@
+//! What becomes of a message whose signature holds: validation, delivery and forwarding.
+
+use core::mem;
+
+use septa_core::Instant;
+
+use super::{Gossip, count};
+use crate::gossip::{
+    Event, Loss, Ticket, Verdict,
+    state::{
+        keys::IdKey,
+        peer_set::Slot,
+        penalty,
+        pending::Verified,
+        queue::{Purpose, Queued},
+        seen::{Outcome, Sighting},
+    },
+};
+
+impl Gossip {
+    /// Gives the verdict that [`Event::Validate`] asked for. Returns false if the ticket is used or has expired.
+    ///
+    /// If the topic has been left meanwhile, the message is dropped.
+    pub fn judge(&mut self, now: Instant, ticket: Ticket, verdict: Verdict) -> bool {
+        self.advance(now);
+        self.expire_tickets();
+        let Some(verified) = self.end_ticket(ticket) else { return false };
+        let (key, fingerprint) = (verified.envelope.key, verified.fingerprint);
+        // Another copy with the same id can have had its verdict first.
+        let is_delivered = matches!(self.seen.get(key), Some(Sighting { outcome: Outcome::Accepted(_), .. }));
+        if verdict != Verdict::Accept {
+            self.refuse(&verified, Loss::Refused);
+        }
+        if verdict == Verdict::Reject {
+            let via = verified.message.via;
+            if !verified.senders.iter().any(|slot| self.peers.get(slot).is_some_and(|peer| peer.id == via)) {
+                self.penalise_by_id(via, penalty::REJECTED);
+            }
+            verified.senders.iter().for_each(|slot| self.penalise(slot, penalty::REJECTED));
+        }
+        let outcome = match verdict {
+            Verdict::Accept if !is_delivered => self.accept(verified),
+            Verdict::Reject if !is_delivered => Outcome::Rejected,
+            _ => return true,
+        };
+        self.revise(key, Sighting { fingerprint, outcome });
+        true
+    }
+
+    pub(super) fn revise(&mut self, key: IdKey, sighting: Sighting) {
+        if let Some(known) = self.seen.get_mut(key) {
+            *known = sighting;
+        }
+    }
+
+    pub(super) fn request_verdict(&mut self, slot: Slot, verified: Verified) -> Outcome {
+        let message = verified.message.clone();
+        let ticket = self.pending.insert(self.after(self.config.validation_timeout), verified);
+        self.events.push_back(Event::Validate { ticket, message });
+        if self.pending.is_crowded(&self.config) {
+            self.paused.insert(slot);
+        }
+        Outcome::Unaccepted(ticket)
+    }
+
+    pub(super) fn expire_tickets(&mut self) {
+        while let Some((ticket, _)) = self.pending.first().filter(|(_, deadline)| *deadline <= self.now)
+            && let Some(verified) = self.end_ticket(ticket)
+        {
+            self.events.push_back(Event::Expired { ticket, topic: verified.message.topic.clone() });
+            self.refuse(&verified, Loss::SlowValidator);
+        }
+    }
+
+    fn end_ticket(&mut self, ticket: Ticket) -> Option<Verified> {
+        let verified = self.pending.take(ticket)?;
+        if !self.pending.is_crowded(&self.config) {
+            mem::take(&mut self.paused).iter().for_each(|slot| self.peers.wake(slot));
+        }
+        Some(verified)
+    }
+
+    fn refuse(&mut self, verified: &Verified, cause: Loss) {
+        count(&mut self.stats.refused, 1);
+        self.report_loss(verified.envelope.topic, verified.message.via, cause);
+    }
+
+    /// Delivers a message and forwards it to the mesh.
+    pub(super) fn accept(&mut self, verified: Verified) -> Outcome {
+        let Verified { envelope, message, senders, .. } = verified;
+        let Some(topic) = self.topics.get_mut(&envelope.topic) else { return Outcome::Accepted(None) };
+        let (name, via) = (message.topic.clone(), message.via);
+        count(&mut self.stats.delivered, 1);
+        self.events.push_back(Event::Message(message));
+        for slot in senders.iter() {
+            topic.credit(slot);
+            if let Some(audit) = topic.audit.as_mut().filter(|_| !topic.mesh.contains(slot) && !envelope.is_by(&via)) {
+                audit.repairers.insert(slot);
+            }
+        }
+        if envelope.frame.len() > self.config.max_forwarded_len() {
+            self.report_loss(envelope.topic, via, Loss::TooLongToForward);
+            return Outcome::Accepted(None);
+        }
+
+        let serial = self.cache.insert(self.now, &self.config, &name, envelope.clone(), senders.clone());
+        let queued = Queued { envelope, serial, purpose: Purpose::Forward, since: self.now };
+        let mut is_congested = false;
+        for slot in topic.mesh.iter().filter(|slot| !senders.contains(*slot)) {
+            self.enqueue(slot, &queued);
+            let traffic = self.peers.get(slot).and_then(|peer| peer.traffic.as_ref());
+            is_congested |= traffic.is_some_and(|traffic| traffic.queue.is_half_full(&self.config));
+        }
+        // Reading pauses for one turn only. That lets a burst pass, and a slow peer cannot hold up the others.
+        if is_congested {
+            for slot in senders.iter() {
+                self.yielding.insert(slot);
+                self.peers.wake(slot);
+            }
+        }
+        Outcome::Accepted(serial)
+    }
+}

@@ -1,0 +1,177 @@
+//! Recent messages, and which peers have them.
+
+use alloc::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    vec::Vec,
+};
+
+use bytes::Bytes;
+use septa_core::{Instant, PeerId};
+
+use super::{
+    keys::{IdKey, TopicKey},
+    peer_set::{PeerSet, Slot},
+};
+use crate::gossip::{
+    Config,
+    wire::{IdForm, MessageId, Origin, Rpc},
+};
+
+/// Heartbeats for which a message is kept (`mcache_len`).
+pub(crate) const KEPT: u64 = 5;
+/// Heartbeats in which a message is offered (`mcache_gossip`).
+const OFFERED: u64 = 3;
+/// Counted for each message besides its bytes, so that tiny messages cannot exceed the limit many times over.
+const OVERHEAD: usize = 384;
+
+/// A message's place in the cache. Never reused.
+pub(crate) type Serial = u64;
+
+/// A message that is ready to send, shared by the cache and all queues.
+pub(crate) struct Envelope {
+    /// An RPC that holds only this message.
+    pub(crate) frame: Bytes,
+    pub(crate) topic: TopicKey,
+    pub(crate) key: IdKey,
+    pub(crate) origin: Option<Origin>,
+    /// The result of the id function, if there is one.
+    pub(crate) custom_id: Option<MessageId>,
+}
+
+impl Envelope {
+    pub(crate) fn is_by(&self, peer: &PeerId) -> bool {
+        self.origin.is_some_and(|origin| origin.author == *peer)
+    }
+
+    pub(crate) fn id(&self, form: IdForm) -> MessageId {
+        let (None, Some(origin)) = (&self.custom_id, &self.origin) else {
+            return self.custom_id.clone().unwrap_or_default();
+        };
+        let key = || Rpc::decode(&self.frame).ok()?.messages().next()?.key;
+        form.id_with_key(origin, (form == IdForm::Js).then(key).flatten())
+    }
+
+    fn size(&self) -> usize {
+        self.frame.len().saturating_add(self.custom_id.as_ref().map_or(0, Vec::len)).saturating_add(OVERHEAD)
+    }
+}
+
+pub(crate) struct Cached {
+    pub(crate) envelope: Arc<Envelope>,
+    /// Peers that have sent or offered the message.
+    pub(crate) holders: PeerSet,
+    /// Peers for which it was queued and not dropped.
+    pub(crate) served: PeerSet,
+    /// It was offered, so it stays until then.
+    pub(crate) pinned_until: Instant,
+    /// The peers whose IWANT was answered once, twice, and so on.
+    answers: Vec<PeerSet>,
+    beat: u64,
+}
+
+impl Cached {
+    /// Counts an answer to the peer. False if it has had `max`.
+    pub(crate) fn count_answer(&mut self, slot: Slot, max: usize) -> bool {
+        if self.answers.len() < max && self.answers.iter().all(|peers| peers.contains(slot)) {
+            self.answers.reserve_exact(1);
+            self.answers.push(PeerSet::default());
+        }
+        self.answers.iter_mut().any(|peers| peers.insert(slot))
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Cache {
+    entries: VecDeque<Cached>,
+    /// The serial of the first entry.
+    first: Serial,
+    /// The name of each topic that has messages to offer, and these messages in order.
+    fresh: BTreeMap<TopicKey, (Arc<str>, VecDeque<Serial>)>,
+    size: usize,
+    beat: u64,
+}
+
+impl Cache {
+    pub(crate) fn size(&self) -> usize {
+        self.size
+    }
+
+    pub(crate) fn get(&mut self, serial: Option<Serial>) -> Option<&mut Cached> {
+        self.entries.get_mut(position(self.first, serial?)?)
+    }
+
+    /// Adds a message, and drops the oldest to make room. Returns `None` if they are pinned.
+    pub(crate) fn insert(
+        &mut self,
+        now: Instant,
+        config: &Config,
+        name: &str,
+        envelope: Arc<Envelope>,
+        holders: PeerSet,
+    ) -> Option<Serial> {
+        while self.size > config.max_cache_bytes.checked_sub(envelope.size())? {
+            self.evict(now, 0)?;
+        }
+        let serial = self.first.saturating_add(self.entries.len() as u64);
+        self.size = self.size.saturating_add(envelope.size());
+        self.fresh.entry(envelope.topic).or_insert_with(|| (name.into(), VecDeque::new())).1.push_back(serial);
+        let (served, answers) = Default::default();
+        self.entries.push_back(Cached { envelope, holders, served, pinned_until: now, answers, beat: self.beat });
+        Some(serial)
+    }
+
+    /// Drops the oldest message, if it has lasted `beats` heartbeats and is not pinned.
+    fn evict(&mut self, now: Instant, beats: u64) -> Option<()> {
+        self.entries.front().filter(|entry| entry.pinned_until <= now && entry.beat.abs_diff(self.beat) >= beats)?;
+        let envelope = self.entries.pop_front()?.envelope;
+        if let Some((_, serials)) = self.fresh.get_mut(&envelope.topic)
+            && serials.front() == Some(&self.first)
+        {
+            serials.pop_front();
+        }
+        (self.first, self.size) = (self.first.saturating_add(1), self.size.saturating_sub(envelope.size()));
+        Some(())
+    }
+
+    /// The topics that have messages to offer.
+    pub(crate) fn topics(&self) -> Vec<(TopicKey, Arc<str>)> {
+        self.fresh.iter().map(|(key, (name, _))| (*key, name.clone())).collect()
+    }
+
+    /// Visits the messages to offer that the peer may lack, the newest first, until `visit` returns false.
+    pub(crate) fn visit_missing(&mut self, topic: TopicKey, slot: Slot, mut visit: impl FnMut(&mut Cached) -> bool) {
+        let Some((_, serials)) = self.fresh.get(&topic) else { return };
+        for serial in serials.iter().rev() {
+            let Some(entry) = position(self.first, *serial).and_then(|index| self.entries.get_mut(index)) else {
+                return;
+            };
+            if !entry.holders.contains(slot) && !entry.served.contains(slot) && !visit(entry) {
+                return;
+            }
+        }
+    }
+
+    pub(crate) fn forget(&mut self, slot: Slot) {
+        for Cached { holders, served, answers, .. } in &mut self.entries {
+            answers.iter_mut().chain([holders, served]).for_each(|peers| _ = peers.remove(slot));
+        }
+    }
+
+    /// Ages the messages by a heartbeat.
+    pub(crate) fn shift(&mut self, now: Instant) {
+        self.beat = self.beat.saturating_add(1);
+        while self.evict(now, KEPT).is_some() {}
+        let stale = self.entries.partition_point(|entry| entry.beat.abs_diff(self.beat) >= OFFERED);
+        let first_fresh = self.first.saturating_add(stale as u64);
+        self.fresh.retain(|_, (_, serials)| {
+            serials.drain(..serials.partition_point(|serial| *serial < first_fresh));
+            !serials.is_empty()
+        });
+        self.entries.shrink_to(self.entries.len().saturating_mul(4));
+    }
+}
+
+fn position(first: Serial, serial: Serial) -> Option<usize> {
+    usize::try_from(serial.checked_sub(first)?).ok()
+}

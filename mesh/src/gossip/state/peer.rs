@@ -1,0 +1,233 @@
+//! The connected peers that speak gossipsub.
+
+use alloc::{
+    boxed::Box,
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    vec::Vec,
+};
+
+use septa_core::{
+    Instant, PeerId, ProtocolId, Role,
+    machine::{Arrival, Peer},
+};
+
+use super::{
+    control::{ControlQueue, Pacer},
+    keys::{IdKey, TopicKey},
+    peer_set::{PeerSet, Slot},
+    penalty::Penalty,
+    queue::Queue,
+};
+use crate::gossip::{Config, wire::IdForm};
+
+/// Ids remembered for a peer whose altered copy was checked. Beyond that, it could as well send new messages.
+const MAX_RECHECKED: usize = 64;
+
+/// What is known about the way in which a peer names messages.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Dialect {
+    /// It has sent no id yet.
+    Guessed(IdForm),
+    /// It has sent no id yet, and was offered one in the guessed form.
+    Probed(IdForm),
+    Known(IdForm),
+    /// It is taken to use this node's id function.
+    Custom,
+    /// Its ids cannot be matched with this node's.
+    Foreign,
+}
+
+impl Dialect {
+    /// Guesses from the peer's agent. The fallback is rust's form, because a wrong id costs the most there.
+    fn guess(arrival: &Arrival) -> Self {
+        let agent = arrival.info.as_ref().and_then(|info| info.info().agent_version.as_deref()).unwrap_or_default();
+        Self::Guessed(if agent.contains("js-libp2p") {
+            IdForm::Js
+        } else if ["go-libp2p", "py-libp2p", "kubo/", "@"].iter().any(|mark| agent.contains(mark)) {
+            // By default, a go program calls itself "module@version".
+            IdForm::Go
+        } else {
+            IdForm::Rust
+        })
+    }
+
+    /// The form in which to write ids for the peer. The result of an id function is the same in every form.
+    pub(crate) fn form(self) -> Option<IdForm> {
+        match self {
+            Self::Guessed(form) | Self::Probed(form) | Self::Known(form) => Some(form),
+            Self::Custom => Some(IdForm::Go),
+            Self::Foreign => None,
+        }
+    }
+}
+
+/// The state that only a peer with recent traffic needs.
+#[derive(Default)]
+pub(crate) struct Traffic {
+    pub(crate) control: ControlQueue,
+    pub(crate) queue: Queue,
+    /// The ids of its IDONTWANT, each with its expiry.
+    pub(crate) unwanted: BTreeMap<IdKey, Instant>,
+    /// Ids requested from it in this heartbeat.
+    pub(crate) asked: usize,
+    /// Topics on which a message for it was held back or dropped in this heartbeat.
+    pub(crate) missed: BTreeSet<TopicKey>,
+}
+
+pub(crate) struct PeerState {
+    handle: Peer,
+    pub(crate) id: PeerId,
+    pub(crate) is_outbound: bool,
+    pub(crate) reads_idontwant: bool,
+    pub(crate) dialect: Dialect,
+    pub(crate) penalty: Penalty,
+    /// Its topics that this node has not joined, sorted. The others list their subscribers themselves.
+    pub(crate) topics: Vec<TopicKey>,
+    pub(crate) pacer: Pacer,
+    pub(crate) traffic: Option<Box<Traffic>>,
+    rechecked: VecDeque<IdKey>,
+}
+
+impl PeerState {
+    pub(crate) fn new(
+        handle: Peer,
+        protocol: &ProtocolId,
+        arrival: &Arrival,
+        config: &Config,
+        penalty: Penalty,
+    ) -> Self {
+        Self {
+            handle,
+            id: arrival.id,
+            is_outbound: arrival.role == Role::Dialer,
+            reads_idontwant: !protocol.as_str().ends_with("/1.1.0"),
+            dialect: if config.message_id.is_some() { Dialect::Custom } else { Dialect::guess(arrival) },
+            penalty,
+            topics: Vec::new(),
+            pacer: Pacer::default(),
+            traffic: None,
+            rechecked: VecDeque::new(),
+        }
+    }
+
+    pub(crate) fn traffic(&mut self) -> &mut Traffic {
+        self.traffic.get_or_insert_default()
+    }
+
+    pub(crate) fn has_topic(&self, topic: TopicKey) -> bool {
+        self.topics.binary_search(&topic).is_ok()
+    }
+
+    pub(crate) fn add_topic(&mut self, config: &Config, topic: TopicKey) {
+        if let Err(index) = self.topics.binary_search(&topic)
+            && self.topics.len() < config.max_topics_per_peer
+        {
+            self.topics.insert(index, topic);
+        }
+    }
+
+    pub(crate) fn remove_topic(&mut self, topic: TopicKey) -> bool {
+        self.topics.binary_search(&topic).map(|index| self.topics.remove(index)).is_ok()
+    }
+
+    /// Notes that the peer's altered copy of a message is checked. False if one was already.
+    pub(crate) fn recheck(&mut self, id: IdKey) -> bool {
+        let is_first = !self.rechecked.contains(&id);
+        if is_first {
+            self.rechecked.truncate(MAX_RECHECKED - 1);
+            self.rechecked.push_front(id);
+        }
+        is_first
+    }
+
+    /// Begins a heartbeat, and frees the traffic's memory if the peer is idle. Returns the topics that it has missed.
+    pub(crate) fn beat(&mut self, now: Instant, config: &Config) -> Option<BTreeSet<TopicKey>> {
+        let traffic = self.traffic.as_mut()?;
+        if let (true, Dialect::Probed(form)) = (traffic.control.withdraw_offers(), self.dialect) {
+            self.dialect = Dialect::Guessed(form);
+        }
+        traffic.asked = 0;
+        traffic.unwanted.retain(|_, expiry| now < *expiry);
+        traffic.queue.measure(config);
+        let missed = core::mem::take(&mut traffic.missed);
+        if traffic.unwanted.is_empty() && traffic.control.is_empty() && traffic.queue.load().messages == 0 {
+            self.traffic = None;
+        }
+        Some(missed)
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Peers {
+    slots: Vec<Option<PeerState>>,
+    connected: PeerSet,
+    /// The peers that `poll_peer` has yet to name, in order and as a set.
+    ready: VecDeque<Slot>,
+    is_ready: PeerSet,
+}
+
+impl Peers {
+    pub(crate) fn slots(&self) -> &PeerSet {
+        &self.connected
+    }
+
+    pub(crate) fn get(&self, slot: Slot) -> Option<&PeerState> {
+        self.slots.get(slot)?.as_ref()
+    }
+
+    pub(crate) fn get_mut(&mut self, slot: Slot) -> Option<&mut PeerState> {
+        self.slots.get_mut(slot)?.as_mut()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Slot, &PeerState)> {
+        self.slots.iter().flatten().map(|peer| (peer.handle.index(), peer))
+    }
+
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (Slot, &mut PeerState)> {
+        self.slots.iter_mut().flatten().map(|peer| (peer.handle.index(), peer))
+    }
+
+    pub(crate) fn find(&self, id: &PeerId) -> Option<(Slot, &PeerState)> {
+        self.iter().find(|(_, peer)| peer.id == *id)
+    }
+
+    pub(crate) fn insert(&mut self, peer: PeerState) {
+        let slot = peer.handle.index();
+        self.connected.insert(slot);
+        if let Some(place) = self.slots.get_mut(slot) {
+            *place = Some(peer);
+        } else {
+            self.slots.resize_with(slot, || None);
+            self.slots.push(Some(peer));
+        }
+    }
+
+    pub(crate) fn remove(&mut self, slot: Slot) -> Option<PeerState> {
+        self.connected.remove(slot);
+        self.slots.get_mut(slot)?.take()
+    }
+
+    /// Changes the peer's control queue, and wakes the peer.
+    pub(crate) fn send(&mut self, slot: Slot, change: impl FnOnce(&mut ControlQueue)) {
+        if let Some(peer) = self.get_mut(slot) {
+            change(&mut peer.traffic().control);
+            self.wake(slot);
+        }
+    }
+
+    pub(crate) fn wake(&mut self, slot: Slot) {
+        if self.is_ready.insert(slot) {
+            self.ready.push_back(slot);
+        }
+    }
+
+    pub(crate) fn next_ready(&mut self) -> Option<Peer> {
+        loop {
+            let slot = self.ready.pop_front()?;
+            self.is_ready.remove(slot);
+            if let Some(peer) = self.get(slot) {
+                return Some(peer.handle);
+            }
+        }
+    }
+}
