@@ -13,5 +13,6 @@ extern crate std;
 #[cfg(feature = "adversary")]
 pub mod adversary;
 pub mod gossip;
+pub mod mdns;
 #[cfg(feature = "testing")]
 pub mod testing;

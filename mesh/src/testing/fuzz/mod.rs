@@ -8,8 +8,10 @@
 )]
 
 mod gossip_wire;
+mod mdns;
 
 pub use gossip_wire::{gossip_id, gossip_message, gossip_rpc};
+pub use mdns::mdns;
 use septa_core::testing::fuzz::Target;
 
 /// All targets of this crate.
@@ -17,6 +19,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "gossip_rpc", run: gossip_rpc, max_heap: 64 * KIB },
     Target { name: "gossip_message", run: gossip_message, max_heap: 64 * KIB },
     Target { name: "gossip_id", run: gossip_id, max_heap: 4 * KIB },
+    Target { name: "mdns", run: mdns, max_heap: 2048 * KIB },
 ];
 
 const KIB: usize = 1024;
