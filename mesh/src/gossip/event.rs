@@ -19,7 +19,7 @@ pub enum Event {
         /// The message.
         message: Message,
     },
-    /// No verdict came within [`Config::validation_timeout`](super::Config::validation_timeout). The message is ignored.
+    /// No verdict came within [`validation_timeout`](super::Config::validation_timeout). The message is ignored.
     Expired {
         /// The ticket, which is no longer valid.
         ticket: Ticket,

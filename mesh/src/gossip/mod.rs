@@ -4,8 +4,8 @@
 //! heartbeat, a node also offers the ids of recent messages (IHAVE), and a peer requests those that it lacks (IWANT).
 //! Delivery is likely but not certain, and messages can overtake each other.
 //!
-//! [`Gossip`] is a [`Machine`](septa_core::machine::Machine), and [`Config`] lists its limits. To close it to strangers,
-//! wrap it in a [`Gate`](septa_core::group::Gate).
+//! [`Gossip`] is a [`Machine`](septa_core::machine::Machine), and [`Config`] lists its limits. To close it to
+//! strangers, wrap it in a [`Gate`](septa_core::group::Gate).
 //!
 //! ```
 //! use std::{sync::Arc, time::Duration};
@@ -15,13 +15,15 @@
 //! use septa_mesh::gossip::{Config, Gossip};
 //!
 //! let now = Instant::EPOCH;
+//! let identity = |number| Arc::new(Identity::from_ed25519_seed([number; 32]));
 //! let nodes = (1..=3).map(|number| {
-//!     let (identity, seed) = (Identity::from_ed25519_seed([number; 32]), Seed::from_bytes([number; 32]));
-//!     let mut node = Gossip::new(Config::default(), Arc::new(identity), providers()[0].clone(), seed, now, 1).unwrap();
+//!     let (provider, seed) = (providers()[0].clone(), Seed::from_bytes([number; 32]));
+//!     let mut node = Gossip::new(Config::default(), identity(number), provider, seed, now, 1).unwrap();
 //!     node.subscribe(now, "news").unwrap();
 //!     node
 //! });
-//! let mut swarm = Swarm::new(nodes, Duration::from_millis(20));
+//! let ids = (1..=3).map(|number| identity(number).peer_id());
+//! let mut swarm = Swarm::new(nodes, Duration::from_millis(20)).with_peer_ids(ids);
 //!
 //! // No peer is connected yet, so the message waits for one.
 //! assert_eq!(swarm.machine_mut(0).publish(now, "news", b"hello"), Ok(0));

@@ -202,7 +202,7 @@ impl Protocol for Gossip {
 
     fn limits(&self) -> Limits {
         let max_message_len = self.config.max_rpc_len();
-        Limits { max_message_len, max_reopens: MAX_REOPENS, ..Limits::default() }
+        Limits { max_message_len, max_reopens_per_connection: Some(MAX_REOPENS), ..Limits::default() }
     }
 
     fn handle_connected(&mut self, _: Instant, _: &Arrival) {
