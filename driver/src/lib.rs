@@ -29,6 +29,8 @@ mod disk;
 mod endpoint;
 mod error;
 pub mod machine;
+#[cfg(feature = "mesh")]
+pub mod mesh;
 pub mod node;
 pub mod prelude;
 pub mod requests;

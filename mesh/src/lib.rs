@@ -1,5 +1,4 @@
-//! Gossipsub and peer discovery as pure state machines.
-
+#![doc = include_str!("../README.md")]
 #![no_std]
 #![cfg_attr(
     test,

@@ -19,6 +19,8 @@ pub mod runtime;
 pub mod shutting_down;
 mod spawned;
 pub mod streams;
+#[cfg(feature = "mesh")]
+pub mod topics;
 pub mod udp;
 pub mod world;
 

@@ -38,7 +38,7 @@ pub(crate) struct EndpointInner {
     pub(crate) limits: Limits,
     pub(crate) tasks: Arc<Tasks>,
     pub(super) services: Services,
-    profile: Profile,
+    pub(crate) profile: Profile,
     state: Mutex<State>,
 }
 

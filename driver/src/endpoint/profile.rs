@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeSet,
     net::{IpAddr, SocketAddr},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use septa_core::{
@@ -21,7 +21,7 @@ pub const PROTOCOL_VERSION: &str = "ipfs/0.1.0";
 
 /// The identity, protocols and addresses that identify reports.
 pub(crate) struct Profile {
-    identity: Identity,
+    pub(crate) identity: Arc<Identity>,
     agent_version: String,
     /// The protocols that the endpoint itself serves.
     own: Vec<ProtocolId>,
@@ -50,7 +50,7 @@ pub(crate) struct Addresses<'a> {
 impl Profile {
     pub(crate) fn new(identity: Identity, agent_version: String, own: Vec<ProtocolId>) -> Self {
         let (protocols, interfaces, record) = Default::default();
-        Self { identity, agent_version, own, protocols, interfaces, record }
+        Self { identity: Arc::new(identity), agent_version, own, protocols, interfaces, record }
     }
 
     /// All served protocols.

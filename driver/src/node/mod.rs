@@ -223,6 +223,12 @@ impl Node {
         .await
     }
 
+    /// The identity and the cryptography with which to sign in this node's name.
+    #[cfg(feature = "mesh")]
+    pub(crate) fn signer(&self) -> (Arc<Identity>, Arc<dyn septa_core::crypto::Provider>) {
+        (self.shared.endpoint.profile.identity.clone(), self.shared.endpoint.credentials.provider().clone())
+    }
+
     /// Reads the core's state.
     pub(crate) fn with_core<T>(&self, read: impl FnOnce(&Core) -> T) -> T {
         self.shared.look(|state| read(&state.core))

@@ -25,5 +25,6 @@ mod services;
 mod socket_calls;
 mod streams;
 mod throughput;
+mod topics;
 mod wakeups;
 mod world;

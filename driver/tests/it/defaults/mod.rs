@@ -16,6 +16,8 @@ use values::{Value, agrees};
 const NOT_COMPARED: [&str; 3] = ["::RateLimits::prefix", "::RateLimits::overall", "::PairConfig::seed"];
 
 fn defaults() -> Vec<Value> {
+    let simulation = septa_sim::Simulation::new(1);
+    let node = septa_driver::Node::builder(testing::identity(1)).build(simulation.host("node")).unwrap();
     vec![
         Value::of::<channel::Config>(),
         Value::of::<channel::TotalLimits>(),
@@ -39,6 +41,8 @@ fn defaults() -> Vec<Value> {
         Value::of::<yamux::MemoryPool>(),
         Value::of::<septa_driver::channel::ChannelOptions>(),
         Value::of::<septa_driver::Limits>(),
+        Value::of::<septa_driver::mesh::TopicOptions>(),
+        Value::new("builder", &septa_driver::mesh::Mesh::builder(&node)),
         Value::of::<septa_driver::node::NodeLimits>(),
         Value::of::<septa_driver::requests::RequestOptions>(),
         Value::new("builder", &septa_driver::Endpoint::builder(testing::identity(1))),

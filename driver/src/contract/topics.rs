@@ -1,0 +1,142 @@
+//! Meshes and their topics.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use futures_util::future::{join, join_all, join3};
+use septa_core::Multiaddr;
+
+use super::{
+    ends::{Ends, any_addr},
+    polled::polled,
+    world::{LONG, identity},
+};
+use crate::{
+    mesh::{Closed, Mesh, Problem, PublishError, SubscribeError, Topic, TopicOptions, Verdict, gossip},
+    node::Node,
+    runtime::Runtime,
+};
+
+/// Works like [`contract!`](crate::contract!), for the cases that need the feature `mesh`.
+#[macro_export]
+#[doc(hidden)]
+macro_rules! mesh_contract {
+    ($ends:expr) => {
+        $crate::contract! { @cases $ends,
+            topics {
+                ten_nodes_that_know_one_address_publish_to_all
+                a_validator_can_use_the_mesh_and_panic
+                cancelled_calls_lose_and_repeat_nothing
+                a_shutdown_of_the_node_wakes_every_caller
+            }
+        }
+    };
+}
+
+struct Member {
+    node: Node,
+    mesh: Mesh,
+    topic: Topic,
+}
+
+async fn member(runtime: &Arc<dyn Runtime>, seed: u8, known: Vec<Multiaddr>) -> Member {
+    let node = Node::builder(identity(seed)).build(runtime.clone()).unwrap();
+    node.listen(&any_addr()).await.unwrap();
+    // Printing a backtrace can take seconds.
+    let config = gossip::Config { validation_timeout: LONG, ..gossip::Config::default() };
+    let mesh = Mesh::builder(&node).gossip(config).bootstrap(known).build().unwrap();
+    Member { topic: mesh.subscribe("news").unwrap(), node, mesh }
+}
+
+async fn pair(ends: &Ends) -> [Member; 2] {
+    let bob = member(&ends.listener, 1, Vec::new()).await;
+    let alice = member(&ends.dialer, 2, bob.node.listen_addrs()).await;
+    alice.topic.wait_for_peers(1).await.unwrap();
+    [alice, bob]
+}
+
+async fn end(members: &[Member]) {
+    join_all(members.iter().map(|member| member.node.shutdown(LONG))).await;
+    for Member { node, .. } in members {
+        assert_eq!((node.live_tasks(), node.health().panicked_tasks), (0, 0));
+    }
+}
+
+/// Each node receives the message of each other node, once.
+pub async fn ten_nodes_that_know_one_address_publish_to_all(ends: &Ends) {
+    let mut members = vec![member(&ends.listener, 1, Vec::new()).await];
+    for seed in 2..=10 {
+        members.push(member(&ends.dialer, seed, members[0].node.listen_addrs()).await);
+    }
+    members[0].topic.wait_for_peers(9).await.unwrap();
+    for Member { node, topic, .. } in &members {
+        topic.wait_for_peers(1).await.unwrap();
+        assert!(topic.publish(node.peer_id().to_string()).await.unwrap() > 0);
+    }
+    for Member { node, topic, .. } in &members {
+        let mut authors = BTreeSet::from([node.peer_id()]);
+        while authors.len() < 10 {
+            let message = topic.recv().await.unwrap();
+            assert_eq!(message.data, message.from.to_string());
+            assert!(authors.insert(message.from));
+        }
+    }
+    end(&members).await;
+}
+
+/// Only accepted messages arrive, and a panic costs one message.
+pub async fn a_validator_can_use_the_mesh_and_panic(ends: &Ends) {
+    let [alice, bob] = pair(ends).await;
+    let mesh = bob.mesh.clone();
+    let judge = move |data: &[u8]| {
+        // This takes every lock of the mesh.
+        drop(mesh.subscribe("other").unwrap());
+        assert_ne!(data, b"panic", "on purpose");
+        if data == b"good" { Verdict::Accept } else { Verdict::Ignore }
+    };
+    let blocking = judge.clone();
+    for (name, options) in [
+        ("blocking", TopicOptions::new().validator(move |message| blocking(&message.data))),
+        ("async", TopicOptions::new().async_validator(move |message| std::future::ready(judge(&message.data)))),
+    ] {
+        let (near, far) = (alice.mesh.subscribe(name).unwrap(), bob.mesh.subscribe_with(name, options).unwrap());
+        near.wait_for_peers(1).await.unwrap();
+        for data in ["bad", "panic", "good"] {
+            near.publish(data).await.unwrap();
+        }
+        assert_eq!(far.recv().await.unwrap().data, "good");
+        assert!(far.diagnose().problems.contains(&Problem::ValidatorPanicked(1)));
+    }
+    end(&[alice, bob]).await;
+}
+
+/// Calls are dropped whenever they would wait.
+pub async fn cancelled_calls_lose_and_repeat_nothing(ends: &Ends) {
+    let [alice, bob] = pair(ends).await;
+    let publish = async {
+        for number in 0..100 {
+            while polled(1, alice.topic.publish([number])).await.is_none() {
+                ends.pause().await;
+            }
+        }
+    };
+    let receive = async {
+        for number in 0..100 {
+            let message = ends.until_answered(async || polled(1, bob.topic.recv()).await.ok_or(())).await;
+            assert_eq!(*message.unwrap().data, [number]);
+        }
+    };
+    join(receive, publish).await;
+    end(&[alice, bob]).await;
+}
+
+/// Waiting calls end, and later ones fail.
+pub async fn a_shutdown_of_the_node_wakes_every_caller(ends: &Ends) {
+    let members = pair(ends).await;
+    let Member { mesh, topic, .. } = &members[0];
+    let (results, ()) = join(join3(topic.next(), topic.wait_for_peers(2), mesh.next_notice()), end(&members)).await;
+    assert_eq!(results, (None, Err(Closed), None));
+    assert_eq!(topic.publish("late").await, Err(PublishError::Closed));
+    assert_eq!(mesh.subscribe("late").unwrap_err(), SubscribeError::Closed);
+    assert_eq!(topic.diagnose().problems, [Problem::Closed]);
+    mesh.shutdown().await;
+}

@@ -1,0 +1,89 @@
+//! The settings of a mesh.
+
+use septa_core::{
+    Multiaddr,
+    group::{Gate, Group},
+};
+use septa_mesh::gossip::{self, Gossip};
+
+use super::{
+    discovery::{Discovery, Settings},
+    error::BuildError,
+    handle::Mesh,
+    shared::Shared,
+};
+use crate::node::Node;
+
+impl Mesh {
+    /// Starts configuring a mesh on `node`. Other peers can only dial the node if it [listens](Node::listen).
+    pub fn builder(node: &Node) -> MeshBuilder {
+        MeshBuilder {
+            node: node.clone(),
+            gossip: gossip::Config::default(),
+            group: None,
+            discovery: Settings::default(),
+        }
+    }
+}
+
+/// Configures a [`Mesh`].
+#[derive(Debug)]
+#[must_use]
+pub struct MeshBuilder {
+    node: Node,
+    gossip: gossip::Config,
+    group: Option<Group>,
+    discovery: Settings,
+}
+
+impl MeshBuilder {
+    /// Sets the settings and limits of gossipsub. Default: [`gossip::Config::default`].
+    pub fn gossip(mut self, config: gossip::Config) -> Self {
+        self.gossip = config;
+        self
+    }
+
+    /// Closes all topics to peers that cannot prove the group's key. They learn no topic and no message.
+    ///
+    /// Strangers can still connect, use the node's other protocols, and take part in discovery. Default: none.
+    pub fn group(mut self, group: Group) -> Self {
+        self.group = Some(group);
+        self
+    }
+
+    /// Adds addresses to dial while the node has few connections. They can be names or `/dnsaddr` lists.
+    ///
+    /// At an address without `/p2p`, any peer is accepted. Default: none.
+    pub fn bootstrap(mut self, addrs: impl IntoIterator<Item = Multiaddr>) -> Self {
+        self.discovery.bootstrap.extend(addrs);
+        self
+    }
+
+    /// Sets whether the node announces itself on the local network and dials the peers there. Default: false.
+    pub fn mdns(mut self, enabled: bool) -> Self {
+        self.discovery.mdns = enabled;
+        self
+    }
+
+    /// Sets whether the node asks its peers for further peers, and tells them its own. Default: true.
+    pub fn exchange(mut self, enabled: bool) -> Self {
+        self.discovery.exchange = enabled;
+        self
+    }
+
+    /// Starts the mesh.
+    ///
+    /// A network without multicast or a dead address is no error: see [`Topic::diagnose`](super::Topic::diagnose).
+    ///
+    /// # Errors
+    /// See [`BuildError`]. Nothing keeps running.
+    pub fn build(self) -> Result<Mesh, BuildError> {
+        let Self { node, gossip, group, discovery } = self;
+        let (runtime, (identity, provider)) = (node.runtime(), node.signer());
+        let unix_nanos = u64::try_from(runtime.unix_time().as_nanos()).unwrap_or_default();
+        let gossip = Gossip::new(gossip, identity, provider, runtime.seed(), runtime.now(), unix_nanos)?;
+        let machine = node.run(Gate::new(gossip, group)?)?;
+        let discovery = Discovery::start(&node, discovery)?;
+        Ok(Mesh::new(Shared::start(node, machine), discovery))
+    }
+}

@@ -1,0 +1,87 @@
+//! The settings of a subscription.
+
+use std::{fmt, sync::Arc, time::Duration};
+
+use septa_mesh::gossip::Verdict;
+
+use super::message::Message;
+use crate::runtime::BoxFuture;
+
+/// The settings for [`Mesh::subscribe_with`](super::Mesh::subscribe_with).
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct TopicOptions {
+    pub(super) capacity: usize,
+    pub(super) capacity_bytes: usize,
+    pub(super) expected_interval: Option<Duration>,
+    pub(super) validator: Option<Validator>,
+}
+
+#[derive(Clone)]
+pub(super) enum Validator {
+    Blocking(Arc<dyn Fn(&Message) -> Verdict + Send + Sync>),
+    Async(Arc<dyn Fn(Message) -> BoxFuture<'static, Verdict> + Send + Sync>),
+}
+
+impl TopicOptions {
+    /// Returns the defaults.
+    pub fn new() -> Self {
+        Self { capacity: 1024, capacity_bytes: 8 << 20, expected_interval: None, validator: None }
+    }
+
+    /// Sets the maximum number of unread messages. A further one displaces the oldest; one always fits.
+    ///
+    /// Stops peers from filling memory while the application does not read. Default: 1024.
+    pub fn capacity(self, capacity: usize) -> Self {
+        Self { capacity, ..self }
+    }
+
+    /// Sets the maximum size of the data of unread messages. A further one displaces the oldest; one always fits.
+    ///
+    /// Stops long messages from filling memory while the application does not read. Default: 8 MiB.
+    pub fn capacity_bytes(self, capacity_bytes: usize) -> Self {
+        Self { capacity_bytes, ..self }
+    }
+
+    /// Sets the average time between two messages, so that peers which forward nothing are replaced.
+    ///
+    /// See [`TopicConfig::expected_interval`](septa_mesh::gossip::TopicConfig::expected_interval). Default: none.
+    pub fn expected_interval(self, interval: Duration) -> Self {
+        Self { expected_interval: Some(interval), ..self }
+    }
+
+    /// Sets a function that judges each message of other nodes before it is delivered or forwarded.
+    ///
+    /// It gets one message at a time, in order, after the signature was checked. It runs on the runtime's threads for
+    /// blocking work and under no lock, so it can block and use the mesh.
+    ///
+    /// A message is ignored if the function panics, or if the verdict takes longer than
+    /// [`validation_timeout`](septa_mesh::gossip::Config::validation_timeout). A burst holds back the peers that send
+    /// it. Once a message has waited 1 s for its turn, all but the oldest 64 are ignored, so that the other topics of
+    /// those peers go on. Default: none.
+    pub fn validator(self, validator: impl Fn(&Message) -> Verdict + Send + Sync + 'static) -> Self {
+        Self { validator: Some(Validator::Blocking(Arc::new(validator))), ..self }
+    }
+
+    /// Sets the [validator](Self::validator) to an async function, which must not block.
+    ///
+    /// Up to 32 calls run at once, so messages can overtake each other. A call is dropped at the timeout.
+    pub fn async_validator<F>(self, validator: impl Fn(Message) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Verdict> + Send + 'static,
+    {
+        Self { validator: Some(Validator::Async(Arc::new(move |message| Box::pin(validator(message))))), ..self }
+    }
+}
+
+impl Default for TopicOptions {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl fmt::Debug for Validator {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Validator").finish_non_exhaustive()
+    }
+}

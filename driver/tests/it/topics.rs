@@ -1,0 +1,218 @@
+//! Meshes in virtual time: limits, slow readers and validators, closed groups, and their ends.
+
+use std::{future::pending, time::Duration};
+
+use futures_util::FutureExt;
+use septa_core::testing::identity;
+use septa_driver::{
+    mesh::{Group, Key, Notice, Problem, RecvError, Refusal, SubscribeError, gossip},
+    prelude::*,
+};
+use septa_sim::Simulation;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Nodes that are connected to the first.
+struct Star {
+    simulation: Simulation,
+    nodes: Vec<Node>,
+}
+
+impl Star {
+    fn new(count: u8) -> Self {
+        let simulation = Simulation::new(1);
+        let node = |seed| Node::builder(identity(seed)).build(simulation.host(&format!("node {seed}"))).unwrap();
+        let star = Self { nodes: (1..=count).map(node).collect(), simulation };
+        let addr = Multiaddr::from_socket_addr((star.simulation.ip(1), 4001).into());
+        let addr = star.run(star.nodes[0].listen(&addr)).unwrap();
+        star.nodes[1..].iter().for_each(|node| drop(star.run(node.connect_to(&addr)).unwrap()));
+        star
+    }
+
+    fn builder(&self, node: usize) -> MeshBuilder {
+        Mesh::builder(&self.nodes[node]).exchange(false)
+    }
+
+    fn mesh(&self, node: usize) -> Mesh {
+        self.builder(node).build().unwrap()
+    }
+
+    /// Joins the topic, and lets the peers learn of it.
+    fn join(&self, mesh: &Mesh, options: TopicOptions) -> Topic {
+        let topic = mesh.subscribe_with("news", options).unwrap();
+        self.wait(3 * SECOND);
+        topic
+    }
+
+    fn topic(&self, node: usize) -> Topic {
+        self.join(&self.mesh(node), TopicOptions::new())
+    }
+
+    fn run<T>(&self, future: impl Future<Output = T>) -> T {
+        let hangs = self.nodes[0].runtime().sleep(60 * SECOND).map(|()| panic!("the test hangs"));
+        self.simulation.block_on(futures_util::future::select(Box::pin(future), hangs)).unwrap().factor_first().0
+    }
+
+    fn wait(&self, time: Duration) {
+        self.run(self.nodes[0].runtime().sleep(time));
+    }
+
+    /// Publishes numbered messages of `len` bytes as fast as possible.
+    fn publish(&self, topic: &Topic, count: usize, len: usize) {
+        self.run(async {
+            for number in 0..count {
+                topic.publish(format!("{number:len$}")).await.unwrap();
+            }
+        });
+    }
+
+    /// The numbers that have arrived after a while.
+    fn received(&self, topic: &Topic) -> Vec<usize> {
+        self.wait(3 * SECOND);
+        let messages = std::iter::from_fn(|| topic.try_recv().unwrap());
+        messages.map(|message| str::from_utf8(&message.data).unwrap().trim().parse().unwrap()).collect()
+    }
+}
+
+#[track_caller]
+fn assert_says(text: impl ToString, part: &str) {
+    assert!(text.to_string().contains(part), "{}", text.to_string());
+}
+
+#[test]
+fn a_slow_reader_learns_how_many_it_missed_and_still_forwards() {
+    for options in [TopicOptions::new().capacity(3), TopicOptions::new().capacity_bytes(30)] {
+        let star = Star::new(3);
+        let (slow, author, other) = (star.join(&star.mesh(0), options), star.topic(1), star.topic(2));
+        star.publish(&author, 3, 10);
+        assert_eq!(star.received(&slow), [0, 1, 2]);
+        star.publish(&author, 5, 10);
+        assert_eq!(star.received(&other).len(), 8);
+        assert_eq!(star.run(slow.recv()), Err(RecvError::Lagged(2)));
+        assert_eq!(star.received(&slow), [2, 3, 4]);
+        star.publish(&author, 4, 10);
+        star.wait(SECOND);
+        assert!(star.run(slow.next()).unwrap().data.ends_with(b"1"));
+        assert_eq!(slow.diagnose().problems, [Problem::Lagged(3)]);
+    }
+}
+
+#[test]
+fn publishing_waits_for_room_and_a_shutdown_sends_the_rest() {
+    let star = Star::new(2);
+    let (reader, mesh) = (star.topic(0), star.mesh(1));
+    let author = star.join(&mesh, TopicOptions::new());
+    let queued = (0..20).filter(|_| author.publish(format!("{:50000}", 0)).now_or_never().is_some()).count();
+    assert!((1..=6).contains(&queued), "{queued}");
+    assert_eq!(star.received(&reader).len(), queued);
+    star.publish(&author, 100, 50_000);
+    star.run(mesh.shutdown());
+    star.run(star.nodes[1].shutdown(5 * SECOND));
+    assert_eq!(star.received(&reader), Vec::from_iter(0..100));
+}
+
+#[test]
+fn a_message_just_before_the_shutdown_of_the_node_arrives() {
+    let star = Star::new(2);
+    let (reader, author) = (star.topic(0), star.topic(1));
+    star.run(author.publish("7").then(|_| star.nodes[1].shutdown(5 * SECOND)));
+    assert_eq!(star.received(&reader), [7]);
+}
+
+#[test]
+fn only_accepted_messages_are_forwarded() {
+    let star = Star::new(3);
+    let verdicts = [Verdict::Reject, Verdict::Ignore, Verdict::Accept];
+    let options = TopicOptions::new().validator(move |message| verdicts[usize::from(message.data[0] - b'0')]);
+    let (judge, author, other) = (star.join(&star.mesh(0), options), star.topic(1), star.topic(2));
+    star.publish(&author, 3, 1);
+    assert_eq!(star.received(&judge), [2]);
+    let message = other.try_recv().unwrap().unwrap();
+    assert_eq!((message.from, message.via), (star.nodes[1].peer_id(), star.nodes[0].peer_id()));
+    assert_eq!((&*message.data, other.try_recv()), (&b"2"[..], Ok(None)));
+}
+
+#[test]
+fn a_quick_validator_loses_nothing_of_a_burst() {
+    let star = Star::new(2);
+    let options = TopicOptions::new().capacity(2000).validator(|_| Verdict::Accept);
+    let judge = star.join(&star.mesh(0), options);
+    star.publish(&star.topic(1), 2000, 1);
+    assert_eq!(star.received(&judge), Vec::from_iter(0..2000));
+}
+
+#[test]
+fn a_validator_that_hangs_does_not_stop_other_topics() {
+    let star = Star::new(2);
+    let (near, far) = (star.mesh(0), star.mesh(1));
+    let (other, stuck) =
+        (far.subscribe("other").unwrap(), star.join(&far, TopicOptions::new().async_validator(|_| pending())));
+    star.publish(&star.join(&near, TopicOptions::new()), 1200, 1);
+    star.run(near.publish("other", "7")).unwrap();
+    assert_eq!(star.received(&other), [7]);
+    assert!(stuck.diagnose().problems.contains(&Problem::SlowValidator(1200 - 64 - 32)), "{}", stuck.diagnose());
+    star.wait(5 * SECOND);
+    assert!(stuck.diagnose().problems.contains(&Problem::SlowValidator(1200)), "{}", stuck.diagnose());
+}
+
+#[test]
+fn strangers_neither_read_nor_write_in_a_closed_group() {
+    let star = Star::new(4);
+    let closed = |node, key| star.builder(node).group(Group::new("us", Key::from_bytes([key; 32]))).build().unwrap();
+    let meshes = [closed(0, 1), closed(1, 1), closed(2, 2), star.mesh(3)];
+    let topics = meshes.each_ref().map(|mesh| star.join(mesh, TopicOptions::new()));
+    assert_eq!(topics.each_ref().map(|topic| star.run(topic.publish("0")).unwrap()), [1, 1, 0, 0]);
+    assert_eq!(topics.each_ref().map(|topic| star.received(topic).len()), [1, 1, 0, 0]);
+    assert_eq!(star.run(meshes[0].next_notice()), Some(Notice::Refused(star.nodes[2].peer_id(), Refusal::WrongKey)));
+    assert_says(topics[2].diagnose(), "is not a member of the group");
+}
+
+#[test]
+fn a_diagnosis_names_each_step_that_is_missing() {
+    assert_says(Star::new(1).topic(0).diagnose(), "no peer is connected");
+    let star = Star::new(2);
+    let mesh = star.mesh(0);
+    let topic = star.join(&mesh, TopicOptions::new());
+    assert_says(topic.diagnose(), "no peer speaks");
+    let unsigned = gossip::Config { signing: gossip::Signing::Unsigned, ..gossip::Config::default() };
+    let other = star.builder(1).gossip(unsigned).build().unwrap();
+    star.wait(3 * SECOND);
+    assert_says(topic.diagnose(), "no peer has subscribed");
+    let author = star.join(&other, TopicOptions::new());
+    assert_says(topic.diagnose(), "no problem is known");
+    star.publish(&author, 1, 1);
+    assert_says(star.run(mesh.next_notice()).unwrap(), "one end signs");
+    assert_says(topic.diagnose(), "one end signs");
+}
+
+#[test]
+fn errors_name_their_limits() {
+    let star = Star::new(1);
+    let mesh = star.mesh(0);
+    let mut topics: Vec<_> = (0..100).map(|number| mesh.subscribe(&number.to_string()).unwrap()).collect();
+    assert_says(mesh.subscribe("more").unwrap_err(), "100 topics");
+    assert_eq!(mesh.subscribe("0").unwrap_err(), SubscribeError::AlreadySubscribed);
+    topics.pop();
+    let topic = mesh.subscribe("more").unwrap();
+    assert_eq!(star.run(topic.publish([0; 56_000])), Ok(0));
+    assert_says(star.run(topic.publish([0; 56_001])).unwrap_err(), "56000");
+    assert_says(star.builder(0).build().unwrap_err(), "already served");
+}
+
+#[test]
+fn the_last_handle_ends_every_task_and_a_new_mesh_can_follow() {
+    let star = Star::new(2);
+    let reader = star.topic(0);
+    let (tasks, build) = (star.nodes[1].live_tasks(), || Mesh::builder(&star.nodes[1]).build().unwrap());
+    let topic = star.join(&build(), TopicOptions::new().validator(|_| Verdict::Accept));
+    drop(topic.clone());
+    star.wait(SECOND);
+    assert_eq!(reader.peers(), [star.nodes[1].peer_id()]);
+    star.run(async move { topic.publish("0").await }).unwrap();
+    assert_eq!(star.received(&reader), [0]);
+    assert_eq!((reader.peers(), star.nodes[1].live_tasks()), (vec![], tasks));
+
+    let mesh = star.run(build().shutdown().map(|()| build()));
+    star.publish(&star.join(&mesh, TopicOptions::new()), 1, 1);
+    assert_eq!(star.received(&reader), [0]);
+}
