@@ -10,6 +10,7 @@ use super::{
     discovery::{Discovery, Settings},
     error::BuildError,
     handle::Mesh,
+    mdns,
     shared::Shared,
 };
 use crate::node::Node;
@@ -62,6 +63,12 @@ impl MeshBuilder {
     /// Sets whether the node announces itself on the local network and dials the peers there. Default: false.
     pub fn mdns(mut self, enabled: bool) -> Self {
         self.discovery.mdns = enabled;
+        self
+    }
+
+    /// Sets the limits that apply if [`mdns`](Self::mdns) is on. Default: [`mdns::Config::default`].
+    pub fn mdns_config(mut self, config: mdns::Config) -> Self {
+        self.discovery.mdns_config = config;
         self
     }
 

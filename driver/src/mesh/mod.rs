@@ -22,6 +22,7 @@ mod discovery;
 mod error;
 mod handle;
 mod inbox;
+pub mod mdns;
 mod message;
 mod options;
 mod shared;

@@ -15,6 +15,7 @@ mod host;
 mod identify_push;
 mod limits;
 mod machine;
+mod mdns;
 mod node;
 mod perf;
 mod pings;
