@@ -71,6 +71,25 @@ impl<M: Protocol> Running<M> {
         self.wait(|state| condition(state.carrier.machine()).then_some(())).await.is_some()
     }
 
+    /// Works like [`until`](Self::until), and also waits until the carrier [is flushed](Carrier::is_flushed).
+    pub async fn until_flushed(&self, mut condition: impl FnMut(&M) -> bool) -> bool {
+        let is_done =
+            |state: &mut State<M>| (condition(state.carrier.machine()) && state.carrier.is_flushed()).then_some(());
+        self.wait(is_done).await.is_some()
+    }
+
+    /// Writes what the streams take at once, without waiting for the machine's task.
+    #[cfg(feature = "mesh")]
+    pub(crate) fn send_now(&self) {
+        /// Enough batches to fill a stream.
+        const ROUNDS: usize = 32;
+        let shared = &self.owner.0;
+        if let State { carrier, transport: Some(transport), should_stop: false, .. } = &mut *shared.lock() {
+            let _ = (0..ROUNDS).all(|_| carrier.drive(shared.runtime.now(), transport));
+        }
+        shared.wakeups.wake(Source::Application);
+    }
+
     /// Waits for the machine's next event. `None` once it has stopped and all events were taken.
     ///
     /// Each event goes to one caller. While [`Limits::max_events`] wait, the machine receives no messages.

@@ -75,14 +75,14 @@ impl Mesh {
 
     /// Reads the state of gossipsub, such as its [counters](Gossip::stats).
     ///
-    /// `read` runs under the machine's lock, so it must not block or use the mesh.
+    /// `read` runs under the machine's lock, so it must not block, or use the mesh or its node.
     pub fn inspect<T>(&self, read: impl FnOnce(&Gossip) -> T) -> T {
         self.0.shared.with(|gossip, _| read(gossip))
     }
 
     /// Gives queued messages up to 2 s to leave, and stops the mesh for all handles. The node runs on.
     ///
-    /// Call this before [`Node::shutdown`](crate::Node::shutdown), which does not wait for queued messages. When it
+    /// Call this before [`Node::shutdown`](crate::Node::shutdown), which sends only what streams take at once. When it
     /// returns, another mesh can be built on the node. Dropping the future does not undo it.
     pub async fn shutdown(&self) {
         self.0.shared.close();
@@ -92,9 +92,11 @@ impl Mesh {
 
 /// Stops the machines, gossip last. No topic is left: a PRUNE would keep a restarted node out of its peers' meshes.
 async fn stop_when_closed(shared: Arc<Shared>, discovery: Arc<Discovery>) {
+    let machine = shared.machine.clone();
+    let _hook = shared.node.before_shutdown(move || machine.send_now());
     shared.closing.next().await;
     let runtime = &**shared.node.runtime();
-    let sent = shared.machine.until(|gate| gate.inner().is_flushed());
+    let sent = shared.machine.until_flushed(|gate| gate.inner().is_flushed());
     within(runtime, after(runtime, LINGER), sent).await;
     discovery.stop().await;
     shared.machine.stop().await;

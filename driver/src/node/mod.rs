@@ -229,6 +229,17 @@ impl Node {
         (self.shared.endpoint.profile.identity.clone(), self.shared.endpoint.credentials.provider().clone())
     }
 
+    /// Calls `hook` before a shutdown closes the connections, unless the result has been dropped.
+    #[cfg(feature = "mesh")]
+    pub(crate) fn before_shutdown(&self, hook: impl Fn() + Send + Sync + 'static) -> Arc<dyn Fn() + Send + Sync> {
+        let hook: Arc<dyn Fn() + Send + Sync> = Arc::new(hook);
+        self.shared.look(|state| {
+            state.before_shutdown.retain(|hook| hook.strong_count() > 0);
+            state.before_shutdown.push(Arc::downgrade(&hook));
+        });
+        hook
+    }
+
     /// Reads the core's state.
     pub(crate) fn with_core<T>(&self, read: impl FnOnce(&Core) -> T) -> T {
         self.shared.look(|state| read(&state.core))
@@ -274,6 +285,8 @@ impl Node {
 
     /// Stops listening and dialing, and starts closing every connection.
     fn begin_shutdown(&self) {
+        let hooks = self.shared.look(|state| std::mem::take(&mut state.before_shutdown));
+        hooks.iter().filter_map(|hook| hook.upgrade()).for_each(|hook| hook());
         let mut woken = Woken::default();
         let listeners = self.shared.tell(|state, now| {
             state.shut_down = true;

@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     task::Waker,
 };
 
@@ -65,6 +65,8 @@ pub(super) struct State {
     pub(super) lag: Lag,
     /// No new work is started.
     pub(super) shut_down: bool,
+    /// Called before a shutdown closes the connections.
+    pub(super) before_shutdown: Vec<Weak<dyn Fn() + Send + Sync>>,
     /// The core panicked.
     pub(super) broken: bool,
     /// The deadline of the shutdown has passed: the node waits for nothing more.
@@ -104,6 +106,7 @@ impl NodeShared {
             failing: Failing::new(),
             lag: Lag::default(),
             shut_down: false,
+            before_shutdown: Vec::new(),
             broken: false,
             is_cut: false,
         };

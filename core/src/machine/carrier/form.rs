@@ -36,6 +36,10 @@ pub(super) trait Form<M: Protocol>: Send {
     fn drive(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M);
 
     fn poll_timeout(&self) -> Option<Instant>;
+
+    fn is_flushed(&self) -> bool {
+        true
+    }
 }
 
 #[derive(Clone, Copy)]

@@ -105,6 +105,11 @@ impl Lane {
             && now < *self.leaves_at.get_or_insert(now.saturating_add(DRAIN_TIMEOUT))
     }
 
+    /// Whether the outbound stream has taken the whole last batch.
+    pub(super) fn is_flushed(&self) -> bool {
+        self.outbound.as_ref().is_none_or(|outbound| outbound.unsent.is_empty())
+    }
+
     /// Whether the machine has yet to be told about the outbound stream.
     pub(super) fn is_negotiating(&self) -> bool {
         self.outbound.as_ref().is_some_and(|outbound| outbound.since.is_none())

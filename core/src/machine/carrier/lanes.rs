@@ -112,6 +112,10 @@ impl<M: Machine> Form<M> for Lanes {
         }
     }
 
+    fn is_flushed(&self) -> bool {
+        self.lanes.iter().flatten().all(Lane::is_flushed)
+    }
+
     fn poll_timeout(&self) -> Option<Instant> {
         earlier(self.reopen_at.next(), self.parked_until.next())
     }

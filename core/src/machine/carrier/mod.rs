@@ -139,6 +139,11 @@ impl<M: Protocol> Carrier<M> {
         earlier(self.machine.poll_timeout(), earlier(self.peers.poll_timeout(), self.form.poll_timeout()))
     }
 
+    /// Whether the streams have taken every message that a [`Machine`] has written, so that a stop loses none of them.
+    pub fn is_flushed(&self) -> bool {
+        self.form.is_flushed()
+    }
+
     /// Writes what the streams take at once, then gives up all streams and [kept](super::Wish::Keep) peers.
     ///
     /// Open questions and dialogues fail, and the machine sees every peer disconnect. Messages that the streams of a
