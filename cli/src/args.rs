@@ -1,6 +1,7 @@
 //! The command line.
 
 mod address;
+mod nick;
 mod quantity;
 
 use std::{num::NonZeroUsize, ops::Range, path::PathBuf, time::Duration};
@@ -10,6 +11,10 @@ use clap_complete::Shell;
 use septa_core::{Multiaddr, ProtocolId};
 
 use crate::escape;
+pub(crate) use nick::nick;
+
+/// The topic of `chat` without `--topic`.
+pub(crate) const CHAT_TOPIC: &str = "septa-chat";
 
 const AFTER_HELP: &str = "\
 Sizes take units: 64k, 16M, 1.5G and 16MiB are powers of 1024, 16MB is a power of 1000.
@@ -49,6 +54,10 @@ pub(crate) enum Command {
     },
     /// Accept connections, stay connected to chosen peers, answer ping and identify, echo streams, and print events.
     Listen(ListenArgs),
+    /// Chat with everyone on a topic. Terminals on one network find each other without an address.
+    ///
+    /// Type /help for the commands. Anyone who can reach a participant can read and write.
+    Chat(ChatArgs),
     /// Measure round trips with the libp2p ping protocol.
     Ping {
         #[command(flatten)]
@@ -201,6 +210,35 @@ pub(crate) struct ListenArgs {
     pub(crate) timeout: Option<Duration>,
 }
 
+/// Arguments of `chat`.
+#[derive(Args, Debug)]
+pub(crate) struct ChatArgs {
+    /// The address of a participant, as a multiaddr or HOST:PORT. Without /p2p/PEER_ID, any peer there is accepted.
+    #[arg(value_parser = address::of_anyone)]
+    pub(crate) address: Vec<Multiaddr>,
+    /// The gossipsub topic.
+    #[arg(long, default_value = CHAT_TOPIC, value_parser = topic)]
+    pub(crate) topic: String,
+    /// Your name. Default: your login name.
+    #[arg(long, value_parser = nick)]
+    pub(crate) nick: Option<String>,
+    /// Address to listen on; can be repeated.
+    #[arg(long, default_value = "/ip4/0.0.0.0/tcp/0", value_name = "MULTIADDR", value_parser = address::to_listen)]
+    pub(crate) listen: Vec<Multiaddr>,
+    /// Neither search the local network nor announce this node there.
+    #[arg(long)]
+    pub(crate) no_mdns: bool,
+    /// The identity file, which keeps the tag after your nick the same. Default: a new identity for this run.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) identity: Option<PathBuf>,
+    /// Append the keys of every connection to this file, to decrypt a packet capture.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) keylog: Option<PathBuf>,
+    /// Give up if a line from a pipe finds no peer within this time.
+    #[arg(long, default_value = "30", value_name = "SECONDS", value_parser = quantity::seconds)]
+    pub(crate) timeout: Duration,
+}
+
 /// Arguments of every command that dials.
 #[derive(Args, Debug)]
 pub(crate) struct DialArgs {
@@ -240,6 +278,11 @@ pub(crate) fn parse() -> Cli {
             Ok(_) => error.exit(),
         }
     })
+}
+
+/// Parses the topic of a chat. The limit leaves room for the suffix of its second topic.
+fn topic(text: &str) -> Result<String, &'static str> {
+    (1..=200).contains(&text.len()).then(|| text.to_owned()).ok_or("a topic has 1 to 200 bytes")
 }
 
 /// Parses a range such as `0..20`.

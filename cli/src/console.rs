@@ -55,8 +55,12 @@ impl Console {
     }
 
     /// Queues a line, given without its line break.
-    pub(crate) fn print(&'static self, mut line: String, when_full: WhenFull) {
-        line.push('\n');
+    pub(crate) fn print(&'static self, line: String, when_full: WhenFull) {
+        self.print_raw(line + "\n", when_full);
+    }
+
+    /// Works like [`print`](Self::print), and adds no line break.
+    pub(crate) fn print_raw(&'static self, line: String, when_full: WhenFull) {
         let start = || thread::Builder::new().name("output".to_owned()).spawn(move || self.write()).is_ok();
         if !self.thread.get_or_init(start) {
             // The system could not create another thread.

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// Whether a terminal executes a character instead of showing it, or reorders its neighbours.
-fn is_control(character: char) -> bool {
+pub(crate) fn is_control(character: char) -> bool {
     let is_bidi =
         matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     character.is_control() || is_bidi

@@ -12,6 +12,7 @@ mod key_log;
 mod output;
 mod signals;
 mod statistics;
+mod terminal;
 mod world;
 
 use std::process::ExitCode;
@@ -26,8 +27,8 @@ use world::World;
 fn main() -> ExitCode {
     let Cli { json, command } = args::parse();
     let has_node = !matches!(command, Command::Id { .. } | Command::Sim(_) | Command::Completions { .. });
-    // The output of a listener is a log. That of any other command ends with its result.
-    let has_result = !matches!(command, Command::Listen(_));
+    // The output of a listener or a chat is a log. That of any other command ends with its result.
+    let has_result = !matches!(command, Command::Listen(_) | Command::Chat(_));
     let output = if has_node { Output::new(json) } else { Output::new(json).lossless() };
     let code = match begin(has_node, output) {
         Ok((runtime, world)) => {
@@ -76,6 +77,7 @@ async fn run(command: Command, world: &World) -> Result<(), Failure> {
         Command::Id { command: IdCommand::Import { file, out } } => commands::id::import(world, &file, &out),
         Command::Id { command: IdCommand::Show { file } } => commands::id::show(world, &file),
         Command::Listen(args) => commands::listen::run(world, args).await,
+        Command::Chat(args) => commands::chat::run(world, args).await,
         Command::Ping { dial, count, interval } => commands::ping::run(world, dial, count, interval).await,
         Command::Identify { dial } => commands::identify::run(world, dial).await,
         Command::Echo { dial, protocol, bytes, streams } => {

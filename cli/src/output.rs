@@ -96,7 +96,8 @@ pub(crate) fn warn(what: impl Display) {
     STDERR.print(escape::line(&format!("septa: warning: {what}")), WhenFull::Drop(dropped));
 }
 
-fn dropped(lines: u64) -> String {
+/// Formats the notice that takes the place of dropped lines.
+pub(crate) fn dropped(lines: u64) -> String {
     format!("lines dropped because the output was not read: {lines}")
 }
 

@@ -4,7 +4,7 @@ use std::{io, process::exit, sync::OnceLock, thread, time::Duration};
 
 use tokio::sync::Notify;
 
-use crate::{console, failure::Failure};
+use crate::{console, failure::Failure, terminal};
 
 /// How long the program has to end gracefully.
 pub(crate) const GRACE: Duration = Duration::from_secs(5);
@@ -82,6 +82,7 @@ async fn enforce(mut signals: Signals) {
         _ = stop_requested() => 0,
     };
     let second = tokio::time::timeout(GRACE, signals.next()).await;
+    terminal::restore();
     exit(second.unwrap_or(code));
 }
 

@@ -27,6 +27,11 @@ pub(super) fn of_peer(text: &str) -> Result<Multiaddr, String> {
     })
 }
 
+/// Parses an address at which any peer is welcome. Other common notations are accepted.
+pub(super) fn of_anyone(text: &str) -> Result<Multiaddr, String> {
+    of_peer(text).or_else(|error| meant(text).ok_or(error))
+}
+
 /// Converts an address in another common notation, such as `127.0.0.1:4001`, to a multiaddr.
 fn meant(text: &str) -> Option<Multiaddr> {
     let text = text.strip_prefix("tcp://").unwrap_or(text);

@@ -1,5 +1,8 @@
 //! Tests of the `septa` program with real processes and sockets, in one binary so that they are linked once.
 
+mod chat;
+#[cfg(target_os = "linux")]
+mod chat_terminals;
 mod commands;
 mod ending;
 mod keeping;

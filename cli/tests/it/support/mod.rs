@@ -18,7 +18,7 @@ use serde_json::Value;
 use tokio::net::TcpSocket;
 
 /// More than enough for anything that a test waits for. A process that hangs is killed, and its test fails.
-const DEADLINE: Duration = Duration::from_secs(60);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 pub(crate) fn command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_septa"));
