@@ -72,6 +72,11 @@ impl Runtime for SmolRuntime {
         Box::pin(smol::net::resolve((host.to_owned(), port)))
     }
 
+    #[cfg(feature = "mesh")]
+    fn resolve_txt(&self, name: &str) -> BoxFuture<'static, io::Result<Vec<String>>> {
+        adapter::resolve_txt(self, None, name)
+    }
+
     fn bind_udp(&self, bind: UdpBind) -> BoxFuture<'static, io::Result<Box<dyn UdpSocket>>> {
         Box::pin(async move {
             let socket = Async::new_nonblocking(adapter::bind_udp(&bind)?)?;

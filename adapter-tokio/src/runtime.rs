@@ -99,6 +99,11 @@ impl Runtime for TokioRuntime {
         self.within(async move { Ok(tokio::net::lookup_host((host, port)).await?.collect()) })
     }
 
+    #[cfg(feature = "mesh")]
+    fn resolve_txt(&self, name: &str) -> BoxFuture<'static, io::Result<Vec<String>>> {
+        septa_driver::adapter::resolve_txt(self, None, name)
+    }
+
     fn bind_udp(&self, bind: UdpBind) -> BoxFuture<'static, io::Result<Box<dyn UdpSocket>>> {
         self.within(async move {
             let socket = tokio::net::UdpSocket::from_std(bind_udp(&bind)?)?;

@@ -11,7 +11,10 @@ extern crate std;
 
 #[cfg(feature = "adversary")]
 pub mod adversary;
+pub mod bootstrap;
+pub mod exchange;
 pub mod gossip;
 pub mod mdns;
+mod sample;
 #[cfg(feature = "testing")]
 pub mod testing;

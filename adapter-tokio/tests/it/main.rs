@@ -3,3 +3,4 @@
 mod contract;
 mod cross_runtime;
 mod tcp;
+mod txt;

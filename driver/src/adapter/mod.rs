@@ -10,6 +10,8 @@ mod listen;
 mod sockets;
 mod system;
 mod timer;
+#[cfg(feature = "dnsaddr")]
+mod txt;
 mod udp;
 
 pub use build::{BuildError, build, build_node, start_node};
@@ -21,4 +23,6 @@ pub use listen::listen;
 pub use sockets::{AcceptByFuture, socket};
 pub use system::{MonotonicClock, OsSeeds, unix_time};
 pub use timer::SleepTimer;
+#[cfg(feature = "dnsaddr")]
+pub use txt::resolve_txt;
 pub use udp::{bind_udp, udp_socket};

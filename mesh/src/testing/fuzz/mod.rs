@@ -7,15 +7,20 @@
     reason = "a fuzz target reports by panicking"
 )]
 
+mod discovery;
 mod gossip_wire;
 mod mdns;
 
+pub use discovery::{bootstrap_operations, exchange_machine, exchange_wire};
 pub use gossip_wire::{gossip_id, gossip_message, gossip_rpc};
 pub use mdns::mdns;
 use septa_core::testing::fuzz::Target;
 
 /// All targets of this crate.
 pub const TARGETS: &[Target] = &[
+    Target { name: "bootstrap_operations", run: bootstrap_operations, max_heap: 1024 * KIB },
+    Target { name: "exchange_machine", run: exchange_machine, max_heap: 1024 * KIB },
+    Target { name: "exchange_wire", run: exchange_wire, max_heap: 128 * KIB },
     Target { name: "gossip_rpc", run: gossip_rpc, max_heap: 64 * KIB },
     Target { name: "gossip_message", run: gossip_message, max_heap: 64 * KIB },
     Target { name: "gossip_id", run: gossip_id, max_heap: 4 * KIB },

@@ -1,0 +1,26 @@
+//! Runs peer exchange on a node.
+
+use septa_mesh::exchange::{Config, PeerExchange};
+
+use crate::{
+    machine::Running,
+    node::{AcceptError, Node},
+};
+
+/// Dropping it stops the exchange.
+pub(super) struct Handle(Running<PeerExchange>);
+
+pub(super) fn start(node: &Node, config: Config) -> Result<Handle, AcceptError> {
+    node.run(PeerExchange::new(config, node.peer_id(), node.runtime().seed())).map(Handle)
+}
+
+impl Handle {
+    pub(super) fn problem(&self) -> Option<String> {
+        self.0.with(|machine, _| machine.problem().map(ToString::to_string))
+    }
+
+    /// Stops the exchange, and waits until its protocol can be served again.
+    pub(super) async fn stop(&self) {
+        self.0.stop().await;
+    }
+}

@@ -1,0 +1,83 @@
+//! Answers questions, and confirms the address of the peer that asks.
+//!
+//! The node that all others dial has dialed none of them, so it would have nothing to pass on. It dials each asker
+//! back, and answers after that. Of two peers that ask at the same time, the later one therefore learns of the other.
+
+use core::time::Duration;
+
+use septa_core::{
+    Instant, PeerId, ProtocolId,
+    machine::{Inquiry, Reply, Wish},
+    node::{Dialed, Scope},
+};
+
+use super::{PeerExchange, wire};
+use crate::sample::shuffled;
+
+/// Maximum number of running dial-backs. Stops peers behind firewalls from occupying all dial slots of the node.
+pub const MAX_DIAL_BACKS: usize = 16;
+/// Minimum time between two answers to one peer. Stops it from making this node send records in a loop.
+pub const ANSWER_GAP: Duration = Duration::from_millis(500);
+/// Minimum time between two dial-backs of one connected peer.
+const DIAL_BACK_GAP: Duration = Duration::from_secs(20);
+/// Longest time that an answer waits for a dial-back.
+const DIAL_BACK_PATIENCE: Duration = Duration::from_secs(2);
+
+/// A question whose answer waits for a dial-back.
+#[derive(Debug)]
+pub(super) struct Deferred {
+    pub(super) inquiry: Inquiry,
+    pub(super) until: Instant,
+    from: PeerId,
+    protocol: Option<ProtocolId>,
+}
+
+impl PeerExchange {
+    pub(super) fn reply(
+        &mut self,
+        now: Instant,
+        from: PeerId,
+        inquiry: Inquiry,
+        protocol: Option<ProtocolId>,
+    ) -> Reply {
+        let Some(asker) = self.neighbours.get_mut(&from).filter(|asker| asker.next_answer <= now) else {
+            return Reply::Never;
+        };
+        asker.next_answer = now.saturating_add(ANSWER_GAP);
+        let is_due = asker.offer(Scope::Machine).is_none() && asker.next_dial_back <= now;
+        let addr = shuffled(asker.dial_back_addrs(), &mut self.rng).next().filter(|_| is_due);
+        let Some(addr) = addr.and_then(|addr| addr.without_peer()?.with_peer(from).ok()) else {
+            return self.answer(&from, protocol.as_ref());
+        };
+        // At the limit, the answer still waits, and gains from the dial-backs of others.
+        if self.dial_backs.len() < MAX_DIAL_BACKS && self.dial_backs.insert(addr.clone()) {
+            asker.next_dial_back = now.saturating_add(DIAL_BACK_GAP);
+            self.wishes.push_back(Wish::Dial { addr, scope: asker.scope() });
+        }
+        self.deferred.push_back(Deferred { inquiry, until: now.saturating_add(DIAL_BACK_PATIENCE), from, protocol });
+        Reply::Later
+    }
+
+    pub(super) fn end_dial_back(&mut self, peer: PeerId, outcome: &Dialed) {
+        if let Some(neighbour) = self.neighbours.get_mut(&peer).filter(|_| outcome.reached.contains(&peer)) {
+            neighbour.confirmed = outcome.addr.without_peer();
+        }
+        if self.dial_backs.remove(&outcome.addr) {
+            self.answer_deferred(|deferred| deferred.from == peer);
+        }
+    }
+
+    pub(super) fn answer_deferred(&mut self, is_ready: impl Fn(&Deferred) -> bool) {
+        while let Some(ready) = self.deferred.iter().position(&is_ready).and_then(|index| self.deferred.remove(index)) {
+            let reply = self.answer(&ready.from, ready.protocol.as_ref());
+            self.replies.push_back((ready.inquiry, reply));
+        }
+    }
+
+    fn answer(&mut self, to: &PeerId, protocol: Option<&ProtocolId>) -> Reply {
+        let Some(scope) = self.neighbours.get(to).map(|asker| asker.scope()) else { return Reply::Never };
+        let others = self.neighbours.iter().filter(|(peer, other)| *peer != to && other.confirmed.is_some()).collect();
+        let fitting = shuffled(others, &mut self.rng).filter(|(_, other)| other.serves(protocol));
+        Reply::Now(wire::encode_answer(fitting.filter_map(|(_, other)| other.offer(scope))))
+    }
+}

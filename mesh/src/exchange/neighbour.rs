@@ -1,0 +1,63 @@
+//! The state of peer exchange for one connected peer.
+
+use alloc::vec::Vec;
+
+use septa_core::{
+    Instant, Multiaddr, ProtocolId, Role, SignedPeerRecord,
+    machine::Arrival,
+    node::{Scope, leading_ip},
+    protocol::identify::RemoteInfo,
+};
+
+use super::wire::{MAX_RECORD_LEN, Offer, is_signed};
+
+#[derive(Debug)]
+pub(super) struct Neighbour {
+    remote: Multiaddr,
+    protocols: Vec<ProtocolId>,
+    record: Option<SignedPeerRecord>,
+    /// The last address at which this node has reached the peer.
+    pub(super) confirmed: Option<Multiaddr>,
+    pub(super) next_answer: Instant,
+    pub(super) next_dial_back: Instant,
+}
+
+impl Neighbour {
+    pub(super) fn new(now: Instant, arrival: &Arrival) -> Self {
+        Self {
+            remote: arrival.remote.clone(),
+            protocols: Vec::new(),
+            record: None,
+            confirmed: (arrival.role == Role::Dialer).then(|| arrival.remote.clone()),
+            next_answer: now,
+            next_dial_back: now,
+        }
+    }
+
+    pub(super) fn update(&mut self, info: &RemoteInfo) {
+        self.protocols.clone_from(&info.info().protocols);
+        self.record = info.peer_record().filter(|record| record.envelope().len() <= MAX_RECORD_LEN).cloned();
+    }
+
+    /// The narrowest scope of addresses that the peer can name and is told.
+    pub(super) fn scope(&self) -> Scope {
+        Scope::of(&self.remote).unwrap_or(Scope::Global)
+    }
+
+    pub(super) fn serves(&self, protocol: Option<&ProtocolId>) -> bool {
+        protocol.is_none_or(|protocol| self.protocols.contains(protocol))
+    }
+
+    /// The peer's entry in an answer to an asker of `scope`. A signature proves no address, so it needs a dial, too.
+    pub(super) fn offer(&self, scope: Scope) -> Option<Offer<'_>> {
+        let (record, addr) = (self.record.as_ref()?, self.confirmed.as_ref()?);
+        (scope.allows(addr) && is_signed(record, addr))
+            .then(|| Offer { record: record.envelope(), addr: addr.as_bytes() })
+    }
+
+    /// The signed addresses on the IP that the peer has connected from. With others, it could aim dials at a victim.
+    pub(super) fn dial_back_addrs(&self) -> Vec<&Multiaddr> {
+        let is_own = |addr: &&Multiaddr| Scope::of(addr).is_some() && leading_ip(addr) == leading_ip(&self.remote);
+        self.record.iter().flat_map(SignedPeerRecord::addrs).filter(is_own).collect()
+    }
+}

@@ -1,0 +1,189 @@
+//! The addresses that are passed on and dialed, with neighbours that lie.
+
+use alloc::{format, vec};
+use core::iter;
+
+use septa_core::{
+    Role, SignedPeerRecord,
+    node::DialFailure,
+    testing::{
+        identity,
+        swarm::{Swarm, peer_id},
+    },
+};
+
+use super::{
+    fixtures::{addr, info, record},
+    wire::Offer,
+    *,
+};
+
+const PUBLIC: [u8; 4] = [203, 0, 113, 1];
+
+fn at(seconds: u64) -> Instant {
+    Instant::EPOCH.saturating_add(Duration::from_secs(seconds))
+}
+
+fn peer(number: u8) -> PeerId {
+    identity(number).peer_id()
+}
+
+fn machine() -> PeerExchange {
+    PeerExchange::new(Config::default(), peer(0), Seed::from_bytes([1; 32]))
+}
+
+/// Takes an inquiry from a swarm, because only carriers create them.
+fn inquiry() -> Inquiry {
+    let mut swarm = Swarm::of_exchanges([machine(), machine()], Duration::from_millis(1));
+    swarm.connect(0, 1);
+    swarm.machine_mut(1).dial_backs.extend((0..MAX_DIAL_BACKS as u8).map(|host| addr([host; 4])));
+    for node in [0, 1] {
+        swarm.machine_mut(node).handle_identified(at(0), &peer_id(1 - node), &info(record(1, &[addr([10, 0, 0, 1])])));
+    }
+    swarm.run(Duration::from_secs(1));
+    swarm.machines()[1].deferred[0].inquiry
+}
+
+impl PeerExchange {
+    fn connect(&mut self, number: u8, role: Role, ip: [u8; 4], signed: &[Multiaddr]) {
+        self.handle_connected(
+            at(0),
+            &Arrival::new(peer(number), role, addr(ip), [0; 32], Some(info(record(number, signed)))),
+        );
+    }
+
+    fn asked_by(&mut self, second: u64, number: u8) -> Reply {
+        self.handle_question(at(second), &peer(number), inquiry(), Bytes::new()).unwrap()
+    }
+
+    fn questions(&mut self, second: u64) -> Vec<Question> {
+        self.handle_timeout(at(second));
+        iter::from_fn(|| self.poll_question(at(second))).collect()
+    }
+
+    fn dials(&mut self) -> Vec<Multiaddr> {
+        let dial = |wish| if let Wish::Dial { addr, .. } = wish { Some(addr) } else { None };
+        iter::from_fn(|| self.poll_wish()).filter_map(dial).collect()
+    }
+}
+
+fn offered(reply: Reply) -> BTreeSet<PeerId> {
+    let Reply::Now(answer) = reply else { panic!("{reply:?}") };
+    assert!(answer.len() <= MAX_ANSWER_LEN);
+    wire::decode_answer(&answer).unwrap().iter().map(|offer| offer.verify().unwrap().0).collect()
+}
+
+fn answer(records: &[SignedPeerRecord]) -> Bytes {
+    wire::encode_answer(
+        records.iter().map(|record| Offer { record: record.envelope(), addr: record.addrs()[0].as_bytes() }),
+    )
+}
+
+/// The number of dials that an answer of a neighbour at `ip` causes.
+fn dials_after(ip: [u8; 4], answer: Bytes) -> Result<usize, Violation> {
+    let mut machine = machine();
+    machine.connect(1, Role::Dialer, ip, &[]);
+    let id = machine.questions(0)[0].id;
+    machine.handle_answer(at(0), id, Ok(answer)).map(|()| machine.dials().len())
+}
+
+#[test]
+fn an_answer_causes_two_dials_one_for_each_public_network_and_none_of_narrower_scope() {
+    let sixteen =
+        |ip: fn(u8) -> [u8; 4]| answer(&(2..18).map(|number| record(number, &[addr(ip(number))])).collect::<Vec<_>>());
+    for (answer, expected) in [
+        (sixteen(|number| [198, number, 0, 1]), [2, 2]),
+        (sixteen(|number| [198, 18, number, 1]), [1, 1]),
+        (sixteen(|number| [10, 0, 0, number]), [0, 2]),
+        (sixteen(|number| [100, 64, 0, number]), [0, 2]),
+        (sixteen(|number| [127, 0, 0, number]), [0, 0]),
+    ] {
+        assert_eq!([PUBLIC, [10, 0, 0, 1]].map(|ip| dials_after(ip, answer.clone()).unwrap()), expected);
+    }
+}
+
+#[test]
+fn forged_unsigned_named_and_known_peers_are_not_dialed_and_excess_is_a_violation() {
+    let single = |record: &[u8], ip| wire::encode_answer([Offer { record, addr: addr(ip).as_bytes() }]);
+    let good = record(2, &[addr(PUBLIC)]);
+    let mut forged = good.envelope().to_vec();
+    *forged.last_mut().unwrap() ^= 1;
+    for (answer, expected) in [
+        (single(good.envelope(), PUBLIC).repeat(16).into(), Ok(1)),
+        (single(good.envelope(), PUBLIC).repeat(17).into(), Err(Violation)),
+        (single(good.envelope(), [192, 0, 2, 1]), Ok(0)),
+        (single(&forged, PUBLIC), Ok(0)),
+        (answer(&[record(2, &["/dns/a.example/tcp/1".parse().unwrap()])]), Ok(0)),
+        (answer(&[0, 1].map(|known| record(known, &[addr(PUBLIC)]))), Ok(0)),
+        (single(&[0; MAX_RECORD_LEN], PUBLIC), Ok(0)),
+        (single(&[0; MAX_RECORD_LEN + 1], PUBLIC), Err(Violation)),
+    ] {
+        assert_eq!(dials_after(PUBLIC, answer), expected);
+    }
+}
+
+#[test]
+fn two_neighbours_are_asked_every_thirty_seconds_while_peers_are_missing() {
+    let mut machine = machine();
+    (1..8).for_each(|number| machine.connect(number, Role::Dialer, PUBLIC, &[]));
+    for (second, expected) in [(0, 2), (29, 0), (30, 2)] {
+        let questions = machine.questions(second);
+        assert_eq!(questions.len(), expected);
+        questions
+            .iter()
+            .for_each(|question| machine.handle_answer(at(second), question.id, Err(Failure::Reset)).unwrap());
+    }
+    machine.connect(8, Role::Dialer, PUBLIC, &[]);
+    assert_eq!(machine.poll_timeout(), None);
+}
+
+#[test]
+fn only_addresses_that_were_signed_and_reached_are_passed_on() {
+    let (mut machine, private, victim) = (machine(), [10, 0, 0, 1], addr([192, 0, 2, 1]));
+    machine.connect(1, Role::Listener, PUBLIC, core::slice::from_ref(&victim));
+    machine.connect(2, Role::Dialer, PUBLIC, &[victim]);
+    machine.connect(3, Role::Dialer, private, &[addr(private)]);
+    (4..6).for_each(|number| machine.connect(number, Role::Listener, PUBLIC, &[addr(PUBLIC)]));
+    assert_eq!((offered(machine.asked_by(0, 1)), machine.dials()), ([].into(), vec![]));
+    assert_eq!([1, 4, 5].map(|number| machine.asked_by(0, number)), [Reply::Never, Reply::Later, Reply::Later]);
+    let [open, closed] = machine.dials().try_into().unwrap();
+    machine.handle_dialed(at(0), &Dialed { addr: open, reached: vec![peer(4)], failed: vec![] });
+    machine.handle_dialed(at(0), &Dialed::failure(closed, DialFailure::Refused));
+    assert_eq!([(); 2].map(|()| offered(machine.poll_reply().unwrap().1).len()), [0, 1]);
+    assert_eq!([1, 5].map(|number| offered(machine.asked_by(1, number))), [[peer(4)].into(), [peer(4)].into()]);
+    for (second, protocol, expected) in [(2, PROTOCOL, 1), (3, ProtocolId::from_static("/other"), 0)] {
+        let reply = machine.handle_question(at(second), &peer(1), inquiry(), wire::encode_question(Some(&protocol)));
+        assert_eq!(offered(reply.unwrap()).len(), expected);
+    }
+}
+
+#[test]
+fn answers_stay_within_their_limits() {
+    for (padding, expected) in [(0, 16), (35, 8), (40, 0)] {
+        let (mut machine, mut signed) = (machine(), vec![addr(PUBLIC)]);
+        signed.resize(1 + padding, format!("/dns/{}", "a".repeat(200)).parse().unwrap());
+        (1..20).for_each(|number| machine.connect(number, Role::Dialer, PUBLIC, &signed));
+        assert_eq!(offered(machine.asked_by(0, 1)).len(), expected);
+    }
+}
+
+#[test]
+fn a_crowd_behind_firewalls_gets_few_dial_backs_and_all_answers() {
+    let mut machine = machine();
+    for number in 1..=20 {
+        machine.connect(number, Role::Listener, PUBLIC, &[addr(PUBLIC)]);
+        assert_eq!(machine.asked_by(0, number), Reply::Later);
+    }
+    assert_eq!((machine.dials().len(), machine.poll_timeout()), (MAX_DIAL_BACKS, Some(at(2))));
+    machine.handle_timeout(at(2));
+    assert_eq!(iter::from_fn(|| machine.poll_reply()).count(), 20);
+}
+
+#[test]
+fn a_node_whose_only_neighbour_offers_nothing_says_so() {
+    let mut machine = machine();
+    machine.connect(1, Role::Dialer, PUBLIC, &[]);
+    let id = machine.questions(0)[0].id;
+    machine.handle_answer(at(0), id, Ok(Bytes::new())).unwrap();
+    assert_eq!(machine.problem(), Some(&Problem::NoOffers));
+}
