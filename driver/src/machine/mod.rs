@@ -109,6 +109,12 @@ impl<M: Protocol> Running<M> {
         self.wait(|_| None::<()>).await;
     }
 
+    /// Stops the machine for all handles without waiting.
+    #[cfg(feature = "mesh")]
+    pub(crate) fn begin_stop(&self) {
+        self.owner.stop();
+    }
+
     /// Waits until `take` returns something. `None` if the task has ended first.
     async fn wait<T>(&self, mut take: impl FnMut(&mut State<M>) -> Option<T>) -> Option<T> {
         let shared = &*self.owner.0;

@@ -1,9 +1,10 @@
-//! Runs the search for the first peers on a node: makes its TXT lookups, and publishes its failures.
+//! Runs the [search for the first peers](septa_mesh::bootstrap): makes its TXT lookups, and publishes its failures.
 
 use std::{future::poll_fn, io, pin::pin};
 
 use septa_core::{Multiaddr, node::Component};
-use septa_mesh::bootstrap::{Bootstrap, Config, Event, LOOKUP_TIMEOUT, LookupId};
+pub use septa_mesh::bootstrap::Config;
+use septa_mesh::bootstrap::{Bootstrap, Event, LOOKUP_TIMEOUT, LookupId};
 
 use crate::{
     machine::Running,
@@ -60,7 +61,9 @@ async fn handle_events(node: Node, running: Running<Bootstrap>) {
 
 async fn look_up(runtime: &dyn Runtime, running: &Running<Bootstrap>, id: LookupId, name: String) {
     // The machine notices a timeout by itself.
-    let Some(answer) = within(runtime, after(runtime, LOOKUP_TIMEOUT), runtime.resolve_txt(&name)).await else { return };
+    let Some(answer) = within(runtime, after(runtime, LOOKUP_TIMEOUT), runtime.resolve_txt(&name)).await else {
+        return;
+    };
     let answer = answer.map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => format!("{name} has no TXT records (check the spelling)"),
         io::ErrorKind::Unsupported => "this runtime cannot look up TXT records".to_owned(),

@@ -7,8 +7,10 @@ use septa_core::{
 use septa_mesh::gossip::{self, Gossip};
 
 use super::{
+    bootstrap,
     discovery::{Discovery, Settings},
     error::BuildError,
+    exchange,
     handle::Mesh,
     mdns,
     shared::Shared,
@@ -60,6 +62,12 @@ impl MeshBuilder {
         self
     }
 
+    /// Sets when the book and the given addresses are dialed. Default: [`bootstrap::Config::default`].
+    pub fn bootstrap_config(mut self, config: bootstrap::Config) -> Self {
+        self.discovery.bootstrap_config = config;
+        self
+    }
+
     /// Sets whether the node announces itself on the local network and dials the peers there. Default: false.
     pub fn mdns(mut self, enabled: bool) -> Self {
         self.discovery.mdns = enabled;
@@ -75,6 +83,12 @@ impl MeshBuilder {
     /// Sets whether the node asks its peers for further peers, and tells them its own. Default: true.
     pub fn exchange(mut self, enabled: bool) -> Self {
         self.discovery.exchange = enabled;
+        self
+    }
+
+    /// Sets which peers the node asks for, and how often. Default: [`exchange::Config::default`].
+    pub fn exchange_config(mut self, config: exchange::Config) -> Self {
+        self.discovery.exchange_config = config;
         self
     }
 

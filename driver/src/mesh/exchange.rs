@@ -1,6 +1,7 @@
-//! Runs peer exchange on a node.
+//! Runs [peer exchange](septa_mesh::exchange) on a node.
 
-use septa_mesh::exchange::{Config, PeerExchange};
+pub use septa_mesh::exchange::Config;
+use septa_mesh::exchange::PeerExchange;
 
 use crate::{
     machine::Running,

@@ -16,10 +16,12 @@
 //! # Ok(()) }
 //! ```
 
+pub mod bootstrap;
 mod builder;
 mod diagnosis;
 mod discovery;
 mod error;
+pub mod exchange;
 mod handle;
 mod inbox;
 pub mod mdns;

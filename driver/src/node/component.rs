@@ -46,7 +46,6 @@ impl NodeShared {
 
 /// For components that run outside the node.
 #[cfg(feature = "mesh")]
-#[allow(dead_code)]
 impl super::Node {
     pub(crate) fn component_fails(&self, component: &Component, cause: String) {
         self.shared.component_fails(component, cause);

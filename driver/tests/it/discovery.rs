@@ -5,10 +5,9 @@ use std::{collections::BTreeSet, time::Duration};
 use septa_core::{Multiaddr, connection::DenyReason};
 use septa_driver::{
     Node,
-    mesh::Mesh,
+    mesh::{Mesh, bootstrap},
     node::{Component, DialFailure, Event, EventFilter, EventKind, Scope, Subscription},
 };
-use septa_mesh::bootstrap;
 
 use crate::{
     node::{LONG, Nodes},
@@ -78,13 +77,17 @@ fn a_node_that_reaches_no_peer_says_why_once_and_once_when_that_ends() {
     let _mesh = join(&world.nodes[0], &[world.addr(1), "/dnsaddr/typo.example".parse().unwrap()]);
     world.run(world.sleep(600 * SECOND));
     let refused = format!("no peer can be reached: {}: the other end refused", world.addr(1));
-    let expected = format!("{refused}; /dnsaddr/typo.example: _dnsaddr.typo.example has no TXT records (check the spelling)");
+    let expected =
+        format!("{refused}; /dnsaddr/typo.example: _dnsaddr.typo.example has no TXT records (check the spelling)");
     assert_eq!(only_cause(&mut troubles), expected);
     assert!(world.nodes[0].stats().counters.dials_begun <= 10);
 
     world.run(world.nodes[1].listen(&world.addr(1))).unwrap();
     world.run(world.sleep(600 * SECOND));
-    assert_eq!([troubles.try_next(), troubles.try_next()], [Some(Event::Recovered { component: Component::Bootstrap }), None]);
+    assert_eq!(
+        [troubles.try_next(), troubles.try_next()],
+        [Some(Event::Recovered { component: Component::Bootstrap }), None]
+    );
 
     world.run(world.nodes[1].shutdown(LONG));
     world.run(world.sleep(10 * SECOND));

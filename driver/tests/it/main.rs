@@ -7,6 +7,7 @@ mod channel;
 mod close;
 mod connect;
 mod defaults;
+mod discovery;
 mod families;
 mod faults;
 mod faulty;

@@ -8,6 +8,7 @@ use septa_core::{
     node::DialFailure,
     testing::{
         identity,
+        machines::{Probe, Questions},
         swarm::{Swarm, peer_id},
     },
 };
@@ -34,14 +35,11 @@ fn machine() -> PeerExchange {
 
 /// Takes an inquiry from a swarm, because only carriers create them.
 fn inquiry() -> Inquiry {
-    let mut swarm = Swarm::of_exchanges([machine(), machine()], Duration::from_millis(1));
-    swarm.connect(0, 1);
-    swarm.machine_mut(1).dial_backs.extend((0..MAX_DIAL_BACKS as u8).map(|host| addr([host; 4])));
-    for node in [0, 1] {
-        swarm.machine_mut(node).handle_identified(at(0), &peer_id(1 - node), &info(record(1, &[addr([10, 0, 0, 1])])));
-    }
+    let mut swarm = Swarm::of_exchanges([Probe::<Questions>::default(), Probe::default()], Duration::from_millis(1));
+    let question = Question { id: 0, to: peer_id(1), body: "?".into(), timeout: Duration::from_secs(2) };
+    swarm.machine_mut(0).form.unasked.push_back(question);
     swarm.run(Duration::from_secs(1));
-    swarm.machines()[1].deferred[0].inquiry
+    *swarm.machines()[1].form.deferred.keys().next().unwrap()
 }
 
 impl PeerExchange {
