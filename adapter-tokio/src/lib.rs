@@ -69,3 +69,7 @@ struct LimitsPage;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/topics.md")]
 struct Topics;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/discovery.md")]
+struct Discovery;
