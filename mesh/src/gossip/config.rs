@@ -213,9 +213,9 @@ pub struct TopicConfig {
     pub validate: bool,
     /// The average time between two messages of all authors together: 100 ms for 10 messages a second.
     ///
-    /// Stops peers that join the mesh and forward nothing. While a mesh peer delivers less than a tenth of this rate,
-    /// messages are offered to every subscriber. If few deliver, the others are penalised and replaced. That can hit an
-    /// honest peer that has no other source than this node. Default: `None`.
+    /// Stops peers that join the mesh and forward nothing. A mesh peer must deliver a tenth of this rate, or of the
+    /// actual one if that is lower. While one does not, messages are offered to every subscriber. If few do, the others
+    /// are penalised and replaced. That can hit an honest peer whose only source is this node. Default: `None`.
     pub expected_interval: Option<Duration>,
 }
 

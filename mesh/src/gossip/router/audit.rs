@@ -7,12 +7,7 @@ use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
 
 use super::Gossip;
-use crate::gossip::state::{
-    keys::TopicKey,
-    peer_set::{PeerSet, Slot},
-    penalty,
-    topic::Audit,
-};
+use crate::gossip::state::{keys::TopicKey, peer_set::Slot, penalty, topic::Audit};
 
 /// A period lasts at least this many heartbeats.
 const MIN_HEARTBEATS: u32 = 3;
@@ -33,17 +28,22 @@ impl Gossip {
     pub(super) fn begin_audit(&mut self, key: TopicKey, was_sound: bool) {
         let Some(end) = self.audit_period(key).map(|(period, _)| self.after(period)) else { return };
         let Some(topic) = self.topics.get_mut(&key).filter(|topic| topic.audit.is_none()) else { return };
-        let deliveries = topic.mesh.iter().map(|slot| (slot, 0)).collect();
-        topic.audit = Some(Box::new(Audit { end, deliveries, repairers: PeerSet::default(), published: 0, was_sound }));
+        topic.audit = Some(Box::new(Audit::new(end, &topic.mesh, was_sound)));
     }
 
     /// Judges the mesh if its period has ended. True if it has, and the mesh has done its job.
     pub(super) fn end_audit(&mut self, key: TopicKey) -> bool {
         let ended = self.topics.get_mut(&key).and_then(|topic| topic.audit.take_if(|audit| audit.end <= self.now));
         let (Some(audit), Some((_, expected))) = (ended, self.audit_period(key)) else { return false };
-        // No peer returns this node's own messages.
-        let required = expected.saturating_sub(audit.published.into()) / REQUIRED_ONE_IN;
-        let silent = audit.deliveries.iter().filter(|(_, count)| u128::from(**count) < required);
+        // No peer is to blame if the authors pause. An eclipsed node still receives messages, by gossip.
+        let required = expected.min(audit.received.into()) / REQUIRED_ONE_IN;
+        if required == 0 {
+            return false;
+        }
+        // A sybil can return this node's own copies. So if the mesh misses most messages, only first copies count.
+        let only_echoes = |slot| audit.repaired > audit.received / 2 && !audit.leaders.contains(slot);
+        let silent =
+            audit.deliveries.iter().filter(|(slot, count)| u128::from(**count) < required || only_echoes(**slot));
         let silent: Vec<Slot> = silent.map(|(slot, _)| *slot).collect();
         if audit.deliveries.len().saturating_sub(silent.len()) >= self.config.mesh_low.div_ceil(2) {
             return silent.is_empty() && audit.repairers.is_empty();

@@ -43,9 +43,6 @@ impl Gossip {
         }
         let message = self.seal(topic, data).ok_or(PublishError::Duplicate)?;
         count(&mut self.stats.published, 1);
-        if let Some(audit) = self.topics.get_mut(&topic_key).and_then(|topic| topic.audit.as_mut()) {
-            count(&mut audit.published, 1);
-        }
         if recipients.is_empty() && self.subscribers(topic_key).iter().all(|slot| self.is_ignored(slot)) {
             count(&mut self.stats.dropped, self.held.push(&self.config, message));
             return Ok(0);

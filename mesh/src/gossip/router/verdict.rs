@@ -92,12 +92,7 @@ impl Gossip {
         let (name, via) = (message.topic.clone(), message.via);
         count(&mut self.stats.delivered, 1);
         self.events.push_back(Event::Message(message));
-        for slot in senders.iter() {
-            topic.credit(slot);
-            if let Some(audit) = topic.audit.as_mut().filter(|_| !topic.mesh.contains(slot) && !envelope.is_by(&via)) {
-                audit.repairers.insert(slot);
-            }
-        }
+        topic.credit_first(&senders, envelope.is_by(&via));
         if envelope.frame.len() > self.config.max_forwarded_len() {
             self.report_loss(envelope.topic, via, Loss::TooLongToForward);
             return Outcome::Accepted(None);

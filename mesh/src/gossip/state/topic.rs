@@ -37,9 +37,22 @@ pub(crate) struct Audit {
     pub(crate) deliveries: BTreeMap<Slot, u64>,
     /// Peers outside the mesh that have delivered a message of another author first.
     pub(crate) repairers: PeerSet,
-    pub(crate) published: u64,
+    /// Mesh peers and authors that have delivered a message first.
+    pub(crate) leaders: PeerSet,
+    /// New messages from all peers.
+    pub(crate) received: u64,
+    /// New messages from repairers.
+    pub(crate) repaired: u64,
     /// Whether the mesh did its job in the period before.
     pub(crate) was_sound: bool,
+}
+
+impl Audit {
+    pub(crate) fn new(end: Instant, mesh: &PeerSet, was_sound: bool) -> Self {
+        let deliveries = mesh.iter().map(|slot| (slot, 0)).collect();
+        let (repairers, leaders, received, repaired) = Default::default();
+        Self { end, deliveries, repairers, leaders, received, repaired, was_sound }
+    }
 }
 
 impl Topic {
@@ -56,6 +69,17 @@ impl Topic {
         if let Some(count) = self.audit.as_mut().and_then(|audit| audit.deliveries.get_mut(&slot)) {
             *count = count.saturating_add(1);
         }
+    }
+
+    /// Counts a new message, which `senders` delivered before it was forwarded.
+    pub(crate) fn credit_first(&mut self, senders: &PeerSet, is_from_author: bool) {
+        let Some(audit) = &mut self.audit else { return };
+        let is_repair = !is_from_author && !senders.iter().any(|slot| self.mesh.contains(slot));
+        audit.received = audit.received.saturating_add(1);
+        audit.repaired = audit.repaired.saturating_add(is_repair.into());
+        let first = if is_repair { &mut audit.repairers } else { &mut audit.leaders };
+        senders.iter().for_each(|slot| _ = first.insert(slot));
+        senders.iter().for_each(|slot| self.credit(slot));
     }
 
     /// Whether the mesh cannot be relied on, so that messages are offered to every subscriber.
