@@ -93,7 +93,8 @@ pub struct Config {
     /// quarter is shared out among the peers. Allow 160 ids for each message a second. Default: 500,000.
     pub max_seen: usize,
     /// Whether a signed message is refused if its sequence number lies among those that its author has used. A number
-    /// counts after half to all of `seen_time`. Authors that draw random numbers are exempt. Default: true.
+    /// counts after half to all of `seen_time`. The window covers four runs of counting, so it hardly protects authors
+    /// that draw random numbers. Switch it off if authors repeat numbers after a restart. Default: true.
     pub replay_window: bool,
     /// Maximum number of authors with a replay window. At the limit, the half that was silent longest is forgotten.
     /// Stops invented authors from filling memory. Default: 65,536.

@@ -49,6 +49,7 @@ impl Gossip {
         }
         let name = Arc::from(topic);
         self.announce(&name, true);
+        self.left.retain(|(left, _)| *left != key);
         let subscribers = self.peers.iter_mut().filter_map(|(slot, peer)| peer.remove_topic(key).then_some(slot));
         self.topics.insert(key, Topic { name, config, subscribers: subscribers.collect(), ..Topic::default() });
         self.maintain_mesh(key);
@@ -64,6 +65,8 @@ impl Gossip {
         }
         let Some(topic) = self.topics.remove(&key) else { return false };
         self.announce(&topic.name, false);
+        self.left.push_front((key, topic.name));
+        self.left.truncate(self.config.max_topics);
         topic.subscribers.iter().for_each(|slot| self.add_subscriber(key, slot));
         true
     }
@@ -87,6 +90,9 @@ impl Gossip {
         match self.topics.get_mut(&key) {
             Some(topic) => _ = topic.subscribers.insert(slot),
             None => peer.add_topic(&self.config, key),
+        }
+        if self.is_ignored(slot) {
+            return;
         }
         self.held.expire(self.now, &self.config);
         for message in self.held.release(self.now, key, slot) {
@@ -126,6 +132,7 @@ impl Gossip {
         self.cache.forget(slot);
         self.held.forget(slot);
         self.greet(slot);
+        self.peers.send(slot, |control| self.left.iter().for_each(|(_, name)| control.announce(name, false)));
         let mut pruned = Vec::new();
         for (key, topic) in &mut self.topics {
             topic.warned.remove(slot);

@@ -63,11 +63,9 @@ impl Gossip {
     /// Removes the peer from the mesh or refuses it, and tells it so.
     pub(super) fn prune(&mut self, key: TopicKey, slot: Slot, backoff: Duration) {
         let (Some(topic), Some(peer)) = (self.topics.get_mut(&key), self.peers.get(slot)) else { return };
-        // Peers take 0 for their default.
-        let seconds = backoff.as_secs().saturating_add((backoff.subsec_nanos() > 0).into()).max(1);
         topic.leave_mesh(slot);
         self.backoffs.extend(peer.id, key, self.now.saturating_add(backoff));
-        self.peers.send(slot, |control| control.change(&topic.name, MeshChange::Prune(seconds)));
+        self.peers.send(slot, |control| control.change(&topic.name, MeshChange::prune(backoff)));
     }
 
     /// Removes a peer that has left the mesh itself. A GRAFT that still waits would now break its backoff.
@@ -81,8 +79,9 @@ impl Gossip {
 
     pub(super) fn handle_graft(&mut self, key: TopicKey, slot: Slot) {
         let is_barred = self.is_barred(slot);
-        // A topic that is not joined must create no state (GHSA-g3g5-x568-qvqx).
-        let (Some(topic), Some(peer)) = (self.topics.get_mut(&key), self.peers.get(slot)) else { return };
+        let (Some(topic), Some(peer)) = (self.topics.get_mut(&key), self.peers.get(slot)) else {
+            return self.handle_stray_graft(key, slot);
+        };
         if topic.mesh.contains(slot) {
             // Both ends have grafted. If ours is still queued, it could only cross a later PRUNE.
             return self.peers.send(slot, |control| control.cancel_change(&topic.name));
@@ -102,6 +101,20 @@ impl Gossip {
         topic.mesh.insert(slot);
         self.peers.send(slot, |control| control.cancel_change(&topic.name));
         self.add_subscriber(key, slot);
+    }
+
+    /// A GRAFT for a topic that is not joined must create no state (GHSA-g3g5-x568-qvqx).
+    ///
+    /// The exception is a topic whose leaving is still queued. If it is joined again, the peer never learns of that.
+    fn handle_stray_graft(&mut self, key: TopicKey, slot: Slot) {
+        let left = self.left.iter().find(|(left, _)| *left == key);
+        if let (Some((_, name)), Some(peer)) = (left, self.peers.get(slot))
+            && peer.traffic.as_ref().is_some_and(|traffic| traffic.control.is_leaving(name))
+        {
+            let backoff = self.config.unsubscribe_backoff;
+            self.backoffs.extend(peer.id, key, self.now.saturating_add(backoff));
+            self.peers.send(slot, |control| control.change(name, MeshChange::prune(backoff)));
+        }
     }
 
     pub(super) fn handle_prune(&mut self, key: TopicKey, slot: Slot, seconds: Option<u64>) {

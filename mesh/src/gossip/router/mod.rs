@@ -69,6 +69,8 @@ pub struct Gossip {
     connected: usize,
     peers: Peers,
     topics: BTreeMap<TopicKey, Topic>,
+    /// The last `max_topics` topics that were left and not joined again. A reset stream can lose that news.
+    left: VecDeque<(TopicKey, Arc<str>)>,
     backoffs: Backoffs,
     departed: Departed,
 
@@ -130,6 +132,7 @@ impl Gossip {
             connected: 0,
             peers: Peers::default(),
             topics: BTreeMap::new(),
+            left: VecDeque::new(),
             backoffs: Backoffs::new(&config),
             departed: Departed::default(),
             author_keys: KeyCache::default(),

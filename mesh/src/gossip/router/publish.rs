@@ -24,7 +24,8 @@ impl Gossip {
     /// Publishes a message, and returns the number of peers for which it was queued. The topic need not be joined.
     ///
     /// If no peer has subscribed, the message is kept for [`hold_time`](crate::gossip::Config::hold_time) and sent to
-    /// each that does. A peer whose queue is full is offered it later. This node gets no event for it.
+    /// each that does. A peer whose queue is full is offered it later, if the form of its ids is known. This node gets
+    /// no event for it.
     ///
     /// # Errors
     /// The topic or the data is too long, the id is not new, or every queue is full.
@@ -52,8 +53,9 @@ impl Gossip {
 
     /// Whether a message of `len` bytes would be queued for every peer that keeps up. Wait for it, to lose nothing.
     ///
-    /// A peer for which a message has waited 2 seconds does not count, unless no peer has room. Also true if
-    /// [`publish`](Self::publish) would fail for a reason that waiting does not change.
+    /// Unless no peer has room, a peer does not count if a message has waited 2 seconds for it, or if most of its queue
+    /// answers its IWANT. So a slow subscriber can limit a caller that waits to one queue in about 2 seconds. Also true
+    /// if [`publish`](Self::publish) would fail for a reason that waiting does not change.
     pub fn can_publish(&self, topic: &str, len: usize) -> bool {
         let recipients = self.recipients(self.keys.topic(topic));
         let full = || recipients.iter().filter_map(|slot| self.full_queue(*slot, topic, len));

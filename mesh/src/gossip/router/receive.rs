@@ -24,6 +24,9 @@ use crate::gossip::{
 /// Maximum number of messages, of subscriptions and of control entries read from one RPC. The rest is skipped without
 /// a penalty. Stops one frame of tiny entries from holding up the node or causing a mass of events.
 const MAX_ENTRIES: usize = 5000;
+/// After this many verifications that yield no new message, the other messages of an RPC are skipped. Stops copies
+/// that cannot be penalised, such as disputed ones, from holding up the node.
+const MAX_FRUITLESS: i128 = 16;
 
 impl Gossip {
     pub(super) fn handle_rpc(&mut self, slot: Slot, rpc: &Rpc<'_>) {
@@ -40,9 +43,11 @@ impl Gossip {
         let Some(peer) = self.peers.get_mut(slot) else { return };
         peer.topics.shrink_to_fit();
 
+        let fruitless_before = self.fruitless_verifications();
         for message in rpc.messages().take(MAX_ENTRIES) {
             let key = self.keys.topic(message.topic);
-            if self.is_ignored(slot) {
+            if self.is_ignored(slot) || self.fruitless_verifications().saturating_sub(fruitless_before) >= MAX_FRUITLESS
+            {
                 count(&mut self.stats.refused, 1);
             } else if let Err(cause) = self.receive(key, slot, &message) {
                 count(&mut self.stats.refused, 1);
@@ -66,6 +71,11 @@ impl Gossip {
                 }
             }
         }
+    }
+
+    /// Within an RPC, grows with each verification that adds no seen id.
+    fn fruitless_verifications(&self) -> i128 {
+        i128::from(self.stats.verifications).saturating_sub(self.seen.len() as i128)
     }
 
     /// Returns a message's key in the tables, and the result of the id function if there is one.

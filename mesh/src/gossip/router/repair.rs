@@ -82,7 +82,7 @@ impl Gossip {
             count(&mut self.stats.asked, 1);
             self.peers.wake(slot);
             if read.is_none() {
-                self.foreign_ids.insert(self.keys.id(id), ());
+                self.foreign_ids.touch(self.keys.id(id));
             }
         }
     }

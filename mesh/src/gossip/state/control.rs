@@ -18,6 +18,9 @@ use crate::gossip::{
 const MAX_CONTROL_LEN: usize = 15 * 1024;
 /// rust-libp2p ignores an RPC with more subscriptions.
 const MAX_SUBSCRIPTIONS: usize = 100;
+/// With more queued, leaving a topic cancels its unsent subscription. Stops a peer that does not read from collecting
+/// every topic that was ever joined. With fewer, it is announced, in case the subscription was a repeated one.
+const MAX_ANNOUNCEMENTS: usize = 256;
 /// go-libp2p ignores IHAVE after ten control RPCs of any kind in a heartbeat.
 const MAX_RPCS_PER_SECOND: usize = 8;
 /// IDONTWANT alone gets only this many of them, so that it cannot delay repairs.
@@ -55,6 +58,13 @@ pub(crate) enum MeshChange {
     Graft,
     /// With the backoff in seconds.
     Prune(u64),
+}
+
+impl MeshChange {
+    pub(crate) fn prune(backoff: Duration) -> Self {
+        // Peers take 0 for their default.
+        Self::Prune(backoff.as_secs().saturating_add((backoff.subsec_nanos() > 0).into()).max(1))
+    }
 }
 
 #[derive(Default)]
@@ -111,14 +121,18 @@ impl ControlQueue {
         !self.changes.is_empty() || !self.ihave.is_empty() || !self.iwant.ids.is_empty()
     }
 
-    /// Announces a topic as joined or left. The opposite announcement, if it is still here, cancels it.
+    /// Announces a topic as joined or left.
     pub(crate) fn announce(&mut self, topic: &Arc<str>, is_joined: bool) {
-        if self.subscriptions.insert(topic.clone(), is_joined) == Some(!is_joined) {
+        let was_joined = self.subscriptions.insert(topic.clone(), is_joined) == Some(true);
+        if was_joined && !is_joined && self.subscriptions.len() > MAX_ANNOUNCEMENTS {
             self.subscriptions.remove(topic);
-            if !is_joined {
-                self.changes.remove(topic);
-            }
+            self.changes.remove(topic);
         }
+    }
+
+    /// Whether the peer has yet to be told that the topic was left.
+    pub(crate) fn is_leaving(&self, topic: &str) -> bool {
+        self.subscriptions.get(topic) == Some(&false)
     }
 
     pub(crate) fn change(&mut self, topic: &Arc<str>, change: MeshChange) {

@@ -85,9 +85,12 @@ impl Queue {
         self.load.messages > config.max_queue_messages / 2 || self.load.bytes > config.max_queue_bytes / 2
     }
 
-    /// Whether an urgent message has waited for longer than it should.
+    /// Whether the peer is to blame for a full queue: it reads slowly, or has filled half of it by IWANT.
     pub(crate) fn is_lagging(&self, now: Instant) -> bool {
+        let answers = || self.urgent.iter().filter(|queued| queued.purpose == Purpose::Answer);
         self.urgent.front().is_some_and(|first| first.since.saturating_add(PROMISE) <= now)
+            || answers().count() > self.urgent_load.messages / 2
+            || answers().map(Queued::len).sum::<usize>() > self.urgent_load.bytes / 2
     }
 
     pub(crate) fn has_own(&self) -> bool {

@@ -10,7 +10,7 @@ pub(crate) struct Recent<K, V> {
     max: usize,
 }
 
-impl<K: Ord, V> Recent<K, V> {
+impl<K: Ord, V: Default> Recent<K, V> {
     /// `max` must be at least 2.
     pub(crate) fn new(max: usize) -> Self {
         Self { young: BTreeMap::new(), old: BTreeMap::new(), max }
@@ -24,12 +24,13 @@ impl<K: Ord, V> Recent<K, V> {
         self.young.get(key).or_else(|| self.old.get(key))
     }
 
-    pub(crate) fn insert(&mut self, key: K, value: V) {
+    /// Creates or renews an entry.
+    pub(crate) fn touch(&mut self, key: K) -> &mut V {
+        let old = self.old.remove(&key);
         if self.young.len() >= self.max / 2 && !self.young.contains_key(&key) {
             self.age();
         }
-        self.old.remove(&key);
-        self.young.insert(key, value);
+        self.young.entry(key).or_insert(old.unwrap_or_default())
     }
 
     /// Forgets the old generation.
