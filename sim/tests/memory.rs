@@ -1,12 +1,8 @@
 //! What a simulated world costs in heap, counted by the allocator.
-#![allow(unsafe_code, reason = "a global allocator cannot be written without it")]
 
-use std::{
-    alloc::{GlobalAlloc, Layout, System},
-    sync::atomic::{AtomicIsize, Ordering},
-    time::Duration,
-};
+use std::time::Duration;
 
+use peak_alloc::PeakAlloc;
 use septa_sim::{
     LinkOptions, Simulation,
     direct::Counts,
@@ -24,44 +20,11 @@ const CONNECTION: isize = 6 * 1024;
 /// What all share: buffers in which they read and seal. A world of a thousand nodes must do without it.
 const SHARED: isize = 512 * 1024;
 
-static LIVE: AtomicIsize = AtomicIsize::new(0);
-static PEAK: AtomicIsize = AtomicIsize::new(0);
-
-/// Passes everything on to the system allocator and counts the bytes that are live, and the most that ever were.
-struct Counting;
-
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
-
-fn count(bytes: usize, sign: isize) {
-    let bytes = sign * isize::try_from(bytes).unwrap_or(isize::MAX);
-    let live = LIVE.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes);
-    PEAK.fetch_max(live, Ordering::Relaxed);
-}
-
-// SAFETY: every call is passed on unchanged to the system allocator, which upholds the contract; counting neither
-// allocates nor unwinds.
-unsafe impl GlobalAlloc for Counting {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        count(layout.size(), 1);
-        // SAFETY: the caller's contract is passed on.
-        unsafe { System.alloc(layout) }
-    }
-
-    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        count(layout.size(), -1);
-        // SAFETY: the caller's contract is passed on.
-        unsafe { System.dealloc(block, layout) }
-    }
-}
+static ALLOCATOR: PeakAlloc = PeakAlloc;
 
 fn live() -> isize {
-    LIVE.load(Ordering::Relaxed)
-}
-
-/// The most that was live since the last call.
-fn take_peak() -> isize {
-    PEAK.swap(live(), Ordering::Relaxed)
+    ALLOCATOR.current_usage().cast_signed()
 }
 
 /// One test, as others beside it would be counted too.
@@ -92,12 +55,12 @@ fn a_world_holds_what_its_nodes_and_connections_may_and_nothing_when_it_is_gone(
 
     let simulation = world();
     let options = mesh::Options { nodes: 1000, ..mesh::Options::default() };
-    take_peak();
+    ALLOCATOR.reset_peak_usage();
     let mesh = Mesh::start(&simulation, &options);
     simulation.run_for(Duration::from_secs(10)).unwrap();
     assert_eq!(connections(mesh.outcome().counts), 4000);
     // Not only at the end: all of them begin at once, and handshakes need more than what comes after.
-    check("mesh, at most", take_peak() - before, allowed(1000, 4000));
+    check("mesh, at most", ALLOCATOR.peak_usage().cast_signed() - before, allowed(1000, 4000));
     drop((mesh, simulation));
 
     let simulation = world();
