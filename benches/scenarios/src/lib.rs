@@ -12,8 +12,11 @@ mod network;
 pub mod node;
 mod scenario;
 mod server;
+mod statistics;
 
+pub use measure::{cpu_time, percentile};
 pub use messages::{Messages, StreamMessages};
 pub use network::{Failure, Network};
 pub use scenario::Scenario;
 pub use server::{READ_LEN, ServedConnection, Server, read_to_end};
+pub use statistics::{median, ratios};

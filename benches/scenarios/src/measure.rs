@@ -5,7 +5,7 @@ use std::{fs, time::Duration};
 use crate::network::Failure;
 
 /// Returns the CPU time used by the live threads of this process.
-pub(crate) fn cpu_time() -> Result<Duration, Failure> {
+pub fn cpu_time() -> Result<Duration, Failure> {
     let mut total = 0;
     for task in fs::read_dir("/proc/self/task")? {
         // The file is missing if the thread has just exited.
@@ -27,7 +27,7 @@ pub(crate) fn resident_kib() -> Result<f64, Failure> {
 }
 
 /// Returns the given percentile of `sorted`.
-pub(crate) fn percentile(sorted: &[Duration], percent: usize) -> Option<Duration> {
+pub fn percentile(sorted: &[Duration], percent: usize) -> Option<Duration> {
     sorted.get(sorted.len() * percent / 100).or(sorted.last()).copied()
 }
 

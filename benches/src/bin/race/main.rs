@@ -7,7 +7,6 @@ mod metrics;
 mod process;
 mod septa;
 mod septa_node;
-mod statistics;
 mod table;
 mod tcp;
 

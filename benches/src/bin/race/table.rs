@@ -1,13 +1,12 @@
 //! Prints the results.
 
-use septa_race_scenarios::Scenario;
+use septa_race_scenarios::{Scenario, median, ratios};
 use serde_json::json;
 
 use crate::{
     Variant,
     metrics::Metric,
     process::Run,
-    statistics::{median, ratios},
 };
 
 /// All rounds of one variant in one scenario.

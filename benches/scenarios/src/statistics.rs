@@ -1,7 +1,7 @@
 //! Medians and ratios.
 
 /// Returns the middle value, or the mean of the two middle values. Returns NaN if `values` is empty.
-pub(crate) fn median(values: &[f64]) -> f64 {
+pub fn median(values: &[f64]) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
     let middle = sorted.len() / 2;
@@ -15,7 +15,7 @@ pub(crate) fn median(values: &[f64]) -> f64 {
 ///
 /// Measurements taken side by side share the machine's conditions. Their ratios therefore vary less than the values,
 /// and the median ratio varies less than the ratio of the medians.
-pub(crate) fn ratios(values: &[f64], others: &[f64]) -> Vec<f64> {
+pub fn ratios(values: &[f64], others: &[f64]) -> Vec<f64> {
     values.iter().zip(others).map(|(value, other)| value / other).collect()
 }
 
