@@ -30,6 +30,9 @@ func main() {
 }
 
 func run(args []string) error {
+	if len(args) == 1 && args[0] == "mdns" {
+		return runMdns()
+	}
 	if len(args) != 3 {
 		return errors.New("usage: peer KEY-TYPE SEED PORT")
 	}

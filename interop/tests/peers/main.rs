@@ -7,6 +7,7 @@ mod bindings;
 mod cases;
 #[path = "../cli/mod.rs"]
 mod cli;
+mod mdns;
 mod peer;
 
 /// Names a test for each peer, each end that dials and each case: `go::septa_dials::pings`.
