@@ -31,9 +31,10 @@ pub fn bind_udp(bind: &UdpBind) -> io::Result<net::UdpSocket> {
 }
 
 fn join(socket: &Socket, group: SocketAddr, interface: &InterfaceAddr) -> io::Result<()> {
-    // Other programs set either option, and all that share a port must have one in common.
     socket.set_reuse_address(true)?;
-    #[cfg(all(unix, not(any(target_os = "solaris", target_os = "illumos", target_os = "cygwin"))))]
+    // The BSDs need this to share the port. Linux does not, and with it would hand the packets of one interface to the
+    // sockets of others, by a hash of the sender.
+    #[cfg(any(target_vendor = "apple", target_os = "freebsd", target_os = "netbsd", target_os = "openbsd"))]
     socket.set_reuse_port(true)?;
     socket.bind(&member_addr(group, interface.index).into())?;
     match (group.ip(), interface.ip) {
