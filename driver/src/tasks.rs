@@ -122,3 +122,16 @@ impl<F> Drop for Counted<F> {
         self.tasks.task_ended();
     }
 }
+
+/// Lets other tasks run.
+pub(crate) async fn yield_now() {
+    let mut has_yielded = false;
+    poll_fn(|cx| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}

@@ -19,6 +19,7 @@ use crate::{
     error::{AcceptError, ListenError},
     runtime::{Socket, Timer},
     system_error::{self, is_of_dialer},
+    tasks::yield_now,
     time::after,
 };
 
@@ -167,16 +168,3 @@ impl Drop for ListenerTask {
 
 /// The error of a listener that ended without being told to.
 const DEAD: &str = "its task has ended, which is a bug (listen on the address again)";
-
-/// Lets other tasks run.
-async fn yield_now() {
-    let mut has_waited = false;
-    poll_fn(|cx| {
-        if std::mem::replace(&mut has_waited, true) {
-            return Poll::Ready(());
-        }
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
-}

@@ -15,9 +15,12 @@ use super::{
     diagnosis::Notice,
     discovery::Discovery,
     error::PublishError,
-    shared::{MESSAGES_PER_TURN, Shared, yield_now},
+    shared::{MESSAGES_PER_TURN, Shared},
 };
-use crate::time::{after, within};
+use crate::{
+    tasks::yield_now,
+    time::{after, within},
+};
 
 /// Time that queued messages have to leave when the mesh ends. Stops a peer that does not read from delaying the end.
 const LINGER: Duration = Duration::from_secs(2);

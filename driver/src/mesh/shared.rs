@@ -2,10 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    future::poll_fn,
-    mem,
     sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicU64},
-    task::Poll,
 };
 
 use septa_core::{
@@ -15,7 +12,7 @@ use septa_core::{
 use septa_mesh::gossip::{Event, Gossip, Ticket};
 
 use super::{diagnosis::Notice, inbox::Inbox, message::Message, options::TopicOptions};
-use crate::{machine::Running, node::Node};
+use crate::{machine::Running, node::Node, tasks::yield_now};
 
 /// Messages that a task handles before it yields, so that readers on the same thread keep up with a burst.
 pub(super) const MESSAGES_PER_TURN: usize = 32;
@@ -153,17 +150,4 @@ impl Drop for Dispatcher {
     fn drop(&mut self) {
         self.0.close();
     }
-}
-
-/// Lets other tasks run.
-pub(super) async fn yield_now() {
-    let mut has_yielded = false;
-    poll_fn(|cx| {
-        if mem::replace(&mut has_yielded, true) {
-            return Poll::Ready(());
-        }
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
 }

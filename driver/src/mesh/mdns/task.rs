@@ -15,9 +15,9 @@ use septa_mesh::mdns::{Config, Event, Mdns};
 
 use super::sockets::Sockets;
 use crate::{
-    mesh::shared::yield_now,
     node::{Component, EventFilter, Node, Provenance, Subscription},
     runtime::BoxFuture,
+    tasks::yield_now,
     time::Watch,
 };
 

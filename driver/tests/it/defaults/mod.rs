@@ -1,4 +1,4 @@
-//! The doc of every setting in core, driver and simulator ends with "Default: X.", and X is what the code uses.
+//! The doc of every setting in core, mesh, driver and simulator ends with "Default: X.", and X is what the code uses.
 //!
 //! X is a number, a size (`16 KiB`), a time (`250 ms`, `10 s`, `5 min`, `1 h`), `none`, a literal, or a link to a
 //! variant or a constructor. The `Debug` output of a builder must show each setting under the name of its method.
@@ -12,8 +12,10 @@ use septa_sim::scenarios;
 use sources::Documented;
 use values::{Value, agrees};
 
-/// Settings without a value to compare: `RateLimits` has two presets, and a seed does not print its bytes.
-const NOT_COMPARED: [&str; 3] = ["::RateLimits::prefix", "::RateLimits::overall", "::PairConfig::seed"];
+/// Settings without a value to compare: `RateLimits` has two presets, a seed does not print its bytes, and the
+/// protocols of gossip are a list of constants.
+const NOT_COMPARED: [&str; 4] =
+    ["gossip::config::Config::protocols", "::RateLimits::prefix", "::RateLimits::overall", "::PairConfig::seed"];
 
 fn defaults() -> Vec<Value> {
     let simulation = septa_sim::Simulation::new(1);
@@ -39,6 +41,11 @@ fn defaults() -> Vec<Value> {
         Value::of::<yamux::KeepAlive>(),
         Value::of::<yamux::MemoryLimits>(),
         Value::of::<yamux::MemoryPool>(),
+        Value::of::<septa_mesh::bootstrap::Config>(),
+        Value::of::<septa_mesh::exchange::Config>(),
+        Value::of::<septa_mesh::gossip::Config>(),
+        Value::of::<septa_mesh::gossip::TopicConfig>(),
+        Value::of::<septa_mesh::mdns::Config>(),
         Value::of::<septa_driver::channel::ChannelOptions>(),
         Value::of::<septa_driver::Limits>(),
         Value::of::<septa_driver::mesh::TopicOptions>(),

@@ -10,11 +10,11 @@ pub(super) struct Documented {
     pub(super) settings: Vec<(String, String)>,
 }
 
-/// Returns the configuration structs of core, driver and simulator.
+/// Returns the configuration structs of core, mesh, driver and simulator.
 pub(super) fn of_workspace() -> Vec<Documented> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let of_crate = |name| of_directory(&root.join(name).join("src"), &format!("septa_{name}"));
-    ["core", "driver", "sim"].into_iter().flat_map(of_crate).collect()
+    ["core", "mesh", "driver", "sim"].into_iter().flat_map(of_crate).collect()
 }
 
 fn of_directory(directory: &Path, parent: &str) -> Vec<Documented> {
@@ -22,7 +22,8 @@ fn of_directory(directory: &Path, parent: &str) -> Vec<Documented> {
     for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         let module = match path.file_stem().unwrap().to_str().unwrap() {
-            "tests" => continue,
+            // The builder in `wire` builds frames.
+            "tests" | "wire" => continue,
             "lib" | "mod" => parent.to_owned(),
             name => format!("{parent}::{name}"),
         };
