@@ -3,11 +3,7 @@
 use septa_race_scenarios::{Scenario, median, ratios};
 use serde_json::json;
 
-use crate::{
-    Variant,
-    metrics::Metric,
-    process::Run,
-};
+use crate::{Variant, metrics::Metric, process::Run};
 
 /// All rounds of one variant in one scenario.
 pub(crate) struct Outcome {
