@@ -9,7 +9,7 @@ use septa_core::{
     protocol::identify::RemoteInfo,
 };
 
-use super::wire::{MAX_RECORD_LEN, Offer, is_signed};
+use super::wire::{Offer, is_signed};
 
 #[derive(Debug)]
 pub(super) struct Neighbour {
@@ -36,7 +36,7 @@ impl Neighbour {
 
     pub(super) fn update(&mut self, info: &RemoteInfo) {
         self.protocols.clone_from(&info.info().protocols);
-        self.record = info.peer_record().filter(|record| record.envelope().len() <= MAX_RECORD_LEN).cloned();
+        self.record = info.peer_record().cloned();
     }
 
     /// The narrowest scope of addresses that the peer can name and is told.

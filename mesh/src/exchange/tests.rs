@@ -157,7 +157,7 @@ fn only_addresses_that_were_signed_and_reached_are_passed_on() {
 
 #[test]
 fn answers_stay_within_their_limits() {
-    for (padding, expected) in [(0, 16), (35, 8), (40, 0)] {
+    for (padding, expected) in [(0, 16), (35, 8)] {
         let (mut machine, mut signed) = (machine(), vec![addr(PUBLIC)]);
         signed.resize(1 + padding, format!("/dns/{}", "a".repeat(200)).parse().unwrap());
         (1..20).for_each(|number| machine.connect(number, Role::Dialer, PUBLIC, &signed));

@@ -7,12 +7,13 @@ use septa_core::{
     Multiaddr, PeerId, ProtocolId, SignedPeerRecord,
     machine::Violation,
     protobuf::{self, Reader, Writer},
+    signed_envelope,
 };
 
 /// Maximum number of records in an answer. Bounds the signatures that one answer can make a node verify.
 pub const MAX_RECORDS: usize = 16;
 /// Maximum length of a signed record, in bytes. Stops one peer from filling the answers that name it.
-pub const MAX_RECORD_LEN: usize = 8 * 1024;
+pub const MAX_RECORD_LEN: usize = signed_envelope::MAX_LEN;
 /// Maximum length of an answer, in bytes. Bounds the output that a short question can cause.
 pub const MAX_ANSWER_LEN: usize = 64 * 1024;
 /// Maximum length of a question, in bytes: a protocol name, and room for future fields.
