@@ -8,6 +8,7 @@ mod direct;
 mod events;
 mod exchange;
 mod flows;
+mod gossip;
 mod handshakes;
 mod hostile;
 mod label;
@@ -29,6 +30,8 @@ pub fn all() -> Vec<Box<dyn Scenario>> {
     all.push(Box::new(direct::Transfer));
     all.push(Box::new(direct::IdlePeers));
     all.push(Box::new(levels::BothLevels));
+    all.push(Box::new(gossip::Gossip));
+    all.push(Box::new(gossip::HostileGossip));
     all
 }
 

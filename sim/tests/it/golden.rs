@@ -8,10 +8,10 @@ use std::{env, fs, path::Path};
 use septa_sim::{plan_of, play, suite};
 
 /// The number of golden runs.
-const LINES: usize = 20;
+const LINES: usize = 22;
 
 #[test]
-fn twenty_runs_are_what_they_were() {
+fn the_golden_runs_are_what_they_were() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden.txt");
     if env::var("SEPTA_GOLDEN").is_ok_and(|wish| wish == "write") {
         fs::write(&file, chosen().map(|(name, seed)| line(&name, seed)).collect::<String>()).unwrap();

@@ -62,6 +62,8 @@ check_each! {
     pair: "pair", 5;
     idle_peers: "idle-peers", 1;
     both_levels: "both-levels", 5;
+    gossip: "gossip", 5;
+    gossip_hostile: "gossip-hostile", 5;
 }
 
 #[test]
