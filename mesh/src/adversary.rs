@@ -17,7 +17,10 @@ use septa_core::{
     machine::{Arrival, Machine, Out, Peer, Protocol, Violation},
 };
 
-use crate::gossip::wire::{self, Control, IdForm, Message, MessageId, Origin, Rpc, RpcBuilder};
+use crate::gossip::{
+    MESHSUB_1_2,
+    wire::{self, Control, IdForm, Message, MessageId, Origin, Rpc, RpcBuilder},
+};
 
 /// A peer that subscribes to every topic of its peers, and otherwise follows its [`Tactic`].
 pub struct Adversary {
@@ -118,7 +121,7 @@ impl Protocol for Adversary {
     type Event = Infallible;
 
     fn protocols(&self) -> &[ProtocolId] {
-        const { &[ProtocolId::from_static("/meshsub/1.2.0")] }
+        const { &[MESHSUB_1_2] }
     }
 
     fn poll_timeout(&self) -> Option<Instant> {

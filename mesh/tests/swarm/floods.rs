@@ -49,7 +49,7 @@ fn flood(name: &str, table: fn(&Memory) -> usize, write: impl Fn(&mut RpcBuilder
     net.run(SECOND);
     let first = Origin { author: net.peer_id(AUTHOR), seqno: net.node(VICTIM).last_seqno.unwrap() };
     let (mut numbers, mut peak) = (0..0, 0);
-    for _ in 0..size(100, 900) {
+    for _ in 0..size(300, 900) {
         for flooder in net.hostile() {
             numbers = numbers.end..numbers.end + ENTRIES;
             let mut rpc = RpcBuilder::new();
@@ -62,7 +62,9 @@ fn flood(name: &str, table: fn(&Memory) -> usize, write: impl Fn(&mut RpcBuilder
         assert_within_limits(&memory);
         peak = peak.max(table(&memory));
     }
-    let (delays, stats) = (net.finish(), net.node(VICTIM).gossip.stats());
+    // Long enough for the last message, and too short for the tables to empty.
+    net.run(3 * INTERVAL);
+    let (delays, stats) = (net.delays(|_, _| true), net.node(VICTIM).gossip.stats());
     // The allocator also sees tables that `Memory` might leave out.
     let victim = mem::replace(net.swarm.machine_mut(VICTIM), Node::Hostile(Adversary::new(Sybil)));
     let heap = allocation_counter::measure(|| drop(victim)).bytes_current.unsigned_abs() as usize;

@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use septa_mesh::adversary::{Adversary, Sybil};
+use septa_core::{Instant, machine::Peer};
+use septa_mesh::{
+    adversary::{Adversary, Outbox, Sybil, Tactic},
+    gossip::wire::{Message, RpcBuilder},
+};
 
 use crate::network::{INTERVAL, Network, SECOND, Settings, TOPIC, size};
 
@@ -11,9 +15,9 @@ const SYBIL_CONNECTIONS: usize = 40;
 const HONEST_DIALS: usize = 5;
 
 /// Returns the percentage of deliveries in time, and the percentage of places in meshes that sybils hold at the end.
-fn besiege(expected_interval: Option<Duration>) -> (f64, usize) {
+fn besiege(name: &str, sybil: fn() -> Adversary, expected_interval: Option<Duration>) -> (f64, usize) {
     let (nodes, messages) = size((40, 200), (200, 400));
-    let sybils = (0..4 * nodes).map(|_| Adversary::new(Sybil));
+    let sybils = (0..4 * nodes).map(|_| sybil());
     let mut net = Network::new(Settings { expected_interval, ..Settings::default() }, nodes, sybils);
     // The worst case: sybils come first, and nodes dial half of them, which defeats the quota of outbound peers.
     for node in net.honest() {
@@ -29,7 +33,7 @@ fn besiege(expected_interval: Option<Duration>) -> (f64, usize) {
     net.publish_steadily(messages);
     let (share, delays, wronged) = (percent_of_sybils(&net), net.finish(), net.wronged.len());
     println!(
-        "sybils, expecting {expected_interval:?}: {delays}; {share} % of meshes; {wronged} honest peers penalised"
+        "{name}, expecting {expected_interval:?}: {delays}; {share} % of meshes; {wronged} honest peers penalised"
     );
     (delays.percent_in_time(), share)
 }
@@ -42,10 +46,30 @@ fn percent_of_sybils(net: &Network) -> usize {
 
 #[test]
 fn with_an_expected_rate_sybils_stop_at_most_one_delivery_in_a_thousand() {
-    assert!(besiege(Some(INTERVAL)).0 >= 99.9);
+    let (in_time, share) = besiege("sybils", || Adversary::new(Sybil), Some(INTERVAL));
+    assert!(in_time >= 99.9);
+    assert!(share < 50, "the meshes have not recovered");
 }
 
 #[test]
 fn without_an_expected_rate_gossip_still_delivers_most_messages() {
-    assert!(besiege(None).0 > 50.0);
+    assert!(besiege("sybils", || Adversary::new(Sybil), None).0 > 50.0);
+}
+
+/// A sybil that returns each message to its sender, so that it seems to deliver.
+struct Echo;
+
+impl Tactic for Echo {
+    fn handle_subscriber(&mut self, peer: Peer, topic: &[u8], outbox: &mut Outbox) {
+        Sybil.handle_subscriber(peer, topic, outbox);
+    }
+
+    fn handle_message(&mut self, _: Instant, peer: Peer, message: Message<'_>, outbox: &mut Outbox) {
+        outbox.send(peer, RpcBuilder::new().message(message.encoded));
+    }
+}
+
+#[test]
+fn sybils_that_echo_stop_at_most_one_delivery_in_a_thousand() {
+    assert!(besiege("echoing sybils", || Adversary::new(Echo), Some(INTERVAL)).0 >= 99.9);
 }
