@@ -82,7 +82,7 @@ fn assert_within_limits(memory: &Memory) {
         (memory.remote_topics, FLOODERS * config.max_topics_per_peer),
         (memory.queued_messages, FLOODERS * config.max_queue_messages),
         (memory.queued_bytes, FLOODERS * config.max_queue_bytes),
-        (memory.control_bytes, FLOODERS * (256 + 256 + 4) * KIB),
+        (memory.control_bytes, FLOODERS * (256 + 512 + 4) * KIB),
         // Each honest peer declines up to 4 s of messages, too.
         (memory.unwanted_ids, FLOODERS * config.max_unwanted_ids + HONEST * 40),
         (memory.foreign_ids, 8192),

@@ -31,7 +31,9 @@ fn besiege(name: &str, sybil: fn() -> Adversary, expected_interval: Option<Durat
     net.run(SECOND);
     assert!(percent_of_sybils(&net) > 90, "the attack has failed by itself");
     net.publish_steadily(messages);
-    let (share, delays, wronged) = (percent_of_sybils(&net), net.finish(), net.wronged.len());
+    // Taken first: once the messages stop, every peer falls short of the expected rate.
+    let (share, wronged) = (percent_of_sybils(&net), net.wronged.len());
+    let delays = net.finish();
     println!(
         "{name}, expecting {expected_interval:?}: {delays}; {share} % of meshes; {wronged} honest peers penalised"
     );
@@ -53,7 +55,7 @@ fn with_an_expected_rate_sybils_stop_at_most_one_delivery_in_a_thousand() {
 
 #[test]
 fn without_an_expected_rate_gossip_still_delivers_most_messages() {
-    assert!(besiege("sybils", || Adversary::new(Sybil), None).0 > 50.0);
+    assert!(besiege("sybils", || Adversary::new(Sybil), None).0 > 90.0);
 }
 
 /// A sybil that returns each message to its sender, so that it seems to deliver.
