@@ -44,6 +44,8 @@ pub(super) struct Life {
     pub(super) peer: PeerId,
     pub(super) mesh: Mesh,
     partners: BTreeSet<usize>,
+    /// The highest penalty that it can have for an honest peer.
+    max_penalty: u32,
 }
 
 struct Published {
@@ -63,7 +65,8 @@ impl Workload {
         let workload = Arc::new(Self { config, nodes: run.nodes, lives: Mutex::default(), messages: Mutex::default() });
         let checked = workload.clone();
         run.simulation.add_invariant("no honest peer is penalised", 50 * u64::from(run.nodes), move |_| {
-            checked.check_partners(|life, partner| life.mesh.inspect(|gossip| gossip.penalty(partner)) == 0)
+            checked
+                .check_partners(|life, partner| life.mesh.inspect(|gossip| gossip.penalty(partner)) <= life.max_penalty)
         });
         workload
     }
@@ -78,7 +81,9 @@ impl Workload {
             Ok(mesh) => mesh,
             Err(error) => return member.referee().blame("a node can have a mesh", error.to_string()),
         };
-        let life = Life { peer: member.node.peer_id(), mesh: mesh.clone(), partners: member.partners() };
+        // A delayed PRUNE or a wrong clock makes an honest GRAFT look early. That must not bar the peer from the mesh.
+        let max_penalty = if member.is_punctual() { 0 } else { self.config.prune_penalty - 1 };
+        let life = Life { peer: member.node.peer_id(), mesh: mesh.clone(), partners: member.partners(), max_penalty };
         lock(&self.lives).insert(member.place, life.clone());
         member.spawn("publisher", self.clone().publish_until_healed(member.clone(), life));
         member.spawn("subscriber", self.clone().subscribe(member.clone(), mesh));
