@@ -58,7 +58,7 @@ pub(crate) struct Published {
 pub(crate) struct Network {
     pub(crate) swarm: Swarm<Node>,
     /// Pairs of honest nodes of which the first has had a penalty for the second.
-    pub(crate) wronged: BTreeSet<(usize, usize)>,
+    wronged: BTreeSet<(usize, usize)>,
     honest: usize,
     identities: Vec<Arc<Identity>>,
     settings: Settings,

@@ -31,12 +31,9 @@ fn besiege(name: &str, sybil: fn() -> Adversary, expected_interval: Option<Durat
     net.run(SECOND);
     assert!(percent_of_sybils(&net) > 90, "the attack has failed by itself");
     net.publish_steadily(messages);
-    // Taken first: once the messages stop, every peer falls short of the expected rate.
-    let (share, wronged) = (percent_of_sybils(&net), net.wronged.len());
-    let delays = net.finish();
-    println!(
-        "{name}, expecting {expected_interval:?}: {delays}; {share} % of meshes; {wronged} honest peers penalised"
-    );
+    let (share, delays) = (percent_of_sybils(&net), net.finish());
+    println!("{name}, expecting {expected_interval:?}: {delays}; {share} % of meshes");
+    net.assert_no_honest_peer_was_penalised();
     (delays.percent_in_time(), share)
 }
 
@@ -73,5 +70,7 @@ impl Tactic for Echo {
 
 #[test]
 fn sybils_that_echo_stop_at_most_one_delivery_in_a_thousand() {
-    assert!(besiege("echoing sybils", || Adversary::new(Echo), Some(INTERVAL)).0 >= 99.9);
+    let (in_time, share) = besiege("echoing sybils", || Adversary::new(Echo), Some(INTERVAL));
+    assert!(in_time >= 99.9);
+    assert!(share < 80, "echoes count as deliveries");
 }
