@@ -11,7 +11,7 @@ use crate::{
 
 /// All times are in seconds.
 const DOWNTIME: u64 = 8;
-/// Long enough for each half to fill its meshes, so that only gossip crosses the healed links.
+/// Long enough for each half to fill its meshes without the other.
 const PARTITION: Range<u64> = 20..35;
 /// How long a node must have been connected before it is owed a message.
 const SETTLING: u64 = 5;
@@ -111,5 +111,6 @@ fn a_node_that_was_connected_for_5_s_gets_each_message_within_4_s() {
     let delays = churn.net.delays(|message, receiver| churn.is_owed(message, receiver));
     println!("churn, {nodes} nodes, {} outages: {delays}", churn.outages.len());
     assert_eq!(delays.missed(), 0);
+    assert!(delays.percentile(99) < SECOND / 2, "the meshes have decayed, and messages come by gossip");
     churn.net.assert_no_honest_peer_was_penalised();
 }
