@@ -142,6 +142,10 @@ impl MessageReader {
         }
         let taken = self.handle_recv(chunk)?;
         chunk.advance(taken);
+        if chunk.is_empty() {
+            // The caller keeps it until more arrives, and with it the whole block.
+            *chunk = Bytes::new();
+        }
         Ok(self.next())
     }
 

@@ -218,3 +218,12 @@ proptest! {
         prop_assert_eq!(outcome, error);
     }
 }
+
+#[test]
+fn a_chunk_that_is_used_up_no_longer_holds_its_block() {
+    let (mut reader, block) = (MessageReader::new(16), Bytes::copy_from_slice(b"\x02ab"));
+    assert_eq!(reader.handle_chunk(&mut block.slice(..2)), Ok(None));
+    let mut last = block.slice(2..);
+    assert_eq!(reader.handle_chunk(&mut last), Ok(Some("ab".into())));
+    assert!(block.is_unique() && last.is_empty());
+}
