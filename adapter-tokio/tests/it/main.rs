@@ -4,3 +4,4 @@ mod contract;
 mod cross_runtime;
 mod tcp;
 mod txt;
+mod validator;

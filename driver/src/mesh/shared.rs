@@ -34,6 +34,7 @@ pub(super) struct Shared {
 /// The queues and counters of a joined topic.
 pub(super) struct Joined {
     pub(super) messages: Inbox<Message>,
+    /// Gossip limits their bytes.
     pub(super) unjudged: Inbox<Unjudged>,
     pub(super) too_slow: AtomicU64,
     pub(super) panics: AtomicU64,

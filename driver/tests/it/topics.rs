@@ -193,7 +193,7 @@ fn errors_name_their_limits() {
     assert_says(mesh.subscribe("more").unwrap_err(), "100 topics");
     assert_eq!(mesh.subscribe("0").unwrap_err(), SubscribeError::AlreadySubscribed);
     topics.pop();
-    let topic = mesh.subscribe("more").unwrap();
+    let topic = mesh.subscribe("99").unwrap();
     assert_eq!(star.run(topic.publish([0; 56_000])), Ok(0));
     assert_says(star.run(topic.publish([0; 56_001])).unwrap_err(), "56000");
     assert_says(star.builder(0).build().unwrap_err(), "already served");

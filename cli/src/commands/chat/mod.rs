@@ -14,7 +14,11 @@ use std::{
 };
 
 use septa_core::Multiaddr;
-use septa_driver::{Node, mesh::Mesh, node::Event};
+use septa_driver::{
+    Node,
+    mesh::Mesh,
+    node::{Component, Event},
+};
 use serde_json::json;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -54,6 +58,7 @@ pub(crate) async fn run(world: &World, args: ChatArgs) -> Result<(), Failure> {
             node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
         world.output.json_only(|| json!({ "event": "listening", "address": address.to_string() }));
     }
+    let has_addresses = !args.address.is_empty();
     let mesh = Mesh::builder(&node).mdns(!args.no_mdns).bootstrap(args.address).build();
     let mesh = mesh.map_err(|error| Failure::new(error, "report this as a bug in septa"))?;
     let invitations = invitations(&node, &args.topic).await;
@@ -63,6 +68,10 @@ pub(crate) async fn run(world: &World, args: ChatArgs) -> Result<(), Failure> {
     let report_node = async {
         while let Some(event) = events.next().await {
             match event {
+                // Being the first in a chat is no failure.
+                Event::Failing { component: Component::Bootstrap, .. }
+                | Event::Recovered { component: Component::Bootstrap }
+                    if !has_addresses => {}
                 Event::Failing { component, cause } => {
                     room.screen.notice(format_args!("{component} does not work: {cause}"))
                 }

@@ -11,7 +11,7 @@ use std::{
 use septa_core::{Instant, PeerId};
 use septa_driver::{
     Node,
-    mesh::{Mesh, Message, Problem, RecvError, Topic},
+    mesh::{Mesh, Message, RecvError, Topic},
 };
 use serde_json::json;
 
@@ -145,11 +145,11 @@ impl Room {
             }
         } else if self.alone_since.get().is_some_and(|since| since.saturating_add(EXPLAIN_AFTER) <= now) {
             self.alone_since.set(None);
-            // The node's events have reported the failures of discovery.
-            let problems = self.lines.diagnose().problems;
-            for problem in problems.iter().filter(|problem| matches!(problem, Problem::Gossip(_))) {
-                self.screen.notice(problem);
-            }
+            self.screen.notice(if self.node.connected_peers().is_empty() {
+                "no one else is here; if someone should be, check the firewalls or use an address"
+            } else {
+                "peers were found, but none is in this chat; check --topic"
+            });
             self.invite();
         }
         self.announce_if_due().await;
