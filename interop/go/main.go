@@ -33,8 +33,8 @@ func run(args []string) error {
 	if len(args) == 1 && args[0] == "mdns" {
 		return runMdns()
 	}
-	if len(args) != 3 {
-		return errors.New("usage: peer KEY-TYPE SEED PORT")
+	if len(args) < 3 {
+		return errors.New("usage: peer KEY-TYPE SEED PORT [gossip OPTION...]")
 	}
 	key, err := identity(args[0], args[1])
 	if err != nil {
@@ -50,6 +50,14 @@ func run(args []string) error {
 	}
 	defer node.Close()
 	serve(node)
+	execute := command
+	if len(args) > 3 && args[3] == "gossip" {
+		router, err := newGossip(node, args[4:])
+		if err != nil {
+			return err
+		}
+		execute = router.command
+	}
 	for _, addr := range node.Network().ListenAddresses() {
 		if strings.Contains(addr.String(), "/tcp/") {
 			fmt.Printf("ready %s/p2p/%s\n", addr, node.ID())
@@ -59,7 +67,7 @@ func run(args []string) error {
 
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
-		answer, err := command(node, strings.Fields(lines.Text()))
+		answer, err := execute(node, strings.Fields(lines.Text()))
 		if err != nil {
 			fmt.Println("error", strings.ReplaceAll(err.Error(), "\n", "; "))
 		} else {

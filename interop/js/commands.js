@@ -11,12 +11,15 @@ import { createInterface } from 'node:readline'
  * @property {() => Promise<void>} close
  * @property {(error: Error) => void} abort
  *
+ * @typedef {Record<string, (...words: string[]) => unknown>} Commands
+ *
  * @typedef {object} Node
  * @property {string} address
  * @property {(address: string) => Promise<unknown>} dial
  * @property {(peer: string) => Promise<unknown>} ping
  * @property {(peer: string) => Promise<string>} identify
  * @property {(peer: string, protocol: string) => Promise<Duplex>} open
+ * @property {Commands} [commands]  Further commands, by their first word.
  */
 
 const REPLY_LENGTH = 5000
@@ -100,6 +103,9 @@ export function identified (node) {
  */
 async function command (node, words) {
   const [verb, argument, name, ...numbers] = words
+  if (node.commands?.[verb]) {
+    return await node.commands[verb](...words.slice(1)) ?? ''
+  }
   switch (verb) {
     case 'dial': await node.dial(argument); return ''
     case 'ping': await node.ping(argument); return ''

@@ -2,6 +2,7 @@
 
 import sys
 from collections.abc import Awaitable, Callable
+from contextlib import nullcontext
 from typing import cast
 
 import trio
@@ -17,6 +18,8 @@ from libp2p.peer.id import ID
 from libp2p.peer.peerinfo import info_from_p2p_addr
 from libp2p.peer.peerstore import PeerStoreError
 from multiaddr import Multiaddr
+
+from gossip import Gossip
 
 REPLY_LENGTH = 5000
 CHUNK = 64 * 1024
@@ -125,7 +128,7 @@ async def identified(host: IHost, peer: ID) -> str:
                 await trio.sleep(0.1)
 
 
-async def command(host: IHost, ping: PingService, words: list[str]) -> str:
+async def command(host: IHost, ping: PingService, gossip: Gossip | None, words: list[str]) -> str:
     match words:
         case ["dial", addr]:
             await host.connect(info_from_p2p_addr(Multiaddr(addr)))
@@ -137,6 +140,8 @@ async def command(host: IHost, ping: PingService, words: list[str]) -> str:
             return await identified(host, ID.from_string(peer))
         case ["exchange", peer, name, length, streams, rounds]:
             return str(await exchange(host, ID.from_string(peer), name, int(length), int(streams), int(rounds)))
+    if gossip:
+        return await gossip.command(words)
     raise ValueError(f"unknown command: {words}")
 
 
@@ -152,16 +157,17 @@ def identity(key_type: str, seed: int) -> KeyPair:
     raise ValueError(f"{key_type} is no type of key")
 
 
-async def main(key_type: str, seed: str, port: str) -> None:
+async def main(key_type: str, seed: str, port: str, mode: str = "", *options: str) -> None:
     host = new_host(key_pair=identity(key_type, int(seed)))
     for handler in (echo, whole, reply, unread):
         host.set_stream_handler(protocol(handler.__name__), closing(handler))
     ping = PingService(host)
-    async with host.run([Multiaddr(f"/ip4/127.0.0.1/tcp/{port}")]):
+    gossip = Gossip(host, list(options)) if mode == "gossip" else None
+    async with host.run([Multiaddr(f"/ip4/127.0.0.1/tcp/{port}")]), gossip.run() if gossip else nullcontext():
         print("ready", host.get_addrs()[0], flush=True)
         async for line in trio.wrap_file(sys.stdin):
             try:
-                answer = "ok " + await command(host, ping, line.split())
+                answer = "ok " + await command(host, ping, gossip, line.split())
             except Exception as error:
                 answer = f"error {error!r}".replace("\n", "; ")
             print(answer, flush=True)

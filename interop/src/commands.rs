@@ -41,12 +41,17 @@ pub async fn obey(node: &impl Node, addr: impl Display) -> Result<(), Failure> {
     println!("ready {addr}");
     let mut lines = BufReader::new(stdin()).lines();
     while let Some(line) = lines.next_line().await? {
-        match command(node, &line).await {
-            Ok(answer) => println!("ok {answer}"),
-            Err(error) => println!("error {}", with_sources(&*error).replace('\n', "; ")),
-        }
+        report(command(node, &line).await);
     }
     Ok(())
+}
+
+/// Prints the answer to a command.
+pub(crate) fn report(result: Result<String, Failure>) {
+    match result {
+        Ok(answer) => println!("ok {answer}"),
+        Err(error) => println!("error {}", with_sources(&*error).replace('\n', "; ")),
+    }
 }
 
 async fn command(node: &impl Node, line: &str) -> Result<String, Failure> {

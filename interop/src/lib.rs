@@ -5,6 +5,7 @@
 
 pub mod commands;
 pub mod exchange;
+pub mod gossip;
 mod rsa_key;
 mod rust_peer;
 mod serve;

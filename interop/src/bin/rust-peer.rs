@@ -4,7 +4,7 @@ use libp2p::{StreamProtocol, identity::Keypair, multiaddr::Protocol};
 use septa_interop::{
     Event, RustPeer, RustPeerConfig, WAIT,
     commands::{Failure, Node, obey},
-    rsa_key,
+    gossip, rsa_key,
 };
 
 struct Peer(RustPeer);
@@ -12,7 +12,9 @@ struct Peer(RustPeer);
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() -> Result<(), Failure> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [key_type, seed, port] = &arguments[..] else { return Err("usage: rust-peer KEY-TYPE SEED PORT".into()) };
+    let [key_type, seed, port, rest @ ..] = &arguments[..] else {
+        return Err("usage: rust-peer KEY-TYPE SEED PORT [gossip OPTION...]".into());
+    };
     let keypair = match key_type.as_str() {
         "ed25519" => Keypair::ed25519_from_bytes([seed.parse()?; 32])?,
         "ecdsa" => Keypair::generate_ecdsa(),
@@ -20,10 +22,16 @@ async fn main() -> Result<(), Failure> {
         "rsa" => Keypair::rsa_from_pkcs8(&mut rsa_key())?,
         _ => return Err(format!("{key_type} is no type of key").into()),
     };
+    let addr = format!("/ip4/127.0.0.1/tcp/{port}").parse()?;
+    if let [mode, options @ ..] = rest
+        && mode == "gossip"
+    {
+        return gossip::rust::run(keypair, addr, options).await;
+    }
     // The node pings by itself, every 15 s by default.
     let ping_interval = Some(std::time::Duration::from_secs(1));
     let peer = RustPeer::spawn(RustPeerConfig { keypair: Some(keypair), ping_interval, ..Default::default() });
-    let addr = peer.listen_on(format!("/ip4/127.0.0.1/tcp/{port}").parse()?).await?;
+    let addr = peer.listen_on(addr).await?;
     let addr = addr.with(Protocol::P2p(peer.peer_id()));
     obey(&Peer(peer), addr).await
 }

@@ -6,6 +6,7 @@ use septa_driver::{Connection, Node as Septa, Stream, node::IncomingStreams};
 use septa_interop::{
     commands::{Failure, Node, obey},
     exchange::{self, ECHO, REPLY, UNREAD, WHOLE},
+    gossip,
 };
 
 struct Peer(Septa);
@@ -13,16 +14,24 @@ struct Peer(Septa);
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() -> Result<(), Failure> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [key_type, seed, port] = &arguments[..] else { return Err("usage: septa-peer ed25519 SEED PORT".into()) };
+    let [key_type, seed, port, rest @ ..] = &arguments[..] else {
+        return Err("usage: septa-peer ed25519 SEED PORT [gossip OPTION...]".into());
+    };
     if key_type != "ed25519" {
         return Err(format!("Septa has no keys of the type {key_type}").into());
     }
     let identity = Identity::generate(Seed::from_bytes([seed.parse()?; 32]));
     let node = septa_tokio::build_node(Septa::builder(identity))?;
+    let addr = format!("/ip4/127.0.0.1/tcp/{port}").parse()?;
+    if let [mode, options @ ..] = rest
+        && mode == "gossip"
+    {
+        return gossip::septa::run(node, &addr, options).await;
+    }
     for protocol in [ECHO, WHOLE, REPLY, UNREAD] {
         tokio::spawn(serve(node.accept(ProtocolId::new(protocol.as_ref())?)?, protocol));
     }
-    let addr = node.listen(&format!("/ip4/127.0.0.1/tcp/{port}").parse()?).await?;
+    let addr = node.listen(&addr).await?;
     obey(&Peer(node), addr).await
 }
 

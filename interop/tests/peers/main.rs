@@ -7,6 +7,7 @@ mod bindings;
 mod cases;
 #[path = "../cli/mod.rs"]
 mod cli;
+mod gossip;
 mod mdns;
 mod peer;
 

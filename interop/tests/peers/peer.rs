@@ -10,7 +10,7 @@ use std::{
 
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, Lines},
-    process::{Child, ChildStdin, ChildStdout, Command},
+    process::{Child, ChildStdout, Command},
     time::timeout,
 };
 
@@ -76,10 +76,11 @@ impl Program {
 
 /// A running peer. It ends when it is dropped.
 pub(crate) struct Peer {
-    program: Program,
+    pub(crate) program: Program,
     seed: u8,
     process: Child,
-    commands: ChildStdin,
+    /// The arguments after the port.
+    pub(crate) options: String,
     answers: Lines<BufReader<ChildStdout>>,
     errors: Arc<Mutex<String>>,
     /// Where it listens, with its peer id.
@@ -89,18 +90,20 @@ pub(crate) struct Peer {
 impl Peer {
     /// Starts a peer whose key is made from `seed`.
     pub(crate) async fn start(program: Program, seed: u8) -> Self {
-        Self::start_on(program, "ed25519", seed, 0).await
+        Self::start_on(program, "ed25519", seed, 0, "").await
     }
 
     /// Starts a peer with a new key of another type.
     pub(crate) async fn start_with_key(program: Program, key_type: &str) -> Self {
-        Self::start_on(program, key_type, 0, 0).await
+        Self::start_on(program, key_type, 0, 0, "").await
     }
 
-    async fn start_on(program: Program, key_type: &str, seed: u8, port: u16) -> Self {
+    /// Starts a peer with the arguments that `README.md` describes.
+    pub(crate) async fn start_on(program: Program, key_type: &str, seed: u8, port: u16, options: &str) -> Self {
         let mut process = program
             .command()
             .args([key_type, &seed.to_string(), &port.to_string()])
+            .args(options.split_whitespace())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -115,9 +118,9 @@ impl Peer {
                 log.lock().unwrap().push_str(&String::from_utf8_lossy(&buffer[..length]));
             }
         });
-        let commands = process.stdin.take().unwrap();
+        let options = options.to_owned();
         let answers = BufReader::new(process.stdout.take().unwrap()).lines();
-        let mut peer = Self { program, seed, process, commands, answers, errors, addr: String::new() };
+        let mut peer = Self { program, seed, process, options, answers, errors, addr: String::new() };
         let ready = peer.answer("start").await;
         peer.addr = ready.strip_prefix("ready ").unwrap_or_else(|| panic!("{peer:?} says {ready}")).to_owned();
         peer
@@ -133,11 +136,16 @@ impl Peer {
     /// # Panics
     /// It failed, or took too long.
     pub(crate) async fn ask(&mut self, command: &str) -> String {
-        self.commands.write_all(format!("{command}\n").as_bytes()).await.unwrap();
+        self.try_ask(command).await.unwrap_or_else(|error| panic!("{self:?} was told to `{command}`: {error}"))
+    }
+
+    /// Returns the result of a command, or the line that reports its failure.
+    pub(crate) async fn try_ask(&mut self, command: &str) -> Result<String, String> {
+        self.process.stdin.as_mut().unwrap().write_all(format!("{command}\n").as_bytes()).await.unwrap();
         let answer = self.answer(command).await;
         match answer.strip_prefix("ok") {
-            Some(result) => result.trim().to_owned(),
-            None => panic!("{self:?} was told to `{command}`: {answer}"),
+            Some(result) => Ok(result.trim().to_owned()),
+            None => Err(answer),
         }
     }
 
@@ -153,7 +161,18 @@ impl Peer {
     pub(crate) async fn restart(&mut self) {
         self.process.kill().await.unwrap();
         let port = self.addr.split('/').nth(4).unwrap().parse().unwrap();
-        *self = Self::start_on(self.program, "ed25519", self.seed, port).await;
+        self.start_again(port).await;
+    }
+
+    /// Ends the peer's input, and waits until it has shut down.
+    pub(crate) async fn quit(&mut self) {
+        drop(self.process.stdin.take());
+        assert!(timeout(ANSWER, self.process.wait()).await.is_ok(), "{self:?} does not quit");
+    }
+
+    /// Starts another process with the same key and options.
+    pub(crate) async fn start_again(&mut self, port: u16) {
+        *self = Self::start_on(self.program, "ed25519", self.seed, port, &self.options).await;
     }
 }
 

@@ -1,0 +1,59 @@
+// Gossipsub for peer.js, with the options and commands of interop/README.md.
+import { gossipsub } from '@libp2p/gossipsub'
+
+const ARCHIVE_HEARTBEATS = 120
+
+/**
+ * @typedef {object} Internals  Public members of the class that its exported interface leaves out.
+ * @property {(topic: string) => string[]} getMeshPeers
+ * @property {Map<string, { protocol: string }>} streamsOutbound
+ */
+
+/** @type {Record<string, Partial<import('@libp2p/gossipsub').GossipsubOpts>>} */
+const SETTINGS = {
+  unsigned: { globalSignaturePolicy: 'StrictNoSign' },
+  meshless: { D: 0, Dlo: 0, Dhi: 0, Dout: 0, Dscore: 0 },
+  archive: { mcacheLength: ARCHIVE_HEARTBEATS, mcacheGossip: ARCHIVE_HEARTBEATS }
+}
+
+/** @param {string[]} options */
+export function service (options) {
+  return (/** @type {import('@libp2p/gossipsub').GossipSubComponents} */ components) => {
+    const router = gossipsub(Object.assign({}, ...options.map(option => SETTINGS[option])))(components)
+    // The constructor ignores its `protocols` option.
+    if (options.includes('v1.1')) {
+      router.protocols = ['/meshsub/1.1.0']
+    }
+    return router
+  }
+}
+
+/**
+ * @param {unknown} pubsub  The result of `service`.
+ * @returns {import('./commands.js').Commands}
+ */
+export function commands (pubsub) {
+  const router = /** @type {import('@libp2p/gossipsub').GossipSub & Internals} */ (pubsub)
+  /** @type {Record<string, string[]>} */
+  const received = {}
+  router.addEventListener('message', ({ detail: message }) => {
+    const text = Buffer.from(message.data).toString().replace(/\.+$/, '')
+    received[message.topic].push(`${text}:${message.data.length}@${message.type === 'signed' ? message.from : ''}`)
+  })
+  return {
+    subscribe (topic) {
+      received[topic] ??= []
+      router.subscribe(topic)
+    },
+    unsubscribe: topic => router.unsubscribe(topic),
+    async publish (topic, ...messages) {
+      for (const [text, length] of messages.map(message => message.split(':'))) {
+        await router.publish(topic, Buffer.from(text.padEnd(Number(length), '.')))
+      }
+    },
+    received: topic => received[topic].join(' '),
+    subscribers: topic => router.getSubscribers(topic).join(' '),
+    mesh: topic => router.getMeshPeers(topic).join(' '),
+    version: peer => router.streamsOutbound.get(peer)?.protocol
+  }
+}
