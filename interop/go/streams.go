@@ -105,7 +105,9 @@ func exchange(ctx context.Context, node host.Host, id peer.ID, name string, leng
 		return 0, err
 	}
 	defer stream.Close()
+	written := make(chan struct{})
 	go func() {
+		defer close(written)
 		if _, err := stream.Write(pattern(length)); err == nil {
 			stream.CloseWrite()
 		}
@@ -121,6 +123,8 @@ func exchange(ctx context.Context, node host.Host, id peer.ID, name string, leng
 	if err != nil {
 		return 0, fmt.Errorf("after %d bytes: %w", len(received), err)
 	}
+	// A Close during a Write would cut the request short, and go-yamux could send its last frame after FIN.
+	<-written
 	if string(received) != string(pattern(len(received))) {
 		return 0, fmt.Errorf("%d bytes came back changed", len(received))
 	}
