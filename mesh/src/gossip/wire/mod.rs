@@ -17,6 +17,8 @@ mod lax;
 mod message;
 mod rpc;
 mod schema;
+#[cfg(test)]
+mod tests;
 mod validity;
 
 pub use builder::RpcBuilder;
