@@ -39,6 +39,8 @@ mod event;
 mod report;
 mod router;
 mod state;
+#[cfg(test)]
+mod tests;
 pub mod wire;
 
 pub use config::{

@@ -8,10 +8,15 @@
 )]
 
 mod discovery;
+mod gossip_bytes;
+mod gossip_operations;
 mod gossip_wire;
 mod mdns;
+pub(crate) mod scripted_gossip;
 
 pub use discovery::{bootstrap_operations, exchange_machine, exchange_wire};
+pub use gossip_bytes::gossip_bytes;
+pub use gossip_operations::gossip_operations;
 pub use gossip_wire::{gossip_id, gossip_message, gossip_rpc};
 pub use mdns::mdns;
 use septa_core::testing::fuzz::Target;
@@ -24,6 +29,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "gossip_rpc", run: gossip_rpc, max_heap: 64 * KIB },
     Target { name: "gossip_message", run: gossip_message, max_heap: 64 * KIB },
     Target { name: "gossip_id", run: gossip_id, max_heap: 4 * KIB },
+    Target { name: "gossip_bytes", run: gossip_bytes, max_heap: 4 * 1024 * KIB },
+    Target { name: "gossip_operations", run: gossip_operations, max_heap: 512 * KIB },
     Target { name: "mdns", run: mdns, max_heap: 2048 * KIB },
 ];
 

@@ -1,0 +1,102 @@
+//! Signatures, duplicates and forwarding.
+
+use super::*;
+
+#[test]
+fn a_message_is_delivered_and_forwarded_to_the_mesh_except_its_sender_and_author() {
+    let mut s = joined(Config::default(), 8);
+    s.relay(0, &signed_by(1, 7, 8));
+    let [Event::Message(message)] = &s.events[..] else { panic!("{:?}", s.events) };
+    assert_eq!((message.author, message.seqno, message.via), (Some(peer_id(1)), Some(7), peer_id(0)));
+    assert_eq!((&*message.topic, message.data.to_vec()), (TOPIC, payload(7, 8)));
+    assert_eq!(s.got(Sent::Message(signed_by(1, 7, 8))), [2, 3, 4]);
+}
+
+#[test]
+fn duplicates_are_dropped_before_the_signature_is_checked() {
+    let mut s = joined(Config::default(), 6);
+    (0..6).for_each(|peer| s.relay(peer, &signed(1)));
+    assert_eq!((s.node.stats().verifications, s.node.stats().duplicates), (1, 5));
+    assert_eq!((s.delivered(), s.copies(4)), (vec![1], vec![1]));
+}
+
+#[test]
+fn a_forged_copy_that_comes_first_suppresses_nothing() {
+    let mut s = joined(Config::default(), 3);
+    s.relay(0, &forged(signed_by(AUTHOR, 1, 2048)));
+    assert_eq!((s.sent.len(), s.node.memory().seen), (0, 0), "no copy, no IDONTWANT, not seen");
+    s.relay(1, &signed_by(AUTHOR, 1, 2048));
+    assert_eq!((s.delivered(), s.copies(2)), (vec![1], vec![1]));
+    assert_eq!([s.penalty(0), s.penalty(1)], [20, 0]);
+}
+
+#[test]
+fn other_bytes_under_a_known_id_are_checked_once_for_each_forwarder() {
+    let mut s = joined(Config::default(), 4);
+    s.relay(0, &signed(1));
+    for len in 9..20 {
+        s.relay(1, &forged(signed_by(AUTHOR, 1, len)));
+        // The author has signed several messages with one number, which is not the forwarder's fault.
+        s.relay(2, &signed_by(AUTHOR, 1, len));
+    }
+    assert_eq!((s.node.stats().verifications, s.penalty(1), s.penalty(2)), (3, 20, 0));
+    assert_eq!((s.delivered(), s.copies(3)), (vec![1], vec![1]));
+}
+
+#[test]
+fn a_disputed_message_is_neither_forwarded_nor_punished_nor_seen() {
+    let mut s = joined(Config::default(), 2);
+    // An unknown field, a sequence number of one byte, and a key that is not the author's.
+    for field in [&[0x38, 1][..], &[0x1a, 1, 1], &[0x32, 1, 0]] {
+        s.relay(0, &[&signed(1), field].concat());
+    }
+    assert_eq!((s.sent.len(), s.penalty(0), s.delivered()), (0, 0, vec![]));
+    s.relay(0, &signed(1));
+    assert_eq!(s.delivered(), [1]);
+}
+
+#[test]
+fn another_signing_policy_is_reported_when_it_begins_and_when_it_ends() {
+    for (config, message) in [(Config::default(), sized(1, 50)), (unsigned(), signed(1))] {
+        let (mut s, cause, peer) = (joined(config, 2), Loss::SigningDiffers, peer_id(0));
+        (0..3).for_each(|_| s.relay(0, &message));
+        assert_eq!(s.node.diagnose(TOPIC), [Reason::Dropped { cause, peer, count: 3 }]);
+        s.wait(61 * SECOND);
+        let began = Event::LossBegan { topic: TOPIC.into(), cause, peer };
+        assert_eq!(s.events, [began, Event::LossEnded { topic: TOPIC.into(), cause, count: 3 }]);
+        assert_eq!(s.copies(1), NOTHING);
+    }
+}
+
+#[test]
+fn an_unsigned_message_of_py_loses_its_unproved_author() {
+    let (mut s, message) = (joined(unsigned(), 2), signed(1));
+    s.relay(0, &message[..message.len() - 66]);
+    assert!(matches!(s.events[..], [Event::Message(Message { author: None, .. })]));
+    assert_eq!(s.take(1), [Sent::Message(wire::unsigned(NEWS, &payload(1, 8)))]);
+}
+
+#[test]
+fn an_own_message_from_before_a_restart_is_dropped() {
+    let mut s = joined(Config::default(), 2);
+    s.relay(0, &signed_by(OWN, 1, 8));
+    assert_eq!((s.delivered(), s.sent.len(), s.penalty(0)), (vec![], 0, 0));
+}
+
+#[test]
+fn frames_are_forwarded_up_to_56_kib_and_delivered_up_to_64() {
+    let mut s = joined(unsigned(), 2);
+    for len in [57_344, 57_345, 65_536, 65_537] {
+        s.relay(0, &sized(len as u64, len));
+    }
+    assert_eq!((s.delivered(), s.copies(1)), (vec![57_344, 57_345, 65_536], vec![57_344]));
+    assert_eq!((s.losses(), s.penalty(0)), (vec![Loss::TooLongToForward, Loss::TooLong], 0));
+}
+
+#[test]
+fn a_malformed_rpc_is_a_violation_and_has_no_effect() {
+    let mut s = joined(Config::default(), 1);
+    let frame = [rpc().message(&signed(1)).finish(), vec![0x1a]].concat();
+    assert!(s.run(|node, now| node.handle_message(now, Peer::new(0), frame.into())).is_err());
+    assert_eq!(s.events, []);
+}
