@@ -1,4 +1,4 @@
-//! Code shared by the fuzz targets. Their bodies are in `septa_core::testing::fuzz`.
+//! Code shared by the fuzz targets. Their bodies are in `testing::fuzz` of septa-core and septa-mesh.
 
 // The counting allocator of the benchmarks, without their dependencies.
 #[path = "../benches/src/counting_allocator.rs"]
@@ -6,14 +6,14 @@ mod counting_allocator;
 
 pub use counting_allocator::CountingAllocator;
 pub use libfuzzer_sys::fuzz_target;
-use septa_core::testing::fuzz;
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// Runs the target `name` on `data` and measures its heap usage.
 pub fn check(name: &str, data: &[u8]) {
-    fuzz::check(name, data, &ALLOCATOR);
+    let mut targets = septa_core::testing::fuzz::TARGETS.iter().chain(septa_mesh::testing::fuzz::TARGETS);
+    targets.find(|target| target.name == name).expect("a listed target").check(data, &ALLOCATOR);
 }
 
 /// Defines the fuzzer's entry point for the named target.

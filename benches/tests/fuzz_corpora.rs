@@ -6,7 +6,7 @@ use std::{
 };
 
 use septa_benches::CountingAllocator;
-use septa_core::testing::fuzz::{Heap, MAX_INPUT, TARGETS, check};
+use septa_core::testing::fuzz::{Heap, MAX_INPUT, TARGETS, Target, check};
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
@@ -30,8 +30,12 @@ fn names(folder: &Path) -> Vec<String> {
     names
 }
 
+fn targets() -> impl Iterator<Item = &'static Target> {
+    TARGETS.iter().chain(septa_mesh::testing::fuzz::TARGETS)
+}
+
 fn target_names() -> Vec<String> {
-    let mut names: Vec<_> = TARGETS.iter().map(|target| target.name.to_owned()).collect();
+    let mut names: Vec<_> = targets().map(|target| target.name.to_owned()).collect();
     names.push(C_TARGET.to_owned());
     names.sort();
     names
@@ -39,7 +43,7 @@ fn target_names() -> Vec<String> {
 
 #[test]
 fn every_committed_input_keeps_the_promises_of_its_target() {
-    for target in TARGETS {
+    for target in targets() {
         let folder = fuzz().join("corpus").join(target.name);
         let inputs = names(&folder);
         assert!(!inputs.is_empty(), "the corpus of {} is empty", target.name);
@@ -50,7 +54,7 @@ fn every_committed_input_keeps_the_promises_of_its_target() {
             bytes += input.len();
             // Shown by the test runner only if this input fails.
             println!("{}/{name}", target.name);
-            check(target.name, &input, &ALLOCATOR);
+            target.check(&input, &ALLOCATOR);
         }
         assert!(inputs.len() <= MAX_FILES && bytes <= MAX_BYTES, "minimise the corpus of {}", target.name);
     }

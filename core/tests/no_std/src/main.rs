@@ -1,6 +1,6 @@
-//! A program without `std` that links and runs septa-core.
+//! A program without `std` that links and runs septa-core and septa-mesh.
 //!
-//! It has its own panic handler, so a dependency of septa-core that brings `std` in, at any depth, ends
+//! It has its own panic handler, so a dependency of either that brings `std` in, at any depth, ends
 //! the build with "found duplicate lang item `panic_impl`" (E0152). To see that this check can fail, add
 //! a crate that uses `std` to `[dependencies]` here, or of core, and name it in this file:
 //!
@@ -32,6 +32,7 @@ use septa_core::{
     multistream::{Dialer, Listener, Progress},
     noise::Credentials,
 };
+use septa_mesh::gossip::{self, Gossip};
 
 #[link(name = "c")]
 unsafe extern "C" {
@@ -64,6 +65,7 @@ extern "C" fn main(_argc: c_int, _argv: *const *const u8) -> c_int {
     key_types();
     negotiation();
     connections();
+    topics();
     0
 }
 
@@ -148,6 +150,16 @@ fn connections() {
     settle(&mut dialer, &mut listener, now);
     assert!(dialer.stream(id).read(&mut byte) == Ok(1));
     assert!(byte[0] == b'!');
+}
+
+/// A node signs a message and keeps it for its first subscriber.
+fn topics() {
+    let (now, seed) = (Instant::EPOCH, |number: u8| Seed::from_bytes(black_box([number; 32])));
+    let identity = Arc::new(Identity::generate(seed(1)));
+    let mut node = Gossip::new(gossip::Config::default(), identity, Arc::new(RustCrypto), seed(2), now, 1).unwrap();
+    assert!(node.subscribe(now, "news") == Ok(true));
+    assert!(node.publish(now, "news", black_box(b"hello")) == Ok(0));
+    assert!(node.memory().held_bytes > 0);
 }
 
 /// Carries bytes between the two until neither has any.
