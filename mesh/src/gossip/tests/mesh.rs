@@ -132,3 +132,23 @@ fn a_peer_that_restarts_without_a_prune_is_grafted_at_once() {
     s.join(0);
     assert_eq!(s.grafted(), [0]);
 }
+
+#[test]
+fn a_graft_that_crosses_a_short_absence_is_pruned() {
+    let mut s = joined(Config::default(), 6);
+    s.stall(5, true);
+    s.unsubscribe();
+    s.send(5, rpc().graft(NEWS));
+    s.subscribe();
+    s.stall(5, false);
+    assert_eq!((s.pruned(10), s.mesh()), (Vec::from_iter(0..6), vec![]));
+}
+
+#[test]
+fn a_reopened_stream_repeats_the_rest_of_a_backoff() {
+    let mut s = joined(meshless(Config::default()), 1);
+    s.send(0, rpc().graft(NEWS));
+    s.wait(20 * SECOND);
+    s.reopen(0);
+    assert_eq!(s.pruned(40), [0]);
+}

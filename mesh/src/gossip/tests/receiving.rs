@@ -100,3 +100,14 @@ fn a_malformed_rpc_is_a_violation_and_has_no_effect() {
     assert!(s.run(|node, now| node.handle_message(now, Peer::new(0), frame.into())).is_err());
     assert_eq!(s.events, []);
 }
+
+#[test]
+fn an_rpc_gets_16_verifications_that_yield_nothing() {
+    for (fruitless, deliveries) in [(15, 20), (16, 0)] {
+        let (mut s, mut frame) = (joined(Config::default(), 1), rpc());
+        (0..fruitless).for_each(|n| _ = frame.message(&signed_by(OWN, n, 8)));
+        (1..=20).for_each(|n| _ = frame.message(&signed(n)));
+        s.send(0, &mut frame);
+        assert_eq!((s.delivered().len(), s.penalty(0)), (deliveries, 0));
+    }
+}

@@ -87,3 +87,13 @@ fn a_full_table_refuses_new_ids_and_keeps_a_share_for_each_forwarder() {
     s.wait(121 * SECOND);
     assert_eq!(flood(&mut s, 17), 96);
 }
+
+#[test]
+fn a_window_covers_the_last_four_starts_of_an_author() {
+    let mut s = joined(Config::default(), 1);
+    (1..=5).for_each(|start| s.relay(0, &signed(start << 30)));
+    s.wait(200 * SECOND);
+    s.delivered();
+    (1..=5).rev().for_each(|start| s.relay(0, &signed(start << 30)));
+    assert_eq!(s.delivered(), [1 << 30]);
+}

@@ -94,7 +94,7 @@ fn topics_that_come_and_go_do_not_pile_up_for_a_stalled_peer() {
         s.node.unsubscribe(s.now, &topic);
     }
     s.stall(0, false);
-    assert_eq!(s.take(0), []);
+    assert_eq!(s.take(0).iter().filter(|sent| matches!(sent, Sent::Subscription(..))).count(), 256);
 }
 
 #[test]
@@ -109,4 +109,17 @@ fn the_node_says_why_nothing_arrives() {
     assert_eq!(s.node.diagnose(TOPIC), []);
     s.send(0, rpc().prune(NEWS, 60));
     assert_eq!(s.node.diagnose(TOPIC), [Reason::EmptyMesh]);
+}
+
+#[test]
+fn a_reopened_stream_repeats_the_last_100_topics_that_were_left() {
+    let mut s = Script::new(unsigned(), 1);
+    s.connect(0);
+    for n in 0..=100 {
+        s.run(|node, now| node.subscribe(now, &format!("{n:03}"))).unwrap();
+        s.run(|node, now| node.unsubscribe(now, &format!("{n:03}")));
+    }
+    s.take(0);
+    s.reopen(0);
+    assert_eq!(s.take(0), Vec::from_iter((1..=100).map(|n| Sent::Subscription(format!("{n:03}"), false))));
 }
