@@ -1,14 +1,11 @@
-/* A libp2p node in an epoll loop. docs/c.md shows how to build it.
- *
- * `echo listen` echoes streams on 127.0.0.1 until SIGINT or SIGTERM. `echo dial` pings and identifies a peer, and sends
- * COUNT messages of BYTES on one stream, each after the previous one has come back unchanged. */
+/* A libp2p node in an epoll loop, for IPv4. `echo listen` echoes streams on 127.0.0.1 until SIGTERM. `echo dial` pings
+ * and identifies a peer, and sends COUNT messages of BYTES, each after the previous one has come back unchanged. */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <err.h>
 #include <errno.h>
-#include <inttypes.h>
-#include <netdb.h>
 #include <netinet/tcp.h>
+#include <septa.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -20,13 +17,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include <septa.h>
-
-#define USAGE "usage: echo listen [PORT [PROTOCOL]] | echo dial ADDRESS [PROTOCOL [BYTES [COUNT]]]"
+#define USAGE "usage: echo listen [PORT [PROTOCOL]] | echo dial /ip4/... [PROTOCOL [BYTES [COUNT]]]"
 /* PERIOD is a prime, so that a lost or repeated chunk changes the data. */
 enum { CHUNK = 65536, PERIOD = 251, MAX_READY = 64, IDENTIFY_SECONDS = 10 };
 
-/* The `user` of a socket. */
 struct sock {
     int fd;
     uint64_t id;
@@ -39,15 +33,12 @@ struct backlog {
     uint8_t bytes[CHUNK];
 };
 
-static struct {
-    uint64_t stream, size, total, sent, received, started;
-    bool identified, done;
-} client;
-
 static septa_host *host;
 static const char *protocol;
 static int epoll, listener, signals;
-static bool dialing, stopped;
+static bool dialing, identified, echoed, stopped;
+static size_t message, total, sent, received;
+static uint64_t client, started;
 static uint8_t buffer[SEPTA_BUFFER], pattern[CHUNK + PERIOD];
 
 static uint64_t now(void) {
@@ -63,7 +54,11 @@ static ptrdiff_t check(ptrdiff_t result) {
     errx(1, "%s", septa_last_error(host, cause, sizeof cause) > 0 ? cause : septa_strerror((int)result));
 }
 
-/* ---- Sockets: the same in every application ---- */
+static void *allocate(size_t size) {
+    void *block = calloc(1, size);
+    if (!block) err(1, "calloc");
+    return block;
+}
 
 static void watch(int operation, int fd, uint32_t events, void *owner) {
     if (epoll_ctl(epoll, operation, fd, &(struct epoll_event){events, {.ptr = owner}})) err(1, "epoll_ctl");
@@ -75,39 +70,18 @@ static void watch_socket(int operation, struct sock *sock) {
 }
 
 static void add_socket(int fd, uint64_t id, bool connecting) {
-    struct sock *sock = malloc(sizeof *sock);
-    if (!sock) err(1, "malloc");
+    struct sock *sock = allocate(sizeof *sock);
     *sock = (struct sock){.fd = fd, .id = id, .connecting = connecting};
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
     check(septa_set_socket_user(host, id, sock));
     watch_socket(EPOLL_CTL_ADD, sock);
 }
 
-/* getaddrinfo blocks. A program that has other connections meanwhile calls it on another thread. */
-static void resolve(uint64_t lookup, const char *name) {
-    char ips[1024] = "", *end = ips;
-    struct addrinfo *found;
-    if (!getaddrinfo(name, NULL, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found)) {
-        for (struct addrinfo *at = found; at && ips + sizeof ips - end > INET6_ADDRSTRLEN; at = at->ai_next)
-            if (!getnameinfo(at->ai_addr, at->ai_addrlen, end, INET6_ADDRSTRLEN, NULL, 0, NI_NUMERICHOST))
-                end = stpcpy(end + strlen(end), " ");
-        freeaddrinfo(found);
-    }
-    septa_resolved(host, now(), lookup, ips);
-}
-
 static void connect_socket(uint64_t id, const char *ip, uint16_t port) {
-    struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons(port)};
-    struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = htons(port)};
-    bool is_v4 = inet_pton(AF_INET, ip, &v4.sin_addr);
-    if (!is_v4) inet_pton(AF_INET6, ip, &v6.sin6_addr);
-    struct sockaddr *to = is_v4 ? (struct sockaddr *)&v4 : (struct sockaddr *)&v6;
-    int fd = socket(is_v4 ? AF_INET : AF_INET6, SOCK_STREAM | SOCK_NONBLOCK, 0);
-    if (fd >= 0) add_socket(fd, id, true);
-    if (fd < 0 || (connect(fd, to, is_v4 ? sizeof v4 : sizeof v6) && errno != EINPROGRESS)) {
-        int error = errno;
-        septa_failed(host, now(), id, error);
-    }
+    struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {inet_addr(ip)}};
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
+    if (fd < 0 || (connect(fd, (struct sockaddr *)&to, sizeof to) && errno != EINPROGRESS)) err(1, "%s:%d", ip, port);
+    add_socket(fd, id, true);
 }
 
 static void listen_on(uint16_t port) {
@@ -119,7 +93,6 @@ static void listen_on(uint16_t port) {
         err(1, "cannot listen on port %d", port);
     /* Edge-triggered, so that the loop does not spin while the process is out of file descriptors. */
     watch(EPOLL_CTL_ADD, listener, EPOLLIN | EPOLLET, &listener);
-
     char address[32], peer[SEPTA_PEER_SIZE];
     snprintf(address, sizeof address, "/ip4/127.0.0.1/tcp/%d", ntohs(at.sin_port));
     check(septa_announce(host, address));
@@ -158,16 +131,12 @@ static void socket_ready(struct sock *sock, uint32_t events) {
         sock->eof = len == 0;
         if (sock->eof) watch_socket(EPOLL_CTL_MOD, sock);
     }
-    if (error) {
-        septa_failed(host, now(), sock->id, error);
-    } else if (events & EPOLLOUT) {
-        sock->connecting = sock->full = false;
-        watch_socket(EPOLL_CTL_MOD, sock);
-        septa_writable(host, now(), sock->id);
-    }
+    if (error) septa_failed(host, now(), sock->id, error);
+    if (error || !(events & EPOLLOUT)) return;
+    sock->connecting = sock->full = false;
+    watch_socket(EPOLL_CTL_MOD, sock);
+    septa_writable(host, now(), sock->id);
 }
-
-/* ---- The application ---- */
 
 /* Reads only when the backlog is empty, so a peer that never reads has to stop writing. */
 static void run_server(uint64_t stream, struct backlog *backlog) {
@@ -188,44 +157,31 @@ static void run_server(uint64_t stream, struct backlog *backlog) {
     free(backlog);
 }
 
-static void accept_stream(uint64_t stream) {
-    struct backlog *backlog = malloc(sizeof *backlog);
-    if (!backlog) err(1, "malloc");
-    backlog->start = backlog->end = 0;
-    check(septa_set_user(host, stream, backlog));
-}
-
-static void finish_client(void) {
-    if (client.received != client.total) errx(1, "the echo ended after %" PRIu64 " bytes", client.received);
-    printf("echoed %" PRIu64 " bytes in %.6f s\n", client.total, (double)(now() - client.started) / 1e9);
-    check(septa_close(host, client.stream));
-    client.done = true;
-    if (client.identified) septa_shutdown(host, now());
-    else alarm(IDENTIFY_SECONDS); /* The peer may not serve identify. */
-}
-
 /* Reads while it writes. Otherwise a large message would fill the windows of both directions. */
 static void run_client(void) {
     ptrdiff_t len;
-    while ((len = check(septa_read(host, client.stream, buffer, CHUNK))) > 0) {
-        if (memcmp(buffer, pattern + client.received % PERIOD, (size_t)len) != 0) errx(1, "the echo differs");
-        client.received += (uint64_t)len;
+    while ((len = check(septa_read(host, client, buffer, CHUNK))) > 0) {
+        if (memcmp(buffer, pattern + received % PERIOD, (size_t)len) != 0) errx(1, "the echo differs");
+        received += (size_t)len;
     }
-    if (len == 0) finish_client();
-    uint64_t end = MIN(client.total, (client.received / client.size + 1) * client.size);
-    while (!client.done && client.sent < end) {
-        len = check(septa_write(host, client.stream, pattern + client.sent % PERIOD, MIN(end - client.sent, CHUNK)));
-        if (len == SEPTA_BLOCKED) return;
-        client.sent += (uint64_t)len;
-        if (client.sent == client.total) check(septa_finish(host, client.stream));
+    echoed = len == 0;
+    size_t end = MIN(total, (received / message + 1) * message);
+    while (sent < end &&
+           (len = check(septa_write(host, client, pattern + sent % PERIOD, MIN(end - sent, CHUNK)))) > 0) {
+        sent += (size_t)len;
+        if (sent == total) check(septa_finish(host, client));
     }
+    if (!echoed) return;
+    if (received != total) errx(1, "the echo ended after %zu bytes", received);
+    printf("echoed %zu bytes in %.6f s\n", total, (double)(now() - started) / 1e9);
+    check(septa_close(host, client));
+    alarm(IDENTIFY_SECONDS); /* The peer may not serve identify. */
 }
 
 static void handle(const septa_event *event) {
     struct sock *sock = event->user;
     if (event->error && dialing) errx(1, "%s", event->text);
     switch (event->kind) {
-    case SEPTA_RESOLVE: resolve(event->socket, event->text); break;
     case SEPTA_CONNECT: connect_socket(event->socket, event->text, (uint16_t)event->value); break;
     case SEPTA_SEND: send_buffer(sock, event->value); break;
     case SEPTA_SHUTDOWN: shutdown(sock->fd, SHUT_WR); break;
@@ -238,16 +194,15 @@ static void handle(const septa_event *event) {
         break;
     case SEPTA_PONG:
         printf("ping %.2f ms\n", (double)event->value / 1e6);
-        client.started = now();
-        check(septa_open(host, now(), event->peer, protocol, NULL, &client.stream));
+        started = now();
+        check(septa_open(host, now(), event->peer, protocol, NULL, &client));
         run_client();
         break;
     case SEPTA_IDENTIFIED:
         printf("agent %s\n", event->text);
-        client.identified = true;
-        if (client.done) septa_shutdown(host, now());
+        identified = true;
         break;
-    case SEPTA_ACCEPTED: accept_stream(event->stream); break;
+    case SEPTA_ACCEPTED: check(septa_set_user(host, event->stream, allocate(sizeof(struct backlog)))); break;
     case SEPTA_READABLE:
     case SEPTA_WRITABLE: dialing ? run_client() : run_server(event->stream, event->user); break;
     case SEPTA_PEER_DENIED: warnx("%s", event->text); break;
@@ -255,6 +210,7 @@ static void handle(const septa_event *event) {
     case SEPTA_STOPPED: stopped = true; break;
     default: break;
     }
+    if (echoed && identified) septa_shutdown(host, now());
 }
 
 static void run_loop(void) {
@@ -276,7 +232,6 @@ static void run_loop(void) {
 static void watch_signals(void) {
     sigset_t set;
     sigemptyset(&set);
-    sigaddset(&set, SIGINT);
     sigaddset(&set, SIGTERM);
     sigaddset(&set, SIGALRM);
     sigprocmask(SIG_BLOCK, &set, NULL);
@@ -284,15 +239,15 @@ static void watch_signals(void) {
     watch(EPOLL_CTL_ADD, signals, EPOLLIN | EPOLLONESHOT, &signals);
 }
 
-static uint64_t number(const char *text, uint64_t min, uint64_t max) {
+static size_t number(const char *text, size_t min, size_t max) {
     char *end;
-    uint64_t value = strtoull(text, &end, 10);
+    size_t value = strtoul(text, &end, 10);
     if (end != text && !*end && value >= min && value <= max) return value;
-    errx(2, "'%s' is not a number from %" PRIu64 " to %" PRIu64, text, min, max);
+    errx(2, "'%s' is not a number from %zu to %zu", text, min, max);
 }
 
 int main(int argc, char **argv) {
-    dialing = argc >= 3 && argc <= 6 && strcmp(argv[1], "dial") == 0;
+    dialing = argc >= 3 && argc <= 6 && strcmp(argv[1], "dial") == 0 && strncmp(argv[2], "/ip4/", 5) == 0;
     if (!dialing && (argc < 2 || argc > 4 || strcmp(argv[1], "listen") != 0)) errx(2, USAGE);
     protocol = argc > 3 ? argv[3] : "/echo/1";
     setlinebuf(stdout);
@@ -302,8 +257,8 @@ int main(int argc, char **argv) {
     check(septa_start(host, now()));
     if (dialing) {
         for (size_t i = 0; i < sizeof pattern; i++) pattern[i] = (uint8_t)(i % PERIOD);
-        client.size = argc > 4 ? number(argv[4], 1, INT64_MAX) : 100;
-        client.total = client.size * (argc > 5 ? number(argv[5], 1, INT64_MAX / client.size) : 1);
+        message = argc > 4 ? number(argv[4], 1, PTRDIFF_MAX) : 100;
+        total = message * (argc > 5 ? number(argv[5], 1, PTRDIFF_MAX / message) : 1);
         check(septa_connect(host, now(), argv[2]));
     } else {
         check(septa_serve(host, protocol));
@@ -311,5 +266,5 @@ int main(int argc, char **argv) {
     }
     run_loop();
     septa_free(host);
-    return dialing && !client.done;
+    return dialing && !echoed;
 }
