@@ -1,7 +1,6 @@
 //! Code shared by the fuzz targets. Their bodies are in `septa_core::testing::fuzz`.
 
-// The counting allocator of the benchmarks, without their dependencies.
-#[path = "../benches/src/counting_allocator.rs"]
+#[path = "../capi/testing/counting_allocator.rs"]
 mod counting_allocator;
 
 pub use counting_allocator::CountingAllocator;

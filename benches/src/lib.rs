@@ -3,6 +3,8 @@
 mod bulk;
 mod churn;
 mod cipher;
+// All `unsafe` code of the workspace is in that folder.
+#[path = "../../capi/testing/counting_allocator.rs"]
 mod counting_allocator;
 mod ends;
 mod handshake;

@@ -1,4 +1,7 @@
-//! A global allocator that counts allocations per thread.
+//! A global allocator that counts allocations per thread. The benchmarks and the fuzz targets include this file.
+//!
+//! Parallel tests and the fuzz harness read the live and peak bytes of one thread at any moment. The established crates
+//! count the whole process (`peak_alloc`, which is used where that suffices) or only a closure (`allocation-counter`).
 
 #![allow(unsafe_code, reason = "a global allocator cannot be written without it")]
 
