@@ -327,7 +327,12 @@ impl Session {
         let Some(stream) = self.live_stream(id).filter(|stream| stream.recv_half == RecvHalf::Open) else { return };
         stream.recv_half = RecvHalf::Finished;
         stream.update_due = false;
-        if stream.released && stream.send_half == SendHalf::Finished {
+        let is_done = stream.released && stream.send_half == SendHalf::Finished;
+        // If a go-libp2p stream is closed during a write, a frame can follow its FIN. That must not end the session. A
+        // flooder gains nothing, because a reset earns the same allowance.
+        let credit = stream.recv_window.credit();
+        self.closed_stream_credit = self.closed_stream_credit.saturating_add(credit.into());
+        if is_done {
             return self.forget(id);
         }
         self.refresh(id);

@@ -200,11 +200,12 @@ fn late_data_drains_up_to_the_credit_that_was_outstanding_and_buffers_nothing() 
 }
 
 #[test]
-fn a_stream_that_the_remote_finished_adds_nothing_to_the_allowance() {
+fn data_behind_fin_drains_up_to_the_credit_that_was_outstanding() {
     let mut session = accepted();
-    recv(&mut session, &[update(FIN, 1, 0)]).unwrap();
+    recv(&mut session, &[data(NONE, 1, &[0; 100]), update(FIN, 1, 0), update(FIN, 1, 0)]).unwrap();
     session.reset(id(1), 0);
-    assert_eq!(session.closed_stream_credit, 0);
+    recv(&mut session, &[data(NONE, 1, &vec![0; 256 * 1024 - 100])]).unwrap();
+    fatal(session, &[data(NONE, 1, b"x")], Violation::UnknownStreamData);
 }
 
 #[test]
