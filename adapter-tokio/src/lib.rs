@@ -12,11 +12,13 @@
 //! * `aws-lc-rs` (default): uses AWS-LC for cryptography, unless the builder sets another provider. Needs a C compiler.
 //!   Without it, cryptography is pure Rust.
 //! * `rsa`, `ecdsa`, `secp256k1` (default): accept peers with keys of these types. Ed25519 is always accepted.
+//! * `mesh`: enables `Mesh`, with topics by gossipsub and peer discovery.
 //! * `zstd`: enables compressed channels. Needs a C compiler.
 #![forbid(unsafe_code)]
 
 mod runtime;
 mod stream;
+mod udp;
 
 pub use runtime::TokioRuntime;
 use septa_driver::adapter;
@@ -63,3 +65,11 @@ struct Nodes;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/limits.md")]
 struct LimitsPage;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/topics.md")]
+struct Topics;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/discovery.md")]
+struct Discovery;

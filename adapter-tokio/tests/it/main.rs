@@ -3,3 +3,5 @@
 mod contract;
 mod cross_runtime;
 mod tcp;
+mod txt;
+mod validator;

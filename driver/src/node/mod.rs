@@ -34,8 +34,9 @@ pub(crate) use incoming::Served;
 pub use incoming::{InboundStream, IncomingStreams};
 pub(crate) use refusals::Refusals;
 pub use septa_core::node::{
-    Backoff, Ban, BanSubject, BookError, Component, Config, DebugSnapshot, DialError, DialFailure, Event, EventKind,
-    FailedAttempt, Intent, KnownAddr, KnownPeer, NodeStats, PeerInfo, PeerState, Provenance, WallTime,
+    Backoff, Ban, BanSubject, BookError, Component, Config, DebugSnapshot, DialError, DialFailure, Dialed, Event,
+    EventKind, FailedAttempt, Intent, KnownAddr, KnownPeer, NodeStats, PeerInfo, PeerState, Provenance, Scope,
+    WallTime,
 };
 use septa_core::{Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, node::Node as Core};
 use shared::NodeShared;
@@ -222,6 +223,23 @@ impl Node {
         .await
     }
 
+    /// The identity and the cryptography with which to sign in this node's name.
+    #[cfg(feature = "mesh")]
+    pub(crate) fn signer(&self) -> (Arc<Identity>, Arc<dyn septa_core::crypto::Provider>) {
+        (self.shared.endpoint.profile.identity.clone(), self.shared.endpoint.credentials.provider().clone())
+    }
+
+    /// Calls `hook` before a shutdown closes the connections, unless the result has been dropped.
+    #[cfg(feature = "mesh")]
+    pub(crate) fn before_shutdown(&self, hook: impl Fn() + Send + Sync + 'static) -> Arc<dyn Fn() + Send + Sync> {
+        let hook: Arc<dyn Fn() + Send + Sync> = Arc::new(hook);
+        self.shared.look(|state| {
+            state.before_shutdown.retain(|hook| hook.strong_count() > 0);
+            state.before_shutdown.push(Arc::downgrade(&hook));
+        });
+        hook
+    }
+
     /// Reads the core's state.
     pub(crate) fn with_core<T>(&self, read: impl FnOnce(&Core) -> T) -> T {
         self.shared.look(|state| read(&state.core))
@@ -267,6 +285,8 @@ impl Node {
 
     /// Stops listening and dialing, and starts closing every connection.
     fn begin_shutdown(&self) {
+        let hooks = self.shared.look(|state| std::mem::take(&mut state.before_shutdown));
+        hooks.iter().filter_map(|hook| hook.upgrade()).for_each(|hook| hook());
         let mut woken = Woken::default();
         let listeners = self.shared.tell(|state, now| {
             state.shut_down = true;

@@ -1,14 +1,9 @@
 //! Prints the results.
 
-use septa_race_scenarios::Scenario;
+use septa_race_scenarios::{Scenario, median, ratios};
 use serde_json::json;
 
-use crate::{
-    Variant,
-    metrics::Metric,
-    process::Run,
-    statistics::{median, ratios},
-};
+use crate::{Variant, metrics::Metric, process::Run};
 
 /// All rounds of one variant in one scenario.
 pub(crate) struct Outcome {

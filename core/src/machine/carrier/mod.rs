@@ -72,7 +72,7 @@ impl<M: Protocol> Carrier<M> {
         &mut self.machine
     }
 
-    /// Handles an event of the node. Only `State`, `Opened`, `Closed` and `DialFailed` matter.
+    /// Handles an event of the node. Only `State`, `Opened`, `Closed`, `DialFailed` and `AddrDialed` matter.
     pub fn handle_node_event(&mut self, event: &node::Event) {
         self.peers.handle_event(event);
     }
@@ -137,6 +137,11 @@ impl<M: Protocol> Carrier<M> {
     /// The earliest instant at which [`drive`](Self::drive) has something to do without further input.
     pub fn poll_timeout(&self) -> Option<Instant> {
         earlier(self.machine.poll_timeout(), earlier(self.peers.poll_timeout(), self.form.poll_timeout()))
+    }
+
+    /// Whether the streams have taken every message that a [`Machine`] has written, so that a stop loses none of them.
+    pub fn is_flushed(&self) -> bool {
+        self.form.is_flushed()
     }
 
     /// Writes what the streams take at once, then gives up all streams and [kept](super::Wish::Keep) peers.

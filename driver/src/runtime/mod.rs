@@ -1,0 +1,170 @@
+//! The interface of async runtimes and their networks.
+
+mod udp;
+
+use std::{
+    fmt,
+    future::poll_fn,
+    io,
+    net::SocketAddr,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use septa_core::{
+    Instant, Seed,
+    crypto::{Provider, RustCrypto},
+};
+pub use udp::{InterfaceAddr, RecvMeta, Transmit, UdpBind, UdpSocket};
+
+/// A boxed future that can move between threads.
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// A clock, a spawner, a network and a source of seeds.
+///
+/// It is held as `Arc<dyn Runtime>`, so that one set of driver types serves every runtime and the simulator. Wake-ups
+/// follow the rules of [`Future::poll`]: a `poll_*` method that returns pending has stored the waker of its last
+/// caller.
+///
+/// A runtime that wraps another must also forward the methods that have a default.
+pub trait Runtime: Send + Sync + fmt::Debug + 'static {
+    /// Time since an epoch of the runtime's choice. Should be monotonic.
+    fn now(&self) -> Instant;
+
+    /// Time since 1970.
+    ///
+    /// It orders signed records across restarts of a node with the same identity. It also tells how much time has
+    /// passed for stored bans and the address book. It can be wrong and jump: then bans may last too long or too short,
+    /// and nothing else happens.
+    fn unix_time(&self) -> Duration;
+
+    /// Creates a timer that is not set.
+    fn timer(&self) -> Box<dyn Timer>;
+
+    /// Waits for `duration`.
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        let mut timer = self.timer();
+        timer.reset(Some(self.now().saturating_add(duration)));
+        Box::pin(async move { poll_fn(|cx| timer.poll_expired(cx)).await })
+    }
+
+    /// Spawns `task`, which runs to its end. `name` describes it to people.
+    fn spawn(&self, name: &str, task: BoxFuture<'static, ()>);
+
+    /// Runs blocking `work` where it delays no task. It is dropped if the runtime ends first.
+    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>);
+
+    /// Connects over TCP with `TCP_NODELAY`, so that small writes are not delayed. Dropping the future gives up.
+    fn connect(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Socket>>;
+
+    /// Listens for TCP connections. Port 0 selects a free port.
+    ///
+    /// A listener on an IPv6 address does not accept IPv4 connections, so that `[::]` and `0.0.0.0` can share a port.
+    fn listen(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Acceptor>>>;
+
+    /// Resolves `host` to addresses with `port`, in the order in which they should be tried.
+    fn resolve(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>>;
+
+    /// Looks up the TXT records of `name`, and returns each with its strings joined.
+    ///
+    /// An unknown name is [`NotFound`](io::ErrorKind::NotFound). The default is
+    /// [`Unsupported`](io::ErrorKind::Unsupported).
+    fn resolve_txt(&self, name: &str) -> BoxFuture<'static, io::Result<Vec<String>>> {
+        let _ = name;
+        unsupported("this runtime cannot look up TXT records")
+    }
+
+    /// Binds a UDP socket. The default is [`Unsupported`](io::ErrorKind::Unsupported).
+    fn bind_udp(&self, bind: UdpBind) -> BoxFuture<'static, io::Result<Box<dyn UdpSocket>>> {
+        let _ = bind;
+        unsupported("this runtime has no UDP")
+    }
+
+    /// Lists the addresses of the network interfaces that are up, loopback included.
+    ///
+    /// Link-local IPv6 addresses may be left out. The default is [`Unsupported`](io::ErrorKind::Unsupported).
+    fn interfaces(&self) -> BoxFuture<'static, io::Result<Vec<InterfaceAddr>>> {
+        unsupported("this runtime cannot list network interfaces")
+    }
+
+    /// Returns an unpredictable seed, a different one each time. A simulator derives them from its root seed.
+    fn seed(&self) -> Seed;
+
+    /// The cryptography of endpoints whose builder sets none. Pure Rust by default; a runtime can override it.
+    fn provider(&self) -> Arc<dyn Provider> {
+        Arc::new(RustCrypto)
+    }
+}
+
+fn unsupported<T>(why: &'static str) -> BoxFuture<'static, io::Result<T>> {
+    Box::pin(async move { Err(io::Error::new(io::ErrorKind::Unsupported, why)) })
+}
+
+/// A timer that can be set repeatedly.
+pub trait Timer: Send {
+    /// Sets the timer to `deadline`, or disarms it.
+    fn reset(&mut self, deadline: Option<Instant>);
+
+    /// Ready from the deadline until the next [`reset`](Self::reset); never ready if not set.
+    ///
+    /// It becomes ready when [`Runtime::now`] has reached the deadline, not before. After it was pending, it wakes the
+    /// task at the deadline without another poll, unless it is reset or another task polls it. So it must not return
+    /// pending because the task has used up its budget.
+    fn poll_expired(&mut self, cx: &mut Context<'_>) -> Poll<()>;
+}
+
+/// An established TCP connection. Two threads can use its two directions at the same time.
+///
+/// Dropping both halves closes it.
+pub struct Socket {
+    /// The data from the peer.
+    pub reader: Box<dyn SocketReader>,
+    /// The data to the peer.
+    pub writer: Box<dyn SocketWriter>,
+    /// The address and port of this end.
+    pub local: SocketAddr,
+    /// The address and port of the peer.
+    pub remote: SocketAddr,
+}
+
+impl Socket {
+    /// Converts an IPv4-mapped IPv6 address of the peer to plain IPv4. Sockets for both families return such addresses.
+    pub(crate) fn with_canonical_remote(mut self) -> Self {
+        self.remote.set_ip(self.remote.ip().to_canonical());
+        self
+    }
+}
+
+/// The input half of a [`Socket`].
+pub trait SocketReader: Send {
+    /// Reads at least one byte into `buffer`, unless that is empty; 0 is the end of the input.
+    fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>>;
+}
+
+/// The output half of a [`Socket`].
+pub trait SocketWriter: Send {
+    /// Writes some of `data` and returns the number of bytes.
+    fn poll_write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>>;
+
+    /// Shuts down the output; input can still arrive.
+    fn poll_shutdown(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>>;
+}
+
+/// A listening TCP socket. Dropping it stops listening.
+pub trait Acceptor: Send {
+    /// Polls for the next connection, which has `TCP_NODELAY` set, so that small writes are not delayed.
+    ///
+    /// It can be polled again after an error.
+    fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Socket>>;
+
+    /// The address that it listens on, with the actual port.
+    fn local_addr(&self) -> io::Result<SocketAddr>;
+}
+
+impl fmt::Debug for Socket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Socket").field("local", &self.local).field("remote", &self.remote).finish_non_exhaustive()
+    }
+}
