@@ -70,6 +70,16 @@ async def test_1000_streams_at_once_wait_their_turn() -> None:
         assert await visits == [b"%d" % number for number in range(1000)]
 
 
+async def test_waiting_opens_keep_their_order() -> None:
+    async with septa.Node(serve={PROTOCOL: echo}) as server, septa.Node(max_streams=8) as node:
+        streams = [await node.open(server.addresses[0], PROTOCOL) for _ in range(8)]
+        queue = [await waiting(node.open(server.peer_id, PROTOCOL)) for _ in streams]
+        for turn, stream in enumerate(streams):
+            stream.reset()
+            done, _ = await asyncio.wait(queue[turn:], return_when=asyncio.FIRST_COMPLETED)
+            assert done == {queue[turn]}
+
+
 async def test_opens_wait_for_a_peer_with_a_lower_limit() -> None:
     async def visit() -> bytes:
         async with await node.open(server.addresses[0], PROTOCOL) as stream:

@@ -7,8 +7,22 @@ from typing import Any
 
 import pytest
 import septa
-from nodes import PROTOCOL, cancel, echo, served, stream_pair, until, waiting
+from nodes import PROTOCOL, cancel, echo, output_of, served, stream_pair, until, waiting
 from septa import events
+
+CLOSE_IN_TASK_GROUP = """
+import asyncio, septa
+async def main():
+    async def stop(stream):
+        await stream.read()
+        async with asyncio.TaskGroup() as group:
+            group.create_task(server.aclose())
+    async with septa.Node(serve={"/stop/1": stop}) as server, septa.Node() as node:
+        (await node.open(server.addresses[0], "/stop/1")).close()
+        await server.serve_forever()
+    print("closed")
+asyncio.run(main())
+"""
 
 
 def address_of(bound: socket.socket) -> str:
@@ -124,10 +138,12 @@ async def test_a_socket_beyond_the_limit_is_reported() -> None:
 
 
 async def test_a_connection_can_be_made_again_at_once() -> None:
-    async with served() as (node, address):
+    seen: list[events.PeerEvent] = []
+    async with septa.Node() as server, septa.Node(on_event=seen.append) as node:
         for _ in range(3):
-            await node.ping(address)
-            node.disconnect(address)
+            await node.ping(server.addresses[0])
+            node.disconnect(server.peer_id)
+    assert sum(isinstance(event, events.Opened) for event in seen) == 3
 
 
 async def test_a_handler_that_raises_is_reported_and_its_stream_reset() -> None:
@@ -146,10 +162,21 @@ async def test_a_handler_that_raises_is_reported_and_its_stream_reset() -> None:
 
 
 async def test_a_handler_can_close_its_node() -> None:
-    async with septa.Node() as server, septa.Node() as node:
-        server.serve(PROTOCOL, lambda _: server.aclose())
+    returned = asyncio.Event()
+
+    async def stop(_: septa.Stream) -> None:
+        await server.aclose()
+        returned.set()
+
+    async with septa.Node(serve={PROTOCOL: stop}) as server, septa.Node() as node:
         await node.open(server.addresses[0], PROTOCOL)
         await server.serve_forever()
+        await returned.wait()
+
+
+def test_a_task_of_a_handler_can_close_its_node() -> None:
+    # In another process, because no cancellation would end a deadlock of the two tasks.
+    assert output_of("-c", CLOSE_IN_TASK_GROUP) == "closed\n"
 
 
 async def test_a_cancelled_close_still_ends_everything() -> None:

@@ -220,7 +220,8 @@ class Node:
     async def aclose(self) -> None:
         """Stop the node, as the end of `async with` does.
 
-        This cancels the handlers, closes all streams, and gives queued data `drain_timeout_ms` to leave.
+        This cancels the handlers, closes all streams, and gives queued data `drain_timeout_ms` to leave. If it is
+        cancelled, it drops the connections at once.
         """
         if self._closing or not self._driver:
             if self._driver and asyncio.current_task() not in self._handlers.tasks:
@@ -231,14 +232,16 @@ class Node:
             # Closing would take the sockets out of a selector that the parent shares.
             raise RuntimeError("the node was created before fork(); create a new one in the child")
         self._closing = True
+        handlers = [task for task in self._handlers.tasks if task is not asyncio.current_task()]
         try:
             if self._server:
                 self._server.close()
-            handlers = [task for task in self._handlers.tasks if task is not asyncio.current_task()]
             for task in handlers:
                 task.cancel()
             self._peers.close()
-            await asyncio.gather(*handlers, return_exceptions=True)
+            if handlers:
+                # A cancelled `gather` would continue to wait, even for a handler that waits for this task.
+                await asyncio.wait(handlers)
             # Streams that were just garbage collected close in this turn.
             await asyncio.sleep(0)
             for stream in list(self._streams):
@@ -247,6 +250,8 @@ class Node:
             driver.poll_soon()
             await self._stopped.wait()
         finally:
+            for task in handlers:
+                task.cancel()
             driver.abort()
             self._stopped.set()
             for stream in list(self._streams):
