@@ -47,7 +47,7 @@ pub struct Config {
     /// Number of subscribers outside the mesh that are offered recent messages in a heartbeat (D_lazy), or a quarter
     /// of them if that is more. Raising it repairs losses sooner and costs traffic. Default: 6.
     pub gossip_peers: usize,
-    /// Whether an own message goes to every subscriber. Otherwise it goes to the mesh, or on a topic that is not joined
+    /// Whether an own message goes to every subscriber. Otherwise it goes to the mesh, or without mesh peers
     /// to `mesh_size` subscribers, which saves the author's bandwidth and adds a hop. Default: true.
     pub flood_publish: bool,
     /// Time between two rounds of mesh upkeep and gossip. Raising it delays repairs. Default: 1 s.

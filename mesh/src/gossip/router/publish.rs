@@ -75,7 +75,8 @@ impl Gossip {
     }
 
     fn recipients(&self, key: TopicKey) -> Vec<Slot> {
-        let uses_mesh = !self.config.flood_publish && self.topics.contains_key(&key);
+        // Backoffs can keep a mesh empty for a minute.
+        let uses_mesh = !self.config.flood_publish && self.topics.get(&key).is_some_and(|topic| !topic.mesh.is_empty());
         let peers = if uses_mesh { self.mesh_of(key) } else { self.subscribers(key) };
         let mut slots: Vec<Slot> = peers.iter().filter(|slot| !self.is_ignored(*slot)).collect();
         if !self.config.flood_publish && !uses_mesh {

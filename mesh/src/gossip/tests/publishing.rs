@@ -70,3 +70,13 @@ fn messages_to_nobody_have_the_limits_of_a_queue() {
         assert_eq!(s.copies(0), Vec::from_iter(first..count));
     }
 }
+
+#[test]
+fn without_flooding_a_message_goes_to_the_mesh_or_else_to_the_fanout() {
+    let mut s = joined(Config { flood_publish: false, ..Config::default() }, 2);
+    for (peer, told) in [(0, 1), (1, 2)] {
+        s.send(peer, rpc().prune(NEWS, 60));
+        assert_eq!(s.publish(peer.into(), 8), Ok(told));
+    }
+    assert_eq!([s.copies(0), s.copies(1)], [vec![1], vec![0, 1]]);
+}
