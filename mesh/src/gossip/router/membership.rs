@@ -8,7 +8,7 @@ use super::Gossip;
 use crate::gossip::{
     MAX_TOPIC_LEN, SubscribeError, TopicConfig,
     state::{
-        control::MeshChange,
+        control::{Announcement, MeshChange},
         keys::TopicKey,
         peer_set::{PeerSet, Slot},
         topic::Topic,
@@ -48,7 +48,7 @@ impl Gossip {
             return Err(SubscribeError::TooManyTopics { limit: self.config.max_topics });
         }
         let name = Arc::from(topic);
-        self.announce(&name, true);
+        self.announce(&name, Announcement::Joined);
         self.left.retain(|(left, _)| *left != key);
         let subscribers = self.peers.iter_mut().filter_map(|(slot, peer)| peer.remove_topic(key).then_some(slot));
         self.topics.insert(key, Topic { name, config, subscribers: subscribers.collect(), ..Topic::default() });
@@ -64,16 +64,16 @@ impl Gossip {
             self.prune(key, slot, self.config.unsubscribe_backoff);
         }
         let Some(topic) = self.topics.remove(&key) else { return false };
-        self.announce(&topic.name, false);
+        self.announce(&topic.name, Announcement::Left);
         self.left.push_front((key, topic.name));
         self.left.truncate(self.config.max_topics);
         topic.subscribers.iter().for_each(|slot| self.add_subscriber(key, slot));
         true
     }
 
-    fn announce(&mut self, name: &Arc<str>, is_joined: bool) {
+    fn announce(&mut self, name: &Arc<str>, announcement: Announcement) {
         for slot in self.peers.slots().iter() {
-            self.peers.send(slot, |control| control.announce(name, is_joined));
+            self.peers.send(slot, |control| control.announce(name, announcement));
         }
     }
 
@@ -113,7 +113,7 @@ impl Gossip {
     pub(super) fn greet(&mut self, slot: Slot) {
         let Some(peer) = self.peers.get_mut(slot) else { return };
         for topic in self.topics.values() {
-            peer.traffic().control.announce(&topic.name, true);
+            peer.traffic().control.announce(&topic.name, Announcement::Repeated);
         }
         // Naming a message that never exists is harmless, and shows another Septa node which ids to send.
         if self.config.message_id.is_none() {
@@ -132,7 +132,8 @@ impl Gossip {
         self.cache.forget(slot);
         self.held.forget(slot);
         self.greet(slot);
-        self.peers.send(slot, |control| self.left.iter().for_each(|(_, name)| control.announce(name, false)));
+        self.peers
+            .send(slot, |control| self.left.iter().for_each(|(_, name)| control.announce(name, Announcement::Left)));
         let mut pruned = Vec::new();
         for (key, topic) in &mut self.topics {
             topic.warned.remove(slot);

@@ -77,10 +77,10 @@ impl Gossip {
         }
     }
 
-    pub(super) fn handle_graft(&mut self, key: TopicKey, slot: Slot) {
-        let is_barred = self.is_barred(slot);
+    pub(super) fn handle_graft(&mut self, name: &[u8], slot: Slot) {
+        let (key, is_barred) = (self.keys.topic(name), self.is_barred(slot));
         let (Some(topic), Some(peer)) = (self.topics.get_mut(&key), self.peers.get(slot)) else {
-            return self.handle_stray_graft(key, slot);
+            return self.handle_stray_graft(key, name, slot);
         };
         if topic.mesh.contains(slot) {
             // Both ends have grafted. If ours is still queued, it could only cross a later PRUNE.
@@ -106,14 +106,13 @@ impl Gossip {
     /// A GRAFT for a topic that is not joined must create no state (GHSA-g3g5-x568-qvqx).
     ///
     /// The exception is a topic whose leaving is still queued. If it is joined again, the peer never learns of that.
-    fn handle_stray_graft(&mut self, key: TopicKey, slot: Slot) {
-        let left = self.left.iter().find(|(left, _)| *left == key);
-        if let (Some((_, name)), Some(peer)) = (left, self.peers.get(slot))
-            && peer.traffic.as_ref().is_some_and(|traffic| traffic.control.is_leaving(name))
+    fn handle_stray_graft(&mut self, key: TopicKey, name: &[u8], slot: Slot) {
+        if let Some(peer) = self.peers.get(slot)
+            && let Some(name) = peer.traffic.as_ref().and_then(|traffic| traffic.control.leaving(name))
         {
             let backoff = self.config.unsubscribe_backoff;
             self.backoffs.extend(peer.id, key, self.now.saturating_add(backoff));
-            self.peers.send(slot, |control| control.change(name, MeshChange::prune(backoff)));
+            self.peers.send(slot, |control| control.change(&name, MeshChange::prune(backoff)));
         }
     }
 

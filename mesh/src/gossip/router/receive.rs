@@ -58,7 +58,7 @@ impl Gossip {
         let [mut offers, mut requests, mut declines] = [(); 3].map(|()| 0..self.config.max_asked_ids);
         for control in rpc.controls().take(MAX_ENTRIES) {
             match control {
-                Control::Graft { topic } => self.handle_graft(self.keys.topic(topic), slot),
+                Control::Graft { topic } => self.handle_graft(topic, slot),
                 Control::Prune { topic, backoff } => self.handle_prune(self.keys.topic(topic), slot, backoff),
                 Control::IHave { .. } | Control::IWant { .. } if self.is_ignored(slot) => {}
                 Control::IHave { topic, ids } => {

@@ -19,7 +19,7 @@ const MAX_CONTROL_LEN: usize = 15 * 1024;
 /// rust-libp2p ignores an RPC with more subscriptions.
 const MAX_SUBSCRIPTIONS: usize = 100;
 /// With more queued, leaving a topic cancels its unsent subscription. Stops a peer that does not read from collecting
-/// every topic that was ever joined. With fewer, it is announced, in case the subscription was a repeated one.
+/// every topic that was ever joined. With fewer, it is announced, in case the peer has grafted unasked.
 const MAX_ANNOUNCEMENTS: usize = 256;
 /// go-libp2p ignores IHAVE after ten control RPCs of any kind in a heartbeat.
 const MAX_RPCS_PER_SECOND: usize = 8;
@@ -67,6 +67,14 @@ impl MeshChange {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Announcement {
+    Joined,
+    /// The peer may know of an earlier subscription, so leaving cannot just cancel this one.
+    Repeated,
+    Left,
+}
+
 #[derive(Default)]
 struct IdQueue {
     ids: VecDeque<MessageId>,
@@ -99,8 +107,7 @@ impl IdQueue {
 /// Holds only the latest change for each topic, so it is bounded by the number of topics.
 #[derive(Default)]
 pub(crate) struct ControlQueue {
-    /// True for a topic that was joined.
-    subscriptions: BTreeMap<Arc<str>, bool>,
+    subscriptions: BTreeMap<Arc<str>, Announcement>,
     changes: BTreeMap<Arc<str>, MeshChange>,
     ihave: Vec<(Arc<str>, IdQueue)>,
     iwant: IdQueue,
@@ -122,17 +129,21 @@ impl ControlQueue {
     }
 
     /// Announces a topic as joined or left.
-    pub(crate) fn announce(&mut self, topic: &Arc<str>, is_joined: bool) {
-        let was_joined = self.subscriptions.insert(topic.clone(), is_joined) == Some(true);
-        if was_joined && !is_joined && self.subscriptions.len() > MAX_ANNOUNCEMENTS {
-            self.subscriptions.remove(topic);
-            self.changes.remove(topic);
+    pub(crate) fn announce(&mut self, topic: &Arc<str>, announcement: Announcement) {
+        match (self.subscriptions.get(topic), announcement) {
+            (Some(Announcement::Joined), Announcement::Left) if self.subscriptions.len() > MAX_ANNOUNCEMENTS => {
+                self.subscriptions.remove(topic);
+                self.changes.remove(topic);
+            }
+            (Some(_), Announcement::Joined) => _ = self.subscriptions.insert(topic.clone(), Announcement::Repeated),
+            _ => _ = self.subscriptions.insert(topic.clone(), announcement),
         }
     }
 
-    /// Whether the peer has yet to be told that the topic was left.
-    pub(crate) fn is_leaving(&self, topic: &str) -> bool {
-        self.subscriptions.get(topic) == Some(&false)
+    /// Returns the topic's name if the peer has yet to be told that it was left.
+    pub(crate) fn leaving(&self, topic: &[u8]) -> Option<Arc<str>> {
+        let (name, announcement) = self.subscriptions.get_key_value(str::from_utf8(topic).ok()?)?;
+        (*announcement == Announcement::Left).then(|| name.clone())
     }
 
     pub(crate) fn change(&mut self, topic: &Arc<str>, change: MeshChange) {
@@ -194,19 +205,23 @@ impl ControlQueue {
 
     fn write_subscriptions(&mut self, rpc: &mut RpcBuilder) {
         // rust-libp2p sets the long backoff if a mesh peer leaves a topic before its PRUNE has arrived.
-        if self.subscriptions.iter().any(|(topic, is_joined)| !is_joined && self.changes.contains_key(topic)) {
+        if self
+            .subscriptions
+            .iter()
+            .any(|(topic, queued)| *queued == Announcement::Left && self.changes.contains_key(topic))
+        {
             return;
         }
         let (mut places, mut fits) = (0..MAX_SUBSCRIPTIONS, true);
         // Topics are left first, so that the peer never counts more than this node has joined.
-        for kind in [false, true] {
-            self.subscriptions.retain(|topic, is_joined| {
-                if *is_joined != kind {
+        for is_joined in [false, true] {
+            self.subscriptions.retain(|topic, queued| {
+                if is_joined == (*queued == Announcement::Left) {
                     return true;
                 }
                 fits &= room(rpc, topic).is_some() && places.next().is_some();
                 if fits {
-                    rpc.subscription(topic.as_bytes(), kind);
+                    rpc.subscription(topic.as_bytes(), is_joined);
                 }
                 !fits
             });
@@ -216,7 +231,8 @@ impl ControlQueue {
     fn write_changes(&mut self, rpc: &mut RpcBuilder, mut on_prune: impl FnMut(&str, u64)) {
         self.changes.retain(|topic, change| {
             // rust-libp2p drops a GRAFT that comes before the subscription.
-            if room(rpc, topic).is_none() || self.subscriptions.get(topic) == Some(&true) {
+            let is_early = self.subscriptions.get(topic).is_some_and(|queued| *queued != Announcement::Left);
+            if is_early || room(rpc, topic).is_none() {
                 return true;
             }
             match *change {

@@ -135,13 +135,16 @@ fn a_peer_that_restarts_without_a_prune_is_grafted_at_once() {
 
 #[test]
 fn a_graft_that_crosses_a_short_absence_is_pruned() {
-    let mut s = joined(Config::default(), 6);
-    s.stall(5, true);
-    s.unsubscribe();
-    s.send(5, rpc().graft(NEWS));
-    s.subscribe();
-    s.stall(5, false);
-    assert_eq!((s.pruned(10), s.mesh()), (Vec::from_iter(0..6), vec![]));
+    for others in [0, 100, 300] {
+        let mut s = joined(Config::default(), 6);
+        s.stall(5, true);
+        s.unsubscribe();
+        s.visit_topics(others);
+        s.send(5, rpc().graft(NEWS));
+        s.subscribe();
+        s.stall(5, false);
+        assert_eq!((s.pruned(10), s.mesh()), (Vec::from_iter(0..6), vec![]));
+    }
 }
 
 #[test]

@@ -137,6 +137,14 @@ impl Script {
         assert!(self.run(|node, now| node.unsubscribe(now, TOPIC)));
     }
 
+    /// Joins and leaves `count` other topics.
+    fn visit_topics(&mut self, count: usize) {
+        for topic in (0..count).map(|n| format!("{n:03}")) {
+            self.run(|node, now| node.subscribe(now, &topic)).unwrap();
+            self.run(|node, now| node.unsubscribe(now, &topic));
+        }
+    }
+
     fn publish(&mut self, number: u64, len: usize) -> Result<usize, PublishError> {
         self.run(|node, now| node.publish(now, TOPIC, &payload(number, len)))
     }

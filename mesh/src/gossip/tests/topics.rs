@@ -76,12 +76,21 @@ fn a_reopened_stream_repeats_topics_and_grafts() {
 
 #[test]
 fn leaving_is_announced_even_while_a_repeated_subscription_waits() {
-    let mut s = joined(unsigned(), 1);
-    s.stall(0, true);
-    s.reopen(0);
-    s.unsubscribe();
-    s.stall(0, false);
-    assert_eq!(s.got(Sent::Subscription(TOPIC.into(), false)), [0]);
+    for (others, is_reopened) in [(0, true), (300, true), (300, false)] {
+        let mut s = joined(unsigned(), 1);
+        s.stall(0, true);
+        s.visit_topics(others);
+        if is_reopened {
+            s.reopen(0);
+        } else {
+            s.unsubscribe();
+            s.subscribe();
+        }
+        s.unsubscribe();
+        s.stall(0, false);
+        assert_eq!(s.got(Sent::Subscription(TOPIC.into(), false)), [0]);
+        assert_eq!(s.pruned(10), [0]);
+    }
 }
 
 #[test]
@@ -115,10 +124,7 @@ fn the_node_says_why_nothing_arrives() {
 fn a_reopened_stream_repeats_the_last_100_topics_that_were_left() {
     let mut s = Script::new(unsigned(), 1);
     s.connect(0);
-    for n in 0..=100 {
-        s.run(|node, now| node.subscribe(now, &format!("{n:03}"))).unwrap();
-        s.run(|node, now| node.unsubscribe(now, &format!("{n:03}")));
-    }
+    s.visit_topics(101);
     s.take(0);
     s.reopen(0);
     assert_eq!(s.take(0), Vec::from_iter((1..=100).map(|n| Sent::Subscription(format!("{n:03}"), false))));

@@ -39,8 +39,7 @@ pub fn gossip_operations(data: &[u8]) {
         unsubscribe_backoff: 2 * SECOND,
         max_backoff: 10 * SECOND,
         max_backoffs: if mode & 64 == 0 { 100 } else { 3 },
-        // The node remembers this many topics that it has left. Beyond that, a stalled peer's mesh can stay one-sided.
-        max_topics: TOPICS.len(),
+        max_topics: TOPICS.len() - usize::from(mode >> 2) % TOPICS.len(),
         max_queue_messages: 3,
         max_pending_messages: 3,
         // Longer than any run, so the model never forgets a message.
@@ -72,6 +71,9 @@ impl Run<'_> {
         let Self { script, model, .. } = self;
         let (topic, flag, peer) = (TOPICS[usize::from(value) % TOPICS.len()], peer >= 128, peer % PEERS);
         match kind % 24 {
+            0 | 1 if model.joined.len() == model.config.max_topics && !model.joined.contains_key(topic) => {
+                assert!(script.run(|node, now| node.subscribe(now, topic)).is_err());
+            }
             0 | 1 => {
                 let is_new = model.joined.insert(topic, flag).is_none();
                 let config = TopicConfig { validate: flag, ..TopicConfig::default() };
