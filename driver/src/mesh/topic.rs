@@ -154,6 +154,10 @@ impl Membership {
 
 impl Drop for Membership {
     fn drop(&mut self) {
+        // The mesh ends with its last handle. A PRUNE would keep a restarted node out of its peers' meshes.
+        if Arc::strong_count(&self.mesh.0) == 1 {
+            return;
+        }
         if let Some(topics) = &mut *self.shared().topics() {
             topics.remove(&self.name);
             self.shared().with(|gossip, now| gossip.unsubscribe(now, &self.name));

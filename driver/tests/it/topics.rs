@@ -216,3 +216,31 @@ fn the_last_handle_ends_every_task_and_a_new_mesh_can_follow() {
     star.publish(&star.join(&mesh, TopicOptions::new()), 1, 1);
     assert_eq!(star.received(&reader), [0]);
 }
+
+#[test]
+fn a_mesh_that_ends_with_its_topic_leaves_no_backoff() {
+    let star = Star::new(2);
+    let mesh = star.mesh(0);
+    let _topic = star.join(&mesh, TopicOptions::new());
+    drop(star.topic(1));
+    star.wait(3 * SECOND);
+    assert_eq!(mesh.inspect(|gossip| gossip.memory().backoffs), 0);
+}
+
+#[test]
+fn the_latest_256_notices_are_kept() {
+    for count in [256, 257] {
+        let star = Star::new(2);
+        let config = gossip::Config { signing: gossip::Signing::Unsigned, max_topics: count, ..Default::default() };
+        let (mesh, signer) = (star.builder(0).gossip(config).build().unwrap(), star.mesh(1));
+        let topics = Vec::from_iter((0..count).map(|number| mesh.subscribe(&number.to_string()).unwrap()));
+        star.wait(3 * SECOND);
+        topics.iter().for_each(|topic| assert_eq!(star.run(signer.publish(topic.name(), "x")), Ok(1)));
+        star.wait(3 * SECOND);
+        for topic in &topics[count - 256..] {
+            let loss = Notice::LossBegan(topic.name().into(), gossip::Loss::SigningDiffers, star.nodes[1].peer_id());
+            assert_eq!(star.run(mesh.next_notice()), Some(loss));
+        }
+        assert_eq!(mesh.next_notice().now_or_never(), None);
+    }
+}
