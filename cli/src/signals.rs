@@ -1,4 +1,4 @@
-//! The events that ask the program to end: Ctrl-C, SIGTERM, and a reader that closes the output.
+//! The events that ask the program to end: Ctrl-C, SIGTERM, SIGHUP, and a reader that closes the output.
 
 use std::{io, process::exit, sync::OnceLock, thread, time::Duration};
 
@@ -39,6 +39,20 @@ pub(crate) fn watch() -> Result<(), Failure> {
         .map_err(cannot)?;
     let _ = WATCHED.set(());
     Ok(())
+}
+
+/// Lets SIGHUP end the program gracefully, too. Must be called within a tokio runtime.
+///
+/// Only for a command that draws on a terminal, because a handler undoes `nohup`.
+pub(crate) fn watch_hangup() {
+    #[cfg(unix)]
+    if let Ok(mut hangup) = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()) {
+        tokio::spawn(async move {
+            if hangup.recv().await.is_some() {
+                request(Stop::Signal);
+            }
+        });
+    }
 }
 
 /// Waits until the program is asked to end.

@@ -135,10 +135,10 @@ fn without_multicast_it_says_why_and_prints_an_address_that_works() {
 #[ignore = "needs tmux and tries multicast: run it under interop/netns"]
 fn without_multicast_every_exit_restores_the_terminal() {
     let terminal = Terminal::open("chat-exits", Some("alone"));
-    for keys in [&["/quit", "Enter"][..], &["C-d"], &["draft", "C-\\", "C-c"], &[]] {
+    for keys in [&["/quit", "Enter"][..], &["C-d"], &["draft", "C-\\", "C-c"], &["-TERM"], &["-HUP"]] {
         terminal.chat("");
         match keys {
-            [] => terminal.signal("-TERM"),
+            [signal @ ("-TERM" | "-HUP")] => terminal.signal(signal),
             _ => drop(terminal.tmux(&[&["send-keys"], keys].concat())),
         }
         terminal.shows("\nexit 0 restored");

@@ -15,7 +15,7 @@ use crate::{
     console::{STDERR, STDOUT, WhenFull},
     escape,
     output::{Output, dropped},
-    terminal,
+    signals, terminal,
 };
 
 const CLEAR_ROW: &str = "\r\x1b[K";
@@ -29,7 +29,11 @@ pub(super) struct Screen {
 impl Screen {
     pub(super) fn new(output: Output) -> Self {
         let can_draw = output.is_for_people() && env::var_os("TERM").is_none_or(|name| name != "dumb");
-        Self { output, editor: (can_draw && stdin().is_terminal() && terminal::read_keys()).then(RefCell::default) }
+        let can_edit = can_draw && stdin().is_terminal();
+        if can_edit {
+            signals::watch_hangup();
+        }
+        Self { output, editor: (can_edit && terminal::read_keys()).then(RefCell::default) }
     }
 
     pub(super) fn has_editor(&self) -> bool {
