@@ -11,6 +11,9 @@ use crate::gossip::state::{
     penalty,
 };
 
+/// A GRAFT this early is refused without a penalty. py-libp2p rounds the start of a backoff down to a second.
+const BACKOFF_ROUNDING: Duration = Duration::from_secs(1);
+
 impl Gossip {
     pub(super) fn mesh_of(&self, key: TopicKey) -> PeerSet {
         self.topics.get(&key).map(|topic| topic.mesh.clone()).unwrap_or_default()
@@ -88,7 +91,7 @@ impl Gossip {
         }
         if let Some(rest) = self.backoffs.remaining(self.now, &peer.id, key) {
             // The first may have crossed our PRUNE, or come from a peer that has restarted.
-            if !topic.warned.insert(slot) {
+            if !topic.warned.insert(slot) && rest > BACKOFF_ROUNDING {
                 self.penalise(slot, penalty::EARLY_GRAFT);
             }
             return self.prune(key, slot, rest);

@@ -47,7 +47,7 @@ impl Gossip {
     /// |---|---|
     /// | a message that every implementation refuses | 20 |
     /// | a message that the application rejects | 10 |
-    /// | each GRAFT within a backoff but the first | 10 |
+    /// | each GRAFT within a backoff but the first, except in its last second | 10 |
     /// | too few deliveries on a topic with an expected rate | raised to 10 |
     pub fn penalty(&self, peer: &PeerId) -> u32 {
         self.peers.find(peer).map_or_else(|| self.departed.get(peer), |(_, peer)| peer.penalty).points(self.now)

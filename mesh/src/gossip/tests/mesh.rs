@@ -112,6 +112,17 @@ fn a_graft_within_a_backoff_is_refused_and_only_the_second_is_penalised() {
 }
 
 #[test]
+fn grafts_in_the_last_second_of_a_backoff_are_refused_without_a_penalty() {
+    for (rest, penalty) in [(SECOND, 0), (SECOND + TICK, 10)] {
+        let mut s = joined(Config::default(), 1);
+        s.send(0, rpc().prune(NEWS, 60));
+        s.wait(60 * SECOND - rest);
+        (0..2).for_each(|_| s.send(0, rpc().graft(NEWS)));
+        assert_eq!((s.mesh(), s.penalty(0)), (vec![], penalty));
+    }
+}
+
+#[test]
 fn a_full_table_of_backoffs_stops_all_grafts_and_forgets_no_backoff() {
     let mut s = joined(Config { max_backoffs: 2, ..Config::default() }, 2);
     s.send(1, rpc().prune(NEWS, 10));
