@@ -126,7 +126,9 @@ fn peers_take_turns_on_a_slow_uplink_and_the_rest_stays_in_the_machine() {
     let swarm = &mut swarm.with_upload(50_000.try_into().unwrap());
     (1..3).for_each(|node| swarm.connect(0, node));
     (0..10).for_each(|number| swarm.machine_mut(0).form.broadcast(vec![number; 49_999]));
-    swarm.run(10 * SECOND + LATENCY);
+    swarm.run(4 * SECOND + LATENCY);
+    assert_eq!([1, 2].map(|node| swarm.machines()[node].seen.len() - 1), [3, 1]);
+    swarm.run(6 * SECOND);
     assert_eq!((swarm.delivered(), swarm.machines()[0].form.queued()), (10, 8));
     assert_eq!([1, 2].map(|node| events(swarm, node).len() - 1), [6, 4]);
     swarm.run(10 * SECOND);
