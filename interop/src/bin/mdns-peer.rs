@@ -4,6 +4,7 @@ use std::error::Error;
 
 use futures::StreamExt as _;
 use libp2p::{SwarmBuilder, mdns, noise, swarm::SwarmEvent, tcp, yamux};
+use septa_core::node::Component;
 use septa_tokio::{Event, Node, mesh::Mesh};
 
 #[tokio::main(flavor = "current_thread")]
@@ -39,6 +40,9 @@ async fn septa(listen: &str) -> Result<(), Box<dyn Error>> {
     while let Some(event) = events.next().await {
         match event {
             Event::Opened { peer, .. } => println!("connected {peer}"),
+            // These depend on how soon the test starts another peer, not on mDNS.
+            Event::Failing { component: Component::Bootstrap, .. }
+            | Event::Recovered { component: Component::Bootstrap } => {}
             Event::Failing { cause, .. } => println!("failing {cause}"),
             Event::Recovered { .. } => println!("recovered"),
             _ => {}
