@@ -121,6 +121,8 @@ func command(node host.Host, words []string) (string, error) {
 		return "", result.Error
 	case words[0] == "identify":
 		return identified(node, id)
+	case words[0] == "interrupt" && len(words) == 3:
+		return "", interruptAll(ctx, node, id, words[2])
 	case words[0] == "exchange" && len(words) == 6:
 		return exchangeAll(ctx, node, id, words[2], words[3:])
 	}

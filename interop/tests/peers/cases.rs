@@ -101,6 +101,17 @@ pub(crate) async fn a_handler_may_close_without_reading(pair: &mut Pair) {
     pair.exchange("echo", 1000, 1, 1, 1000).await;
 }
 
+mod go {
+    use super::{Pair, Program};
+
+    /// Chance decides how many of the streams have data after their FIN. The connection must survive any number.
+    #[tokio::test]
+    async fn closing_during_a_write_keeps_the_connection() {
+        let mut pair = Pair::new(Program::Go, Program::septa()).await;
+        pair.dialer.ask(&format!("interrupt {} 200", pair.listener.id())).await;
+    }
+}
+
 pub(crate) async fn a_killed_listener_comes_back_on_its_port(pair: &mut Pair) {
     pair.exchange("echo", 1000, 1, 1, 1000).await;
     pair.listener.restart().await;
