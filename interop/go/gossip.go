@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	pb "github.com/libp2p/go-libp2p-pubsub/pb"
@@ -56,6 +57,8 @@ func newGossip(node host.Host, options []string) (*gossip, error) {
 		case "meshless":
 			params.D, params.Dlo, params.Dhi, params.Dout, params.Dscore = 0, 0, 0, 0, 0
 			settings = append(settings, pubsub.WithFloodPublish(true))
+		case "long-backoff":
+			params.UnsubscribeBackoff = 10 * time.Minute
 		case "archive":
 			params.HistoryLength, params.HistoryGossip = archiveHeartbeats, archiveHeartbeats
 			settings = append(settings, pubsub.WithPeerOutboundQueueSize(queueLength), pubsub.WithValidateQueueSize(queueLength))

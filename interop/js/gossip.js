@@ -13,6 +13,7 @@ const ARCHIVE_HEARTBEATS = 120
 const SETTINGS = {
   unsigned: { globalSignaturePolicy: 'StrictNoSign' },
   meshless: { D: 0, Dlo: 0, Dhi: 0, Dout: 0, Dscore: 0 },
+  'long-backoff': { unsubcribeBackoff: 600_000 }, // The library spells it so.
   archive: { mcacheLength: ARCHIVE_HEARTBEATS, mcacheGossip: ARCHIVE_HEARTBEATS }
 }
 

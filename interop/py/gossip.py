@@ -43,6 +43,8 @@ class Gossip:
             self.router.mcache = MessageCache(ARCHIVE_HEARTBEATS, ARCHIVE_HEARTBEATS)
             self.router.spam_protection_enabled = False
             pubsub.SUBSCRIPTION_CHANNEL_SIZE = QUEUE_LENGTH
+        if "long-backoff" in options:
+            self.router.prune_back_off = 600
         if "unsigned" in options:
             self.pubsub = pubsub.Pubsub(
                 host,
@@ -76,6 +78,11 @@ class Gossip:
                 self.readers.start_soon(self.collect, topic, await self.pubsub.subscribe(topic))
             case ["unsubscribe", topic]:
                 await self.pubsub.unsubscribe(topic)
+            case ["prune", topic, peer]:
+                # As its heartbeat prunes a mesh that is too large. That sets no backoff here, so grafting must stop.
+                self.router.degree_low, self.router.adaptive_gossip_enabled = 0, False
+                self.router.mesh[topic].remove(ID.from_string(peer))
+                await self.router.emit_prune(topic, ID.from_string(peer), do_px=False, is_unsubscribe=False)
             case ["publish", topic, *messages]:
                 for text, length in (message.split(":") for message in messages):
                     await self.pubsub.publish(topic, text.ljust(int(length), ".").encode())

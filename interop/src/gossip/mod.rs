@@ -3,3 +3,8 @@
 pub mod rust;
 pub mod septa;
 mod text;
+
+use std::time::Duration;
+
+/// The backoff with the option `long-backoff`. It outlasts a test.
+const LONG_BACKOFF: Duration = Duration::from_secs(600);

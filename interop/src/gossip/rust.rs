@@ -15,7 +15,10 @@ use libp2p::{
 use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncBufReadExt as _, BufReader, stdin};
 
-use super::text::{describe, expand, list};
+use super::{
+    LONG_BACKOFF,
+    text::{describe, expand, list},
+};
 use crate::commands::{Failure, report};
 
 /// How many heartbeats a node with the option `archive` offers a message.
@@ -77,6 +80,7 @@ fn behaviour(keypair: &Keypair, options: &[String]) -> Result<Behaviour, Failure
             }
             "meshless" => config.mesh_n(0).mesh_n_low(0).mesh_n_high(0).mesh_outbound_min(0).retain_scores(0),
             "archive" => config.history_length(ARCHIVE_HEARTBEATS).history_gossip(ARCHIVE_HEARTBEATS),
+            "long-backoff" => config.unsubscribe_backoff(LONG_BACKOFF),
             _ => continue,
         };
     }

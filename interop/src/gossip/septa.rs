@@ -13,7 +13,10 @@ use septa_tokio::{
 };
 use tokio::io::{AsyncBufReadExt as _, BufReader, stdin};
 
-use super::text::{describe, expand, list};
+use super::{
+    LONG_BACKOFF,
+    text::{describe, expand, list},
+};
 use crate::commands::{Failure, report};
 
 /// Messages wait in their topic until the command `received`. The longest test sends 6,000.
@@ -51,6 +54,7 @@ fn config(options: &[String]) -> Config {
         "unsigned" => Config { signing: Signing::Unsigned, ..config },
         "meshless" => Config { mesh_size: 0, mesh_low: 0, mesh_high: 0, mesh_outbound: 0, ..config },
         "slow-heartbeat" => Config { heartbeat: Duration::from_secs(5), ..config },
+        "long-backoff" => Config { unsubscribe_backoff: LONG_BACKOFF, ..config },
         "long-messages" => Config { max_message_len: 60_000, ..config },
         _ => config,
     })

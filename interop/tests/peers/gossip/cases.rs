@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::steps::{
-    TOPIC, both_ways, connect, deliver, in_full, link, publish, receive, subscriber, subscriber_with_key, until_empty,
-    until_listed, until_mutual,
+    TOPIC, both_ways, connect, deliver, in_full, link, publish, receive, subscriber, subscriber_with_key, until,
+    until_empty, until_listed, until_mutual,
 };
 use crate::peer::{Peer, Program};
 
@@ -34,6 +34,12 @@ async fn exchange_and_forward(program: Program, policy: &str, version: &str) {
     let mut listener = subscriber(Program::septa(), 3, policy).await;
     link(&mut dialer, &mut stock).await;
     link(&mut stock, &mut listener).await;
+    // Above every implementation's threshold for IDONTWANT.
+    deliver(&mut dialer, &mut listener, TOPIC, "forwarded:5000").await;
+    // py-libp2p forwards only its first message without an author. Its `_check_equivocation` refuses all later ones.
+    if program != Program::Py || policy != "unsigned" {
+        deliver(&mut listener, &mut dialer, TOPIC, "returned:5000").await;
+    }
     for (septa, name) in [(&mut dialer, "dialer"), (&mut listener, "listener")] {
         both_ways(septa, &mut stock, TOPIC, &format!("{name}:20")).await;
         has_penalised_no_peer(septa).await;
@@ -42,12 +48,6 @@ async fn exchange_and_forward(program: Program, policy: &str, version: &str) {
             until_listed(&mut stock, &format!("version {}", septa.id()), &format!("/meshsub/{version}.0")).await;
         }
     }
-    // py-libp2p takes all messages without an author for copies of the first one, and does not forward them.
-    if program == Program::Py && policy == "unsigned" {
-        return;
-    }
-    // Above every implementation's threshold for IDONTWANT.
-    both_ways(&mut dialer, &mut listener, TOPIC, "forwarded:5000").await;
 }
 
 pub(super) async fn authors_with_every_key_type(program: Program) {
@@ -121,11 +121,19 @@ pub(super) async fn septa_is_repaired_by_iwant(program: Program) {
     repair(program, Program::septa()).await;
 }
 
-/// The holder is not the author and has no mesh, so it sends a message only in answer to an IWANT.
+/// The holder is not the author, so after the cut it sends a message only in answer to an IWANT.
 async fn repair(holder: Program, receiver: Program) {
-    let (mut holder, mut receiver) =
-        (subscriber(holder, 1, "meshless").await, subscriber(receiver, 2, "meshless").await);
-    connect(&mut receiver, &mut holder).await;
+    let options = "archive long-backoff";
+    let (mut holder, mut receiver) = (subscriber(holder, 1, options).await, subscriber(receiver, 2, options).await);
+    link(&mut receiver, &mut holder).await;
+    let mut author = subscriber(Program::Rust, 4, "meshless").await;
+    connect(&mut author, &mut holder).await;
+    deliver(&mut author, &mut receiver, TOPIC, "forwarded:20").await;
+    author.quit().await;
+    until(&mut holder, &format!("mesh {TOPIC}"), "only the receiver", |peers| peers == [receiver.id()]).await;
+    // After this, no GRAFT is in flight that could cross the PRUNE.
+    both_ways(&mut holder, &mut receiver, TOPIC, "own:20").await;
+    cut(&mut holder, &mut receiver).await;
     // An RSA key is not part of its peer ID, which changes the form of the message IDs.
     for key_type in ["ed25519", "rsa"] {
         let mut author = subscriber_with_key(Program::Rust, key_type, 3, "meshless").await;
@@ -133,7 +141,25 @@ async fn repair(holder: Program, receiver: Program) {
         introduce(&mut author, &mut holder, &mut receiver).await;
         deliver(&mut author, &mut receiver, TOPIC, "one:20 two:2000 three:20").await;
     }
-    assert_eq!(holder.ask(&format!("mesh {TOPIC}")).await, "");
+    assert!(!holder.ask(&format!("mesh {TOPIC}")).await.contains(receiver.id()), "{holder:?} has grafted again");
+    assert_eq!(receiver.ask(&format!("mesh {TOPIC}")).await, "");
+    has_penalised_no_peer(&mut holder).await;
+    has_penalised_no_peer(&mut receiver).await;
+}
+
+/// The holder ends the mesh link with a PRUNE. Both peers are connected and subscribed afterwards.
+async fn cut(holder: &mut Peer, receiver: &mut Peer) {
+    let subscribers = format!("subscribers {TOPIC}");
+    if holder.program == Program::Py {
+        // By leaving the topic, py-libp2p would start a backoff of its own, during which it sends no IHAVE.
+        holder.ask(&format!("prune {TOPIC} {}", receiver.id())).await;
+    } else {
+        holder.ask(&format!("unsubscribe {TOPIC}")).await;
+        until_empty(receiver, &subscribers).await;
+        holder.ask(&format!("subscribe {TOPIC}")).await;
+    }
+    until_mutual(holder, receiver, &subscribers).await;
+    until_empty(receiver, &format!("mesh {TOPIC}")).await;
 }
 
 /// Repairs one message. Septa offers a second one only after it has seen the form of the receiver's IDs.
@@ -207,8 +233,11 @@ async fn leave_and_return(leaver: Program, stayer: Program) {
     both_ways(&mut leaver, &mut stayer, TOPIC, "after:20").await;
     // A refused GRAFT has been answered by now.
     until_mutual(&mut leaver, &mut stayer, &mesh).await;
-    has_penalised_no_peer(&mut leaver).await;
-    has_penalised_no_peer(&mut stayer).await;
+    // py-libp2p can graft up to 1 s early, and again after the refusal.
+    if ![leaver.program, stayer.program].contains(&Program::Py) {
+        has_penalised_no_peer(&mut leaver).await;
+        has_penalised_no_peer(&mut stayer).await;
+    }
 }
 
 pub(super) async fn each_quits_and_starts_again(program: Program) {
@@ -221,6 +250,9 @@ pub(super) async fn each_quits_and_starts_again(program: Program) {
 
 async fn quit_and_return(quitter: &mut Peer, stayer: &mut Peer, message: &str) {
     quitter.quit().await;
+    let ended = Instant::now();
+    // Otherwise `link` could take a slow peer's record of the old connection for the new one.
+    until_empty(stayer, &format!("subscribers {TOPIC}")).await;
     // py-libp2p counts its messages from the Unix time in seconds. An earlier start could repeat a number.
     sleep(Duration::from_secs(1)).await;
     quitter.start_again(0).await;
@@ -228,8 +260,9 @@ async fn quit_and_return(quitter: &mut Peer, stayer: &mut Peer, message: &str) {
     quitter.ask(&format!("subscribe {TOPIC}")).await;
     link(quitter, stayer).await;
     both_ways(quitter, stayer, TOPIC, message).await;
-    let took = started.elapsed();
-    println!("{quitter:?} exchanged messages with {stayer:?} {took:?} after its start");
+    let (away, took) = (started - ended, started.elapsed());
+    println!("{quitter:?} was away for {away:?}, and exchanged messages with {stayer:?} {took:?} later");
+    assert!(!in_full() || away < Duration::from_secs(5), "{quitter:?} was away for {away:?}");
     assert!(!in_full() || took < Duration::from_secs(3), "{quitter:?} and {stayer:?} took {took:?}");
     // A backoff from before the restart would have pruned the link by now.
     until_mutual(quitter, stayer, &format!("mesh {TOPIC}")).await;
