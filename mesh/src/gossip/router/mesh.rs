@@ -11,6 +11,9 @@ use crate::gossip::state::{
     penalty,
 };
 
+/// A GRAFT this early is refused without a penalty. py-libp2p rounds the start of a backoff down to a second.
+const BACKOFF_ROUNDING: Duration = Duration::from_secs(1);
+
 impl Gossip {
     pub(super) fn mesh_of(&self, key: TopicKey) -> PeerSet {
         self.topics.get(&key).map(|topic| topic.mesh.clone()).unwrap_or_default()
@@ -77,10 +80,10 @@ impl Gossip {
         }
     }
 
-    pub(super) fn handle_graft(&mut self, key: TopicKey, slot: Slot) {
-        let is_barred = self.is_barred(slot);
+    pub(super) fn handle_graft(&mut self, name: &[u8], slot: Slot) {
+        let (key, is_barred) = (self.keys.topic(name), self.is_barred(slot));
         let (Some(topic), Some(peer)) = (self.topics.get_mut(&key), self.peers.get(slot)) else {
-            return self.handle_stray_graft(key, slot);
+            return self.handle_stray_graft(key, name, slot);
         };
         if topic.mesh.contains(slot) {
             // Both ends have grafted. If ours is still queued, it could only cross a later PRUNE.
@@ -88,7 +91,7 @@ impl Gossip {
         }
         if let Some(rest) = self.backoffs.remaining(self.now, &peer.id, key) {
             // The first may have crossed our PRUNE, or come from a peer that has restarted.
-            if !topic.warned.insert(slot) {
+            if !topic.warned.insert(slot) && rest > BACKOFF_ROUNDING {
                 self.penalise(slot, penalty::EARLY_GRAFT);
             }
             return self.prune(key, slot, rest);
@@ -106,14 +109,13 @@ impl Gossip {
     /// A GRAFT for a topic that is not joined must create no state (GHSA-g3g5-x568-qvqx).
     ///
     /// The exception is a topic whose leaving is still queued. If it is joined again, the peer never learns of that.
-    fn handle_stray_graft(&mut self, key: TopicKey, slot: Slot) {
-        let left = self.left.iter().find(|(left, _)| *left == key);
-        if let (Some((_, name)), Some(peer)) = (left, self.peers.get(slot))
-            && peer.traffic.as_ref().is_some_and(|traffic| traffic.control.is_leaving(name))
+    fn handle_stray_graft(&mut self, key: TopicKey, name: &[u8], slot: Slot) {
+        if let Some(peer) = self.peers.get(slot)
+            && let Some(name) = peer.traffic.as_ref().and_then(|traffic| traffic.control.leaving(name))
         {
             let backoff = self.config.unsubscribe_backoff;
             self.backoffs.extend(peer.id, key, self.now.saturating_add(backoff));
-            self.peers.send(slot, |control| control.change(name, MeshChange::prune(backoff)));
+            self.peers.send(slot, |control| control.change(&name, MeshChange::prune(backoff)));
         }
     }
 
