@@ -5,6 +5,9 @@
     allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::float_arithmetic, clippy::unreachable)
 )]
 
+#[macro_use]
+mod mutant;
+
 extern crate alloc;
 #[cfg(any(test, feature = "testing"))]
 extern crate std;

@@ -16,14 +16,14 @@ mod uplink;
 use alloc::{boxed::Box, vec::Vec};
 use core::{fmt, mem, num::NonZeroU64, time::Duration};
 
-pub use network::{node_of, peer_id};
+pub use network::{arrival, node_of, peer_id};
 
 use crate::{
     Instant, PeerId, Role,
     machine::{Arrival, Dialogue, Exchange, Machine, Peer, Protocol, Wish},
     node::{DialFailure, Dialed},
 };
-use network::{Due, Form, Link, Network, arrival};
+use network::{Due, Form, Link, Network};
 use uplink::Uplink;
 
 /// Time between dials of a kept peer.

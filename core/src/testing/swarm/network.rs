@@ -29,7 +29,7 @@ pub fn node_of(peer: &PeerId) -> Option<usize> {
 }
 
 /// How a node appears to a peer with `role` on the link with this number.
-pub(crate) fn arrival(node: usize, role: Role, link: u64) -> Arrival {
+pub fn arrival(node: usize, role: Role, link: u64) -> Arrival {
     let addr = Multiaddr::from_socket_addr((Ipv4Addr::from_bits(0x0a00_0001 + node as u32), 4001).into());
     let info = Info { listen_addrs: [addr.clone()].into(), ..Info::default() };
     let received = Received { info, claimed_key: ClaimedKey::Absent, peer_record: ClaimedRecord::Absent, dropped: 0 };
