@@ -31,6 +31,7 @@
 //! * `aws-lc-rs` (default): uses AWS-LC for cryptography, unless the builder sets another provider. Needs a C compiler.
 //!   Without it, cryptography is pure Rust.
 //! * `rsa`, `ecdsa`, `secp256k1` (default): accept peers with keys of these types. Ed25519 is always accepted.
+//! * `cluster`: enables `Cluster`, with members, shared state and a cache.
 //! * `mesh`: enables `Mesh`, with topics by gossipsub and peer discovery.
 //! * `zstd`: enables compressed channels. Needs a C compiler.
 #![forbid(unsafe_code)]
