@@ -11,3 +11,9 @@ mod mutant;
 extern crate alloc;
 #[cfg(any(test, feature = "testing"))]
 extern crate std;
+
+mod view;
+#[allow(dead_code)]
+mod wire;
+
+pub use view::{MAX_MEMBERS, Member, Status, View};
