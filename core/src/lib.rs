@@ -106,6 +106,8 @@ pub mod group;
 pub mod host;
 pub mod identity;
 pub mod link;
+#[doc(hidden)]
+pub mod logging;
 pub mod machine;
 pub mod multiaddr;
 mod multibase;

@@ -108,7 +108,10 @@ impl<F: Future<Output = ()> + Unpin> Future for Counted<F> {
         match catch_unwind(AssertUnwindSafe(|| Pin::new(task).poll(cx))) {
             Ok(Poll::Pending) => return Poll::Pending,
             Ok(Poll::Ready(())) => {}
-            Err(_) => self.tasks.state(|state| state.panicked += 1),
+            Err(_) => {
+                self.tasks.state(|state| state.panicked += 1);
+                septa_core::log!(ERROR, "a task panicked");
+            }
         }
         let task = self.task.take();
         let _ = catch_unwind(AssertUnwindSafe(|| drop(task)));

@@ -96,6 +96,7 @@ impl Player {
 
     fn begin(self: &Arc<Self>, timed: &Timed) {
         let Some(world) = self.world.upgrade() else { return };
+        septa_core::log!(DEBUG, "fault began", fault = timed.fault);
         world.sink.emit(Event::FaultBegins { fault: timed.fault });
         let number = world.next_fault_id();
         self.lock(|state| state.active.push((number, timed.clone())));
@@ -116,6 +117,7 @@ impl Player {
         if let Some((number, _)) = was_active {
             world.sink.emit(Event::FaultEnding { fault: timed.fault });
             end(&world, number, timed.fault);
+            septa_core::log!(DEBUG, "fault ended", fault = timed.fault);
             world.sink.emit(Event::FaultEnded { fault: timed.fault });
         }
     }

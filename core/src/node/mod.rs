@@ -30,6 +30,7 @@ mod intent;
 mod invalid_value;
 mod learning;
 mod limits;
+mod logging;
 mod loss;
 mod pace;
 mod peer;
@@ -540,6 +541,7 @@ impl Node {
 
     fn tell(&mut self, event: Event) {
         self.counters.count(&event);
+        logging::log_event(&event);
         if self.events.len() >= MAX_EVENTS {
             self.events.pop_front();
             stats::increase(&mut self.counters.lost_events);

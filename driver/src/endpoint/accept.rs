@@ -54,6 +54,7 @@ pub(crate) async fn listen(
     let task = ListenerTask { endpoint: endpoint.clone(), shared: shared.clone(), id, node, backoff, aborted: 0 };
     // The task of an earlier listener on this address may have died.
     task.set_status(ListenerStatus::Working);
+    septa_core::log!(DEBUG, "listening", addr = local);
     endpoint.tasks.spawn("listener", task.run());
     Ok(Listener { shared })
 }

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use septa_core::node::{Component, Event};
+use septa_core::{
+    log,
+    node::{Component, Event},
+};
 
 use super::shared::{NodeShared, State};
 use crate::waiters::Woken;
@@ -34,12 +37,17 @@ impl NodeShared {
 
     fn change_component(&self, change: impl FnOnce(&mut State) -> Option<Event>) {
         let mut woken = Woken::default();
-        self.look(|state| {
-            if let Some(event) = change(state) {
-                // The filter for known peers affects events about peers only.
-                state.subscribers.publish(&event, &|_| false, &mut woken);
-            }
+        let event = self.look(|state| {
+            let event = change(state)?;
+            // The filter for known peers affects events about peers only.
+            state.subscribers.publish(&event, &|_| false, &mut woken);
+            Some(event)
         });
+        match event {
+            Some(Event::Failing { component, cause }) => log!(WARN, "failing", component = component, cause = cause),
+            Some(Event::Recovered { component }) => log!(INFO, "recovered", component = component),
+            _ => {}
+        }
         woken.wake();
     }
 }

@@ -38,6 +38,7 @@ impl Refusals {
             told.insert(peer, connection) != Some(connection)
         };
         if is_new {
+            septa_core::log!(DEBUG, "message too long", peer = peer, protocol = protocol, max_len = max_len);
             node.announce(&Event::MessageTooLong { peer, connection, protocol: protocol.clone(), max_len });
         }
     }

@@ -128,6 +128,7 @@ impl Peers {
                 let Some(oldest) = older.min_by_key(|known| known.heard) else { return };
                 self.events.push_back(core::mem::replace(oldest, new).expired(peer));
             }
+            septa_core::log!(DEBUG, "found a peer by mDNS", peer = peer, addr = addr);
             self.events.push_back(Event::Found { peer, addr: Multiaddr::from_socket_addr(addr) });
         }
         self.next_expiry = self.next_expiry.min(until);

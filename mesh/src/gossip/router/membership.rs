@@ -48,6 +48,7 @@ impl Gossip {
             return Err(SubscribeError::TooManyTopics { limit: self.config.max_topics });
         }
         let name = Arc::from(topic);
+        septa_core::log!(DEBUG, "subscribed", topic = topic);
         self.announce(&name, Announcement::Joined);
         self.left.retain(|(left, _)| *left != key);
         let subscribers = self.peers.iter_mut().filter_map(|(slot, peer)| peer.remove_topic(key).then_some(slot));

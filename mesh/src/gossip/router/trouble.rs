@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use septa_core::PeerId;
+use septa_core::{PeerId, log};
 
 use super::{Gossip, count};
 use crate::gossip::{
@@ -57,6 +57,7 @@ impl Gossip {
             *known = Losses { count: known.count.saturating_add(1), ..latest };
         } else {
             topic.losses.push(latest);
+            log!(WARN, "losing messages", topic = topic.name, peer = peer, cause = cause);
             self.events.push_back(Event::LossBegan { topic: topic.name.clone(), cause, peer });
         }
     }
@@ -65,6 +66,7 @@ impl Gossip {
         for topic in self.topics.values_mut() {
             let ended = topic.losses.extract_if(.., |losses| losses.last_at.saturating_add(QUIET) <= self.now);
             for Losses { cause, count, .. } in ended {
+                log!(INFO, "no longer losing messages", topic = topic.name, lost = count, cause = cause);
                 self.events.push_back(Event::LossEnded { topic: topic.name.clone(), cause, count });
             }
         }

@@ -1,0 +1,47 @@
+//! Logs the events of a node.
+
+use core::fmt::Display;
+
+use super::{Event, FailedAttempt};
+use crate::{PeerId, log};
+
+pub(super) fn log_event(event: &Event) {
+    match event {
+        Event::Opened { peer, endpoints, .. } => {
+            log!(DEBUG, "connection opened", peer = peer, remote = endpoints.remote);
+        }
+        Event::Closed { peer, was_open, reason, .. } => {
+            log!(DEBUG, "connection closed", peer = or_unknown(peer), was_open = was_open, reason = reason);
+        }
+        Event::Denied { peer, remote, reason } => {
+            log!(DEBUG, "connection denied", peer = or_unknown(peer), remote = remote, reason = reason);
+        }
+        Event::DialFailed { attempts, .. } => log_attempts(attempts),
+        Event::AddrDialed { outcome, .. } => log_attempts(&outcome.failed),
+        Event::Banned { ban } => log!(INFO, "ban began", subject = ban.subject, reason = ban.reason),
+        Event::Unbanned { ban } => log!(INFO, "ban ended", subject = ban.subject),
+        Event::AddrRefused { peer, addr, error } => {
+            log!(WARN, "address refused", peer = peer, addr = addr, reason = error);
+        }
+        Event::LimitReached { name } => log!(WARN, "limit reached", limit = name),
+        // A state follows from the events above. The others are emitted by drivers.
+        Event::State { .. }
+        | Event::HandshakeFailed { .. }
+        | Event::Failing { .. }
+        | Event::Recovered { .. }
+        | Event::MessageTooLong { .. } => {}
+    }
+}
+
+fn log_attempts(attempts: &[FailedAttempt]) {
+    for FailedAttempt { addr, why } in attempts {
+        log!(DEBUG, "dial failed", addr = addr, reason = why);
+    }
+}
+
+fn or_unknown(peer: &Option<PeerId>) -> &dyn Display {
+    match peer {
+        Some(peer) => peer,
+        None => &"unknown",
+    }
+}
