@@ -85,4 +85,6 @@ pub(super) struct Secured {
     pub(super) handshake_hash: [u8; 32],
     /// Whether the peer can handle a stream that ends before its protocol is agreed.
     pub(super) takes_early_end: bool,
+    /// Whether the peer is another node with this end's identity.
+    pub(super) is_twin: bool,
 }

@@ -166,11 +166,11 @@ impl Connection {
     }
 
     fn secure(&mut self, finished: Finished) {
-        let Finished { peer, public_key, handshake_hash, muxer, takes_early_end, sealer, opener } = finished;
+        let Finished { peer, public_key, handshake_hash, muxer, takes_early_end, sealer, opener, is_twin } = finished;
         self.records = Records::new(sealer, opener);
         // A peer id that contains a key contains this one. It is not decoded here, because that is slow.
         let public_key = (!peer.is_inlined()).then(|| Box::new(public_key));
-        self.secured = Some(Box::new(Secured { peer, public_key, handshake_hash, takes_early_end }));
+        self.secured = Some(Box::new(Secured { peer, public_key, handshake_hash, takes_early_end, is_twin }));
         self.events.push(Event::Secured { peer });
         let muxer = if muxer.is_some() {
             Muxer::AgreedEarly

@@ -145,6 +145,7 @@ impl Connection {
 
     fn report(&self) -> Report {
         let probe = self.reporting.as_ref().map_or(0, |reporting| reporting.probe);
-        Report { stats: self.stats(), rtt: self.rtt(), probe }
+        let is_twin = self.secured.as_ref().is_some_and(|secured| secured.is_twin);
+        Report { stats: self.stats(), rtt: self.rtt(), probe, is_twin }
     }
 }

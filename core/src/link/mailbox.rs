@@ -103,6 +103,8 @@ pub(crate) struct Report {
     pub(crate) rtt: Option<Duration>,
     /// The last probe after which the peer sent a frame.
     pub(crate) probe: u32,
+    /// Whether the peer is another node with this end's identity.
+    pub(crate) is_twin: bool,
 }
 
 /// An opaque message that the driver carries from a node to one of its connections.

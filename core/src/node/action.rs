@@ -222,6 +222,9 @@ pub enum DialFailure {
     /// The address has a narrower [`Scope`](super::Scope) than the dial allows.
     #[error("not dialed: a private or loopback address from a source that is not trusted with those")]
     OutOfScope,
+    /// The [dial of an address](super::Node::dial_addr) has reached another node with the identity of this one.
+    #[error("another node there has the identity of this one (give each node its own identity file)")]
+    SharedIdentity,
 }
 
 /// Why a dial was not started.

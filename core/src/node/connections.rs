@@ -219,7 +219,9 @@ impl Node {
         if let Some(attempt) = entry.attempt
             && let Some(target) = self.attempts.get(&attempt).copied()
         {
+            let is_twin = entry.report.as_ref().is_some_and(|last| last.is_twin);
             let why = match (target, &reason) {
+                (Target::Addr(_), _) if is_twin => DialFailure::SharedIdentity,
                 (Target::Addr(_), CloseReason::Denied(reason)) => DialFailure::Denied(*reason),
                 _ => DialFailure::Closed(reason.clone()),
             };

@@ -62,6 +62,8 @@ pub struct Finished {
     pub sealer: Sealer,
     /// Decrypts incoming records.
     pub opener: Opener,
+    /// Whether the peer has this end's identity but another static key, and is therefore another node.
+    pub(crate) is_twin: bool,
 }
 
 #[derive(Debug)]
@@ -81,6 +83,7 @@ struct Verified {
     public_key: PublicKey,
     muxer: Option<ProtocolId>,
     takes_early_end: bool,
+    is_twin: bool,
 }
 
 impl Handshake {
@@ -329,7 +332,8 @@ impl Handshake {
             ExpectedPeer::Exactly(_) | ExpectedPeer::Any => {}
         }
         let muxer = choose(&payload.muxers, &self.muxers)?;
-        Ok(Verified { peer, public_key, muxer, takes_early_end: payload.muxers.takes_early_end() })
+        let is_twin = peer == self.credentials.peer_id() && remote.static_key != *self.credentials.key_pair().public();
+        Ok(Verified { peer, public_key, muxer, takes_early_end: payload.muxers.takes_early_end(), is_twin })
     }
 
     fn fail(&mut self, error: Error) {
@@ -342,8 +346,8 @@ impl Handshake {
 
 impl Verified {
     fn finished(self, handshake_hash: [u8; 32], sealer: Sealer, opener: Opener) -> State {
-        let Self { peer, public_key, muxer, takes_early_end } = self;
-        let finished = Finished { peer, public_key, handshake_hash, muxer, takes_early_end, sealer, opener };
+        let Self { peer, public_key, muxer, takes_early_end, is_twin } = self;
+        let finished = Finished { peer, public_key, handshake_hash, muxer, takes_early_end, sealer, opener, is_twin };
         State::Finished(Box::new(finished))
     }
 }

@@ -15,7 +15,8 @@ use super::{
     schedule::Deadlines,
 };
 use crate::{
-    Instant, Multiaddr, PeerId,
+    Instant, Multiaddr, PeerId, Role,
+    connection::CloseReason,
     machine::{Protocol, Status, Wish},
     node::{DialFailure, DialId, Dialed, Event, FailedAttempt},
     time::earlier,
@@ -23,6 +24,15 @@ use crate::{
 
 /// How often a peer is checked that has several connections or is leaving. Both can end without an event.
 const RECHECK: Duration = Duration::from_millis(500);
+
+/// An unanswered [`Wish::Connect`].
+#[derive(Default)]
+struct Dialing {
+    /// The last failure.
+    attempts: Vec<FailedAttempt>,
+    /// The address at which a connection has opened. The dialer opens first, so the peer can still deny it.
+    opened: Option<Multiaddr>,
+}
 
 /// Between rounds, the tables hold only peers of the node, leaving ones, and those that the machine has named.
 #[derive(Default)]
@@ -34,8 +44,7 @@ pub(super) struct Peers {
     unannounced: BTreeSet<PeerId>,
     identifying: Deadlines<PeerId>,
     rechecks: Deadlines<PeerId>,
-    /// Unanswered [`Wish::Connect`]s, with the last failure.
-    dialing: BTreeMap<PeerId, Vec<FailedAttempt>>,
+    dialing: BTreeMap<PeerId, Dialing>,
     /// Peers that are connecting for any reason, until they are connected or absent.
     connecting: BTreeSet<PeerId>,
     kept: Kept,
@@ -49,7 +58,20 @@ impl Peers {
     pub(super) fn handle_event(&mut self, event: &Event) {
         match event {
             Event::DialFailed { peer, attempts, .. } => {
-                self.dialing.entry(*peer).and_modify(|known| known.clone_from(attempts));
+                self.dialing.entry(*peer).and_modify(|known| known.attempts.clone_from(attempts));
+                self.handle_change(*peer);
+            }
+            Event::Opened { peer, role: Role::Dialer, endpoints, .. } => {
+                self.dialing.entry(*peer).and_modify(|known| known.opened = Some(endpoints.remote.clone()));
+                self.handle_change(*peer);
+            }
+            Event::Closed { peer: Some(peer), reason: CloseReason::DeniedByRemote, .. } => {
+                if let Some(known) = self.dialing.get_mut(peer)
+                    && let Some(addr) = known.opened.take()
+                {
+                    known.attempts =
+                        [FailedAttempt { addr, why: DialFailure::Closed(CloseReason::DeniedByRemote) }].into();
+                }
                 self.handle_change(*peer);
             }
             Event::State { peer, .. } | Event::Opened { peer, .. } | Event::Closed { peer: Some(peer), .. } => {
@@ -139,7 +161,7 @@ impl Peers {
                 form.handle(cx, machine, Input::Absent(peer));
                 self.connecting.remove(&peer);
                 self.kept.handle_absent(cx.now, peer);
-                if let Some(attempts) = self.dialing.remove(&peer) {
+                if let Some(Dialing { attempts, .. }) = self.dialing.remove(&peer) {
                     machine.handle_dial_failed(cx.now, &peer, &attempts);
                 }
             }
@@ -246,7 +268,7 @@ impl Peers {
         }
         self.abandon_addr_dials();
         self.dialed.drain(..).for_each(|outcome| machine.handle_dialed(cx.now, &outcome));
-        for (peer, attempts) in mem::take(&mut self.dialing) {
+        for (peer, Dialing { attempts, .. }) in mem::take(&mut self.dialing) {
             machine.handle_dial_failed(cx.now, &peer, &attempts);
         }
     }

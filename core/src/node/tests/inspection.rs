@@ -15,7 +15,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 fn report(received: u64, sent: u64) -> Report {
     let stats = Stats { bytes_received: received, bytes_sent: sent, ..Stats::default() };
-    Report { stats, rtt: Some(SECOND / 50), probe: 0 }
+    Report { stats, rtt: Some(SECOND / 50), ..Report::default() }
 }
 
 #[test]
