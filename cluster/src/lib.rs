@@ -12,8 +12,15 @@ extern crate alloc;
 #[cfg(any(test, feature = "testing"))]
 extern crate std;
 
+#[allow(dead_code)]
+mod clock;
+#[allow(dead_code)]
+pub mod state;
+#[cfg(feature = "testing")]
+pub mod testing;
 mod view;
 #[allow(dead_code)]
 mod wire;
 
+pub use clock::{ClockSkew, MAX_SKEW, Stamp};
 pub use view::{MAX_MEMBERS, Member, Status, View};
