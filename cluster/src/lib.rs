@@ -14,8 +14,12 @@ extern crate std;
 
 #[allow(dead_code)]
 mod clock;
+#[doc(hidden)]
+pub mod placement;
 #[allow(dead_code)]
 pub mod state;
+#[doc(hidden)]
+pub mod store;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod view;
