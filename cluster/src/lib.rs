@@ -12,6 +12,8 @@ extern crate alloc;
 #[cfg(any(test, feature = "testing"))]
 extern crate std;
 
+#[allow(dead_code, unused_imports)]
+pub mod cache;
 #[allow(dead_code)]
 mod clock;
 #[doc(hidden)]

@@ -1,0 +1,99 @@
+//! The commands that callers give the cache, and their outcomes.
+
+use bytes::Bytes;
+
+use crate::clock::ClockSkew;
+
+/// An operation on a bucket. A `tag` names a value's type and version; a value with another tag is a miss.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[allow(missing_docs, reason = "the fields are the same throughout")]
+pub enum Command<'a> {
+    /// Reads a key. Ends in [`Outcome::Value`] or [`Outcome::Miss`].
+    Get { key: &'a [u8], tag: u64 },
+    /// Reads a key, and has one caller at a time load it if it is missing or no owner answers.
+    ///
+    /// Ends in [`Outcome::Value`], [`Outcome::Load`] or [`Error::LoadTimedOut`].
+    GetOrLoad { key: &'a [u8], tag: u64 },
+    /// Stores the result of [`Outcome::Load`] unless a write came in between, and passes it to the waiting callers.
+    ///
+    /// The request keeps the id `load`, and ends in [`Outcome::Done`] whether or not the value was stored.
+    /// [`Error::TooLong`] also ends the load.
+    Fill { load: RequestId, value: &'a [u8] },
+    /// Writes a key. Ends in [`Outcome::Done`].
+    Put { key: &'a [u8], tag: u64, value: &'a [u8] },
+    /// Removes a key. Ends in [`Outcome::Done`].
+    Remove { key: &'a [u8] },
+    /// Removes all keys of the bucket. Ends in [`Outcome::Done`].
+    Clear,
+}
+
+/// Identifies a running [`Command`]. Later requests have greater ids.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct RequestId(pub(super) u64);
+
+/// The end of a [`Command`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Outcome {
+    /// The key's value.
+    Value(Bytes),
+    /// The key has no current value with this tag.
+    Miss,
+    /// The caller must load the value, and then give [`Command::Fill`], report the failure or cancel the request.
+    Load {
+        /// The expired value, for use if the load fails.
+        stale: Option<Bytes>,
+    },
+    /// The write has finished.
+    Done,
+    /// The command has failed.
+    Failed(Error),
+}
+
+/// Why a [`Command`] has failed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// A name, key or value is too long. Nothing was written.
+    #[error("the {what} has {len} bytes, but the limit is {max}")]
+    TooLong {
+        /// "cache name", "key" or "value".
+        what: &'static str,
+        /// Its length in bytes.
+        len: usize,
+        /// The limit in bytes.
+        max: usize,
+    },
+    /// Too many requests are running. Nothing was written.
+    #[error("too many cache requests are running; try again, or raise max_requests")]
+    Busy,
+    /// No owner has answered in time. A write may still take effect.
+    #[error("no owner of the key answered in time; try again, and check that the members can reach each other")]
+    Unavailable,
+    /// Another caller's load of the key has not ended in time. It goes on.
+    #[error("another caller is still loading the key; check the source, or raise load_timeout")]
+    LoadTimedOut,
+    /// This instance is no longer a member. Nothing was written.
+    #[error("this instance has left the cluster")]
+    Left,
+    /// This instance refuses writes. Nothing was written.
+    #[error(transparent)]
+    Clock(#[from] ClockSkew),
+}
+
+/// The counters of an instance's cache, over all buckets.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+pub struct Stats {
+    /// Reads by this instance's callers that found a value.
+    pub hits: u64,
+    /// Reads by this instance's callers that found none.
+    pub misses: u64,
+    /// Entries that this instance dropped before their expiry to make room.
+    pub evictions: u64,
+    /// Entries that this instance holds, including removals and expired ones that are not freed yet.
+    pub entries: usize,
+    /// Memory that those entries and their tables use.
+    pub bytes: usize,
+    /// Whether this instance has no copies to send or to receive. If that holds for all, all copies are in place.
+    pub is_settled: bool,
+}

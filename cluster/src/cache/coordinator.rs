@@ -1,0 +1,252 @@
+//! Runs this instance's requests: which holders are asked, and when their answers suffice.
+
+use alloc::{boxed::Box, vec::Vec};
+use core::mem;
+
+use septa_core::Instant;
+
+use super::{
+    command::{Command, Error, Outcome, RequestId},
+    config::{Bucket, MAX_BUCKET_LEN, MAX_KEY_LEN, MAX_VALUE_LEN},
+    link::{bits, positions},
+    message::{Found, Message, bucket_of, full_key},
+    part::Cache,
+    request::{Kind, Reading, Request, Round, Stage, Writing},
+};
+use crate::clock::Clock;
+
+impl Cache {
+    /// Starts a command. Its outcome can be ready at once.
+    pub(crate) fn request(
+        &mut self,
+        now: Instant,
+        clock: &mut Clock,
+        bucket: &Bucket,
+        command: Command<'_>,
+    ) -> Result<RequestId, Error> {
+        let read = |load_deadline| Stage::Reading(Reading { load_deadline, ..Reading::default() });
+        let (key, tag, write) = match command {
+            Command::Fill { load, value } => return self.fill(now, clock, bucket, load, value).map(|()| load),
+            Command::Get { key, tag } | Command::GetOrLoad { key, tag } => (key, tag, None),
+            Command::Put { key, tag, value } => {
+                check_len("value", value, MAX_VALUE_LEN)?;
+                (key, tag, Some((Kind::Write, Some((tag, value)))))
+            }
+            Command::Remove { key } => (key, 0, Some((Kind::Write, None))),
+            Command::Clear => ([].as_slice(), 0, Some((Kind::Clear, None))),
+        };
+        check_len("cache name", bucket.name.as_bytes(), MAX_BUCKET_LEN)?;
+        check_len("key", key, MAX_KEY_LEN)?;
+        if self.requests.len() >= self.config.max_requests {
+            return Err(Error::Busy);
+        }
+        let stage = match write {
+            Some((kind, value)) => Stage::Writing(Writing::new(now, bucket, kind, clock.stamp(now)?, value)),
+            None => read(matches!(command, Command::GetOrLoad { .. }).then(|| now.saturating_add(bucket.load_timeout))),
+        };
+        let key = full_key(&bucket.name, key);
+        let segment = self.placement.segment(&key);
+        let id = RequestId(self.last_id.0.saturating_add(1));
+        self.last_id = id;
+        self.start(
+            now,
+            clock,
+            id,
+            Box::new(Request { key, tag, segment, deadline: now, round: Round::default(), stage }),
+        );
+        Ok(id)
+    }
+
+    /// Begins the read or write that is the request's stage.
+    pub(super) fn start(&mut self, now: Instant, clock: &mut Clock, id: RequestId, mut request: Box<Request>) {
+        request.deadline = now.saturating_add(self.config.request_timeout);
+        request.round.restart(0);
+        self.advance(now, clock, id, request);
+    }
+
+    /// Repeats all rounds, because positions have changed or a holder may have lost what it has confirmed.
+    pub(super) fn restart_all(&mut self, now: Instant, clock: &mut Clock) {
+        self.links.iter_mut().for_each(|link| link.queued.clear());
+        self.requests.values_mut().for_each(|request| request.round.restart(0));
+        self.advance_all(now, clock);
+    }
+
+    pub(super) fn advance_all(&mut self, now: Instant, clock: &mut Clock) {
+        for id in self.requests.keys().copied().collect::<Vec<_>>() {
+            self.resume(now, clock, id);
+        }
+    }
+
+    pub(super) fn resume(&mut self, now: Instant, clock: &mut Clock, id: RequestId) {
+        if let Some(request) = self.requests.remove(&id) {
+            self.advance(now, clock, id, request);
+        }
+    }
+
+    /// Takes a request as far as it can go now, and keeps it unless it has ended.
+    fn advance(&mut self, now: Instant, clock: &mut Clock, id: RequestId, mut request: Box<Request>) {
+        let is_complete = match request.stage {
+            Stage::Reading(_) => self.advance_read(now, clock, id, &mut request),
+            Stage::Writing(_) => self.advance_write(now, clock, id, &mut request),
+            Stage::Waiting(_) | Stage::Loading(_) => false,
+        };
+        let outcome = match &mut request.stage {
+            Stage::Loading(_) => None,
+            _ if !is_complete && now < request.deadline => None,
+            Stage::Reading(reading) => {
+                let reading = mem::take(reading);
+                self.end_read(id, &mut request, reading, is_complete)
+            }
+            Stage::Waiting(reading) => {
+                let outcome = reading.value.take().map_or(Outcome::Failed(Error::LoadTimedOut), Outcome::Value);
+                self.stop_waiting(id, &request);
+                Some(outcome)
+            }
+            &mut Stage::Writing(Writing { kind: Kind::Fill(_), is_checked, .. }) => {
+                self.end_load(now, clock, &request, is_checked);
+                Some(Outcome::Done)
+            }
+            Stage::Writing(_) => Some(if is_complete { Outcome::Done } else { Outcome::Failed(Error::Unavailable) }),
+        };
+        if let Some(outcome) = outcome {
+            self.outcomes.push_back((id, outcome));
+        } else {
+            self.requests.insert(id, request);
+            self.start_timer(now);
+        }
+    }
+
+    fn advance_read(&mut self, now: Instant, clock: &mut Clock, id: RequestId, request: &mut Request) -> bool {
+        if request.round.asked == 0 {
+            let owners = self.reachable(bits(self.placement.owners(request.segment).iter()));
+            // Both owners must see reads, or one evicts the hot keys. The hash breaks up regular patterns of keys.
+            let coin = id.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 63 == 1 && !mutant!("reads-not-spread");
+            let remote = if coin { positions(owners).last() } else { positions(owners).next() };
+            self.ask(now, clock, id, request, if owners & self.this != 0 { self.this } else { bits(remote) });
+        }
+        if matches!(request.stage, Stage::Reading(Reading { is_final: true, .. })) {
+            return true;
+        }
+        if request.round.answered == 0 && self.reachable(request.round.asked) != 0 {
+            return false;
+        }
+        let holders = self.holders(request.segment);
+        self.ask(now, clock, id, request, self.reachable(holders));
+        self.suffices(now, request.round, holders)
+    }
+
+    fn end_read(
+        &mut self,
+        id: RequestId,
+        request: &mut Request,
+        mut best: Reading,
+        is_complete: bool,
+    ) -> Option<Outcome> {
+        if !is_complete || self.replica.is_cleared(&request.key, best.version) {
+            best.value = None;
+        }
+        let hit = best.value.take_if(|_| best.is_fresh);
+        if !mem::replace(&mut best.is_counted, true) {
+            let counter = if hit.is_some() { &mut self.stats.hits } else { &mut self.stats.misses };
+            *counter = counter.saturating_add(1);
+        }
+        match (hit, best.load_deadline) {
+            (Some(value), _) => Some(Outcome::Value(value)),
+            (None, None) => Some(if is_complete { Outcome::Miss } else { Outcome::Failed(Error::Unavailable) }),
+            (None, Some(deadline)) => {
+                request.deadline = deadline;
+                self.join_load(id, request, best);
+                None
+            }
+        }
+    }
+
+    fn advance_write(&mut self, now: Instant, clock: &mut Clock, id: RequestId, request: &mut Request) -> bool {
+        // Each further pass follows a check of the version, which happens once, or has more skipped holders.
+        while let Stage::Writing(Writing { kind, is_checked, .. }) = request.stage {
+            let mut targets = if matches!(kind, Kind::Clear) { self.members() } else { self.holders(request.segment) };
+            let is_first_fill = matches!(kind, Kind::Fill(_)) && !is_checked;
+            if let Kind::Fill(miss) = kind
+                && is_first_fill
+            {
+                let is_same = self.view.get(&miss.holder).is_some_and(|it| it.incarnation == miss.incarnation);
+                targets = self.reachable(targets & bits(self.view.index_of(&miss.holder)));
+                if targets == 0 || !is_same {
+                    return true;
+                }
+            }
+            let reachable = self.reachable(targets);
+            if request.round.asked == 0 {
+                request.round.skipped |= targets & !reachable;
+            }
+            self.ask(now, clock, id, request, reachable);
+            let (round, Stage::Writing(writing)) = (&mut request.round, &mut request.stage) else { break };
+            if is_first_fill {
+                if round.answered == 0 || writing.overruled.is_some() {
+                    return round.answered != 0;
+                }
+                writing.is_checked = true;
+                round.restart(0);
+                continue;
+            }
+            if !self.suffices(now, *round, targets) {
+                break;
+            }
+            let skipped = round.skipped | targets & !round.answered;
+            if let Some(greater) = writing.overruled.filter(|_| !is_checked && !mutant!("write-not-restamped")) {
+                clock.observe(now, greater);
+                (writing.version, writing.is_checked) = (clock.tick(now), true);
+                if matches!(kind, Kind::Clear) {
+                    self.clears.insert(bucket_of(&request.key).into(), writing.version);
+                }
+            } else if skipped == round.skipped {
+                return writing.not_before <= Some(now);
+            }
+            round.restart(skipped);
+        }
+        false
+    }
+
+    /// Whether all of `targets` that can answer have done so. Joiners alone do not count: they may have nothing yet.
+    fn suffices(&self, now: Instant, round: Round, targets: u64) -> bool {
+        let missing = targets & !round.answered;
+        round.answered & !self.joining != 0
+            && (missing == 0 || self.reachable(missing) == 0 && !self.is_recovering(now))
+    }
+
+    fn reachable(&self, members: u64) -> u64 {
+        let answers = |member: &usize| self.links.get(*member).is_some_and(|link| !link.is_silent());
+        members & self.this | bits(positions(members).filter(answers))
+    }
+
+    /// Gives the round's message to those of `members` that have not had it.
+    fn ask(&mut self, now: Instant, clock: &mut Clock, id: RequestId, request: &mut Request, members: u64) {
+        let members = members & !request.round.asked;
+        request.round.asked |= members;
+        for member in positions(members & !self.this) {
+            if let Some(link) = self.links.wake(member) {
+                link.queued.push_back((id, request.round.number));
+            }
+        }
+        let Some(this) = positions(members & self.this).next() else { return };
+        let written = match request.message(now) {
+            Some(Message::Read { key, tag, is_load }) => {
+                let is_current = self.is_current(now, this, request.segment);
+                let found = self.replica.read(now, request.segment, key, tag, is_load.then(|| clock.tick(now)));
+                return request.handle_found(
+                    &self.view,
+                    this,
+                    Found { is_final: found.is_final && is_current, ..found },
+                );
+            }
+            Some(Message::Write(write)) => self.serve_write(now, clock, this, write),
+            Some(Message::Clear { bucket, stamp }) => self.serve_clear(now, clock, bucket, stamp),
+            _ => return,
+        };
+        request.handle_written(now, this, written);
+    }
+}
+
+pub(super) fn check_len(what: &'static str, field: &[u8], max: usize) -> Result<(), Error> {
+    if field.len() > max { Err(Error::TooLong { what, len: field.len(), max }) } else { Ok(()) }
+}

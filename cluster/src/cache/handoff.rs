@@ -1,0 +1,154 @@
+//! Copies that follow changes of members and connections.
+
+use alloc::vec::Vec;
+use core::mem;
+
+use septa_core::{
+    Instant, PeerId,
+    machine::{Out, Peer},
+};
+
+use super::{
+    link::{bits, positions},
+    message::{Entry, Message},
+    part::Cache,
+    request::Stage,
+};
+use crate::{
+    clock::{Clock, Stamp},
+    store::Record,
+    view::{Status, View},
+    wire::Writer,
+};
+
+/// A message takes no more copies once it has this length. With the largest entry, it still fits the message limit.
+const BATCH_LEN: usize = 32 * 1024;
+/// Maximum number of unconfirmed messages with copies on a link. Requests wait behind no more than these.
+pub(super) const MAX_UNCONFIRMED: usize = 4;
+
+impl Cache {
+    pub(crate) fn handle_view(&mut self, now: Instant, clock: &mut Clock, view: &View) {
+        if view.digest() == self.view.digest() {
+            return;
+        }
+        let moved: Vec<_> = self.view.members().iter().map(|member| view.index_of(&member.peer)).collect();
+        for (member, _) in moved.iter().enumerate().filter(|(_, position)| position.is_none()) {
+            self.close(member);
+        }
+        let supplied = |segment| positions(self.holders(segment) & !self.leaving).filter_map(|old| *moved.get(old)?);
+        let supplied: Vec<_> = self.replica.segments().map(|segment| (segment, bits(supplied(segment)))).collect();
+
+        let with =
+            |status| bits(view.members().iter().enumerate().filter(|(_, it)| it.status == status).map(|it| it.0));
+        (self.joining, self.leaving) = (with(Status::Joining), with(Status::Leaving));
+        self.this = bits(view.index_of(&self.local));
+        self.view = view.clone();
+        self.placement.set_view(view);
+        self.links.set_view(view);
+        self.has_strays = true;
+
+        for (segment, supplied) in supplied {
+            if !mutant!("no-copy-to-new-holder") {
+                self.pass_on(segment, Stamp::ZERO, !supplied);
+            }
+        }
+        self.drop_strays();
+        self.restart_all(now, clock);
+    }
+
+    pub(crate) fn handle_link(&mut self, now: Instant, clock: &mut Clock, peer: Peer, id: PeerId) {
+        let Some(member) = self.view.index_of(&id) else { return };
+        self.close(member);
+        self.links.open(member, peer);
+        // An earlier instance on this node can have used the connection, and answers to it may still arrive.
+        self.serial = self.serial.max(now.as_nanos());
+        if !mutant!("no-copy-on-link") {
+            for segment in self.replica.segments().collect::<Vec<_>>() {
+                self.pass_on(segment, Stamp::ZERO, bits([member]));
+            }
+        }
+        self.restart_all(now, clock);
+    }
+
+    pub(crate) fn handle_unlink(&mut self, now: Instant, clock: &mut Clock, peer: Peer) {
+        if let Some(member) = self.links.position(peer) {
+            self.close(member);
+            self.restart_all(now, clock);
+        }
+    }
+
+    /// Ends a link, and completes the writes with which the member may have reached only this holder.
+    fn close(&mut self, member: usize) {
+        let Some(link) = self.links.close(member) else { return };
+        let last = link.writes.values().map(|(_, at)| *at).max();
+        for (segment, (since, at)) in link.writes {
+            if Some(at.saturating_add(self.config.request_timeout)) >= last && !mutant!("half-write-stays") {
+                self.pass_on(segment, since, u64::MAX);
+            }
+        }
+    }
+
+    /// Writes the next message with copies, or the lease that has waited for them. False if there is neither.
+    pub(crate) fn poll_copies(&mut self, now: Instant, peer: Peer, out: &mut Out) -> bool {
+        let Some(member) = self.links.position(peer) else { return false };
+        let Some(link) = self.links.get_mut(member) else { return false };
+        if link.unconfirmed.len() >= MAX_UNCONFIRMED || link.walk.is_none() && link.owed.is_empty() {
+            return false;
+        }
+        let (store, mut batch) = (&self.replica.store, Writer::default());
+        while batch.as_bytes().len() < BATCH_LEN {
+            let Some((walk, since)) = &mut link.walk else {
+                let Some((segment, since)) = link.owed.pop_first() else { break };
+                link.walk = self.placement.holders(segment).contains(member).then(|| (store.walk(segment), since));
+                continue;
+            };
+            match store.next(now, walk) {
+                Some(Record { key, value, version, expires }) if version >= *since => {
+                    Entry { key, value, version, expires_in: expires.saturating_duration_since(now) }
+                        .encode(&mut batch);
+                }
+                Some(_) => {}
+                None => link.walk = None,
+            }
+        }
+        if batch.as_bytes().is_empty() {
+            return self.poll_message(now, peer, out);
+        }
+        self.serial = self.serial.wrapping_add(1);
+        link.unconfirmed.push_back(self.serial);
+        out.write(Message::Copies(batch.as_bytes()).encode(self.serial, &mut self.writer));
+        true
+    }
+
+    /// Drops the segments of which this instance is no holder, once their holders have them.
+    pub(super) fn drop_strays(&mut self) {
+        if (self.has_strays && self.is_confirmed() || mutant!("drop-unconfirmed")) && mem::take(&mut self.has_strays) {
+            let strays: Vec<_> = self.replica.segments().filter(|it| self.holders(*it) & self.this == 0).collect();
+            strays.iter().for_each(|segment| self.replica.store.drop_segment(*segment));
+            septa_core::log!(DEBUG, "cache hand-off ended", dropped_segments = strays.len());
+        }
+    }
+
+    /// Whether every member that stays has this instance's view and has confirmed its copies.
+    fn is_confirmed(&self) -> bool {
+        positions(self.members() & !self.this & !self.leaving).all(|member| {
+            self.links.get(member).is_some_and(|it| it.is_supplied(self.view.digest()) && it.unconfirmed.is_empty())
+        })
+    }
+
+    /// Whether this instance has received its share under the current view. Other joiners cannot delay that.
+    pub(crate) fn is_filled(&self) -> bool {
+        positions(self.members() & !self.this & !self.joining)
+            .all(|member| self.links.get(member).is_some_and(|link| link.leased_at.is_some()))
+    }
+
+    /// Whether the cluster loses no entry, and no running write, if this instance stops now.
+    pub(crate) fn is_handed_off(&self) -> bool {
+        self.is_confirmed() && !self.requests.values().any(|request| matches!(request.stage, Stage::Writing(_)))
+    }
+
+    /// Whether this instance has no copies to send or to receive. If that holds for all, all copies are in place.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.is_filled() && self.is_confirmed()
+    }
+}

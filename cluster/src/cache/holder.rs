@@ -1,0 +1,98 @@
+//! An instance's work as a holder, for its own requests and those of its peers.
+
+use core::time::Duration;
+
+use septa_core::{Instant, machine::Violation};
+
+use super::{
+    link::{bits, positions},
+    message::{Entry, Write, Written},
+    part::Cache,
+};
+use crate::{
+    clock::{Clock, Stamp},
+    placement::Segment,
+    store::Put,
+    wire::Reader,
+};
+
+impl Cache {
+    /// Whether this instance has seen every finished write to the segment that `reader` can know of.
+    pub(super) fn is_current(&mut self, now: Instant, reader: usize, segment: Segment) -> bool {
+        let holders = self.holders(segment);
+        let mut is_current = holders & self.this & !self.leaving != 0 && self.shares_view(reader);
+        for member in positions(holders & !self.this) {
+            is_current &= self.links.use_lease(now, member);
+        }
+        is_current || mutant!("read-without-lease")
+    }
+
+    pub(super) fn serve_write(&mut self, now: Instant, clock: &mut Clock, from: usize, write: Write<'_>) -> Written {
+        let Write { entry, is_fill, skipped } = write;
+        let segment = self.placement.segment(entry.key);
+        clock.observe(now, entry.version);
+        let is_accepted =
+            if is_fill { self.replica.fill(now, segment, entry) } else { self.replica.write(now, segment, entry) };
+        if let Some(link) = self.links.get_mut(from) {
+            let (least, at) = link.writes.entry(segment).or_insert((entry.version, now));
+            let has_ended = now.saturating_duration_since(*at) > self.config.request_timeout;
+            (*least, *at) = (if has_ended { entry.version } else { entry.version.min(*least) }, now);
+        }
+        let lacking = match self.shares_view(from) {
+            true if mutant!("skipped-not-repaired") => 0,
+            true => skipped,
+            false if mutant!("write-not-passed-on") => 0,
+            false => u64::MAX,
+        };
+        let lacking = self.pass_on(segment, entry.version, lacking);
+        let wait = positions(lacking).map(|member| self.links.granted_for(now, member)).max().unwrap_or_default();
+        Written { overruled: (!is_accepted).then(|| clock.tick(now)), wait }
+    }
+
+    pub(super) fn serve_clear(&mut self, now: Instant, clock: &mut Clock, bucket: &str, stamp: Stamp) -> Written {
+        clock.observe(now, stamp);
+        self.replica.clear(bucket, stamp);
+        Written { overruled: Some(clock.tick(now)), wait: Duration::ZERO }
+    }
+
+    pub(super) fn serve_copies(
+        &mut self,
+        now: Instant,
+        clock: &mut Clock,
+        from: usize,
+        entries: &[u8],
+    ) -> Result<(), Violation> {
+        let mut entries = Reader::new(entries);
+        while !entries.is_empty() {
+            let entry = Entry::decode(&mut entries)?;
+            let segment = self.placement.segment(entry.key);
+            clock.observe(now, entry.version);
+            // Only news is passed on, so members whose views differ do not send it in a circle.
+            if self.replica.merge(now, segment, entry) == Put::Stored && !self.shares_view(from) {
+                self.pass_on(segment, entry.version, !bits([from]));
+            }
+        }
+        Ok(())
+    }
+
+    /// Owes the segment's entries from `since` on to the other holders among `members`, and returns those.
+    pub(super) fn pass_on(&mut self, segment: Segment, since: Stamp, members: u64) -> u64 {
+        if members == 0 {
+            return 0;
+        }
+        let holders = self.holders(segment);
+        self.has_strays |= holders & self.this == 0;
+        let lacking = holders & members & !self.this & !self.leaving;
+        for member in positions(lacking) {
+            // A member without a link is owed everything when it connects.
+            if let Some(link) = self.links.wake(member) {
+                link.owe(segment, since);
+            }
+        }
+        lacking
+    }
+
+    fn shares_view(&self, member: usize) -> bool {
+        bits([member]) == self.this || self.links.get(member).is_some_and(|link| link.view == Some(self.view.digest()))
+    }
+}

@@ -1,0 +1,210 @@
+//! The cache's queues, debts and leases for each other member.
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    vec::Vec,
+};
+use core::{mem, time::Duration};
+
+use bytes::Bytes;
+use septa_core::{Instant, PeerId, machine::Peer};
+
+use super::{command::RequestId, message::Written};
+use crate::{clock::Stamp, placement::Segment, store::Walk, view::View};
+
+/// The length of a lease, on which all members must agree. Writes can take this long just after an owner has died.
+pub(super) const LEASE: Duration = Duration::from_millis(200);
+/// The time after which a read renews a lease.
+const RENEWAL: Duration = Duration::from_millis(100);
+/// The failover timeout in ticks. Counting ticks keeps an instance from blaming its own pause on its peers.
+pub(super) const FAILOVER_TICKS: u32 = 5;
+
+/// A request, and the round of it that a message belongs to.
+pub(super) type Attempt = (RequestId, u32);
+
+/// An answer that waits for room in the stream.
+#[derive(Debug)]
+pub(super) enum Answer {
+    /// The key is looked up when the answer is sent, so that no values queue up for a slow peer.
+    Read {
+        key: Bytes,
+        tag: u64,
+        load: Option<Stamp>,
+    },
+    Written(Written),
+    Copied,
+}
+
+/// This instance's request for a lease.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub(super) enum Asking {
+    #[default]
+    Due,
+    Sent {
+        serial: u64,
+        at: Instant,
+    },
+    Answered,
+}
+
+/// The state that ends with a connection.
+#[derive(Default, Debug)]
+pub(super) struct Link {
+    /// The digest of the peer's view.
+    pub(super) view: Option<u64>,
+    pub(super) queued: VecDeque<Attempt>,
+    pub(super) in_flight: VecDeque<(u64, Attempt)>,
+    pub(super) answers: VecDeque<(u64, Answer)>,
+    pub(super) unanswered_ticks: u32,
+
+    /// The peer is owed each of these segments' entries from this version on.
+    pub(super) owed: BTreeMap<Segment, Stamp>,
+    /// The debt that is being sent.
+    pub(super) walk: Option<(Walk, Stamp)>,
+    pub(super) unconfirmed: VecDeque<u64>,
+    /// For each segment, the least version among the peer's recent writes, and the time of the last.
+    pub(super) writes: BTreeMap<Segment, (Stamp, Instant)>,
+
+    pub(super) asking: Asking,
+    /// The start of the latest lease from the peer, under the current views.
+    pub(super) leased_at: Option<Instant>,
+    /// The serial number of the peer's request for a lease.
+    pub(super) lease_wanted: Option<u64>,
+}
+
+impl Link {
+    pub(super) fn is_silent(&self) -> bool {
+        self.unanswered_ticks >= FAILOVER_TICKS && !mutant!("no-failover")
+    }
+
+    pub(super) fn owe(&mut self, segment: Segment, since: Stamp) {
+        self.owed.entry(segment).and_modify(|least| *least = since.min(*least)).or_insert(since);
+    }
+
+    /// Whether the peer has this view and was sent all copies.
+    pub(super) fn is_supplied(&self, view: u64) -> bool {
+        self.view == Some(view) && self.owed.is_empty() && self.walk.is_none()
+    }
+
+    pub(super) fn void_lease(&mut self) {
+        (self.leased_at, self.asking) = (None, Asking::Due);
+    }
+}
+
+#[derive(Debug)]
+struct Slot {
+    id: PeerId,
+    link: Option<(Peer, Link)>,
+    /// The time of the latest lease to the member, which may not notice at once that the connection has ended.
+    granted_at: Option<Instant>,
+}
+
+/// The links, by the position of their members in the view.
+#[derive(Default, Debug)]
+pub(super) struct Links {
+    slots: Vec<Slot>,
+    positions: BTreeMap<Peer, usize>,
+    /// Peers for which there may be messages.
+    woken: BTreeSet<Peer>,
+}
+
+impl Links {
+    pub(super) fn set_view(&mut self, view: &View) {
+        let mut old: BTreeMap<_, _> = mem::take(&mut self.slots).into_iter().map(|slot| (slot.id, slot)).collect();
+        self.positions.clear();
+        for (member, id) in view.members().iter().map(|member| member.peer).enumerate() {
+            let mut slot = old.remove(&id).unwrap_or(Slot { id, link: None, granted_at: None });
+            if let Some((peer, link)) = &mut slot.link {
+                link.void_lease();
+                self.positions.insert(*peer, member);
+            }
+            self.slots.push(slot);
+        }
+        self.woken = self.positions.keys().copied().collect();
+    }
+
+    pub(super) fn open(&mut self, member: usize, peer: Peer) {
+        if let Some(slot) = self.slots.get_mut(member) {
+            slot.link = Some((peer, Link::default()));
+            self.positions.insert(peer, member);
+            self.woken.insert(peer);
+        }
+    }
+
+    pub(super) fn close(&mut self, member: usize) -> Option<Link> {
+        let (peer, link) = self.slots.get_mut(member)?.link.take()?;
+        self.positions.remove(&peer);
+        self.woken.remove(&peer);
+        Some(link)
+    }
+
+    pub(super) fn position(&self, peer: Peer) -> Option<usize> {
+        self.positions.get(&peer).copied()
+    }
+
+    pub(super) fn get(&self, member: usize) -> Option<&Link> {
+        Some(&self.slots.get(member)?.link.as_ref()?.1)
+    }
+
+    pub(super) fn get_mut(&mut self, member: usize) -> Option<&mut Link> {
+        Some(&mut self.slots.get_mut(member)?.link.as_mut()?.1)
+    }
+
+    /// Returns a link for a change after which there may be something to send.
+    pub(super) fn wake(&mut self, member: usize) -> Option<&mut Link> {
+        let (peer, link) = self.slots.get_mut(member)?.link.as_mut()?;
+        self.woken.insert(*peer);
+        Some(link)
+    }
+
+    pub(super) fn poll_woken(&mut self) -> Option<Peer> {
+        self.woken.pop_first()
+    }
+
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Link> {
+        self.slots.iter_mut().filter_map(|slot| Some(&mut slot.link.as_mut()?.1))
+    }
+
+    /// Returns whether the lease from the member is valid, and asks for the next one in time.
+    pub(super) fn use_lease(&mut self, now: Instant, member: usize) -> bool {
+        let Some(&Link { leased_at: Some(start), asking, .. }) = self.get(member) else { return false };
+        let age = now.saturating_duration_since(start);
+        if age >= RENEWAL
+            && asking == Asking::Answered
+            && let Some(link) = self.wake(member)
+        {
+            link.asking = Asking::Due;
+        }
+        age < LEASE
+    }
+
+    /// Grants the lease that the member has asked for, unless it is owed copies. Returns the request's serial number.
+    pub(super) fn grant_lease(&mut self, now: Instant, member: usize, view: u64) -> Option<u64> {
+        let slot = self.slots.get_mut(member)?;
+        let (_, link) =
+            slot.link.as_mut().filter(|(_, link)| link.is_supplied(view) || mutant!("lease-before-copies"))?;
+        let serial = link.lease_wanted.take()?;
+        slot.granted_at = Some(now);
+        Some(serial)
+    }
+
+    /// Returns the time for which the member can still use a lease from this instance.
+    pub(super) fn granted_for(&self, now: Instant, member: usize) -> Duration {
+        let granted_at = self.slots.get(member).and_then(|slot| slot.granted_at);
+        granted_at.map_or(Duration::ZERO, |at| at.saturating_add(LEASE).saturating_duration_since(now))
+    }
+}
+
+/// Returns the set that has one bit for each of these positions in the view.
+pub(super) fn bits(members: impl IntoIterator<Item = usize>) -> u64 {
+    members.into_iter().fold(0, |set, member| set | 1u64.checked_shl(member as u32).unwrap_or(0))
+}
+
+/// Returns the positions in a set.
+pub(super) fn positions(mut set: u64) -> impl Iterator<Item = usize> {
+    core::iter::from_fn(move || {
+        let lowest = set.trailing_zeros() as usize;
+        set &= set.checked_sub(1)?;
+        Some(lowest)
+    })
+}

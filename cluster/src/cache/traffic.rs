@@ -1,0 +1,139 @@
+//! Receives messages, and sends all but the copies.
+
+use bytes::Bytes;
+use septa_core::{
+    Instant,
+    machine::{Out, Peer, Violation},
+};
+
+use super::{
+    handoff::MAX_UNCONFIRMED,
+    link::{Answer, Asking},
+    message::{Found, Message},
+    part::Cache,
+};
+use crate::clock::Clock;
+
+/// Maximum number of unanswered requests on a link. Further ones wait at the coordinator.
+pub(super) const MAX_IN_FLIGHT: usize = 256;
+/// Maximum number of answers that wait for a peer. Stops a peer that asks without reading from filling memory.
+///
+/// It is twice the sender's limit, because requests from before a reopened stream can still arrive.
+pub(super) const MAX_ANSWERS: usize = 2 * (MAX_IN_FLIGHT + MAX_UNCONFIRMED);
+
+impl Cache {
+    pub(crate) fn handle_message(
+        &mut self,
+        now: Instant,
+        clock: &mut Clock,
+        peer: Peer,
+        bytes: Bytes,
+    ) -> Result<(), Violation> {
+        let (Some(member), Some((serial, message))) = (self.links.position(peer), Message::decode(&bytes)?) else {
+            return Ok(());
+        };
+        let answer = match message {
+            Message::Read { key, tag, is_load } => {
+                Answer::Read { key: bytes.slice_ref(key), tag, load: is_load.then(|| clock.tick(now)) }
+            }
+            Message::Write(write) => Answer::Written(self.serve_write(now, clock, member, write)),
+            Message::Clear { bucket, stamp } => Answer::Written(self.serve_clear(now, clock, bucket, stamp)),
+            Message::Copies(entries) => self.serve_copies(now, clock, member, entries).map(|()| Answer::Copied)?,
+            Message::Found(_) | Message::Written(_) => {
+                self.handle_answer(now, clock, member, serial, message);
+                return Ok(());
+            }
+            Message::Copied | Message::AskLease { .. } | Message::Lease => {
+                self.handle_control(member, serial, message);
+                return Ok(());
+            }
+        };
+        let link = self.links.wake(member).filter(|link| link.answers.len() < MAX_ANSWERS).ok_or(Violation)?;
+        link.answers.push_back((serial, answer));
+        Ok(())
+    }
+
+    fn handle_answer(&mut self, now: Instant, clock: &mut Clock, member: usize, serial: u64, answer: Message<'_>) {
+        let Some(link) = self.links.get_mut(member) else { return };
+        let Some(&(_, (id, round))) = link.in_flight.front().filter(|(expected, _)| *expected == serial) else {
+            return;
+        };
+        link.in_flight.pop_front();
+        link.unanswered_ticks = 0;
+        if !link.queued.is_empty() {
+            self.links.wake(member);
+        }
+        let Some(request) = self.requests.get_mut(&id).filter(|request| request.round.number == round) else { return };
+        match answer {
+            Message::Found(found) => request.handle_found(&self.view, member, found),
+            Message::Written(written) => request.handle_written(now, member, written),
+            _ => {}
+        }
+        self.resume(now, clock, id);
+    }
+
+    fn handle_control(&mut self, member: usize, serial: u64, message: Message<'_>) {
+        let Some(link) = self.links.wake(member) else { return };
+        match (message, link.asking) {
+            (Message::Copied, _) => link.unconfirmed.retain(|sent| *sent != serial),
+            (Message::AskLease { view }, _) => {
+                link.lease_wanted = Some(serial);
+                if link.view.replace(view) != Some(view) && link.leased_at.is_some() {
+                    link.void_lease();
+                }
+            }
+            // Counting from the request, the lease ends here before it ends at the peer, however late it arrives.
+            (Message::Lease, Asking::Sent { serial: sent, at }) if sent == serial => {
+                (link.leased_at, link.asking) = (Some(at), Asking::Answered);
+            }
+            _ => {}
+        }
+        self.drop_strays();
+    }
+
+    pub(crate) fn poll_peer(&mut self) -> Option<Peer> {
+        self.links.poll_woken()
+    }
+
+    /// Writes the next message that must not wait behind copies. False if there is none.
+    pub(crate) fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out) -> bool {
+        self.links.position(peer).and_then(|member| self.next_message(now, member)).map(|it| out.write(it)).is_some()
+    }
+
+    fn next_message(&mut self, now: Instant, member: usize) -> Option<&[u8]> {
+        let (link, view) = (self.links.get_mut(member)?, self.view.digest());
+        // This goes first, because the peer takes all other messages to be sent under the last view announced.
+        if link.asking == Asking::Due {
+            self.serial = self.serial.wrapping_add(1);
+            link.asking = Asking::Sent { serial: self.serial, at: now };
+            return Some(Message::AskLease { view }.encode(self.serial, &mut self.writer));
+        }
+        if let Some(serial) = self.links.grant_lease(now, member, view) {
+            return Some(Message::Lease.encode(serial, &mut self.writer));
+        }
+        let link = self.links.get_mut(member)?;
+        if let Some((serial, answer)) = link.answers.pop_front() {
+            let message = match answer {
+                Answer::Read { key, tag, load } => {
+                    let segment = self.placement.segment(&key);
+                    let is_current = self.is_current(now, member, segment);
+                    let found = self.replica.read(now, segment, &key, tag, load);
+                    Message::Found(Found { is_final: found.is_final && is_current, ..found })
+                }
+                Answer::Written(written) => Message::Written(written),
+                Answer::Copied => Message::Copied,
+            };
+            return Some(message.encode(serial, &mut self.writer));
+        }
+        while link.in_flight.len() < MAX_IN_FLIGHT {
+            let (id, round) = link.queued.pop_front()?;
+            let request = self.requests.get(&id).filter(|request| request.round.number == round);
+            if let Some(message) = request.and_then(|request| request.message(now)) {
+                self.serial = self.serial.wrapping_add(1);
+                link.in_flight.push_back((self.serial, (id, round)));
+                return Some(message.encode(self.serial, &mut self.writer));
+            }
+        }
+        None
+    }
+}
