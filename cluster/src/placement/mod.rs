@@ -86,10 +86,10 @@ pub struct Placement {
 impl Placement {
     /// Creates the placement of the cluster `name`, without members.
     ///
-    /// The cluster's key is no input, because rotating it would then move every entry. A secret `salt` stops outsiders
-    /// who choose cache keys from aiming them all at one member.
-    pub fn new(name: &[u8], salt: &[u8]) -> Self {
-        let digest = Sha256::new_with_prefix("septa placement").chain_update(Sha256::digest(name)).chain_update(salt);
+    /// The cluster's key is no input, because rotating it would then move every entry. The name never crosses the
+    /// wire, so an unguessable one stops outsiders who choose cache keys from aiming them all at one member.
+    pub fn new(name: &[u8]) -> Self {
+        let digest = Sha256::new_with_prefix("septa placement").chain_update(name);
         let mut key = [0; 16];
         key.iter_mut().zip(digest.finalize()).for_each(|(to, from)| *to = from);
         Self { hasher: SipHasher13::new_with_key(&key), active: Vec::new(), moving: Vec::new() }
@@ -133,7 +133,7 @@ impl Placement {
 
 impl fmt::Debug for Placement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The hasher's key is derived from a secret.
+        // The hasher's key must stay unknown to outsiders.
         f.debug_struct("Placement").field("active", &self.active.len()).finish_non_exhaustive()
     }
 }

@@ -13,7 +13,7 @@ fn member(number: usize, zone: &str) -> Member {
 }
 
 fn place(members: &[Member]) -> (Placement, View) {
-    let (mut placement, view) = (Placement::new(b"shop", b""), View::new(members.iter().cloned()));
+    let (mut placement, view) = (Placement::new(b"shop"), View::new(members.iter().cloned()));
     placement.set_view(&view);
     (placement, view)
 }
@@ -105,10 +105,10 @@ fn members_and_segments_past_the_limits_do_not_exist() {
 }
 
 #[test]
-fn keys_aimed_at_one_segment_are_scattered_by_a_salt() {
-    let (guessed, salted) = (Placement::new(b"shop", b""), Placement::new(b"shop", b"secret"));
+fn keys_aimed_at_one_segment_are_scattered_by_another_name() {
+    let (guessed, actual) = (Placement::new(b"shop"), Placement::new(b"shop-9f2c"));
     let aimed = (0..).map(|n| format!("sku-{n}")).filter(|key| guessed.segment(key.as_bytes()) == Segment(0)).take(10);
-    assert_eq!(aimed.map(|key| salted.segment(key.as_bytes())).collect::<BTreeSet<_>>().len(), 10);
+    assert_eq!(aimed.map(|key| actual.segment(key.as_bytes())).collect::<BTreeSet<_>>().len(), 10);
 }
 
 /// A change here splits a cluster's cache during a rolling update.
@@ -116,5 +116,8 @@ fn keys_aimed_at_one_segment_are_scattered_by_a_salt() {
 fn the_hashes_never_change() {
     let placement = without_zones(10);
     let segments = ["", "sku-1", "sku-2"].map(|key| placement.segment(key.as_bytes()));
-    assert_eq!(segments.map(|segment| (segment.0, placement.owners(segment).0)), [(2324, 132), (2136, 34), (209, 33)]);
+    assert_eq!(
+        segments.map(|segment| (segment.0, placement.owners(segment).0)),
+        [(3213, 384), (3266, 544), (1271, 514)]
+    );
 }

@@ -20,7 +20,7 @@ use super::{
 /// The small queue holds one in this many entries.
 pub(super) const SMALL_SHARE: usize = 32;
 /// The most rounds of the main queue that an entry survives without a read.
-pub(super) const MAX_READS: u8 = 2;
+pub(super) const MAX_READS: u8 = 3;
 /// The memory of a queued handle, with its share of the block's header.
 pub(super) const HANDLE_BYTES: usize = size_of::<Handle>() + 1;
 
@@ -56,7 +56,7 @@ impl Policy {
 
     /// Queues a new entry. While the store is `filling`, an entry displaces nothing and need not prove itself.
     pub(super) fn admit(&mut self, handle: Handle, filling: bool) {
-        if filling || self.ghosts.age(handle.hash).is_some_and(|age| age < self.len() / 2) {
+        if filling || self.ghosts.age(handle.hash).is_some_and(|age| age < self.len()) {
             self.main.push(handle);
         } else {
             self.small.push(handle);

@@ -32,10 +32,12 @@ struct Shards(Box<[Shard]>);
 
 #[expect(clippy::indexing_slicing, reason = "a segment's index is below SEGMENTS")]
 impl Shards {
+    #[inline]
     fn of(&self, segment: usize) -> &Shard {
         &self.0[segment / SEGMENTS_PER_SHARD]
     }
 
+    #[inline]
     fn of_mut(&mut self, segment: usize) -> &mut Shard {
         &mut self.0[segment / SEGMENTS_PER_SHARD]
     }

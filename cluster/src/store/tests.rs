@@ -104,7 +104,7 @@ fn the_allocator_never_sees_more_than_the_limit() {
         let (mut kept, mut version) = (None, 0);
         let heap = allocation_counter::measure(|| {
             let store = kept.insert(Store::new(max_bytes, [1; 16]));
-            for len in [0, 100, max_bytes / 2 - 20, 3000, 0, max_bytes / 5, 1000] {
+            for len in [1000, 0, 100, max_bytes / 2 - 20, 3000, 0, max_bytes / 5, 1000] {
                 for number in (0..(3 * max_bytes / (len + 100)) as u32).flat_map(|number| [number, number / 2]) {
                     let (key, segment) = (number.to_le_bytes(), segment(number * 17 % segments));
                     version += 1;
