@@ -12,21 +12,25 @@ extern crate alloc;
 #[cfg(any(test, feature = "testing"))]
 extern crate std;
 
-#[allow(dead_code, unused_imports)]
 pub mod cache;
-#[allow(dead_code)]
 mod clock;
+mod config;
+mod instance;
+mod members;
 #[doc(hidden)]
 pub mod placement;
-#[allow(dead_code)]
+mod problem;
 pub mod state;
 #[doc(hidden)]
 pub mod store;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod view;
-#[allow(dead_code)]
 mod wire;
 
 pub use clock::{ClockSkew, MAX_SKEW, Stamp};
+pub use config::{Config, InvalidConfig, MAX_LABEL_LEN, MAX_META_ENTRIES, MAX_META_LEN, MAX_SEEDS, MetaTooLarge};
+pub use instance::{Event, Instance, PROTOCOL, Stats};
+pub use members::{MemberEvent, MemberStats};
+pub use problem::Problem;
 pub use view::{MAX_MEMBERS, Member, Status, View};

@@ -40,10 +40,6 @@ impl<'a> Reader<'a> {
         self.array().map(u8::from_be_bytes)
     }
 
-    pub(crate) fn u16(&mut self) -> Result<u16, Violation> {
-        self.array().map(u16::from_be_bytes)
-    }
-
     pub(crate) fn u32(&mut self) -> Result<u32, Violation> {
         self.array().map(u32::from_be_bytes)
     }
@@ -98,10 +94,6 @@ impl Writer {
 
     pub(crate) fn u8(&mut self, field: u8) -> &mut Self {
         self.array(&[field])
-    }
-
-    pub(crate) fn u16(&mut self, field: u16) -> &mut Self {
-        self.array(&field.to_be_bytes())
     }
 
     pub(crate) fn u32(&mut self, field: u32) -> &mut Self {

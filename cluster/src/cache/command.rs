@@ -75,6 +75,9 @@ pub enum Error {
     /// This instance is no longer a member. Nothing was written.
     #[error("this instance has left the cluster")]
     Left,
+    /// Too many different buckets have been cleared. Nothing was written.
+    #[error("{}", crate::state::Error::TooManyCleared)]
+    TooManyCleared,
     /// This instance refuses writes. Nothing was written.
     #[error(transparent)]
     Clock(#[from] ClockSkew),

@@ -1,0 +1,122 @@
+//! The settings of an instance.
+
+use alloc::{collections::BTreeMap, format, string::String, vec::Vec};
+use core::time::Duration;
+
+use septa_core::{Multiaddr, validation::Checker};
+
+use crate::{cache, state};
+
+/// Maximum number of seeds. Leaves half of the node's dials of addresses to other protocols.
+pub const MAX_SEEDS: usize = 64;
+/// Maximum length of a zone or a version, in bytes. Bounds the memory that each member costs all others.
+pub const MAX_LABEL_LEN: usize = 128;
+/// Maximum number of entries in a member's metadata. Bounds the memory that each member costs all others.
+pub const MAX_META_ENTRIES: usize = 32;
+/// Maximum length of all keys and values of a member's metadata, in bytes. Keeps a change from delaying the beats.
+pub const MAX_META_LEN: usize = 2048;
+
+/// The settings of an [`Instance`](crate::Instance).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Config {
+    /// Addresses at which other members may be, with or without a peer id. A name can have many IPs, and the
+    /// instance's own address does no harm. Without seeds, the instance is ready at once. Default: none.
+    pub seeds: Vec<Multiaddr>,
+    /// The failure domain, such as an availability zone. A key's two owners are in different zones where possible.
+    /// Default: empty.
+    pub zone: String,
+    /// The version of the application, for the other members to read. Default: empty.
+    pub version: String,
+    /// Labels for the other members to read. Default: none.
+    pub meta: BTreeMap<String, String>,
+    /// Time between two beats to each member. Must be equal on all members. Lowering it costs traffic. Default: 1 s.
+    pub beat_interval: Duration,
+    /// Silence after which a member is lost; at least 5 beats. Must be equal on all members. Lowering it turns
+    /// shorter pauses into losses. Default: 10 s.
+    pub loss_timeout: Duration,
+    /// Time for which a new instance waits for seeds that do not answer. Lowering it starts the first instance
+    /// sooner, but a later one may report ready before it has found the others. Default: 10 s.
+    pub join_timeout: Duration,
+    /// Time within which some member asks the seeds again: each waits up to this times the number of members.
+    /// Lowering it costs handshakes. Default: 2 s.
+    pub seed_interval: Duration,
+    /// The settings of the shared state. Default: [`state::Config::default`].
+    pub state: state::Config,
+    /// The settings of the cache. Default: [`cache::Config::default`].
+    pub cache: cache::Config,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self {
+            seeds: Vec::new(),
+            zone: String::new(),
+            version: String::new(),
+            meta: BTreeMap::new(),
+            beat_interval: Duration::from_secs(1),
+            loss_timeout: Duration::from_secs(10),
+            join_timeout: Duration::from_secs(10),
+            seed_interval: Duration::from_secs(2),
+            state: state::Config::default(),
+            cache: cache::Config::default(),
+        }
+    }
+}
+
+impl Config {
+    /// Checks every value.
+    ///
+    /// # Errors
+    /// Returns all values with which the instance would not work.
+    pub fn validate(&self) -> Result<(), InvalidConfig> {
+        let mut check = Checker::default();
+        check.require(self.seeds.len() <= MAX_SEEDS, format!("`seeds` can have at most {MAX_SEEDS} addresses"));
+        for (name, label) in [("zone", &self.zone), ("version", &self.version)] {
+            check.require(label.len() <= MAX_LABEL_LEN, format!("`{name}` can have at most {MAX_LABEL_LEN} bytes"));
+        }
+        check.include(check_meta(&self.meta).err().map(|error| format!("{error}")));
+        let intervals = [
+            ("beat_interval", self.beat_interval),
+            ("seed_interval", self.seed_interval),
+            ("state.compare_interval", self.state.compare_interval),
+            ("cache.request_timeout", self.cache.request_timeout),
+            ("cache.failover_timeout", self.cache.failover_timeout),
+        ];
+        check.nonzero(intervals, |name| format!("`{name}` must not be zero"));
+        check.require(
+            self.loss_timeout >= self.beat_interval.saturating_mul(5),
+            "`loss_timeout` must be at least 5 times `beat_interval`".into(),
+        );
+        check.require(self.cache.max_requests > 0, "`cache.max_requests` must not be zero".into());
+        check.require(self.cache.max_bytes >= 64 * 1024, "`cache.max_bytes` must be at least 64 KiB".into());
+        check.finish(InvalidConfig)
+    }
+
+    /// Silence after which a member no longer counts as heard: two missed beats.
+    pub(crate) fn suspect_timeout(&self) -> Duration {
+        self.beat_interval.saturating_mul(5).checked_div(2).unwrap_or_default()
+    }
+}
+
+/// All mistakes in a [`Config`].
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidConfig(Checker<String>);
+
+impl InvalidConfig {
+    /// Returns a sentence for each mistake.
+    pub fn iter(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(String::as_str)
+    }
+}
+
+/// The metadata exceeds [`MAX_META_ENTRIES`] or [`MAX_META_LEN`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("`meta` can have at most {MAX_META_ENTRIES} entries and {MAX_META_LEN} bytes; keep larger data in the state")]
+#[non_exhaustive]
+pub struct MetaTooLarge;
+
+pub(crate) fn check_meta(meta: &BTreeMap<String, String>) -> Result<(), MetaTooLarge> {
+    let len: usize = meta.keys().chain(meta.values()).map(String::len).sum();
+    if meta.len() <= MAX_META_ENTRIES && len <= MAX_META_LEN { Ok(()) } else { Err(MetaTooLarge) }
+}

@@ -1,0 +1,119 @@
+//! Routes the carrier's calls to the parts.
+
+use bytes::Bytes;
+use septa_core::{
+    Instant, PeerId, ProtocolId,
+    machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation, Wish},
+    node::{Dialed, FailedAttempt},
+    protocol::identify::RemoteInfo,
+};
+
+use super::{Event, Instance};
+use crate::wire::{CACHE, MAX_MESSAGE_LEN, MEMBERS, STATE};
+
+/// The protocol of an [`Instance`]. On the wire, it follows the gate's [prefix](septa_core::group::PROTOCOL_PREFIX).
+pub const PROTOCOL: ProtocolId = ProtocolId::from_static("/septa/cluster/1.0.0");
+
+impl Protocol for Instance {
+    type Event = Event;
+
+    fn protocols(&self) -> &[ProtocolId] {
+        const { &[PROTOCOL] }
+    }
+
+    fn limits(&self) -> Limits {
+        Limits { max_message_len: MAX_MESSAGE_LEN, ..Limits::default() }
+    }
+
+    fn handle_identified(&mut self, _: Instant, peer: &PeerId, info: &RemoteInfo) {
+        self.members.handle_identified(peer, info.addrs());
+    }
+
+    fn handle_dial_failed(&mut self, now: Instant, peer: &PeerId, attempts: &[FailedAttempt]) {
+        self.members.handle_dial_failed(now, peer, attempts);
+    }
+
+    fn handle_dialed(&mut self, now: Instant, outcome: &Dialed) {
+        self.wake(now);
+        self.members.handle_dialed(outcome);
+        self.settle(now);
+    }
+
+    fn handle_last_heard(&mut self, _: Instant, peer: &PeerId, at: Option<Instant>) {
+        if let Some(at) = at {
+            self.members.handle_last_heard(peer, at);
+        }
+    }
+
+    fn poll_wish(&mut self) -> Option<Wish> {
+        self.members.poll_wish()
+    }
+
+    fn poll_event(&mut self) -> Option<Event> {
+        self.events.pop_front().or_else(|| self.state.poll_changed().map(Event::State))
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        let of_members = self.members.poll_timeout().map(|beat| beat.min(self.state.poll_timeout()));
+        of_members.into_iter().chain(self.cache.poll_timeout()).min()
+    }
+
+    fn handle_timeout(&mut self, now: Instant) {
+        self.wake(now);
+        let has_beaten = self.members.handle_timeout(now);
+        self.apply_changes(now);
+        self.state.handle_timeout(now);
+        self.cache.handle_timeout(now, &mut self.clock);
+        if has_beaten {
+            self.review_problems(now);
+        }
+        self.settle(now);
+    }
+}
+
+impl Machine for Instance {
+    fn handle_peer(&mut self, now: Instant, peer: Peer, _: &ProtocolId, arrival: &Arrival) {
+        self.wake(now);
+        self.members.handle_peer(now, peer, arrival);
+    }
+
+    fn handle_reopened(&mut self, now: Instant, peer: Peer) {
+        self.wake(now);
+        self.members.handle_reopened(now, peer);
+        self.settle(now);
+    }
+
+    fn handle_gone(&mut self, now: Instant, peer: Peer) {
+        self.wake(now);
+        self.members.handle_gone(now, peer);
+        self.settle(now);
+    }
+
+    fn handle_message(&mut self, now: Instant, peer: Peer, message: Bytes) -> Result<(), Violation> {
+        self.wake(now);
+        let is_linked = self.members.hear(now, peer);
+        match message.split_first().ok_or(Violation)? {
+            (&MEMBERS, body) => self.members.handle_message(now, peer, body)?,
+            (&STATE, _) if is_linked => {
+                self.state.handle_message(now, &mut self.clock, peer, &message)?;
+            }
+            (&CACHE, _) if is_linked => self.cache.handle_message(now, &mut self.clock, peer, message)?,
+            _ => {}
+        }
+        self.settle(now);
+        Ok(())
+    }
+
+    fn poll_peer(&mut self) -> Option<Peer> {
+        self.cache.poll_peer().or_else(|| self.members.poll_peer()).or_else(|| self.state.poll_peer())
+    }
+
+    /// Beats go first, so that a full pipe is no death. Copies go last, so that a hand-off delays no request.
+    fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out) {
+        if self.members.poll_message(now, peer, out) {
+            self.finish_leaving();
+        } else if !self.cache.poll_message(now, peer, out) && !self.state.poll_message(now, &self.clock, peer, out) {
+            self.cache.poll_copies(now, peer, out);
+        }
+    }
+}

@@ -1,0 +1,271 @@
+//! Composes members, state and cache into one machine.
+
+mod caching;
+mod event;
+mod machine;
+#[cfg(test)]
+mod tests;
+
+use alloc::{
+    collections::{BTreeMap, VecDeque},
+    format,
+    string::String,
+    vec::Vec,
+};
+use core::{mem, time::Duration};
+
+pub use event::{Event, Stats};
+pub use machine::PROTOCOL;
+use septa_core::{Instant, PeerId, Seed};
+
+use crate::{
+    cache::Cache,
+    clock::Clock,
+    config::{Config, InvalidConfig, MetaTooLarge, check_meta},
+    members::{Change, Members},
+    placement::Placement,
+    problem::Problem,
+    state::{self, State},
+    view::{Member, Status, View},
+};
+
+/// Maximum number of unpolled events about members and problems. The oldest is dropped, so that an application that
+/// never polls does not fill its memory.
+const MAX_EVENTS: usize = 1024;
+
+/// One member of a cluster, with its copy of the state and its share of the cache.
+///
+/// It trusts every peer that it meets, so always run it inside a [`Gate`](septa_core::group::Gate) with a key.
+#[derive(Debug)]
+pub struct Instance {
+    clock: Clock,
+    members: Members,
+    state: State,
+    cache: Cache,
+    is_leaving: bool,
+    has_left: bool,
+    /// The problems that have been reported and not resolved.
+    problems: Vec<Problem>,
+    events: VecDeque<Event>,
+}
+
+impl Instance {
+    /// Creates an instance of the cluster `name` for the node `local`. `unix_time` is the wall clock at `now`.
+    ///
+    /// # Errors
+    /// The configuration is invalid.
+    pub fn new(
+        name: &str,
+        local: PeerId,
+        config: Config,
+        mut seed: Seed,
+        now: Instant,
+        unix_time: Duration,
+    ) -> Result<Self, InvalidConfig> {
+        config.validate()?;
+        // Runs and stamps stay distinct even if a seed is used twice.
+        let mut seed = seed.child(&format!("{local} {}", unix_time.as_nanos()));
+        let (mut rng, mut hash_key) = (seed.public_stream(), [0; 16]);
+        seed.secret_stream().fill(&mut hash_key);
+        let mut instance = Self {
+            clock: Clock::new(rng.next_u64(), now, unix_time),
+            state: State::new(config.state.clone(), now),
+            cache: Cache::new(config.cache, local, Placement::new(name.as_bytes()), hash_key),
+            members: Members::new(local, config, rng.next_u64(), now, unix_time),
+            is_leaving: false,
+            has_left: false,
+            problems: Vec::new(),
+            events: VecDeque::new(),
+        };
+        instance.apply(now, Change::View);
+        instance.settle(now);
+        Ok(instance)
+    }
+
+    /// Takes a new reading of the wall clock. Between readings, it advances with `now`.
+    pub fn set_wall_clock(&mut self, now: Instant, unix_time: Duration) {
+        self.clock.set_wall(now, unix_time);
+        self.wake(now);
+        self.settle(now);
+    }
+
+    /// Returns the current view. It no longer changes once the instance has left.
+    pub fn view(&self) -> &View {
+        self.members.view()
+    }
+
+    /// Returns the members, including this instance, sorted by peer id.
+    pub fn members(&self) -> &[Member] {
+        self.view().members()
+    }
+
+    /// Returns this instance as a member.
+    pub fn local(&self) -> &Member {
+        self.members.local()
+    }
+
+    /// Whether this instance has a link to the member. A member without one stays while others hear it.
+    pub fn is_linked(&self, peer: &PeerId) -> bool {
+        self.members.is_linked(peer)
+    }
+
+    /// Whether the instance has found its cluster, holds the state and its share of the cache, and is not leaving.
+    ///
+    /// After a pause longer than [`Config::loss_timeout`], it is not ready until it has caught up.
+    pub fn is_ready(&self) -> bool {
+        self.local().status == Status::Active && !self.members.is_out()
+    }
+
+    /// Replaces the metadata, and tells all members.
+    ///
+    /// # Errors
+    /// It is too large. Nothing has changed.
+    pub fn set_meta(&mut self, now: Instant, meta: BTreeMap<String, String>) -> Result<(), MetaTooLarge> {
+        check_meta(&meta)?;
+        self.members.set_meta(meta);
+        self.settle(now);
+        Ok(())
+    }
+
+    /// Begins to hand the state and the cache to the others. [`Event::Left`] follows. It cannot be undone.
+    ///
+    /// If a member is [unreachable](Problem::MemberUnreachable), the hand-off ends after [`Config::loss_timeout`].
+    pub fn leave(&mut self, now: Instant) {
+        self.wake(now);
+        if !mem::replace(&mut self.is_leaving, true) {
+            self.members.advance(now, Status::Leaving);
+            self.state.leave();
+        }
+        self.settle(now);
+    }
+
+    /// Whether [`leave`](Self::leave) is complete, so that the node can shut down gracefully without a loss.
+    pub fn has_left(&self) -> bool {
+        self.has_left
+    }
+
+    /// Returns the current problems.
+    pub fn problems(&self) -> Vec<Problem> {
+        self.problems.clone()
+    }
+
+    /// Returns the current sizes and counters.
+    pub fn stats(&self) -> Stats {
+        Stats { members: self.members.stats(), state: self.state.stats(), cache: self.cache.stats() }
+    }
+
+    /// Returns this instance's copy of the state.
+    pub fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// Sets a key of the state here at once, and on the other members soon.
+    ///
+    /// # Errors
+    /// See [`state::Error`]. Nothing has changed.
+    pub fn set_state(&mut self, now: Instant, key: &str, value: &[u8]) -> Result<(), state::Error> {
+        self.check_membership()?;
+        self.state.set(now, &mut self.clock, key, value)
+    }
+
+    /// Deletes a key of the state here at once, and on the other members soon.
+    ///
+    /// # Errors
+    /// See [`state::Error`]. Nothing has changed.
+    pub fn delete_state(&mut self, now: Instant, key: &str) -> Result<(), state::Error> {
+        self.check_membership()?;
+        self.state.delete(now, &mut self.clock, key)
+    }
+
+    fn check_membership(&self) -> Result<(), state::Error> {
+        if self.members.is_out() { Err(state::Error::Left) } else { Ok(()) }
+    }
+
+    /// Comes before an input, so that a process that was paused does not act on what it knew before.
+    fn wake(&mut self, now: Instant) {
+        self.members.wake(now);
+        self.apply_changes(now);
+    }
+
+    /// Comes after an input. Takes constant time in an active instance whose members have not changed.
+    fn settle(&mut self, now: Instant) {
+        self.apply_changes(now);
+        self.exchange_clears();
+        match self.local().status {
+            _ if self.members.is_out() => {}
+            Status::Joining if self.has_caught_up(now) => {
+                self.members.advance(now, Status::Active);
+                self.apply_changes(now);
+                self.emit(Event::Ready);
+            }
+            Status::Leaving if self.has_handed_off(now) => {
+                self.members.depart(now);
+                self.apply_changes(now);
+            }
+            _ => {}
+        }
+        self.finish_leaving();
+        if self.clock.poll_change().is_some() {
+            self.review_problems(now);
+        }
+    }
+
+    fn has_caught_up(&self, now: Instant) -> bool {
+        (self.cache.is_filled() || self.members.is_held_up(now))
+            && self.members.responsive().all(|peer| self.state.is_synced_with(peer))
+            && self.members.has_found_cluster(now)
+    }
+
+    fn has_handed_off(&self, now: Instant) -> bool {
+        (self.cache.is_handed_off() || self.members.is_held_up(now))
+            && self.members.responsive().all(|peer| self.state.is_confirmed_by(peer))
+            && (self.members.is_alone() || self.members.responsive().next().is_some())
+    }
+
+    fn finish_leaving(&mut self) {
+        if self.is_leaving && self.members.is_done() && !mem::replace(&mut self.has_left, true) {
+            self.emit(Event::Left);
+        }
+    }
+
+    fn apply_changes(&mut self, now: Instant) {
+        while let Some(change) = self.members.poll_change() {
+            self.apply(now, change);
+        }
+    }
+
+    fn apply(&mut self, now: Instant, change: Change) {
+        match change {
+            Change::View => self.cache.handle_view(now, &mut self.clock, self.members.view()),
+            Change::Linked(peer, id) => {
+                self.state.handle_peer(peer);
+                self.cache.handle_link(now, &mut self.clock, peer, id);
+            }
+            Change::Unlinked(peer) => {
+                self.state.handle_gone(now, &mut self.clock, peer);
+                self.cache.handle_unlink(now, &mut self.clock, peer);
+            }
+            Change::Member(event) => self.emit(Event::Member(event)),
+        }
+    }
+
+    /// Reports each problem once when it begins, and once when it ends.
+    fn review_problems(&mut self, now: Instant) {
+        let mut current = self.members.problems(now);
+        current.extend(self.clock.skew().map(Problem::Clock));
+        let previous = mem::take(&mut self.problems);
+        let lacks = |list: &[Problem], problem: &Problem| !list.iter().any(|other| other.is_same(problem));
+        let ended = previous.iter().filter(|problem| lacks(&current, problem)).cloned().map(Event::Resolved);
+        let begun = current.iter().filter(|problem| lacks(&previous, problem)).cloned().map(Event::Problem);
+        ended.chain(begun).for_each(|event| self.emit(event));
+        self.problems = current;
+    }
+
+    fn emit(&mut self, event: Event) {
+        event.log();
+        if self.events.len() >= MAX_EVENTS {
+            self.events.pop_front();
+        }
+        self.events.push_back(event);
+    }
+}

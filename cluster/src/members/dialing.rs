@@ -1,0 +1,82 @@
+//! Keeps the mesh complete, and looks for members that were lost.
+//!
+//! The node's own backoff is not used, because it soon exceeds the loss timeout.
+
+use core::time::Duration;
+
+use septa_core::{
+    Instant, PeerId,
+    connection::CloseReason,
+    machine::Wish,
+    node::{DialFailure, Dialed, FailedAttempt},
+};
+
+use super::{Members, message::Record, roster::Entry};
+use crate::config::Config;
+
+/// Longest time between two dials of a lost member, in beats.
+const MAX_LOST_BEATS: u32 = 60;
+/// Longest time between two dials of a member, in beats. Short enough for denials to keep it.
+const MAX_MEMBER_BEATS: u32 = 3;
+/// Time for which the older of two members leaves the dial to the younger, in beats.
+const HEAD_START_BEATS: u32 = 2;
+
+impl Entry {
+    /// Schedules the first dial.
+    ///
+    /// The younger member goes first. That avoids duplicate connections, and a crowd that exceeds its rate limits.
+    pub(super) fn await_link(&mut self, now: Instant, local: &Record, config: &Config) {
+        let rank = |record: &Record| (record.member.incarnation, record.member.peer);
+        let after = |beats| now.saturating_add(config.beat_interval.saturating_mul(beats));
+        self.unlinked_since = now;
+        // A recent dial still counts, or a link that breaks at once would cause a tight loop.
+        self.next_dial =
+            if rank(local) > rank(&self.record) { self.next_dial.min(after(1)) } else { after(HEAD_START_BEATS) };
+    }
+}
+
+impl Members {
+    /// Dials the members and the lost ones that have no link, less often as time passes.
+    pub(super) fn dial(&mut self, now: Instant) {
+        if self.is_out() {
+            return;
+        }
+        let beat = self.config.beat_interval;
+        for entry in self.roster.iter_mut().filter(|entry| entry.link.is_none() && entry.next_dial <= now) {
+            if entry.record.has_left || (!entry.is_member && mutant!("lost-not-dialed")) {
+                continue;
+            }
+            let longest = beat.saturating_mul(if entry.is_member { MAX_MEMBER_BEATS } else { MAX_LOST_BEATS });
+            let delay = now.saturating_duration_since(entry.unlinked_since).checked_div(4).unwrap_or_default();
+            entry.next_dial = now.saturating_add(spread(delay.clamp(beat, longest), self.local.run ^ entry.record.run));
+            self.wishes.push_back(Wish::Connect(entry.id()));
+        }
+    }
+
+    pub(super) fn ask_seeds(&mut self, now: Instant) {
+        let members = u32::try_from(self.view.members().len()).unwrap_or(u32::MAX);
+        let is_searching = members == 1 && now < self.join_deadline;
+        let interval =
+            if is_searching { self.config.beat_interval } else { self.config.seed_interval.saturating_mul(members) };
+        self.seeds.ask(now, spread(interval, self.local.run), &self.roster, &mut self.wishes);
+    }
+
+    pub(crate) fn handle_dialed(&mut self, outcome: &Dialed) {
+        self.seeds.handle_dialed(outcome);
+    }
+
+    pub(crate) fn handle_dial_failed(&mut self, now: Instant, id: &PeerId, attempts: &[FailedAttempt]) {
+        // A denial follows the handshake, so it comes from the member itself, which may only be at a limit.
+        if attempts.iter().any(|attempt| attempt.why == DialFailure::Closed(CloseReason::DeniedByRemote))
+            && let Some(entry) = self.roster.get_mut(id)
+        {
+            entry.keep(now, self.config.loss_timeout);
+        }
+    }
+}
+
+/// Returns between half of `delay` and all of it, so that members which started together do not dial together.
+fn spread(delay: Duration, random: u64) -> Duration {
+    let [byte, ..] = random.to_le_bytes();
+    delay.saturating_sub(delay.checked_div(512).unwrap_or_default().saturating_mul(byte.into()))
+}

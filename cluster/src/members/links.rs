@@ -1,0 +1,175 @@
+//! The streams to peers that have proved the key, and the messages that are due on them.
+
+use alloc::{collections::BTreeSet, vec::Vec};
+use core::{mem, time::Duration};
+
+use septa_core::{
+    Instant, Multiaddr, PeerId, Role,
+    machine::{Arrival, Out, Peer, Wish},
+    node::Scope,
+};
+
+use super::{
+    Change, Members,
+    message::{MAX_ADDRS, Message},
+};
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Phase {
+    /// The peer's hello has not arrived, or does not describe a current member.
+    Unlinked,
+    /// The state and the cache use the link.
+    Linked,
+    /// The connection is being closed. Messages that still arrive are outdated.
+    Closing,
+}
+
+#[derive(Debug)]
+pub(super) struct Link {
+    pub(super) id: PeerId,
+    pub(super) phase: Phase,
+    /// The address at which this end has reached the peer.
+    dialed: Option<Multiaddr>,
+    addrs: Vec<Multiaddr>,
+    /// The arrival, or the last sign of life while linked.
+    pub(super) heard: Instant,
+    /// Whether one end has not heard the other lately.
+    pub(super) is_suspect: bool,
+    /// Number of beats received.
+    pub(super) beats: u64,
+    /// The runs that the peer hears, but which were not in the view at its last beat.
+    pub(super) missing: Vec<u64>,
+    is_hello_due: bool,
+    pub(super) is_update_due: bool,
+    pub(super) is_beat_due: bool,
+    /// The entries of the roster whose records the peer needs.
+    pub(super) unsent: BTreeSet<PeerId>,
+}
+
+impl Link {
+    fn set_addrs(&mut self, announced: &[Multiaddr]) {
+        let others = announced.iter().filter(|addr| Some(*addr) != self.dialed.as_ref());
+        let ips = self.dialed.iter().chain(others).filter(|addr| Scope::of(addr).is_some());
+        self.addrs = ips.take(MAX_ADDRS).cloned().collect();
+    }
+
+    pub(super) fn is_responsive(&self) -> bool {
+        self.phase == Phase::Linked && !self.is_suspect
+    }
+}
+
+impl Members {
+    pub(crate) fn handle_peer(&mut self, now: Instant, peer: Peer, arrival: &Arrival) {
+        if self.is_displaced {
+            // A node keeps one connection for each identity, and the other instance needs it.
+            return self.wishes.push_back(Wish::Disconnect(arrival.id));
+        }
+        let mut link = Link {
+            id: arrival.id,
+            phase: Phase::Unlinked,
+            dialed: (arrival.role == Role::Dialer).then(|| arrival.remote.clone()),
+            addrs: Vec::new(),
+            heard: now,
+            is_suspect: false,
+            beats: 0,
+            missing: Vec::new(),
+            is_hello_due: true,
+            is_update_due: false,
+            is_beat_due: false,
+            unsent: BTreeSet::new(),
+        };
+        link.set_addrs(arrival.addrs());
+        self.links.insert(peer, link);
+    }
+
+    pub(crate) fn handle_identified(&mut self, id: &PeerId, addrs: &[Multiaddr]) {
+        self.links.values_mut().filter(|link| link.id == *id).for_each(|link| link.set_addrs(addrs));
+    }
+
+    pub(crate) fn handle_reopened(&mut self, now: Instant, peer: Peer) {
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        link.is_hello_due = true;
+        if link.phase == Phase::Linked {
+            self.unlink(now, peer);
+            self.link(now, peer);
+        }
+    }
+
+    pub(crate) fn handle_gone(&mut self, now: Instant, peer: Peer) {
+        self.unlink(now, peer);
+        self.links.remove(&peer);
+        self.writable.remove(&peer);
+        self.dial(now);
+    }
+
+    /// Notes a sign of life. Returns false if the peer is no linked member.
+    pub(crate) fn hear(&mut self, now: Instant, peer: Peer) -> bool {
+        let link = self.links.get_mut(&peer).filter(|link| link.phase == Phase::Linked);
+        link.map(|link| link.heard = link.heard.max(now)).is_some()
+    }
+
+    pub(super) fn link(&mut self, now: Instant, peer: Peer) {
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        let Some(entry) = self.roster.get_mut(&link.id) else { return };
+        (link.phase, link.heard, link.is_suspect, link.is_beat_due) = (Phase::Linked, now, false, true);
+        entry.link = Some(peer);
+        entry.hear(now, self.config.loss_timeout);
+        self.writable.insert(peer);
+        self.changes.push_back(Change::Linked(peer, link.id));
+    }
+
+    pub(super) fn unlink(&mut self, now: Instant, peer: Peer) {
+        let Some(link) = self.links.get_mut(&peer).filter(|link| link.phase == Phase::Linked) else { return };
+        (link.phase, link.is_beat_due) = (Phase::Unlinked, false);
+        if let Some(entry) = self.roster.get_mut(&link.id) {
+            entry.hear(link.heard, self.config.loss_timeout);
+            entry.link = None;
+            entry.await_link(now, &self.local, &self.config);
+        }
+        self.changes.push_back(Change::Unlinked(peer));
+    }
+
+    /// Ends the peer's connection with `wish`.
+    pub(super) fn close(&mut self, now: Instant, peer: Peer, wish: fn(PeerId) -> Wish) {
+        self.unlink(now, peer);
+        if let Some(link) = self.links.get_mut(&peer) {
+            (link.phase, link.heard) = (Phase::Closing, now);
+            self.wishes.push_back(wish(link.id));
+        }
+    }
+
+    pub(super) fn peers(&self) -> Vec<Peer> {
+        self.links.keys().copied().collect()
+    }
+
+    pub(crate) fn poll_peer(&mut self) -> Option<Peer> {
+        self.writable.pop_first()
+    }
+
+    /// Writes one message. Returns false if none is due.
+    pub(crate) fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out) -> bool {
+        let Some(message) = self.next_message(now, peer) else { return false };
+        message.write(&mut self.writer);
+        out.write(self.writer.as_bytes());
+        true
+    }
+
+    fn next_message(&mut self, now: Instant, peer: Peer) -> Option<Message> {
+        let link = self.links.get_mut(&peer).filter(|link| link.phase != Phase::Closing)?;
+        let is_update_due = mem::take(&mut link.is_update_due);
+        if mem::take(&mut link.is_hello_due) {
+            Some(Message::Hello(self.local.clone()))
+        } else if is_update_due {
+            Some(Message::Update { record: self.local.clone(), silence: Duration::ZERO, addrs: Vec::new() })
+        } else if mem::take(&mut link.is_beat_due) {
+            let mut sightings = Vec::with_capacity(self.view.members().len());
+            sightings.extend(self.roster.members().map(|entry| entry.sighting(now)));
+            Some(Message::Beat(sightings))
+        } else {
+            let entry = core::iter::from_fn(|| link.unsent.pop_first()).find_map(|id| self.roster.get(&id))?;
+            let addrs = entry.link.and_then(|peer| self.links.get(&peer)).map(|link| link.addrs.clone());
+            let (record, addrs) = (entry.record.clone(), addrs.unwrap_or_default());
+            Some(Message::Update { record, silence: entry.silence(now), addrs })
+        }
+    }
+}

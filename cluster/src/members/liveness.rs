@@ -1,0 +1,144 @@
+//! Beats, and the decision that a member is lost.
+
+use alloc::vec::Vec;
+
+use septa_core::{
+    Instant, PeerId,
+    machine::{Peer, Wish},
+};
+
+use super::{MemberEvent, Members, links::Phase, message::Sighting};
+
+/// A peer that does not hear a member gets its addresses again once in this many beats. They may have changed.
+const ADDRS_BEATS: u64 = 8;
+
+impl Members {
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        (self.next_beat != Instant::NEVER).then_some(self.next_beat)
+    }
+
+    /// Notices that this process has not run for a while. Must come before any other input at `now`.
+    #[inline]
+    pub(crate) fn wake(&mut self, now: Instant) {
+        if now > self.next_beat {
+            self.handle_delay(now);
+        }
+    }
+
+    fn handle_delay(&mut self, now: Instant) {
+        let silence = now.saturating_duration_since(self.next_beat).saturating_add(self.config.beat_interval);
+        if silence < self.config.suspect_timeout() || self.is_out() || mutant!("pause-unnoticed") {
+            return;
+        }
+        // The others seem silent only because this instance was not listening.
+        self.next_beat = now;
+        self.excused_until = self.excused_until.max(now.saturating_add(silence.min(self.config.loss_timeout)));
+        if silence >= self.config.loss_timeout && !self.is_alone() && !mutant!("no-rejoin-after-pause") {
+            self.rejoin(now, self.local.member.incarnation);
+        }
+    }
+
+    /// Returns whether a beat was due.
+    pub(crate) fn handle_timeout(&mut self, now: Instant) -> bool {
+        if now < self.next_beat {
+            return false;
+        }
+        if self.is_out() {
+            self.next_beat = Instant::NEVER;
+            self.incidents.clear();
+            return true;
+        }
+        self.next_beat = now.saturating_add(self.config.beat_interval);
+        self.incidents.retain(|(_, until)| *until > now);
+        self.peers().into_iter().for_each(|peer| self.check_link(now, peer));
+        if now >= self.excused_until {
+            self.remove_lost(now);
+        }
+        self.dial(now);
+        self.ask_seeds(now);
+        true
+    }
+
+    fn check_link(&mut self, now: Instant, peer: Peer) {
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        let silence = now.saturating_duration_since(link.heard);
+        match self.roster.get_mut(&link.id) {
+            // Other protocols may still use the connection.
+            Some(entry) if entry.record.has_left => return,
+            Some(entry) if link.phase == Phase::Linked => {
+                entry.hear(link.heard, self.config.loss_timeout);
+                link.is_beat_due = true;
+                self.writable.insert(peer);
+                if silence > self.config.beat_interval {
+                    // A long message on a slow line can hold up the beats.
+                    self.wishes.push_back(Wish::LastHeard(link.id));
+                }
+            }
+            _ => {}
+        }
+        if now < self.excused_until {
+            return;
+        }
+        if silence >= self.config.loss_timeout {
+            // TCP can take minutes to notice that the other end is gone, or that the network is back.
+            self.close(now, peer, Wish::Reconnect);
+        } else if silence >= self.config.suspect_timeout() {
+            link.is_suspect = true;
+        }
+    }
+
+    fn remove_lost(&mut self, now: Instant) {
+        let mut lost = Vec::new();
+        for entry in self.roster.iter_mut().filter(|entry| entry.is_member && entry.expires <= now) {
+            entry.is_member = false;
+            lost.push(MemberEvent::Lost(entry.record.member.clone()));
+        }
+        if !lost.is_empty() {
+            self.publish(lost);
+        }
+    }
+
+    pub(crate) fn handle_last_heard(&mut self, id: &PeerId, at: Instant) {
+        if let Some(peer) = self.roster.get(id).and_then(|entry| entry.link) {
+            self.hear(at, peer);
+        }
+    }
+
+    /// Takes the peer as a witness of the members that it hears, and finds the records that it lacks.
+    pub(super) fn handle_beat(&mut self, now: Instant, peer: Peer, mut sightings: Vec<Sighting>) {
+        let Some(link) = self.links.get_mut(&peer).filter(|link| link.phase == Phase::Linked) else { return };
+        let (loss_timeout, recently) = (self.config.loss_timeout, self.config.suspect_timeout());
+        self.was_admitted = true;
+        link.beats = link.beats.saturating_add(1);
+        link.unsent.clear();
+        // Both lists are in the order of peer ids, so the search usually ends at the first step.
+        sightings.reverse();
+        let mut take = |run| sightings.iter().rposition(|seen| seen.run == run).map(|index| sightings.remove(index));
+        let hears_us = take(self.local.run).is_some_and(|seen| seen.silence < recently);
+        for entry in self.roster.iter_mut() {
+            if entry.link == Some(peer) {
+                entry.hear(now, loss_timeout);
+                continue;
+            }
+            // Only a member that is being heard is introduced, so that a dead one cannot return.
+            let is_heard = entry.link.is_some() && entry.silence(now) < recently;
+            let is_needed = match (entry.is_member || entry.record.has_left).then(|| take(entry.record.run)).flatten() {
+                None => is_heard,
+                Some(seen) => {
+                    if seen.silence < loss_timeout && !mutant!("no-witness") {
+                        entry.keep(now, loss_timeout.saturating_sub(seen.silence));
+                    }
+                    let needs_addrs = is_heard && seen.silence >= recently && link.beats.is_multiple_of(ADDRS_BEATS);
+                    seen.revision < entry.record.revision || needs_addrs
+                }
+            };
+            if is_needed && !mutant!("no-introductions") {
+                link.unsent.insert(entry.id());
+                self.writable.insert(peer);
+            }
+        }
+        link.missing = sightings.iter().filter(|seen| seen.silence < recently).map(|seen| seen.run).collect();
+        // A member that does not hear this instance would never confirm a join or a leave.
+        link.is_suspect = !hears_us;
+    }
+}

@@ -1,0 +1,145 @@
+//! The messages about members.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use septa_core::{Multiaddr, machine::Violation};
+
+use crate::{
+    config::{MAX_LABEL_LEN, MAX_META_ENTRIES, MAX_META_LEN, check_meta},
+    view::{Member, Status},
+    wire::{MEMBERS, Reader, Writer},
+};
+
+/// Maximum number of addresses that are passed on for a member. Bounds the dials that one message causes.
+pub(super) const MAX_ADDRS: usize = 8;
+/// Maximum length of an address that is passed on. Only IPs are, which are far shorter.
+const MAX_ADDR_LEN: usize = 256;
+/// Maximum number of members in a beat. Bounds its cost, and leaves room for larger clusters.
+pub(super) const MAX_SIGHTINGS: usize = 1024;
+
+const HELLO: u8 = 0;
+const UPDATE: u8 = 1;
+const BEAT: u8 = 2;
+
+/// A member's description of itself. Others pass it on unchanged.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Record {
+    pub(super) member: Member,
+    /// Random for each start. Tells two processes with one identity apart, and names the member in beats.
+    pub(super) run: u64,
+    /// Counts the changes within the run.
+    pub(super) revision: u32,
+    /// The other run above whose incarnation this one has raised its own; 0 if there is none.
+    pub(super) supersedes: u64,
+    pub(super) has_left: bool,
+}
+
+/// A member in the view of a beat's sender.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Sighting {
+    pub(super) run: u64,
+    pub(super) revision: u32,
+    /// Time since the sender itself heard the member. Hearsay would let members keep a dead one alive in a circle.
+    pub(super) silence: Duration,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Message {
+    /// The sender's record. Begins each stream, and makes all parts start over with the sender.
+    Hello(Record),
+    /// The record of any member, with the time since the sender heard it.
+    Update { record: Record, silence: Duration, addrs: Vec<Multiaddr> },
+    /// All other members in the sender's view.
+    Beat(Vec<Sighting>),
+}
+
+impl Message {
+    /// Reads the bytes after the part. Returns `None` for a kind of a later version.
+    pub(super) fn read(body: &[u8]) -> Result<Option<Self>, Violation> {
+        let from = &mut Reader::new(body);
+        Ok(Some(match from.u8()? {
+            HELLO => Self::Hello(Record::read(from)?),
+            UPDATE => {
+                let (record, silence, mut addrs) = (Record::read(from)?, read_millis(from)?, Vec::new());
+                for _ in 0..from.count(MAX_ADDRS)? {
+                    // A later version can know more kinds of addresses.
+                    addrs.extend(Multiaddr::from_bytes(from.bytes(MAX_ADDR_LEN)?));
+                }
+                Self::Update { record, silence, addrs }
+            }
+            BEAT => {
+                let count = from.count(MAX_SIGHTINGS)?;
+                let mut sightings = Vec::with_capacity(count);
+                for _ in 0..count {
+                    sightings.push(Sighting { run: from.u64()?, revision: from.u32()?, silence: read_millis(from)? });
+                }
+                Self::Beat(sightings)
+            }
+            _ => return Ok(None),
+        }))
+    }
+
+    pub(super) fn write(&self, to: &mut Writer) {
+        match self {
+            Self::Hello(record) => record.write(to.begin(MEMBERS, HELLO)),
+            Self::Update { record, silence, addrs } => {
+                record.write(to.begin(MEMBERS, UPDATE));
+                to.u32(millis(*silence)).count(addrs.len());
+                for addr in addrs {
+                    to.bytes(addr.as_bytes());
+                }
+            }
+            Self::Beat(sightings) => {
+                to.begin(MEMBERS, BEAT).count(sightings.len());
+                for sighting in sightings {
+                    to.u64(sighting.run).u32(sighting.revision).u32(millis(sighting.silence));
+                }
+            }
+        }
+    }
+}
+
+impl Record {
+    /// Whether this record replaces `other`, which has the same peer id.
+    pub(super) fn is_newer(&self, other: &Self) -> bool {
+        if self.run == other.run {
+            self.revision > other.revision
+        } else {
+            self.member.incarnation > other.member.incarnation
+        }
+    }
+
+    pub(super) fn is_same_incarnation(&self, other: &Self) -> bool {
+        self.run == other.run && self.member.incarnation == other.member.incarnation
+    }
+
+    fn read(from: &mut Reader<'_>) -> Result<Self, Violation> {
+        let (peer, incarnation) = (from.peer()?, from.u64()?);
+        let statuses = [Status::Joining, Status::Active, Status::Leaving];
+        let mut member = Member::new(peer, incarnation, *statuses.get(usize::from(from.u8()?)).ok_or(Violation)?);
+        (member.zone, member.version) = (from.str(MAX_LABEL_LEN)?.into(), from.str(MAX_LABEL_LEN)?.into());
+        for _ in 0..from.count(MAX_META_ENTRIES)? {
+            member.meta.insert(from.str(MAX_META_LEN)?.into(), from.str(MAX_META_LEN)?.into());
+        }
+        check_meta(&member.meta).map_err(|_| Violation)?;
+        Ok(Self { member, run: from.u64()?, revision: from.u32()?, supersedes: from.u64()?, has_left: from.u8()? != 0 })
+    }
+
+    fn write(&self, to: &mut Writer) {
+        let Member { peer, incarnation, status, zone, version, meta } = &self.member;
+        to.peer(peer).u64(*incarnation).u8(*status as u8).str(zone).str(version).count(meta.len());
+        for (key, value) in meta {
+            to.str(key).str(value);
+        }
+        to.u64(self.run).u32(self.revision).u64(self.supersedes).u8(self.has_left.into());
+    }
+}
+
+fn read_millis(from: &mut Reader<'_>) -> Result<Duration, Violation> {
+    Ok(Duration::from_millis(from.u32()?.into()))
+}
+
+fn millis(duration: Duration) -> u32 {
+    duration.as_millis().try_into().unwrap_or(u32::MAX)
+}

@@ -1,0 +1,186 @@
+//! Finds the other members, stays linked to all of them, and notices when one is gone.
+//!
+//! Each member alone writes its record. Each beat lists the sender's view, and how long ago the sender heard each
+//! member. The receiver answers with the records that the sender lacks.
+//!
+//! No message declares another member lost. Each instance decides that for itself, so one that is slow or hears
+//! nothing cannot remove a member from the views of the others.
+
+mod dialing;
+mod event;
+mod lifecycle;
+mod links;
+mod liveness;
+mod message;
+mod records;
+mod roster;
+mod seeds;
+#[cfg(test)]
+mod tests;
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    vec::Vec,
+};
+use core::time::Duration;
+
+pub use event::{MemberEvent, MemberStats};
+use septa_core::{
+    Instant, PeerId,
+    machine::{Peer, Wish},
+};
+
+use crate::{
+    config::Config,
+    problem::Problem,
+    view::{MAX_MEMBERS, Member, Status, View},
+    wire::Writer,
+};
+use links::Link;
+use message::Record;
+use roster::{Entry, Roster};
+use seeds::Seeds;
+
+/// Time after which a problem that shows only in single moments counts as resolved.
+const INCIDENT_LIFETIME: Duration = Duration::from_secs(60);
+
+/// News for the other parts. A link ends before its member leaves the view, and begins after it has entered.
+#[derive(Debug)]
+pub(crate) enum Change {
+    View,
+    Linked(Peer, PeerId),
+    Unlinked(Peer),
+    Member(MemberEvent),
+}
+
+#[derive(Debug)]
+pub(crate) struct Members {
+    config: Config,
+    local: Record,
+    roster: Roster,
+    view: View,
+    seeds: Seeds,
+    /// One for each peer of the carrier.
+    links: BTreeMap<Peer, Link>,
+    next_beat: Instant,
+    join_deadline: Instant,
+    status_since: Instant,
+    /// Until then, the silence of others can be due to a pause of this instance.
+    excused_until: Instant,
+    /// Whether any peer has ever taken this run as a member.
+    was_admitted: bool,
+    /// Whether another running instance has kept this identity.
+    is_displaced: bool,
+    /// At most [`MAX_MEMBERS`], each with its end.
+    incidents: Vec<(Problem, Instant)>,
+    stats: MemberStats,
+    // The next three are emptied after each input.
+    writable: BTreeSet<Peer>,
+    wishes: VecDeque<Wish>,
+    changes: VecDeque<Change>,
+    writer: Writer,
+}
+
+impl Members {
+    /// Creates a joiner. `run` must be random.
+    pub(crate) fn new(id: PeerId, config: Config, run: u64, now: Instant, unix_time: Duration) -> Self {
+        // The wall clock usually exceeds the incarnation of the previous run, without any storage.
+        let incarnation = u64::try_from(unix_time.as_micros()).unwrap_or_default();
+        let (zone, version, meta) = (config.zone.clone(), config.version.clone(), config.meta.clone());
+        let member = Member { peer: id, incarnation, status: Status::Joining, zone, version, meta };
+        Self {
+            view: View::new([member.clone()]),
+            local: Record { member, run, revision: 0, supersedes: 0, has_left: false },
+            roster: Roster::default(),
+            seeds: Seeds::new(&config.seeds),
+            links: BTreeMap::new(),
+            next_beat: now,
+            join_deadline: now.saturating_add(config.join_timeout),
+            status_since: now,
+            excused_until: now,
+            was_admitted: false,
+            is_displaced: false,
+            incidents: Vec::new(),
+            stats: MemberStats::default(),
+            writable: BTreeSet::new(),
+            wishes: VecDeque::new(),
+            changes: VecDeque::new(),
+            writer: Writer::default(),
+            config,
+        }
+    }
+
+    pub(crate) fn local(&self) -> &Member {
+        &self.local.member
+    }
+
+    pub(crate) fn view(&self) -> &View {
+        &self.view
+    }
+
+    pub(crate) fn is_alone(&self) -> bool {
+        self.view.members().len() == 1
+    }
+
+    pub(crate) fn is_linked(&self, id: &PeerId) -> bool {
+        self.roster.get(id).is_some_and(|entry| entry.link.is_some())
+    }
+
+    /// Returns the links on which both ends hear each other.
+    pub(crate) fn responsive(&self) -> impl Iterator<Item = Peer> {
+        self.links.iter().filter(|(_, link)| link.is_responsive()).map(|(peer, _)| *peer)
+    }
+
+    pub(crate) fn stats(&self) -> MemberStats {
+        let linked = self.roster.members().filter(|entry| entry.link.is_some()).count();
+        MemberStats { members: self.view.members().len(), linked, ..self.stats }
+    }
+
+    pub(crate) fn problems(&self, now: Instant) -> Vec<Problem> {
+        if self.is_out() {
+            return self.is_displaced.then_some(Problem::IdentityTaken).into_iter().collect();
+        }
+        let mut of_seeds = self.seeds.twin();
+        if self.is_alone() && now >= self.join_deadline {
+            of_seeds = of_seeds.or_else(|| self.seeds.stranger(&self.roster)).or_else(|| self.seeds.failure());
+        }
+        self.unreachable(now)
+            .map(|peer| Problem::MemberUnreachable { peer })
+            .chain(of_seeds)
+            .chain(self.incidents.iter().map(|(problem, _)| problem.clone()))
+            .collect()
+    }
+
+    fn unreachable(&self, now: Instant) -> impl Iterator<Item = PeerId> {
+        // A member that has crashed is lost before this.
+        let patience = self.config.loss_timeout.saturating_mul(2);
+        let unlinked = self.roster.members().filter(|entry| entry.link.is_none());
+        unlinked.filter(move |entry| entry.unlinked_since.saturating_add(patience) <= now).map(Entry::id)
+    }
+
+    pub(crate) fn poll_wish(&mut self) -> Option<Wish> {
+        self.wishes.pop_front()
+    }
+
+    pub(crate) fn poll_change(&mut self) -> Option<Change> {
+        self.changes.pop_front()
+    }
+
+    fn note(&mut self, now: Instant, problem: Problem) {
+        self.incidents.retain(|(known, _)| *known != problem);
+        if self.incidents.len() < MAX_MEMBERS {
+            self.incidents.push((problem, now.saturating_add(INCIDENT_LIFETIME)));
+        }
+    }
+
+    /// Rebuilds the view after the changes that `events` describe.
+    fn publish(&mut self, events: impl IntoIterator<Item = MemberEvent>) {
+        let others = self.roster.members().map(|entry| &entry.record.member);
+        self.view = View::new(others.chain([&self.local.member]).cloned());
+        self.changes.push_back(Change::View);
+        for event in events {
+            self.stats.count(&event);
+            self.changes.push_back(Change::Member(event));
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Merges the records that peers send.
+
+use core::time::Duration;
+
+use septa_core::{
+    Instant,
+    machine::{Peer, Violation, Wish},
+};
+
+use super::{
+    MemberEvent, Members,
+    links::Phase,
+    message::{Message, Record},
+};
+use crate::problem::Problem;
+
+impl Members {
+    /// Handles the bytes of a message that follow its part.
+    pub(crate) fn handle_message(&mut self, now: Instant, peer: Peer, body: &[u8]) -> Result<(), Violation> {
+        let link = self.links.get(&peer).filter(|link| link.phase != Phase::Closing && !self.is_out());
+        let (Some(sender), Some(message)) = (link.map(|link| link.id), Message::read(body)?) else { return Ok(()) };
+        match message {
+            Message::Hello(record) if record.member.peer != sender || sender == self.local.member.peer => {
+                return Err(Violation);
+            }
+            Message::Hello(record) => self.handle_hello(now, peer, &record),
+            Message::Update { record, .. } if record.member.peer == self.local.member.peer => {
+                self.handle_own_identity(now, &record);
+            }
+            Message::Update { record, silence, addrs } => {
+                self.merge(now, &record, silence);
+                let (peer, source) = (record.member.peer, Some(sender));
+                if self.roster.get(&peer).is_some_and(|entry| entry.is_member && entry.link.is_none()) {
+                    self.wishes.extend(addrs.into_iter().map(|addr| Wish::Learn { peer, addr, source }));
+                    self.dial(now);
+                }
+            }
+            Message::Beat(sightings) => self.handle_beat(now, peer, sightings),
+        }
+        Ok(())
+    }
+
+    fn handle_hello(&mut self, now: Instant, peer: Peer, record: &Record) {
+        self.unlink(now, peer);
+        self.merge(now, record, Duration::ZERO);
+        match self.roster.get(&record.member.peer) {
+            Some(entry) if !entry.record.is_same_incarnation(record) => self.tell_outdated(peer),
+            Some(entry) if entry.is_member => self.link(now, peer),
+            _ => {}
+        }
+    }
+
+    /// Sends a peer the higher incarnation that is known of its identity.
+    fn tell_outdated(&mut self, peer: Peer) {
+        if let Some(link) = self.links.get_mut(&peer).filter(|_| !mutant!("outdated-not-told")) {
+            link.unsent.insert(link.id);
+            self.writable.insert(peer);
+        }
+    }
+
+    /// Merges the record of another member, which was heard `silence` ago.
+    fn merge(&mut self, now: Instant, record: &Record, silence: Duration) {
+        let (id, is_full) = (record.member.peer, self.roster.is_full());
+        let Some(entry) = self.roster.entry(now, record) else { return };
+        let (is_newer, is_same) = (record.is_newer(&entry.record), record.is_same_incarnation(&entry.record));
+        if !is_newer && !is_same {
+            return;
+        }
+        let is_twin = entry.previous_run == Some(record.run);
+        if is_newer {
+            if record.run != entry.record.run {
+                entry.previous_run = Some(entry.record.run);
+            }
+            entry.record = record.clone();
+        }
+        entry.keep(now, self.config.loss_timeout.saturating_sub(silence));
+        let (member, has_left) = (entry.record.member.clone(), entry.record.has_left);
+        let is_arriving = !entry.is_member && !has_left && silence < self.config.suspect_timeout();
+        let event = if is_arriving && !is_full {
+            entry.is_member = true;
+            entry.await_link(now, &self.local, &self.config);
+            Some(MemberEvent::Joined(member))
+        } else if entry.is_member && has_left {
+            entry.is_member = false;
+            Some(MemberEvent::Left(member))
+        } else {
+            (entry.is_member && is_newer).then_some(MemberEvent::Updated(member))
+        };
+        if let Some(peer) = entry.link.filter(|_| has_left || !is_same) {
+            self.unlink(now, peer);
+            if !is_same {
+                self.tell_outdated(peer);
+            }
+        }
+        if event.is_some() {
+            self.publish(event);
+        }
+        if is_twin {
+            self.note(now, Problem::DuplicateIdentity { peer: id });
+        }
+        if is_arriving && is_full {
+            self.note(now, Problem::Full);
+        }
+    }
+
+    /// Handles a record with this instance's identity: of an earlier run whose clock was ahead, or of a twin.
+    ///
+    /// The two look alike, so this instance outbids the record and names its run. A dead run cannot react. A running
+    /// one finds itself named and withdraws. If the clocks are right, that is the one which started later.
+    fn handle_own_identity(&mut self, now: Instant, record: &Record) {
+        if record.run == self.local.run || self.local.is_newer(record) {
+            return;
+        }
+        if record.supersedes == self.local.run && !record.has_left {
+            return self.withdraw(now);
+        }
+        if self.was_admitted {
+            self.note(now, Problem::DuplicateIdentity { peer: record.member.peer });
+        }
+        self.local.supersedes = record.run;
+        self.rejoin(now, record.member.incarnation);
+    }
+}

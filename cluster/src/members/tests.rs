@@ -1,0 +1,312 @@
+//! One instance, whose peers the test plays.
+
+use alloc::{format, string::String, vec, vec::Vec};
+use core::{iter::from_fn, time::Duration};
+
+use septa_core::{
+    Instant, Multiaddr, Role,
+    connection::DenyReason,
+    machine::{Out, Peer, Violation, Wish},
+    node::{DialFailure, Dialed, Scope},
+    testing::swarm::{arrival, peer_id},
+};
+
+use super::{
+    Members,
+    message::{MAX_ADDRS, MAX_SIGHTINGS, Message, Record, Sighting},
+    roster::MAX_DEPARTED,
+};
+use crate::{
+    Config, MAX_LABEL_LEN, MAX_MEMBERS, MAX_META_ENTRIES, MAX_META_LEN, MAX_SEEDS, Member, Problem, Status,
+    wire::Writer,
+};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The instance is node 0, and younger than all others.
+struct Script {
+    members: Members,
+    now: Instant,
+}
+
+fn record(node: usize) -> Record {
+    let member = Member::new(peer_id(node), 1, Status::Active);
+    Record { member, run: 1024 + node as u64, revision: 0, supersedes: 0, has_left: false }
+}
+
+fn update(record: Record) -> Message {
+    Message::Update { record, silence: Duration::ZERO, addrs: Vec::new() }
+}
+
+fn farewell(node: usize) -> Message {
+    update(Record { revision: 1, has_left: true, ..record(node) })
+}
+
+fn body(message: &Message) -> Vec<u8> {
+    let mut writer = Writer::default();
+    message.write(&mut writer);
+    writer.as_bytes()[1..].to_vec()
+}
+
+fn name() -> Multiaddr {
+    "/dns4/shop.example/tcp/4001".parse().unwrap()
+}
+
+impl Script {
+    fn new(seeds: &[Multiaddr], peers: usize) -> Self {
+        let (config, now) = (Config { seeds: seeds.into(), ..Config::default() }, Instant::EPOCH);
+        let mut script = Self { members: Members::new(peer_id(0), config, record(0).run, now, SECOND), now };
+        script.members.handle_timeout(now);
+        (1..=peers).for_each(|node| script.greet(node, record(node)));
+        script
+    }
+
+    fn greet(&mut self, node: usize, record: Record) {
+        self.members.handle_peer(self.now, Peer::new(node), &arrival(node, Role::Listener, 0));
+        self.receive(node, &Message::Hello(record));
+    }
+
+    fn receive(&mut self, node: usize, message: &Message) {
+        self.members.hear(self.now, Peer::new(node));
+        self.members.handle_message(self.now, Peer::new(node), &body(message)).unwrap();
+    }
+
+    /// Receives a beat that lists nodes with their seconds of silence.
+    fn beat(&mut self, node: usize, heard: &[(usize, u32)]) {
+        let sighting = |&(node, seconds)| Sighting { run: record(node).run, revision: 0, silence: SECOND * seconds };
+        self.receive(node, &Message::Beat(heard.iter().map(sighting).collect()));
+    }
+
+    fn jump(&mut self, seconds: u32) {
+        self.now = self.now.saturating_add(SECOND * seconds);
+        self.members.wake(self.now);
+        self.members.handle_timeout(self.now);
+    }
+
+    fn run(&mut self, seconds: u32, mut each: impl FnMut(&mut Self, u32)) {
+        for second in 1..=seconds {
+            self.jump(1);
+            each(self, second);
+        }
+    }
+
+    fn sent(&mut self, node: usize) -> Vec<Message> {
+        let mut out = Out::unframed();
+        while self.members.poll_message(self.now, Peer::new(node), &mut out) {}
+        out.drain().map(|message| Message::read(&message[1..]).unwrap().unwrap()).collect()
+    }
+
+    fn updates(&mut self, node: usize) -> Vec<Record> {
+        let record = |message| if let Message::Update { record, .. } = message { Some(record) } else { None };
+        self.sent(node).into_iter().filter_map(record).collect()
+    }
+
+    /// Takes all wishes, and counts one of them.
+    fn count(&mut self, wish: &Wish) -> usize {
+        from_fn(|| self.members.poll_wish()).filter(|other| other == wish).count()
+    }
+
+    fn has(&self, node: usize) -> bool {
+        self.members.view().get(&peer_id(node)).is_some()
+    }
+
+    fn has_found_cluster(&self) -> bool {
+        self.members.has_found_cluster(self.now)
+    }
+}
+
+#[test]
+fn a_silent_member_is_suspected_then_lost_and_dialed_for_ever() {
+    let mut script = Script::new(&[], 1);
+    script.run(10, |script, second| {
+        assert_eq!((script.members.responsive().count() == 1, script.has(1)), (second < 3, second < 10));
+    });
+    assert_eq!(script.count(&Wish::Reconnect(peer_id(1))), 1);
+    script.members.handle_gone(script.now, Peer::new(1));
+    script.run(3600, |script, _| script.members.wishes.clear());
+    script.run(600, |_, _| ());
+    assert_eq!(script.count(&Wish::Connect(peer_id(1))), 10);
+}
+
+#[test]
+fn one_witness_keeps_a_member_but_hearsay_is_not_passed_on() {
+    let mut script = Script::new(&[], 2);
+    script.run(40, |script, _| script.beat(1, &[(0, 0), (2, 0)]));
+    assert_eq!(script.members.problems(script.now), [Problem::MemberUnreachable { peer: peer_id(2) }]);
+    let Some(Message::Beat(told)) = script.sent(1).pop() else { panic!("no beat") };
+    assert!(told.contains(&Sighting { run: record(2).run, revision: 0, silence: 40 * SECOND }));
+    script.run(10, |script, second| {
+        script.beat(1, &[(0, 0), (2, second)]);
+        assert_eq!(script.has(2), second < 10);
+    });
+}
+
+#[test]
+fn bytes_of_an_unfinished_message_are_a_sign_of_life() {
+    let mut script = Script::new(&[], 1);
+    script.run(30, |script, _| {
+        if script.count(&Wish::LastHeard(peer_id(1))) > 0 {
+            script.members.handle_last_heard(&peer_id(1), script.now);
+        }
+    });
+    assert_eq!(script.members.responsive().count(), 1);
+}
+
+#[test]
+fn a_deaf_member_is_suspected_and_removes_no_other() {
+    let mut script = Script::new(&[], 2);
+    script.run(30, |script, second| {
+        script.beat(1, &[(0, second), (2, second)]);
+        script.beat(2, &[(0, 0), (1, 0)]);
+    });
+    assert!(script.has(1) && script.members.responsive().eq([Peer::new(2)]));
+}
+
+#[test]
+fn a_paused_instance_removes_no_other_and_rejoins_if_it_was_lost() {
+    for (pause, status, raised) in [(9, Status::Active, 0), (20, Status::Joining, 1)] {
+        let mut script = Script::new(&[], 1);
+        script.members.advance(script.now, Status::Active);
+        let incarnation = script.members.local().incarnation + raised;
+        script.jump(pause);
+        assert_eq!(*script.members.local(), Member::new(peer_id(0), incarnation, status));
+        script.run(10, |script, second| assert_eq!(script.has(1), second < pause.min(10)));
+    }
+}
+
+#[test]
+fn only_members_that_are_heard_are_introduced() {
+    let mut script = Script::new(&[], 3);
+    script.run(5, |script, _| script.beat(2, &[(0, 0)]));
+    script.beat(1, &[(0, 0)]);
+    assert_eq!(script.updates(1), [record(2)]);
+    for (silence, repeats) in [(0, 0), (60, 2)] {
+        let beats = (0..16).flat_map(|_| {
+            script.beat(1, &[(0, 0), (2, silence)]);
+            script.updates(1)
+        });
+        assert_eq!(beats.count(), repeats);
+    }
+}
+
+#[test]
+fn the_younger_member_dials_first() {
+    for (incarnation, dials) in [(1, 1), (u64::MAX, 0)] {
+        let (mut script, mut other) = (Script::new(&[], 1), record(2));
+        other.member.incarnation = incarnation;
+        script.receive(1, &update(other));
+        assert_eq!(script.count(&Wish::Connect(peer_id(2))), dials);
+        script.run(2, |_, _| ());
+        assert!(script.count(&Wish::Connect(peer_id(2))) > 0);
+    }
+}
+
+#[test]
+fn a_farewell_is_final_and_is_passed_on() {
+    let mut script = Script::new(&[], 2);
+    script.receive(2, &farewell(2));
+    script.receive(1, &update(record(2)));
+    assert!(!script.has(2));
+    script.run(30, |script, _| script.beat(1, &[(0, 0), (2, 0)]));
+    assert!(script.updates(1)[0].has_left);
+    assert_eq!(script.members.poll_wish(), None);
+}
+
+#[test]
+fn a_full_stream_delays_leaving_by_one_beat() {
+    let mut script = Script::new(&[], 1);
+    script.members.depart(script.now);
+    assert!(!script.members.is_done());
+    script.jump(1);
+    assert!(script.members.is_done());
+}
+
+#[test]
+fn a_reopened_stream_begins_with_a_hello() {
+    let mut script = Script::new(&[], 1);
+    script.sent(1);
+    script.members.handle_reopened(script.now, Peer::new(1));
+    assert!(matches!(script.sent(1)[..], [Message::Hello(_), Message::Beat(_)]));
+}
+
+#[test]
+fn a_newcomer_waits_for_the_cluster_and_for_all_of_its_members() {
+    let (mut script, mut newcomer) = (Script::new(&[name()], 0), record(1));
+    newcomer.member.status = Status::Joining;
+    script.greet(1, newcomer);
+    script.beat(1, &[(0, 0)]);
+    let steps: [fn(&mut Script); 5] = [
+        |script| script.greet(2, record(2)),
+        |script| script.beat(2, &[(0, 0), (3, 0)]),
+        |script| script.receive(2, &update(record(3))),
+        |script| script.greet(3, record(3)),
+        |script| script.beat(3, &[(0, 0)]),
+    ];
+    for step in steps {
+        assert!(!script.has_found_cluster());
+        step(&mut script);
+    }
+    assert!(script.has_found_cluster());
+}
+
+#[test]
+fn seeds_are_asked_less_often_in_a_larger_cluster_and_at_a_known_ip() {
+    let ip = arrival(1, Role::Dialer, 0).remote;
+    for (addr, peers, dials) in [(name(), 1, 100), (name(), 9, 20), (ip, 9, 2)] {
+        let mut script = Script::new(core::slice::from_ref(&addr), peers);
+        let own = Dialed::failure(addr.clone(), DialFailure::Denied(DenyReason::SelfDial));
+        script.members.handle_dialed(&Dialed { reached: vec![peer_id(1)], ..own });
+        script.run(400, |script, _| (1..=peers).for_each(|node| script.beat(node, &[])));
+        assert_eq!(script.count(&Wish::Dial { addr, scope: Scope::Machine }), 1 + dials);
+    }
+}
+
+#[test]
+fn members_and_departed_ones_are_bounded() {
+    let mut script = Script::new(&[], MAX_MEMBERS - 1);
+    assert_eq!(script.members.problems(script.now), []);
+    (MAX_MEMBERS..1000).for_each(|node| script.receive(1, &update(record(node))));
+    assert_eq!(script.members.problems(script.now), [Problem::Full]);
+    assert_eq!(script.members.stats().members, MAX_MEMBERS);
+    assert_eq!(script.members.roster.iter_mut().count(), MAX_MEMBERS - 1 + MAX_DEPARTED);
+    script.receive(2, &farewell(2));
+    script.greet(999, record(999));
+    assert!(script.has(999));
+}
+
+#[test]
+fn messages_and_settings_are_valid_up_to_their_limits() {
+    for excess in [0, 1] {
+        let label = "x".repeat(MAX_LABEL_LEN + excess);
+        let many = (0..MAX_META_ENTRIES + excess).map(|key| (format!("{key}"), String::new())).collect();
+        let long = [("k".into(), "v".repeat(MAX_META_LEN - 1 + excess))].into();
+        let plain = || record(1).member;
+        let members = [
+            Member { zone: label.clone(), ..plain() },
+            Member { version: label, ..plain() },
+            Member { meta: many, ..plain() },
+            Member { meta: long, ..plain() },
+        ];
+        for Member { zone, version, meta, .. } in members.clone() {
+            let config = Config { zone, version, meta, seeds: vec![name(); MAX_SEEDS + excess], ..Config::default() };
+            assert_eq!(config.validate().map_or_else(|errors| errors.iter().count(), |()| 0), 2 * excess);
+        }
+        let others = [
+            Message::Update { record: record(1), silence: SECOND, addrs: vec![name(); MAX_ADDRS + excess] },
+            Message::Beat(vec![Sighting { run: 1, revision: 2, silence: SECOND }; MAX_SIGHTINGS + excess]),
+        ];
+        for message in members.map(|member| Message::Hello(Record { member, ..record(1) })).into_iter().chain(others) {
+            let body = body(&message);
+            assert!((0..body.len()).rev().take(200).all(|len| Message::read(&body[..len]).is_err()));
+            let extended = Message::read(&[&body, &b"a later field"[..]].concat());
+            assert_eq!(extended, if excess == 0 { Ok(Some(message)) } else { Err(Violation) });
+        }
+    }
+}
+
+#[test]
+fn an_unknown_kind_is_ignored_and_a_hello_for_another_peer_is_refused() {
+    let Script { mut members, now } = Script::new(&[], 1);
+    assert_eq!(members.handle_message(now, Peer::new(1), &[200, 1]), Ok(()));
+    assert_eq!(members.handle_message(now, Peer::new(1), &body(&Message::Hello(record(2)))), Err(Violation));
+}
