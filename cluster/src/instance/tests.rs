@@ -202,7 +202,6 @@ fn of_two_instances_with_one_identity_the_later_is_told_and_stays_out() {
         world.run(30);
         world.assert_cluster(0..3);
         let (view, problems) = (world.at(0).view().clone(), world.at(3).problems());
-        std::println!("{id} {seed} {problems:?}");
         match &problems[..] {
             [Problem::SeedSharesIdentity { .. }] => assert_eq!(id, seed),
             [Problem::IdentityTaken] => {
