@@ -310,3 +310,11 @@ fn an_unknown_kind_is_ignored_and_a_hello_for_another_peer_is_refused() {
     assert_eq!(members.handle_message(now, Peer::new(1), &[200, 1]), Ok(()));
     assert_eq!(members.handle_message(now, Peer::new(1), &body(&Message::Hello(record(2)))), Err(Violation));
 }
+
+#[test]
+fn the_record_of_an_earlier_run_does_not_end_the_link_of_a_later_one() {
+    let mut script = Script::new(&[], 2);
+    let member = Member::new(peer_id(2), 0, Status::Leaving);
+    script.receive(1, &update(Record { member, run: 7, has_left: true, ..record(2) }));
+    assert!(script.members.is_linked(&peer_id(2)));
+}
