@@ -21,6 +21,8 @@ pub mod adapter;
 mod blocking;
 mod broadcast;
 pub mod channel;
+#[cfg(feature = "cluster")]
+pub mod cluster;
 mod connection;
 #[cfg(feature = "contract")]
 #[doc(hidden)]

@@ -3,6 +3,7 @@
 //! Implement [`Protocol`] and one of [`Machine`], [`Exchange`] and [`Dialogue`], and pass the machine to [`Node::run`].
 //! [`septa_core::machine`] describes the contract and makes every decision; this module only supplies a task.
 
+mod observer;
 mod task;
 mod transport;
 mod wakeups;
@@ -19,6 +20,7 @@ use crate::{
     connection::Stream,
     node::{AcceptError, Node},
 };
+pub(crate) use observer::Observer;
 use task::{Shared, State, Task};
 use wakeups::Source;
 
@@ -34,11 +36,23 @@ impl Node {
     where
         M: Runnable<F, Event: Send> + Send + 'static,
     {
+        self.run_observed(machine, None)
+    }
+
+    /// Works like [`run`](Self::run), with an observer in the machine's task.
+    pub(crate) fn run_observed<F, M>(
+        &self,
+        machine: M,
+        observer: Option<Box<dyn Observer<M>>>,
+    ) -> Result<Running<M>, AcceptError>
+    where
+        M: Runnable<F, Event: Send> + Send + 'static,
+    {
         // A machine that serves nothing would not notice otherwise.
         self.command_core(|_, _| ()).map_err(|_| AcceptError::ShutDown)?;
         let incoming =
             machine.served().iter().map(|protocol| self.accept(protocol.clone())).collect::<Result<_, _>>()?;
-        let mut task = Task::new(self, Carrier::new(machine), incoming);
+        let mut task = Task::new(self, Carrier::new(machine), incoming, observer);
         let owner = Arc::new(Owner(task.shared.clone()));
         self.spawn("machine", poll_fn(move |cx| task.poll(cx)));
         Ok(Running { owner })
@@ -58,10 +72,20 @@ impl<M: Protocol> Running<M> {
     ///
     /// Still works after the machine has stopped, but nothing is sent.
     pub fn with<T>(&self, command: impl FnOnce(&mut M, Instant) -> T) -> T {
-        let shared = &self.owner.0;
-        let result = command(shared.lock().carrier.machine_mut(), shared.runtime.now());
-        shared.wakeups.wake(Source::Application);
+        let result = self.without_waking(command);
+        self.wake();
         result
+    }
+
+    /// Works like [`with`](Self::with), for a command that may leave the task nothing to do.
+    pub(crate) fn without_waking<T>(&self, command: impl FnOnce(&mut M, Instant) -> T) -> T {
+        let shared = &self.owner.0;
+        command(shared.lock().carrier.machine_mut(), shared.runtime.now())
+    }
+
+    /// Gives the machine's task a turn.
+    pub(crate) fn wake(&self) {
+        self.owner.0.wakeups.wake(Source::Application);
     }
 
     /// Waits until `condition` holds. False if the machine has stopped first.

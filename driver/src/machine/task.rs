@@ -13,6 +13,7 @@ use septa_core::{
 };
 
 use super::{
+    observer::Observer,
     transport::NodeTransport,
     wakeups::{Source, Wakeups},
 };
@@ -53,13 +54,19 @@ pub(super) struct Task<M: Protocol> {
     pub(super) shared: Arc<Shared<M>>,
     events: Subscription,
     incoming: Vec<IncomingStreams>,
+    observer: Option<Box<dyn Observer<M>>>,
     timer: Box<dyn Timer>,
     /// The deadline of `timer`. Never later than the carrier's.
     armed: Option<Instant>,
 }
 
 impl<M: Protocol> Task<M> {
-    pub(super) fn new(node: &Node, carrier: Carrier<M>, incoming: Vec<IncomingStreams>) -> Self {
+    pub(super) fn new(
+        node: &Node,
+        carrier: Carrier<M>,
+        incoming: Vec<IncomingStreams>,
+        observer: Option<Box<dyn Observer<M>>>,
+    ) -> Self {
         let kinds =
             [EventKind::State, EventKind::Opened, EventKind::Closed, EventKind::DialFailed, EventKind::AddrDialed];
         let events = node.subscribe(kinds.into_iter().fold(EventFilter::new(), EventFilter::kind));
@@ -69,7 +76,7 @@ impl<M: Protocol> Task<M> {
         let transport = Some(NodeTransport::new(node.clone(), wakeups.clone()));
         let state = Mutex::new(State { carrier, transport, waiters: Waiters::default(), should_stop: false });
         let shared = Arc::new(Shared { state, wakeups, runtime: node.runtime().clone() });
-        Self { shared, events, incoming, timer: node.runtime().timer(), armed: None }
+        Self { shared, events, incoming, observer, timer: node.runtime().timer(), armed: None }
     }
 
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
@@ -96,8 +103,18 @@ impl<M: Protocol> Task<M> {
             carrier.stop(now, transport);
             return Poll::Ready(());
         }
-        let is_busy = (0..ROUNDS_PER_POLL).all(|_| carrier.drive(now, transport));
-        let (deadline, mut woken) = (carrier.poll_timeout(), Woken::default());
+        if let Some(observer) = &mut self.observer {
+            observer.before_turn(carrier.machine_mut(), now);
+        }
+        let mut is_busy = (0..ROUNDS_PER_POLL).all(|_| carrier.drive(now, transport));
+        let mut woken = Woken::default();
+        if let Some(observer) = &mut self.observer {
+            // A full carrier goes on once the observer has taken its events.
+            is_busy |= carrier.is_full();
+            *should_stop = observer.after_turn(carrier, now, &mut woken).is_break();
+            is_busy |= *should_stop;
+        }
+        let deadline = carrier.poll_timeout();
         waiters.wake_into(&mut woken);
         drop(state);
         woken.wake();
@@ -158,6 +175,7 @@ impl<M: Protocol> Drop for Task<M> {
     fn drop(&mut self) {
         // First, so that the protocols are free when a caller learns of the end.
         self.incoming.clear();
+        self.observer = None;
         let mut woken = Woken::default();
         let mut state = self.shared.lock();
         let transport = state.transport.take();

@@ -1,0 +1,141 @@
+//! The application's handle to a cache.
+
+use std::{
+    fmt,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+};
+
+use septa_cluster::cache::{self, Bucket, Command, Outcome};
+use septa_core::log;
+
+use super::{
+    calls::Call,
+    error::{Error, LoadError},
+    shared::Shared,
+    value::{Decode, Encode},
+};
+use crate::time::{after, within};
+
+/// A named cache whose entries are spread over the members, two copies of each. Cheap to clone.
+///
+/// It may forget anything at any time. After a failure, an older or removed value may be seen until its time to live
+/// ends. Any future can be dropped; a write that has begun may still take effect.
+#[derive(Clone)]
+pub struct Cache(Arc<Inner>);
+
+struct Inner {
+    shared: Arc<Shared>,
+    bucket: Bucket,
+    /// Whether the log has a warning that a loaded value was not stored.
+    has_warned: AtomicBool,
+}
+
+impl Cache {
+    pub(super) fn new(shared: Arc<Shared>, bucket: Bucket) -> Self {
+        Self(Arc::new(Inner { shared, bucket, has_warned: AtomicBool::new(false) }))
+    }
+
+    /// Reads a key. `None` if it has no value, or one of another [type or version](super::Tag).
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn get<V: Decode>(&self, key: impl AsRef<[u8]>) -> Result<Option<V>, Error> {
+        match self.call().run(Command::Get { key: key.as_ref(), tag: V::tag().0 }).await? {
+            Outcome::Value(bytes) => Ok(V::decode(bytes)),
+            _ => Ok(None),
+        }
+    }
+
+    /// Writes a key, and waits until the owners that answer have it. Replaces a value of any type.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn put<V: Encode + ?Sized>(&self, key: impl AsRef<[u8]>, value: &V) -> Result<(), Error> {
+        let value = value.encode().map_err(Error::Encode)?;
+        self.call().run(Command::Put { key: key.as_ref(), tag: V::tag().0, value: &value }).await.map(drop)
+    }
+
+    /// Removes a key. A load that has already begun cannot bring it back.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn remove(&self, key: impl AsRef<[u8]>) -> Result<(), Error> {
+        self.call().run(Command::Remove { key: key.as_ref() }).await.map(drop)
+    }
+
+    /// Removes all keys of this cache, on all members.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn clear(&self) -> Result<(), Error> {
+        self.call().run(Command::Clear).await.map(drop)
+    }
+
+    /// Reads a key. On a miss, calls `load` and stores its result, unless the key was written in between.
+    ///
+    /// Of this instance's callers, one at a time loads a key and the others get its value. The loader runs inside its
+    /// caller's future, so it can borrow. If it fails, panics, times out or is dropped, only that caller is affected,
+    /// and the next one runs its own loader.
+    ///
+    /// The loaded value is returned even if it cannot be stored: because it is too long, no owner answers, or the
+    /// instance has left.
+    ///
+    /// # Errors
+    /// See [`LoadError`]. With [`stale_if_error`](super::CacheOptions::stale_if_error), an expired value stands in
+    /// for a loader that fails or times out.
+    pub async fn get_or_load<V: Decode, E, F: Future<Output = Result<V, E>>>(
+        &self,
+        key: impl AsRef<[u8]>,
+        load: impl FnOnce() -> F,
+    ) -> Result<V, LoadError<E>> {
+        let (runtime, key) = (&**self.0.shared.node.runtime(), key.as_ref());
+        let deadline = after(runtime, self.0.bucket.load_timeout);
+        let (mut call, mut has_removed) = (self.call(), false);
+        let stale = loop {
+            match call.run(Command::GetOrLoad { key, tag: V::tag().0 }).await {
+                Ok(Outcome::Value(bytes)) => match V::decode(bytes) {
+                    Some(value) => return Ok(value),
+                    None if has_removed => break None,
+                    None => has_removed = true,
+                },
+                Ok(Outcome::Load { stale }) => break stale,
+                Ok(_) | Err(Error::Closed) => break None,
+                Err(Error::Cache(cache::Error::LoadTimedOut)) => return Err(LoadError::TimedOut),
+                Err(error) => return Err(LoadError::Refused(error)),
+            }
+            // The type has changed without its tag. The old value would block the key until it expires.
+            let _ = self.remove(key).await;
+        };
+        let value = match within(runtime, deadline, load()).await {
+            Some(Ok(value)) => value,
+            failure => {
+                call.fail();
+                let error = failure.and_then(Result::err).map_or(LoadError::TimedOut, LoadError::Loader);
+                return stale.and_then(V::decode).ok_or(error);
+            }
+        };
+        let stored = match value.encode() {
+            Ok(bytes) => call.fill(&bytes).await,
+            Err(reason) => Err(Error::Encode(reason)),
+        };
+        if let Err(cause @ (Error::Encode(_) | Error::Cache(_))) = stored
+            && !self.0.has_warned.swap(true, Relaxed)
+        {
+            log!(WARN, "a loaded value was not cached", cache = self.0.bucket.name, cause = cause);
+        }
+        Ok(value)
+    }
+
+    fn call(&self) -> Call<'_> {
+        Call::new(&self.0.shared, &self.0.bucket)
+    }
+}
+
+impl fmt::Debug for Cache {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Cache").field(&self.0.bucket).finish()
+    }
+}

@@ -1,0 +1,99 @@
+//! Requests to the cache as futures.
+
+use std::{future::poll_fn, sync::atomic::Ordering::Relaxed, task::Poll};
+
+use septa_cluster::cache::{Bucket, Command, Outcome, RequestId};
+
+use super::{error::Error, shared::Shared};
+use crate::{
+    tasks::yield_now,
+    waiters::{Woken, set_waker},
+};
+
+/// Requests that end at once before a caller yields. A loop of them would keep the thread from sending beats.
+const CALLS_PER_TURN: usize = 64;
+
+/// A caller's request. Dropping it cancels the request, and passes an unfinished load to the next caller.
+pub(super) struct Call<'a> {
+    shared: &'a Shared,
+    bucket: &'a Bucket,
+    /// Set while the machine knows the request.
+    id: Option<RequestId>,
+}
+
+impl<'a> Call<'a> {
+    pub(super) fn new(shared: &'a Shared, bucket: &'a Bucket) -> Self {
+        Self { shared, bucket, id: None }
+    }
+
+    /// Gives a command and waits for its outcome. The machine enforces the deadline.
+    pub(super) async fn run(&mut self, command: Command<'_>) -> Result<Outcome, Error> {
+        let (id, is_immediate) = self.submit(command)?;
+        self.id = Some(id);
+        if is_immediate && self.shared.immediate_calls.fetch_add(1, Relaxed) % CALLS_PER_TURN == CALLS_PER_TURN - 1 {
+            yield_now().await;
+        }
+        let outcome = self.wait(id).await?;
+        if !matches!(outcome, Outcome::Load { .. }) {
+            self.id = None;
+        }
+        if let Outcome::Failed(error) = outcome { Err(error.into()) } else { Ok(outcome) }
+    }
+
+    /// Stores the result of a load, if the machine has given this caller one.
+    pub(super) async fn fill(mut self, value: &[u8]) -> Result<(), Error> {
+        let Some(load) = self.id else { return Ok(()) };
+        self.run(Command::Fill { load, value }).await.map(drop)
+    }
+
+    /// Reports that the source has failed.
+    pub(super) fn fail(self) {
+        if let Some(id) = self.id {
+            let _ = self.shared.write(|instance, _| instance.fail_load(id));
+        }
+    }
+
+    /// Returns the id of the request, and whether it has already ended.
+    fn submit(&self, command: Command<'_>) -> Result<(RequestId, bool), Error> {
+        let (mut woken, mut is_local_hit) = (Woken::default(), false);
+        let result = self.shared.machine.without_waking(|gate, now| {
+            let mut output = self.shared.output.lock();
+            if output.is_closed {
+                return Err(Error::Closed);
+            }
+            let id = gate.inner_mut().request(now, self.bucket, command)?;
+            output.slots.insert(id, Default::default());
+            output.collect(gate.inner_mut(), &mut woken);
+            let outcome = &output.slots[&id].outcome;
+            is_local_hit = matches!(outcome, Some(Outcome::Value(_)));
+            Ok((id, outcome.is_some()))
+        });
+        woken.wake();
+        if !is_local_hit {
+            self.shared.machine.wake();
+        }
+        result
+    }
+
+    fn wait(&self, id: RequestId) -> impl Future<Output = Result<Outcome, Error>> {
+        poll_fn(move |cx| {
+            let output = &mut *self.shared.output.lock();
+            match output.slots.get_mut(&id) {
+                Some(slot) if slot.outcome.is_none() && !output.is_closed => {
+                    set_waker(&mut slot.waker, cx.waker());
+                    Poll::Pending
+                }
+                _ => Poll::Ready(output.slots.remove(&id).and_then(|slot| slot.outcome).ok_or(Error::Closed)),
+            }
+        })
+    }
+}
+
+impl Drop for Call<'_> {
+    fn drop(&mut self) {
+        if let Some(id) = self.id {
+            self.shared.output.lock().slots.remove(&id);
+            let _ = self.shared.write(|instance, _| instance.cancel(id));
+        }
+    }
+}

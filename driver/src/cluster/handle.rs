@@ -1,0 +1,176 @@
+//! The application's handle to a cluster.
+
+use std::{collections::BTreeMap, fmt, sync::Arc};
+
+use septa_cluster::{Instance, Member, Problem, Stats};
+
+use super::{
+    cache::Cache,
+    error::{Closed, Error, JoinError, LeaveError},
+    events::Events,
+    options::{CacheOptions, ClusterOptions},
+    shared::Shared,
+    state::State,
+};
+use crate::{
+    node::{AcceptError, Node},
+    time::{after, within},
+};
+
+/// This process's membership in a cluster. Cheap to clone.
+///
+/// End it with [`leave`](Self::leave). It also stops when its node is shut down, or when all its clones, [`Cache`]s and
+/// [`State`]s are dropped; the other members see that as a crash.
+#[derive(Clone)]
+#[must_use = "dropping the cluster stops it"]
+pub struct Cluster(Arc<Shared>);
+
+impl Cluster {
+    /// Joins a cluster, and waits until this instance [is ready](Self::is_ready). Call [`Node::listen`] first.
+    ///
+    /// If no seed answers within the [join timeout](super::Config::join_timeout), the instance goes on alone and keeps
+    /// asking. Dropping the future stops the instance.
+    ///
+    /// # Errors
+    /// See [`JoinError`].
+    pub async fn join(node: &Node, options: ClusterOptions) -> Result<Self, JoinError> {
+        let cluster = Self::start(node, options)?;
+        let (machine, mut is_ready) = (&cluster.0.machine, false);
+        let decided = machine.until(|gate| {
+            is_ready = gate.inner().is_ready();
+            is_ready || gate.inner().problems().iter().any(prevents_joining)
+        });
+        if !decided.await {
+            return Err(AcceptError::ShutDown.into());
+        }
+        if !is_ready {
+            let problems = cluster.problems();
+            machine.stop().await;
+            return Err(JoinError::NotAdmitted(problems));
+        }
+        Ok(cluster)
+    }
+
+    /// Works like [`join`](Self::join), but returns at once. An instance that is not admitted keeps trying.
+    ///
+    /// # Errors
+    /// The options are invalid, or the node is already in a cluster or was shut down.
+    pub fn start(node: &Node, options: ClusterOptions) -> Result<Self, JoinError> {
+        Ok(Self(Arc::new(Shared::start(node, options)?)))
+    }
+
+    /// Whether this instance holds the state and its share of the cache, and is not leaving. Suits a readiness probe.
+    pub fn is_ready(&self) -> bool {
+        self.0.read(Instance::is_ready) && !self.0.is_closed()
+    }
+
+    /// Waits until this instance [is ready](Self::is_ready). Cancel safe.
+    ///
+    /// # Errors
+    /// It has stopped first.
+    pub async fn ready(&self) -> Result<(), Closed> {
+        let is_ready = self.0.machine.until(|gate| gate.inner().is_ready()).await;
+        if is_ready && !self.0.is_closed() { Ok(()) } else { Err(Closed) }
+    }
+
+    /// Returns the members, including this instance, sorted by peer id.
+    pub fn members(&self) -> Vec<Member> {
+        self.0.read(|instance| instance.members().to_vec())
+    }
+
+    /// Sets one of this instance's labels, and tells all members.
+    ///
+    /// # Errors
+    /// The labels would be too large, or the instance has stopped. Nothing has changed.
+    pub fn set_meta(&self, key: impl Into<String>, value: impl Into<String>) -> Result<(), Error> {
+        let (key, value) = (key.into(), value.into());
+        self.change_meta(|meta| _ = meta.insert(key, value))
+    }
+
+    /// Removes one of this instance's labels, and tells all members.
+    ///
+    /// # Errors
+    /// The instance has stopped.
+    pub fn remove_meta(&self, key: &str) -> Result<(), Error> {
+        self.change_meta(|meta| _ = meta.remove(key))
+    }
+
+    fn change_meta(&self, change: impl FnOnce(&mut BTreeMap<String, String>)) -> Result<(), Error> {
+        Ok(self.0.write(|instance, now| {
+            let mut meta = instance.local().meta.clone();
+            change(&mut meta);
+            instance.set_meta(now, meta)
+        })??)
+    }
+
+    /// Returns a handle to the shared state.
+    pub fn state(&self) -> State {
+        State(self.0.clone())
+    }
+
+    /// Returns a handle to the cache of this name. Nothing is sent; the other members need not open it.
+    ///
+    /// Handles with one name share their entries, and each has its own options.
+    ///
+    /// # Errors
+    /// The name is too long, or the time to live or the load timeout is zero.
+    pub fn cache(&self, name: &str, options: CacheOptions) -> Result<Cache, Error> {
+        Ok(Cache::new(self.0.clone(), options.into_bucket(name)?))
+    }
+
+    /// Returns a reader of the events since this instance started. The latest 1,024 are kept.
+    pub fn events(&self) -> Events {
+        self.0.output.lock().events.reader()
+    }
+
+    /// Returns the current problems. Each has an [event](Self::events) when it begins and when it ends.
+    pub fn problems(&self) -> Vec<Problem> {
+        let own = self.0.read(Instance::problems);
+        self.0.output.lock().refusals.problems().chain(own).collect()
+    }
+
+    /// Returns this instance's sizes and counters.
+    pub fn stats(&self) -> Stats {
+        self.0.read(Instance::stats)
+    }
+
+    /// Reads the machine. `read` runs under its lock, so it must not block, or use the cluster or its node.
+    pub fn inspect<T>(&self, read: impl FnOnce(&Instance) -> T) -> T {
+        self.0.read(read)
+    }
+
+    /// Hands this instance's data to the other members, and stops it for all handles. The node runs on.
+    ///
+    /// Call this before [`Node::shutdown`]. When it returns, the node can join again. If the future is dropped, the
+    /// hand-off goes on without a timeout.
+    ///
+    /// # Errors
+    /// See [`LeaveError`].
+    pub async fn leave(&self) -> Result<(), LeaveError> {
+        let (runtime, machine) = (&**self.0.node.runtime(), &self.0.machine);
+        let _ = self.0.write(Instance::leave);
+        // The dispatcher stops the machine once it has left.
+        let stopped = within(runtime, after(runtime, self.0.leave_timeout), machine.until(|_| false)).await;
+        let has_left = self.0.read(Instance::has_left);
+        machine.stop().await;
+        match stopped {
+            _ if has_left => Ok(()),
+            Some(_) => Err(LeaveError::Closed),
+            None => Err(LeaveError::TimedOut),
+        }
+    }
+}
+
+/// Whether an instance that is not ready will stay so until an operator acts.
+fn prevents_joining(problem: &Problem) -> bool {
+    matches!(
+        problem,
+        Problem::NotAdmitted { .. } | Problem::SeedSharesIdentity { .. } | Problem::IdentityTaken | Problem::Full
+    )
+}
+
+impl fmt::Debug for Cluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Cluster").field("node", &self.0.node).finish_non_exhaustive()
+    }
+}

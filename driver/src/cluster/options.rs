@@ -1,0 +1,136 @@
+//! The settings of a cluster and of its caches.
+
+use std::time::Duration;
+
+use septa_cluster::{
+    Config,
+    cache::{self, Bucket, MAX_BUCKET_LEN},
+};
+use septa_core::{
+    Multiaddr,
+    group::{Group, Key},
+};
+
+use super::error::Error;
+
+/// Configures an instance of a [`Cluster`](super::Cluster).
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct ClusterOptions {
+    name: String,
+    key: Key,
+    second_key: Option<Key>,
+    pub(super) leave_timeout: Duration,
+    pub(super) config: Config,
+}
+
+impl ClusterOptions {
+    /// Describes the cluster of all instances that have this name and key.
+    pub fn new(name: &str, key: Key) -> Self {
+        let leave_timeout = Duration::from_secs(25);
+        Self { name: name.to_owned(), key, second_key: None, leave_timeout, config: Config::default() }
+    }
+
+    /// Sets a key that is as valid as the first, for the time in which the key is changed. Default: none.
+    pub fn second_key(mut self, key: Key) -> Self {
+        self.second_key = Some(key);
+        self
+    }
+
+    /// Adds addresses at which other members may be; see [`Config::seeds`]. Default: none.
+    pub fn seeds(mut self, addrs: impl IntoIterator<Item = Multiaddr>) -> Self {
+        self.config.seeds.extend(addrs);
+        self
+    }
+
+    /// Sets the failure domain. A key's two owners are in different zones where possible. Default: empty.
+    pub fn zone(mut self, zone: impl Into<String>) -> Self {
+        self.config.zone = zone.into();
+        self
+    }
+
+    /// Sets the version of the application, for the other members to read. Default: empty.
+    pub fn version(mut self, version: impl Into<String>) -> Self {
+        self.config.version = version.into();
+        self
+    }
+
+    /// Adds a label for the other members to read. Default: none.
+    pub fn meta(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.config.meta.insert(key.into(), value.into());
+        self
+    }
+
+    /// Sets the memory that all caches together can use on this instance. Default: 64 MiB.
+    pub fn max_bytes(mut self, bytes: usize) -> Self {
+        self.config.cache.max_bytes = bytes;
+        self
+    }
+
+    /// Sets the time after which [`leave`](super::Cluster::leave) gives up the hand-off. Default: 25 s.
+    pub fn leave_timeout(mut self, timeout: Duration) -> Self {
+        self.leave_timeout = timeout;
+        self
+    }
+
+    /// Sets all timeouts and limits. Call it first: it replaces the seeds, zone, version, labels and memory.
+    ///
+    /// Default: [`Config::default`].
+    pub fn config(mut self, config: Config) -> Self {
+        self.config = config;
+        self
+    }
+
+    pub(super) fn group(&self) -> Group {
+        self.second_key.iter().cloned().fold(Group::new(&self.name, self.key.clone()), Group::with_second_key)
+    }
+}
+
+/// Configures a handle to a [`Cache`](super::Cache). The default time to live is 1 h.
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct CacheOptions {
+    bucket: Bucket,
+}
+
+impl CacheOptions {
+    /// Creates options with this time to live, which begins when a value is written.
+    pub fn ttl(ttl: Duration) -> Self {
+        let mut options = Self::default();
+        options.bucket.ttl = ttl;
+        options
+    }
+
+    /// Sets how long after its expiry a value can stand in for a load that fails. Default: 0 s.
+    pub fn stale_if_error(mut self, time: Duration) -> Self {
+        self.bucket.stale_if_error = time;
+        self
+    }
+
+    /// Sets how long each caller of [`get_or_load`](super::Cache::get_or_load) waits for a load. Default: 30 s.
+    pub fn load_timeout(mut self, timeout: Duration) -> Self {
+        self.bucket.load_timeout = timeout;
+        self
+    }
+
+    pub(super) fn into_bucket(self, name: &str) -> Result<Bucket, Error> {
+        let mut bucket = self.bucket;
+        if name.len() > MAX_BUCKET_LEN {
+            return Err(cache::Error::TooLong { what: "cache name", len: name.len(), max: MAX_BUCKET_LEN }.into());
+        }
+        // Other caches read zero as "no limit". Here it would silently store or load nothing.
+        for (option, time) in [("ttl", bucket.ttl), ("load_timeout", bucket.load_timeout)] {
+            if time.is_zero() {
+                return Err(Error::ZeroOption(option));
+            }
+        }
+        bucket.name = name.to_owned();
+        Ok(bucket)
+    }
+}
+
+impl Default for CacheOptions {
+    fn default() -> Self {
+        Self { bucket: Bucket::new("") }
+    }
+}

@@ -1,0 +1,21 @@
+//! Code that runs in a machine's task.
+
+use std::ops::ControlFlow;
+
+use septa_core::{
+    Instant,
+    machine::{Carrier, Protocol},
+};
+
+use crate::waiters::Woken;
+
+/// Passes a machine's output straight to the callers that wait for it, which saves a task in between.
+///
+/// Its methods run under the machine's lock. It is dropped when the task ends.
+pub(crate) trait Observer<M: Protocol>: Send {
+    /// Gives the machine input that no carrier has.
+    fn before_turn(&mut self, machine: &mut M, now: Instant);
+
+    /// Takes all events. A break stops the machine.
+    fn after_turn(&mut self, carrier: &mut Carrier<M>, now: Instant, woken: &mut Woken) -> ControlFlow<()>;
+}
