@@ -7,6 +7,8 @@ pub mod cancelled_connections;
 pub mod cancelled_nodes;
 pub mod cancelled_streams;
 pub mod channels;
+#[cfg(feature = "cluster")]
+pub mod cluster;
 pub mod connecting;
 mod descriptors;
 mod ends;

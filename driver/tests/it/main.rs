@@ -5,6 +5,7 @@ mod cancel;
 mod causes;
 mod channel;
 mod close;
+mod cluster;
 mod connect;
 mod defaults;
 mod discovery;

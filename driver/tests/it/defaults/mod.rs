@@ -1,4 +1,4 @@
-//! The doc of every setting in core, mesh, driver and simulator ends with "Default: X.", and X is what the code uses.
+//! The doc of every setting in the library crates ends with "Default: X.", and X is what the code uses.
 //!
 //! X is a number, a size (`16 KiB`), a time (`250 ms`, `10 s`, `5 min`, `1 h`), `none`, a literal, or a link to a
 //! variant or a constructor. The `Debug` output of a builder must show each setting under the name of its method.
@@ -8,6 +8,7 @@ mod sources;
 mod values;
 
 use septa_core::{ProtocolId, channel, connection, machine, node, testing, yamux};
+use septa_driver::cluster;
 use septa_sim::scenarios;
 use sources::Documented;
 use values::{Value, agrees};
@@ -46,7 +47,13 @@ fn defaults() -> Vec<Value> {
         Value::of::<septa_mesh::gossip::Config>(),
         Value::of::<septa_mesh::gossip::TopicConfig>(),
         Value::of::<septa_mesh::mdns::Config>(),
+        Value::of::<septa_cluster::Config>(),
+        Value::new("new", &septa_cluster::cache::Bucket::new("prices")),
+        Value::of::<septa_cluster::cache::Config>(),
+        Value::of::<septa_cluster::state::Config>(),
         Value::of::<septa_driver::channel::ChannelOptions>(),
+        Value::of::<cluster::CacheOptions>(),
+        Value::new("new", &cluster::ClusterOptions::new("shop", cluster::Key::from_bytes([1; 32]))),
         Value::of::<septa_driver::Limits>(),
         Value::of::<septa_driver::mesh::TopicOptions>(),
         Value::new("builder", &septa_driver::mesh::Mesh::builder(&node)),
