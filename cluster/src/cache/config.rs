@@ -42,7 +42,7 @@ impl Default for Config {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Bucket {
-    /// The name, of at most [`MAX_BUCKET_LEN`] bytes.
+    /// The name, of at most [`MAX_BUCKET_LEN`] bytes. Required.
     pub name: String,
     /// Time to live of values and removals. Default: 1 h.
     pub ttl: Duration,

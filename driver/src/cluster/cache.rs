@@ -102,7 +102,7 @@ impl Cache {
                     None => has_removed = true,
                 },
                 Ok(Outcome::Load { stale }) => break stale,
-                Ok(_) | Err(Error::Closed) => break None,
+                Ok(_) | Err(Error::Closed | Error::Cache(cache::Error::Left)) => break None,
                 Err(Error::Cache(cache::Error::LoadTimedOut)) => return Err(LoadError::TimedOut),
                 Err(error) => return Err(LoadError::Refused(error)),
             }

@@ -1,11 +1,12 @@
 //! Joining, leaving, events and problems.
 
-use std::iter;
+use std::{iter, num::NonZeroU32};
 
 use futures_util::{FutureExt, future::join_all};
 use septa_driver::cluster::{
     CacheOptions, Cluster, Error, Event, Events, JoinError, Key, LeaveError, MemberEvent, Problem, Refusal,
 };
+use septa_sim::plan::{Fault, Timed};
 
 use super::{SECOND, Site, options};
 
@@ -118,4 +119,15 @@ fn the_instance_stops_with_its_last_handle() {
     site.run(cache.put("sku", "text")).unwrap();
     drop(cache);
     site.run(async { while events.next().await.is_some() {} });
+}
+
+#[test]
+fn a_wall_clock_that_jumps_is_noticed() {
+    let site = Site::new(1..=3);
+    let [first, second, _third] = [0, 1, 2].map(|node| site.join(node, options(1)).unwrap());
+    let fault = Fault::CalendarJump { host: NonZeroU32::MIN, seconds: 3600 };
+    site.simulation.play(&[Timed { at: SECOND, length: 60 * SECOND, fault }]).unwrap();
+    site.wait(3);
+    assert!(matches!(first.problems()[..], [Problem::Clock(_)]));
+    assert_eq!([first, second].map(|cluster| cluster.state().set("key", "value").is_ok()), [false, true]);
 }

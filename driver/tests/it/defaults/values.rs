@@ -40,8 +40,8 @@ pub(super) fn agrees(stated: &str, actual: &str, values: &[Value]) -> bool {
     if stated == "none" {
         return ["None", "[]", "{}", "ProtocolSet({})"].contains(&actual);
     }
-    if stated == "empty" {
-        return actual == "\"\"";
+    if let Some((_, printed)) = [("empty", "\"\""), ("zero", "0ns")].iter().find(|(word, _)| *word == stated) {
+        return actual == *printed;
     }
     if stated == "one per core" {
         return actual == thread::available_parallelism().map_or(1, usize::from).to_string();
