@@ -74,3 +74,7 @@ struct Topics;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/discovery.md")]
 struct Discovery;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/cluster.md")]
+struct ClusterPage;
