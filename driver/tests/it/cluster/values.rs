@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use septa_driver::cluster::{Bytes, CacheError, CacheOptions, Error, LoadError, Tag, Value};
 use serde::{Deserialize, Serialize};
 
-use super::Site;
+use super::{Site, options};
 
 #[derive(Serialize, Deserialize, PartialEq, Debug)]
 struct Price<T, const VERSION: u32>(T);
@@ -93,4 +93,14 @@ fn invalid_options_keys_and_values_are_refused() {
         assert!(matches!(cache.put("sku", &no_json).await, Err(Error::Encode(_))));
         assert!(matches!(cache.get_or_load([0; 5000], async || Ok::<_, ()>(1)).await, Err(LoadError::Refused(_))));
     });
+}
+
+#[test]
+fn the_memory_limit_applies_to_the_cache() {
+    let site = Site::new([1]);
+    let cluster = site.join(0, options(1).max_bytes(100_000)).unwrap();
+    let cache = cluster.cache("prices", CacheOptions::default()).unwrap();
+    (0..200).for_each(|key| site.run(cache.put([key], &[0; 1000])).unwrap());
+    let stats = cluster.stats().cache;
+    assert!(stats.bytes <= 100_000 && stats.evictions >= 100, "{stats:?}");
 }

@@ -13,10 +13,15 @@ use septa_sim::scenarios;
 use sources::Documented;
 use values::{Value, agrees};
 
-/// Settings without a value to compare: `RateLimits` has two presets, a seed does not print its bytes, and the
-/// protocols of gossip are a list of constants.
-const NOT_COMPARED: [&str; 4] =
-    ["gossip::config::Config::protocols", "::RateLimits::prefix", "::RateLimits::overall", "::PairConfig::seed"];
+/// Settings without a value to compare: `RateLimits` has two presets, a seed does not print its bytes, the
+/// protocols of gossip are a list of constants, and a cluster has two fields named `max_bytes`.
+const NOT_COMPARED: [&str; 5] = [
+    "gossip::config::Config::protocols",
+    "::RateLimits::prefix",
+    "::RateLimits::overall",
+    "::PairConfig::seed",
+    "::ClusterOptions::max_bytes",
+];
 
 fn defaults() -> Vec<Value> {
     let simulation = septa_sim::Simulation::new(1);
