@@ -1,0 +1,221 @@
+//! Things that happen to a node. Each scene returns the snapshots that it went through.
+
+use std::{
+    io::ErrorKind,
+    num::NonZeroU32,
+    sync::{Arc, Mutex, mpsc},
+    time::Duration,
+};
+
+use septa_core::{
+    connection::HandshakeMode,
+    group::Key,
+    node::{self, Config, MAX_EVENTS, Prefix},
+    noise::{KeyLog, TransportKeys},
+};
+use septa_sim::plan::{Fault, Timed};
+use septa_tokio::{
+    CacheOptions, Cluster, ClusterOptions, ConnectionConfig, Identity, Intent, Multiaddr, Node, NodeBuilder, PeerId,
+    ProtocolId, Storage,
+    storage::{Loaded, StorageError},
+};
+
+use super::{Snapshot, stage::Stage};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn configured(change: impl FnOnce(&mut Config)) -> Stage {
+    let mut config = Config::default();
+    change(&mut config);
+    Stage::new(|builder| builder.config(config))
+}
+
+fn absent(number: u8) -> PeerId {
+    Identity::from_ed25519_seed([number; 32]).peer_id()
+}
+
+pub(super) fn connecting() -> Vec<Snapshot> {
+    let stage = Stage::new(|builder| builder);
+    let (dialed, _dialer) = (stage.peer(|builder| builder), stage.visit());
+    stage.node.add_peer(dialed.peer_id(), &[stage.addr(2)], Intent::Persistent).unwrap();
+    stage.wait(5);
+    stage.run(stage.node.shutdown(SECOND));
+    stage.finish()
+}
+
+pub(super) fn dialing_absent_peers() -> Vec<Snapshot> {
+    let stage = configured(|config| (config.max_dials, config.book.max_peers, config.transient_attempts) = (1, 5, 1));
+    for pair in [[2, 3], [4, 5], [6, 7]] {
+        for host in pair {
+            stage.node.add_peer(absent(host), &[stage.addr(host.into())], Intent::Transient).unwrap();
+        }
+        stage.wait(30);
+    }
+    stage.finish()
+}
+
+pub(super) fn dialing_itself() -> Vec<Snapshot> {
+    let stage = Stage::new(|builder| builder);
+    stage.run(stage.node.dial_addr(&stage.addr(1))).unwrap();
+    stage.finish()
+}
+
+pub(super) fn banning() -> Vec<Snapshot> {
+    let stage = configured(|config| config.bans.max_entries = 2 * MAX_EVENTS);
+    // These end at the same instant, which overflows the queue of events.
+    for host in (2..).take(MAX_EVENTS + 1) {
+        stage.node.ban(Prefix::host(stage.simulation.ip(host)), Some(10 * SECOND)).unwrap();
+    }
+    stage.visit();
+    stage.finish()
+}
+
+pub(super) fn crowding() -> Vec<Snapshot> {
+    let with_limit = |limit| {
+        let stage = configured(|config| {
+            (config.max_inbound, config.reserved_connections) = (limit, 0);
+            (config.high_watermark, config.low_watermark) = (1, 1);
+        });
+        let _peers = [stage.visit(), stage.visit(), stage.visit()];
+        stage.finish()
+    };
+    [1, 2].map(with_limit).concat()
+}
+
+pub(super) fn flooding() -> Vec<Snapshot> {
+    let stage = configured(|config| (config.max_pending_inbound, config.connect_rates.prefix.burst) = (1, 3));
+    let host = stage.simulation.host("silent");
+    let _sockets: Vec<_> = (0..5).map(|_| stage.run(host.connect(stage.socket_addr(1)))).collect();
+    stage.finish()
+}
+
+pub(super) fn rejecting() -> Vec<Snapshot> {
+    let handshake = HandshakeMode::Application { timeout: 30 * SECOND };
+    let shaking =
+        |builder: NodeBuilder| builder.connection_config(ConnectionConfig { handshake, ..Default::default() });
+    let stage = Stage::new(shaking);
+    let peer = stage.peer(|builder| shaking(builder).config(Config { cooldown: SECOND, ..Config::default() }));
+    peer.add_peer(stage.node.peer_id(), &[stage.addr(1)], Intent::Persistent).unwrap();
+    stage.run(stage.node.next_handshake()).unwrap().reject(7, "not today").unwrap();
+    stage.finish()
+}
+
+/// A node closes a duplicate instead of refusing it, and it stops listening when it shuts down.
+pub(super) fn setting_rare_refusals() -> Vec<Snapshot> {
+    let before = Snapshot::take(&Stage::new(|builder| builder).node, None);
+    let mut after = before.clone();
+    let refused = &mut after.node.counters.refused;
+    (refused.duplicate, refused.shutting_down) = (1, 2);
+    vec![before, after]
+}
+
+pub(super) fn failing_to_accept() -> Vec<Snapshot> {
+    let stage = Stage::new(|builder| builder);
+    assert!(stage.simulation.fail_accepts(stage.socket_addr(1), ErrorKind::OutOfMemory, 3));
+    stage.visit();
+    stage.finish()
+}
+
+pub(super) fn pausing() -> Vec<Snapshot> {
+    let stage = Stage::new(|builder| builder);
+    // The end of the ban is a timer that the node misses.
+    stage.node.ban(absent(2), Some(2 * SECOND)).unwrap();
+    let fault = Fault::ClockPause { host: NonZeroU32::MIN };
+    stage.simulation.play(&[Timed { at: SECOND, length: 5 * SECOND, fault }]).unwrap();
+    stage.finish()
+}
+
+pub(super) fn panicking() -> Vec<Snapshot> {
+    struct Broken;
+
+    impl KeyLog for Broken {
+        fn log(&self, _: &TransportKeys) {
+            panic!("planted");
+        }
+    }
+
+    let stage = Stage::new(|builder| builder.dangerous_key_log(Arc::new(Broken)));
+    stage.visit();
+    stage.finish()
+}
+
+pub(super) fn serving_many_protocols() -> Vec<Snapshot> {
+    let stage = Stage::new(|builder| builder);
+    let serve = |number| stage.node.accept(ProtocolId::new(&format!("/{number:0100}")).unwrap());
+    let _served: Vec<_> = (0..1100).map(serve).collect();
+    let _peer = stage.visit();
+    stage.finish()
+}
+
+/// On tokio, because a simulated disk takes no time.
+pub(super) fn using_a_bad_disk() -> Vec<Snapshot> {
+    /// Hangs until the sender is dropped.
+    struct BadDisk(Mutex<mpsc::Receiver<()>>);
+
+    impl Storage for BadDisk {
+        fn load(&self) -> Result<Loaded, StorageError> {
+            Ok(Loaded::Corrupt { set_aside: "book.old".into(), why: "torn".to_owned() })
+        }
+
+        fn store(&self, _: &node::Snapshot) -> Result<(), StorageError> {
+            let _ = self.0.lock().unwrap().recv();
+            Err(StorageError::DiskFull { path: "book".into() })
+        }
+    }
+
+    let scene = async {
+        let (release, held) = mpsc::channel();
+        let builder = || Node::builder(Identity::from_ed25519_seed([1; 32]));
+        let without_disk = Snapshot::take(&septa_tokio::build_node(builder()).unwrap(), None);
+        let node = septa_tokio::build_node(builder().storage(Arc::new(BadDisk(held.into())))).unwrap();
+        let until = async |holds: fn(&Snapshot) -> bool| loop {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            if let Some(snapshot) = Some(Snapshot::take(&node, None)).filter(holds) {
+                break snapshot;
+            }
+        };
+        node.ban(absent(2), None).unwrap();
+        let storing = until(|it| it.health.storing_for > Some(Duration::ZERO)).await;
+        drop(release);
+        vec![without_disk, storing, until(|it| it.health.storage_error.is_some()).await]
+    };
+    tokio::runtime::Runtime::new().unwrap().block_on(async { tokio::time::timeout(60 * SECOND, scene).await.unwrap() })
+}
+
+pub(super) fn member(node: &Node, seed: Option<Multiaddr>) -> Cluster {
+    Cluster::start(node, ClusterOptions::new("shop", Key::from_bytes([7; 32])).seeds(seed).max_bytes(1 << 20)).unwrap()
+}
+
+pub(super) fn changing_members() -> Vec<Snapshot> {
+    let stage = Stage::new(|builder| builder);
+    let cluster = member(&stage.node, Some(stage.addr(2)));
+    stage.watch(&cluster);
+    stage.wait(30);
+    let [leaver, _other] = [(); 2].map(|()| member(&stage.peer(|builder| builder), Some(stage.addr(1))));
+    stage.wait(10);
+    stage.run(leaver.leave()).unwrap();
+    stage.wait(1);
+    stage.simulation.cut_network();
+    stage.wait(30);
+    stage.run(cluster.leave()).unwrap();
+    stage.finish()
+}
+
+pub(super) fn writing() -> Vec<Snapshot> {
+    let stage = Stage::new(|builder| builder);
+    let cluster = member(&stage.node, None);
+    stage.watch(&cluster);
+    stage.run(cluster.ready()).unwrap();
+    let (state, cache) = (cluster.state(), cluster.cache("prices", CacheOptions::default()).unwrap());
+    for number in 0..50 {
+        let key = number.to_string();
+        state.set(&key, "on").unwrap();
+        assert_eq!(stage.run(cache.get::<String>(&key)).unwrap(), None);
+        stage.run(cache.put(&key, &"x".repeat(30_000))).unwrap();
+        assert!(stage.run(cache.get::<String>(&key)).unwrap().is_some());
+    }
+    state.remove("0").unwrap();
+    stage.wait(1);
+    stage.run(cache.clear()).unwrap();
+    stage.finish()
+}
