@@ -2,7 +2,6 @@
 
 /// Whether the named mutant is on. Always false in an ordinary build.
 #[cfg(not(septa_mutant = "cluster"))]
-#[allow(unused_macros)]
 macro_rules! mutant {
     ($name:literal) => {
         core::convert::identity(false)

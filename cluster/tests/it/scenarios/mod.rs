@@ -1,0 +1,11 @@
+//! The scenarios. Nodes are numbered from 0 in the order in which they start.
+
+mod cache;
+mod clocks;
+mod failures;
+mod figures;
+mod hand_off;
+mod joining;
+mod loads;
+mod mixes;
+mod state;
