@@ -15,6 +15,7 @@ mod label;
 mod levels;
 mod networks;
 mod requests;
+mod service;
 mod setup;
 mod waiting;
 
@@ -32,6 +33,7 @@ pub fn all() -> Vec<Box<dyn Scenario>> {
     all.push(Box::new(levels::BothLevels));
     all.push(Box::new(gossip::Gossip));
     all.push(Box::new(gossip::HostileGossip));
+    all.extend(service::all());
     all
 }
 

@@ -64,6 +64,10 @@ check_each! {
     both_levels: "both-levels", 5;
     gossip: "gossip", 5;
     gossip_hostile: "gossip-hostile", 5;
+    cluster: "cluster", 5;
+    cluster_neighbours: "cluster-neighbours", 5;
+    cluster_rollout: "cluster-rollout", 5;
+    cluster_slow_link: "cluster-slow-link", 5;
 }
 
 #[test]
