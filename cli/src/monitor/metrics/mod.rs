@@ -136,5 +136,6 @@ fn encode_cluster(out: &mut Encoder<'_>, stats: &cluster::Stats) -> fmt::Result 
     out.counter("cache_misses", "Reads through this instance that found no value.", cache.misses)?;
     out.counter("cache_evictions", "Entries dropped before their expiry to make room.", cache.evictions)?;
     out.gauge("cache_entries", "Entries on this instance, including removed and expired ones.", cache.entries)?;
+    out.flag("cache_settled", "1 if this instance has no hand-off in progress.", cache.is_settled)?;
     out.gauge("cache_bytes", "Memory that the cache uses on this instance.", cache.bytes)
 }

@@ -29,19 +29,20 @@ moves! {
         connections_open connections_pending_inbound dials_running dials_begun_total dials_succeeded_total
         connections_opened_total connections_closed_total closed_received_bytes_total closed_sent_bytes_total running";
     dialing_absent_peers: "dials_queued dials_failed_total book_evictions_total limit_used:book.max_peers";
-    dialing_itself: "connections_failed_total connections_refused_total:self_dial";
+    dialing_itself: "connections_failed_total";
     banning: "bans bans_begun_total connections_refused_total:banned lost_events_total";
     crowding: "connections_refused_total:limit connections_trimmed_total limit_max:max_inbound";
     flooding: "pending_evicted_total connections_refused_total:rate_limited";
     rejecting: "connections_refused_total:cooldown";
-    setting_rare_refusals: "connections_refused_total:duplicate connections_refused_total:shutting_down";
+    setting_rare_refusals: "connections_refused_total:duplicate connections_refused_total:shutting_down
+        connections_refused_total:self_dial";
     failing_to_accept: "healthy listener_up:/ip4/10.0.0.1/tcp/4001";
     pausing: "event_loop_lag_seconds";
     panicking: "panicked_tasks_total";
     serving_many_protocols: "unannounced";
     using_a_bad_disk: "storage_damaged storing_seconds storage_failing";
     changing_members: "ready cluster_problems members members_linked members_joined_total members_left_total
-        members_lost_total";
+        members_lost_total cache_settled";
     writing: "state_keys state_tombstones state_cleared state_bytes cache_hits_total cache_misses_total
         cache_evictions_total cache_entries cache_bytes";
 }
@@ -63,9 +64,10 @@ fn checked_samples(snapshot: &Snapshot) -> BTreeMap<String, String> {
         match line.split_once(": ") {
             Some((field, value)) if value.ends_with('{') => parents.push(field),
             Some((field, value)) => {
-                let name = sample_name(parents.last().copied(), field);
+                let name = sample_name(parents.last().copied(), field.trim_start_matches("is_"));
+                let value = value.replace("true", "1").replace("false", "0");
                 let sample = samples.get(&name).or_else(|| samples.get(&format!("{name}_total")));
-                assert_eq!(sample.map(String::as_str), Some(value), "export the field `{field}` as septa_{name}");
+                assert_eq!(sample, Some(&value), "export the field `{field}` as septa_{name}");
             }
             None => _ = parents.pop(),
         }

@@ -45,6 +45,7 @@ pub(super) fn connecting() -> Vec<Snapshot> {
 
 pub(super) fn dialing_absent_peers() -> Vec<Snapshot> {
     let stage = configured(|config| (config.max_dials, config.book.max_peers, config.transient_attempts) = (1, 5, 1));
+    stage.simulation.cut_network();
     for pair in [[2, 3], [4, 5], [6, 7]] {
         for host in pair {
             stage.node.add_peer(absent(host), &[stage.addr(host.into())], Intent::Transient).unwrap();
@@ -100,12 +101,12 @@ pub(super) fn rejecting() -> Vec<Snapshot> {
     stage.finish()
 }
 
-/// A node closes a duplicate instead of refusing it, and it stops listening when it shuts down.
+/// A node counts duplicates and dials of itself as failed connections, and stops listening when it shuts down.
 pub(super) fn setting_rare_refusals() -> Vec<Snapshot> {
     let before = Snapshot::take(&Stage::new(|builder| builder).node, None);
     let mut after = before.clone();
     let refused = &mut after.node.counters.refused;
-    (refused.duplicate, refused.shutting_down) = (1, 2);
+    (refused.duplicate, refused.shutting_down, refused.self_dial) = (1, 2, 3);
     vec![before, after]
 }
 
