@@ -44,13 +44,12 @@ pub(super) fn connecting() -> Vec<Snapshot> {
 }
 
 pub(super) fn dialing_absent_peers() -> Vec<Snapshot> {
-    let stage = configured(|config| (config.max_dials, config.book.max_peers, config.transient_attempts) = (1, 5, 1));
+    let stage = configured(|config| (config.max_dials, config.book.max_peers) = (1, 5));
     stage.simulation.cut_network();
-    for pair in [[2, 3], [4, 5], [6, 7]] {
-        for host in pair {
-            stage.node.add_peer(absent(host), &[stage.addr(host.into())], Intent::Transient).unwrap();
-        }
-        stage.wait(30);
+    for host in 2..8 {
+        let intent = if host < 4 { Intent::Persistent } else { Intent::Transient };
+        stage.node.add_peer(absent(host), &[stage.addr(host.into())], intent).unwrap();
+        stage.wait(1);
     }
     stage.finish()
 }
