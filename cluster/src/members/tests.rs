@@ -81,6 +81,10 @@ impl Script {
         self.now = self.now.saturating_add(SECOND * seconds);
         self.members.wake(self.now);
         self.members.handle_timeout(self.now);
+        if let Some(early) = self.members.poll_timeout().filter(|at| *at < self.now.saturating_add(SECOND)) {
+            self.now = early;
+            self.members.handle_timeout(early);
+        }
     }
 
     fn run(&mut self, seconds: u32, mut each: impl FnMut(&mut Self, u32)) {
