@@ -1,8 +1,10 @@
 //! The command line.
 
-mod address;
+pub(crate) mod address;
+mod control;
 mod nick;
-mod quantity;
+mod node;
+pub(crate) mod quantity;
 
 use std::{num::NonZeroUsize, ops::Range, path::PathBuf, time::Duration};
 
@@ -11,7 +13,9 @@ use clap_complete::Shell;
 use septa_core::{Multiaddr, ProtocolId};
 
 use crate::escape;
+pub(crate) use control::{CacheCommand, ControlArgs, ControlCommand, StateCommand};
 pub(crate) use nick::nick;
+pub(crate) use node::{NodeFlags, SETTINGS, Setting};
 
 /// The topic of `chat` without `--topic`.
 pub(crate) const CHAT_TOPIC: &str = "septa-chat";
@@ -24,7 +28,8 @@ Exit codes:
   0    success, or the reader closed the output early, as head does
   1    failure: a line on standard error says what failed and what to try
   2    wrong usage
-  130  ended by a second Ctrl-C, or still running 5 s after the first
+  3    state get or cache get found no value
+  130  ended by a second Ctrl-C, or still running 5 s after the first (node: plus its --leave-timeout)
   143  the same with SIGTERM";
 
 /// Talk to libp2p peers over TCP, Noise and Yamux.
@@ -58,6 +63,18 @@ pub(crate) enum Command {
     ///
     /// Type /help for the commands. Anyone who can reach a participant can read and write.
     Chat(ChatArgs),
+    /// Create the key of a cluster.
+    Key {
+        #[command(subcommand)]
+        command: KeyCommand,
+    },
+    /// Run a member of a cluster, with shared state and a cache, or a plain node.
+    ///
+    /// Each flag is also a line in the --config file and a variable: --key-file is key-file = 'FILE' and
+    /// SEPTA_KEY_FILE. Variables override the file, and flags override both.
+    Node(NodeFlags),
+    #[command(flatten)]
+    Control(ControlCommand),
     /// Measure round trips with the libp2p ping protocol.
     Ping {
         #[command(flatten)]
@@ -174,6 +191,17 @@ pub(crate) enum IdCommand {
     Show {
         /// The identity file.
         file: PathBuf,
+    },
+}
+
+/// Commands for cluster keys.
+#[derive(Subcommand, Debug)]
+pub(crate) enum KeyCommand {
+    /// Create a random key; an existing file is never overwritten.
+    New {
+        /// File to write, readable by its owner only.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
     },
 }
 
@@ -301,7 +329,19 @@ fn shard(text: &str) -> Result<(u64, u64), String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{seeds, shard};
+    use clap::Parser;
+
+    use super::{Cli, seeds, shard};
+
+    #[test]
+    fn the_commands_of_the_kubernetes_manifest_parse() {
+        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/kubernetes.md")).unwrap();
+        let commands: Vec<_> = page.lines().filter_map(|line| line.trim().strip_prefix("command: ")).collect();
+        assert_eq!(commands.len(), 3);
+        for command in commands {
+            Cli::try_parse_from(serde_json::from_str::<Vec<String>>(command).unwrap()).unwrap();
+        }
+    }
 
     #[test]
     fn seeds_are_a_range_that_is_not_empty() {

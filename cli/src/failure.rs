@@ -10,12 +10,15 @@ pub(crate) struct Failure {
     what: String,
     hint: Cow<'static, str>,
     kind: Kind,
+    /// A further line for each mistake in the settings.
+    mistakes: Vec<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Kind {
     Failed,
     Usage,
+    Missing,
     /// The output has no reader any more, so nothing is printed.
     Unread,
 }
@@ -23,12 +26,24 @@ enum Kind {
 impl Failure {
     /// Something failed while running: exit code 1.
     pub(crate) fn new(what: impl fmt::Display, hint: impl Into<Cow<'static, str>>) -> Self {
-        Self { what: what.to_string(), hint: hint.into(), kind: Kind::Failed }
+        Self { what: what.to_string(), hint: hint.into(), kind: Kind::Failed, mistakes: Vec::new() }
     }
 
     /// The arguments are invalid: exit code 2.
     pub(crate) fn usage(what: impl fmt::Display) -> Self {
         Self { kind: Kind::Usage, ..Self::new(what, "see septa --help") }
+    }
+
+    /// The settings of a node are invalid: exit code 2.
+    pub(crate) fn settings(mistakes: Vec<String>) -> Self {
+        let what =
+            format!("the settings have {} mistake{}", mistakes.len(), if mistakes.len() == 1 { "" } else { "s" });
+        Self { kind: Kind::Usage, mistakes, ..Self::new(what, "see septa node --help") }
+    }
+
+    /// A key has no value: exit code 3.
+    pub(crate) fn missing(what: impl fmt::Display, hint: &'static str) -> Self {
+        Self { kind: Kind::Missing, ..Self::new(what, hint) }
     }
 
     /// The program was asked to end before it was done.
@@ -45,18 +60,33 @@ impl Failure {
         self.kind != Kind::Unread
     }
 
+    /// The mistakes in the settings, if they are the cause.
+    pub(crate) fn mistakes(&self) -> &[String] {
+        &self.mistakes
+    }
+
     /// The exit code of the process.
     pub(crate) fn exit_code(&self) -> u8 {
         match self.kind {
             Kind::Failed => 1,
             Kind::Usage => 2,
+            Kind::Missing => 3,
             Kind::Unread => 0,
         }
     }
 
     /// Returns the failure as a JSON object.
     pub(crate) fn to_json(&self) -> serde_json::Value {
-        serde_json::json!({ "ok": false, "error": self.what, "try": self.hint })
+        let mut json = serde_json::json!({ "ok": false, "error": self.what, "try": self.hint });
+        if !self.mistakes.is_empty() {
+            json["mistakes"] = self.mistakes.clone().into();
+        }
+        json
+    }
+
+    /// Reads a failure that a node has sent. `None` for any other object.
+    pub(crate) fn from_json(json: &serde_json::Value) -> Option<Self> {
+        Some(Self::new(json["error"].as_str()?, json["try"].as_str()?.to_owned()))
     }
 }
 

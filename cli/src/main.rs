@@ -3,15 +3,22 @@
 mod args;
 mod commands;
 mod console;
+mod control;
 mod echo;
 mod escape;
 mod failure;
 mod identity_file;
+mod key_file;
 mod key_import;
 mod key_log;
+mod log;
+mod monitor;
 mod output;
+mod settings;
 mod signals;
+mod small_file;
 mod statistics;
+mod table;
 mod terminal;
 mod world;
 
@@ -19,16 +26,19 @@ use std::process::ExitCode;
 
 use tokio::runtime::Runtime;
 
-use args::{Cli, Command, IdCommand};
+use args::{Cli, Command, IdCommand, KeyCommand};
 use failure::Failure;
 use output::Output;
 use world::World;
 
 fn main() -> ExitCode {
     let Cli { json, command } = args::parse();
-    let has_node = !matches!(command, Command::Id { .. } | Command::Sim(_) | Command::Completions { .. });
-    // The output of a listener or a chat is a log. That of any other command ends with its result.
-    let has_result = !matches!(command, Command::Listen(_) | Command::Chat(_));
+    let has_node = !matches!(
+        command,
+        Command::Id { .. } | Command::Key { .. } | Command::Control(_) | Command::Sim(_) | Command::Completions { .. }
+    );
+    // The output of a listener, a chat or a node is a log. That of any other command ends with its result.
+    let has_result = !matches!(command, Command::Listen(_) | Command::Chat(_) | Command::Node(_));
     let output = if has_node { Output::new(json) } else { Output::new(json).lossless() };
     let code = match begin(has_node, output) {
         Ok((runtime, world)) => {
@@ -78,6 +88,9 @@ async fn run(command: Command, world: &World) -> Result<(), Failure> {
         Command::Id { command: IdCommand::Show { file } } => commands::id::show(world, &file),
         Command::Listen(args) => commands::listen::run(world, args).await,
         Command::Chat(args) => commands::chat::run(world, args).await,
+        Command::Key { command: KeyCommand::New { out } } => commands::key::new(world, &out),
+        Command::Node(flags) => commands::node::run(world, flags).await,
+        Command::Control(command) => commands::control::run(command, world.output).await,
         Command::Ping { dial, count, interval } => commands::ping::run(world, dial, count, interval).await,
         Command::Identify { dial } => commands::identify::run(world, dial).await,
         Command::Echo { dial, protocol, bytes, streams } => {

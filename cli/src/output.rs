@@ -43,6 +43,11 @@ impl Output {
         STDOUT.print(text, if self.is_lossless { WhenFull::Wait } else { WhenFull::Exceed });
     }
 
+    /// Prints a stored value and a line break. Only a terminal gets it escaped, so that a script reads what it wrote.
+    pub(crate) fn verbatim(self, value: &str) {
+        STDOUT.print(if self.is_terminal { escape::lines(value) } else { value.to_owned() }, WhenFull::Exceed);
+    }
+
     /// Prints a JSON object on a line of its own, even without `--json`.
     pub(crate) fn json_line(self, json: Value) {
         Self { json: true, ..self }.print("", json);
@@ -78,6 +83,9 @@ impl Output {
             self.result("", failure.to_json());
         }
         STDERR.print(escape::line(&format!("septa: {failure}")), WhenFull::Exceed);
+        for mistake in failure.mistakes() {
+            STDERR.print(format!("  {}", escape::line(mistake)), WhenFull::Exceed);
+        }
     }
 
     fn when_full(self) -> WhenFull {

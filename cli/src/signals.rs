@@ -20,6 +20,7 @@ pub(crate) enum Stop {
 
 static REQUEST: OnceLock<Stop> = OnceLock::new();
 static REQUESTED: Notify = Notify::const_new();
+static EXTRA_GRACE: OnceLock<Duration> = OnceLock::new();
 static WATCHED: OnceLock<()> = OnceLock::new();
 
 /// Starts handling signals. The first asks the program to end within [`GRACE`], and a second ends it immediately.
@@ -39,6 +40,11 @@ pub(crate) fn watch() -> Result<(), Failure> {
         .map_err(cannot)?;
     let _ = WATCHED.set(());
     Ok(())
+}
+
+/// Adds to the [`GRACE`] of a later signal, for a node that hands off its data first.
+pub(crate) fn extend_grace(by: Duration) {
+    let _ = EXTRA_GRACE.set(by);
 }
 
 /// Lets SIGHUP end the program gracefully, too. Must be called within a tokio runtime.
@@ -95,7 +101,8 @@ async fn enforce(mut signals: Signals) {
         }
         _ = stop_requested() => 0,
     };
-    let second = tokio::time::timeout(GRACE, signals.next()).await;
+    let grace = GRACE.saturating_add(EXTRA_GRACE.get().copied().unwrap_or_default());
+    let second = tokio::time::timeout(grace, signals.next()).await;
     terminal::restore();
     exit(second.unwrap_or(code));
 }

@@ -10,7 +10,7 @@ use septa_tokio::TokioRuntime;
 use crate::{failure::Failure, identity_file, key_log::KeyLogFile, output::Output};
 
 /// The agent version that identify reports.
-const AGENT: &str = concat!("septa/", env!("CARGO_PKG_VERSION"));
+pub(crate) const AGENT: &str = concat!("septa/", env!("CARGO_PKG_VERSION"));
 
 /// How long connections have to close when a command is done or told to stop.
 pub(crate) const SHUTDOWN: Duration = Duration::from_secs(3);

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use septa_core::{Multiaddr, multiaddr::Protocol};
 
 /// Parses an address to listen on.
-pub(super) fn to_listen(text: &str) -> Result<Multiaddr, String> {
+pub(crate) fn to_listen(text: &str) -> Result<Multiaddr, String> {
     text.parse().map_err(|error| match meant(text) {
         Some(address) if address.socket_addr().is_some() => format!("write {address}"),
         Some(_) => {
@@ -28,12 +28,21 @@ pub(super) fn of_peer(text: &str) -> Result<Multiaddr, String> {
 }
 
 /// Parses an address at which any peer is welcome. Other common notations are accepted.
-pub(super) fn of_anyone(text: &str) -> Result<Multiaddr, String> {
+pub(crate) fn of_anyone(text: &str) -> Result<Multiaddr, String> {
     of_peer(text).or_else(|error| meant(text).ok_or(error))
 }
 
+/// Whether an address is reachable over TCP. A node would only report that the transport failed.
+pub(crate) fn is_tcp(address: &Multiaddr) -> bool {
+    let mut protocols = address.protocols();
+    let is_name = matches!(protocols.next(), Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)));
+    let has_port = matches!(protocols.next(), Some(Protocol::Tcp(_)));
+    let is_all = matches!(protocols.next(), None | Some(Protocol::P2p(_)));
+    address.socket_addr().is_some() || (is_name && has_port && is_all)
+}
+
 /// Converts an address in another common notation, such as `127.0.0.1:4001`, to a multiaddr.
-fn meant(text: &str) -> Option<Multiaddr> {
+pub(crate) fn meant(text: &str) -> Option<Multiaddr> {
     let text = text.strip_prefix("tcp://").unwrap_or(text);
     if let Ok(address) = text.parse::<SocketAddr>() {
         return Some(Multiaddr::from_socket_addr(address));

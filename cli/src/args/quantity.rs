@@ -23,7 +23,7 @@ const SIZES: [(&str, u64); 13] = [
 const TIMES: [(&str, f64); 4] = [("ms", 1e-3), ("s", 1.0), ("m", 60.0), ("h", 3600.0)];
 
 /// Parses a number of bytes, such as `1000`, `64k`, `1.5G` or `16MiB`. Fractions of a byte are dropped.
-pub(super) fn bytes(text: &str) -> Result<u64, String> {
+pub(crate) fn bytes(text: &str) -> Result<u64, String> {
     let lower = text.to_ascii_lowercase();
     let with_unit = SIZES.iter().find_map(|(name, unit)| Some((lower.strip_suffix(name)?, *unit)));
     let (number, unit) = with_unit.unwrap_or((&lower, 1));
@@ -46,7 +46,7 @@ fn exact(number: &str, unit: u64) -> Option<u64> {
 }
 
 /// Parses a time such as `5s`, `200ms`, `2m` or `1h`; a plain number is in seconds.
-pub(super) fn seconds(text: &str) -> Result<Duration, String> {
+pub(crate) fn seconds(text: &str) -> Result<Duration, String> {
     duration(text, 1.0).ok_or_else(|| "write a number of seconds, or a time such as 200ms, 5s, 2m or 1h".to_owned())
 }
 

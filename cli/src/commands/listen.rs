@@ -79,10 +79,7 @@ async fn begin(node: &Node, args: ListenArgs, output: Output, tasks: &mut JoinSe
         let address =
             node.listen(&address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
         if !output.is_for_people() {
-            output.print(
-                format_args!("LISTENING {address}"),
-                json!({ "event": "listening", "address": address.to_string() }),
-            );
+            print_listening(&address, output);
         }
         addresses.push(address);
     }
@@ -92,6 +89,11 @@ async fn begin(node: &Node, args: ListenArgs, output: Output, tasks: &mut JoinSe
     args.peer.iter().try_for_each(|address| kept.add(address))?;
     tasks.spawn(report(node.clone(), events, kept, output));
     Ok(())
+}
+
+/// Prints an address for scripts to read.
+pub(super) fn print_listening(address: &Multiaddr, output: Output) {
+    output.print(format_args!("LISTENING {address}"), json!({ "event": "listening", "address": address.to_string() }));
 }
 
 /// Prints which part of the book was not read.
@@ -113,7 +115,7 @@ fn tell_damage(found: &Recollection, output: Output) {
 }
 
 /// Returns the given addresses. Without any, a free loopback port, unless the node only dials.
-fn listen_addresses(given: Vec<Multiaddr>, must_listen: bool) -> Result<Vec<Multiaddr>, Failure> {
+pub(super) fn listen_addresses(given: Vec<Multiaddr>, must_listen: bool) -> Result<Vec<Multiaddr>, Failure> {
     if given.is_empty() && must_listen { Ok(vec![super::loopback()?]) } else { Ok(given) }
 }
 

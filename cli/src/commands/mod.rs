@@ -2,6 +2,7 @@
 
 pub(crate) mod chat;
 pub(crate) mod completions;
+pub(crate) mod control;
 pub(crate) mod demo;
 pub(crate) mod echo;
 mod hints;
@@ -9,7 +10,9 @@ pub(crate) mod id;
 pub(crate) mod identify;
 mod invitation;
 mod kept_peers;
+pub(crate) mod key;
 pub(crate) mod listen;
+pub(crate) mod node;
 pub(crate) mod perf;
 pub(crate) mod ping;
 pub(crate) mod sim;
@@ -19,13 +22,17 @@ use std::{future::Future, time::Duration};
 use septa_core::{
     ExpectedPeer, Multiaddr, PeerId,
     connection::{CloseReason, ProtocolError, codes},
-    multiaddr::Protocol,
     node::{DialFailure, FailedAttempt},
     noise,
 };
 use septa_driver::{ConnectError, Connection, node::ReachError};
 
-use crate::{args::DialArgs, failure::Failure, signals, world::World};
+use crate::{
+    args::{DialArgs, address::is_tcp},
+    failure::Failure,
+    signals,
+    world::World,
+};
 
 /// Connects as the arguments say and runs `work` on the connection. The timeout covers both.
 async fn dial<T>(
@@ -112,15 +119,6 @@ fn wrong_peer(attempt: &FailedAttempt) -> Option<(PeerId, PeerId)> {
         }))) => Some((*expected, *found)),
         _ => None,
     }
-}
-
-/// Whether an address is reachable over TCP. A node would only report that the transport failed.
-fn is_tcp(address: &Multiaddr) -> bool {
-    let mut protocols = address.protocols();
-    let is_name = matches!(protocols.next(), Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)));
-    let has_port = matches!(protocols.next(), Some(Protocol::Tcp(_)));
-    let is_all = matches!(protocols.next(), None | Some(Protocol::P2p(_)));
-    address.socket_addr().is_some() || (is_name && has_port && is_all)
 }
 
 /// A free loopback port.

@@ -3,6 +3,8 @@
 #![allow(clippy::disallowed_methods, reason = "a test that waits for a process needs threads")]
 
 #[cfg(unix)]
+pub(crate) mod node;
+#[cfg(unix)]
 pub(crate) mod terminal;
 
 use std::{
@@ -23,6 +25,9 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 pub(crate) fn command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_septa"));
     command.args(args);
+    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("SEPTA_")) {
+        command.env_remove(name);
+    }
     command
 }
 
@@ -178,7 +183,11 @@ pub(crate) struct Folder(PathBuf);
 
 impl Folder {
     pub(crate) fn new(name: &str) -> Self {
-        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
+        Self::inside(Path::new(env!("CARGO_TARGET_TMPDIR")), name)
+    }
+
+    fn inside(parent: &Path, name: &str) -> Self {
+        let folder = parent.join(format!("{name}-{}", std::process::id()));
         std::fs::create_dir_all(&folder).expect("a folder for the test");
         Self(folder)
     }

@@ -1,0 +1,121 @@
+//! The commands that talk to a running `septa node`.
+
+use std::{ffi::OsString, time::Duration};
+
+use clap::{Args, Subcommand};
+
+use super::{NodeFlags, quantity};
+
+/// A command for a running node.
+#[derive(Subcommand, Debug)]
+pub(crate) enum ControlCommand {
+    /// List the members of a running node's cluster.
+    Members(ControlArgs),
+    /// Read and write the shared state through a running node.
+    State {
+        #[command(flatten)]
+        control: ControlArgs,
+        #[command(subcommand)]
+        command: StateCommand,
+    },
+    /// Read and write the cache through a running node.
+    Cache {
+        #[command(flatten)]
+        control: ControlArgs,
+        /// The name of the cache.
+        #[arg(long, global = true, default_value = "default", value_name = "NAME")]
+        cache: String,
+        #[command(subcommand)]
+        command: CacheCommand,
+    },
+    /// Exit with 0 if a running node is ready, and with 1 if not.
+    Ready {
+        #[command(flatten)]
+        control: ControlArgs,
+        /// Wait until the node has started and is ready.
+        #[arg(long)]
+        wait: bool,
+    },
+    /// Make a running node hand its data to the others and leave its cluster. Its process runs on until SIGTERM.
+    Leave(ControlArgs),
+}
+
+/// How to reach the node.
+#[derive(Args, Debug)]
+pub(crate) struct ControlArgs {
+    /// The node's Unix socket. Default: SEPTA_SOCKET, or the socket in the node's settings.
+    #[arg(long, global = true, value_name = "PATH")]
+    socket: Option<OsString>,
+    /// The node's file of settings. Default: SEPTA_CONFIG.
+    #[arg(long, global = true, value_name = "FILE")]
+    config: Option<OsString>,
+    /// Give up after this time.
+    #[arg(long, global = true, default_value = "30", value_name = "SECONDS", value_parser = quantity::seconds)]
+    pub(crate) timeout: Duration,
+}
+
+impl ControlArgs {
+    /// Returns the flags that `septa node` has, too.
+    pub(crate) fn flags(&self) -> NodeFlags {
+        let flags = [("socket", &self.socket), ("config", &self.config)];
+        NodeFlags(flags.into_iter().filter_map(|(name, value)| Some((name, vec![value.clone()?]))).collect())
+    }
+}
+
+/// Commands for the shared state.
+#[derive(Subcommand, Debug)]
+pub(crate) enum StateCommand {
+    /// Print the value of a key. Exits with 3 if there is none.
+    Get {
+        /// The key.
+        key: String,
+    },
+    /// Set a key.
+    Set {
+        /// The key.
+        key: String,
+        /// The text to store, or - for standard input.
+        #[arg(allow_negative_numbers = true)]
+        value: String,
+    },
+    /// Delete a key.
+    Del {
+        /// The key.
+        key: String,
+    },
+    /// Print keys and their values.
+    List {
+        /// Only keys that begin with this.
+        prefix: Option<String>,
+    },
+}
+
+/// Commands for the cache.
+#[derive(Subcommand, Debug)]
+pub(crate) enum CacheCommand {
+    /// Print the value of a key. Exits with 3 on a miss.
+    Get {
+        /// The key.
+        key: String,
+    },
+    /// Store a value.
+    Put {
+        /// The key.
+        key: String,
+        /// The text to store, or - for standard input.
+        #[arg(allow_negative_numbers = true)]
+        value: String,
+        /// The time to live.
+        #[arg(long, default_value = "1h", value_name = "SECONDS", value_parser = quantity::seconds)]
+        ttl: Duration,
+    },
+    /// Delete a key.
+    Del {
+        /// The key.
+        key: String,
+    },
+    /// Delete every key of this cache, on all members.
+    Clear,
+    /// Print this node's counters, over all caches.
+    Stats,
+}

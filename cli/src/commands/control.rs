@@ -1,0 +1,138 @@
+//! `septa members`, `state`, `cache`, `ready` and `leave`: the commands for a running node.
+
+use std::{io, time::Duration};
+
+use serde_json::Value;
+use tokio::time::{sleep, timeout};
+
+use crate::{
+    args::{CacheCommand, ControlArgs, ControlCommand, StateCommand},
+    control::{self, MAX_REQUEST_LEN, Request},
+    failure::Failure,
+    output::{Output, warn},
+    settings, small_file, table,
+};
+
+/// Time between two attempts of `ready --wait`.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Sends a command to the node and prints the answer.
+pub(crate) async fn run(command: ControlCommand, output: Output) -> Result<(), Failure> {
+    let retries = matches!(command, ControlCommand::Ready { wait: true, .. });
+    let (args, request) = match command {
+        ControlCommand::Members(control) => (control, Request::Members),
+        ControlCommand::State { control, command } => (control, state_request(command)?),
+        ControlCommand::Cache { control, cache, command } => (control, cache_request(cache, command)?),
+        ControlCommand::Ready { control, .. } => (control, Request::Ready),
+        ControlCommand::Leave(control) => (control, Request::Leave),
+    };
+    let answer = ask(&args, &request, retries).await?;
+    print(&request, answer, output)
+}
+
+fn state_request(command: StateCommand) -> Result<Request, Failure> {
+    Ok(match command {
+        StateCommand::Get { key } => Request::StateGet { key },
+        StateCommand::Set { key, value } => Request::StateSet { key, value: or_stdin(value)? },
+        StateCommand::Del { key } => Request::StateDel { key },
+        StateCommand::List { prefix } => Request::StateList { prefix: prefix.unwrap_or_default() },
+    })
+}
+
+fn cache_request(cache: String, command: CacheCommand) -> Result<Request, Failure> {
+    Ok(match command {
+        CacheCommand::Get { key } => Request::CacheGet { cache, key },
+        CacheCommand::Put { key, value, ttl } => Request::CachePut { cache, key, value: or_stdin(value)?, ttl },
+        CacheCommand::Del { key } => Request::CacheDel { cache, key },
+        CacheCommand::Clear => Request::CacheClear { cache },
+        CacheCommand::Stats => Request::CacheStats,
+    })
+}
+
+/// Returns the value, or standard input for `-`.
+fn or_stdin(value: String) -> Result<String, Failure> {
+    if value != "-" {
+        return Ok(value);
+    }
+    let bytes = small_file::read_from(io::stdin(), MAX_REQUEST_LEN)
+        .map_err(|error| Failure::new(format_args!("cannot read standard input: {error}"), "check the value"))?;
+    String::from_utf8(bytes.to_vec()).map_err(|_| Failure::new("the value is not UTF-8 text", "encode it with base64"))
+}
+
+async fn ask(args: &ControlArgs, request: &Request, retries: bool) -> Result<Value, Failure> {
+    let socket = settings::socket(args.flags())?;
+    let mut last = Failure::new(
+        format_args!("the node at {} did not answer within {} s", socket.display(), args.timeout.as_secs_f64()),
+        "check that it is not paused, or pass a longer --timeout",
+    );
+    let attempts = async {
+        loop {
+            match control::ask(&socket, request).await {
+                Err(failure) if retries => last = failure,
+                outcome => return outcome,
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+    };
+    timeout(args.timeout, attempts).await.unwrap_or(Err(last))
+}
+
+fn print(request: &Request, answer: Value, output: Output) -> Result<(), Failure> {
+    let is_missing = answer["value"].is_null() && answer["base64"].is_null();
+    match request {
+        Request::StateGet { key } if is_missing => {
+            return Err(Failure::missing(format_args!("the state has no text for {key}"), "see septa state list"));
+        }
+        Request::CacheGet { cache, key } if is_missing => {
+            let what = format!("the cache \"{cache}\" has no text for {key}");
+            return Err(Failure::missing(what, "it may have expired, or be in another --cache"));
+        }
+        _ if output.is_json() => output.json_line(answer),
+        Request::StateGet { .. } | Request::CacheGet { .. } => match answer["value"].as_str() {
+            Some(value) => output.verbatim(value),
+            None => return Err(Failure::new("the value is not UTF-8 text", "--json prints it in base64")),
+        },
+        Request::Members => {
+            let header = ["PEER", "STATUS", "ADDRESS", "ZONE", "VERSION", "META"];
+            output.note(table::format(header, items(&answer["members"]).map(member_row)));
+            items(&answer["problems"]).map(cell).for_each(warn);
+        }
+        Request::StateList { .. } => {
+            let row = |entry: &Value| [cell(&entry["key"]), entry["value"].as_str().unwrap_or("(not text)").to_owned()];
+            output.note(table::format(["KEY", "VALUE"], items(&answer["entries"]).map(row)));
+        }
+        Request::CacheStats => {
+            let counters = fields(&answer).filter(|(name, _)| *name != "ok");
+            output.note(table::format(["NAME", "VALUE"], counters.map(|(name, value)| [name.clone(), cell(value)])));
+        }
+        Request::Ready => output.note("ready"),
+        Request::Leave => output.note("left; the process runs until it is stopped"),
+        // A write that succeeds prints nothing.
+        _ => {}
+    }
+    Ok(())
+}
+
+fn member_row(member: &Value) -> [String; 6] {
+    let [peer, status, address, zone, version] =
+        ["peer", "status", "address", "zone", "version"].map(|name| cell(&member[name]));
+    let address = if member["local"] == true { "local".to_owned() } else { address };
+    let labels: Vec<_> = fields(&member["meta"]).map(|(key, value)| format!("{key}={}", cell(value))).collect();
+    [peer, status, address, zone, version, labels.join(",")]
+}
+
+fn items(array: &Value) -> impl Iterator<Item = &Value> {
+    array.as_array().into_iter().flatten()
+}
+
+fn fields(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    object.as_object().into_iter().flatten()
+}
+
+fn cell(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        _ => value.to_string(),
+    }
+}

@@ -1,0 +1,141 @@
+//! Carries out the requests of the control socket.
+
+use std::fmt::Display;
+
+use base64ct::{Base64, Encoding};
+use septa_driver::{
+    Node,
+    cluster::{self, CacheOptions, CacheStats, Cluster, Member, Status},
+};
+use serde_json::{Value, json};
+
+use super::Request;
+use crate::failure::Failure;
+
+/// A running node, and its cluster if it has one.
+#[derive(Clone)]
+pub(crate) struct Target {
+    pub(crate) node: Node,
+    pub(crate) cluster: Option<Cluster>,
+}
+
+impl Target {
+    /// Hands off the node's data and leaves its cluster. Can be repeated.
+    pub(crate) async fn leave(&self) -> Result<(), Failure> {
+        let Some(cluster) = &self.cluster else { return Ok(()) };
+        cluster.leave().await.map_err(|_| {
+            Failure::new(
+                "the other members did not confirm the hand-off in time, so they treat this node as crashed",
+                "check the network, or pass a longer --leave-timeout to septa node",
+            )
+        })
+    }
+
+    pub(super) async fn answer(&self, request: Request) -> Result<Value, Failure> {
+        let state = || self.ready_cluster().map(Cluster::state);
+        let open = |name: &str, options| self.ready_cluster()?.cache(name, options).map_err(Failure::from);
+        let mut answer = json!({});
+        match request {
+            Request::Ready if self.cluster.is_none() => {}
+            Request::Ready => _ = self.ready_cluster()?,
+            Request::Leave => self.leave().await?,
+            Request::Members => answer = self.members()?,
+            Request::StateGet { key } => answer = entry(&key, state()?.get(&key)),
+            Request::StateSet { key, value } => state()?.set(&key, &value)?,
+            Request::StateDel { key } => state()?.remove(&key)?,
+            Request::StateList { prefix } => {
+                let state = state()?;
+                answer["entries"] = state.keys(&prefix).iter().map(|key| entry(key, state.get(key))).collect();
+            }
+            Request::CacheGet { cache, key } => {
+                answer = entry(&key, open(&cache, CacheOptions::default())?.get(&key).await?)
+            }
+            Request::CachePut { cache, key, value, ttl } => {
+                open(&cache, CacheOptions::ttl(ttl))?.put(key, &value).await?
+            }
+            Request::CacheDel { cache, key } => open(&cache, CacheOptions::default())?.remove(key).await?,
+            Request::CacheClear { cache } => open(&cache, CacheOptions::default())?.clear().await?,
+            Request::CacheStats => answer = counters(self.cluster()?.stats().cache),
+        }
+        answer["ok"] = true.into();
+        Ok(answer)
+    }
+
+    fn cluster(&self) -> Result<&Cluster, Failure> {
+        self.cluster.as_ref().ok_or_else(|| Failure::new("the node is in no cluster", "start it with --cluster NAME"))
+    }
+
+    /// A node that has not found the others would report misses, and accept writes that they may never see.
+    fn ready_cluster(&self) -> Result<&Cluster, Failure> {
+        let cluster = self.cluster()?;
+        if cluster.is_ready() {
+            return Ok(cluster);
+        }
+        if cluster.inspect(|instance| instance.local().status) == Status::Leaving {
+            return Err(Failure::new("the node is leaving or has left its cluster", "ask another member"));
+        }
+        Err(match cluster.problems().first() {
+            Some(problem) => explain(format_args!("the node is not ready: {problem}"), "see its log"),
+            None => Failure::new("the node is not ready: it is still joining", "wait with septa ready --wait"),
+        })
+    }
+
+    fn members(&self) -> Result<Value, Failure> {
+        let cluster = self.cluster()?;
+        let describe = |member: &Member| {
+            json!({
+                "peer": member.peer.to_string(),
+                "local": member.peer == self.node.peer_id(),
+                "address": self.node.connection(&member.peer).map(|connection| connection.remote_addr().to_string()),
+                "status": member.status.to_string(),
+                "incarnation": member.incarnation,
+                "zone": member.zone,
+                "version": member.version,
+                "meta": member.meta,
+            })
+        };
+        let problems: Value = cluster.problems().iter().map(ToString::to_string).collect();
+        Ok(json!({ "members": cluster.members().iter().map(describe).collect::<Value>(), "problems": problems }))
+    }
+}
+
+fn entry(key: &str, value: Option<Vec<u8>>) -> Value {
+    match value.map(String::from_utf8).transpose() {
+        Ok(text) => json!({ "key": key, "value": text }),
+        Err(binary) => json!({ "key": key, "base64": Base64::encode_string(binary.as_bytes()) }),
+    }
+}
+
+fn counters(stats: CacheStats) -> Value {
+    json!({
+        "hits": stats.hits,
+        "misses": stats.misses,
+        "evictions": stats.evictions,
+        "entries": stats.entries,
+        "bytes": stats.bytes,
+        "settled": stats.is_settled,
+    })
+}
+
+impl From<cluster::Error> for Failure {
+    fn from(error: cluster::Error) -> Self {
+        explain(&error, if error == cluster::Error::Closed { "ask another member" } else { "nothing was changed" })
+    }
+}
+
+/// Converts an error of the cluster. Most have their own hint, after a semicolon.
+fn explain(error: impl Display, default_hint: &str) -> Failure {
+    let text = error.to_string();
+    let (what, hint) = text.split_once("; ").unwrap_or((&text, default_hint));
+    Failure::new(what, hint.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bytes_that_are_not_text_are_sent_in_base64() {
+        assert_eq!(entry("k", Some(vec![0xff, 0])), json!({ "key": "k", "base64": "/wA=" }));
+    }
+}

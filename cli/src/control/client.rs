@@ -1,0 +1,45 @@
+//! A command's end of the control socket.
+
+use std::{io::ErrorKind, path::Path};
+
+use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
+    net::UnixStream,
+};
+
+use super::Request;
+use crate::failure::Failure;
+
+/// Maximum length of an answer, in bytes. Holds a full state, and stops another program's socket from filling memory.
+const MAX_ANSWER_LEN: u64 = 128 << 20;
+
+/// Sends a request to the node at `socket`, and returns its answer.
+pub(crate) async fn ask(socket: &Path, request: &Request) -> Result<Value, Failure> {
+    let path = socket.display();
+    let mut stream = UnixStream::connect(socket).await.map_err(|error| {
+        let hint = match error.kind() {
+            ErrorKind::PermissionDenied => "run this command as the node's user",
+            ErrorKind::WouldBlock => "the node is overloaded or paused; try again",
+            _ => "check that septa node is running with this --socket",
+        };
+        Failure::new(format_args!("cannot reach a node at {path}: {error}"), hint)
+    })?;
+    // A node that refuses a long request stops reading, and its answer explains more than the failed write.
+    let _ = stream.write_all(format!("{}\n", json!(request)).as_bytes()).await;
+    let mut line = Vec::new();
+    if !matches!(BufReader::new(stream.take(MAX_ANSWER_LEN)).read_until(b'\n', &mut line).await, Ok(1..)) {
+        return Err(Failure::new(
+            format_args!("the node at {path} closed the connection without an answer"),
+            "it may have stopped; try again, or ask another member",
+        ));
+    }
+    let answer =
+        serde_json::from_slice(&line).ok().filter(|answer: &Value| answer["ok"].is_boolean()).ok_or_else(|| {
+            Failure::new(
+                format_args!("the answer from {path} is not a node's"),
+                "check that this is the socket of septa node",
+            )
+        })?;
+    Failure::from_json(&answer).map_or(Ok(answer), Err)
+}

@@ -1,0 +1,21 @@
+//! The control socket, over which other commands talk to a running `septa node`.
+//!
+//! A connection carries one [`Request`] and its answer, each a line of JSON. The answer is what `--json` prints.
+
+mod answer;
+#[cfg(unix)]
+mod client;
+mod request;
+#[cfg(unix)]
+mod server;
+#[cfg(unix)]
+mod socket;
+#[cfg(not(unix))]
+mod unsupported;
+
+pub(crate) use answer::Target;
+pub(crate) use request::{MAX_REQUEST_LEN, Request};
+#[cfg(not(unix))]
+pub(crate) use unsupported::{Socket, ask, serve};
+#[cfg(unix)]
+pub(crate) use {client::ask, server::serve, socket::Socket};

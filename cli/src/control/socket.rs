@@ -1,0 +1,88 @@
+//! The file of the control socket, which belongs to one node at a time.
+
+use std::{
+    fs::{self, File, Permissions},
+    io::{self, ErrorKind},
+    os::unix::{
+        fs::{FileTypeExt, OpenOptionsExt, PermissionsExt},
+        net::SocketAddr,
+    },
+    path::{Path, PathBuf},
+};
+
+use tokio::net::{UnixListener, UnixSocket, UnixStream};
+
+use crate::failure::Failure;
+
+/// Maximum number of clients that wait in the kernel to be served.
+const BACKLOG: u32 = 1024;
+
+/// A listening socket to which only this user can connect. Dropping it removes its file.
+pub(crate) struct Socket {
+    pub(super) listener: UnixListener,
+    path: PathBuf,
+    /// Without the lock, two nodes that start together could each remove the other's socket as stale.
+    _lock: File,
+}
+
+impl Socket {
+    /// Returns `path` if a socket can be there. Changes nothing.
+    pub(crate) fn check(path: &Path) -> Result<PathBuf, Failure> {
+        let (why, hint) = if SocketAddr::from_pathname(path).is_err() {
+            ("is too long for a socket", "choose a path of at most 100 bytes")
+        } else if fs::symlink_metadata(path).is_ok_and(|found| !found.file_type().is_socket()) {
+            ("exists and is not a socket", "choose another path")
+        } else if path.parent().is_some_and(|folder| !Path::new(".").join(folder).is_dir()) {
+            ("is in a folder that does not exist", "create the folder")
+        } else {
+            return Ok(path.to_owned());
+        };
+        Err(Failure::new(format_args!("{} {why}", path.display()), hint))
+    }
+
+    /// Listens at `path`. Replaces the socket of a killed node, and nothing else.
+    pub(crate) async fn bind(path: &Path) -> Result<Self, Failure> {
+        Self::try_bind(path).await.map_err(|error| match error.kind() {
+            ErrorKind::AddrInUse => Failure::new(
+                format_args!("a running program uses the socket {}", path.display()),
+                "stop it, or give each node its own --socket",
+            ),
+            _ => Failure::new(
+                format_args!("cannot create the socket {}: {error}", path.display()),
+                "check that this user can write to its folder",
+            ),
+        })
+    }
+
+    async fn try_bind(path: &Path) -> io::Result<Self> {
+        let lock = lock(path)?;
+        if fs::symlink_metadata(path).is_ok_and(|found| found.file_type().is_socket())
+            && UnixStream::connect(path).await.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+        {
+            fs::remove_file(path)?;
+        }
+        let socket = UnixSocket::new_stream()?;
+        socket.bind(path)?;
+        // No client can connect before `listen`, so the umask never matters.
+        fs::set_permissions(path, Permissions::from_mode(0o600))?;
+        Ok(Self { listener: socket.listen(BACKLOG)?, path: path.to_owned(), _lock: lock })
+    }
+}
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        // If this fails, the next node removes it.
+        let _ = fs::remove_file(&self.path);
+    }
+}
+
+fn lock(socket: &Path) -> io::Result<File> {
+    let mut path = socket.as_os_str().to_owned();
+    path.push(".lock");
+    let file = File::options().read(true).append(true).create(true).mode(0o600).open(path)?;
+    match fs4::FileExt::try_lock(&file) {
+        Ok(()) => Ok(file),
+        Err(fs4::TryLockError::WouldBlock) => Err(ErrorKind::AddrInUse.into()),
+        Err(fs4::TryLockError::Error(error)) => Err(error),
+    }
+}

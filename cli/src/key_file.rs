@@ -1,0 +1,55 @@
+//! Files with the key of a cluster.
+
+use std::{
+    fs::{self, File},
+    io::{self, ErrorKind, Write},
+    path::Path,
+};
+
+use septa_core::group::Key;
+
+use crate::{failure::Failure, small_file};
+
+/// Maximum length of a key file, in bytes.
+const MAX_LEN: usize = 4096;
+
+/// Reads the key in `file`, and warns if every user can read it.
+pub(crate) fn load(file: &Path) -> Result<Key, Failure> {
+    // The usual error quotes the path, which would put the key into a log.
+    let is_key = |text: Option<&str>| text.is_some_and(|text| text.len() == 64 && text.parse::<Key>().is_ok());
+    if is_key(file.file_name().and_then(|name| name.to_str())) && !file.exists() {
+        return Err(Failure::new("this is a key, not a path", "save it in a file and name that"));
+    }
+    let name = file.display();
+    let key = Key::from_saved(&small_file::read(file, MAX_LEN)?).map_err(|_| {
+        Failure::new(
+            format_args!("{name} holds no cluster key, which is 32 random bytes in hex or base64"),
+            "create one with septa key new --out FILE",
+        )
+    })?;
+    // The group is allowed, because Kubernetes gives a secret to a pod's user that way.
+    #[cfg(unix)]
+    if fs::metadata(file).is_ok_and(|found| std::os::unix::fs::MetadataExt::mode(&found) & 0o004 != 0) {
+        crate::output::warn(format_args!("every user can read the key in {name}; protect it with chmod 600 {name}"));
+    }
+    Ok(key)
+}
+
+/// Writes a key to `file`, which must not exist. Only this user can read it.
+pub(crate) fn save(file: &Path, key: &Key) -> Result<(), Failure> {
+    create(file, key).map_err(|error| {
+        let hint = match error.kind() {
+            ErrorKind::AlreadyExists => "choose another name; keys are never overwritten",
+            _ => "check the path, its permissions and the free space of the disk",
+        };
+        Failure::new(format_args!("cannot write {}: {error}", file.display()), hint)
+    })
+}
+
+fn create(path: &Path, key: &Key) -> io::Result<()> {
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let mut file = options.write(true).create_new(true).open(path)?;
+    writeln!(file, "{}", *key.to_hex()).and_then(|()| file.sync_all()).inspect_err(|_| _ = fs::remove_file(path))
+}

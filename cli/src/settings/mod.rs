@@ -1,0 +1,149 @@
+//! The settings of `septa node`, from a file, the environment and flags.
+
+mod file;
+mod layers;
+mod names;
+
+use std::{
+    env,
+    net::{Ipv4Addr, SocketAddr},
+    path::PathBuf,
+    time::Duration,
+};
+
+use septa_core::{Identity, Multiaddr, group::Key};
+use septa_driver::cluster::Config;
+
+use crate::{
+    args::{NodeFlags, address, quantity},
+    control::Socket,
+    failure::Failure,
+    identity_file, key_file, log,
+    output::warn,
+};
+use layers::Layers;
+
+/// The default of `leave-timeout`. With the time to close connections, it fits the 30 s that Kubernetes allows.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(25);
+
+/// The settings that mean nothing to a plain node.
+const OF_CLUSTER: [&str; 7] =
+    ["key-file", "second-key-file", "zone", "meta", "cache-memory", "join-timeout", "leave-timeout"];
+
+/// The checked settings of a node.
+pub(crate) struct Settings {
+    pub(crate) cluster: Option<ClusterSettings>,
+    /// The seeds of a plain node, to which it stays connected.
+    pub(crate) peers: Vec<Multiaddr>,
+    pub(crate) listen: Vec<Multiaddr>,
+    pub(crate) identity: Option<Identity>,
+    pub(crate) socket: Option<PathBuf>,
+    pub(crate) http: Option<SocketAddr>,
+    pub(crate) log: log::Filter,
+}
+
+/// The settings of a member of a cluster.
+pub(crate) struct ClusterSettings {
+    pub(crate) name: String,
+    pub(crate) key: Key,
+    pub(crate) second_key: Option<Key>,
+    pub(crate) leave_timeout: Duration,
+    pub(crate) config: Config,
+}
+
+/// Reads the settings and the files that they name. Fails with all mistakes at once.
+pub(crate) fn read(flags: NodeFlags) -> Result<Settings, Failure> {
+    let layers = Layers::read(flags, env::vars_os());
+    layers.ignored.iter().for_each(warn);
+    check(layers)
+}
+
+/// Finds the socket of the node that has these settings.
+pub(crate) fn socket(flags: NodeFlags) -> Result<PathBuf, Failure> {
+    let mut layers = Layers::read(flags, env::vars_os());
+    // Other mistakes do not count: an edit of the file must not fail the probes of a running node.
+    if let Some(path) = layers.path("socket", |path| Ok(path.to_owned())) {
+        return Ok(path);
+    }
+    layers.finish()?;
+    Err(Failure::usage("pass the same --socket PATH as to septa node, or set SEPTA_SOCKET"))
+}
+
+fn check(mut layers: Layers) -> Result<Settings, Failure> {
+    let settings = Settings {
+        cluster: cluster(&mut layers),
+        peers: if layers.has("cluster") { Vec::new() } else { layers.list("seed", peer) },
+        listen: layers.list("listen", listen),
+        identity: layers.path("identity", identity_file::load),
+        socket: layers.path("socket", Socket::check),
+        http: layers.one("http", http),
+        log: layers.one("log", str::parse).unwrap_or_default(),
+    };
+    layers.finish().map(|()| settings)
+}
+
+fn cluster(layers: &mut Layers) -> Option<ClusterSettings> {
+    let name = layers.one("cluster", name);
+    let mut config = Config::default();
+    if layers.has("cluster") {
+        if !layers.has("key-file") {
+            layers.reject("cluster", "a cluster needs --key-file; create one with septa key new --out FILE");
+        }
+        config.seeds = layers.list("seed", seed);
+    } else if let Some(name) = OF_CLUSTER.iter().find(|name| layers.has(name)) {
+        layers.reject(name, "this setting needs a cluster; add --cluster NAME");
+    }
+    let (key, second_key) = (layers.path("key-file", key_file::load), layers.path("second-key-file", key_file::load));
+    config.zone = layers.one("zone", self::name).unwrap_or_default();
+    config.meta = layers.list("meta", label).into_iter().collect();
+    config.cache.max_bytes = layers.one("cache-memory", memory).unwrap_or(config.cache.max_bytes);
+    config.join_timeout = layers.one("join-timeout", quantity::seconds).unwrap_or(config.join_timeout);
+    let leave_timeout = layers.one("leave-timeout", quantity::seconds).unwrap_or(LEAVE_TIMEOUT);
+    if let Err(invalid) = config.validate() {
+        layers.mistakes.extend(invalid.iter().map(str::to_owned));
+    }
+    Some(ClusterSettings { name: name?, key: key?, second_key, leave_timeout, config })
+}
+
+/// Parses a name that members compare byte by byte. Docker's `--env-file` keeps the quotes around a value.
+fn name(text: &str) -> Result<String, String> {
+    let bare = text.trim().trim_matches(['"', '\'']);
+    if bare == text { Ok(text.to_owned()) } else { Err("remove the spaces or quotes around the name".to_owned()) }
+}
+
+fn seed(text: &str) -> Result<Multiaddr, String> {
+    let seed = address::of_anyone(text)?;
+    address::is_tcp(&seed).then_some(seed).ok_or_else(|| "write a TCP address, such as /dns4/HOST/tcp/4001".to_owned())
+}
+
+fn peer(text: &str) -> Result<Multiaddr, String> {
+    let peer = Some(seed(text)?).filter(|seed| seed.peer_id().is_some());
+    peer.ok_or_else(|| "add --cluster NAME, or for a plain node end the multiaddr in /p2p/PEER_ID".to_owned())
+}
+
+fn listen(text: &str) -> Result<Multiaddr, String> {
+    let address = address::to_listen(text).or_else(|error| address::meant(text).ok_or(error))?;
+    let address = Some(address).filter(|address| address.socket_addr().is_some());
+    address.ok_or_else(|| "write an IP address and a TCP port, such as /ip4/0.0.0.0/tcp/4001".to_owned())
+}
+
+fn http(text: &str) -> Result<SocketAddr, String> {
+    let port = text.parse::<u16>().ok().map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
+    match port.or_else(|| address::of_anyone(text).ok()?.socket_addr()) {
+        Some(address) if address.ip().is_loopback() => Ok(address),
+        Some(address) => Err(format!("HTTP is served on loopback only; write 127.0.0.1:{}", address.port())),
+        None => Err("write a port, such as 9100 or 127.0.0.1:9100".to_owned()),
+    }
+}
+
+fn label(text: &str) -> Result<(String, String), String> {
+    let (key, value) = text.split_once('=').filter(|(key, _)| !key.trim().is_empty()).ok_or("write KEY=VALUE")?;
+    Ok((key.trim().to_owned(), value.trim().to_owned()))
+}
+
+fn memory(text: &str) -> Result<usize, String> {
+    // People write "64 MB", and Kubernetes writes "64Mi".
+    let bytes = quantity::bytes(text.strip_suffix('i').unwrap_or(text).replacen(' ', "", 1).as_str())?;
+    let bytes = usize::try_from(bytes).ok().filter(|bytes| *bytes >= 64 << 10);
+    bytes.ok_or_else(|| "the cache needs at least 64k; write a size with its unit, such as 256M".to_owned())
+}

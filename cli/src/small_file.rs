@@ -1,0 +1,28 @@
+//! Reads input that should be small, even if it turns out to be endless.
+
+use std::{
+    fs::File,
+    io::{self, Read},
+    path::Path,
+};
+
+use zeroize::Zeroizing;
+
+use crate::failure::Failure;
+
+/// Reads a file of at most `max_len` bytes.
+pub(crate) fn read(path: &Path, max_len: usize) -> Result<Zeroizing<Vec<u8>>, Failure> {
+    File::open(path).and_then(|file| read_from(file, max_len)).map_err(|error| {
+        Failure::new(format_args!("cannot read {}: {error}", path.display()), "check the path and its permissions")
+    })
+}
+
+/// Reads `source` to its end, which must come within `max_len` bytes.
+pub(crate) fn read_from(source: impl Read, max_len: usize) -> io::Result<Zeroizing<Vec<u8>>> {
+    // A vector that grows would leave parts of a key in freed memory.
+    let mut bytes = Zeroizing::new(Vec::with_capacity(max_len + 1));
+    if source.take(max_len as u64 + 1).read_to_end(&mut bytes)? > max_len {
+        return Err(io::Error::other(format!("it is longer than {max_len} bytes")));
+    }
+    Ok(bytes)
+}
