@@ -6,6 +6,8 @@ mod chat_terminals;
 mod commands;
 mod ending;
 mod keeping;
+#[cfg(unix)]
+mod node;
 mod people;
 mod sim;
 mod support;
