@@ -7,6 +7,8 @@ mod commands;
 mod ending;
 mod keeping;
 #[cfg(unix)]
+mod monitoring;
+#[cfg(unix)]
 mod node;
 mod people;
 mod sim;
