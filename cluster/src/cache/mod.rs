@@ -45,6 +45,8 @@ mod message;
 mod part;
 mod replica;
 mod request;
+#[cfg(test)]
+mod tests;
 mod traffic;
 
 pub use command::{Command, Error, Outcome, RequestId, Stats};
