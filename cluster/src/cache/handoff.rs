@@ -35,8 +35,12 @@ impl Cache {
         for (member, _) in moved.iter().enumerate().filter(|(_, position)| position.is_none()) {
             self.close(member);
         }
-        let supplied = |segment| positions(self.holders(segment) & !self.leaving).filter_map(|old| *moved.get(old)?);
-        let supplied: Vec<_> = self.replica.segments().map(|segment| (segment, bits(supplied(segment)))).collect();
+        // A lost holder may have owed copies to the others, so then none of them counts as supplied.
+        let supplied = |segment| {
+            let mut holders = positions(self.holders(segment) & !self.leaving);
+            holders.try_fold(0, |set, old| Some(set | bits([(*moved.get(old)?)?]))).unwrap_or(0)
+        };
+        let supplied: Vec<_> = self.replica.segments().map(|segment| (segment, supplied(segment))).collect();
 
         let with =
             |status| bits(view.members().iter().enumerate().filter(|(_, it)| it.status == status).map(|it| it.0));

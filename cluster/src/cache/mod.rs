@@ -21,14 +21,16 @@
 //! # Invariant
 //!
 //! For each entry of an instance, and each holder in its view that is not leaving: the holder was sent that version or
-//! a later one, or is owed it, or the write is still running. Hence:
+//! a later one, or some member owes it, or the write is still running. If a holder is lost, the others owe each other
+//! the whole segment. Hence:
 //!
-//! * An owner with all leases has seen every finished write.
+//! * An owner with all leases has seen every write that has finished under its view.
 //! * A joiner that has had a lease from every member holds its share.
 //! * An instance whose copies are all confirmed by members with its view can leave, or drop what it no longer holds.
 //!
 //! # Limits
 //!
+//! * An owner that has not yet heard of its replacement can return an older entry until its leases end.
 //! * If only holders that missed a write can be reached, a read returns their older entry.
 //! * A holder that missed a write keeps its older entry if the newer one is evicted or expires before it is copied.
 //! * A write that fails can remain on one owner, so that reads alternate until the next write or the expiry.

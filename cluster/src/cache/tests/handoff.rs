@@ -80,6 +80,21 @@ fn the_copies_of_a_lost_member_are_restored_without_reads() {
 }
 
 #[test]
+fn the_debts_of_a_lost_holder_pass_to_the_others() {
+    let mut net = Net::new(2);
+    net.unlink(0, 1);
+    write_all(&mut net, 0);
+    net.add(Joining);
+    net.flush();
+    net.isolate(0);
+    net.members.remove(&0);
+    net.tell_all();
+    net.flush();
+    assert_ne!(net.cache(2).stats().entries, 0);
+    assert_eq!(net.cache(1).stats().entries, net.cache(2).stats().entries);
+}
+
+#[test]
 fn a_write_under_an_old_view_reaches_the_new_owner() {
     let mut net = Net::new(4);
     let key = &net.key();
