@@ -88,6 +88,12 @@ impl Members {
     }
 
     fn remove_lost(&mut self, now: Instant) {
+        // After a pause too short to notice, a witness's beat can be waiting unread. So an early extra beat decides.
+        self.is_loss_pending = !self.is_loss_pending && self.roster.members().any(|entry| entry.expires <= now);
+        if self.is_loss_pending && !mutant!("lost-before-reading") {
+            self.next_beat = now.saturating_add(self.config.beat_interval.checked_div(20).unwrap_or_default());
+            return;
+        }
         let mut lost = Vec::new();
         for entry in self.roster.iter_mut().filter(|entry| entry.is_member && entry.expires <= now) {
             entry.is_member = false;

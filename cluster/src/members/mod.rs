@@ -67,6 +67,8 @@ pub(crate) struct Members {
     status_since: Instant,
     /// Until then, the silence of others can be due to a pause of this instance.
     excused_until: Instant,
+    /// Whether the last beat found a member overdue, and left the decision to the next.
+    is_loss_pending: bool,
     /// Whether any peer has ever taken this run as a member.
     was_admitted: bool,
     /// Whether another running instance has kept this identity.
@@ -98,6 +100,7 @@ impl Members {
             join_deadline: now.saturating_add(config.join_timeout),
             status_since: now,
             excused_until: now,
+            is_loss_pending: false,
             was_admitted: false,
             is_displaced: false,
             incidents: Vec::new(),

@@ -147,6 +147,23 @@ fn a_short_pause_or_a_reset_connection_removes_no_member() {
 }
 
 #[test]
+fn a_node_reads_what_arrived_during_a_pause_before_it_removes_a_member() {
+    with_seeds(100, |seed| {
+        let net = &mut Network::new(seed);
+        net.form(3);
+        net.run_up_to(SECOND);
+        net.pause(0);
+        net.run(89 * SECOND / 10);
+        net.pause(1);
+        net.resume(0);
+        net.run(3 * SECOND / 2);
+        net.resume(1);
+        net.run(SECOND);
+        assert_eq!(net.lost_by(&[1]), []);
+    });
+}
+
+#[test]
 fn a_denied_dial_proves_life() {
     scenario(|net| {
         net.form(2);
