@@ -196,7 +196,7 @@ impl Clock {
     }
 
     fn follow(&mut self, now: Instant, time: u64) {
-        // Callers on several threads can pass an older `now`, which must not turn the clock back.
+        // Callers on several threads can pass an older `now`. The time since then must not count twice.
         self.hybrid = Sample { time: time.max(self.hybrid_at(now)), at: now.max(self.hybrid.at) };
     }
 

@@ -115,6 +115,13 @@ fn an_absurd_wall_clock_leaves_room_for_later_stamps() {
     }
 }
 
+#[test]
+fn an_older_instant_does_not_move_the_clock_ahead() {
+    let [mut clock] = clocks([0]);
+    let [first, _, third] = [1000, 0, 1000].map(|millis| clock.tick(at(millis)).time);
+    assert_eq!(third, first + 2);
+}
+
 proptest! {
     #[test]
     fn a_stamp_exceeds_all_before_it(steps in prop::collection::vec((0..9_u64, -HOUR..HOUR, -HOUR..HOUR), 1..32)) {
