@@ -1,6 +1,6 @@
-//! A program without `std` that links and runs septa-core and septa-mesh.
+//! A program without `std` that links and runs septa-core, septa-mesh and septa-cluster.
 //!
-//! It has its own panic handler, so a dependency of either that brings `std` in, at any depth, ends
+//! It has its own panic handler, so a dependency of theirs that brings `std` in, at any depth, ends
 //! the build with "found duplicate lang item `panic_impl`" (E0152). To see that this check can fail, add
 //! a crate that uses `std` to `[dependencies]` here, or of core, and name it in this file:
 //!
@@ -24,6 +24,10 @@ use core::{ffi::c_int, hint::black_box, panic::PanicInfo, time::Duration};
 
 use alloc::{string::ToString, sync::Arc, vec};
 
+use septa_cluster::{
+    Instance,
+    cache::{Bucket, Command, Outcome},
+};
 use septa_core::{
     Connection, ExpectedPeer, Identity, Instant, Link, PeerId, ProtocolId, PublicKey, Seed,
     connection::{Config, TRANSMIT_BUFFER},
@@ -66,6 +70,7 @@ extern "C" fn main(_argc: c_int, _argv: *const *const u8) -> c_int {
     negotiation();
     connections();
     topics();
+    cluster();
     0
 }
 
@@ -160,6 +165,21 @@ fn topics() {
     assert!(node.subscribe(now, "news") == Ok(true));
     assert!(node.publish(now, "news", black_box(b"hello")) == Ok(0));
     assert!(node.memory().held_bytes > 0);
+}
+
+/// A cluster of one reads its own writes from the state and the cache.
+fn cluster() {
+    let (now, seed) = (Instant::EPOCH, |number: u8| Seed::from_bytes(black_box([number; 32])));
+    let (local, config) = (Identity::generate(seed(1)).peer_id(), septa_cluster::Config::default());
+    let mut instance = Instance::new("shop", local, config, seed(2), now, Duration::ZERO).unwrap();
+    instance.set_state(now, "checkout", black_box(b"on")).unwrap();
+    assert!(instance.state().get("checkout").is_some_and(|value| value == "on"));
+
+    let (bucket, key, tag) = (Bucket::new("prices"), black_box(b"sku"), 0);
+    let put = instance.request(now, &bucket, Command::Put { key, tag, value: b"7" }).unwrap();
+    assert!(instance.poll_outcome() == Some((put, Outcome::Done)));
+    let get = instance.request(now, &bucket, Command::Get { key, tag }).unwrap();
+    assert!(instance.poll_outcome() == Some((get, Outcome::Value("7".into()))));
 }
 
 /// Carries bytes between the two until neither has any.
