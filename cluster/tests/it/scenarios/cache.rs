@@ -135,3 +135,19 @@ fn another_tag_is_a_miss() {
         }
     });
 }
+
+#[test]
+fn the_first_read_after_a_pause_sees_the_writes_made_during_it() {
+    for pause in [2 * SECOND, 20 * SECOND] {
+        scenario(|net| {
+            net.form(3);
+            let key = net.key_of([1, 2]);
+            net.put(0, &key, "old");
+            net.pause(2);
+            net.run(pause);
+            net.put(0, &key, "new");
+            net.resume(2);
+            assert_eq!(net.get(2, &key).unwrap(), "new");
+        });
+    }
+}
