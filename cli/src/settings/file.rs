@@ -25,6 +25,13 @@ pub(super) fn read(path: &Path) -> Result<String, Failure> {
     let bytes = small_file::read(path, MAX_LEN)?;
     let text = text_file::decode(&bytes)
         .map_err(|error| Failure::new(format_args!("{}: {error}", path.display()), "check that it is a TOML file"))?;
+    // A template that failed must not turn a member into a plain node, which reports ready.
+    if text.trim().is_empty() {
+        return Err(Failure::new(
+            format_args!("{} is empty", path.display()),
+            "write settings into it or leave it out",
+        ));
+    }
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
@@ -34,10 +41,15 @@ pub(super) fn parse(path: &Path, text: &str, mistakes: &mut Vec<String>) -> Vec<
     let line_of = |offset: usize| breaks.partition_point(|end| *end < offset) + 1;
     let (table, errors) = DeTable::parse_recoverable(text);
     let mut wrong = BTreeMap::new();
+    let lines: Vec<_> = text.split('\n').collect();
     for error in errors {
         // The line is not quoted, because the file may be a key that was given by mistake.
         let line = line_of(error.span().map_or(0, |span| span.start));
-        wrong.entry(line).or_insert_with(|| format!("{}; a setting looks like name = 'value'", error.message()));
+        wrong.entry(line).or_insert_with(|| {
+            let is_pasted = lines[line - 1].contains('\u{a0}');
+            let hint = if is_pasted { "replace its no-break spaces" } else { "a setting looks like name = 'value'" };
+            format!("{}; {hint}", error.message())
+        });
     }
     let mut entries: Vec<Entry> = Vec::new();
     for (key, value) in table.get_ref() {

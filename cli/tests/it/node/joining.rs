@@ -6,7 +6,10 @@ use super::{
     client::{assert_fails, printed},
     fleet::{Fleet, wait_for_members},
 };
-use crate::support::{node::Node, stderr};
+use crate::support::{
+    node::{Node, eventually},
+    stderr,
+};
 
 /// Checks that both ends explain a refusal, and that the cluster is unchanged.
 fn assert_kept_out(fleet: &Fleet, args: &[&str], words: &str) {
@@ -38,11 +41,12 @@ fn a_second_node_with_one_identity_file_stays_out_and_says_why() {
     let args = ["--identity", &fleet.folder.identity("identity")];
     let first = fleet.join(0, &[], &args);
     let other = fleet.join(1, &[0], &[]);
-    // The twin meets the first node itself, and then only a third one.
+    // The twin meets the first node itself, and then only a third one. If that drops it as a duplicate
+    // connection, the twin reports it after the join timeout.
     for seed in [0, 1] {
-        let mut twin = fleet.start(2, &[seed], &args);
-        twin.after("the same identity");
-        assert_fails(twin.run(&["ready"]), 1, "identity file");
+        let mut twin = fleet.start(2, &[seed], &[args, ["--join-timeout", "10s"]].concat());
+        twin.after("identity file");
+        eventually("the reason", || stderr(&twin.run(&["ready"])).find("identity file").ok_or("ready, or another"));
         twin.stop();
         wait_for_members([&first, &other]);
     }
@@ -109,8 +113,8 @@ fn a_hand_off_that_runs_out_of_time_is_a_failure() {
     let fleet = Fleet::new("hasty", 2);
     let mut hasty = fleet.join(0, &[], &["--leave-timeout", "100ms"]);
     let paused = fleet.join(1, &[0], &[]);
-    paused.pause();
     write(&hasty);
+    paused.pause();
     hasty.process.signal("TERM");
     assert_eq!(hasty.process.wait().code(), Some(1));
     hasty.after("--leave-timeout");

@@ -115,6 +115,12 @@ fn the_file_is_read_as_people_save_it() {
         let node = Node::spawn(&folder, "a", command.env("HOME", folder.file("")));
         assert_eq!(node.ask(&["members"])["members"][0]["zone"], "file");
     }
-    assert_fails(refused(&mut command(&["node", "--config", &save(&folder, longest + "#")])), 2, "longer than");
-    assert_fails(refused(&mut command(&["node", "--config", &save(&folder, b"\nzone = '\xfc'")])), 2, "line 2");
+    for (content, words) in [
+        ((longest + "#").as_bytes(), "longer than"),
+        (b"\nzone = '\xfc'", "line 2"),
+        (b"\n", "is empty"),
+        ("log =\u{a0}'warn'".as_bytes(), "no-break spaces"),
+    ] {
+        assert_fails(refused(&mut command(&["node", "--config", &save(&folder, content)])), 2, words);
+    }
 }

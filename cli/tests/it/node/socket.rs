@@ -9,7 +9,7 @@ use std::{
     },
 };
 
-use super::client::{assert_fails, lone_node, printed, send};
+use super::client::{assert_fails, printed, send};
 use crate::support::{
     DEADLINE, Folder, Running, command,
     node::{Node, refused},
@@ -84,7 +84,7 @@ fn a_client_past_the_limit_waits_until_a_silent_one_is_dropped() {
 #[cfg(target_os = "linux")]
 fn a_write_that_timed_out_during_a_pause_is_not_made_later() {
     let folder = Folder::for_sockets("late");
-    let node = lone_node(&folder, &[]);
+    let node = super::client::lone_node(&folder, &[]);
     node.pause();
     assert_fails(node.run(&["state", "set", "late", "1", "--timeout", "200ms"]), 1, "did not answer within 0.2 s");
     node.process.signal("CONT");
