@@ -1,4 +1,4 @@
-//! Code shared by the fuzz targets. Their bodies are in `testing::fuzz` of septa-core and septa-mesh.
+//! Code shared by the fuzz targets. Their bodies are in `testing::fuzz` of the pure crates.
 
 #[path = "../capi/testing/counting_allocator.rs"]
 mod counting_allocator;
@@ -11,7 +11,10 @@ static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// Runs the target `name` on `data` and measures its heap usage.
 pub fn check(name: &str, data: &[u8]) {
-    let mut targets = septa_core::testing::fuzz::TARGETS.iter().chain(septa_mesh::testing::fuzz::TARGETS);
+    let mut targets = septa_core::testing::fuzz::TARGETS
+        .iter()
+        .chain(septa_mesh::testing::fuzz::TARGETS)
+        .chain(septa_cluster::testing::fuzz::TARGETS);
     targets.find(|target| target.name == name).expect("a listed target").check(data, &ALLOCATOR);
 }
 
