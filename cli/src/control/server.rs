@@ -48,9 +48,12 @@ async fn serve_client(mut stream: UnixStream, target: Target) -> io::Result<()> 
     let mut reader = BufReader::new((&mut stream).take(MAX_REQUEST_LEN as u64));
     timeout(CLIENT_TIMEOUT, reader.read_until(b'\n', &mut line)).await??;
     // The client gave up, perhaps while this process was paused. Its write must not overrule those made since.
-    if matches!(stream.try_read(&mut [0]), Ok(0)) {
+    // This asks the kernel, because tokio's `try_read` can answer from outdated readiness.
+    let mut stream = stream.into_std()?;
+    if matches!(io::Read::read(&mut stream, &mut [0]), Ok(0)) {
         return Ok(());
     }
+    let mut stream = UnixStream::from_std(stream)?;
     let answer = async { target.answer(parse(line)?).await }.await.unwrap_or_else(|failure| failure.to_json());
     timeout(CLIENT_TIMEOUT, stream.write_all(format!("{answer}\n").as_bytes())).await?
 }
