@@ -54,8 +54,10 @@ impl Protocol for Instance {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        let of_members = self.members.poll_timeout().map(|beat| beat.min(self.state.poll_timeout()));
-        of_members.into_iter().chain(self.cache.poll_timeout()).min()
+        let of_cache = self.cache.poll_timeout();
+        // Rust 1.95 can miscompile `.map(|beat| beat.min(..))` here: it treats the result as `Some` in every case.
+        let Some(beat) = self.members.poll_timeout() else { return of_cache };
+        Some(beat.min(self.state.poll_timeout()).min(of_cache.unwrap_or(Instant::NEVER)))
     }
 
     fn handle_timeout(&mut self, now: Instant) {
