@@ -6,6 +6,10 @@ mod chat_terminals;
 mod commands;
 mod ending;
 mod keeping;
+#[cfg(unix)]
+mod monitoring;
+#[cfg(unix)]
+mod node;
 mod people;
 mod sim;
 mod support;

@@ -1,0 +1,36 @@
+#![doc = include_str!("../README.md")]
+#![no_std]
+#![cfg_attr(
+    test,
+    allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::float_arithmetic, clippy::unreachable)
+)]
+
+#[macro_use]
+mod mutant;
+
+extern crate alloc;
+#[cfg(any(test, feature = "testing"))]
+extern crate std;
+
+pub mod cache;
+mod clock;
+mod config;
+mod instance;
+mod members;
+#[doc(hidden)]
+pub mod placement;
+mod problem;
+pub mod state;
+#[doc(hidden)]
+pub mod store;
+#[cfg(feature = "testing")]
+pub mod testing;
+mod view;
+mod wire;
+
+pub use clock::{ClockSkew, MAX_SKEW, Stamp};
+pub use config::{Config, InvalidConfig, MAX_LABEL_LEN, MAX_META_ENTRIES, MAX_META_LEN, MAX_SEEDS, MetaTooLarge};
+pub use instance::{Event, Instance, PROTOCOL, Stats};
+pub use members::{MemberEvent, MemberStats};
+pub use problem::Problem;
+pub use view::{MAX_MEMBERS, Member, Status, View};
