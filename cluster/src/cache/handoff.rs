@@ -81,9 +81,12 @@ impl Cache {
         }
     }
 
-    /// Ends a link, and completes the writes with which the member may have reached only this holder.
+    /// Ends a link, and completes the writes and copies with which the member may have reached only this holder.
     fn close(&mut self, member: usize) {
         let Some(link) = self.links.close(member) else { return };
+        for segment in link.copied.into_iter().filter(|_| !mutant!("half-copy-stays")) {
+            self.pass_on(segment, Stamp::ZERO, u64::MAX);
+        }
         let last = link.writes.values().map(|(_, at)| *at).max();
         for (segment, (since, at)) in link.writes {
             if Some(at.saturating_add(self.config.request_timeout)) >= last && !mutant!("half-write-stays") {

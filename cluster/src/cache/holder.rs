@@ -68,8 +68,13 @@ impl Cache {
             let segment = self.placement.segment(entry.key);
             clock.observe(now, entry.version);
             // Only news is passed on, so members whose views differ do not send it in a circle.
-            if self.replica.merge(now, segment, entry) == Put::Stored && !self.shares_view(from) {
+            if self.replica.merge(now, segment, entry) != Put::Stored {
+                continue;
+            }
+            if !self.shares_view(from) {
                 self.pass_on(segment, entry.version, !bits([from]));
+            } else if let Some(link) = self.links.get_mut(from) {
+                link.copied.insert(segment);
             }
         }
         Ok(())

@@ -64,6 +64,8 @@ pub(super) struct Link {
     pub(super) unconfirmed: VecDeque<u64>,
     /// For each segment, the least version among the peer's recent writes, and the time of the last.
     pub(super) writes: BTreeMap<Segment, (Stamp, Instant)>,
+    /// The segments in which the peer's copies had news. It may still owe those to the other holders.
+    pub(super) copied: BTreeSet<Segment>,
 
     pub(super) asking: Asking,
     /// The start of the latest lease from the peer, under the current views.

@@ -8,7 +8,7 @@
 //! * **A write** goes to all holders that answer, and names the others. If a holder knows a greater stamp, the
 //!   coordinator repeats the write once with a stamp above all answers. So a later write wins, whatever the clocks show.
 //! * **Copies.** An instance *owes* its entries to a holder that is new, was disconnected or was skipped by a write. It
-//!   also passes on entries from a sender with another view, and the last writes of a coordinator that disconnects.
+//!   also passes on entries from a sender with another view, and the copies and last writes of one that disconnects.
 //! * **Leases.** An instance asks each member "do you owe me anything?", and gets a lease once both have the same view
 //!   and all copies are sent. A lease lasts 200 ms, and only reads renew it. A write that skips a holder does not finish
 //!   before that holder's lease has ended.

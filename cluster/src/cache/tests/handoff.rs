@@ -121,3 +121,22 @@ fn a_copy_expires_with_its_original() {
     net.pass(10);
     assert_eq!(net.get(1, b"key"), Outcome::Miss);
 }
+
+#[test]
+fn copies_reach_both_owners_although_their_sender_dies_between_them() {
+    for status in [Leaving, Active] {
+        let mut net = Net::new(1);
+        write_all(&mut net, 0);
+        net.members.insert(0, status);
+        net.stalled.insert((0, 2));
+        net.add(Active);
+        net.add(Active);
+        net.flush();
+        net.isolate(0);
+        net.members.remove(&0);
+        net.tell_all();
+        net.flush();
+        assert_ne!(net.cache(1).stats().entries, 0);
+        assert_eq!(net.cache(1).stats().entries, net.cache(2).stats().entries, "{status}");
+    }
+}
