@@ -44,7 +44,12 @@ impl Cache {
             false if mutant!("write-not-passed-on") => 0,
             false => u64::MAX,
         };
-        let lacking = self.pass_on(segment, entry.version, lacking);
+        let mut lacking = self.pass_on(segment, entry.version, lacking);
+        // An owner that has not heard of its replacement gets no writes, but still answers reads.
+        let lagging = self.links.lagging(self.view.digest()) & !self.this;
+        if lagging != 0 && !mutant!("lease-outlives-view") {
+            lacking |= lagging & !self.holders(segment);
+        }
         let wait = positions(lacking).map(|member| self.links.granted_for(now, member)).max().unwrap_or_default();
         Written { overruled: (!is_accepted).then(|| clock.tick(now)), wait }
     }

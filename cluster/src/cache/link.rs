@@ -99,6 +99,8 @@ struct Slot {
     link: Option<(Peer, Link)>,
     /// The time of the latest lease to the member, which may not notice at once that the connection has ended.
     granted_at: Option<Instant>,
+    /// The digest of the view under which that lease was granted.
+    granted_under: u64,
 }
 
 /// The links, by the position of their members in the view.
@@ -115,7 +117,7 @@ impl Links {
         let mut old: BTreeMap<_, _> = mem::take(&mut self.slots).into_iter().map(|slot| (slot.id, slot)).collect();
         self.positions.clear();
         for (member, id) in view.members().iter().map(|member| member.peer).enumerate() {
-            let mut slot = old.remove(&id).unwrap_or(Slot { id, link: None, granted_at: None });
+            let mut slot = old.remove(&id).unwrap_or(Slot { id, link: None, granted_at: None, granted_under: 0 });
             if let Some((peer, link)) = &mut slot.link {
                 link.void_lease();
                 self.positions.insert(*peer, member);
@@ -186,8 +188,17 @@ impl Links {
         let (_, link) =
             slot.link.as_mut().filter(|(_, link)| link.is_supplied(view) || mutant!("lease-before-copies"))?;
         let serial = link.lease_wanted.take()?;
-        slot.granted_at = Some(now);
+        (slot.granted_at, slot.granted_under) = (Some(now), view);
         Some(serial)
+    }
+
+    /// Returns the members whose latest lease is of another view than `view`, and which may still have that view.
+    pub(super) fn lagging(&self, view: u64) -> u64 {
+        let lags = |slot: &Slot| {
+            let announced = slot.link.as_ref().and_then(|(_, link)| link.view);
+            slot.granted_under != view && announced.is_none_or(|it| it == slot.granted_under)
+        };
+        bits(self.slots.iter().enumerate().filter(|(_, slot)| lags(slot)).map(|(member, _)| member))
     }
 
     /// Returns the time for which the member can still use a lease from this instance.

@@ -11,7 +11,7 @@
 //!   also passes on entries from a sender with another view, and the copies and last writes of one that disconnects.
 //! * **Leases.** An instance asks each member "do you owe me anything?", and gets a lease once both have the same view
 //!   and all copies are sent. A lease lasts 200 ms, and only reads renew it. A write that skips a holder does not finish
-//!   before that holder's lease has ended.
+//!   before that holder's lease has ended. It also outlasts the leases of members that still have an earlier view.
 //! * **A read** goes to one owner. Its answer is final if it has the entry and a lease from every other holder.
 //!   Otherwise the coordinator asks them all, and takes the greatest stamp.
 //! * **A load** carries the stamp of its miss. The holder that made the stamp forces later writes above it, and gets
@@ -30,7 +30,6 @@
 //!
 //! # Limits
 //!
-//! * An owner that has not yet heard of its replacement can return an older entry until its leases end.
 //! * If only holders that missed a write can be reached, a read returns their older entry.
 //! * A holder that missed a write keeps its older entry if the newer one is evicted or expires before it is copied.
 //! * A write that fails can remain on one owner, so that reads alternate until the next write or the expiry.

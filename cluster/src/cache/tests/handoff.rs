@@ -140,3 +140,20 @@ fn copies_reach_both_owners_although_their_sender_dies_between_them() {
         assert_eq!(net.cache(1).stats().entries, net.cache(2).stats().entries, "{status}");
     }
 }
+
+#[test]
+fn a_write_outlasts_the_lease_of_an_owner_that_has_not_heard_of_its_replacement() {
+    let mut net = Net::new(2);
+    write_all(&mut net, 0);
+    net.add(Joining);
+    net.flush();
+    net.stalled.extend([(1, 0), (2, 0)]);
+    net.members.insert(2, Active);
+    net.tell(1);
+    net.tell(2);
+    let key = &keys().take(KEYS).find(|key| net.cache(2).owners("prices", key) == [id(1), id(2)]).unwrap();
+    net.put(2, key, "new");
+    let get = net.begin(0, Command::Get { key, tag: TAG });
+    net.stalled.clear();
+    assert!(net.wait(get) == value("new"));
+}

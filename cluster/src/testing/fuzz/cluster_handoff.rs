@@ -103,7 +103,7 @@ impl History {
         };
         if let Ok(id) = net.running.get_mut(&at).unwrap().request(net.now, &Bucket::new("b"), command) {
             self.calls.push((call, None));
-            // An owner that has not heard of its replacement can return an older entry until its leases end.
+            // Fresh reads are not promised while members change.
             let is_stable = net.running.values().all(|it| it.view() == net.running[&at].view());
             self.running.insert((at, id), (number, if is_stable { number } else { 0 }));
         }
