@@ -71,6 +71,13 @@ impl Cache {
         self.advance_all(now, clock);
     }
 
+    /// Fails the running reads and writes. Must come before the links end, or this instance alone would answer them.
+    pub(crate) fn handle_departure(&mut self, now: Instant, clock: &mut Clock) {
+        if !mutant!("answers-after-departure") && !mem::replace(&mut self.is_out, true) {
+            self.advance_all(now, clock);
+        }
+    }
+
     pub(super) fn advance_all(&mut self, now: Instant, clock: &mut Clock) {
         for id in self.requests.keys().copied().collect::<Vec<_>>() {
             self.resume(now, clock, id);
@@ -86,13 +93,16 @@ impl Cache {
     /// Takes a request as far as it can go now, and keeps it unless it has ended.
     fn advance(&mut self, now: Instant, clock: &mut Clock, id: RequestId, mut request: Box<Request>) {
         let is_complete = match request.stage {
+            _ if self.is_out => false,
             Stage::Reading(_) => self.advance_read(now, clock, id, &mut request),
             Stage::Writing(_) => self.advance_write(now, clock, id, &mut request),
             Stage::Waiting(_) | Stage::Loading(_) => false,
         };
         let outcome = match &mut request.stage {
             Stage::Loading(_) => None,
-            _ if !is_complete && now < request.deadline => None,
+            Stage::Reading(_) if self.is_out => Some(Outcome::Failed(Error::Left)),
+            Stage::Waiting(_) if now < request.deadline => None,
+            _ if !is_complete && !self.is_out && now < request.deadline => None,
             Stage::Reading(reading) => {
                 let reading = mem::take(reading);
                 self.end_read(id, &mut request, reading, is_complete)

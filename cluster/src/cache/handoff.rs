@@ -42,6 +42,9 @@ impl Cache {
         };
         let supplied: Vec<_> = self.replica.segments().map(|segment| (segment, supplied(segment))).collect();
 
+        if self.leaving & self.this == 0 {
+            self.last_before_leaving = self.last_id;
+        }
         let with =
             |status| bits(view.members().iter().enumerate().filter(|(_, it)| it.status == status).map(|it| it.0));
         (self.joining, self.leaving) = (with(Status::Joining), with(Status::Leaving));
@@ -150,8 +153,15 @@ impl Cache {
     }
 
     /// Whether the cluster loses no entry, and no running write, if this instance stops now.
+    ///
+    /// Reads from before the leave also end first. Later ones do not count, or steady callers could prevent it.
     pub(crate) fn is_handed_off(&self) -> bool {
-        self.is_confirmed() && !self.requests.values().any(|request| matches!(request.stage, Stage::Writing(_)))
+        self.is_confirmed()
+            && self.requests.iter().all(|(id, request)| match request.stage {
+                Stage::Reading(_) => *id > self.last_before_leaving,
+                Stage::Writing(_) => false,
+                Stage::Waiting(_) | Stage::Loading(_) => true,
+            })
     }
 
     /// Whether this instance has no copies to send or to receive. If that holds for all, all copies are in place.

@@ -52,6 +52,10 @@ pub(crate) struct Cache {
     /// By key and tag. Each has at least one request.
     pub(super) loads: BTreeMap<(Bytes, u64), Load>,
     pub(super) last_id: RequestId,
+    /// The last request before this instance began to leave.
+    pub(super) last_before_leaving: RequestId,
+    /// Whether this instance has departed or withdrawn.
+    pub(super) is_out: bool,
     pub(super) outcomes: VecDeque<(RequestId, Outcome)>,
     pub(super) clears: BTreeMap<String, Stamp>,
     pub(super) stats: Stats,
@@ -80,6 +84,8 @@ impl Cache {
             requests: BTreeMap::new(),
             loads: BTreeMap::new(),
             last_id: RequestId(0),
+            last_before_leaving: RequestId(0),
+            is_out: false,
             outcomes: VecDeque::new(),
             clears: BTreeMap::new(),
             stats: Stats::default(),

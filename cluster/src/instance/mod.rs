@@ -229,6 +229,9 @@ impl Instance {
     }
 
     fn apply_changes(&mut self, now: Instant) {
+        if self.members.is_out() {
+            self.cache.handle_departure(now, &mut self.clock);
+        }
         while let Some(change) = self.members.poll_change() {
             self.apply(now, change);
         }

@@ -157,3 +157,21 @@ fn a_write_outlasts_the_lease_of_an_owner_that_has_not_heard_of_its_replacement(
     net.stalled.clear();
     assert!(net.wait(get) == value("new"));
 }
+
+#[test]
+fn a_leaver_waits_for_its_earlier_reads_and_fails_what_runs_at_its_departure() {
+    let mut net = Net::new(3);
+    let key = &net.key();
+    net.request(2, Command::Get { key, tag: TAG }).unwrap();
+    net.members.values_mut().for_each(|status| *status = Leaving);
+    net.tell_all();
+    assert!(!net.cache(2).is_handed_off());
+    net.flush();
+    let get = net.request(2, Command::Get { key, tag: TAG }).unwrap();
+    assert!(net.cache(2).is_handed_off());
+    let remove = net.request(2, Command::Remove { key }).unwrap();
+    let (cache, clock) = &mut net.nodes[2];
+    cache.handle_departure(net.now, clock);
+    net.isolate(2);
+    assert_eq!([net.wait(get), net.wait(remove)], [Error::Left, Error::Unavailable].map(Outcome::Failed));
+}

@@ -6,10 +6,7 @@ use core::time::Duration;
 use septa_core::testing::fuzz::Input;
 
 use super::instances::{Instances, NODES};
-use crate::{
-    Status,
-    cache::{Bucket, Command, Outcome, RequestId},
-};
+use crate::cache::{Bucket, Command, Outcome, RequestId};
 
 const KEYS: u8 = 8;
 /// Keeps a run shorter than the time to live.
@@ -115,8 +112,6 @@ impl History {
                 let (number, since) = self.running.remove(&(at, id)).expect("one outcome for each request");
                 match (self.calls[number].0, outcome) {
                     (_, Outcome::Done) => self.calls[number].1 = Some(self.calls.len()),
-                    // A read that still runs when its instance departs is answered from that instance's memory alone.
-                    _ if instance.local().status == Status::Leaving && instance.stats().members.linked == 0 => {}
                     (Call::Get(key), Outcome::Value(value)) => {
                         let put = usize::from_be_bytes(value[..].try_into().unwrap());
                         assert!(self.visible(key, since).any(|it| it == put), "node {at}: key {key} is stale");

@@ -1,6 +1,6 @@
 //! What the cache promises, and where its promises end.
 
-use septa_cluster::cache::{Command, Outcome};
+use septa_cluster::cache::{Command, Error, Outcome};
 
 use crate::{
     client::Client,
@@ -150,4 +150,24 @@ fn the_first_read_after_a_pause_sees_the_writes_made_during_it() {
             assert_eq!(net.get(2, &key).unwrap(), "new");
         });
     }
+}
+
+#[test]
+fn a_read_that_runs_at_departure_fails() {
+    scenario(|net| {
+        net.form(3);
+        let key = net.key_of([1, 2]);
+        net.put(0, &key, "value");
+        net.leave(0);
+        let mut reads = Vec::new();
+        while !net[0].has_left() {
+            assert!(reads.len() < 10_000, "reads hold up the leave");
+            reads.extend(net.request(0, Command::Get { key: key.as_bytes(), tag: TAG }));
+            net.run(net.max_latency / 100);
+        }
+        let mut outcomes = Vec::from_iter(reads.into_iter().map(|read| net.finish(0, read)));
+        outcomes.retain(|outcome| *outcome != Outcome::Value("value".into()));
+        outcomes.dedup();
+        assert_eq!(outcomes, [Outcome::Failed(Error::Left)]);
+    });
 }
