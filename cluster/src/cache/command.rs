@@ -63,6 +63,12 @@ pub enum Error {
         /// The limit in bytes.
         max: usize,
     },
+    /// An owner cannot keep the value, and has dropped the key's previous one. An owner with more memory may keep it.
+    #[error("the entry needs more than half of an owner's cache memory of {max_bytes} bytes; raise max_bytes")]
+    TooLarge {
+        /// That owner's [`max_bytes`](super::Config::max_bytes).
+        max_bytes: u64,
+    },
     /// Too many requests are running. Nothing was written.
     #[error("too many cache requests are running; try again, or raise max_requests")]
     Busy,

@@ -116,6 +116,9 @@ impl Cache {
                 self.end_load(now, clock, &request, is_checked);
                 Some(Outcome::Done)
             }
+            Stage::Writing(Writing { exceeded: Some(limit), .. }) if !mutant!("too-large-acknowledged") => {
+                Some(Outcome::Failed(Error::TooLarge { max_bytes: limit.get() }))
+            }
             Stage::Writing(_) => Some(if is_complete { Outcome::Done } else { Outcome::Failed(Error::Unavailable) }),
         };
         if let Some(outcome) = outcome {

@@ -1,6 +1,6 @@
 //! An instance's work as a holder, for its own requests and those of its peers.
 
-use core::time::Duration;
+use core::{num::NonZeroU64, time::Duration};
 
 use septa_core::{Instant, machine::Violation};
 
@@ -31,7 +31,7 @@ impl Cache {
         let Write { entry, is_fill, skipped } = write;
         let segment = self.placement.segment(entry.key);
         clock.observe(now, entry.version);
-        let is_accepted =
+        let put =
             if is_fill { self.replica.fill(now, segment, entry) } else { self.replica.write(now, segment, entry) };
         if let Some(link) = self.links.get_mut(from) {
             let (least, at) = link.writes.entry(segment).or_insert((entry.version, now));
@@ -51,13 +51,14 @@ impl Cache {
             lacking |= lagging & !self.holders(segment);
         }
         let wait = positions(lacking).map(|member| self.links.granted_for(now, member)).max().unwrap_or_default();
-        Written { overruled: (!is_accepted).then(|| clock.tick(now)), wait }
+        let exceeded = NonZeroU64::new(self.config.max_bytes as u64).filter(|_| put == Put::TooLarge);
+        Written { overruled: (put == Put::Superseded).then(|| clock.tick(now)), wait, exceeded }
     }
 
     pub(super) fn serve_clear(&mut self, now: Instant, clock: &mut Clock, bucket: &str, stamp: Stamp) -> Written {
         clock.observe(now, stamp);
         self.replica.clear(bucket, stamp);
-        Written { overruled: Some(clock.tick(now)), wait: Duration::ZERO }
+        Written { overruled: Some(clock.tick(now)), wait: Duration::ZERO, exceeded: None }
     }
 
     pub(super) fn serve_copies(

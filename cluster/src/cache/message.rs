@@ -1,6 +1,6 @@
 //! The cache's messages. Each has a serial number after its kind, which the answer repeats.
 
-use core::time::Duration;
+use core::{num::NonZeroU64, time::Duration};
 
 use bytes::Bytes;
 use septa_core::machine::Violation;
@@ -110,6 +110,8 @@ pub(super) struct Written {
     pub(super) overruled: Option<Stamp>,
     /// Time until the leases of the holders that lack the write have ended.
     pub(super) wait: Duration,
+    /// The holder's memory limit, if the entry is too large for it.
+    pub(super) exceeded: Option<NonZeroU64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -147,7 +149,10 @@ impl<'a> Message<'a> {
             }
             Self::Write(write) => write.entry.encode(to.u8(write.is_fill.into()).u64(write.skipped)),
             Self::Clear { bucket, stamp } => _ = to.str(bucket).array(&stamp.to_bytes()),
-            Self::Written(written) => _ = write_stamp(to, written.overruled).u64(nanos(written.wait)),
+            Self::Written(written) => {
+                write_stamp(to, written.overruled).u64(nanos(written.wait));
+                to.u64(written.exceeded.map_or(0, NonZeroU64::get));
+            }
             Self::Copies(entries) => _ = to.bytes(entries),
             Self::AskLease { view } => _ = to.u64(view),
             Self::Copied | Self::Lease => {}
@@ -171,7 +176,11 @@ impl<'a> Message<'a> {
             }),
             WRITE => Self::Write(Write { is_fill: flag(from)?, skipped: from.u64()?, entry: Entry::decode(from)? }),
             CLEAR => Self::Clear { bucket: from.str(MAX_BUCKET_LEN)?, stamp: Stamp::from_bytes(from.array()?) },
-            WRITTEN => Self::Written(Written { overruled: read_stamp(from)?, wait: Duration::from_nanos(from.u64()?) }),
+            WRITTEN => Self::Written(Written {
+                overruled: read_stamp(from)?,
+                wait: Duration::from_nanos(from.u64()?),
+                exceeded: NonZeroU64::new(from.u64()?),
+            }),
             COPIES => Self::Copies(from.bytes(bytes.len())?),
             COPIED => Self::Copied,
             ASK_LEASE => Self::AskLease { view: from.u64()? },

@@ -57,17 +57,20 @@ impl Replica {
         found
     }
 
-    /// Applies a put or a removal. False if an earlier write, a clear or a running load can overrule it.
-    pub(super) fn write(&mut self, now: Instant, segment: Segment, entry: Entry<'_>) -> bool {
+    /// Applies a put or a removal. It is superseded if an earlier write, a clear or a running load can overrule it.
+    pub(super) fn write(&mut self, now: Instant, segment: Segment, entry: Entry<'_>) -> Put {
         let beats_loads = self.misses.get(&segment).is_none_or(|miss| *miss < entry.version);
-        self.accept(now, segment, entry) && (beats_loads || mutant!("write-below-miss"))
+        match self.accept(now, segment, entry) {
+            Put::Stored if !beats_loads && !mutant!("write-below-miss") => Put::Superseded,
+            put => put,
+        }
     }
 
-    /// Applies a fill. False if the key may have been written since the miss.
-    pub(super) fn fill(&mut self, now: Instant, segment: Segment, entry: Entry<'_>) -> bool {
+    /// Applies a fill. It is superseded if the key may have been written since the miss.
+    pub(super) fn fill(&mut self, now: Instant, segment: Segment, entry: Entry<'_>) -> Put {
         let may_be_outdated = self.store.forgotten(segment) > Some(entry.version) && !mutant!("fill-after-eviction");
         if may_be_outdated && self.store.peek(now, segment, entry.key).is_none() {
-            return false;
+            return Put::Superseded;
         }
         self.accept(now, segment, entry)
     }
@@ -80,11 +83,13 @@ impl Replica {
         self.store.put(now, segment, Record { key, value, version, expires: now.saturating_add(expires_in) })
     }
 
-    /// Merges an entry, and returns whether no greater version is known. A repeated write meets its own.
-    fn accept(&mut self, now: Instant, segment: Segment, entry: Entry<'_>) -> bool {
-        self.merge(now, segment, entry) != Put::Superseded
-            || self.store.peek(now, segment, entry.key).is_some_and(|held| held.version == entry.version)
-                && !self.is_cleared(entry.key, entry.version)
+    /// Merges an entry. A repeated write meets its own version, and counts as stored.
+    fn accept(&mut self, now: Instant, segment: Segment, entry: Entry<'_>) -> Put {
+        let put = self.merge(now, segment, entry);
+        let is_repeated = put == Put::Superseded
+            && self.store.peek(now, segment, entry.key).is_some_and(|held| held.version == entry.version)
+            && !self.is_cleared(entry.key, entry.version);
+        if is_repeated { Put::Stored } else { put }
     }
 
     pub(super) fn clear(&mut self, bucket: &str, stamp: Stamp) {

@@ -1,6 +1,6 @@
 //! The state of a request at its coordinator.
 
-use core::time::Duration;
+use core::{num::NonZeroU64, time::Duration};
 
 use bytes::Bytes;
 use septa_core::{Instant, PeerId};
@@ -92,6 +92,8 @@ pub(super) struct Writing {
     pub(super) is_checked: bool,
     /// The end of the leases of skipped holders.
     pub(super) not_before: Option<Instant>,
+    /// The memory limit of a holder for which the entry is too large.
+    pub(super) exceeded: Option<NonZeroU64>,
 }
 
 impl Writing {
@@ -99,7 +101,7 @@ impl Writing {
         let stale_for = bucket.stale_if_error.min(MAX_TTL);
         let value = value.map(|(tag, value)| Tagged { tag, stale_for, value }.encode());
         let expires = now.saturating_add(bucket.ttl.min(MAX_TTL)).saturating_add(stale_for);
-        Self { kind, version, value, expires, overruled: None, is_checked: false, not_before: None }
+        Self { kind, version, value, expires, overruled: None, is_checked: false, not_before: None, exceeded: None }
     }
 }
 
@@ -140,6 +142,7 @@ impl Request {
         let Stage::Writing(writing) = &mut self.stage else { return };
         self.round.answered |= bits([member]);
         writing.overruled = writing.overruled.max(written.overruled);
+        writing.exceeded = writing.exceeded.or(written.exceeded);
         if !written.wait.is_zero() && !mutant!("write-ignores-lease") {
             writing.not_before = writing.not_before.max(Some(now.saturating_add(written.wait.min(LEASE))));
         }

@@ -171,3 +171,21 @@ fn a_read_that_runs_at_departure_fails() {
         assert_eq!(outcomes, [Outcome::Failed(Error::Left)]);
     });
 }
+
+#[test]
+fn a_put_that_an_owner_cannot_keep_fails_and_names_the_limit() {
+    scenario(|net| {
+        net.start_with(|spec| spec.config.cache.max_bytes = 100_000);
+        net.form(2);
+        let key = net.key_of([0, 1]);
+        // The entry also has the bucket's name, the key and 33 bytes of overhead.
+        let largest = "x".repeat(50_000 - net.bucket.name.len() - key.len() - 33);
+        for node in 0..3 {
+            net.put(node, &key, &largest);
+            assert_eq!(net.holders(&key), [0, 1]);
+            let put = Command::Put { key: key.as_bytes(), tag: TAG, value: &vec![0; largest.len() + 1] };
+            let Outcome::Failed(error) = net.execute(node, put) else { panic!("the put is acknowledged") };
+            assert!(error.to_string().ends_with("100000 bytes; raise max_bytes"), "{error}");
+        }
+    });
+}
