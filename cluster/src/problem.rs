@@ -61,7 +61,7 @@ pub enum Problem {
         /// The member.
         peer: PeerId,
     },
-    /// An instance was left out within the last minute, because there are [`MAX_MEMBERS`].
+    /// An instance was left out within the last minute, because there are [`MAX_MEMBERS`]. It waits for room.
     #[error("the cluster has its maximum of {MAX_MEMBERS} members, so further instances cannot join; stop some")]
     Full,
     /// The wall clock disagrees with the other members, so writes are refused.

@@ -5,7 +5,7 @@ use alloc::{collections::BTreeMap, string::String};
 use septa_core::{Instant, machine::Wish};
 
 use super::{MemberEvent, Members};
-use crate::view::Status;
+use crate::{problem::Problem, view::Status};
 
 impl Members {
     /// Whether a joiner has found the members that it can expect to find.
@@ -24,7 +24,9 @@ impl Members {
                 && (is_established || self.seeds.are_exhausted(&self.roster))
         } else if self.is_alone() {
             // Otherwise a rolling update with a wrong key would replace the whole cluster with empty instances.
-            self.seeds.twin().is_none() && self.seeds.stranger(&self.roster).is_none()
+            self.seeds.twin().is_none()
+                && self.seeds.stranger(&self.roster).is_none()
+                && self.incidents.iter().all(|(problem, _)| *problem != Problem::Full)
         } else {
             self.responsive().next().is_some()
         }

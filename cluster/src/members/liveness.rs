@@ -8,6 +8,7 @@ use septa_core::{
 };
 
 use super::{MemberEvent, Members, links::Phase, message::Sighting};
+use crate::{problem::Problem, view::MAX_MEMBERS};
 
 /// A peer that does not hear a member gets its addresses again once in this many beats. They may have changed.
 const ADDRS_BEATS: u64 = 8;
@@ -112,6 +113,9 @@ impl Members {
 
     /// Takes the peer as a witness of the members that it hears, and finds the records that it lacks.
     pub(super) fn handle_beat(&mut self, now: Instant, peer: Peer, mut sightings: Vec<Sighting>) {
+        if sightings.len() >= MAX_MEMBERS - 1 && sightings.iter().all(|seen| seen.run != self.local.run) {
+            return self.note(now, Problem::Full);
+        }
         let Some(link) = self.links.get_mut(&peer).filter(|link| link.phase == Phase::Linked) else { return };
         let (loss_timeout, recently) = (self.config.loss_timeout, self.config.suspect_timeout());
         self.was_admitted = true;

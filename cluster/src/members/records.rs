@@ -46,7 +46,16 @@ impl Members {
         match self.roster.get(&record.member.peer) {
             Some(entry) if !entry.record.is_same_incarnation(record) => self.tell_outdated(peer),
             Some(entry) if entry.is_member => self.link(now, peer),
+            Some(entry) if !entry.record.has_left => self.tell_full(peer),
             _ => {}
+        }
+    }
+
+    /// Sends one beat to a peer for which there is no room. It shows a full view without that peer.
+    fn tell_full(&mut self, peer: Peer) {
+        if let Some(link) = self.links.get_mut(&peer).filter(|_| !mutant!("full-not-told")) {
+            link.is_beat_due = true;
+            self.writable.insert(peer);
         }
     }
 

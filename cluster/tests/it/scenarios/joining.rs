@@ -1,11 +1,12 @@
 //! Instances find their cluster, and no other.
 
-use septa_cluster::Problem;
+use septa_cluster::{MAX_MEMBERS, Problem};
 use septa_core::group::{Key, Refusal};
 
 use crate::{
     client::Client,
-    network::{SECOND, addr_of, group, scenario},
+    network::{Network, SECOND, addr_of, group, scenario},
+    seeds::{size, with_seeds},
 };
 
 #[test]
@@ -110,5 +111,29 @@ fn all_restart_at_once() {
         client.run(net, 15 * SECOND);
         client.assert_flawless(net);
         assert_eq!(net.lost_by(&net.running()), []);
+    });
+}
+
+#[test]
+fn a_newcomer_to_a_full_cluster_reports_it_and_waits_for_room() {
+    with_seeds(size(2, 8), |seed| {
+        let net = &mut Network::new(seed);
+        net.form(MAX_MEMBERS as u32);
+        let members = net.running();
+        // Otherwise its seed is a name that leads to all members.
+        if seed % 2 == 1 {
+            net.spec.config.seeds = vec![addr_of(0)];
+        }
+        let extra = net.start();
+        for _ in 0..70 {
+            net.run(SECOND);
+            assert!(net.is_cluster(&members), "the newcomer disturbs the members");
+            assert!(!net[extra].is_ready(), "the newcomer is ready outside the cluster");
+        }
+        assert!(net[extra].problems().contains(&Problem::Full), "{:?}", net[extra].problems());
+        assert_eq!(net[0].problems(), [Problem::Full]);
+        net.leave(1);
+        net.settle();
+        assert_eq!(net[extra].members().len(), MAX_MEMBERS);
     });
 }
