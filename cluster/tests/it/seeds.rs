@@ -15,7 +15,13 @@ pub(crate) fn chosen_seed() -> Option<u64> {
 
 /// Runs the seeds below `count`, and names all that fail.
 pub(crate) fn with_seeds<T: Send>(count: u64, scenario: impl Fn(u64) -> T + Sync) -> Vec<T> {
-    let seeds = Vec::from_iter(chosen_seed().map_or(0..count, |seed| seed..seed + 1));
+    with_regressions(count, &[], scenario)
+}
+
+/// Runs the seeds below `count`, and those that have once found a bug.
+pub(crate) fn with_regressions<T: Send>(count: u64, pinned: &[u64], scenario: impl Fn(u64) -> T + Sync) -> Vec<T> {
+    let all = (0..count).chain(pinned.iter().copied().filter(|seed| *seed >= count));
+    let seeds = chosen_seed().map_or_else(|| all.collect(), |seed| vec![seed]);
     let run = |&seed: &u64| {
         panic::catch_unwind(panic::AssertUnwindSafe(|| scenario(seed))).map_err(|_| {
             println!("that was SEPTA_SEED={seed}");
@@ -28,7 +34,7 @@ pub(crate) fn with_seeds<T: Send>(count: u64, scenario: impl Fn(u64) -> T + Sync
         threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
     });
     let failed = Vec::from_iter(results.iter().filter_map(|result| result.as_ref().err()));
-    assert!(failed.is_empty(), "{} of {count} seeds fail: {failed:?}", failed.len());
+    assert!(failed.is_empty(), "{} of {} seeds fail: {failed:?}", failed.len(), seeds.len());
     results.into_iter().flatten().collect()
 }
 

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use crate::{
     client::Client,
     network::{MS, Network, SECOND},
-    seeds::{size, with_seeds},
+    seeds::{size, with_regressions},
 };
 
 #[derive(Clone, Copy)]
@@ -29,6 +29,8 @@ const DELAYS: &[Step] =
     &[Step::OneWayCut, Step::Deafness, Step::Partition, Step::Reset, Step::Pause, Step::Recovery, Step::Recovery];
 const LOSSES: &[Step] = &[Step::Kill, Step::Crash, Step::Restart, Step::Restart, Step::ClockJump];
 const CLOCK_OFFSETS: &[i64] = &[0, 0, 0, 1, -20, 45, 3600, -3600];
+/// With all faults, a sender of copies ends between two owners (439, 551). With joins, a lease outlives its view (626).
+const REGRESSIONS: &[u64] = &[439, 551, 626];
 
 fn recover(net: &mut Network) {
     net.heal();
@@ -106,7 +108,7 @@ impl StateWrites {
 
 /// Takes 20 steps with gaps of up to `longest_gap`, ends all faults, and checks the outcome once the cluster is stable.
 fn mix(steps: &[Step], longest_gap: Duration, check: impl Fn(&mut Network, &mut Client, &StateWrites) + Sync) {
-    with_seeds(size(16, 1000), |seed| {
+    with_regressions(size(16, 1000), REGRESSIONS, |seed| {
         let net = &mut Network::new(seed);
         net.form(2 + seed as u32 % 5);
         let (mut client, mut state) = (Client::new(net, 100), StateWrites::default());
