@@ -1,5 +1,7 @@
 //! Conditions that an operator should know about.
 
+use alloc::string::{String, ToString};
+
 use septa_core::{Multiaddr, PeerId, group::Refusal, node::DialFailure};
 
 use crate::{clock::ClockSkew, view::MAX_MEMBERS};
@@ -10,7 +12,7 @@ use crate::{clock::ClockSkew, view::MAX_MEMBERS};
 pub enum Problem {
     /// A peer has a wrong key or cluster name. An instance never sees such a peer: the owner of its
     /// [`Gate`](septa_core::group::Gate) reports this.
-    #[error("{peer} is kept out of the cluster: {reason}")]
+    #[error("{peer} is kept out of the cluster: {}", explain(*.reason))]
     Refused {
         /// The peer.
         peer: PeerId,
@@ -77,4 +79,9 @@ impl Problem {
             _ => core::mem::discriminant(self) == core::mem::discriminant(other),
         }
     }
+}
+
+/// A gate speaks of its group, which users know as the cluster.
+fn explain(reason: Refusal) -> String {
+    reason.to_string().replace("group", "cluster")
 }

@@ -32,7 +32,8 @@ fn a_wrong_key_is_named_on_both_ends() {
 
 #[test]
 fn another_cluster_is_named_on_both_ends() {
-    assert_kept_out(&Fleet::new("other-cluster", 2), &["--cluster", "blog"], "another group");
+    let words = "another cluster; check its address, and the cluster's name";
+    assert_kept_out(&Fleet::new("other-cluster", 2), &["--cluster", "blog"], words);
 }
 
 #[test]
