@@ -111,6 +111,7 @@ impl Node {
             Ok(()) => self.peer_entry(peer).connections.push(id),
             // The dial of an address has found a peer that is already connected.
             Err(DenyReason::Duplicate) => {
+                self.counters.refused.count(DenyReason::Duplicate);
                 if let Some(attempt) = self.connections.get_mut(&id).and_then(|entry| entry.attempt.take()) {
                     self.attempt_succeeded(peer, attempt);
                     self.start_queued_dials();

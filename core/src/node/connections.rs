@@ -190,6 +190,10 @@ impl Node {
     fn closed(&mut self, id: ConnectionId, reason: CloseReason, loss: Loss) {
         let Some(entry) = self.connections.remove(&id) else { return };
         let reported = if entry.is_evicted { CloseReason::Denied(DenyReason::Limit) } else { reason.clone() };
+        // A connection refuses its own identity without asking the node.
+        if entry.phase == Phase::Upgrading && reason == CloseReason::Denied(DenyReason::SelfDial) {
+            self.counters.refused.count(DenyReason::SelfDial);
+        }
         self.pending_outboxes.remove(&id);
         if let Some(last) = &entry.report {
             self.counters.count_traffic(last);

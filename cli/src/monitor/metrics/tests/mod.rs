@@ -29,13 +29,13 @@ moves! {
         connections_open connections_pending_inbound dials_running dials_begun_total dials_succeeded_total
         connections_opened_total connections_closed_total closed_received_bytes_total closed_sent_bytes_total running";
     dialing_absent_peers: "dials_queued dials_failed_total book_evictions_total limit_used:book.max_peers";
-    dialing_itself: "connections_failed_total";
+    dialing_itself: "connections_failed_total connections_refused_total:self_dial";
     banning: "bans bans_begun_total connections_refused_total:banned lost_events_total";
     crowding: "connections_refused_total:limit connections_trimmed_total limit_max:max_inbound";
     flooding: "pending_evicted_total connections_refused_total:rate_limited";
     rejecting: "connections_refused_total:cooldown";
-    setting_rare_refusals: "connections_refused_total:duplicate connections_refused_total:shutting_down
-        connections_refused_total:self_dial";
+    dialing_a_connected_peer: "connections_refused_total:duplicate";
+    accepting_during_a_shutdown: "connections_refused_total:shutting_down";
     failing_to_accept: "healthy listener_up:/ip4/10.0.0.1/tcp/4001";
     pausing: "event_loop_lag_seconds";
     panicking: "panicked_tasks_total";

@@ -8,9 +8,10 @@ use std::{
 };
 
 use septa_core::{
+    Instant,
     connection::HandshakeMode,
     group::Key,
-    node::{self, Config, MAX_EVENTS, Prefix},
+    node::{self, Config, Endpoints, MAX_EVENTS, Prefix},
     noise::{KeyLog, TransportKeys},
 };
 use septa_sim::plan::{Fault, Timed};
@@ -100,13 +101,21 @@ pub(super) fn rejecting() -> Vec<Snapshot> {
     stage.finish()
 }
 
-/// A node counts duplicates and dials of itself as failed connections, and stops listening when it shuts down.
-pub(super) fn setting_rare_refusals() -> Vec<Snapshot> {
-    let before = Snapshot::take(&Stage::new(|builder| builder).node, None);
-    let mut after = before.clone();
-    let refused = &mut after.node.counters.refused;
-    (refused.duplicate, refused.shutting_down, refused.self_dial) = (1, 2, 3);
-    vec![before, after]
+pub(super) fn dialing_a_connected_peer() -> Vec<Snapshot> {
+    let stage = Stage::new(|builder| builder);
+    let _peer = stage.visit();
+    stage.run(stage.node.dial_addr(&stage.addr(2))).unwrap();
+    stage.finish()
+}
+
+/// On the core's node, because the driver stops listening at a shutdown, and accepts only in a race between threads.
+pub(super) fn accepting_during_a_shutdown() -> Vec<Snapshot> {
+    let (stage, now) = (Stage::new(|builder| builder), Instant::EPOCH);
+    let mut core = node::Node::new(Config::default(), absent(1), now, stage.simulation.host("core").seed()).unwrap();
+    core.shutdown(now);
+    let before = core.stats();
+    assert!(core.handle_incoming(now, Endpoints { local: stage.addr(2), remote: stage.addr(1) }).is_err());
+    [before, core.stats()].map(|node| Snapshot { node, ..Snapshot::take(&stage.node, None) }).into()
 }
 
 pub(super) fn failing_to_accept() -> Vec<Snapshot> {
