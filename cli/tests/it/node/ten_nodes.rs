@@ -1,12 +1,12 @@
 //! Ten nodes are killed, paused, restarted and replaced while clients read and write.
 //!
-//! The clients are told nothing: they ask the sockets in turn, and take the next after an error. They never repeat a
-//! write that has succeeded, so a lost key stays lost.
+//! The clients ask the sockets in turn, and take the next after an error. They never repeat a write that has succeeded,
+//! so a lost key stays lost.
 
 use std::{
     collections::BTreeMap,
     sync::{
-        Mutex, MutexGuard,
+        Mutex,
         atomic::{AtomicUsize, Ordering::Relaxed},
         mpsc::{self, RecvTimeoutError},
     },
@@ -43,6 +43,8 @@ struct Clients<'a> {
     fleet: &'a Fleet,
     /// Holding the lock pauses the writer, and not the reader.
     written: Mutex<Written>,
+    /// The slot that is about to be killed. Writes to the state avoid it, because they return before they are sent.
+    doomed: Mutex<Option<usize>>,
     requests: AtomicUsize,
     steps: AtomicUsize,
     wrong_answers: AtomicUsize,
@@ -52,14 +54,18 @@ impl Clients<'_> {
     /// Retries a request until its answer has the `expected` value.
     fn request(&self, request: Value, expected: Option<&str>) {
         let (line, mut timeout) = (request.to_string(), Duration::ZERO);
+        let is_to_state = matches!(request["command"].as_str(), Some("state-set" | "state-del"));
         eventually(&line, || {
             timeout += Duration::from_millis(400);
             let mut outcome = Err(String::new());
             // One slot is always empty, which is not worth a pause.
             for _ in 0..2 {
                 outcome = outcome.or_else(|_| {
-                    let socket = self.fleet.socket(self.requests.fetch_add(1, Relaxed) % SLOTS);
-                    send(&socket, &line, timeout).map_err(|error| error.to_string())
+                    let slot = self.requests.fetch_add(1, Relaxed) % SLOTS;
+                    if is_to_state && *self.doomed.lock().unwrap() == Some(slot) {
+                        return Err("the node is about to be killed".to_owned());
+                    }
+                    send(&self.fleet.socket(slot), &line, timeout).map_err(|error| error.to_string())
                 });
             }
             let answer = outcome?;
@@ -116,7 +122,7 @@ impl Clients<'_> {
 
     /// Checks that every node has the whole state, and that every cached key has its value and two copies.
     #[track_caller]
-    fn check(&self, nodes: &Nodes) -> MutexGuard<'_, Written> {
+    fn check(&self, nodes: &Nodes) {
         self.wait_for_writes();
         wait_for_members(nodes.values());
         let written = self.written.lock().unwrap();
@@ -132,14 +138,16 @@ impl Clients<'_> {
             let is_settled = stats.iter().all(|stats| stats["settled"] == true);
             if is_settled && copies == 2 * written.cache.len() as u64 { Ok(()) } else { Err((copies, is_settled)) }
         });
-        written
     }
 
-    /// Kills a node at a moment when no write has its only copy there, which the cluster would be allowed to lose.
+    /// Kills a node while both clients run, once the cluster has recovered from the previous fault.
     #[track_caller]
     fn kill(&self, nodes: &mut Nodes, slot: usize) {
-        let _paused = self.check(nodes);
+        *self.doomed.lock().unwrap() = Some(slot);
+        self.check(nodes);
+        self.wait_for_writes();
         nodes.remove(&slot);
+        *self.doomed.lock().unwrap() = None;
     }
 }
 
@@ -150,8 +158,8 @@ fn ten_nodes_lose_nothing_through_kills_pauses_and_a_rolling_update() {
     let start = |slot: usize, seeds| fleet.start(slot, seeds, &["--identity", &identities[slot]]);
     let mut nodes: Nodes = (0..10).map(|slot| (slot, start(slot, &[0]))).collect();
     wait_for_members(nodes.values());
-    let (written, requests, steps, wrong_answers) = Default::default();
-    let clients = &Clients { fleet, written, requests, steps, wrong_answers };
+    let (written, doomed, requests, steps, wrong_answers) = Default::default();
+    let clients = &Clients { fleet, written, doomed, requests, steps, wrong_answers };
     (0..OLD_KEYS).for_each(|key| clients.add(&mut clients.written.lock().unwrap(), &format!("old-{key}")));
 
     thread::scope(|scope| {
@@ -172,18 +180,18 @@ fn ten_nodes_lose_nothing_through_kills_pauses_and_a_rolling_update() {
         clients.kill(&mut nodes, 0);
         clients.kill(&mut nodes, 6);
         nodes.extend([0, 6].map(|slot| (slot, start(slot, SEEDS))));
-        drop(clients.check(&nodes));
+        clients.check(&nodes);
 
         println!("a node is paused briefly, and another until it is lost");
         nodes[&7].pause();
         clients.wait_for_writes();
         nodes[&7].process.signal("CONT");
-        drop(clients.check(&nodes));
+        clients.check(&nodes);
         nodes[&8].pause();
         wait_for_members(nodes.iter().filter(|(slot, _)| **slot != 8).map(|(_, node)| node));
         clients.wait_for_writes();
         nodes[&8].process.signal("CONT");
-        drop(clients.check(&nodes));
+        clients.check(&nodes);
 
         println!("every node is replaced, in turn as a Deployment and as a StatefulSet does it");
         let mut spare = 10;
@@ -199,7 +207,8 @@ fn ten_nodes_lose_nothing_through_kills_pauses_and_a_rolling_update() {
             }
             clients.wait_for_writes();
         }
-        let keys = clients.check(&nodes).cache.len();
+        clients.check(&nodes);
+        let keys = clients.written.lock().unwrap().cache.len();
         println!("{keys} keys, {:?} requests, {:?} misses or old values", clients.requests, clients.wrong_answers);
     });
 
