@@ -56,17 +56,19 @@ pub(super) struct Handle {
     pub(super) serial: u32,
 }
 
+/// The fields that a lookup needs are adjacent, so that they often share a cache line.
+#[repr(C)]
 pub(super) struct Entry {
-    pub(super) hash: KeyHash,
-    serial: u32,
     /// The key, then the value. A copy, because a slice of a network buffer would keep all of that buffer alive.
     data: Box<[u8]>,
+    pub(super) hash: KeyHash,
+    serial: u32,
     key_len: u16,
     is_removal: bool,
-    pub(super) version: Stamp,
-    pub(super) expires: Instant,
     /// Recent reads. Each saves the entry from one eviction.
     pub(super) reads: u8,
+    pub(super) expires: Instant,
+    pub(super) version: Stamp,
 }
 
 impl Entry {
@@ -95,7 +97,7 @@ impl Entry {
 
     #[inline]
     pub(super) fn has_key(&self, hash: KeyHash, key: &[u8]) -> bool {
-        self.hash == hash && self.record().key == key
+        self.hash == hash && usize::from(self.key_len) == key.len() && self.data.starts_with(key)
     }
 
     pub(super) fn bytes(&self) -> usize {

@@ -93,7 +93,10 @@ impl Store {
     #[inline]
     pub fn get(&mut self, now: Instant, segment: Segment, key: &[u8]) -> Option<Record<'_>> {
         let entry = self.table.find_mut(self.hash(segment, key), key).filter(|entry| now < entry.expires)?;
-        entry.reads = entry.reads.saturating_add(1).min(MAX_READS);
+        // Reading a popular key writes no memory.
+        if entry.reads < MAX_READS {
+            entry.reads = entry.reads.saturating_add(1);
+        }
         Some(entry.record())
     }
 
@@ -105,6 +108,8 @@ impl Store {
     /// Copies the record into the store, unless that holds the same version or a higher one, expired or not.
     pub fn put(&mut self, now: Instant, segment: Segment, record: Record<'_>) -> Put {
         let hash = self.hash(segment, record.key);
+        // Looked up early, so that the processor waits for this memory and for the table's at the same time.
+        let is_returning = self.policy.was_evicted_recently(hash);
         let held = self.table.find(hash, record.key);
         if held.is_some_and(|held| held.version >= record.version) {
             return Put::Superseded;
@@ -117,6 +122,7 @@ impl Store {
             self.table.forget(segment.index(), record.version);
             return Put::TooLarge;
         }
+        // While the store is filling, an entry displaces nothing and need not prove itself.
         let filling = self.room() > (self.max_bytes / SMALL_SHARE).saturating_add(record.bytes());
         loop {
             let needed = match held {
@@ -135,7 +141,7 @@ impl Store {
         } else {
             self.serial = self.serial.wrapping_add(1);
             let handle = Handle { hash, serial: self.serial };
-            self.policy.admit(handle, filling);
+            self.policy.admit(handle, filling || is_returning);
             self.table.insert(Entry::new(handle, record));
         }
         Put::Stored

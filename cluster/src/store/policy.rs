@@ -9,6 +9,7 @@ use alloc::{
     vec,
     vec::Vec,
 };
+use core::hint::black_box;
 
 use septa_core::Instant;
 
@@ -54,9 +55,13 @@ impl Policy {
         self.ghosts.capacity.saturating_sub(self.ghosts.slots.len()).saturating_mul(size_of::<Ghost>())
     }
 
-    /// Queues a new entry. While the store is `filling`, an entry displaces nothing and need not prove itself.
-    pub(super) fn admit(&mut self, handle: Handle, filling: bool) {
-        if filling || self.ghosts.age(handle.hash).is_some_and(|age| age < self.len()) {
+    pub(super) fn was_evicted_recently(&self, hash: KeyHash) -> bool {
+        self.ghosts.age(hash).is_some_and(|age| age < self.len())
+    }
+
+    /// Queues a new entry.
+    pub(super) fn admit(&mut self, handle: Handle, skips_small: bool) {
+        if skips_small {
             self.main.push(handle);
         } else {
             self.small.push(handle);
@@ -67,7 +72,9 @@ impl Policy {
     pub(super) fn pop_victim(&mut self, now: Instant, table: &mut Table) -> Option<(Handle, Instant)> {
         loop {
             let from_small = self.small.len > self.len() / SMALL_SHARE;
-            let handle = if from_small { self.small.pop() } else { self.main.pop() }?;
+            let queue = if from_small { &mut self.small } else { &mut self.main };
+            queue.prefetch(table);
+            let handle = queue.pop()?;
             let Some(Entry { reads, expires, .. }) = table.get_mut(handle) else { continue };
             if *reads == 0 || *expires <= now {
                 if from_small {
@@ -114,6 +121,15 @@ impl Queue {
         if let Some(block) = self.blocks.back_mut() {
             block.push_back(handle);
             self.len = self.len.saturating_add(1);
+        }
+    }
+
+    /// Reads the entries of the first block when its turn begins. In one loop, their cache misses overlap.
+    fn prefetch(&self, table: &Table) {
+        // A block that is also the last can be refilled after each pop.
+        let Some(block) = self.blocks.front().filter(|block| block.len() == BLOCK && self.len > BLOCK) else { return };
+        for handle in block {
+            black_box(table.get(*handle).and_then(|entry| entry.record().key.first().copied()));
         }
     }
 
