@@ -5,7 +5,7 @@
 use std::{hint::black_box, time::Instant};
 
 use crate::{
-    stores::{Moka, Quick, Septa, Subject},
+    stores::{Moka, Quick, Septa, StrictMoka, Subject, quick_with_siphash},
     table,
     trace::{Trace, VALUE, key, random},
 };
@@ -16,13 +16,21 @@ const ENTRY_BYTES: usize = 256;
 pub(crate) fn compare_speed(full: bool) {
     let (sizes, operations, rounds): (&[usize], _, _) =
         if full { (&[10_000, 200_000], 400_000, 7) } else { (&[1000], 2000, 1) };
-    table::header(&["million per second", "Septa", "`quick_cache::unsync`", "`moka::sync`", "Septa with placement"]);
+    table::header(&[
+        "million per second",
+        "Septa",
+        "`quick_cache::unsync`",
+        "the same with SipHash",
+        "`moka::sync`",
+        "Septa with placement",
+    ]);
     for &size in sizes {
         let round = |_| {
             let mut septa = Septa::new(size * ENTRY_BYTES);
             [
                 speeds(&mut septa, size, operations),
                 speeds(&mut Quick::new(septa.entries()), size, operations),
+                speeds(&mut quick_with_siphash(septa.entries()), size, operations),
                 speeds(&mut Moka::new(septa.entries() as u64), size, operations),
                 speeds(&mut Septa::new(size * ENTRY_BYTES).with_placement(), size, operations),
             ]
@@ -53,14 +61,22 @@ fn speed(numbers: impl Iterator<Item = u64>, mut operation: impl FnMut(&[u8])) -
 }
 
 pub(crate) fn compare_hits(traces: &[Trace]) {
-    table::header(&["hits in %", "entries", "Septa", "`quick_cache::unsync`", "`moka::sync`"]);
+    table::header(&[
+        "hits in %",
+        "entries",
+        "Septa",
+        "`quick_cache::unsync`",
+        "`moka::sync`",
+        "`moka`, evicting at once",
+    ]);
     for trace in traces {
         let distinct = trace.distinct();
         for percent in [2, 20] {
             let mut septa = Septa::new(distinct * percent / 100 * ENTRY_BYTES).with_placement();
             let (ours, entries) = (hits(&mut septa, trace), septa.entries());
             let (quick, moka) = (hits(&mut Quick::new(entries), trace), hits(&mut Moka::new(entries as u64), trace));
-            println!("| {} | {entries} | {ours:.1} | {quick:.1} | {moka:.1} |", trace.name);
+            let strict = hits(&mut StrictMoka(Moka::new(entries as u64)), trace);
+            println!("| {} | {entries} | {ours:.1} | {quick:.1} | {moka:.1} | {strict:.1} |", trace.name);
         }
     }
 }

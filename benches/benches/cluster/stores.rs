@@ -1,7 +1,12 @@
 //! The three local stores behind one interface. Each takes borrowed bytes, as they come from the network.
+#![allow(clippy::disallowed_types, reason = "the other stores seed their hashes at random, too")]
 
-use std::sync::Arc;
+use std::{
+    hash::{BuildHasher, RandomState},
+    sync::Arc,
+};
 
+use quick_cache::{DefaultHashBuilder, UnitWeighter};
 use septa_cluster::{
     Stamp,
     placement::{Placement, Segment},
@@ -56,9 +61,14 @@ impl Subject for Septa {
     }
 }
 
-pub(crate) type Quick = quick_cache::unsync::Cache<Box<[u8]>, Box<[u8]>>;
+pub(crate) type Quick<H = DefaultHashBuilder> = quick_cache::unsync::Cache<Box<[u8]>, Box<[u8]>, UnitWeighter, H>;
 
-impl Subject for Quick {
+/// Uses the standard library's SipHash, to show how much of a difference is due to the hash.
+pub(crate) fn quick_with_siphash(entries: usize) -> Quick<RandomState> {
+    Quick::with(entries, entries as u64, UnitWeighter, RandomState::new(), Default::default())
+}
+
+impl<H: BuildHasher> Subject for Quick<H> {
     fn read(&mut self, key: &[u8]) -> Option<u8> {
         Some(self.get(key)?[0])
     }
@@ -77,5 +87,19 @@ impl Subject for Moka {
 
     fn write(&mut self, key: &[u8], value: &[u8]) {
         self.insert(key.into(), value.into());
+    }
+}
+
+/// Moka evicts in batches, and exceeds its capacity in between. This one evicts after each write, as the others do.
+pub(crate) struct StrictMoka(pub(crate) Moka);
+
+impl Subject for StrictMoka {
+    fn read(&mut self, key: &[u8]) -> Option<u8> {
+        self.0.read(key)
+    }
+
+    fn write(&mut self, key: &[u8], value: &[u8]) {
+        self.0.write(key, value);
+        self.0.run_pending_tasks();
     }
 }
