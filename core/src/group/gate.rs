@@ -23,8 +23,8 @@ use crate::{
 pub const PROTOCOL_PREFIX: &str = "/septa/group/1.0.0";
 /// Time after which a silent peer is reported as refused. A later proof still admits it.
 pub const PROOF_TIMEOUT: Duration = Duration::from_secs(10);
-/// Length of the first message of a stream.
-const GREETING_LEN: usize = 32 + PROOF_LEN;
+/// Length of a channel binding and a proof.
+pub(super) const GREETING_LEN: usize = 32 + PROOF_LEN;
 
 /// A [`Machine`] that exchanges messages only with the members of a [`Group`].
 ///
@@ -50,7 +50,7 @@ pub struct Gate<M> {
     verdicts: VecDeque<(PeerId, Result<(), Refusal>)>,
 }
 
-/// The output of a [`Gate`].
+/// The output of a [`Gate`] or an [`ExchangeGate`](super::ExchangeGate).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event<E> {
     /// An event of the inner machine.
@@ -81,17 +81,19 @@ struct Candidate {
     is_greeted: bool,
 }
 
+/// Returns the names under which a gate runs the protocols of its inner machine.
+pub(super) fn rename(names: &[ProtocolId], group: Option<&Group>) -> Result<Vec<ProtocolId>, InvalidProtocolId> {
+    let prefix = if group.is_some() { PROTOCOL_PREFIX } else { "" };
+    names.iter().map(|name| ProtocolId::new(&format!("{prefix}{name}"))).collect()
+}
+
 impl<M: Machine> Gate<M> {
     /// Closes `inner` to peers outside `group`. Without a group the gate changes nothing, not even protocol names.
     ///
     /// # Errors
     /// A protocol name is too long with the [`PROTOCOL_PREFIX`].
     pub fn new(inner: M, group: Option<Group>) -> Result<Self, InvalidProtocolId> {
-        let prefix = if group.is_some() { PROTOCOL_PREFIX } else { "" };
-        let rename = |names: &[ProtocolId]| -> Result<Vec<_>, _> {
-            names.iter().map(|name| ProtocolId::new(&format!("{prefix}{name}"))).collect()
-        };
-        let (protocols, served) = (rename(inner.protocols())?, rename(inner.served())?);
+        let (protocols, served) = (rename(inner.protocols(), group.as_ref())?, rename(inner.served(), group.as_ref())?);
         let (peers, by_id, deadlines, admitted, verdicts) = Default::default();
         Ok(Self { inner, group, protocols, served, peers, by_id, deadlines, admitted, verdicts })
     }

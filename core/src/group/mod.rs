@@ -1,7 +1,8 @@
 //! Groups that are closed to peers without a shared key.
 //!
 //! A [`Group`] has a name and a [`Key`]. Each end of a connection proves that it has the key, which never crosses the
-//! wire. A [`Gate`] does this for any [`Machine`](crate::machine::Machine). Other protocols send the proof themselves:
+//! wire. A [`Gate`] does this for any [`Machine`](crate::machine::Machine), and an [`ExchangeGate`] for any
+//! [`Exchange`](crate::machine::Exchange). Other protocols send the proof themselves:
 //!
 //! ```
 //! use septa_core::{Role, group::{Group, Key, Refusal}};
@@ -22,12 +23,14 @@
 //! Two peers accept each other if they have one key in common. Restart the members one by one with
 //! [both keys](Group::with_second_key), and then again with only the new one.
 
+mod exchange_gate;
 mod gate;
 mod key;
 mod proof;
 #[cfg(test)]
 mod tests;
 
+pub use exchange_gate::ExchangeGate;
 pub use gate::{Event, Gate, PROOF_TIMEOUT, PROTOCOL_PREFIX};
 pub use key::{InvalidKey, Key};
 pub use proof::{Group, PROOF_LEN, Refusal};

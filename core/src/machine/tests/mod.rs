@@ -1,5 +1,6 @@
 mod courier;
 mod dialogues;
+mod exchange_gate;
 mod exchanges;
 mod gate;
 mod leaving;

@@ -1,0 +1,298 @@
+//! Closes an exchange to peers that have not proved a group's key.
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    vec::Vec,
+};
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use super::{
+    Event, Group, Refusal,
+    gate::{GREETING_LEN, rename},
+};
+use crate::{
+    Instant, InvalidProtocolId, PeerId, ProtocolId, Role,
+    connection::Priority,
+    machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
+    node::{Dialed, FailedAttempt},
+    protocol::identify::RemoteInfo,
+    time::earlier,
+};
+
+/// Length of the part of a question that precedes the inner one.
+const HEADER_LEN: usize = GREETING_LEN + 1;
+/// Length of an answer of the gate itself.
+const OWN_ANSWER_LEN: usize = 32 + GREETING_LEN;
+/// Time until a question is repeated. After simultaneous dials, the two ends briefly use different connections.
+const RETRY: Duration = Duration::from_millis(100);
+
+/// An [`Exchange`] that asks and answers only the members of a [`Group`].
+///
+/// To the inner machine, a stranger is a connected peer that does not speak its protocol: questions to it are not sent,
+/// and fail with [`Failure::Unsupported`]. The first questions on a connection wait a round trip for the peer's proof.
+///
+/// A greeting is the channel binding and the proof, or zeros before the connection exists. Each question begins with
+/// one. Then comes either 0, which asks for the peer's greeting, or 1 and the inner question. The inner machine's
+/// answers pass unchanged. All other questions are answered with the asker's binding and a greeting.
+#[derive(Debug)]
+pub struct ExchangeGate<M> {
+    inner: M,
+    group: Option<Group>,
+    protocols: Vec<ProtocolId>,
+    served: Vec<ProtocolId>,
+    /// The connected peers. Like the following tables, it is empty without a group.
+    links: BTreeMap<PeerId, Link>,
+    /// At most `max_outbound` inner questions. Each is ready, paused, or has one question with the carrier.
+    open: BTreeMap<u64, Open>,
+    next_key: u64,
+    ready: VecDeque<u64>,
+    paused: BTreeSet<(Instant, u64)>,
+    /// Unreported verdicts. Each needs a message, and the carrier stops those while events wait.
+    verdicts: VecDeque<(PeerId, Result<(), Refusal>)>,
+}
+
+#[derive(Debug)]
+struct Link {
+    binding: [u8; 32],
+    role: Role,
+    greeting: Vec<u8>,
+    /// The verdict on the peer's latest proof.
+    verdict: Option<Result<(), Refusal>>,
+}
+
+#[derive(Debug)]
+struct Open {
+    question: Question,
+    deadline: Instant,
+    /// The binding with which the inner question has left; `None` while only a greeting was asked for.
+    sent_with: Option<[u8; 32]>,
+}
+
+impl<M: Exchange> ExchangeGate<M> {
+    /// Closes `inner` to peers outside `group`. Without a group the gate changes nothing, not even protocol names.
+    ///
+    /// # Errors
+    /// A protocol name is too long with the [`PROTOCOL_PREFIX`](super::PROTOCOL_PREFIX).
+    pub fn new(inner: M, group: Option<Group>) -> Result<Self, InvalidProtocolId> {
+        let (protocols, served) = (rename(inner.protocols(), group.as_ref())?, rename(inner.served(), group.as_ref())?);
+        let (links, open, ready, paused, verdicts) = Default::default();
+        Ok(Self { inner, group, protocols, served, links, open, next_key: 0, ready, paused, verdicts })
+    }
+
+    /// Returns the inner machine.
+    pub fn inner(&self) -> &M {
+        &self.inner
+    }
+
+    /// Returns the inner machine, for its commands.
+    pub fn inner_mut(&mut self) -> &mut M {
+        &mut self.inner
+    }
+
+    /// Returns the group, if the machine is closed.
+    pub fn group(&self) -> Option<&Group> {
+        self.group.as_ref()
+    }
+
+    /// Returns the connected peers whose latest proof was refused, each with the reason.
+    pub fn refused(&self) -> impl Iterator<Item = (PeerId, Refusal)> {
+        self.links.iter().filter_map(|(peer, link)| Some((*peer, link.verdict?.err()?)))
+    }
+
+    /// Checks a peer's greeting. `None` if it was not made for the connection that this end uses.
+    fn judge(&mut self, peer: &PeerId, greeting: &[u8]) -> Option<Result<(), Refusal>> {
+        let (group, link) = (self.group.as_ref()?, self.links.get_mut(peer)?);
+        let verdict = group.verify(&link.binding, link.role, greeting.strip_prefix(&link.binding)?);
+        if matches!(link.verdict.replace(verdict), Some(Err(_))) != verdict.is_err() {
+            self.verdicts.push_back((*peer, verdict));
+        }
+        Some(verdict)
+    }
+
+    fn take_inner_question(&mut self, now: Instant) -> Option<u64> {
+        if self.open.len() >= self.inner.limits().max_outbound {
+            return None;
+        }
+        let (question, key) = (self.inner.poll_question(now)?, self.next_key);
+        self.next_key = key.wrapping_add(1);
+        self.open.insert(key, Open { deadline: now.saturating_add(question.timeout), question, sent_with: None });
+        Some(key)
+    }
+
+    fn finish(&mut self, now: Instant, key: u64, answer: Result<Bytes, Failure>) -> Result<(), Violation> {
+        self.open.remove(&key).map_or(Ok(()), |open| self.inner.handle_answer(now, open.question.id, answer))
+    }
+
+    /// Ends a question without an answer, so that the inner machine cannot blame the peer for one.
+    fn fail(&mut self, now: Instant, key: u64, failure: Failure) -> Result<(), Violation> {
+        let _ = self.finish(now, key, Err(failure));
+        if failure == Failure::Violation { Err(Violation) } else { Ok(()) }
+    }
+}
+
+fn greeting(link: Option<&Link>) -> &[u8] {
+    match link {
+        Some(link) => &link.greeting,
+        None => &[0; GREETING_LEN],
+    }
+}
+
+#[deny(clippy::missing_trait_methods, reason = "a default would hide the inner machine's method")]
+impl<M: Exchange> Exchange for ExchangeGate<M> {
+    fn poll_question(&mut self, now: Instant) -> Option<Question> {
+        if self.group.is_none() {
+            return self.inner.poll_question(now);
+        }
+        let key = self.ready.pop_front().or_else(|| self.take_inner_question(now))?;
+        let Open { question, deadline, sent_with } = self.open.get_mut(&key)?;
+        let link = self.links.get(&question.to);
+        *sent_with = link.filter(|link| link.verdict == Some(Ok(()))).map(|link| link.binding);
+        let body = match sent_with {
+            Some(_) => [greeting(link), &[1], &question.body].concat(),
+            None => [greeting(link), &[0]].concat(),
+        };
+        Some(Question { id: key, to: question.to, body: body.into(), timeout: deadline.saturating_duration_since(now) })
+    }
+
+    fn handle_answer(&mut self, now: Instant, key: u64, answer: Result<Bytes, Failure>) -> Result<(), Violation> {
+        if self.group.is_none() {
+            return self.inner.handle_answer(now, key, answer);
+        }
+        let Some(open) = self.open.get(&key) else { return Ok(()) };
+        let (peer, deadline, sent_with) = (open.question.to, open.deadline, open.sent_with);
+        let answer = match answer {
+            Ok(answer) => answer,
+            Err(failure) => return self.fail(now, key, failure),
+        };
+        if answer.len() != OWN_ANSWER_LEN || sent_with.is_some_and(|binding| !answer.starts_with(&binding)) {
+            // The carrier's limit can be higher, to let proofs pass.
+            let is_valid = sent_with.is_some() && answer.len() <= self.inner.limits().max_answer_len;
+            return if is_valid { self.finish(now, key, Ok(answer)) } else { self.fail(now, key, Failure::Violation) };
+        }
+        let retry = now.saturating_add(RETRY);
+        match self.judge(&peer, answer.get(32..).unwrap_or_default()) {
+            Some(Err(_)) => return self.fail(now, key, Failure::Unsupported),
+            Some(Ok(())) if sent_with.is_none() => self.ready.push_back(key),
+            _ if retry < deadline => _ = self.paused.insert((retry, key)),
+            _ => return self.fail(now, key, Failure::TimedOut),
+        }
+        Ok(())
+    }
+
+    fn handle_question(
+        &mut self,
+        now: Instant,
+        from: &PeerId,
+        inquiry: Inquiry,
+        question: Bytes,
+    ) -> Result<Reply, Violation> {
+        if self.group.is_none() {
+            return self.inner.handle_question(now, from, inquiry, question);
+        }
+        let (theirs, has_inner) = match question.split_at_checked(GREETING_LEN) {
+            Some((theirs, [0])) => (theirs, false),
+            Some((theirs, [1, ..])) => (theirs, true),
+            _ => return Err(Violation),
+        };
+        if self.judge(from, theirs) == Some(Ok(())) && has_inner {
+            return self.inner.handle_question(now, from, inquiry, question.slice(HEADER_LEN..));
+        }
+        Ok(Reply::Now([theirs.get(..32).unwrap_or_default(), greeting(self.links.get(from))].concat().into()))
+    }
+
+    fn poll_reply(&mut self) -> Option<(Inquiry, Reply)> {
+        self.inner.poll_reply()
+    }
+
+    fn handle_abandoned(&mut self, now: Instant, inquiry: Inquiry) {
+        self.inner.handle_abandoned(now, inquiry);
+    }
+}
+
+#[deny(clippy::missing_trait_methods, reason = "a default would hide the inner machine's method")]
+impl<M: Exchange> Protocol for ExchangeGate<M> {
+    type Event = Event<M::Event>;
+
+    fn protocols(&self) -> &[ProtocolId] {
+        &self.protocols
+    }
+
+    fn served(&self) -> &[ProtocolId] {
+        &self.served
+    }
+
+    fn limits(&self) -> Limits {
+        let mut limits = self.inner.limits();
+        if self.group.is_some() {
+            limits.max_message_len = limits.max_message_len.saturating_add(HEADER_LEN);
+            limits.max_answer_len = limits.max_answer_len.max(OWN_ANSWER_LEN);
+        }
+        limits
+    }
+
+    fn priority(&self) -> Priority {
+        self.inner.priority()
+    }
+
+    fn handle_connected(&mut self, now: Instant, arrival: &Arrival) {
+        if let Some(group) = &self.group {
+            let (binding, role) = (arrival.channel_binding, arrival.role);
+            let greeting = [binding.as_slice(), &group.prove(&binding, role)].concat();
+            self.links.insert(arrival.id, Link { binding, role, greeting, verdict: None });
+        }
+        self.inner.handle_connected(now, arrival);
+    }
+
+    fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {
+        self.inner.handle_identified(now, peer, info);
+    }
+
+    fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
+        self.links.remove(peer);
+        self.inner.handle_disconnected(now, peer);
+    }
+
+    fn handle_dial_failed(&mut self, now: Instant, peer: &PeerId, attempts: &[FailedAttempt]) {
+        self.inner.handle_dial_failed(now, peer, attempts);
+    }
+
+    fn handle_dialed(&mut self, now: Instant, outcome: &Dialed) {
+        self.inner.handle_dialed(now, outcome);
+    }
+
+    fn handle_known_peers(&mut self, now: Instant, peers: &[PeerId]) {
+        self.inner.handle_known_peers(now, peers);
+    }
+
+    fn handle_last_heard(&mut self, now: Instant, peer: &PeerId, at: Option<Instant>) {
+        self.inner.handle_last_heard(now, peer, at);
+    }
+
+    fn poll_wish(&mut self) -> Option<Wish> {
+        self.inner.poll_wish()
+    }
+
+    fn poll_event(&mut self) -> Option<Self::Event> {
+        match self.verdicts.pop_front() {
+            Some((peer, Ok(()))) => Some(Event::Admitted { peer }),
+            Some((peer, Err(reason))) => Some(Event::Refused { peer, reason }),
+            None => self.inner.poll_event().map(Event::Inner),
+        }
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        earlier(self.paused.first().map(|(retry, _)| *retry), self.inner.poll_timeout())
+    }
+
+    fn handle_timeout(&mut self, now: Instant) {
+        while let Some((_, key)) = self.paused.first().copied().filter(|(retry, _)| *retry <= now) {
+            self.paused.pop_first();
+            self.ready.push_back(key);
+        }
+        if self.inner.poll_timeout().is_some_and(|deadline| deadline <= now) {
+            self.inner.handle_timeout(now);
+        }
+    }
+}
