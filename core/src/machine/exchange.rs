@@ -57,7 +57,7 @@ pub struct Question {
     pub timeout: Duration,
 }
 
-/// Identifies a question from a peer. Never reused.
+/// Identifies a question from a peer. Only questions on [one stream](super::Limits::reuse_inbound) share it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Inquiry(pub(crate) u64);
 

@@ -29,6 +29,10 @@ pub struct Limits {
     /// Time allowed for a whole exchange or dialogue that a peer began. Raising it lets silent peers keep their places
     /// for longer. Default: 30 s.
     pub inbound_timeout: Duration,
+    /// Whether a peer can ask one question after another on a stream, as go-libp2p's Kademlia does. The stream then
+    /// stays open after any [`Reply`](super::Reply) until the peer finishes it, and each message restarts
+    /// `inbound_timeout`. It lets a peer keep its place for as long as it asks. Default: false.
+    pub reuse_inbound: bool,
     /// Time that a new peer has to identify itself. After it, the peer arrives without its addresses. Raising it delays
     /// peers that do not support identify. Default: 2 s.
     pub identify_timeout: Duration,
@@ -55,6 +59,7 @@ impl Default for Limits {
             max_inbound: 1024,
             max_inbound_per_peer: 64,
             inbound_timeout: Duration::from_secs(30),
+            reuse_inbound: false,
             identify_timeout: Duration::from_secs(2),
             max_reopens: 3,
             reopen_pause: Duration::from_secs(60),

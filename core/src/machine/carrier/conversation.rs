@@ -21,6 +21,8 @@ pub(super) struct Conversation {
     pub(super) inbound: Option<Inbound>,
     /// Whether the machine has been told the protocol.
     pub(super) is_negotiated: bool,
+    /// Whether a message has arrived in the current turn.
+    pub(super) has_received: bool,
     /// Whether the machine has asked for a handover, which can have to wait for room.
     hands_over: bool,
     /// The rest of the last message.
@@ -40,7 +42,8 @@ pub(super) enum Turn {
 
 impl Conversation {
     pub(super) fn new(peer: PeerId, role: Role) -> Self {
-        Self { peer, role, inbound: None, is_negotiated: false, hands_over: false, unsent: VecDeque::new() }
+        let unsent = VecDeque::new();
+        Self { peer, role, inbound: None, is_negotiated: false, has_received: false, hands_over: false, unsent }
     }
 
     pub(super) fn stream(&self) -> Option<StreamId> {
@@ -79,6 +82,7 @@ impl Conversation {
                 Step::Receive | Step::HandOver if !cx.collect_events(machine) => return Poll::Ready(Ok(Turn::Stalled)),
                 Step::Receive => {
                     let message = ready!(inbound.poll_exact(cx.transport))?;
+                    self.has_received = true;
                     machine.handle_message(cx.now, id, message).map_err(|_| Failure::Violation)?;
                 }
                 Step::Send(message) => {

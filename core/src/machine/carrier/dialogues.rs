@@ -4,7 +4,7 @@ use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
-use core::task::Poll;
+use core::{mem, task::Poll};
 
 use super::{
     conversation::{Conversation, Turn},
@@ -149,9 +149,12 @@ impl Dialogues {
             conversation.inbound = Some(Inbound::new(stream, cx.shared.limits.max_answer_len));
             self.by_stream.insert(stream, id);
         }
-        let (Poll::Ready(turn), Some(stream)) = (conversation.advance(cx, machine, id), conversation.stream()) else {
-            return;
-        };
+        let turn = conversation.advance(cx, machine, id);
+        let has_asked = mem::take(&mut conversation.has_received) && conversation.role == Role::Listener;
+        if has_asked && cx.shared.limits.reuse_inbound {
+            self.deadlines.set(id, cx.after(cx.shared.limits.inbound_timeout));
+        }
+        let (Poll::Ready(turn), Some(stream)) = (turn, conversation.stream()) else { return };
         match turn {
             Ok(Turn::Yielded) => self.ready.push(id),
             Ok(Turn::Stalled) => self.stalled.push(id),

@@ -29,7 +29,7 @@ enum State {
     Finishing(u64),
     AwaitingAnswer(u64),
     AwaitingQuestion(PeerId),
-    Replying(Reply),
+    Replying(PeerId, Reply),
     Done,
 }
 
@@ -90,10 +90,16 @@ impl<M: Exchange> Dialogue for Adapter<'_, M> {
         let (next, step) = match state {
             State::Asking(question, body) => (State::Finishing(*question), Step::Send(mem::take(body))),
             State::Finishing(question) => (State::AwaitingAnswer(*question), Step::Finish),
-            State::Replying(Reply::Now(answer)) => (State::Done, Step::Send(mem::take(answer))),
+            State::Replying(from, Reply::Now(answer)) if self.machine.limits().reuse_inbound => {
+                (State::AwaitingQuestion(*from), Step::Send(mem::take(answer)))
+            }
+            State::Replying(from, Reply::Never) if self.machine.limits().reuse_inbound => {
+                (State::AwaitingQuestion(*from), Step::Receive)
+            }
+            State::Replying(_, Reply::Now(answer)) => (State::Done, Step::Send(mem::take(answer))),
             State::AwaitingAnswer(_) | State::AwaitingQuestion(_) => return Step::Receive,
-            State::Replying(Reply::Later) => return Step::Wait,
-            State::Replying(Reply::Never) | State::Done => return Step::Close,
+            State::Replying(_, Reply::Later) => return Step::Wait,
+            State::Replying(_, Reply::Never) | State::Done => return Step::Close,
         };
         *state = next;
         step
@@ -104,7 +110,7 @@ impl<M: Exchange> Dialogue for Adapter<'_, M> {
         match mem::replace(state, State::Done) {
             State::AwaitingAnswer(question) => self.machine.handle_answer(now, question, Ok(message))?,
             State::AwaitingQuestion(from) => {
-                *state = State::Replying(self.machine.handle_question(now, &from, Inquiry(id.0), message)?);
+                *state = State::Replying(from, self.machine.handle_question(now, &from, Inquiry(id.0), message)?);
             }
             _ => {}
         }
@@ -113,7 +119,7 @@ impl<M: Exchange> Dialogue for Adapter<'_, M> {
 
     fn poll_dialogue(&mut self) -> Option<DialogueId> {
         let (Inquiry(id), reply) = self.machine.poll_reply()?;
-        if let Some(State::Replying(pending @ Reply::Later)) = self.states.get_mut(&DialogueId(id)) {
+        if let Some(State::Replying(_, pending @ Reply::Later)) = self.states.get_mut(&DialogueId(id)) {
             *pending = reply;
         }
         Some(DialogueId(id))
@@ -125,7 +131,7 @@ impl<M: Exchange> Dialogue for Adapter<'_, M> {
             State::Asking(question, _) | State::Finishing(question) | State::AwaitingAnswer(question) => {
                 let _ = self.machine.handle_answer(now, question, Err(failure));
             }
-            State::Replying(Reply::Later) => self.machine.handle_abandoned(now, Inquiry(id.0)),
+            State::Replying(_, Reply::Later) => self.machine.handle_abandoned(now, Inquiry(id.0)),
             _ => {}
         }
     }
