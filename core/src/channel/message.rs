@@ -188,6 +188,13 @@ impl MessageReader {
         }
     }
 
+    /// Allocates the announced length of the current message at once.
+    pub(crate) fn reserve(&mut self) {
+        if let State::Body { len, body } = &mut self.state {
+            body.reserve_exact(len.saturating_sub(body.len()));
+        }
+    }
+
     /// Reads the prefix byte by byte, so that no byte after it is consumed.
     fn read_length(&mut self, data: &[u8]) -> Result<usize, Error> {
         let State::Length { bytes, count } = &mut self.state else { return Ok(0) };

@@ -87,6 +87,23 @@ impl Stream<'_> {
         }
     }
 
+    /// Succeeds once the stream holds no written data any more.
+    ///
+    /// # Errors
+    /// As [`lost`](Self::lost). After `Blocked`, the event follows when the data has left, or earlier.
+    pub fn flushed(&mut self) -> Result<(), WriteError> {
+        self.write_with(|session, id| session.flushed(id).map(|()| 0)).map(drop)
+    }
+
+    /// Lets the peer send `len` bytes without waiting for credit, if the limits on windows and memory allow it.
+    pub fn grow_window(&mut self, len: u32) {
+        if let (Some(streams), None) = self.connection.streams_mut()
+            && let Some((session, _)) = streams.held(self.id)
+        {
+            session.grow_window(self.id, len);
+        }
+    }
+
     /// Finishes this end's half after the written data. Unless the peer runs Septa, the end is not sent before the peer
     /// has agreed on the protocol. Reading can continue.
     pub fn finish(&mut self) -> Result<(), WriteError> {

@@ -42,6 +42,13 @@ pub trait Exchange: Protocol {
     fn handle_abandoned(&mut self, now: Instant, inquiry: Inquiry) {
         let _ = (now, inquiry);
     }
+
+    /// Handles the end of a [`Reply::Now`]: the answer was sent or lost. Lets a machine bound its answers in memory.
+    ///
+    /// Do not rely on it with [`reuse_inbound`](super::Limits::reuse_inbound).
+    fn handle_sent(&mut self, now: Instant, inquiry: Inquiry) {
+        let _ = (now, inquiry);
+    }
 }
 
 /// A question to a peer.
@@ -60,6 +67,14 @@ pub struct Question {
 /// Identifies a question from a peer. Only questions on [one stream](super::Limits::reuse_inbound) share it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Inquiry(pub(crate) u64);
+
+#[cfg(any(test, feature = "testing"))]
+impl Inquiry {
+    /// Creates an inquiry, for a unit test of a machine.
+    pub fn numbered(number: u64) -> Self {
+        Self(number)
+    }
+}
 
 /// A machine's response to a question.
 #[derive(Clone, PartialEq, Eq, Debug)]

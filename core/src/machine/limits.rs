@@ -11,6 +11,10 @@ pub struct Limits {
     /// Maximum length of a message received in an exchange or dialogue that this node began. A longer one is a
     /// violation. Each of them can hold this much memory. Default: 1 MiB.
     pub max_answer_len: usize,
+    /// Whether the answers of an [`Exchange`](super::Exchange) are bulk data. Each question then grants credit for
+    /// `max_answer_len`, which saves a round trip above 256 KiB, and an answer's buffer is allocated in one step. An
+    /// answer counts as [sent](super::Exchange::handle_sent) only once it has left its stream. Default: false.
+    pub bulk_answers: bool,
     /// Messages handled from one stream before other streams take their turn; 0 counts as 1. Raising it lets a peer
     /// that floods delay the others for longer. Default: 32.
     pub messages_per_turn: usize,
@@ -53,6 +57,7 @@ impl Default for Limits {
         Self {
             max_message_len: 64 * 1024,
             max_answer_len: 1024 * 1024,
+            bulk_answers: false,
             messages_per_turn: 32,
             max_events: 1024,
             max_outbound: 64,

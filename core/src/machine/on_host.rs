@@ -106,6 +106,19 @@ impl Transport for Host {
         }
     }
 
+    fn poll_flushed(&mut self, stream: StreamId) -> Poll<Result<(), Failure>> {
+        match self.stream(stream).ok_or(Failure::Disconnected)?.flushed() {
+            Err(WriteError::Blocked) => Poll::Pending,
+            flushed => Poll::Ready(flushed.map_err(Failure::from)),
+        }
+    }
+
+    fn grow_window(&mut self, stream: StreamId, len: u32) {
+        if let Some(mut stream) = self.stream(stream) {
+            stream.grow_window(len);
+        }
+    }
+
     fn finish(&mut self, stream: StreamId) {
         // If the stream has failed, the next read reports it.
         let _ = self.stream(stream).map(|mut stream| stream.finish());

@@ -63,6 +63,14 @@ pub trait Transport {
     /// Ready once a stream that this end has not finished can no longer be written to.
     fn poll_lost(&mut self, stream: StreamId) -> Poll<Failure>;
 
+    /// Ready once the written bytes have left a stream's buffer. The default suits a transport without buffers.
+    fn poll_flushed(&mut self, _stream: StreamId) -> Poll<Result<(), Failure>> {
+        Poll::Ready(Ok(()))
+    }
+
+    /// Lets the peer send `len` bytes without waiting. The default suits a transport without flow control.
+    fn grow_window(&mut self, _stream: StreamId, _len: u32) {}
+
     /// Finishes this end's half of a stream.
     fn finish(&mut self, stream: StreamId);
 

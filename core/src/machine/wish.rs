@@ -45,6 +45,8 @@ pub enum Wish {
     },
     /// Report the peer for an invalid message that was recognised too late for a [`Violation`](super::Violation).
     Report(PeerId),
+    /// Report the peer for [forged data](Misbehaviour::ForgedData). With the default scores, that bans it at once.
+    ReportForgery(PeerId),
     /// Ask for the peer's last sign of life: when authenticated bytes of any protocol last arrived from it.
     /// [`handle_last_heard`](super::Protocol::handle_last_heard) follows.
     LastHeard(PeerId),
@@ -66,6 +68,7 @@ impl Wish {
             Self::Learn { peer, addr, source: None } => _ = node.add_addr(now, *peer, addr, Provenance::Local),
             Self::Reconnect(peer) => node.reconnect(now, *peer),
             Self::Report(peer) => node.report(now, *peer, Misbehaviour::InvalidMessage),
+            Self::ReportForgery(peer) => node.report(now, *peer, Misbehaviour::ForgedData),
             // The carrier handles these itself.
             Self::Keep(_) | Self::Release(_) | Self::LastHeard(_) | Self::Dial { .. } | Self::KnownPeers(_) => {}
         }

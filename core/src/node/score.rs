@@ -29,13 +29,15 @@ pub enum Misbehaviour {
     HandshakeTimeout,
     /// The peer sent a message that the protocol does not allow.
     InvalidMessage,
+    /// The peer has repeatedly sent data that does not fit its hash.
+    ForgedData,
 }
 
 impl Misbehaviour {
     /// Returns the number of points that this adds to a score.
     pub const fn penalty(self) -> u32 {
         match self {
-            Self::BadSignature => 100,
+            Self::BadSignature | Self::ForgedData => 100,
             Self::ProtocolViolation | Self::Flood => 50,
             Self::InvalidMessage => 25,
             Self::HandshakeRejected => 20,
@@ -127,6 +129,7 @@ impl fmt::Display for Misbehaviour {
             Self::HandshakeRejected => "failed the application handshake",
             Self::HandshakeTimeout => "did not finish a handshake in time",
             Self::InvalidMessage => "sent an invalid message",
+            Self::ForgedData => "sent data that does not fit its hash",
         })
     }
 }

@@ -72,6 +72,23 @@ impl Session {
         WriteError::Blocked
     }
 
+    /// Succeeds once everything that was written is framed. Until then it fails as [`lost`](Self::lost) does.
+    pub(crate) fn flushed(&mut self, id: StreamId) -> Result<(), WriteError> {
+        if self.held_stream(id).is_some_and(|stream| stream.send.is_empty()) { Ok(()) } else { Err(self.lost(id)) }
+    }
+
+    /// Grows the receive window to `len` bytes at once, if the limits on windows and memory allow it.
+    pub(crate) fn grow_window(&mut self, id: StreamId, len: u32) {
+        let Some(stream) = held(&mut self.streams, id) else { return };
+        let extra = len.min(self.config.max_window).saturating_sub(stream.recv_window.target());
+        let is_useful = extra > 0 && stream.recv_half == RecvHalf::Open && !stream.stopped;
+        if is_useful && self.account.borrow(extra as usize, self.config.max_tuned_extra()) {
+            stream.recv_window.grow(extra);
+            stream.update_due = true;
+            self.refresh(id);
+        }
+    }
+
     /// Closes our half: FIN follows the data written so far.
     pub fn finish(&mut self, id: StreamId) -> Result<(), WriteError> {
         let stream = self.held_stream(id).ok_or(WriteError::Unknown)?;

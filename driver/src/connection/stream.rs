@@ -204,6 +204,14 @@ impl Stream {
         })
     }
 
+    pub(crate) fn poll_flushed(&self, cx: &mut Context<'_>) -> Poll<Result<(), WriteError>> {
+        self.poll_write_with(cx, |stream| stream.flushed())
+    }
+
+    pub(crate) fn grow_window(&mut self, len: u32) {
+        self.command(|mut stream| stream.grow_window(len));
+    }
+
     pub(crate) fn poll_write_slice(&self, cx: &mut Context<'_>, data: &[u8]) -> Poll<Result<usize, WriteError>> {
         self.poll_write_with(cx, |stream| stream.write(data))
     }

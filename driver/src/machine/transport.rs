@@ -161,6 +161,17 @@ impl Transport for NodeTransport {
         }
     }
 
+    fn poll_flushed(&mut self, id: StreamId) -> Poll<Result<(), Failure>> {
+        let (stream, mut cx) = self.stream(id)?;
+        stream.poll_flushed(&mut cx).map_err(Failure::from)
+    }
+
+    fn grow_window(&mut self, id: StreamId, len: u32) {
+        if let Ok((stream, _)) = self.stream(id) {
+            stream.grow_window(len);
+        }
+    }
+
     fn finish(&mut self, id: StreamId) {
         // If the stream has failed, the next read reports it.
         let _ = self.stream(id).map(|(stream, _)| stream.finish());

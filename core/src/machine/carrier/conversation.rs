@@ -25,6 +25,8 @@ pub(super) struct Conversation {
     pub(super) has_received: bool,
     /// Whether the machine has asked for a handover, which can have to wait for room.
     hands_over: bool,
+    /// Whether the next step waits until the last message has left the stream's buffer.
+    is_flushing: bool,
     /// The rest of the last message.
     unsent: VecDeque<Bytes>,
 }
@@ -43,7 +45,16 @@ pub(super) enum Turn {
 impl Conversation {
     pub(super) fn new(peer: PeerId, role: Role) -> Self {
         let unsent = VecDeque::new();
-        Self { peer, role, inbound: None, is_negotiated: false, has_received: false, hands_over: false, unsent }
+        Self {
+            peer,
+            role,
+            inbound: None,
+            is_negotiated: false,
+            has_received: false,
+            hands_over: false,
+            is_flushing: false,
+            unsent,
+        }
     }
 
     pub(super) fn stream(&self) -> Option<StreamId> {
@@ -75,6 +86,10 @@ impl Conversation {
         }
         for _ in 0..cx.shared.limits.messages_per_turn.max(1) {
             ready!(cx.flush(stream, &mut self.unsent))?;
+            if self.is_flushing {
+                ready!(cx.transport.poll_flushed(stream))?;
+                self.is_flushing = false;
+            }
             let step = if self.hands_over { Step::HandOver } else { machine.poll_step(cx.now, id) };
             self.hands_over = step == Step::HandOver;
             match step {
@@ -89,6 +104,7 @@ impl Conversation {
                     let mut out = Out::framed();
                     out.share(message);
                     self.unsent.extend(out.drain());
+                    self.is_flushing = cx.shared.limits.bulk_answers && self.role == Role::Listener;
                 }
                 Step::Wait => return cx.transport.poll_lost(stream).map(Err),
                 Step::Finish => cx.transport.finish(stream),

@@ -146,7 +146,10 @@ impl Dialogues {
         if conversation.inbound.is_none() {
             let Some(connection) = cx.shared.connected.get(&peer).map(|known| known.connection) else { return };
             let Some(stream) = cx.open(machine, connection) else { return self.retries.set(id, cx.after(OPEN_RETRY)) };
-            conversation.inbound = Some(Inbound::new(stream, cx.shared.limits.max_answer_len));
+            let inbound = conversation.inbound.insert(Inbound::new(stream, cx.shared.limits.max_answer_len));
+            if cx.shared.limits.bulk_answers {
+                inbound.expect_bulk(cx.transport, cx.shared.limits.max_answer_len);
+            }
             self.by_stream.insert(stream, id);
         }
         let turn = conversation.advance(cx, machine, id);

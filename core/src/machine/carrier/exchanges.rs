@@ -23,13 +23,14 @@ pub(super) struct Exchanges {
     states: BTreeMap<DialogueId, State>,
 }
 
-/// The asking end passes through the first three states, the answering end through the next two.
+/// The asking end passes through the first three states, the answering end through the next three.
 enum State {
     Asking(u64, Bytes),
     Finishing(u64),
     AwaitingAnswer(u64),
     AwaitingQuestion(PeerId),
     Replying(PeerId, Reply),
+    Sending,
     Done,
 }
 
@@ -96,10 +97,10 @@ impl<M: Exchange> Dialogue for Adapter<'_, M> {
             State::Replying(from, Reply::Never) if self.machine.limits().reuse_inbound => {
                 (State::AwaitingQuestion(*from), Step::Receive)
             }
-            State::Replying(_, Reply::Now(answer)) => (State::Done, Step::Send(mem::take(answer))),
+            State::Replying(_, Reply::Now(answer)) => (State::Sending, Step::Send(mem::take(answer))),
             State::AwaitingAnswer(_) | State::AwaitingQuestion(_) => return Step::Receive,
             State::Replying(_, Reply::Later) => return Step::Wait,
-            State::Replying(_, Reply::Never) | State::Done => return Step::Close,
+            State::Replying(_, Reply::Never) | State::Sending | State::Done => return Step::Close,
         };
         *state = next;
         step
@@ -126,7 +127,11 @@ impl<M: Exchange> Dialogue for Adapter<'_, M> {
     }
 
     fn handle_ended(&mut self, now: Instant, id: DialogueId, outcome: Result<(), Failure>) {
-        let (Some(state), Err(failure)) = (self.states.remove(&id), outcome) else { return };
+        let Some(state) = self.states.remove(&id) else { return };
+        if matches!(state, State::Sending | State::Replying(_, Reply::Now(_))) {
+            self.machine.handle_sent(now, Inquiry(id.0));
+        }
+        let Err(failure) = outcome else { return };
         match state {
             State::Asking(question, _) | State::Finishing(question) | State::AwaitingAnswer(question) => {
                 let _ = self.machine.handle_answer(now, question, Err(failure));

@@ -12,6 +12,8 @@ use crate::{
 
 /// Maximum number of bytes taken from a stream at once.
 const MAX_CHUNK: usize = 64 * 1024;
+/// Credit for the bytes before a message: the agreement on the protocol, and the length.
+const PREAMBLE_LEN: usize = 2048;
 
 /// The receiving half of a stream.
 pub(super) struct Inbound {
@@ -21,11 +23,19 @@ pub(super) struct Inbound {
     rest: Bytes,
     /// Bytes of the current message's body that [`poll_exact`](Self::poll_exact) has read.
     received: usize,
+    /// Whether the buffer of a message is allocated in one step, so that its bytes are copied only once.
+    is_bulk: bool,
 }
 
 impl Inbound {
     pub(super) fn new(stream: StreamId, max_len: usize) -> Self {
-        Self { stream, reader: MessageReader::new(max_len), rest: Bytes::new(), received: 0 }
+        Self { stream, reader: MessageReader::new(max_len), rest: Bytes::new(), received: 0, is_bulk: false }
+    }
+
+    /// Prepares for a message of up to `len` bytes that this node has asked for.
+    pub(super) fn expect_bulk(&mut self, transport: &mut dyn Transport, len: usize) {
+        self.is_bulk = true;
+        transport.grow_window(self.stream, u32::try_from(len.saturating_add(PREAMBLE_LEN)).unwrap_or(u32::MAX));
     }
 
     /// Tries to read a new stream once. That makes the connection confirm the protocol, which the peer waits for.
@@ -49,6 +59,9 @@ impl Inbound {
     /// Polls for the next message, and leaves every byte after it in the stream.
     pub(super) fn poll_exact(&mut self, transport: &mut dyn Transport) -> Poll<Result<Bytes, Failure>> {
         loop {
+            if self.is_bulk {
+                self.reader.reserve();
+            }
             // 0 until the length is complete, which is read a byte at a time.
             let missing = self.reader.announced().saturating_sub(self.received);
             let mut chunk = ready!(transport.poll_read(self.stream, missing.clamp(1, MAX_CHUNK)))?;

@@ -239,7 +239,9 @@ impl Peers {
                     // On another thread, bytes can arrive after the round has begun.
                     machine.handle_last_heard(cx.now, &peer, at.map(|at| at.min(cx.now)));
                 }
-                Wish::Learn { .. } | Wish::Report(_) | Wish::Reconnect(_) => cx.transport.grant(cx.now, &wish),
+                Wish::Learn { .. } | Wish::Report(_) | Wish::ReportForgery(_) | Wish::Reconnect(_) => {
+                    cx.transport.grant(cx.now, &wish)
+                }
             }
         }
         while let Some(peer) = self.kept.dials.pop_due(cx.now) {

@@ -127,3 +127,34 @@ fn questions_wait_for_a_slow_application() {
         assert_eq!((world.next_events(0).len(), world.machine(0).seen.len()), (count, 0));
     }
 }
+
+#[test]
+fn a_bulk_answer_above_the_initial_window_takes_one_round_trip() {
+    for bulk_answers in [false, true] {
+        let world = &mut star(2, Limits { bulk_answers, max_answer_len: 300_000, ..Limits::default() });
+        world.machine(1).form.answer = Some(vec![0; 300_000].into());
+        ask(world, 0, 1, "x");
+        world.run(LATENCY * 5 / 2);
+        assert_eq!((world.events(0).len(), world.machine(1).form.sent), (usize::from(bulk_answers), 1));
+    }
+}
+
+#[test]
+fn a_bulk_answer_that_is_not_read_counts_as_unsent_until_its_timeout() {
+    let limits = Limits { bulk_answers: true, ..Limits::default() };
+    let world = &mut World::new(2, probes::<Questions>(1, limits)).star();
+    world.machine(0).form.answer = Some(vec![0; 300_000].into());
+    world.inject(1, b"\x01x");
+    for (wait, sent) in [(29, 0), (2, 1)] {
+        world.run(wait * SECOND);
+        assert_eq!(world.machine(0).form.sent, sent);
+    }
+}
+
+#[test]
+fn a_forger_is_banned_at_once() {
+    let world = &mut star(2, Limits::default());
+    world.machine(0).wishes.push_back(Wish::ReportForgery(peer(1)));
+    world.run(10 * SECOND);
+    assert!(world.machine(0).connected.is_empty());
+}

@@ -146,3 +146,20 @@ fn a_restarted_node_keeps_its_peer_id_and_forgets_its_wishes() {
     assert!(swarm.neighbours(1).eq([0]));
     assert_eq!(events(swarm, 0), [Seen::Peer(ids[1], PROBE), Seen::Gone(ids[1]), Seen::Peer(ids[1], PROBE)]);
 }
+
+#[test]
+fn long_answers_share_an_uplink_and_short_ones_pass_them() {
+    let swarm = &mut Swarm::of_exchanges(probes::<Questions>(3, Limits::default()), LATENCY)
+        .with_upload(1_000_000.try_into().unwrap())
+        .with_sizes(|message| if message == b"long" { 250_000 } else { 1 });
+    swarm.machine_mut(1).form.unasked.extend(vec![question(0, "long"); 5]);
+    swarm.run(SECOND / 10);
+    swarm.machine_mut(2).form.unasked.extend([question(0, "long"), question(0, "short")]);
+    swarm.run(SECOND / 10);
+    assert_eq!([1, 2].map(|node| events(swarm, node).len()), [0, 1]);
+    swarm.run(SECOND * 3 / 4);
+    assert_eq!([1, 2].map(|node| events(swarm, node).len()), [2, 1]);
+    assert_eq!(swarm.machines()[0].form.sent, 4);
+    swarm.disconnect(0, 1);
+    assert_eq!(swarm.machines()[0].form.sent, 7);
+}

@@ -188,6 +188,10 @@ pub struct Questions {
     pub deferred: BTreeMap<Inquiry, Bytes>,
     /// Whether deferred questions are answered now.
     pub replies: bool,
+    /// Replaces the echo of a question that is not deferred.
+    pub answer: Option<Bytes>,
+    /// Number of answers that were sent or lost.
+    pub sent: usize,
 }
 
 impl Exchange for Probe<Questions> {
@@ -209,12 +213,16 @@ impl Exchange for Probe<Questions> {
             self.form.deferred.insert(inquiry, body);
             return Ok(Reply::Later);
         }
-        Ok(if body.is_empty() { Reply::Never } else { Reply::Now(body) })
+        Ok(if body.is_empty() { Reply::Never } else { Reply::Now(self.form.answer.clone().unwrap_or(body)) })
     }
 
     fn poll_reply(&mut self) -> Option<(Inquiry, Reply)> {
         let (inquiry, body) = self.form.replies.then(|| self.form.deferred.pop_first())??;
         Some((inquiry, Reply::Now(body)))
+    }
+
+    fn handle_sent(&mut self, _: Instant, _: Inquiry) {
+        self.form.sent += 1;
     }
 
     fn handle_abandoned(&mut self, _: Instant, inquiry: Inquiry) {

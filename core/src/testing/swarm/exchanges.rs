@@ -8,9 +8,12 @@ use core::mem;
 
 use bytes::Bytes;
 
-use super::network::{Due, End, Form, Network, Packet};
+use super::{
+    answers::Answers,
+    network::{Due, End, Form, Network, Packet},
+};
 use crate::{
-    PeerId,
+    Instant, PeerId,
     machine::{Arrival, Exchange, Failure, Inquiry, Question, Reply},
 };
 
@@ -18,12 +21,15 @@ pub(super) struct Exchanges {
     open: BTreeMap<u64, Open>,
     /// The open questions of each node.
     asked: Vec<BTreeSet<u64>>,
+    /// By node.
+    answers: Vec<Answers>,
     last_key: u64,
 }
 
 struct Open {
     asker: usize,
     question: Question,
+    deadline: Instant,
     /// The answering end, while its machine owes a reply.
     deferred: Option<End>,
     /// The failure that is on its way back in place of an answer.
@@ -32,7 +38,8 @@ struct Open {
 
 impl Exchanges {
     pub(super) fn new(nodes: usize) -> Self {
-        Self { open: BTreeMap::new(), asked: alloc::vec![BTreeSet::new(); nodes], last_key: 0 }
+        let answers = (0..nodes).map(|_| Answers::default()).collect();
+        Self { open: BTreeMap::new(), asked: alloc::vec![BTreeSet::new(); nodes], answers, last_key: 0 }
     }
 
     fn between(&self, node: usize, peer: PeerId) -> Vec<u64> {
@@ -41,12 +48,13 @@ impl Exchanges {
 
     fn ask(&mut self, net: &mut Network, from: End, exchange: u64) {
         let message = mem::take(&mut self.open.get_mut(&exchange).expect("an open question").question.body);
-        net.send(from, Packet { exchange, message });
+        net.send_ahead(from, Packet { exchange, message });
     }
 
     fn end<M: Exchange>(&mut self, net: &mut Network, machines: &mut [M], key: u64, answer: Result<Bytes, Failure>) {
-        let Some(Open { asker, question, deferred, .. }) = self.open.remove(&key) else { return };
+        let Some(Open { asker, question, deadline, deferred, .. }) = self.open.remove(&key) else { return };
         self.asked[asker].remove(&key);
+        net.cancel(deadline, key);
         if let Some((node, _)) = deferred {
             machines[node].handle_abandoned(net.now, Inquiry(key));
             net.touched.push(node);
@@ -58,20 +66,21 @@ impl Exchanges {
         net.delivered += u64::from(len.is_some());
         net.touched.push(asker);
     }
+
+    fn reply(&mut self, net: &mut Network, machine: &mut impl Exchange, from: End, exchange: u64, reply: Reply) {
+        let open = self.open.get_mut(&exchange).expect("an open question");
+        match reply {
+            Reply::Now(message) => self.answers[from.0].send(net, machine, from, Packet { exchange, message }),
+            Reply::Later => open.deferred = Some(from),
+            Reply::Never => open.refuse(net, from, exchange, Failure::Closed),
+        }
+    }
 }
 
 impl Open {
-    fn reply(&mut self, net: &mut Network, from: End, exchange: u64, reply: Reply) {
-        match reply {
-            Reply::Now(message) => net.send(from, Packet { exchange, message }),
-            Reply::Later => self.deferred = Some(from),
-            Reply::Never => self.refuse(net, from, exchange, Failure::Closed),
-        }
-    }
-
     fn refuse(&mut self, net: &mut Network, from: End, exchange: u64, failure: Failure) {
         self.failure = Some(failure);
-        net.send(from, Packet { exchange, message: Bytes::new() });
+        net.send_ahead(from, Packet { exchange, message: Bytes::new() });
     }
 }
 
@@ -81,6 +90,7 @@ impl<M: Exchange> Form<M> for Exchanges {
     }
 
     fn disconnected(&mut self, net: &mut Network, machines: &mut [M], end: End, id: PeerId) {
+        self.answers[end.0].cut(net, &mut machines[end.0], end);
         self.between(end.0, id).into_iter().for_each(|key| self.end(net, machines, key, Err(Failure::Disconnected)));
     }
 
@@ -103,11 +113,17 @@ impl<M: Exchange> Form<M> for Exchanges {
             "node {node} got a question that is too long"
         );
         let reply = machines[node].handle_question(net.now, &net.ids[open.asker], Inquiry(exchange), message);
-        open.reply(net, to, exchange, reply.unwrap_or_else(|_| panic!("node {node} reports a violation")));
+        let reply = reply.unwrap_or_else(|_| panic!("node {node} reports a violation"));
+        self.reply(net, &mut machines[node], to, exchange, reply);
     }
 
     fn expire(&mut self, net: &mut Network, machines: &mut [M], key: u64) {
         self.end(net, machines, key, Err(Failure::TimedOut));
+    }
+
+    fn uploaded(&mut self, net: &mut Network, machines: &mut [M], node: usize) {
+        self.answers[node].next(net, &mut machines[node]);
+        net.touched.push(node);
     }
 
     fn transmit(&mut self, net: &mut Network, machines: &mut [M], node: usize) {
@@ -115,7 +131,7 @@ impl<M: Exchange> Form<M> for Exchanges {
             if let Some(open) = self.open.get_mut(&key)
                 && let Some(from) = open.deferred.take()
             {
-                open.reply(net, from, key, reply);
+                self.reply(net, &mut machines[node], from, key, reply);
             }
         }
         while self.asked[node].len() < machines[node].limits().max_outbound
@@ -125,7 +141,8 @@ impl<M: Exchange> Form<M> for Exchanges {
             let (key, to) = (self.last_key, question.to);
             net.schedule(question.timeout, Due::Deadline(key));
             self.asked[node].insert(key);
-            self.open.insert(key, Open { asker: node, question, deferred: None, failure: None });
+            let deadline = net.now.saturating_add(question.timeout);
+            self.open.insert(key, Open { asker: node, question, deadline, deferred: None, failure: None });
             match net.nodes[node].peers.get(&to).copied() {
                 Some(peer) => self.ask(net, (node, peer), key),
                 None => net.dial(node, to, false),

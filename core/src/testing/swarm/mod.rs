@@ -6,6 +6,7 @@
     reason = "a test helper reports by panicking"
 )]
 
+mod answers;
 mod dialogues;
 mod exchanges;
 mod messages;
@@ -57,26 +58,6 @@ impl<M: Machine> Swarm<M> {
         let machines = Vec::from_iter(machines);
         Self::with_form(Box::new(messages::Messages::new(machines.len())), machines, latency)
     }
-
-    /// Limits the rate at which each node sends, on all of its links together.
-    ///
-    /// Once 64 KiB wait to leave a node, further messages stay in its machine, and its peers take turns.
-    #[must_use]
-    pub fn with_upload(mut self, bytes_per_second: NonZeroU64) -> Self {
-        self.net.nodes.iter_mut().for_each(|node| node.uplink = Some(Uplink::new(bytes_per_second)));
-        self
-    }
-
-    /// Starts a node again with the same peer id and a new machine, and returns the old one.
-    ///
-    /// Its links are cut and its wishes forgotten. It is online afterwards.
-    pub fn restart(&mut self, node: usize, machine: M) -> M {
-        self.set_online(node, false);
-        self.set_online(node, true);
-        self.net.nodes[node].kept.clear();
-        self.net.nodes[node].dialing.clear();
-        mem::replace(self.machine_mut(node), machine)
-    }
 }
 
 impl<M: Exchange> Swarm<M> {
@@ -98,6 +79,42 @@ impl<M: Dialogue> Swarm<M> {
 impl<M: Protocol> Swarm<M> {
     fn with_form(form: Box<dyn Form<M>>, machines: Vec<M>, latency: Duration) -> Self {
         Self { net: Network::new(machines.len(), latency), machines, form, links_made: 0 }
+    }
+
+    /// Limits the rate at which each node sends, on all of its links together.
+    ///
+    /// Once 64 KiB wait to leave a node, further messages stay in its machine, and its peers take turns.
+    /// Answers of an [`Exchange`] leave one at a time, to each peer in turn. Questions, and answers under 16 KiB, use
+    /// bandwidth but do not wait, as they would travel between the frames of longer ones.
+    #[must_use]
+    pub fn with_upload(mut self, bytes_per_second: NonZeroU64) -> Self {
+        self.net.nodes.iter_mut().for_each(|node| node.uplink = Some(Uplink::new(bytes_per_second)));
+        self
+    }
+
+    /// Starts a node again with the same peer id and a new machine, and returns the old one.
+    ///
+    /// Its links are cut and its wishes forgotten. It is online afterwards.
+    pub fn restart(&mut self, node: usize, machine: M) -> M {
+        self.set_online(node, false);
+        self.set_online(node, true);
+        self.net.nodes[node].kept.clear();
+        for peer in mem::take(&mut self.net.nodes[node].dialing).into_keys() {
+            self.form.unreachable(&mut self.net, &mut self.machines, node, peer);
+        }
+        mem::replace(self.machine_mut(node), machine)
+    }
+
+    /// Limits the rate at which one node sends, as [`with_upload`](Self::with_upload) does for all.
+    pub fn set_upload(&mut self, node: usize, bytes_per_second: NonZeroU64) {
+        self.net.nodes[node].uplink = Some(Uplink::new(bytes_per_second));
+    }
+
+    /// Makes each message take `size(message)` bytes of an uplink, so that a short one can stand for a long one.
+    #[must_use]
+    pub fn with_sizes(mut self, size: impl Fn(&[u8]) -> usize + 'static) -> Self {
+        self.net.size = Box::new(size);
+        self
     }
 
     /// Replaces the ids of [`peer_id`], for machines that sign with real identities.
@@ -239,6 +256,7 @@ impl<M: Protocol> Swarm<M> {
                     self.net.dial(node, peer, false);
                 }
             }
+            Due::Uploaded(node) => self.form.uploaded(&mut self.net, &mut self.machines, node),
             Due::Deadline(key) => self.form.expire(&mut self.net, &mut self.machines, key),
         }
     }
@@ -306,7 +324,7 @@ impl<M: Protocol> Swarm<M> {
                 let at = entry.peers.get(&id).and_then(|peer| Some(entry.links[peer.index()].as_ref()?.last_heard));
                 self.machine_mut(node).handle_last_heard(now, &id, at);
             }
-            Wish::Learn { .. } | Wish::Report(_) => {}
+            Wish::Learn { .. } | Wish::Report(_) | Wish::ReportForgery(_) => {}
         }
     }
 }

@@ -80,6 +80,8 @@ pub(super) enum Due {
     Redial(usize, PeerId),
     /// A deadline of the form.
     Deadline(u64),
+    /// A long answer has left this node.
+    Uploaded(usize),
 }
 
 pub(super) struct Packet {
@@ -88,10 +90,14 @@ pub(super) struct Packet {
     pub(super) message: Bytes,
 }
 
+/// Returns the bytes that a message takes of an uplink.
+type Size = dyn Fn(&[u8]) -> usize;
+
 pub(super) struct Network {
     pub(super) now: Instant,
     /// The time from one node to another.
     pub(super) latency: Box<dyn Fn(usize, usize) -> Duration>,
+    pub(super) size: Box<Size>,
     pub(super) nodes: Vec<Node>,
     /// By node.
     pub(super) ids: Vec<PeerId>,
@@ -108,6 +114,7 @@ impl Network {
         Self {
             now: Instant::EPOCH,
             latency: Box::new(move |_, _| latency),
+            size: Box::new(<[u8]>::len),
             nodes: (0..nodes).map(|_| Node::default()).collect(),
             ids: (0..nodes).map(peer_id).collect(),
             numbers: (0..nodes).map(peer_id).zip(0..).collect(),
@@ -135,10 +142,37 @@ impl Network {
         self.agenda.entry(self.now.saturating_add(after)).or_default().push(due);
     }
 
+    /// Removes a deadline of the form from the agenda. Millions of questions would otherwise fill it.
+    pub(super) fn cancel(&mut self, at: Instant, key: u64) {
+        let Some(dues) = self.agenda.get_mut(&at) else { return };
+        dues.retain(|due| !matches!(due, Due::Deadline(other) if *other == key));
+        if dues.is_empty() {
+            self.agenda.remove(&at);
+        }
+    }
+
     pub(super) fn send(&mut self, from: End, packet: Packet) {
+        if self.link(from).is_some() {
+            let upload = self.upload(from.0, &packet.message);
+            self.send_after(upload, from, packet);
+        }
+    }
+
+    /// Sends a packet that uses bandwidth, but does not wait for the uplink.
+    pub(super) fn send_ahead(&mut self, from: End, packet: Packet) {
+        self.upload(from.0, &packet.message);
+        self.send_after(Duration::ZERO, from, packet);
+    }
+
+    /// Charges a message to the uplink of a node, and returns the time until it has left.
+    pub(super) fn upload(&mut self, node: usize, message: &[u8]) -> Duration {
+        let uplink = self.nodes[node].uplink.as_mut();
+        uplink.map_or(Duration::ZERO, |uplink| uplink.send(self.now, (self.size)(message) + 1))
+    }
+
+    pub(super) fn send_after(&mut self, wait: Duration, from: End, packet: Packet) {
         let Some(&mut Link { other, number, latency, .. }) = self.link(from) else { return };
-        let upload = self.nodes[from.0].uplink.as_mut().map(|uplink| uplink.send(self.now, packet.message.len() + 1));
-        self.schedule(upload.unwrap_or_default() + latency, Due::Packet { to: other, link: number, packet });
+        self.schedule(wait + latency, Due::Packet { to: other, link: number, packet });
     }
 
     /// Begins a dial, which takes a round trip, unless the peer is connected or being dialed.
@@ -165,6 +199,8 @@ pub(super) trait Form<M> {
     fn deliver(&mut self, net: &mut Network, machines: &mut [M], to: End, packet: Packet);
 
     fn expire(&mut self, _: &mut Network, _: &mut [M], _key: u64) {}
+
+    fn uploaded(&mut self, _: &mut Network, _: &mut [M], _node: usize) {}
 
     /// Sends the output of a node.
     fn transmit(&mut self, net: &mut Network, machines: &mut [M], node: usize);
