@@ -1,6 +1,6 @@
 //! An instance's work as a holder, for its own requests and those of its peers.
 
-use core::time::Duration;
+use core::{num::NonZeroU64, time::Duration};
 
 use septa_core::{Instant, machine::Violation};
 
@@ -31,7 +31,7 @@ impl Cache {
         let Write { entry, is_fill, skipped } = write;
         let segment = self.placement.segment(entry.key);
         clock.observe(now, entry.version);
-        let is_accepted =
+        let put =
             if is_fill { self.replica.fill(now, segment, entry) } else { self.replica.write(now, segment, entry) };
         if let Some(link) = self.links.get_mut(from) {
             let (least, at) = link.writes.entry(segment).or_insert((entry.version, now));
@@ -44,15 +44,21 @@ impl Cache {
             false if mutant!("write-not-passed-on") => 0,
             false => u64::MAX,
         };
-        let lacking = self.pass_on(segment, entry.version, lacking);
+        let mut lacking = self.pass_on(segment, entry.version, lacking);
+        // An owner that has not heard of its replacement gets no writes, but still answers reads.
+        let lagging = self.links.lagging(self.view.digest()) & !self.this;
+        if lagging != 0 && !mutant!("lease-outlives-view") {
+            lacking |= lagging & !self.holders(segment);
+        }
         let wait = positions(lacking).map(|member| self.links.granted_for(now, member)).max().unwrap_or_default();
-        Written { overruled: (!is_accepted).then(|| clock.tick(now)), wait }
+        let exceeded = NonZeroU64::new(self.config.max_bytes as u64).filter(|_| put == Put::TooLarge);
+        Written { overruled: (put == Put::Superseded).then(|| clock.tick(now)), wait, exceeded }
     }
 
     pub(super) fn serve_clear(&mut self, now: Instant, clock: &mut Clock, bucket: &str, stamp: Stamp) -> Written {
         clock.observe(now, stamp);
         self.replica.clear(bucket, stamp);
-        Written { overruled: Some(clock.tick(now)), wait: Duration::ZERO }
+        Written { overruled: Some(clock.tick(now)), wait: Duration::ZERO, exceeded: None }
     }
 
     pub(super) fn serve_copies(
@@ -68,8 +74,13 @@ impl Cache {
             let segment = self.placement.segment(entry.key);
             clock.observe(now, entry.version);
             // Only news is passed on, so members whose views differ do not send it in a circle.
-            if self.replica.merge(now, segment, entry) == Put::Stored && !self.shares_view(from) {
+            if self.replica.merge(now, segment, entry) != Put::Stored {
+                continue;
+            }
+            if !self.shares_view(from) {
                 self.pass_on(segment, entry.version, !bits([from]));
+            } else if let Some(link) = self.links.get_mut(from) {
+                link.copied.insert(segment);
             }
         }
         Ok(())

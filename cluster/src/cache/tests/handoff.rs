@@ -121,3 +121,57 @@ fn a_copy_expires_with_its_original() {
     net.pass(10);
     assert_eq!(net.get(1, b"key"), Outcome::Miss);
 }
+
+#[test]
+fn copies_reach_both_owners_although_their_sender_dies_between_them() {
+    for status in [Leaving, Active] {
+        let mut net = Net::new(1);
+        write_all(&mut net, 0);
+        net.members.insert(0, status);
+        net.stalled.insert((0, 2));
+        net.add(Active);
+        net.add(Active);
+        net.flush();
+        net.isolate(0);
+        net.members.remove(&0);
+        net.tell_all();
+        net.flush();
+        assert_ne!(net.cache(1).stats().entries, 0);
+        assert_eq!(net.cache(1).stats().entries, net.cache(2).stats().entries, "{status}");
+    }
+}
+
+#[test]
+fn a_write_outlasts_the_lease_of_an_owner_that_has_not_heard_of_its_replacement() {
+    let mut net = Net::new(2);
+    write_all(&mut net, 0);
+    net.add(Joining);
+    net.flush();
+    net.stalled.extend([(1, 0), (2, 0)]);
+    net.members.insert(2, Active);
+    net.tell(1);
+    net.tell(2);
+    let key = &keys().take(KEYS).find(|key| net.cache(2).owners("prices", key) == [id(1), id(2)]).unwrap();
+    net.put(2, key, "new");
+    let get = net.begin(0, Command::Get { key, tag: TAG });
+    net.stalled.clear();
+    assert!(net.wait(get) == value("new"));
+}
+
+#[test]
+fn a_leaver_waits_for_its_earlier_reads_and_fails_what_runs_at_its_departure() {
+    let mut net = Net::new(3);
+    let key = &net.key();
+    net.request(2, Command::Get { key, tag: TAG }).unwrap();
+    net.members.values_mut().for_each(|status| *status = Leaving);
+    net.tell_all();
+    assert!(!net.cache(2).is_handed_off());
+    net.flush();
+    let get = net.request(2, Command::Get { key, tag: TAG }).unwrap();
+    assert!(net.cache(2).is_handed_off());
+    let remove = net.request(2, Command::Remove { key }).unwrap();
+    let (cache, clock) = &mut net.nodes[2];
+    cache.handle_departure(net.now, clock);
+    net.isolate(2);
+    assert_eq!([net.wait(get), net.wait(remove)], [Error::Left, Error::Unavailable].map(Outcome::Failed));
+}
