@@ -5,10 +5,9 @@
     allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::float_arithmetic, clippy::unreachable)
 )]
 
-#[macro_use]
-mod mutant;
-
 extern crate alloc;
+#[macro_use(mutant)]
+extern crate septa_core;
 #[cfg(any(test, feature = "testing"))]
 extern crate std;
 

@@ -112,6 +112,7 @@ pub mod machine;
 pub mod multiaddr;
 mod multibase;
 pub mod multistream;
+mod mutant;
 pub mod node;
 pub mod noise;
 pub mod peer_record;
