@@ -209,6 +209,10 @@ impl<M: Exchange> Exchange for ExchangeGate<M> {
     fn handle_abandoned(&mut self, now: Instant, inquiry: Inquiry) {
         self.inner.handle_abandoned(now, inquiry);
     }
+
+    fn handle_sent(&mut self, now: Instant, inquiry: Inquiry) {
+        self.inner.handle_sent(now, inquiry);
+    }
 }
 
 #[deny(clippy::missing_trait_methods, reason = "a default would hide the inner machine's method")]
