@@ -13,7 +13,9 @@ extern crate std;
 pub mod adversary;
 pub mod bootstrap;
 pub mod exchange;
+pub mod folder;
 pub mod gossip;
+pub mod hash;
 pub mod mdns;
 mod sample;
 #[cfg(feature = "testing")]

@@ -8,6 +8,7 @@
 )]
 
 mod discovery;
+mod folder;
 mod gossip_bytes;
 mod gossip_operations;
 mod gossip_wire;
@@ -15,6 +16,7 @@ mod mdns;
 pub(crate) mod scripted_gossip;
 
 pub use discovery::{bootstrap_operations, exchange_machine, exchange_wire};
+pub use folder::{folder_listing, folder_paths};
 pub use gossip_bytes::gossip_bytes;
 pub use gossip_operations::gossip_operations;
 pub use gossip_wire::{gossip_id, gossip_message, gossip_rpc};
@@ -26,6 +28,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "bootstrap_operations", run: bootstrap_operations, max_heap: 1024 * KIB },
     Target { name: "exchange_machine", run: exchange_machine, max_heap: 1024 * KIB },
     Target { name: "exchange_wire", run: exchange_wire, max_heap: 128 * KIB },
+    Target { name: "folder_listing", run: folder_listing, max_heap: 8 * 1024 * KIB },
+    Target { name: "folder_paths", run: folder_paths, max_heap: 8 * 1024 * KIB },
     Target { name: "gossip_rpc", run: gossip_rpc, max_heap: 64 * KIB },
     Target { name: "gossip_message", run: gossip_message, max_heap: 64 * KIB },
     Target { name: "gossip_id", run: gossip_id, max_heap: 4 * KIB },
