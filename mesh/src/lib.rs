@@ -16,6 +16,8 @@ pub mod exchange;
 pub mod folder;
 pub mod gossip;
 pub mod hash;
+mod ip_group;
+pub mod kad;
 pub mod mdns;
 mod sample;
 #[cfg(feature = "testing")]

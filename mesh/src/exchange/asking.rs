@@ -4,16 +4,16 @@ use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;
 
 use septa_core::{
-    Instant, Multiaddr, PeerId,
+    Instant, PeerId,
     machine::{Question, Wish},
-    node::{Prefix, Scope, leading_ip},
+    node::Scope,
 };
 
 use super::{
     PeerExchange, Problem,
     wire::{self, Offer},
 };
-use crate::sample::shuffled;
+use crate::{ip_group::public_network, sample::shuffled};
 
 /// Maximum number of peers dialed for one answer, with one socket each. Stops one neighbour from choosing all peers of
 /// this node, and from using it to scan or flood other hosts.
@@ -60,10 +60,4 @@ impl PeerExchange {
             self.wishes.extend(dial);
         }
     }
-}
-
-/// The IPv4 /16 or IPv6 /32 of a public address. Private ones have none: a whole cluster lives in one such network.
-fn public_network(addr: &Multiaddr) -> Option<Prefix> {
-    let host = Prefix::host(leading_ip(addr).filter(|_| Scope::Global.allows(addr))?);
-    Some(host.coarser(if host.network().is_ipv4() { 16 } else { 32 }))
 }

@@ -15,6 +15,7 @@ mod delays;
 mod floods;
 mod foreign_ids;
 mod forgers;
+mod kad;
 mod network;
 mod node;
 mod scale;

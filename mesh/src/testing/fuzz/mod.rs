@@ -12,6 +12,7 @@ mod folder;
 mod gossip_bytes;
 mod gossip_operations;
 mod gossip_wire;
+mod kad;
 mod mdns;
 pub(crate) mod scripted_gossip;
 
@@ -20,6 +21,7 @@ pub use folder::{folder_listing, folder_paths};
 pub use gossip_bytes::gossip_bytes;
 pub use gossip_operations::gossip_operations;
 pub use gossip_wire::{gossip_id, gossip_message, gossip_rpc};
+pub use kad::{kad_operations, kad_wire};
 pub use mdns::mdns;
 use septa_core::testing::fuzz::Target;
 
@@ -35,6 +37,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "gossip_id", run: gossip_id, max_heap: 4 * KIB },
     Target { name: "gossip_bytes", run: gossip_bytes, max_heap: 4 * 1024 * KIB },
     Target { name: "gossip_operations", run: gossip_operations, max_heap: 512 * KIB },
+    Target { name: "kad_operations", run: kad_operations, max_heap: 2048 * KIB },
+    Target { name: "kad_wire", run: kad_wire, max_heap: 1024 * KIB },
     Target { name: "mdns", run: mdns, max_heap: 2048 * KIB },
 ];
 

@@ -1,0 +1,217 @@
+//! The client: starts queries, asks their questions, and learns from the outcomes.
+
+use alloc::{
+    collections::{BTreeSet, VecDeque},
+    vec::Vec,
+};
+
+use bytes::Bytes;
+use septa_core::{
+    Instant, PeerId,
+    machine::{Failure, Question, Violation, Wish},
+    node::{Prefix, Scope},
+};
+
+use super::{
+    Contact, Event, K, Kademlia, Key, QueryId,
+    key::Point,
+    lookup::State,
+    pending::{HARD_DEADLINE, Open, Purpose},
+    query::{Goal, Origin, Query},
+    refresh::Refresh,
+    wire::{self, Kind, Message},
+};
+use crate::{ip_group::public_network, sample::shuffled};
+
+/// Maximum number of open probes. Stops strangers that connect and stay silent from using up all questions.
+const MAX_PROBES: usize = 32;
+/// Maximum number of peers of one public IP group taken from an answer. Stops a liar from aiming dials at a victim.
+const MAX_OF_GROUP: usize = 3;
+
+impl Kademlia {
+    pub(super) fn start(&mut self, now: Instant, origin: Origin, goal: Goal, key: Key, enough: usize) -> QueryId {
+        self.last_query = self.last_query.wrapping_add(1);
+        let (id, point) = (QueryId(self.last_query), key.point());
+        let mut query = Query::new(now, id, origin, goal, key, enough);
+        // More than are asked, in case the closest have all left.
+        self.table.closest(point, 2 * K).for_each(|contact| query.lookup.add(contact, None));
+        if self.table.len() < K {
+            let servers = self.neighbours.values().filter(|neighbour| neighbour.may_serve);
+            servers.for_each(|neighbour| query.lookup.add(&neighbour.contact, None));
+        }
+        self.holders.expire(now);
+        match goal {
+            Goal::Peer(peer) if peer == self.local.id => _ = query.report(&self.local, &mut self.events),
+            Goal::Peer(peer) => match self.neighbours.get(&peer) {
+                Some(neighbour) => _ = query.report(&neighbour.contact, &mut self.events),
+                None => self.holders.contact(&peer).into_iter().for_each(|holder| query.lookup.add(holder, None)),
+            },
+            Goal::Holders => shuffled(self.holders.of(point).collect(), &mut self.rng)
+                .filter(|holder| query.report(holder, &mut self.events))
+                .for_each(|holder| learn(holder, None, &mut self.wishes)),
+            Goal::Closest | Goal::Provide => {}
+        }
+        self.queries.insert(id, query);
+        id
+    }
+
+    /// Ends the queries that are done, and starts those of the background that are due.
+    pub(super) fn advance(&mut self, now: Instant) {
+        self.queries.retain(|id, query| {
+            let Some(complete) = query.poll_end(now, &self.pending, &mut self.events) else { return true };
+            if query.goal == Goal::Provide {
+                self.own_keys.handle_announced(now, &query.key, complete && query.has_quorum());
+            }
+            if query.origin == Origin::Application {
+                self.events.push_back(Event::Finished { query: *id, complete });
+            }
+            false
+        });
+        if self.running(Origin::Refresh) == 0
+            && let Some((key, enough)) = self.refresh.poll(now, self.local.id, &self.table, &mut self.rng)
+        {
+            self.start(now, Origin::Refresh, Goal::Closest, key, enough);
+        }
+        if self.can_renew()
+            && let Some(key) = self.own_keys.pop_due(now)
+        {
+            self.start(now, Origin::Renewal, Goal::Provide, key, K);
+        }
+    }
+
+    pub(super) fn can_renew(&self) -> bool {
+        self.table.len() > 0 && self.running(Origin::Renewal) == 0
+    }
+
+    pub(super) fn next_question(&mut self, now: Instant) -> Option<Question> {
+        let (to, purpose, body) = self.next_of_query().or_else(|| self.next_probe())?;
+        Some(Question { id: self.pending.insert(now, to, purpose), to, body, timeout: HARD_DEADLINE })
+    }
+
+    fn next_of_query(&mut self) -> Option<(PeerId, Purpose, Bytes)> {
+        self.queries.iter_mut().find_map(|(id, query)| {
+            let key = query.key.as_bytes();
+            if let Some(announcement) = &mut query.announcement {
+                let to = announcement.unsent.pop()?;
+                let scope = self.neighbours.get(&to).map_or(Scope::Global, |neighbour| neighbour.scope);
+                let body = wire::encode(Kind::AddProvider, key, &[], &[&self.local], scope);
+                return Some((to, Purpose::Announce(*id), body));
+            }
+            let candidate = query.lookup.poll_next(&self.pending)?;
+            // Only peers that are dialed enter the book, so that a liar cannot fill it.
+            if !self.neighbours.contains_key(&candidate.id) {
+                self.wishes.extend(candidate.wishes(|source| self.neighbours.contains_key(source)));
+            }
+            let kind = if query.goal == Goal::Holders { Kind::GetProviders } else { Kind::FindNode };
+            Some((candidate.id, Purpose::Lookup(*id), wire::encode_bare(kind, key)))
+        })
+    }
+
+    fn next_probe(&mut self) -> Option<(PeerId, Purpose, Bytes)> {
+        while !self.unprobed.is_empty()
+            && self.pending.iter().filter(|open| open.purpose == Purpose::Probe).count() < MAX_PROBES
+        {
+            let peer = self.unprobed.pop_first()?;
+            if self.neighbours.get(&peer).is_some_and(|neighbour| self.table.wants(neighbour))
+                && self.pending.iter().all(|open| open.peer != peer)
+            {
+                return Some((peer, Purpose::Probe, wire::encode_bare(Kind::FindNode, self.local.id.as_bytes())));
+            }
+        }
+        None
+    }
+
+    pub(super) fn handle_outcome(
+        &mut self,
+        now: Instant,
+        open: Open,
+        answer: Result<&[u8], Failure>,
+    ) -> Result<(), Violation> {
+        let Open { peer, purpose, .. } = open;
+        if let Purpose::Announce(query) = purpose {
+            // py-libp2p echoes an announcement. The others close the stream.
+            self.handle_announced(query, peer, matches!(answer, Ok(_) | Err(Failure::Closed)));
+            return Ok(());
+        }
+        let answer = answer.and_then(|bytes| wire::decode(bytes, self.scope_of(&peer)).map_err(|_| Failure::Violation));
+        let failure = answer.as_ref().err().copied();
+        self.update_table(now, peer, failure);
+        if let Purpose::Lookup(query) = purpose {
+            self.update_lookup(query, peer, answer);
+        }
+        if failure == Some(Failure::Violation) { Err(Violation) } else { Ok(()) }
+    }
+
+    pub(super) fn handle_announced(&mut self, query: QueryId, server: PeerId, is_sent: bool) {
+        if let Some(query) = self.queries.get_mut(&query)
+            && query.announcement.as_mut().is_some_and(|announcement| announcement.open.remove(&server))
+            && is_sent
+        {
+            query.report_candidate(&server, &mut self.events);
+        }
+    }
+
+    fn update_table(&mut self, now: Instant, peer: PeerId, failure: Option<Failure>) {
+        self.unprobed.remove(&peer);
+        match (failure, self.neighbours.get_mut(&peer)) {
+            (None, Some(neighbour)) => {
+                neighbour.may_serve = true;
+                if self.table.len() == 0 && self.table.wants(neighbour) {
+                    self.refresh = Refresh::joining(now);
+                    self.own_keys.make_all_due(now);
+                }
+                self.table.insert(neighbour);
+            }
+            // A live peer does these when it is busy or has too many connections.
+            (None | Some(Failure::Reset | Failure::Closed | Failure::Disconnected), _) => {}
+            (Some(failure), neighbour) => {
+                neighbour.into_iter().for_each(|neighbour| neighbour.may_serve &= failure != Failure::Unsupported);
+                self.table.remove(Point::of(peer.as_bytes()));
+            }
+        }
+    }
+
+    fn update_lookup(&mut self, query: QueryId, peer: PeerId, answer: Result<Message<'_>, Failure>) {
+        let Some(query) = self.queries.get_mut(&query) else { return };
+        let Some(candidate) = query.lookup.get_mut(&peer) else { return };
+        let is_other = |contact: &&Contact| contact.id != self.local.id;
+        candidate.state = match &answer {
+            Ok(message) => State::Answered { knows_holders: message.holders.iter().any(|holder| is_other(&holder)) },
+            Err(Failure::Unreachable) => State::Unreachable,
+            Err(Failure::TimedOut) if !self.neighbours.contains_key(&peer) => State::Unreachable,
+            Err(_) => State::Failed,
+        };
+        // A client can refuse the question before it has identified itself.
+        if query.goal == Goal::Peer(peer) && answer == Err(Failure::Unsupported) {
+            query.report_candidate(&peer, &mut self.events);
+        }
+        let Ok(Message { closer, holders, .. }) = answer else { return };
+        let mut groups = Vec::new();
+        for contact in closer.iter().filter(is_other) {
+            let can_dial = contact.addrs.iter().any(|addr| Scope::of(addr).is_some());
+            if (can_dial || self.neighbours.contains_key(&contact.id)) && admit(contact, &mut groups) {
+                query.lookup.add(contact, Some(peer));
+            }
+        }
+        for holder in holders.iter().filter(is_other) {
+            // A holder's own word is better than a record, which can be old or have no address.
+            let own = self.neighbours.get(&holder.id).map(|known| &known.contact).filter(|own| !own.addrs.is_empty());
+            if query.goal == Goal::Holders && query.report(own.unwrap_or(holder), &mut self.events) {
+                learn(holder, Some(peer), &mut self.wishes);
+            }
+        }
+    }
+}
+
+/// Adds the public IP groups of a contact to those `taken` from an answer. False if one of them is full.
+fn admit(contact: &Contact, taken: &mut Vec<Prefix>) -> bool {
+    let groups = BTreeSet::from_iter(contact.addrs.iter().filter_map(public_network));
+    let fits = groups.iter().all(|group| taken.iter().filter(|other| *other == group).count() < MAX_OF_GROUP);
+    taken.extend(groups.into_iter().filter(|_| fits));
+    fits
+}
+
+fn learn(holder: &Contact, source: Option<PeerId>, wishes: &mut VecDeque<Wish>) {
+    let addrs = holder.addrs.iter().filter(|addr| Scope::of(addr).is_some());
+    wishes.extend(addrs.map(|addr| Wish::Learn { peer: holder.id, addr: addr.clone(), source }));
+}

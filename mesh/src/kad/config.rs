@@ -1,0 +1,67 @@
+//! Settings.
+
+use alloc::format;
+
+use septa_core::ProtocolId;
+
+/// Settings of a [`Kademlia`](super::Kademlia).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Config {
+    /// The protocol. Networks that share it merge as soon as two of their nodes meet. Required.
+    pub protocol: ProtocolId,
+    /// Whether the node answers questions. Default: [`Mode::Server`].
+    pub mode: Mode,
+    /// Maximum number of running queries of the application; 0 counts as 1. Each holds up to 512 candidates.
+    /// Default: 32.
+    pub max_queries: usize,
+    /// Maximum number of open questions to peers; 0 counts as 1. Each can cost a connection. Default: 256.
+    pub max_questions: usize,
+    /// Maximum number of keys that this node provides. Each costs a lookup every 22 hours. Default: 1000.
+    pub max_own_keys: usize,
+    /// Maximum number of stored pairs of a key and a holder. Stops a crowd from filling memory. Default: 100000.
+    pub max_records: usize,
+    /// Maximum number of holders stored for a key. The oldest stay, so a flood displaces none. Default: 100.
+    pub max_records_per_key: usize,
+    /// Maximum number of keys stored for a holder. Stops one peer from filling the store. Default: 1000.
+    pub max_records_per_peer: usize,
+}
+
+impl Config {
+    /// The defaults for the protocol `/<network>/kad/1.0.0`.
+    ///
+    /// For the public network `ipfs`, the mode is [`Mode::Client`]: its servers must speak TLS and store values.
+    ///
+    /// # Errors
+    /// See [`InvalidNetwork`].
+    pub fn new(network: &str) -> Result<Self, InvalidNetwork> {
+        // Other implementations take a prefix with a slash, or the whole protocol.
+        let network = network.strip_suffix("/kad/1.0.0").unwrap_or(network).trim_matches('/');
+        if !(1..=100).contains(&network.len()) || !network.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(InvalidNetwork);
+        }
+        Ok(Self {
+            protocol: ProtocolId::new(&format!("/{network}/kad/1.0.0")).map_err(|_| InvalidNetwork)?,
+            mode: if network == "ipfs" { Mode::Client } else { Mode::Server },
+            max_queries: 32,
+            max_questions: 256,
+            max_own_keys: 1000,
+            max_records: 100_000,
+            max_records_per_key: 100,
+            max_records_per_peer: 1000,
+        })
+    }
+}
+
+/// A node's part in the network.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Mode {
+    /// Asks and answers. Others add the node to their tables once it listens.
+    Server,
+    /// Only asks. For public networks, and for nodes that are short-lived or cannot be dialed.
+    Client,
+}
+
+/// The name of a network is empty, too long, or not printable ASCII.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("the name of a network has 1 to 100 printable ASCII characters and no spaces")]
+pub struct InvalidNetwork;

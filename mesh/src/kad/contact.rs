@@ -1,0 +1,47 @@
+//! Peers with their addresses.
+
+use alloc::vec::Vec;
+
+use septa_core::{
+    Multiaddr, PeerId,
+    node::{Scope, leading_ip},
+};
+
+/// Maximum number of addresses of a contact. Bounds the dials that one entry of an answer can cause.
+pub(super) const MAX_ADDRS: usize = 16;
+/// Maximum length of a contact's addresses together. Stops peers from filling memory with long ones.
+const MAX_ADDRS_LEN: usize = 1024;
+
+/// A peer and its addresses. Only a dial proves an address.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Contact {
+    /// The peer.
+    pub id: PeerId,
+    /// At most 16 addresses without `/p2p`, those for TCP first. A holder can have none.
+    pub addrs: Vec<Multiaddr>,
+}
+
+impl Contact {
+    /// Keeps those of `claimed` that a peer of `scope` can name and that fit the limits.
+    pub(super) fn new(id: PeerId, mut claimed: Vec<Multiaddr>, scope: Scope) -> Self {
+        // Other transports are kept for the peers that can dial them, but must not displace TCP.
+        claimed.sort_by_key(|addr| addr.socket_addr().is_none());
+        let (mut addrs, mut room) = (Vec::with_capacity(claimed.len().min(MAX_ADDRS)), MAX_ADDRS_LEN);
+        for addr in claimed.iter().filter_map(Multiaddr::without_peer) {
+            if let Some(left) = room.checked_sub(addr.as_bytes().len())
+                && addrs.len() < MAX_ADDRS
+                && reaches(&addr, scope)
+                && !addrs.contains(&addr)
+            {
+                room = left;
+                addrs.push(addr);
+            }
+        }
+        Self { id, addrs }
+    }
+}
+
+/// Works like [`Scope::allows`] for any transport. Names pass: they are told to others, but never dialed.
+pub(super) fn reaches(addr: &Multiaddr, scope: Scope) -> bool {
+    scope.allows(addr) || leading_ip(addr).is_none_or(|ip| scope.allows(&Multiaddr::from_socket_addr((ip, 1).into())))
+}

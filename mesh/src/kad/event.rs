@@ -1,0 +1,53 @@
+//! Queries as the application sees them.
+
+use septa_core::PeerId;
+
+use super::{Contact, Key};
+
+/// Identifies a query. Never reused.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct QueryId(pub(super) u64);
+
+/// The goal of a search.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Target {
+    /// This peer, be it a server or a client. It is found once it is connected, so a liar cannot end the search.
+    Peer(PeerId),
+    /// Up to 100 other peers that have announced the key. Their addresses go into the node's book.
+    Holders(Key),
+    /// Up to 20 servers that answer, the closest to the key first.
+    Closest(Key),
+}
+
+/// The output of a query.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Event {
+    /// A search has a result, or an announcement was sent to this server. No peer comes twice in a query.
+    Found {
+        /// The query.
+        query: QueryId,
+        /// The peer.
+        contact: Contact,
+    },
+    /// The last event of a query.
+    Finished {
+        /// The query.
+        query: QueryId,
+        /// False if no server has answered, or if time or questions ran out. An announcement also needs 15 servers,
+        /// or all that have answered if those are fewer.
+        complete: bool,
+    },
+}
+
+/// Why a query was not started.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// [`max_queries`](super::Config::max_queries) are running.
+    #[error("max_queries is reached; wait for a query to finish")]
+    TooManyQueries,
+    /// [`max_own_keys`](super::Config::max_own_keys) are provided.
+    #[error("max_own_keys is reached; withdraw a key or raise the limit")]
+    TooManyKeys,
+}

@@ -1,0 +1,156 @@
+//! The walk towards a key: which peer to ask next, and when to stop.
+
+use alloc::{collections::BTreeMap, vec::Vec};
+
+use septa_core::{Multiaddr, PeerId, machine::Wish, node::Scope};
+
+use super::{
+    Contact, K,
+    contact::MAX_ADDRS,
+    key::{Distance, Point},
+    pending::Pending,
+};
+
+/// Maximum number of questions of one lookup. Stops liars that always name yet closer peers.
+pub const MAX_QUESTIONS_PER_LOOKUP: usize = 200;
+/// Maximum number of candidates. The farthest that was not asked makes room.
+const MAX_CANDIDATES: usize = 512;
+/// Maximum number of a candidate's addresses. More than one answer can hold, so that one liar cannot hide a peer.
+const MAX_CANDIDATE_ADDRS: usize = 2 * MAX_ADDRS;
+/// Number of questions at once, without those to slow peers.
+const ALPHA: usize = 10;
+/// Number of closest peers whose answers end a lookup.
+pub(super) const BETA: usize = 3;
+
+#[derive(Debug)]
+pub(super) struct Lookup {
+    target: Point,
+    candidates: BTreeMap<Distance, Candidate>,
+    questions: usize,
+}
+
+#[derive(Debug)]
+pub(super) struct Candidate {
+    pub(super) id: PeerId,
+    pub(super) state: State,
+    /// Each with the peer that has named it.
+    addrs: Vec<(Multiaddr, Option<PeerId>)>,
+    /// How many of `addrs` were known at the last dial.
+    tried: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum State {
+    New,
+    Asked,
+    Answered {
+        knows_holders: bool,
+    },
+    /// The dial has failed, so the peer has not seen the question.
+    Unreachable,
+    Failed,
+}
+
+impl Candidate {
+    pub(super) fn contact(&self) -> Contact {
+        Contact::new(self.id, self.addrs.iter().map(|(addr, _)| addr.clone()).collect(), Scope::Machine)
+    }
+
+    /// The wishes that let the node dial the peer.
+    pub(super) fn wishes(&self, is_connected: impl Fn(&PeerId) -> bool) -> impl Iterator<Item = Wish> {
+        // The scope was checked on arrival. Once the source has left, the node would drop every private address.
+        self.addrs.iter().map(move |(addr, source)| Wish::Learn {
+            peer: self.id,
+            addr: addr.clone(),
+            source: source.filter(&is_connected),
+        })
+    }
+
+    /// A peer that has moved is named with its old address by some servers, and with the new one by others.
+    fn can_be_asked(&self) -> bool {
+        self.state == State::New
+            || self.state == State::Unreachable
+                && (self.addrs.len() > self.tried || septa_core::mutant!("dead-peer-asked-again"))
+    }
+
+    fn has_answered(&self) -> bool {
+        matches!(self.state, State::Answered { .. })
+    }
+
+    fn is_open(&self) -> bool {
+        self.state == State::Asked || self.can_be_asked()
+    }
+}
+
+impl Lookup {
+    pub(super) fn new(target: Point) -> Self {
+        Self { target, candidates: BTreeMap::new(), questions: 0 }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.candidates.is_empty()
+    }
+
+    /// Adds a candidate, or further addresses of a known one.
+    pub(super) fn add(&mut self, contact: &Contact, source: Option<PeerId>) {
+        let new = Candidate { id: contact.id, state: State::New, addrs: Vec::new(), tried: 0 };
+        let Candidate { addrs, .. } = self.candidates.entry(self.distance(&contact.id)).or_insert(new);
+        for addr in &contact.addrs {
+            let is_new = addrs.iter().all(|(known, _)| known != addr);
+            if is_new && addrs.len() < MAX_CANDIDATE_ADDRS && Scope::of(addr).is_some() {
+                addrs.push((addr.clone(), source));
+            }
+        }
+        if self.candidates.len() > MAX_CANDIDATES
+            && let Some((&farthest, _)) = self.candidates.iter().rfind(|(_, known)| known.state == State::New)
+        {
+            self.candidates.remove(&farthest);
+        }
+    }
+
+    pub(super) fn get_mut(&mut self, peer: &PeerId) -> Option<&mut Candidate> {
+        self.candidates.get_mut(&self.distance(peer))
+    }
+
+    /// Returns the next peer to ask, and counts it as asked.
+    pub(super) fn poll_next(&mut self, pending: &Pending) -> Option<&Candidate> {
+        let (&next, _) = self.promising(pending).take(K).find(|(_, peer)| peer.can_be_asked())?;
+        // An answer from a peer that `K` others have overtaken is no longer worth a wait.
+        let awaited = self.promising(pending).take(K).filter(|(_, peer)| peer.state == State::Asked).count();
+        if awaited >= ALPHA || self.questions >= MAX_QUESTIONS_PER_LOOKUP {
+            return None;
+        }
+        self.questions = self.questions.saturating_add(1);
+        let candidate = self.candidates.get_mut(&next)?;
+        (candidate.state, candidate.tried) = (State::Asked, candidate.addrs.len());
+        Some(candidate)
+    }
+
+    /// The peers that have answered, the closest first.
+    pub(super) fn answered(&self) -> impl Iterator<Item = &Candidate> {
+        self.candidates.values().filter(|peer| peer.has_answered())
+    }
+
+    /// Whether the `width` closest peers have answered. Slow ones are awaited only below `min_answers`.
+    pub(super) fn has_converged(&self, pending: &Pending, width: usize, min_answers: usize) -> bool {
+        self.promising(pending).take(width).all(|(_, peer)| peer.has_answered())
+            && (self.answered().count() >= min_answers || !self.candidates.values().any(Candidate::is_open))
+    }
+
+    /// Whether all questions are used up and no answer is awaited.
+    pub(super) fn is_exhausted(&self, pending: &Pending) -> bool {
+        self.questions >= MAX_QUESTIONS_PER_LOOKUP
+            && self.promising(pending).all(|(_, peer)| peer.state != State::Asked)
+    }
+
+    /// The candidates that have neither failed nor are slow, the closest first. No other can replace the target itself.
+    fn promising(&self, pending: &Pending) -> impl Iterator<Item = (&Distance, &Candidate)> {
+        self.candidates.iter().filter(|(distance, peer)| {
+            peer.has_answered() || peer.is_open() && (**distance == Distance::ZERO || !pending.is_slow(peer.id))
+        })
+    }
+
+    fn distance(&self, peer: &PeerId) -> Distance {
+        self.target.distance(Point::of(peer.as_bytes()))
+    }
+}

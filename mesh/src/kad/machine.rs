@@ -1,0 +1,274 @@
+//! The machine's state, its commands, and its side of the contract for protocols.
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    vec::Vec,
+};
+use core::{slice, time::Duration};
+
+use bytes::Bytes;
+use septa_core::{
+    Instant, Multiaddr, PeerId, ProtocolId, Seed, SeedStream,
+    machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
+    node::Scope,
+    protocol::identify::RemoteInfo,
+};
+
+use super::{
+    Config, Contact, Error, Event, K, Key, Mode, QueryId, Target,
+    holders::Holders,
+    neighbour::Neighbour,
+    own_keys::OwnKeys,
+    pending::{HARD_DEADLINE, Pending, Purpose},
+    query::{Goal, Origin, Query},
+    refresh::Refresh,
+    table::Table,
+    wire::{MAX_HOLDERS, MAX_RECEIVED_LEN},
+};
+
+/// Time after which an unused stream of a peer is reset, as in go-libp2p.
+const IDLE_STREAM: Duration = Duration::from_secs(60);
+
+/// The state machine of Kademlia, as a client or a server.
+#[derive(Debug)]
+pub struct Kademlia {
+    pub(super) config: Config,
+    pub(super) local: Contact,
+    pub(super) rng: SeedStream,
+    pub(super) neighbours: BTreeMap<PeerId, Neighbour>,
+    /// Neighbours that the table may want, once they have answered.
+    pub(super) unprobed: BTreeSet<PeerId>,
+    pub(super) table: Table,
+    pub(super) refresh: Refresh,
+    pub(super) holders: Holders,
+    pub(super) own_keys: OwnKeys,
+    pub(super) queries: BTreeMap<QueryId, Query>,
+    pub(super) last_query: u64,
+    pub(super) pending: Pending,
+    pub(super) wishes: VecDeque<Wish>,
+    pub(super) events: VecDeque<Event>,
+}
+
+impl Kademlia {
+    /// Creates the machine of the node `local`.
+    pub fn new(config: Config, local: PeerId, mut seed: Seed) -> Self {
+        Self {
+            config,
+            local: Contact { id: local, addrs: Vec::new() },
+            rng: seed.public_stream(),
+            neighbours: BTreeMap::new(),
+            unprobed: BTreeSet::new(),
+            table: Table::new(&local),
+            refresh: Refresh::default(),
+            holders: Holders::default(),
+            own_keys: OwnKeys::default(),
+            queries: BTreeMap::new(),
+            last_query: 0,
+            pending: Pending::default(),
+            wishes: VecDeque::new(),
+            events: VecDeque::new(),
+        }
+    }
+
+    /// Sets the addresses that this node announces with its keys. go-libp2p ignores a holder without any.
+    ///
+    /// If one of them is new, all keys are announced again.
+    pub fn set_addrs(&mut self, now: Instant, addrs: &[Multiaddr]) {
+        let local = Contact::new(self.local.id, addrs.to_vec(), Scope::Machine);
+        if local.addrs.iter().any(|addr| !self.local.addrs.contains(addr)) {
+            self.own_keys.make_all_due(now);
+        }
+        self.local = local;
+    }
+
+    /// Starts a search for at most `enough` results; 0 counts as 1.
+    ///
+    /// It ends within 30 s. While the node knows no server, it waits 5 s for one.
+    ///
+    /// # Errors
+    /// [`Error::TooManyQueries`].
+    pub fn find(&mut self, now: Instant, target: Target, enough: usize) -> Result<QueryId, Error> {
+        self.can_query().then_some(()).ok_or(Error::TooManyQueries)?;
+        let (goal, key, max) = match target {
+            Target::Peer(peer) => (Goal::Peer(peer), peer.into(), 1),
+            Target::Holders(key) => (Goal::Holders, key, MAX_HOLDERS),
+            Target::Closest(key) => (Goal::Closest, key, K),
+        };
+        let query = self.start(now, Origin::Application, goal, key, enough.clamp(1, max));
+        self.advance(now);
+        Ok(query)
+    }
+
+    /// Tells the 20 closest servers that this node holds `key`.
+    ///
+    /// Whatever the outcome, the announcement is repeated until the key is [withdrawn](Self::withdraw).
+    ///
+    /// # Errors
+    /// A limit is reached. Nothing changes.
+    pub fn provide(&mut self, now: Instant, key: Key) -> Result<QueryId, Error> {
+        self.can_query().then_some(()).ok_or(Error::TooManyQueries)?;
+        self.announce(now, &key)?;
+        self.own_keys.set(&key, None);
+        Ok(self.start(now, Origin::Application, Goal::Provide, key, K))
+    }
+
+    /// Works like [`provide`](Self::provide) in the background: one key at a time, and without events.
+    ///
+    /// # Errors
+    /// [`Error::TooManyKeys`].
+    pub fn announce(&mut self, now: Instant, key: &Key) -> Result<(), Error> {
+        if !self.own_keys.contains(key) {
+            (self.own_keys.len() < self.config.max_own_keys).then_some(()).ok_or(Error::TooManyKeys)?;
+            self.own_keys.set(key, Some(now));
+        }
+        Ok(())
+    }
+
+    /// Stops announcing `key`. The protocol cannot delete a record, so servers name this node for up to 48 more hours.
+    pub fn withdraw(&mut self, key: &Key) {
+        self.own_keys.remove(key);
+        self.queries.retain(|id, query| {
+            let ends = query.goal == Goal::Provide && query.key == *key;
+            if ends && query.origin == Origin::Application {
+                self.events.push_back(Event::Finished { query: *id, complete: false });
+            }
+            !ends
+        });
+    }
+
+    /// Ends a query without further events. A provided key is still announced, in the background.
+    pub fn cancel(&mut self, query: QueryId) {
+        if let Some(Query { goal: Goal::Provide, key, .. }) = self.queries.remove(&query) {
+            self.own_keys.set(&key, Some(Instant::EPOCH));
+        }
+    }
+
+    /// Whether fewer than [`max_queries`](Config::max_queries) are running.
+    pub fn can_query(&self) -> bool {
+        self.running(Origin::Application) < self.config.max_queries.max(1)
+    }
+
+    /// The routing table: servers that have answered, the closest first.
+    pub fn peers(&self) -> impl ExactSizeIterator<Item = &Contact> {
+        self.table.contacts()
+    }
+
+    /// Number of pairs of a key and a holder that this node stores for others.
+    pub fn records(&self) -> usize {
+        self.holders.len()
+    }
+
+    pub(super) fn running(&self, origin: Origin) -> usize {
+        self.queries.values().filter(|query| query.origin == origin).count()
+    }
+
+    pub(super) fn scope_of(&self, peer: &PeerId) -> Scope {
+        self.neighbours.get(peer).map_or(Scope::Global, |neighbour| neighbour.scope)
+    }
+
+    fn update_neighbour(&mut self, now: Instant, peer: PeerId, info: Option<&RemoteInfo>) {
+        let Some(neighbour) = self.neighbours.get_mut(&peer) else { return };
+        info.into_iter().for_each(|info| neighbour.update(info, &self.config.protocol));
+        self.table.update(neighbour);
+        self.unprobed.insert(peer);
+        if self.table.len() == 0 && neighbour.may_serve {
+            // The probe can fail, and nothing else would ask this peer again.
+            self.refresh = Refresh::joining(now.saturating_add(HARD_DEADLINE));
+        }
+        for query in self.queries.values_mut() {
+            if query.goal == Goal::Peer(peer) {
+                query.report(&neighbour.contact, &mut self.events);
+            } else if self.table.len() < K && neighbour.may_serve {
+                query.lookup.add(&neighbour.contact, None);
+            }
+        }
+        self.advance(now);
+    }
+}
+
+impl Protocol for Kademlia {
+    type Event = Event;
+
+    fn protocols(&self) -> &[ProtocolId] {
+        slice::from_ref(&self.config.protocol)
+    }
+
+    fn served(&self) -> &[ProtocolId] {
+        if self.config.mode == Mode::Server { self.protocols() } else { &[] }
+    }
+
+    fn limits(&self) -> Limits {
+        Limits {
+            max_message_len: MAX_RECEIVED_LEN,
+            max_answer_len: MAX_RECEIVED_LEN,
+            max_outbound: self.config.max_questions.max(1),
+            inbound_timeout: IDLE_STREAM,
+            reuse_inbound: !septa_core::mutant!("one-request-per-stream"),
+            ..Limits::default()
+        }
+    }
+
+    fn handle_connected(&mut self, now: Instant, arrival: &Arrival) {
+        self.neighbours.insert(arrival.id, Neighbour::new(arrival));
+        self.update_neighbour(now, arrival.id, arrival.info.as_ref());
+    }
+
+    fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {
+        self.update_neighbour(now, *peer, Some(info));
+    }
+
+    fn handle_disconnected(&mut self, _: Instant, peer: &PeerId) {
+        self.neighbours.remove(peer);
+        self.unprobed.remove(peer);
+    }
+
+    fn poll_wish(&mut self) -> Option<Wish> {
+        self.wishes.pop_front()
+    }
+
+    fn poll_event(&mut self) -> Option<Event> {
+        // The application may dial a holder as soon as it hears of it, so its address has to be in the book.
+        self.wishes.is_empty().then(|| self.events.pop_front())?
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        let refresh = self.refresh.due.filter(|_| self.running(Origin::Refresh) == 0);
+        let renewal = self.own_keys.next_due().filter(|_| self.can_renew());
+        let own = [refresh, renewal, self.pending.next_deadline(), self.holders.next_expiry()];
+        self.queries.values().map(Query::deadline).chain(own).flatten().min()
+    }
+
+    fn handle_timeout(&mut self, now: Instant) {
+        self.holders.expire(now);
+        while let Some(open) = self.pending.pop_overdue(now) {
+            // A server need neither answer an announcement nor close its stream.
+            if let Purpose::Announce(query) = open.purpose {
+                self.handle_announced(query, open.peer, self.neighbours.contains_key(&open.peer));
+            }
+        }
+        self.advance(now);
+    }
+}
+
+impl Exchange for Kademlia {
+    fn poll_question(&mut self, now: Instant) -> Option<Question> {
+        self.next_question(now)
+    }
+
+    fn handle_answer(&mut self, now: Instant, id: u64, answer: Result<Bytes, Failure>) -> Result<(), Violation> {
+        let Some(open) = self.pending.remove(now, id, answer.is_ok()) else { return Ok(()) };
+        let verdict = self.handle_outcome(now, open, answer.as_deref().map_err(|failure| *failure));
+        self.advance(now);
+        verdict
+    }
+
+    fn handle_question(
+        &mut self,
+        now: Instant,
+        from: &PeerId,
+        _: Inquiry,
+        question: Bytes,
+    ) -> Result<Reply, Violation> {
+        self.answer(now, *from, &question)
+    }
+}

@@ -1,0 +1,35 @@
+//! Kademlia, the distributed hash table of libp2p: finds a peer by its id, and the holders of a key.
+//!
+//! [`Kademlia`] is an [`Exchange`](septa_core::machine::Exchange). It joins the network through any server to which its
+//! node connects. It stores no values.
+
+mod answering;
+mod asking;
+#[cfg(feature = "adversary")]
+mod censor;
+mod config;
+mod contact;
+mod event;
+mod holders;
+mod key;
+mod lookup;
+mod machine;
+mod neighbour;
+mod own_keys;
+mod pending;
+mod query;
+mod refresh;
+mod table;
+#[cfg(test)]
+mod tests;
+pub(crate) mod wire;
+
+#[cfg(feature = "adversary")]
+pub use censor::Censor;
+pub use config::{Config, InvalidNetwork, Mode};
+pub use contact::Contact;
+pub use event::{Error, Event, QueryId, Target};
+pub use key::{Distance, InvalidKey, Key};
+pub use lookup::MAX_QUESTIONS_PER_LOOKUP;
+pub use machine::Kademlia;
+pub use table::K;

@@ -1,0 +1,131 @@
+//! One query: a lookup, its results, and the rule for its end.
+
+use alloc::{
+    collections::{BTreeSet, VecDeque},
+    vec::Vec,
+};
+use core::time::Duration;
+
+use septa_core::{Instant, PeerId};
+
+use super::{
+    Contact, Event, K, Key, QueryId,
+    lookup::{BETA, Lookup, State},
+    pending::Pending,
+};
+
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time that a query waits for a first server. An application often asks while its node is still connecting.
+const FIRST_PEER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Number of servers that make an announcement a success.
+const QUORUM: usize = 15;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Goal {
+    Peer(PeerId),
+    Holders,
+    Closest,
+    Provide,
+}
+
+/// Only the application's queries have events. Of the other two kinds, one each runs at a time.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Origin {
+    Application,
+    Refresh,
+    Renewal,
+}
+
+#[derive(Debug)]
+pub(super) struct Query {
+    id: QueryId,
+    pub(super) origin: Origin,
+    pub(super) goal: Goal,
+    pub(super) key: Key,
+    pub(super) lookup: Lookup,
+    /// Follows the lookup of [`Goal::Provide`].
+    pub(super) announcement: Option<Announcement>,
+    enough: usize,
+    found: BTreeSet<PeerId>,
+    started: Instant,
+}
+
+#[derive(Debug)]
+pub(super) struct Announcement {
+    pub(super) unsent: Vec<PeerId>,
+    /// The servers without an outcome.
+    pub(super) open: BTreeSet<PeerId>,
+    servers: usize,
+    has_converged: bool,
+}
+
+impl Query {
+    pub(super) fn new(now: Instant, id: QueryId, origin: Origin, goal: Goal, key: Key, enough: usize) -> Self {
+        let (lookup, found) = (Lookup::new(key.point()), BTreeSet::new());
+        Self { id, origin, goal, key, lookup, announcement: None, enough, found, started: now }
+    }
+
+    /// Reports a result. False if it is known or not needed.
+    pub(super) fn report(&mut self, contact: &Contact, events: &mut VecDeque<Event>) -> bool {
+        let is_new = self.found.len() < self.enough && self.found.insert(contact.id);
+        if is_new && self.origin == Origin::Application {
+            events.push_back(Event::Found { query: self.id, contact: contact.clone() });
+        }
+        is_new
+    }
+
+    pub(super) fn report_candidate(&mut self, peer: &PeerId, events: &mut VecDeque<Event>) {
+        if let Some(contact) = self.lookup.get_mut(peer).map(|candidate| candidate.contact()) {
+            self.report(&contact, events);
+        }
+    }
+
+    pub(super) fn has_quorum(&self) -> bool {
+        self.found.len() >= QUORUM
+    }
+
+    /// The end of the lookup. An announcement ends with its questions.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let timeout = if self.lookup.is_empty() { FIRST_PEER_TIMEOUT } else { LOOKUP_TIMEOUT };
+        self.announcement.is_none().then(|| self.started.saturating_add(timeout))
+    }
+
+    /// Once the query has ended, returns whether it is complete.
+    pub(super) fn poll_end(&mut self, now: Instant, pending: &Pending, events: &mut VecDeque<Event>) -> Option<bool> {
+        if let Some(Announcement { open, servers, has_converged, .. }) = &self.announcement {
+            return open.is_empty().then(|| *has_converged && (self.has_quorum() || self.found.len() == *servers));
+        }
+        if self.found.len() >= self.enough {
+            return Some(true);
+        }
+        let has_converged = self.has_converged(pending);
+        if !has_converged && self.deadline() > Some(now) && !self.lookup.is_exhausted(pending) {
+            return None;
+        }
+        let closest = Vec::from_iter(self.lookup.answered().take(K).map(|peer| peer.id));
+        match self.goal {
+            _ if closest.is_empty() => return Some(false),
+            Goal::Provide => {
+                let (open, servers) = (closest.iter().copied().collect(), closest.len());
+                self.announcement = Some(Announcement { unsent: closest, open, servers, has_converged });
+                return None;
+            }
+            Goal::Closest => closest.iter().take(self.enough).for_each(|peer| self.report_candidate(peer, events)),
+            Goal::Peer(_) | Goal::Holders => {}
+        }
+        Some(has_converged)
+    }
+
+    fn has_converged(&self, pending: &Pending) -> bool {
+        let closest_know_holders =
+            || self.lookup.answered().take(BETA).any(|peer| peer.state == State::Answered { knows_holders: true });
+        let (width, min_answers) = match self.goal {
+            Goal::Closest | Goal::Provide => (self.enough.max(BETA), BETA),
+            Goal::Holders if septa_core::mutant!("three-closest-believed") || closest_know_holders() => (BETA, 1),
+            Goal::Holders if !self.found.is_empty() => (K, 1),
+            // A few censors next to the key must not hide it. In a small network, a slow peer may be the only one to know.
+            Goal::Holders | Goal::Peer(_) => (K, K),
+        };
+        !self.lookup.is_empty() && self.lookup.has_converged(pending, width, min_answers)
+    }
+}

@@ -1,0 +1,119 @@
+//! Searches among slow, dead and lying peers.
+
+use super::*;
+
+#[test]
+fn the_soft_deadline_is_four_round_trips_within_its_bounds() {
+    let peers = by_distance(4);
+    for (round_trip, deadline) in [(1, 250), (100, 400), (900, 1000)] {
+        let s = &mut Scene::knowing(&[]);
+        peers.iter().for_each(|peer| s.connect(contact(*peer)));
+        s.run(round_trip * MILLI, |_, _| None);
+        core::mem::take(&mut s.unanswered).iter().for_each(|(_, probe)| s.deliver(probe, Ok(message(&[], &[]))));
+        s.find(Target::Closest(key()), 1);
+        s.run(2 * SECOND, |peer, kind| nothing(peer, kind).filter(|_| peer != peers[0]));
+        assert_eq!((&*s.found, s.finished), (&peers[1..2], Some(((round_trip + deadline) * MILLI, true))));
+        // The silent peer does not cost the next query a question.
+        s.find(Target::Closest(key()), 1);
+        s.run(SECOND, nothing);
+        assert!(s.asked.iter().map(|(peer, _)| peer).eq(&peers[1..]));
+    }
+}
+
+#[test]
+fn a_small_network_waits_for_the_slow_peer_that_knows() {
+    let s = &mut Scene::knowing(&by_distance(5));
+    s.find(Target::Holders(key()), 1);
+    s.run(9 * SECOND, |peer, kind| nothing(peer, kind).filter(|_| peer != 1));
+    let (_, late) = s.unanswered.remove(0);
+    s.deliver(&late, naming(&[], &[0, 8, 9]).unwrap());
+    s.run(SECOND, nothing);
+    assert_eq!((&*s.found, s.finished), (&[8][..], Some((9 * SECOND, true))));
+    assert_eq!(s.learned, [(peer_id(8), contact(8).addrs.remove(0))]);
+}
+
+#[test]
+fn twenty_are_asked_unless_the_three_closest_know_a_holder() {
+    let peers = by_distance(25);
+    for (knower, expected) in [(2, (3, 1)), (3, (20, 1)), (19, (20, 1)), (20, (20, 0))] {
+        let s = &mut Scene::knowing(&peers);
+        s.find(Target::Holders(key()), usize::MAX);
+        let asked = s.run(SECOND, |peer, _| naming(&[], if peer == peers[knower] { &[99, 99] } else { &[] }));
+        assert_eq!((asked, s.found.len()), expected);
+    }
+}
+
+#[test]
+fn a_query_waits_five_seconds_for_its_first_server() {
+    for (wait, complete) in [(5 * SECOND - MILLI, true), (5 * SECOND, false)] {
+        let s = &mut Scene::knowing(&[]);
+        s.find(Target::Closest(key()), 0);
+        s.run(wait, nothing);
+        s.connect(contact(1));
+        s.run(SECOND, nothing);
+        assert_eq!(s.finished, Some((wait, complete)));
+    }
+}
+
+#[test]
+fn there_are_32_queries_with_10_questions_each_and_256_in_all() {
+    let s = &mut Scene::knowing(&by_distance(25));
+    let first = s.find(Target::Holders(key()), 1);
+    assert_eq!(s.run(MILLI, |_, _| None), 10);
+    (1..32).for_each(|_| _ = s.find(Target::Holders(key()), 1));
+    assert_eq!(s.run(MILLI, |_, _| None), 246);
+    assert_eq!(s.node.find(s.now, Target::Holders(key()), 1), Err(Error::TooManyQueries));
+    assert_eq!(s.node.provide(s.now, key()), Err(Error::TooManyQueries));
+    s.node.cancel(first);
+    assert!(s.node.provide(s.now, key()).is_ok());
+}
+
+#[test]
+fn liars_that_always_know_closer_peers_get_200_questions_and_512_candidates() {
+    let mut peers = by_distance(9000);
+    let s = &mut Scene::knowing(&peers[8999..]);
+    let mut lookup = lookup::Lookup::new(key().point());
+    peers[..513].iter().rev().for_each(|peer| lookup.add(&contact(*peer), None));
+    assert_eq!([511, 512].map(|rank| lookup.get_mut(&peer_id(peers[rank])).is_some()), [true, false]);
+
+    s.find(Target::Closest(key()), 20);
+    assert_eq!(s.run(SECOND, |_, _| naming(&peers.split_off(peers.len() - 40), &[])), 200);
+    assert_eq!((s.learned.len(), s.found.len(), s.finished), (199, 20, Some((Duration::ZERO, false))));
+}
+
+#[test]
+fn a_query_returns_what_it_has_after_30_seconds() {
+    let s = &mut Scene::knowing(&[1]);
+    s.find(Target::Closest(key()), 20);
+    s.node.config.max_questions = 1;
+    s.run(HOUR, |peer, _| naming(&[2, 3, 4, 5], &[]).filter(|_| peer == 1));
+    assert_eq!((&*s.found, s.finished), (&[1][..], Some((30 * SECOND, false))));
+}
+
+#[test]
+fn a_public_liar_aims_three_dials_at_a_network_and_none_at_a_private_one() {
+    let s = &mut Scene::knowing(&[]);
+    s.connect(at(1, [198, 51, 100, 1]));
+    s.find(Target::Holders(key()), 9);
+    let name = Contact { id: peer_id(8), addrs: ["/dns4/localhost/tcp/1".parse().unwrap()].into() };
+    let private = [contact(6), at(7, [127, 0, 0, 1]), name];
+    let closer = Vec::from_iter((2..6).map(|peer| at(peer, [203, 0, 113, peer as u8])).chain(private.clone()));
+    assert_eq!(s.run(HOUR, |peer, _| (peer == 1).then(|| Ok(message(&closer, &private)))), 4);
+    s.learned.sort();
+    assert_eq!(s.learned, [2, 3, 4].map(|peer| (peer_id(peer.into()), addr([203, 0, 113, peer]))));
+}
+
+#[test]
+fn false_addresses_do_not_hide_a_peer() {
+    let lie = Contact { id: peer_id(9), addrs: (1..=16).map(|host| addr([10, 9, 9, host])).collect() };
+    for first_dial in [None, Some(Err(Failure::Unreachable))] {
+        let (s, mut dials) = (&mut Scene::knowing(&[1]), [first_dial, Some(Err(Failure::Unsupported))].into_iter());
+        s.find(Target::Peer(peer_id(9)), 1);
+        s.run(HOUR, |peer, _| match peer {
+            1 => Some(Ok(message(&[lie.clone(), contact(2)], &[]))),
+            2 => naming(&[9], &[]),
+            _ => dials.next().unwrap(),
+        });
+        assert_eq!((&*s.found, &s.learned.last().unwrap().1), (&[9][..], &contact(9).addrs[0]));
+    }
+}

@@ -1,0 +1,89 @@
+//! Answers, and the store.
+
+use alloc::collections::BTreeSet;
+
+use super::*;
+
+impl Scene {
+    fn tell(&mut self, from: usize, key: &[u8], holder: &Contact) {
+        let question = wire::encode(Kind::AddProvider, key, &[], &[holder], Scope::Machine);
+        assert_eq!(self.node.answer(self.now, peer_id(from), &question), Ok(Reply::Never));
+    }
+
+    fn holders(&mut self, key: &[u8]) -> Vec<usize> {
+        numbers(&self.ask(1, Kind::GetProviders, key).1)
+    }
+}
+
+#[test]
+fn an_answer_names_the_20_closest_without_the_asker() {
+    let peers = by_distance(25);
+    let s = &mut Scene::knowing(&peers);
+    for kind in [Kind::FindNode, Kind::GetValue, Kind::GetProviders] {
+        assert_eq!(numbers(&s.ask(peers[0], kind, key().as_bytes()).0), peers[1..21]);
+    }
+    assert_eq!(s.ask(1, Kind::PutValue, b"k"), Default::default());
+    for malformed in [&b"\x08\x04"[..], b"\x08\x06\x12\x01k", b"\x08\x04\x12\x05k", b"\x0a\x00"] {
+        assert_eq!(s.node.answer(s.now, peer_id(1), malformed), Err(Violation));
+    }
+}
+
+#[test]
+fn a_public_peer_is_told_no_private_address() {
+    let s = &mut Scene::knowing(&[1]);
+    s.connect(at(2, [198, 51, 100, 1]));
+    assert_eq!(s.ask(2, Kind::FindNode, b"k").0[0].addrs, []);
+}
+
+#[test]
+fn a_peer_announces_only_itself_and_only_short_keys() {
+    let s = &mut Scene::knowing(&[1, 2]);
+    s.tell(1, b"k", &contact(2));
+    s.tell(1, &[1; 81], &contact(1));
+    assert_eq!(s.node.records(), 0);
+    s.tell(2, &[1; 80], &at(2, [127, 0, 0, 1]));
+    assert_eq!(s.ask(1, Kind::GetProviders, &[1; 80]).1, [contact(2)]);
+}
+
+#[test]
+fn a_key_keeps_its_oldest_100_holders_and_tells_a_random_20() {
+    let s = &mut Scene::knowing(&Vec::from_iter(1..=101));
+    (1..=101).for_each(|peer| s.tell(peer, b"k", &contact(peer)));
+    assert_eq!(s.holders(b"k").len(), 20);
+    assert_eq!(BTreeSet::from_iter((0..100).flat_map(|_| s.holders(b"k"))), (1..=100).collect());
+}
+
+#[test]
+fn a_public_group_has_three_holders_of_a_key_whatever_they_claim() {
+    let s = &mut Scene::knowing(&[]);
+    for peer in 1..=4 {
+        s.connect(at(peer, [198, 51, peer as u8, 1]));
+        s.tell(peer, b"k", &at(peer, [203, peer as u8, 113, 1]));
+    }
+    assert_eq!(s.node.records(), 3);
+}
+
+#[test]
+fn a_flooded_store_stays_within_its_limits_and_still_renews() {
+    let s = &mut Scene::knowing(&Vec::from_iter(1..=101));
+    for peer in 1..=101 {
+        (0..=1000_u16).map(u16::to_be_bytes).for_each(|[a, b]| s.tell(peer, &[peer as u8, a, b], &contact(peer)));
+        assert_eq!(s.node.records(), peer.min(100) * 1000);
+    }
+    s.run(48 * HOUR - MILLI, nothing);
+    s.tell(7, &[7, 0, 0], &contact(7));
+    assert_eq!(s.node.records(), 100_000);
+    s.run(MILLI, nothing);
+    assert_eq!((s.node.records(), s.holders(&[7, 0, 0])), (1, [7].into()));
+    assert_eq!(s.node.holders.contact(&peer_id(8)), None);
+}
+
+#[test]
+fn a_record_has_expired_when_the_clock_has_jumped() {
+    for jump in [8760 * HOUR, Duration::MAX] {
+        let s = &mut Scene::knowing(&[1, 2]);
+        s.tell(2, b"k", &contact(2));
+        s.now = s.now.saturating_add(jump);
+        assert!(s.holders(b"k").is_empty());
+    }
+}

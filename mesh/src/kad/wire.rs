@@ -1,0 +1,126 @@
+//! The protobuf messages of libp2p's `kad-dht` specification, without records.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use septa_core::{
+    Multiaddr, PeerId,
+    machine::Violation,
+    node::Scope,
+    protobuf::{self, Reader, Writer},
+};
+
+use super::{Contact, contact::reaches};
+
+/// Maximum length of a received message. Bounds the memory of a stream.
+pub(super) const MAX_RECEIVED_LEN: usize = 256 * 1024;
+/// Maximum length of a sent message. rust-libp2p reads 16 KiB.
+pub(crate) const MAX_SENT_LEN: usize = 15 * 1024;
+/// Maximum number of closer peers read from a message. Bounds the work for an answer with thousands.
+pub(crate) const MAX_CLOSER: usize = 40;
+/// Maximum number of holders read from a message, or found by a search. Stops a liar from filling the address book.
+pub(crate) const MAX_HOLDERS: usize = 100;
+/// Maximum length of a peer's entry, as in go-libp2p. A longer one is skipped.
+const MAX_PEER_LEN: usize = 8 * 1024;
+/// Upper bound for the tag and the length of a field.
+const FIELD_OVERHEAD: usize = 3;
+
+const TYPE: u32 = 1;
+const KEY: u32 = 2;
+const CLOSER: u32 = 8;
+const HOLDER: u32 = 9;
+const PEER_ID: u32 = 1;
+const PEER_ADDR: u32 = 2;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Kind {
+    PutValue = 0,
+    GetValue = 1,
+    AddProvider = 2,
+    GetProviders = 3,
+    FindNode = 4,
+    Ping = 5,
+}
+
+impl Kind {
+    pub(crate) const ALL: [Self; 6] =
+        [Self::PutValue, Self::GetValue, Self::AddProvider, Self::GetProviders, Self::FindNode, Self::Ping];
+}
+
+/// A question or an answer.
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) struct Message<'a> {
+    pub(crate) kind: Kind,
+    pub(crate) key: &'a [u8],
+    pub(crate) closer: Vec<Contact>,
+    pub(crate) holders: Vec<Contact>,
+}
+
+/// Decodes a message from a peer of `scope`.
+///
+/// Invalid peers and addresses are skipped: an honest server passes on what others have told it.
+pub(crate) fn decode(bytes: &[u8], scope: Scope) -> Result<Message<'_>, Violation> {
+    let (mut kind, mut key, mut closer, mut holders) = (0, [].as_slice(), Vec::new(), Vec::new());
+    let read = Reader::new(bytes).try_for_each(|field| {
+        match field? {
+            (TYPE, value) => kind = value.uint64()?,
+            (KEY, value) => key = value.bytes()?,
+            (CLOSER, value) if closer.len() < MAX_CLOSER => closer.push(value.bytes()?),
+            (HOLDER, value) if holders.len() < MAX_HOLDERS => holders.push(value.bytes()?),
+            _ => {}
+        }
+        Ok(())
+    });
+    read.map_err(|_: protobuf::Error| Violation)?;
+    let kind = Kind::ALL.into_iter().find(|known| *known as u64 == kind).ok_or(Violation)?;
+    let contacts = |entries: Vec<&[u8]>| entries.into_iter().filter_map(|entry| decode_peer(entry, scope)).collect();
+    Ok(Message { kind, key, closer: contacts(closer), holders: contacts(holders) })
+}
+
+fn decode_peer(entry: &[u8], scope: Scope) -> Option<Contact> {
+    if entry.len() > MAX_PEER_LEN {
+        return None;
+    }
+    let (mut id, mut addrs) = (None, Vec::new());
+    for field in Reader::new(entry) {
+        match field.ok()? {
+            (PEER_ID, value) => id = PeerId::from_bytes(value.bytes().ok()?).ok(),
+            (PEER_ADDR, value) => addrs.extend(Multiaddr::from_bytes(value.bytes().ok()?)),
+            _ => {}
+        }
+    }
+    Some(Contact::new(id?, addrs, scope))
+}
+
+/// Encodes a message without peers.
+pub(crate) fn encode_bare(kind: Kind, key: &[u8]) -> Bytes {
+    encode(kind, key, &[], &[], Scope::Global)
+}
+
+/// Encodes a message to a peer of `scope`.
+///
+/// Each contact gets an equal share of [`MAX_SENT_LEN`], so that one with long addresses displaces no other.
+pub(crate) fn encode(kind: Kind, key: &[u8], closer: &[&Contact], holders: &[&Contact], scope: Scope) -> Bytes {
+    let (mut message, mut entry) = (Vec::new(), Vec::new());
+    Writer::new(&mut message).uint64(TYPE, kind as u64);
+    if !key.is_empty() {
+        Writer::new(&mut message).bytes(KEY, key);
+    }
+    let share = MAX_SENT_LEN.saturating_sub(message.len()).checked_div(closer.len().saturating_add(holders.len()));
+    let max_len = share.unwrap_or(0).saturating_sub(FIELD_OVERHEAD);
+    for (field, contacts) in [(CLOSER, closer), (HOLDER, holders)] {
+        for contact in contacts {
+            entry.clear();
+            Writer::new(&mut entry).bytes(PEER_ID, contact.id.as_bytes());
+            for addr in contact.addrs.iter().filter(|addr| reaches(addr, scope)) {
+                let before = entry.len();
+                Writer::new(&mut entry).bytes(PEER_ADDR, addr.as_bytes());
+                if entry.len() > max_len {
+                    entry.truncate(before);
+                }
+            }
+            Writer::new(&mut message).bytes(field, &entry);
+        }
+    }
+    message.into()
+}

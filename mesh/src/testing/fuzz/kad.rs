@@ -1,0 +1,57 @@
+//! Kademlia against hostile peers.
+
+use alloc::vec::Vec;
+
+use septa_core::{
+    Multiaddr, Seed,
+    node::Scope,
+    testing::{fuzz::any_machine, swarm::peer_id},
+};
+
+use crate::kad::{Config, Contact, K, Kademlia, Key, Target, wire};
+
+/// Decodes a message. Asserts that limits and scopes hold, and that its peers survive being passed on.
+pub fn kad_wire(data: &[u8]) {
+    for scope in [Scope::Machine, Scope::Global] {
+        let Ok(message) = wire::decode(data, scope) else { return };
+        assert!(message.closer.len() <= wire::MAX_CLOSER && message.holders.len() <= wire::MAX_HOLDERS);
+        for Contact { addrs, .. } in message.closer.iter().chain(&message.holders) {
+            assert!(addrs.len() <= 16 && addrs.iter().all(|addr| addr.socket_addr().is_none() || scope.allows(addr)));
+        }
+        let [closer, holders] = [&message.closer, &message.holders].map(|all| Vec::from_iter(all.iter().take(K)));
+        let encoded = wire::encode(message.kind, &[], &closer, &holders, scope);
+        let again = wire::decode(&encoded, scope).unwrap();
+        assert!(encoded.len() <= wire::MAX_SENT_LEN && again.kind == message.kind);
+        for (sent, received) in [(closer, again.closer), (holders, again.holders)] {
+            assert!(sent.iter().map(|contact| contact.id).eq(received.iter().map(|contact| contact.id)));
+        }
+    }
+}
+
+/// Runs a server with small limits in [`any_machine`], while the application asks and provides.
+pub fn kad_operations(data: &[u8]) {
+    let defaults = Config::new("fuzz").unwrap();
+    let config = Config { max_queries: 3, max_questions: 6, max_own_keys: 2, max_records: 5, ..defaults };
+    let mut queries = Vec::new();
+    any_machine(data, Kademlia::new(config, peer_id(9), Seed::from_bytes([1; 32])), |machine, now, bytes| {
+        let [operation, number, ..] = *bytes else { return };
+        let (key, peer) = (Key::sha256(&[number / 64]), peer_id(usize::from(number % 10)));
+        match operation % 8 {
+            0 => queries.extend(machine.find(now, Target::Peer(peer), 1)),
+            1 => queries.extend(machine.find(now, Target::Holders(key), number.into())),
+            2 => queries.extend(machine.find(now, Target::Closest(key), number.into())),
+            3 => queries.extend(machine.provide(now, key)),
+            4 => machine.withdraw(&key),
+            5 => queries.pop().into_iter().for_each(|query| machine.cancel(query)),
+            6 => machine.set_addrs(now, &[Multiaddr::from_socket_addr(([10, 0, 0, number], 1).into())]),
+            _ => {
+                // A fuzzer rarely finds an announcement that names its own sender.
+                let holder = Contact { id: peer, addrs: Vec::new() };
+                let question = wire::encode(wire::Kind::AddProvider, key.as_bytes(), &[], &[&holder], Scope::Machine);
+                machine.answer(now, peer, &question).unwrap();
+            }
+        }
+        assert!(machine.records() <= 5);
+        assert!(machine.peers().all(|known| (0..4).any(|real| known.id == peer_id(real))), "hearsay is in the table");
+    });
+}

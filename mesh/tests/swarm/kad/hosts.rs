@@ -1,0 +1,128 @@
+//! Kademlia on a `Host`, as an embedder runs it: with real connections, streams and address books.
+
+use std::{iter, time::Duration};
+
+use septa_core::{
+    Seed, connection,
+    host::StreamId,
+    machine::{Carrier, Protocol},
+    node,
+    protobuf::Writer,
+    protocol::identify::Info,
+    testing::{
+        hosts::{Net, addr, peer},
+        providers,
+    },
+    varint,
+};
+use septa_mesh::kad::{Config, Contact, Event, Kademlia, Key, Mode, Target};
+
+use super::network::config;
+use crate::network::SECOND;
+
+struct Hosts {
+    net: Net,
+    carriers: Vec<Carrier<Kademlia>>,
+}
+
+impl Hosts {
+    /// A server, and clients that know only the server.
+    fn new(count: usize) -> Self {
+        let mut net = Net::new(count, 1, &node::Config::default(), &connection::Config::default(), &providers()[0]);
+        let carriers = Vec::from_iter((0..count).map(|host| {
+            let mode = if host == 0 { Mode::Server } else { Mode::Client };
+            let mut machine =
+                Kademlia::new(Config { mode, ..config() }, peer(host), Seed::from_bytes([host as u8; 32]));
+            machine.set_addrs(net.now, &[addr(host)]);
+            net.hosts[host].serve(net.now, &machine.served().iter().cloned().collect());
+            net.hosts[host].announce(Info { listen_addrs: vec![addr(host)], ..Info::default() }).unwrap();
+            Carrier::new(machine)
+        }));
+        (1..count).for_each(|host| net.keep(host, 0));
+        let mut hosts = Self { net, carriers };
+        hosts.run(3 * SECOND);
+        hosts
+    }
+
+    fn run(&mut self, time: Duration) {
+        // `Net` does not know the deadlines of the carriers.
+        for _ in 0..time.as_millis() / 100 {
+            self.net.run(SECOND / 10, |net| {
+                for ((carrier, host), events) in self.carriers.iter_mut().zip(&mut net.hosts).zip(&mut net.events) {
+                    events.drain(..).for_each(|event| drop(carrier.handle(event)));
+                    while carrier.drive(net.now, host) {}
+                }
+                false
+            });
+        }
+    }
+
+    fn find(&mut self, host: usize, target: Target) -> Vec<Contact> {
+        let query = self.carriers[host].machine_mut().find(self.net.now, target, 1).unwrap();
+        self.run(3 * SECOND);
+        let mut events = Vec::from_iter(iter::from_fn(|| self.carriers[host].poll_event()));
+        assert_eq!(events.pop(), Some(Event::Finished { query, complete: true }));
+        let found = |event| if let Event::Found { contact, .. } = event { Some(contact) } else { None };
+        events.into_iter().filter_map(found).collect()
+    }
+
+    fn open(&mut self) -> StreamId {
+        self.net.hosts[1].open(self.net.now, &peer(0), &[config().protocol]).unwrap()
+    }
+
+    /// Sends a message that names host 1 as a holder. Returns the number of the server's records afterwards.
+    fn send(&mut self, stream: StreamId, kind: u64, key: u8, len: usize) -> usize {
+        let (mut holder, mut message, mut frame) = (Vec::new(), Vec::new(), Vec::new());
+        Writer::new(&mut holder).bytes(1, peer(1).as_bytes());
+        Writer::new(&mut message).uint64(1, kind).bytes(2, &[key]).bytes(9, &holder);
+        let padding = vec![0; len.saturating_sub(message.len() + 4)];
+        Writer::new(&mut message).bytes(15, &padding);
+        varint::encode_to(message.len() as u64, &mut frame);
+        frame.extend(message);
+        for part in frame.chunks(32 * 1024) {
+            // Fails once the server has reset the stream.
+            let _ = self.net.hosts[1].stream(stream).map(|mut stream| stream.write(part));
+            self.run(SECOND);
+        }
+        self.carriers[0].machine().records()
+    }
+}
+
+const ADD_PROVIDER: u64 = 2;
+const FIND_NODE: u64 = 4;
+
+#[test]
+fn a_host_finds_a_holder_and_a_peer_unless_it_has_banned_that() {
+    let (mut hosts, key) = (Hosts::new(4), Key::sha256(b"printer"));
+    hosts.carriers[1].machine_mut().announce(hosts.net.now, &key).unwrap();
+    hosts.run(SECOND);
+    let expected = [Contact { id: peer(1), addrs: vec![addr(1)] }];
+    assert_eq!(hosts.find(2, Target::Holders(key)), expected);
+    assert_eq!(hosts.find(2, Target::Peer(peer(1))), expected);
+
+    while !hosts.net.hosts[3].node().is_banned(&peer(1)) {
+        hosts.net.hosts[3].node_mut().report(hosts.net.now, peer(1), node::Misbehaviour::InvalidMessage);
+    }
+    assert_eq!(hosts.find(3, Target::Peer(peer(1))), []);
+}
+
+#[test]
+fn one_stream_carries_many_requests_until_it_is_idle_for_a_minute() {
+    let mut hosts = Hosts::new(2);
+    let stream = hosts.open();
+    assert_eq!(hosts.send(stream, FIND_NODE, 0, 0), 0);
+    for (key, pause, records) in [(1, 0, 1), (2, 58, 2), (3, 58, 3), (4, 60, 3)] {
+        hosts.run(pause * SECOND);
+        assert_eq!(hosts.send(stream, ADD_PROVIDER, key, 0), records);
+    }
+}
+
+#[test]
+fn a_message_has_at_most_256_kib() {
+    let mut hosts = Hosts::new(2);
+    for (len, records) in [(256 * 1024 + 1, 0), (256 * 1024, 1)] {
+        let stream = hosts.open();
+        assert_eq!(hosts.send(stream, ADD_PROVIDER, 0, len), records);
+    }
+    assert_eq!(hosts.carriers[0].machine().limits().max_answer_len, 256 * 1024);
+}
