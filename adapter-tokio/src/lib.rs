@@ -76,5 +76,9 @@ struct Topics;
 struct Discovery;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../docs/dht.md")]
+struct DhtPage;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/cluster.md")]
 struct ClusterPage;

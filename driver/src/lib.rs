@@ -27,6 +27,8 @@ mod connection;
 #[cfg(feature = "contract")]
 #[doc(hidden)]
 pub mod contract;
+#[cfg(feature = "mesh")]
+pub mod dht;
 mod disk;
 mod endpoint;
 mod error;

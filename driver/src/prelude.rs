@@ -12,6 +12,8 @@ pub use septa_core::{
 #[cfg(feature = "cluster")]
 pub use crate::cluster::{self, Cache, CacheOptions, Cluster, ClusterOptions};
 #[cfg(feature = "mesh")]
+pub use crate::dht::{self, Dht};
+#[cfg(feature = "mesh")]
 pub use crate::mesh::{self, Mesh, MeshBuilder, Topic, TopicOptions, Verdict};
 pub use crate::{CloseReason, EndpointBuilder, Limits, Priority, ReadError, RefuseReason, StreamId, WriteError};
 pub use crate::{

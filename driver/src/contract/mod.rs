@@ -11,6 +11,8 @@ pub mod channels;
 pub mod cluster;
 pub mod connecting;
 mod descriptors;
+#[cfg(feature = "mesh")]
+pub mod dht;
 mod ends;
 pub mod panics;
 mod polled;

@@ -22,6 +22,11 @@ use crate::{
 macro_rules! mesh_contract {
     ($ends:expr) => {
         $crate::contract! { @cases $ends,
+            dht {
+                clients_find_each_other_by_id_and_by_key
+                queries_wait_for_a_place_and_cancelled_ones_free_theirs
+                a_shutdown_ends_every_query
+            }
             topics {
                 ten_nodes_that_know_one_address_publish_to_all
                 a_validator_can_use_the_mesh_and_panic

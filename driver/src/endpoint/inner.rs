@@ -195,7 +195,7 @@ impl EndpointInner {
         })
     }
 
-    pub(super) fn listen_addrs(&self) -> Vec<SocketAddr> {
+    pub(crate) fn listen_addrs(&self) -> Vec<SocketAddr> {
         self.state(|state| state.listeners.values().map(|listener| listener.local).collect())
     }
 

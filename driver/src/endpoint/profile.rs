@@ -70,6 +70,14 @@ impl Profile {
         std::mem::replace(&mut *protocols, all.clone()) != all
     }
 
+    /// The addresses of the listeners. The same for every peer, in an order that does not depend on connections.
+    pub(crate) fn announced_addrs(&self, listening: &[SocketAddr]) -> Vec<Multiaddr> {
+        let interfaces = lock(&self.interfaces);
+        let addrs: BTreeSet<SocketAddr> =
+            listening.iter().flat_map(|addr| concrete(*addr, interfaces.iter())).collect();
+        addrs.into_iter().map(Multiaddr::from_socket_addr).collect()
+    }
+
     /// Returns the identify information for a peer, and how many addresses the signed record lacks.
     ///
     /// `in_use` returns the local addresses of all connections.
@@ -81,18 +89,10 @@ impl Profile {
         in_use: impl FnOnce() -> BTreeSet<IpAddr>,
     ) -> (Info, usize) {
         let (local, listening) = (addrs.local.ip(), addrs.listening);
-        let interfaces: Vec<IpAddr> = if listening.iter().any(|addr| addr.ip().is_unspecified()) {
-            let mut interfaces = lock(&self.interfaces);
-            interfaces.note(runtime.now(), local, in_use);
-            interfaces.iter().collect()
-        } else {
-            Vec::new()
-        };
-        // The same for every peer, in an order that does not depend on the order of connections.
-        let everywhere: BTreeSet<SocketAddr> =
-            listening.iter().flat_map(|addr| concrete(*addr, interfaces.iter().copied())).collect();
-        let everywhere: Vec<Multiaddr> = everywhere.into_iter().map(Multiaddr::from_socket_addr).collect();
-        let (record, unsigned) = self.record(runtime, provider, &everywhere);
+        if listening.iter().any(|addr| addr.ip().is_unspecified()) {
+            lock(&self.interfaces).note(runtime.now(), local, in_use);
+        }
+        let (record, unsigned) = self.record(runtime, provider, &self.announced_addrs(listening));
         // The peer knows that this end of its connection is reachable.
         let here = listening.iter().flat_map(|addr| concrete(*addr, [local]));
         let info = Info {

@@ -131,6 +131,12 @@ impl Node {
         stopped.is_some()
     }
 
+    /// The addresses that identify announces.
+    #[cfg(feature = "mesh")]
+    pub(crate) fn announced_addrs(&self) -> Vec<Multiaddr> {
+        self.shared.endpoint.profile.announced_addrs(&self.shared.endpoint.listen_addrs())
+    }
+
     /// The addresses that the node listens on.
     pub fn listen_addrs(&self) -> Vec<Multiaddr> {
         let addrs: Vec<Multiaddr> =

@@ -1,0 +1,97 @@
+//! Kademlia on nodes.
+
+use std::sync::Arc;
+
+use futures_util::{
+    FutureExt,
+    future::{join, join_all, join3},
+};
+
+use super::{
+    ends::{Ends, any_addr},
+    world::{LONG, identity},
+};
+use crate::{
+    dht::{Config, Dht, Error, Key, Mode},
+    node::Node,
+    runtime::Runtime,
+};
+
+async fn member(runtime: &Arc<dyn Runtime>, seed: u8, mode: Mode, known: Option<&Node>) -> (Node, Dht) {
+    let node = Node::builder(identity(seed)).build(runtime.clone()).unwrap();
+    let dht = Dht::with_config(&node, Config { mode, max_queries: 2, ..Config::new("test").unwrap() }).unwrap();
+    node.listen(&any_addr()).await.unwrap();
+    if let Some(known) = known {
+        node.connect_to(&known.listen_addrs()[0]).await.unwrap();
+        dht.wait_for_peers(1).await.unwrap();
+    }
+    (node, dht)
+}
+
+async fn end(nodes: &[Node]) {
+    for node in nodes {
+        node.shutdown(LONG).await;
+        assert_eq!((node.live_tasks(), node.health().panicked_tasks), (0, 0));
+    }
+}
+
+/// Clients are in no table, so only the queries can bring them together.
+pub async fn clients_find_each_other_by_id_and_by_key(ends: &Ends) {
+    let (first, server) = member(&ends.listener, 1, Mode::Server, None).await;
+    let (second, _server) = member(&ends.listener, 2, Mode::Server, Some(&first)).await;
+    let (alice, holder) = member(&ends.dialer, 3, Mode::Client, Some(&first)).await;
+    let (bob, seeker) = member(&ends.dialer, 4, Mode::Client, Some(&second)).await;
+    let (carol, _client) = member(&ends.dialer, 5, Mode::Client, Some(&first)).await;
+    let key = Key::sha256(b"printer");
+    server.wait_for_peers(1).await.unwrap();
+    assert_eq!(seeker.find_holders(key.clone(), 1).await, Ok(Vec::new()));
+    assert_eq!(holder.provide(key.clone()).await.map(|provided| (provided.servers, provided.complete)), Ok((2, true)));
+
+    // Neither an announcement nor identify has a receipt.
+    while seeker.find_holders(key.clone(), 1).await.unwrap().is_empty() {
+        ends.pause().await;
+    }
+    bob.connect(alice.peer_id()).await.unwrap();
+    while seeker.find_peer(carol.peer_id()).await.unwrap().is_none() {
+        ends.pause().await;
+    }
+    bob.connect(carol.peer_id()).await.unwrap();
+    assert_eq!(seeker.find_peer(identity(9).peer_id()).await, Ok(None));
+    assert_eq!(server.peers().len(), 1);
+    end(&[first, second, alice, bob, carol]).await;
+}
+
+/// Only two queries can run at a time.
+pub async fn queries_wait_for_a_place_and_cancelled_ones_free_theirs(ends: &Ends) {
+    let (bob, _server) = member(&ends.listener, 1, Mode::Server, None).await;
+    let (alice, dht) = member(&ends.dialer, 2, Mode::Client, None).await;
+    for _ in 0..2 {
+        assert_eq!(dht.find_peer(bob.peer_id()).now_or_never(), None);
+    }
+    // With a free place, the first poll registers the key.
+    let key = Key::sha256(b"printer");
+    assert_eq!(dht.provide(key.clone()).now_or_never(), None);
+    alice.connect_to(&bob.listen_addrs()[0]).await.unwrap();
+    dht.wait_for_peers(1).await.unwrap();
+    for closest in join_all((0..50).map(|number| dht.closest(Key::sha256(&[number])))).await {
+        assert_eq!(closest.unwrap()[0].id, bob.peer_id());
+    }
+    let (carol, seeker) = member(&ends.dialer, 3, Mode::Client, Some(&bob)).await;
+    while seeker.find_holders(key.clone(), 1).await.unwrap().is_empty() {
+        ends.pause().await;
+    }
+    end(&[alice, bob, carol]).await;
+}
+
+/// Running, queued and later calls all end.
+pub async fn a_shutdown_ends_every_query(ends: &Ends) {
+    let (node, dht) = member(&ends.dialer, 1, Mode::Server, None).await;
+    assert!(Dht::join(&node, "test").is_err());
+    let queries = join_all((2..6).map(|seed| dht.find_peer(identity(seed).peer_id())));
+    let (found, waited, ()) = join3(queries, dht.wait_for_peers(1), dht.shutdown()).await;
+    assert_eq!((found, waited), (vec![Err(Error::Closed); 4], Err(Error::Closed)));
+
+    let dht = Dht::join(&node, "test").unwrap();
+    assert_eq!(join(dht.provide(Key::sha256(b"a")), end(&[node])).await.0, Err(Error::Closed));
+    assert_eq!(dht.closest(Key::sha256(b"a")).await, Err(Error::Closed));
+}

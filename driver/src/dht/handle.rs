@@ -1,0 +1,157 @@
+//! The application's handle.
+
+use septa_core::{Instant, PeerId};
+use septa_mesh::kad::{self, Config, Contact, K, Kademlia, Key, QueryId, Target};
+
+use super::{
+    Error, JoinError,
+    results::{Collector, Outcome, Results},
+};
+use crate::{machine::Running, node::Node};
+
+/// A node's part in a Kademlia network. Cheap to clone; dropping the last clone leaves the network.
+///
+/// Every method is cancel safe. A query waits while [`Config::max_queries`] others run, and then takes at most about
+/// 30 s. If it has found anything, it returns that instead of an [`Error`].
+#[derive(Clone, Debug)]
+#[must_use = "dropping the handle leaves the network"]
+pub struct Dht {
+    running: Running<Kademlia>,
+    results: Results,
+}
+
+/// The outcome of [`Dht::provide`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Provided {
+    /// Number of servers that were told, from 1 to 20. The protocol has no receipt.
+    pub servers: usize,
+    /// Whether these are at least 15, or all that a smaller network has.
+    pub complete: bool,
+}
+
+impl Dht {
+    /// Joins the network with the protocol `/<network>/kad/1.0.0`; see [`Config::new`].
+    ///
+    /// # Errors
+    /// See [`JoinError`].
+    pub fn join(node: &Node, network: &str) -> Result<Self, JoinError> {
+        Self::with_config(node, Config::new(network)?)
+    }
+
+    /// Works like [`join`](Self::join), with other settings.
+    ///
+    /// # Errors
+    /// See [`JoinError`].
+    pub fn with_config(node: &Node, config: Config) -> Result<Self, JoinError> {
+        let (machine, results) = (Kademlia::new(config, node.peer_id(), node.runtime().seed()), Results::default());
+        let collector = Collector { node: node.clone(), results: results.clone() };
+        Ok(Self { running: node.run_observed(machine, Some(Box::new(collector)))?, results })
+    }
+
+    /// Finds a peer and connects to it. `None` if no server knows an address at which it can be reached.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn find_peer(&self, peer: PeerId) -> Result<Option<Contact>, Error> {
+        Ok(self.find(Target::Peer(peer), 1).await?.pop())
+    }
+
+    /// Finds other peers that have announced `key`. Stops at `enough`, which is clamped to 1 to 100.
+    ///
+    /// Their addresses are then in the node's book. A holder may have left, and a server can invent one.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn find_holders(&self, key: Key, enough: usize) -> Result<Vec<Contact>, Error> {
+        self.find(Target::Holders(key), enough).await
+    }
+
+    /// Finds the 20 servers that are closest to `key` and answer, the closest first.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn closest(&self, key: Key) -> Result<Vec<Contact>, Error> {
+        self.find(Target::Closest(key), K).await
+    }
+
+    /// Tells the closest servers that this node holds `key`, and keeps doing so until it is [withdrawn](Self::withdraw).
+    ///
+    /// # Errors
+    /// No server was told. After [`Error::NoServers`] and [`Error::Incomplete`], attempts continue in the background.
+    pub async fn provide(&self, key: Key) -> Result<Provided, Error> {
+        let outcome = self.query(|machine, now| machine.provide(now, key.clone())).await?;
+        Ok(Provided { servers: outcome.found.len(), complete: outcome.is_complete })
+    }
+
+    /// Works like [`provide`](Self::provide) in the background, as soon as a server is known.
+    ///
+    /// # Errors
+    /// [`Error::Limit`].
+    pub fn announce(&self, key: Key) -> Result<(), Error> {
+        Ok(self.running.with(|machine, now| machine.announce(now, &key))?)
+    }
+
+    /// Stops announcing `key`. Servers name this node for up to 48 more hours.
+    pub fn withdraw(&self, key: &Key) {
+        self.running.with(|machine, _| machine.withdraw(key));
+    }
+
+    /// The routing table: servers that have answered, the closest first.
+    pub fn peers(&self) -> Vec<Contact> {
+        self.running.without_waking(|machine, _| machine.peers().cloned().collect())
+    }
+
+    /// Waits until the routing table has `count` servers.
+    ///
+    /// # Errors
+    /// [`Error::Closed`].
+    pub async fn wait_for_peers(&self, count: usize) -> Result<(), Error> {
+        self.running.until(|machine| machine.peers().len() >= count).await.then_some(()).ok_or(Error::Closed)
+    }
+
+    /// Leaves the network for all handles, and waits until it can be joined again. Connections stay open.
+    pub async fn shutdown(&self) {
+        self.running.stop().await;
+    }
+
+    async fn find(&self, target: Target, enough: usize) -> Result<Vec<Contact>, Error> {
+        Ok(self.query(|machine, now| machine.find(now, target.clone(), enough)).await?.found)
+    }
+
+    async fn query(
+        &self,
+        start: impl Fn(&mut Kademlia, Instant) -> Result<QueryId, kad::Error>,
+    ) -> Result<Outcome, Error> {
+        let id = loop {
+            self.running.until(Kademlia::can_query).await.then_some(()).ok_or(Error::Closed)?;
+            let register = |id: &QueryId| _ = self.results.lock().insert(*id, Outcome::default());
+            match self.running.with(|machine, now| start(machine, now).inspect(register)) {
+                // Another caller has taken the place.
+                Err(kad::Error::TooManyQueries) => {}
+                started => break started?,
+            }
+        };
+        let _cancel = CancelOnDrop { dht: self, id };
+        self.running.until(|_| self.results.lock().get(&id).is_some_and(|outcome| outcome.is_finished)).await;
+        let outcome = self.results.lock().remove(&id).unwrap_or_default();
+        match outcome {
+            _ if outcome.is_complete || !outcome.found.is_empty() => Ok(outcome),
+            Outcome { is_finished: false, .. } => Err(Error::Closed),
+            _ if self.peers().is_empty() => Err(Error::NoServers),
+            _ => Err(Error::Incomplete),
+        }
+    }
+}
+
+struct CancelOnDrop<'a> {
+    dht: &'a Dht,
+    id: QueryId,
+}
+
+impl Drop for CancelOnDrop<'_> {
+    fn drop(&mut self) {
+        self.dht.running.with(|machine, _| machine.cancel(self.id));
+        self.dht.results.lock().remove(&self.id);
+    }
+}

@@ -1,0 +1,23 @@
+//! Finds peers by their ids, and the holders of keys, with Kademlia.
+//!
+//! A [`Dht`] runs [`septa_mesh::kad`] on a [`Node`](crate::Node). It joins the network through any server that the node
+//! connects to.
+//!
+//! ```
+//! # use septa_driver::prelude::*;
+//! # async fn printers(node: Node, address: Multiaddr) -> Result<(), Box<dyn std::error::Error>> {
+//! let dht = Dht::join(&node, "office")?;
+//! node.connect_to(&address).await?;
+//! for holder in dht.find_holders(dht::Key::sha256(b"printer"), 3).await? {
+//!     println!("{} at {:?}", holder.id, holder.addrs);
+//! }
+//! # Ok(()) }
+//! ```
+
+mod error;
+mod handle;
+mod results;
+
+pub use error::{Error, JoinError};
+pub use handle::{Dht, Provided};
+pub use septa_mesh::kad::{Config, Contact, InvalidKey, InvalidNetwork, Key, Mode};
