@@ -100,7 +100,7 @@ fn a_host_finds_a_holder_and_a_peer_unless_it_has_banned_that() {
     assert_eq!(hosts.find(2, Target::Holders(key)), expected);
     assert_eq!(hosts.find(2, Target::Peer(peer(1))), expected);
 
-    while !hosts.net.hosts[3].node().is_banned(&peer(1)) {
+    for _ in 0..100 {
         hosts.net.hosts[3].node_mut().report(hosts.net.now, peer(1), node::Misbehaviour::InvalidMessage);
     }
     assert_eq!(hosts.find(3, Target::Peer(peer(1))), []);
