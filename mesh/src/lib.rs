@@ -19,6 +19,7 @@ pub mod hash;
 mod ip_group;
 pub mod kad;
 pub mod mdns;
+pub mod offer;
 mod sample;
 #[cfg(feature = "testing")]
 pub mod testing;

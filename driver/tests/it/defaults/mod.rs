@@ -53,6 +53,7 @@ fn defaults() -> Vec<Value> {
         Value::of::<septa_mesh::gossip::TopicConfig>(),
         Value::new("new", &septa_mesh::kad::Config::new("team").unwrap()),
         Value::of::<septa_mesh::mdns::Config>(),
+        Value::of::<septa_mesh::offer::Config>(),
         Value::of::<septa_cluster::Config>(),
         Value::new("new", &septa_cluster::cache::Bucket::new("prices")),
         Value::of::<septa_cluster::cache::Config>(),

@@ -14,6 +14,7 @@ mod gossip_operations;
 mod gossip_wire;
 mod kad;
 mod mdns;
+mod offer;
 pub(crate) mod scripted_gossip;
 
 pub use discovery::{bootstrap_operations, exchange_machine, exchange_wire};
@@ -23,6 +24,7 @@ pub use gossip_operations::gossip_operations;
 pub use gossip_wire::{gossip_id, gossip_message, gossip_rpc};
 pub use kad::{kad_operations, kad_wire};
 pub use mdns::mdns;
+pub use offer::{offer_machines, offer_wire};
 use septa_core::testing::fuzz::Target;
 
 /// All targets of this crate.
@@ -40,6 +42,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "kad_operations", run: kad_operations, max_heap: 2048 * KIB },
     Target { name: "kad_wire", run: kad_wire, max_heap: 1024 * KIB },
     Target { name: "mdns", run: mdns, max_heap: 2048 * KIB },
+    Target { name: "offer_machines", run: offer_machines, max_heap: 1024 * KIB },
+    Target { name: "offer_wire", run: offer_wire, max_heap: 64 * KIB },
 ];
 
 const KIB: usize = 1024;

@@ -1,0 +1,280 @@
+//! The end that has only the code.
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
+use core::{convert::Infallible, mem, time::Duration};
+
+use bytes::Bytes;
+use septa_core::{
+    Instant, Multiaddr, PeerId, ProtocolId,
+    machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
+    node::{DialFailure, Dialed, Scope},
+};
+
+use super::wire::{self, Offer, PROTOCOL, Report, Stage};
+
+/// Time between two questions to a peer.
+const TICK: Duration = Duration::from_millis(200);
+/// Time between two questions to a lost sender, each of which dials it.
+const REDIAL: Duration = Duration::from_secs(1);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Settings of a [`Receiver`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Config {
+    /// Time for finding the sender. A given address is awaited for longer. Raising it delays the report of a wrong
+    /// code. Default: 4 s.
+    pub search: Duration,
+    /// Time without an answer or a byte after which the sender has left. Raising it bridges longer cuts. Default: 30 s.
+    pub patience: Duration,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self { search: Duration::from_secs(4), patience: Duration::from_secs(30) }
+    }
+}
+
+/// Why a [`Receiver`] has no sender.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SenderError {
+    /// No connected peer has an offer for this code.
+    #[error("no sender was found")]
+    NotFound,
+    /// The dial of the given address has failed.
+    #[error("the sender's address cannot be reached: {0}")]
+    Unreachable(DialFailure),
+    /// This peer is at the given address, and has no offer for this code.
+    #[error("the peer at that address offers nothing")]
+    NoOffer(PeerId),
+    /// The [patience](Config::patience) has run out.
+    #[error("the sender has left, or the network is down")]
+    Lost,
+    /// See [`Stage::Withdrawn`].
+    #[error("the sender has left")]
+    Withdrawn,
+    /// See [`Stage::Changed`].
+    #[error("the sender's files have changed since they were offered")]
+    Changed,
+    /// The sender has answered with a malformed offer, such as one whose name is a path.
+    #[error("the sender has made an invalid offer")]
+    Invalid,
+}
+
+/// Finds the sender among the connected peers, learns its [`Offer`], and tells it the progress.
+#[derive(Debug)]
+pub struct Receiver {
+    config: Config,
+    address: Address,
+    /// Connected peers that may be the sender, and later only the sender.
+    candidates: BTreeSet<PeerId>,
+    /// Candidates to ask now.
+    due: BTreeSet<PeerId>,
+    /// At most one question for each peer.
+    asked: BTreeMap<u64, (PeerId, Report)>,
+    next_id: u64,
+    offer: Option<(PeerId, Offer)>,
+    report: Report,
+    fetched: u64,
+    is_cut: bool,
+    /// Time since the sender's last sign of life. Counted in ticks, so that a pause of this process does not count.
+    silence: Duration,
+    next_tick: Instant,
+    outcome: Option<Result<(), SenderError>>,
+}
+
+#[derive(Debug)]
+enum Address {
+    None,
+    Given(Multiaddr),
+    Dialing,
+    /// The peers there have yet to answer.
+    Reached(Vec<PeerId>),
+    Failed(DialFailure),
+}
+
+impl Receiver {
+    /// Creates a receiver, which dials `address` if there is one.
+    pub fn new(now: Instant, config: Config, address: Option<Multiaddr>) -> Self {
+        Self {
+            config,
+            address: address.map_or(Address::None, Address::Given),
+            candidates: BTreeSet::new(),
+            due: BTreeSet::new(),
+            asked: BTreeMap::new(),
+            next_id: 0,
+            offer: None,
+            report: Report::Has(0),
+            fetched: 0,
+            is_cut: false,
+            silence: Duration::ZERO,
+            next_tick: now.saturating_add(TICK),
+            outcome: None,
+        }
+    }
+
+    /// Returns the sender and its latest offer, once it is found.
+    pub fn offer(&self) -> Option<&(PeerId, Offer)> {
+        self.offer.as_ref()
+    }
+
+    /// Whether a question to the sender has failed since its last sign of life.
+    pub fn is_cut(&self) -> bool {
+        self.is_cut
+    }
+
+    /// Returns the outcome once the machine has nothing left to do. It is `Ok` only after [`finish`](Self::finish).
+    pub fn outcome(&self) -> Option<&Result<(), SenderError>> {
+        self.outcome.as_ref()
+    }
+
+    /// Sets the number of bytes that this end has, and how many of them an earlier attempt has left.
+    pub fn set_progress(&mut self, done: u64, resumed: u64) {
+        self.report = Report::Has(done);
+        // New bytes are a sign of life: on a slow link, answers wait behind them.
+        if mem::replace(&mut self.fetched, done.saturating_sub(resumed)) < self.fetched {
+            (self.silence, self.is_cut) = (Duration::ZERO, false);
+        }
+    }
+
+    /// Makes one attempt to tell the sender that everything is saved.
+    pub fn finish(&mut self) {
+        self.report = Report::Saved;
+        self.due.clone_from(&self.candidates);
+    }
+
+    fn interval(&self) -> Duration {
+        if self.is_cut { REDIAL } else { TICK }
+    }
+
+    fn handle_offer(&mut self, peer: PeerId, offer: Offer) {
+        match offer.stage {
+            Stage::Withdrawn => self.outcome = Some(Err(SenderError::Withdrawn)),
+            Stage::Changed => self.outcome = Some(Err(SenderError::Changed)),
+            Stage::Hashing { .. } | Stage::Ready { .. } => {
+                self.candidates = [peer].into();
+                (self.offer, self.silence, self.is_cut) = (Some((peer, offer)), Duration::ZERO, false);
+            }
+        }
+    }
+
+    /// Returns the error if the current silence is too long.
+    fn overdue(&self) -> Option<SenderError> {
+        // A tick of silence is normal.
+        let is_lost = self.silence > self.config.patience.max(TICK);
+        match &self.address {
+            _ if self.offer.is_some() => is_lost.then_some(SenderError::Lost),
+            _ if self.silence < self.config.search => None,
+            Address::Given(_) | Address::Dialing => None,
+            Address::Reached(_) => is_lost.then_some(SenderError::Lost),
+            Address::Failed(why) => Some(SenderError::Unreachable(why.clone())),
+            Address::None => Some(SenderError::NotFound),
+        }
+    }
+}
+
+impl Exchange for Receiver {
+    fn poll_question(&mut self, _: Instant) -> Option<Question> {
+        while self.outcome.is_none() {
+            let (id, to) = (self.next_id, self.due.pop_first()?);
+            if self.candidates.contains(&to) && self.asked.values().all(|(peer, _)| *peer != to) {
+                self.next_id = id.wrapping_add(1);
+                self.asked.insert(id, (to, self.report));
+                return Some(Question { id, to, body: self.report.encode(), timeout: ANSWER_TIMEOUT });
+            }
+        }
+        None
+    }
+
+    fn handle_answer(&mut self, _: Instant, id: u64, answer: Result<Bytes, Failure>) -> Result<(), Violation> {
+        let Some((peer, report)) = self.asked.remove(&id) else { return Ok(()) };
+        match answer.map(|answer| Offer::decode(&answer)) {
+            _ if self.outcome.is_some() || !self.candidates.contains(&peer) => {}
+            _ if report == Report::Saved => self.outcome = Some(Ok(())),
+            Ok(Some(offer)) => self.handle_offer(peer, offer),
+            Ok(None) => {
+                self.outcome = Some(Err(SenderError::Invalid));
+                return Err(Violation);
+            }
+            Err(Failure::Unsupported) if self.offer.is_some() => self.outcome = Some(Err(SenderError::Withdrawn)),
+            Err(_) if self.offer.is_some() => self.is_cut = true,
+            Err(Failure::Unsupported | Failure::Closed | Failure::Violation) => {
+                self.candidates.remove(&peer);
+                if let Address::Reached(peers) = &mut self.address {
+                    peers.retain(|other| *other != peer);
+                    self.outcome = peers.is_empty().then_some(Err(SenderError::NoOffer(peer)));
+                }
+            }
+            Err(_) => {}
+        }
+        Ok(())
+    }
+
+    fn handle_question(&mut self, _: Instant, _: &PeerId, _: Inquiry, _: Bytes) -> Result<Reply, Violation> {
+        Ok(Reply::Never)
+    }
+}
+
+impl Protocol for Receiver {
+    type Event = Infallible;
+
+    fn protocols(&self) -> &[ProtocolId] {
+        const { &[PROTOCOL] }
+    }
+
+    /// Nothing, so that every peer that refuses the code is a sender.
+    fn served(&self) -> &[ProtocolId] {
+        &[]
+    }
+
+    fn limits(&self) -> Limits {
+        wire::limits()
+    }
+
+    fn handle_connected(&mut self, _: Instant, arrival: &Arrival) {
+        if self.offer.as_ref().is_none_or(|(sender, _)| *sender == arrival.id) {
+            self.candidates.insert(arrival.id);
+            self.due.insert(arrival.id);
+        }
+    }
+
+    fn handle_disconnected(&mut self, _: Instant, peer: &PeerId) {
+        if self.offer.is_none() && !matches!(&self.address, Address::Reached(peers) if peers.contains(peer)) {
+            self.candidates.remove(peer);
+            self.due.remove(peer);
+        }
+    }
+
+    fn handle_dialed(&mut self, _: Instant, Dialed { reached, failed, .. }: &Dialed) {
+        if reached.is_empty() {
+            self.address = Address::Failed(failed.first().map_or(DialFailure::Other, |attempt| attempt.why.clone()));
+        } else if self.offer.is_none() {
+            // One that has connected earlier and has refused is asked again.
+            self.candidates.extend(reached);
+            self.address = Address::Reached(reached.clone());
+        }
+    }
+
+    fn poll_wish(&mut self) -> Option<Wish> {
+        let Address::Given(addr) = &self.address else { return None };
+        let wish = Wish::Dial { addr: addr.clone(), scope: Scope::Machine };
+        self.address = Address::Dialing;
+        Some(wish)
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        self.outcome.is_none().then_some(self.next_tick)
+    }
+
+    fn handle_timeout(&mut self, now: Instant) {
+        if self.poll_timeout().is_some_and(|tick| tick <= now) {
+            self.silence = self.silence.saturating_add(self.interval());
+            self.next_tick = now.saturating_add(self.interval());
+            self.outcome = self.overdue().map(Err);
+            self.due.clone_from(&self.candidates);
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! The end that has the files.
+
+use alloc::{collections::BTreeMap, string::String, vec::Vec};
+use core::{convert::Infallible, time::Duration};
+
+use bytes::Bytes;
+use septa_core::{
+    Instant, PeerId, ProtocolId,
+    connection::Priority,
+    machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
+};
+
+use super::wire::{self, Offer, PROTOCOL, Report, Stage};
+use crate::folder::{PathError, check_name};
+
+/// Time after which no new receiver is answered. Bounds the time for guessing the code.
+pub const LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
+/// Maximum number of receivers at a time. Stops a holder of the code from filling memory with invented ones.
+pub const MAX_RECEIVERS: usize = 256;
+/// How often a lost receiver is dialed. A firewall on this end may keep it from coming back by itself.
+const TICK: Duration = Duration::from_secs(1);
+/// Number of ticks after which a silent receiver is forgotten.
+const MAX_SILENCE: u8 = 60;
+
+/// Tells receivers the [`Offer`], and follows their progress.
+#[derive(Debug)]
+pub struct Sender {
+    offer: Offer,
+    /// `None` once it has passed.
+    expiry: Option<Instant>,
+    receivers: BTreeMap<PeerId, Entry>,
+    is_delivered: bool,
+    next_tick: Instant,
+    redials: Vec<PeerId>,
+}
+
+/// Why a [`Sender`] has nothing left to do.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Outcome {
+    /// A receiver has saved everything.
+    Delivered,
+    /// The [`LIFETIME`] has passed.
+    Expired,
+}
+
+#[derive(Debug)]
+struct Entry {
+    done: u64,
+    is_connected: bool,
+    /// Ticks since its last question.
+    silence: u8,
+}
+
+impl Sender {
+    /// Creates a sender that is still hashing. A name that receivers would refuse is changed into one they accept.
+    pub fn new(now: Instant, name: &str) -> Self {
+        Self {
+            offer: Offer { name: portable(name), stage: Stage::Hashing { done: 0, total: 0 } },
+            expiry: Some(now.saturating_add(LIFETIME)),
+            receivers: BTreeMap::new(),
+            is_delivered: false,
+            next_tick: now,
+            redials: Vec::new(),
+        }
+    }
+
+    /// Returns the offer.
+    pub fn offer(&self) -> &Offer {
+        &self.offer
+    }
+
+    /// Sets the stage, which each receiver learns with its next question.
+    pub fn set_stage(&mut self, stage: Stage) {
+        self.offer.stage = stage;
+    }
+
+    /// Returns the connected receivers with the bytes that each claims to have.
+    ///
+    /// A receiver is left out once it has saved everything, or was told that the offer has ended.
+    pub fn receivers(&self) -> impl Iterator<Item = (PeerId, u64)> {
+        self.receivers.iter().filter(|(_, entry)| entry.is_connected).map(|(peer, entry)| (*peer, entry.done))
+    }
+
+    /// Returns the outcome, unless a receiver is connected or still expected.
+    pub fn outcome(&self) -> Option<Outcome> {
+        if self.is_delivered {
+            self.receivers().next().is_none().then_some(Outcome::Delivered)
+        } else {
+            (self.expiry.is_none() && self.receivers.is_empty()).then_some(Outcome::Expired)
+        }
+    }
+}
+
+fn portable(name: &str) -> String {
+    let mut name = String::from(name.trim_end_matches(['.', ' ']));
+    loop {
+        match check_name(&name) {
+            Ok(()) => return name,
+            Err(PathError::Character(character)) => name = name.replace(character, "_"),
+            Err(PathError::TooLong) => _ = name.remove(0),
+            Err(_) => {
+                name.insert(0, '_');
+                return if check_name(&name).is_ok() { name } else { "_".into() };
+            }
+        }
+    }
+}
+
+impl Exchange for Sender {
+    fn poll_question(&mut self, _: Instant) -> Option<Question> {
+        None
+    }
+
+    fn handle_answer(&mut self, _: Instant, _: u64, _: Result<Bytes, Failure>) -> Result<(), Violation> {
+        Ok(())
+    }
+
+    fn handle_question(&mut self, _: Instant, from: &PeerId, _: Inquiry, question: Bytes) -> Result<Reply, Violation> {
+        let report = Report::decode(&question).ok_or(Violation)?;
+        if self.receivers.remove(from).is_none() && (self.expiry.is_none() || self.receivers.len() >= MAX_RECEIVERS) {
+            return Ok(Reply::Never);
+        }
+        match (report, self.offer.stage) {
+            (Report::Saved, Stage::Ready { .. }) => self.is_delivered = true,
+            (Report::Has(done), Stage::Hashing { total: size, .. } | Stage::Ready { size, .. }) => {
+                self.receivers.insert(*from, Entry { done: done.min(size), is_connected: true, silence: 0 });
+            }
+            _ => {}
+        }
+        Ok(Reply::Now(self.offer.encode()))
+    }
+}
+
+impl Protocol for Sender {
+    type Event = Infallible;
+
+    fn protocols(&self) -> &[ProtocolId] {
+        const { &[PROTOCOL] }
+    }
+
+    fn limits(&self) -> Limits {
+        wire::limits()
+    }
+
+    fn priority(&self) -> Priority {
+        Priority::High
+    }
+
+    fn handle_connected(&mut self, _: Instant, arrival: &Arrival) {
+        self.receivers.entry(arrival.id).and_modify(|entry| entry.is_connected = true);
+    }
+
+    fn handle_disconnected(&mut self, _: Instant, peer: &PeerId) {
+        self.receivers.entry(*peer).and_modify(|entry| entry.is_connected = false);
+    }
+
+    fn poll_wish(&mut self) -> Option<Wish> {
+        self.redials.pop().map(Wish::Connect)
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        if self.receivers.is_empty() { self.expiry } else { Some(self.next_tick) }
+    }
+
+    fn handle_timeout(&mut self, now: Instant) {
+        self.expiry = self.expiry.filter(|expiry| now < *expiry);
+        if now < self.next_tick {
+            return;
+        }
+        self.next_tick = now.saturating_add(TICK);
+        self.receivers.retain(|_, entry| {
+            entry.silence = entry.silence.saturating_add(1);
+            entry.silence <= MAX_SILENCE
+        });
+        self.redials = self.receivers.iter().filter(|(_, entry)| !entry.is_connected).map(|(peer, _)| *peer).collect();
+    }
+}

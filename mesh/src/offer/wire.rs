@@ -1,0 +1,108 @@
+//! The receiver's question and the sender's answer. Each begins with its kind; numbers have 8 bytes, big-endian.
+
+use alloc::string::String;
+
+use bytes::Bytes;
+use septa_core::{ProtocolId, machine::Limits};
+
+use crate::{
+    folder::check_name,
+    hash::{ContentId, MAX_SIZE},
+};
+
+/// The protocol of an offer.
+pub const PROTOCOL: ProtocolId = ProtocolId::from_static("/septa/offer/1.0.0");
+
+pub(super) fn limits() -> Limits {
+    Limits { max_message_len: 16, max_answer_len: 512, max_inbound_per_peer: 8, ..Limits::default() }
+}
+
+/// The file or folder of a sender.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Offer {
+    /// Its name, which passes [`check_name`].
+    pub name: String,
+    /// Whether it can be fetched.
+    pub stage: Stage,
+}
+
+/// The state of an [`Offer`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Stage {
+    /// The sender is still computing the id.
+    Hashing {
+        /// Bytes that are hashed.
+        done: u64,
+        /// The size in bytes; 0 while it is unknown.
+        total: u64,
+    },
+    /// The content can be fetched from the sender.
+    Ready {
+        /// The id.
+        id: ContentId,
+        /// The size in bytes, at most [`MAX_SIZE`].
+        size: u64,
+    },
+    /// The sender was stopped, or has failed.
+    Withdrawn,
+    /// The files have changed since they were hashed.
+    Changed,
+}
+
+/// The question of a receiver.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Report {
+    /// It has this many bytes.
+    Has(u64),
+    Saved,
+}
+
+impl Report {
+    pub(crate) fn encode(self) -> Bytes {
+        match self {
+            Self::Has(done) => [&[0][..], &done.to_be_bytes()].concat().into(),
+            Self::Saved => Bytes::from_static(&[1]),
+        }
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        match bytes {
+            [0, done @ ..] => Some(Self::Has(u64::from_be_bytes(done.try_into().ok()?))),
+            [1] => Some(Self::Saved),
+            _ => None,
+        }
+    }
+}
+
+impl Offer {
+    pub(crate) fn encode(&self) -> Bytes {
+        let name = self.name.as_bytes();
+        Bytes::from(match self.stage {
+            Stage::Hashing { done, total } => [&[0][..], &done.to_be_bytes(), &total.to_be_bytes(), name].concat(),
+            Stage::Ready { id, size } => [&[1][..], id.as_bytes(), &size.to_be_bytes(), name].concat(),
+            Stage::Withdrawn => [&[2], name].concat(),
+            Stage::Changed => [&[3], name].concat(),
+        })
+    }
+
+    pub(crate) fn decode(mut bytes: &[u8]) -> Option<Self> {
+        let rest = &mut bytes;
+        let stage = match take::<1>(rest)? {
+            [0] => Stage::Hashing { done: take_size(rest)?, total: take_size(rest)? },
+            [1] => Stage::Ready { id: ContentId::from_bytes(take(rest)?), size: take_size(rest)? },
+            [2] => Stage::Withdrawn,
+            [3] => Stage::Changed,
+            _ => return None,
+        };
+        let name = str::from_utf8(rest).ok().filter(|name| check_name(name).is_ok())?;
+        Some(Self { name: name.into(), stage })
+    }
+}
+
+fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+    bytes.split_off(..N)?.try_into().ok()
+}
+
+fn take_size(bytes: &mut &[u8]) -> Option<u64> {
+    take(bytes).map(u64::from_be_bytes).filter(|size| *size <= MAX_SIZE)
+}
