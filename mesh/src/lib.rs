@@ -12,6 +12,7 @@ extern crate std;
 #[cfg(feature = "adversary")]
 pub mod adversary;
 pub mod bootstrap;
+pub mod content;
 pub mod exchange;
 pub mod folder;
 pub mod gossip;

@@ -7,6 +7,7 @@
     reason = "a fuzz target reports by panicking"
 )]
 
+mod content;
 mod discovery;
 mod folder;
 mod gossip_bytes;
@@ -17,6 +18,7 @@ mod mdns;
 mod offer;
 pub(crate) mod scripted_gossip;
 
+pub use content::{content_machine, content_operations, content_wire};
 pub use discovery::{bootstrap_operations, exchange_machine, exchange_wire};
 pub use folder::{folder_listing, folder_paths};
 pub use gossip_bytes::gossip_bytes;
@@ -30,6 +32,9 @@ use septa_core::testing::fuzz::Target;
 /// All targets of this crate.
 pub const TARGETS: &[Target] = &[
     Target { name: "bootstrap_operations", run: bootstrap_operations, max_heap: 1024 * KIB },
+    Target { name: "content_machine", run: content_machine, max_heap: 8192 * KIB },
+    Target { name: "content_operations", run: content_operations, max_heap: 4096 * KIB },
+    Target { name: "content_wire", run: content_wire, max_heap: 64 * KIB },
     Target { name: "exchange_machine", run: exchange_machine, max_heap: 1024 * KIB },
     Target { name: "exchange_wire", run: exchange_wire, max_heap: 128 * KIB },
     Target { name: "folder_listing", run: folder_listing, max_heap: 8 * 1024 * KIB },

@@ -1,0 +1,53 @@
+//! Counts the neighbours that have all of some content.
+
+use alloc::collections::{BTreeSet, VecDeque};
+use core::time::Duration;
+
+use septa_core::{Instant, PeerId};
+
+use super::{
+    fetch::Open,
+    wire::{Part, Query},
+};
+use crate::hash::ContentId;
+
+/// Maximum number of waiting and open questions, and of known copies. Bounds the memory of counting.
+pub(super) const MAX_COUNTED: usize = 4096;
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Default, Debug)]
+pub(super) struct Census {
+    unasked: VecDeque<(ContentId, PeerId)>,
+    /// The waiting and the open questions.
+    pending: BTreeSet<(ContentId, PeerId)>,
+    /// The oldest first.
+    copies: VecDeque<(ContentId, PeerId)>,
+}
+
+impl Census {
+    pub(super) fn push(&mut self, id: ContentId, peer: PeerId) {
+        if self.pending.len() < MAX_COUNTED && self.pending.insert((id, peer)) {
+            self.unasked.push_back((id, peer));
+        }
+    }
+
+    pub(super) fn ask(&mut self, now: Instant) -> Option<Open> {
+        let (content, peer) = self.unasked.pop_front()?;
+        // Any page but the first, with which small content would come whole.
+        let query = Query { content, part: Part::Have(1), wants_peers: false, insists: false };
+        Some(Open { peer, query, layout: None, since: now, timeout: TIMEOUT, depth: 0 })
+    }
+
+    pub(super) fn record(&mut self, id: ContentId, peer: PeerId, has_copy: bool) {
+        self.pending.remove(&(id, peer));
+        self.copies.retain(|copy| *copy != (id, peer));
+        self.copies.extend(has_copy.then_some((id, peer)));
+        if self.copies.len() > MAX_COUNTED {
+            self.copies.pop_front();
+        }
+    }
+
+    pub(super) fn holders(&self, id: ContentId) -> impl Iterator<Item = PeerId> {
+        self.copies.iter().filter(move |(other, _)| *other == id).map(|(_, peer)| *peer)
+    }
+}

@@ -1,0 +1,76 @@
+//! The machine's output for the application.
+
+use septa_core::{PeerId, machine::Failure};
+
+use crate::hash::{ContentId, HashList};
+
+/// Something that the application has to know or do.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Event {
+    /// A fetch has gained nothing for a second. Pass any that a DHT knows to [`add_holder`](super::Transfers::add_holder).
+    HoldersWanted(ContentId),
+    /// Every piece is verified and written. The content is served until it is [removed](super::Transfers::remove).
+    Fetched(HashList),
+    /// A fetch has ended, and its pieces are no longer served.
+    Failed(ContentId, FetchError),
+    /// Held content no longer fits its hashes or cannot be read. It is no longer served.
+    Lost(ContentId),
+}
+
+/// The state of a running fetch.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+pub struct Progress {
+    /// The size in bytes, once it is proven.
+    pub size: Option<u64>,
+    /// Bytes that are verified and written.
+    pub done: u64,
+    /// The part of `done` that an earlier attempt has left.
+    pub resumed: u64,
+    /// Number of peers that have offered pieces and still answer.
+    pub holders: usize,
+}
+
+/// Why a fetch has failed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum FetchError {
+    /// There was no peer to ask.
+    #[error("no peer is connected; give the address of one that has the content")]
+    NoPeers,
+    /// The peers that were asked do not have the content.
+    #[error("no reachable peer has the content; check the id, and that a holder is running")]
+    NotFound,
+    /// A peer that was named as a holder has never answered.
+    #[error("cannot ask {0} for the content: {1}")]
+    Unanswered(PeerId, Failure),
+    /// The connection to the last holder has ended, and no new one could be made.
+    #[error("the only holder, {0}, has left; fetch again when it is back")]
+    HolderLeft(PeerId),
+    /// The last holder has stopped serving the content.
+    #[error("the only holder, {0}, no longer has the content; its file was changed or removed")]
+    Withdrawn(PeerId),
+    /// The last holder has sent hashes or bytes that do not fit the id.
+    #[error("the only holder, {0}, has sent data that does not fit the id")]
+    Corrupt(PeerId),
+    /// Holders are connected, but are busy, silent or have only a part.
+    #[error("no peer delivers the missing pieces; try again later")]
+    Stalled,
+    /// The holders state a size above [`Request::max_size`](super::Request::max_size).
+    #[error("the content is said to have {size} bytes, and at most {max} are allowed")]
+    TooLarge {
+        /// The stated size.
+        size: u64,
+        /// The limit.
+        max: u64,
+    },
+    /// A [job](super::Job) has failed, or a written piece has changed.
+    #[error("the fetched pieces cannot be written or read back")]
+    Disk,
+    /// [`Config::max_fetches`](super::Config::max_fetches) are running.
+    #[error("too many fetches are running; wait for one, or raise max_fetches")]
+    TooManyFetches,
+    /// The content is already held or being fetched.
+    #[error("the content is already held or being fetched")]
+    Duplicate,
+}

@@ -1,0 +1,250 @@
+//! Content by hash: fetches pieces from many peers, verifies each, and passes them on at once.
+//!
+//! [`Transfers`] is an [`Exchange`](septa_core::machine::Exchange). It never hashes, copies or stores a piece: that work
+//! leaves it as a [`Job`] and returns as an [`Outcome`].
+//!
+//! A fetch asks the peers that the application names, all neighbours, and the peers that those name. It takes the last
+//! piece first, because only that [proves the size](crate::hash). A folder's listing follows, then the rest in random
+//! order. A peer that sends wrong data is excluded from the fetch, and the third time within an hour it is banned.
+//!
+//! Every peer that is asked learns the id. A peer that knows an id can fetch the content, and is told other peers that
+//! have asked for it. An [`ExchangeGate`](septa_core::group::ExchangeGate) keeps both within a group.
+
+mod census;
+mod config;
+mod event;
+mod fetch;
+mod fetching;
+mod job;
+mod map;
+mod neighbours;
+mod pieces;
+mod protocol;
+mod serving;
+mod source;
+mod sources;
+#[cfg(test)]
+mod tests;
+mod uploads;
+mod verdict;
+pub mod wire;
+
+use alloc::{
+    collections::{BTreeMap, VecDeque},
+    vec::Vec,
+};
+use core::mem;
+
+use bytes::Bytes;
+use census::Census;
+pub use config::{Config, Request};
+pub use event::{Event, FetchError, Progress};
+use fetch::{Fetch, Open};
+pub use job::{Action, Job, JobId, Outcome, Piece};
+use neighbours::Neighbours;
+use septa_core::{
+    Instant, Multiaddr, PeerId, ProtocolId, Seed, SeedStream,
+    machine::{Inquiry, Wish},
+};
+use uploads::Uploads;
+
+use crate::hash::{ContentId, HashList};
+
+/// The content protocol.
+pub const PROTOCOL: ProtocolId = ProtocolId::from_static("/septa/content/1.0.0");
+
+/// The state machine that fetches and serves content.
+#[derive(Debug)]
+pub struct Transfers {
+    config: Config,
+    local: PeerId,
+    rng: SeedStream,
+    /// Everything that is held or being fetched.
+    contents: BTreeMap<ContentId, Entry>,
+    fetches: BTreeMap<ContentId, Fetch>,
+    /// The fetch that has asked for data last.
+    turn: ContentId,
+    /// Open questions for data, and running writes.
+    in_flight: usize,
+    neighbours: Neighbours,
+    uploads: Uploads,
+    census: Census,
+    /// The number of the latest question or job.
+    serial: u64,
+    open: BTreeMap<u64, (Asker, Open)>,
+    running: BTreeMap<JobId, (Piece, Purpose)>,
+    jobs: VecDeque<Job>,
+    replies: VecDeque<(Inquiry, Bytes)>,
+    wishes: VecDeque<Wish>,
+    events: VecDeque<Event>,
+}
+
+#[derive(Default, Debug)]
+struct Entry {
+    /// `None` while the content is being fetched.
+    list: Option<HashList>,
+    /// Questions and jobs up to this number belong to an earlier fetch or file.
+    since: u64,
+    /// Peers that hold or fetch the content.
+    crowd: Vec<PeerId>,
+    served: u64,
+}
+
+#[derive(Debug)]
+enum Asker {
+    Fetch,
+    Census,
+}
+
+#[derive(Debug)]
+enum Purpose {
+    Read(Inquiry),
+    Write(PeerId),
+    Check,
+}
+
+impl Transfers {
+    /// Creates the machine of the node `local`.
+    pub fn new(config: Config, local: PeerId, mut seed: Seed) -> Self {
+        Self {
+            config,
+            local,
+            rng: seed.public_stream(),
+            contents: BTreeMap::new(),
+            fetches: BTreeMap::new(),
+            turn: ContentId::from_bytes([0; 32]),
+            in_flight: 0,
+            neighbours: Neighbours::default(),
+            uploads: Uploads::default(),
+            census: Census::default(),
+            serial: 0,
+            open: BTreeMap::new(),
+            running: BTreeMap::new(),
+            jobs: VecDeque::new(),
+            replies: VecDeque::new(),
+            wishes: VecDeque::new(),
+            events: VecDeque::new(),
+        }
+    }
+
+    /// Serves content of which every piece can be read. A running fetch of it ends with [`Event::Fetched`].
+    pub fn hold(&mut self, list: HashList) {
+        if self.fetches.remove(&list.id()).is_some() {
+            self.events.push_back(Event::Fetched(list.clone()));
+        }
+        let entry = self.contents.entry(list.id()).or_default();
+        (entry.list, entry.since) = (Some(list), self.serial);
+    }
+
+    /// Whether all of the content is served.
+    pub fn holds(&self, id: &ContentId) -> bool {
+        self.contents.get(id).is_some_and(|entry| entry.list.is_some())
+    }
+
+    /// Stops fetching and serving content, without an event. Jobs that were polled still need their outcomes.
+    pub fn remove(&mut self, id: &ContentId) {
+        self.contents.remove(id);
+        self.fetches.remove(id);
+        let dropped: VecDeque<_>;
+        (dropped, self.jobs) = mem::take(&mut self.jobs).into_iter().partition(|job| job.piece.content == *id);
+        for job in dropped {
+            match self.running.remove(&job.id) {
+                Some((piece, Purpose::Read(inquiry))) => self.end_read(inquiry, &piece, Outcome::Failed, false),
+                Some((_, Purpose::Write(_))) => self.in_flight = self.in_flight.saturating_sub(1),
+                _ => {}
+            }
+        }
+    }
+
+    /// Begins a fetch, which ends with [`Event::Fetched`] or [`Event::Failed`].
+    ///
+    /// # Errors
+    /// [`FetchError::Duplicate`] or [`FetchError::TooManyFetches`]. Nothing has changed.
+    pub fn fetch(&mut self, now: Instant, id: ContentId, mut request: Request) -> Result<(), FetchError> {
+        if self.contents.contains_key(&id) {
+            return Err(FetchError::Duplicate);
+        }
+        if self.fetches.len() >= self.config.max_fetches {
+            return Err(FetchError::TooManyFetches);
+        }
+        let named = mem::take(&mut request.from);
+        let mut fetch = Fetch::new(now, id, request);
+        self.neighbours.ranked(&mut self.rng).into_iter().for_each(|peer| fetch.sources.add_neighbour(peer));
+        self.fetches.insert(id, fetch);
+        self.contents.insert(id, Entry { since: self.serial, ..Entry::default() });
+        named.into_iter().rev().for_each(|peer| self.add_holder(now, &id, peer, &[]));
+        Ok(())
+    }
+
+    /// Tells a running fetch of a peer that should have the content. The addresses are dialed whatever their scope.
+    pub fn add_holder(&mut self, _now: Instant, id: &ContentId, peer: PeerId, addrs: &[Multiaddr]) {
+        let Some(fetch) = self.fetches.get_mut(id).filter(|_| peer != self.local) else { return };
+        fetch.sources.add_named(peer);
+        self.wishes.extend(addrs.iter().map(|addr| Wish::Learn { peer, addr: addr.clone(), source: None }));
+    }
+
+    /// The state of a running fetch.
+    pub fn progress(&self, id: &ContentId) -> Option<Progress> {
+        self.fetches.get(id).map(Fetch::progress)
+    }
+
+    /// Bytes of the content that were read for peers.
+    pub fn served_bytes(&self, id: &ContentId) -> u64 {
+        self.contents.get(id).map_or(0, |entry| entry.served)
+    }
+
+    /// Asks each neighbour once whether it has all of the content. The answers update [`copies`](Self::copies).
+    pub fn ask_copies(&mut self, id: &ContentId) {
+        self.neighbours.peers().for_each(|peer| self.census.push(*id, peer));
+    }
+
+    /// Number of connected peers that have stated to have all of the content. Their statements are not verified.
+    pub fn copies(&self, id: &ContentId) -> usize {
+        self.census.holders(*id).filter(|peer| self.neighbours.contains(peer)).count()
+    }
+
+    /// Whether `peer` had all of the content when it was last [asked](Self::ask_copies).
+    pub fn has_copy(&self, id: &ContentId, peer: &PeerId) -> bool {
+        self.census.holders(*id).any(|holder| holder == *peer)
+    }
+
+    /// Whether [`poll_disk`](Self::poll_disk) has a job.
+    pub fn has_jobs(&self) -> bool {
+        !self.jobs.is_empty()
+    }
+
+    /// Returns the next job. Any call that changes the machine can add jobs; the [`Config`] bounds their number.
+    pub fn poll_disk(&mut self) -> Option<Job> {
+        self.jobs.pop_front()
+    }
+
+    /// Handles the outcome of a job.
+    pub fn handle_disk(&mut self, now: Instant, job: JobId, outcome: Outcome) {
+        let Some((piece, purpose)) = self.running.remove(&job) else { return };
+        let is_current = self.is_current(&piece.content, job.0);
+        let from = match purpose {
+            Purpose::Read(inquiry) => return self.end_read(inquiry, &piece, outcome, is_current),
+            Purpose::Write(peer) => Some(peer),
+            Purpose::Check => None,
+        };
+        self.in_flight = self.in_flight.saturating_sub(from.is_some().into());
+        if is_current {
+            self.take_outcome(now, &piece, from, &outcome);
+        }
+    }
+
+    fn next_serial(&mut self) -> u64 {
+        self.serial = self.serial.saturating_add(1);
+        self.serial
+    }
+
+    fn is_current(&self, id: &ContentId, serial: u64) -> bool {
+        self.contents.get(id).is_some_and(|entry| entry.since < serial)
+    }
+
+    fn push_job(&mut self, piece: Piece, action: Action, purpose: Purpose) {
+        let id = JobId(self.next_serial());
+        self.running.insert(id, (piece, purpose));
+        self.jobs.push_back(Job { id, piece, action });
+    }
+}

@@ -1,0 +1,135 @@
+//! The machine's side of the contract for protocols.
+
+use bytes::Bytes;
+use septa_core::{
+    Instant, PeerId, ProtocolId,
+    machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
+    protocol::identify::RemoteInfo,
+};
+
+use super::{
+    Asker, Event, PROTOCOL, Transfers,
+    fetch::{Fetch, MAX_PROBES},
+    wire::{Header, MAX_ANSWER_LEN, MAX_QUESTION_LEN, Query},
+};
+use crate::hash::PIECE_SIZE;
+
+/// Streams beyond those that the configuration accounts for. They carry maps, refusals and counts of copies.
+const SPARE_STREAMS: usize = 32;
+
+impl Protocol for Transfers {
+    type Event = Event;
+
+    fn protocols(&self) -> &[ProtocolId] {
+        const { &[PROTOCOL] }
+    }
+
+    fn limits(&self) -> Limits {
+        let uploads = self.config.max_answers_per_peer.saturating_add(self.config.max_waiting_per_peer);
+        let probes = self.config.max_fetches.saturating_mul(MAX_PROBES);
+        Limits {
+            max_message_len: MAX_QUESTION_LEN,
+            max_answer_len: MAX_ANSWER_LEN,
+            bulk_answers: true,
+            max_outbound: probes
+                .saturating_add(self.config.max_bytes_in_flight / PIECE_SIZE)
+                .saturating_add(SPARE_STREAMS),
+            max_inbound: self.config.max_answers.saturating_add(4096),
+            max_inbound_per_peer: uploads.saturating_add(SPARE_STREAMS),
+            inbound_timeout: self.config.answer_timeout,
+            ..Limits::default()
+        }
+    }
+
+    fn handle_connected(&mut self, _: Instant, arrival: &Arrival) {
+        self.neighbours.insert(arrival);
+        self.fetches.values_mut().for_each(|fetch| fetch.sources.add_neighbour(arrival.id));
+    }
+
+    fn handle_identified(&mut self, _: Instant, peer: &PeerId, info: &RemoteInfo) {
+        self.neighbours.identify(peer, info.addrs());
+    }
+
+    fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
+        self.neighbours.remove(peer);
+        for fetch in self.fetches.values_mut() {
+            fetch.sources.remove_neighbour(peer);
+            fetch.lose(now, *peer, Some(Failure::Disconnected));
+        }
+    }
+
+    fn poll_wish(&mut self) -> Option<Wish> {
+        self.wishes.pop_front()
+    }
+
+    fn poll_event(&mut self) -> Option<Event> {
+        self.events.pop_front()
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        self.fetches.values().map(Fetch::poll_timeout).min()
+    }
+
+    fn handle_timeout(&mut self, now: Instant) {
+        self.expire(now);
+    }
+}
+
+impl Exchange for Transfers {
+    fn poll_question(&mut self, now: Instant) -> Option<Question> {
+        let (asker, open) = match self.ask(now) {
+            Some(open) => (Asker::Fetch, open),
+            None => (Asker::Census, self.census.ask(now)?),
+        };
+        let id = self.next_serial();
+        self.open.insert(id, (asker, open));
+        Some(Question { id, to: open.peer, body: open.query.encode(), timeout: open.timeout })
+    }
+
+    fn handle_answer(&mut self, now: Instant, id: u64, answer: Result<Bytes, Failure>) -> Result<(), Violation> {
+        let Some((asker, open)) = self.open.remove(&id) else { return Ok(()) };
+        self.in_flight = self.in_flight.saturating_sub(open.layout.is_some().into());
+        let answer = answer.and_then(|answer| {
+            let (header, data) = Header::decode(&answer).map_err(|_| Failure::Violation)?;
+            Ok((header, answer.slice_ref(data)))
+        });
+        let verdict = if matches!(answer, Err(Failure::Violation)) { Err(Violation) } else { Ok(()) };
+        match asker {
+            Asker::Fetch if self.is_current(&open.query.content, id) => self.take_answer(now, &open, answer),
+            Asker::Fetch => {}
+            Asker::Census => {
+                let has_copy = answer.is_ok_and(|(header, _)| header.layout.is_some() && header.map.is_none());
+                self.census.record(open.query.content, open.peer, has_copy);
+            }
+        }
+        verdict
+    }
+
+    fn handle_question(
+        &mut self,
+        now: Instant,
+        from: &PeerId,
+        inquiry: Inquiry,
+        body: Bytes,
+    ) -> Result<Reply, Violation> {
+        Ok(self.serve(now, *from, inquiry, Query::decode(&body)?))
+    }
+
+    fn poll_reply(&mut self) -> Option<(Inquiry, Reply)> {
+        loop {
+            let (inquiry, answer) = self.replies.pop_front()?;
+            if self.uploads.awaited(inquiry).is_some() {
+                return Some((inquiry, Reply::Now(answer)));
+            }
+            self.end_upload(inquiry);
+        }
+    }
+
+    fn handle_abandoned(&mut self, _: Instant, inquiry: Inquiry) {
+        self.uploads.abandon(&self.config, inquiry);
+    }
+
+    fn handle_sent(&mut self, _: Instant, inquiry: Inquiry) {
+        self.end_upload(inquiry);
+    }
+}

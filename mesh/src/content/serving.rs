@@ -1,0 +1,151 @@
+//! Answers questions, from held content and from running fetches alike.
+
+use alloc::vec::Vec;
+
+use septa_core::{
+    Instant, PeerId,
+    machine::{Inquiry, Reply},
+};
+
+use super::{
+    Action, Event, FetchError, Outcome, Piece, Purpose, Transfers,
+    map::page_of,
+    pieces::Pieces,
+    wire::{Header, MAX_WHOLE_SIZE, Part, Query, Status},
+};
+use crate::hash::{ContentId, Hash, HashList, Layout, PAGE_PIECES};
+
+/// Maximum number of peers remembered for one content, to be named to others. Stops a crowd from filling memory.
+pub(super) const MAX_CROWD: usize = 64;
+
+/// The verified parts of one content.
+#[derive(Clone, Copy)]
+enum Stock<'a> {
+    Whole(&'a HashList),
+    Partial(&'a Pieces),
+}
+
+enum Data<'a> {
+    Hashes(&'a [Hash]),
+    Piece(Piece),
+}
+
+impl<'a> Stock<'a> {
+    fn layout(self) -> Layout {
+        match self {
+            Self::Whole(list) => list.layout(),
+            Self::Partial(pieces) => pieces.layout(),
+        }
+    }
+
+    fn hashes(self, page: u32) -> &'a [Hash] {
+        match self {
+            Self::Whole(list) => list.page(page),
+            Self::Partial(pieces) => pieces.hashes(page),
+        }
+    }
+
+    fn data(self, query: &Query) -> Option<Data<'a>> {
+        let number = match (query.part, self) {
+            (Part::Have(0), Self::Whole(list)) if list.layout().size() <= MAX_WHOLE_SIZE => 0,
+            (Part::Have(_), _) => return None,
+            (Part::Top, Self::Whole(list)) => return Some(Data::Hashes(list.top())),
+            (Part::Top, Self::Partial(pieces)) => return Some(Data::Hashes(pieces.top())),
+            (Part::Hashes(page), _) => return Some(self.hashes(page)).filter(|all| !all.is_empty()).map(Data::Hashes),
+            (Part::Piece(number), Self::Partial(pieces)) if !pieces.holds(number) => return None,
+            (Part::Piece(number), _) => number,
+        };
+        let hash = *self.hashes(page_of(number)).get((number % PAGE_PIECES) as usize)?;
+        Some(Data::Piece(Piece { content: query.content, layout: self.layout(), number, hash, is_folder: false }))
+    }
+}
+
+impl Transfers {
+    pub(super) fn serve(&mut self, now: Instant, peer: PeerId, inquiry: Inquiry, query: Query) -> Reply {
+        if matches!(query.part, Part::Have(_)) {
+            self.join_crowd(&query.content, peer);
+            self.fetches.entry(query.content).and_modify(|fetch| _ = fetch.sources.add_referred(peer));
+        }
+        if self.data(&query).is_none() {
+            return Reply::Now(self.header(&peer, &query, Status::NoData).into());
+        }
+        let has_others = self.contents.get(&query.content).is_some_and(|entry| entry.crowd.len() > 1);
+        if (has_others && self.uploads.is_crowded(now, &peer, &query))
+            || !self.uploads.push(&self.config, inquiry, peer, query)
+        {
+            return Reply::Now(self.header(&peer, &query, Status::Busy).into());
+        }
+        self.start_uploads();
+        Reply::Later
+    }
+
+    pub(super) fn start_uploads(&mut self) {
+        while let Some((inquiry, upload)) = self.uploads.start(&self.config) {
+            let status = self.data(&upload.query).map_or(Status::NoData, |_| Status::Data);
+            let mut header = self.header(&upload.peer, &upload.query, status);
+            match self.data(&upload.query) {
+                Some(Data::Piece(piece)) => {
+                    self.push_job(piece, Action::Read { header }, Purpose::Read(inquiry));
+                    continue;
+                }
+                Some(Data::Hashes(hashes)) => header.extend_from_slice(hashes.as_flattened()),
+                None => {}
+            }
+            self.replies.push_back((inquiry, header.into()));
+        }
+    }
+
+    /// `is_current` is false if the content was removed or replaced while the piece was read.
+    pub(super) fn end_read(&mut self, inquiry: Inquiry, piece: &Piece, outcome: Outcome, is_current: bool) {
+        let id = piece.content;
+        if is_current && !matches!(outcome, Outcome::Read(_)) {
+            self.events.push_back(if self.holds(&id) { Event::Lost(id) } else { Event::Failed(id, FetchError::Disk) });
+            self.remove(&id);
+        }
+        let Some(upload) = self.uploads.awaited(inquiry) else { return self.end_upload(inquiry) };
+        let answer = match (outcome, self.contents.get_mut(&id)) {
+            (Outcome::Read(answer), Some(entry)) => {
+                entry.served = entry.served.saturating_add(piece.layout.piece_len(piece.number) as u64);
+                answer
+            }
+            _ => self.header(&upload.peer, &upload.query, Status::NoData).into(),
+        };
+        self.replies.push_back((inquiry, answer));
+    }
+
+    pub(super) fn end_upload(&mut self, inquiry: Inquiry) {
+        self.uploads.end(&self.config, inquiry);
+        self.start_uploads();
+    }
+
+    /// Remembers a peer that holds or fetches the content. In a full crowd it replaces a random one.
+    pub(super) fn join_crowd(&mut self, id: &ContentId, peer: PeerId) {
+        let Some(entry) = self.contents.get_mut(id).filter(|entry| !entry.crowd.contains(&peer)) else { return };
+        if entry.crowd.len() >= MAX_CROWD {
+            entry.crowd.swap_remove(self.rng.next_u64() as usize % MAX_CROWD);
+        }
+        entry.crowd.push(peer);
+    }
+
+    fn stock(&self, id: &ContentId) -> Option<Stock<'_>> {
+        match &self.contents.get(id)?.list {
+            Some(list) => Some(Stock::Whole(list)),
+            None => self.fetches.get(id)?.pieces().map(Stock::Partial),
+        }
+    }
+
+    fn data(&self, query: &Query) -> Option<Data<'_>> {
+        self.stock(&query.content)?.data(query)
+    }
+
+    fn header(&mut self, to: &PeerId, query: &Query, status: Status) -> Vec<u8> {
+        let Some(entry) = self.contents.get(&query.content) else { return Header::default().encode() };
+        let peers = if query.wants_peers { self.neighbours.refer(to, &entry.crowd, &mut self.rng) } else { Vec::new() };
+        let stock = self.stock(&query.content);
+        let map = match stock {
+            Some(Stock::Partial(pieces)) => Some(pieces.map(query.part.page()).cloned().unwrap_or_default()),
+            _ => None,
+        };
+        Header { status, layout: stock.map(Stock::layout), map, peers }.encode()
+    }
+}

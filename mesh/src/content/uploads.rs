@@ -1,0 +1,125 @@
+//! The questions that get data, from their arrival until their answers have left.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use core::time::Duration;
+
+use septa_core::{Instant, PeerId, machine::Inquiry};
+
+use super::{
+    config::Config,
+    wire::{Part, Query},
+};
+
+/// Peers that get pieces at a time, unless more insist. A piece that reaches a few peers soon is passed on sooner than
+/// one that reaches all of them late.
+pub(super) const UPLOAD_SLOTS: usize = 4;
+/// For this long after a peer has found no slot, the others cannot queue questions, so that slots change hands.
+const CROWDED_TIME: Duration = Duration::from_secs(1);
+
+#[derive(Default, Debug)]
+pub(super) struct Uploads {
+    all: BTreeMap<Inquiry, Upload>,
+    /// Only peers with an entry in `all`.
+    peers: BTreeMap<PeerId, Load>,
+    /// Peers that wait only for the limit on all answers, in the order of their turns.
+    turns: VecDeque<PeerId>,
+    in_memory: usize,
+    crowded_until: Option<Instant>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Upload {
+    pub(super) peer: PeerId,
+    pub(super) query: Query,
+    /// Whether a job or an answer holds memory for it.
+    is_started: bool,
+    is_abandoned: bool,
+}
+
+#[derive(Default, Debug)]
+struct Load {
+    in_memory: usize,
+    waiting: VecDeque<Inquiry>,
+}
+
+impl Uploads {
+    /// Whether a question for a piece is better sent to other peers.
+    pub(super) fn is_crowded(&mut self, now: Instant, peer: &PeerId, query: &Query) -> bool {
+        if query.insists || !matches!(query.part, Part::Piece(_)) {
+            return false;
+        }
+        if self.peers.contains_key(peer) {
+            return self.crowded_until > Some(now);
+        }
+        let is_full = self.peers.len() >= UPLOAD_SLOTS;
+        if is_full {
+            self.crowded_until = Some(now.saturating_add(CROWDED_TIME));
+        }
+        is_full
+    }
+
+    /// Queues a question. False if too many of its peer wait.
+    pub(super) fn push(&mut self, config: &Config, inquiry: Inquiry, peer: PeerId, query: Query) -> bool {
+        let load = self.peers.entry(peer).or_default();
+        if load.waiting.len() >= config.max_waiting_per_peer.max(1) {
+            return false;
+        }
+        load.waiting.push_back(inquiry);
+        self.all.insert(inquiry, Upload { peer, query, is_started: false, is_abandoned: false });
+        self.update(config, peer);
+        true
+    }
+
+    /// Returns the next question for whose answer there is memory.
+    pub(super) fn start(&mut self, config: &Config) -> Option<(Inquiry, Upload)> {
+        if self.in_memory >= config.max_answers.max(1) {
+            return None;
+        }
+        let peer = self.turns.pop_front()?;
+        let load = self.peers.get_mut(&peer)?;
+        let inquiry = load.waiting.pop_front()?;
+        load.in_memory = load.in_memory.saturating_add(1);
+        self.in_memory = self.in_memory.saturating_add(1);
+        self.update(config, peer);
+        let upload = self.all.get_mut(&inquiry)?;
+        upload.is_started = true;
+        Some((inquiry, *upload))
+    }
+
+    /// The question, unless its peer has given up.
+    pub(super) fn awaited(&self, inquiry: Inquiry) -> Option<Upload> {
+        self.all.get(&inquiry).filter(|upload| !upload.is_abandoned).copied()
+    }
+
+    /// A running read keeps its place. Otherwise a peer could queue reads without end, by asking and resetting.
+    pub(super) fn abandon(&mut self, config: &Config, inquiry: Inquiry) {
+        match self.all.get_mut(&inquiry) {
+            Some(upload) if upload.is_started => upload.is_abandoned = true,
+            _ => self.end(config, inquiry),
+        }
+    }
+
+    pub(super) fn end(&mut self, config: &Config, inquiry: Inquiry) {
+        let Some(upload) = self.all.remove(&inquiry) else { return };
+        let Some(load) = self.peers.get_mut(&upload.peer) else { return };
+        if upload.is_started {
+            load.in_memory = load.in_memory.saturating_sub(1);
+            self.in_memory = self.in_memory.saturating_sub(1);
+        } else {
+            load.waiting.retain(|other| *other != inquiry);
+        }
+        self.update(config, upload.peer);
+    }
+
+    fn update(&mut self, config: &Config, peer: PeerId) {
+        let Some(load) = self.peers.get(&peer) else { return };
+        if load.waiting.is_empty() {
+            self.turns.retain(|other| *other != peer);
+            if load.in_memory == 0 {
+                self.peers.remove(&peer);
+            }
+        } else if load.in_memory < config.max_answers_per_peer.max(1) && !self.turns.contains(&peer) {
+            self.turns.push_back(peer);
+        }
+    }
+}
