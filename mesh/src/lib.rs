@@ -21,6 +21,7 @@ mod ip_group;
 pub mod kad;
 pub mod mdns;
 pub mod offer;
+pub mod registry;
 mod sample;
 #[cfg(feature = "testing")]
 pub mod testing;

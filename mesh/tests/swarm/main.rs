@@ -18,5 +18,6 @@ mod forgers;
 mod kad;
 mod network;
 mod node;
+mod registry;
 mod scale;
 mod sybils;

@@ -30,6 +30,12 @@ pub(crate) fn size<T>(short: T, full: T) -> T {
     }
 }
 
+/// The random numbers for `SEPTA_SEED`.
+pub(crate) fn rng() -> SeedStream {
+    let seed: u64 = env::var("SEPTA_SEED").map_or(0, |seed| seed.parse().unwrap());
+    Seed::from_bytes(seed.to_be_bytes().repeat(4).try_into().unwrap()).public_stream()
+}
+
 /// The settings of all honest nodes.
 #[derive(Default)]
 pub(crate) struct Settings {
@@ -69,8 +75,7 @@ pub(crate) struct Network {
 impl Network {
     /// Creates nodes that have subscribed and are not connected.
     pub(crate) fn new(settings: Settings, honest: usize, adversaries: impl IntoIterator<Item = Adversary>) -> Self {
-        let seed: u64 = env::var("SEPTA_SEED").map_or(0, |seed| seed.parse().unwrap());
-        let mut rng = Seed::from_bytes(seed.to_be_bytes().repeat(4).try_into().unwrap()).public_stream();
+        let mut rng = rng();
         let hostile = Vec::from_iter(adversaries.into_iter().map(Node::Hostile));
         let keys = (0..honest + hostile.len()).map(|_| rng.next_key());
         let identities = Vec::from_iter(keys.map(Identity::from_ed25519_seed).map(Arc::new));
@@ -196,7 +201,7 @@ impl Network {
     }
 }
 
-fn latency(one: usize, other: usize) -> Duration {
+pub(crate) fn latency(one: usize, other: usize) -> Duration {
     let hash = SipHasher13::new_with_keys(one.min(other) as u64, one.max(other) as u64).finish();
     Duration::from_micros(10_000 + hash % 90_000)
 }

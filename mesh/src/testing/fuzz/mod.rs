@@ -16,6 +16,7 @@ mod gossip_wire;
 mod kad;
 mod mdns;
 mod offer;
+mod registry;
 pub(crate) mod scripted_gossip;
 
 pub use content::{content_machine, content_operations, content_wire};
@@ -27,6 +28,7 @@ pub use gossip_wire::{gossip_id, gossip_message, gossip_rpc};
 pub use kad::{kad_operations, kad_wire};
 pub use mdns::mdns;
 pub use offer::{offer_machines, offer_wire};
+pub use registry::{registry_index, registry_machine, registry_saved, registry_wire};
 use septa_core::testing::fuzz::Target;
 
 /// All targets of this crate.
@@ -49,6 +51,10 @@ pub const TARGETS: &[Target] = &[
     Target { name: "mdns", run: mdns, max_heap: 2048 * KIB },
     Target { name: "offer_machines", run: offer_machines, max_heap: 1024 * KIB },
     Target { name: "offer_wire", run: offer_wire, max_heap: 64 * KIB },
+    Target { name: "registry_index", run: registry_index, max_heap: 2048 * KIB },
+    Target { name: "registry_machine", run: registry_machine, max_heap: 2048 * KIB },
+    Target { name: "registry_saved", run: registry_saved, max_heap: 1024 * KIB },
+    Target { name: "registry_wire", run: registry_wire, max_heap: 64 * KIB },
 ];
 
 const KIB: usize = 1024;

@@ -1,0 +1,233 @@
+//! Everything that the admitted keys of a registry have published.
+
+mod history;
+mod resolve;
+mod search;
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    format,
+    string::ToString,
+    sync::Arc,
+    vec::Vec,
+};
+use core::{fmt, mem};
+
+use semver::Version;
+use septa_core::PeerId;
+
+use super::{FullName, MAX_PUBLISHERS, Name, PublishError, Record, Release};
+use history::History;
+pub use search::MAX_WORDS;
+use search::Words;
+
+/// Maximum number of conflicts listed for one key. Stops a thief from filling memory with them.
+pub const MAX_CONFLICTS: usize = 64;
+
+/// Two contents for one version. The key was copied or stolen, or a backup was restored.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Conflict {
+    /// The release that this node saw first.
+    pub kept: Arc<Release>,
+    /// The other one.
+    pub refused: Arc<Release>,
+}
+
+/// The publishers and releases of one registry.
+#[derive(Debug)]
+pub struct Catalogue {
+    owner: PeerId,
+    names: BTreeMap<PeerId, Name>,
+    removed: BTreeSet<PeerId>,
+    /// Places in `histories`, by package and publisher. `None` only serves as the start of a range.
+    places: BTreeMap<(Name, Option<Name>), usize>,
+    histories: Vec<History>,
+    words: Words,
+    /// The packages and publishers that have changed since `words` was refreshed.
+    stale: BTreeSet<usize>,
+    stale_publishers: BTreeSet<Name>,
+    log: Vec<Arc<Release>>,
+    conflicts: Vec<Conflict>,
+    refused: BTreeMap<PeerId, Vec<Arc<Release>>>,
+}
+
+impl Catalogue {
+    /// Creates an empty catalogue. A [`Follower`](super::Follower) has its own.
+    pub fn new(owner: PeerId) -> Self {
+        let (names, removed, places, histories, words, stale, stale_publishers, log, conflicts, refused) =
+            Default::default();
+        Self { owner, names, removed, places, histories, words, stale, stale_publishers, log, conflicts, refused }
+    }
+
+    /// The key of the registry.
+    pub fn owner(&self) -> PeerId {
+        self.owner
+    }
+
+    /// The keys that can publish, with their names.
+    pub fn publishers(&self) -> impl Iterator<Item = (PeerId, &Name)> {
+        self.names.iter().filter(|(key, _)| !self.is_removed(key)).map(|(key, name)| (*key, name))
+    }
+
+    /// The name under which a key can publish.
+    pub fn name_of(&self, key: &PeerId) -> Option<&Name> {
+        self.names.get(key).filter(|_| !self.is_removed(key))
+    }
+
+    /// Whether the owner has removed the key.
+    pub fn is_removed(&self, key: &PeerId) -> bool {
+        self.removed.contains(key)
+    }
+
+    /// The releases of a package that are neither yanked nor of a removed key, the highest version first.
+    pub fn releases<'a>(&'a self, name: &FullName) -> impl Iterator<Item = &'a Arc<Release>> + use<'a> {
+        self.history(name).into_iter().flat_map(|history| history.available(&self.removed))
+    }
+
+    /// The release with this version, even if it is yanked or its key is removed.
+    pub fn release(&self, name: &FullName, version: &Version) -> Option<&Arc<Release>> {
+        self.history(name)?.of(version).min_by_key(|release| self.is_removed(&release.key))
+    }
+
+    /// Whether the publisher has withdrawn this version.
+    pub fn is_yanked(&self, name: &FullName, version: &Version) -> bool {
+        self.history(name).is_some_and(|history| history.is_yanked(version, &self.removed))
+    }
+
+    /// All releases in the order of their arrival, including those yanked or removed since. It only grows.
+    pub fn log(&self) -> &[Arc<Release>] {
+        &self.log
+    }
+
+    /// The conflicts in the order of their discovery. It only grows.
+    pub fn conflicts(&self) -> &[Conflict] {
+        &self.conflicts
+    }
+
+    /// Adds records that `author` has signed. Those that are known or not allowed change nothing.
+    pub fn extend(&mut self, author: PeerId, records: impl IntoIterator<Item = Record>) {
+        for record in records {
+            self.apply(author, record);
+        }
+        self.refresh();
+    }
+
+    /// Adds a record. False if it is known or refused. [`refresh`](Self::refresh) must follow the last one.
+    pub(super) fn apply(&mut self, author: PeerId, record: Record) -> bool {
+        match (record, self.names.get(&author).cloned()) {
+            (Record::Release(package, artifact), Some(publisher)) => {
+                self.add(Arc::new(Release::new(publisher, author, package, artifact)))
+            }
+            (Record::Yank(package, version), Some(publisher)) => {
+                // The release can come later, from another key of this publisher.
+                self.history_mut(&FullName { publisher, package }).is_some_and(|history| history.yank(version, author))
+            }
+            (record @ (Record::Admit(..) | Record::Remove(_)), _) if self.check(author, &record) != Ok(true) => false,
+            (Record::Admit(name, key), _) => self.names.insert(key, name).is_none(),
+            (Record::Remove(key), _) => {
+                self.stale_publishers.extend(self.names.get(&key).cloned());
+                self.removed.insert(key)
+            }
+            (_, None) => false,
+        }
+    }
+
+    /// Checks that `author` can sign a record. False if it would change nothing.
+    pub(super) fn check(&self, author: PeerId, record: &Record) -> Result<bool, PublishError> {
+        match record {
+            Record::Release(package, artifact) => {
+                let release = Release::new(self.publisher(author)?, author, package.clone(), *artifact);
+                match self.release(&release.name, &release.version) {
+                    Some(known) if !known.installs_like(&release) => Err(PublishError::VersionTaken(known.to_string())),
+                    known => Ok(known.is_none_or(|known| self.is_removed(&known.key))),
+                }
+            }
+            Record::Yank(package, version) => {
+                let name = FullName { publisher: self.publisher(author)?, package: package.clone() };
+                self.release(&name, version).ok_or_else(|| PublishError::NotPublished(format!("{name}@{version}")))?;
+                Ok(!self.is_yanked(&name, version))
+            }
+            _ if author != self.owner => Err(PublishError::NotOwner),
+            Record::Admit(_, key) if self.is_removed(key) => Err(PublishError::Removed(*key)),
+            Record::Admit(name, key) => match self.names.get(key) {
+                Some(known) if known != name => Err(PublishError::AlreadyAdmitted(known.clone())),
+                None if self.names.len() >= MAX_PUBLISHERS => Err(PublishError::TooManyPublishers),
+                known => Ok(known.is_none()),
+            },
+            Record::Remove(key) if *key == self.owner => Err(PublishError::IsOwner),
+            Record::Remove(key) if !self.names.contains_key(key) => Err(PublishError::NotAdmitted(*key)),
+            Record::Remove(key) => Ok(!self.is_removed(key)),
+        }
+    }
+
+    /// Whether heads of this key count.
+    pub(super) fn follows(&self, key: &PeerId) -> bool {
+        *key == self.owner || self.name_of(key).is_some()
+    }
+
+    fn publisher(&self, key: PeerId) -> Result<Name, PublishError> {
+        let error = if self.is_removed(&key) { PublishError::Removed } else { PublishError::NotAdmitted };
+        self.name_of(&key).cloned().ok_or(error(key))
+    }
+
+    fn history(&self, name: &FullName) -> Option<&History> {
+        self.histories.get(*self.places.get(&(name.package.clone(), Some(name.publisher.clone())))?)
+    }
+
+    fn add(&mut self, release: Arc<Release>) -> bool {
+        let known = self.release(&release.name, &release.version).cloned();
+        if let Some(kept) = known.clone().filter(|known| !known.installs_like(&release)) {
+            let refused = self.refused.entry(release.key).or_default();
+            if refused.len() < MAX_CONFLICTS && !refused.contains(&release) {
+                refused.push(release.clone());
+                self.conflicts.push(Conflict { kept, refused: release.clone() });
+            }
+            if !septa_core::mutant!("version-replaced") {
+                return false;
+            }
+        } else if known.is_some() && self.history(&release.name).is_some_and(|history| history.has(&release)) {
+            return false;
+        }
+        self.history_mut(&release.name).into_iter().for_each(|history| history.insert(&release));
+        if known.is_none_or(|known| self.is_removed(&known.key)) {
+            self.log.push(release);
+        }
+        true
+    }
+
+    fn history_mut(&mut self, name: &FullName) -> Option<&mut History> {
+        let next = self.histories.len();
+        let place = *self.places.entry((name.package.clone(), Some(name.publisher.clone()))).or_insert(next);
+        if place == next {
+            self.histories.push(History::default());
+        }
+        self.stale.insert(place);
+        self.histories.get_mut(place)
+    }
+
+    /// Makes a search find each changed package by its newest release. Doing so for each record would be quadratic.
+    pub(super) fn refresh(&mut self) {
+        let publishers = mem::take(&mut self.stale_publishers);
+        if !publishers.is_empty() {
+            let places = self.places.iter().filter(|((_, name), _)| name.iter().any(|name| publishers.contains(name)));
+            self.stale.extend(places.map(|(_, place)| *place));
+        }
+        for place in mem::take(&mut self.stale) {
+            let newest = self.histories.get(place).and_then(|history| history.newest(&self.removed, |_| true));
+            self.words.set(place, newest.cloned());
+        }
+    }
+}
+
+impl fmt::Display for Conflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { kept, refused } = self;
+        write!(f, "{kept} was published twice: kept {}, refused ", kept.id)?;
+        match kept.id == refused.id {
+            true => write!(f, "other dependencies or checksums")?,
+            false => write!(f, "{}", refused.id)?,
+        }
+        write!(f, " from the key {}; publish a new version, and remove the key if it was stolen", refused.key)
+    }
+}

@@ -1,0 +1,131 @@
+//! The ways in which a registry refuses.
+
+use alloc::{
+    string::{String, ToString},
+    vec::Vec,
+};
+
+use septa_core::PeerId;
+
+use super::{FullName, MAX_NAME_LEN, MAX_PUBLISHERS, MAX_RECORD_LEN, Name};
+
+/// A peer id contains no key that can sign heads.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{0} is not an Ed25519 key; those begin with 12D3KooW")]
+pub struct InvalidKey(pub PeerId);
+
+/// A text is not a [`Name`], a [`FullName`] or a [`Spec`](super::Spec).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ParseError {
+    /// A name is empty, too long, or has other characters.
+    #[error("a name has 1 to {MAX_NAME_LEN} of a-z, 0-9, '-', '_' and '.', with a letter or digit at each end")]
+    Name,
+    /// A name cannot be the name of a folder everywhere.
+    #[error("Windows reserves this name")]
+    Reserved,
+    /// The publisher is missing.
+    #[error("a full name looks like alice/tool")]
+    NoPublisher,
+    /// The text after `@` is not understood.
+    #[error("a version looks like 1, 1.4 or 1.4.2 (at least that, same major), or =1.4.2 (exactly that)")]
+    Version,
+}
+
+/// Why a record was not added. Nothing has changed.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum PublishError {
+    /// As far as this node knows, the key has no name in the registry. The owner needs one, too.
+    #[error("the owner of the registry has not admitted the key {0}")]
+    NotAdmitted(PeerId),
+    /// The key was removed, which is final.
+    #[error("the key {0} was removed from the registry; the owner can admit a new key")]
+    Removed(PeerId),
+    /// This node does not have the owner's key.
+    #[error("only the owner of the registry can admit and remove keys")]
+    NotOwner,
+    /// The key to remove is the owner's.
+    #[error("the owner cannot be removed from the registry")]
+    IsOwner,
+    /// The key to admit has another name.
+    #[error("this key is already admitted as {0}")]
+    AlreadyAdmitted(Name),
+    /// The key to admit cannot sign.
+    #[error(transparent)]
+    InvalidKey(#[from] InvalidKey),
+    /// The registry has [`MAX_PUBLISHERS`].
+    #[error("the registry has reached its limit of {MAX_PUBLISHERS} keys")]
+    TooManyPublishers,
+    /// The version exists with other content or other dependencies.
+    #[error("{0} is already published with other content or dependencies; choose a new version")]
+    VersionTaken(String),
+    /// The version to yank does not exist.
+    #[error("{0} is not published")]
+    NotPublished(String),
+    /// A version ends in `+build`, so two contents could pass for one version.
+    #[error("a version cannot have build metadata; leave out the '+' and what follows")]
+    BuildMetadata,
+    /// A text could drive a terminal.
+    #[error("the description and the words must be one line without control characters")]
+    ControlCharacter,
+    /// The record is longer than [`MAX_RECORD_LEN`].
+    #[error("the description, words and dependencies of a release are limited to {MAX_RECORD_LEN} bytes together")]
+    TooLong,
+    /// The content is larger than any that can be fetched.
+    #[error("a package is limited to 4 TiB")]
+    TooLarge,
+    /// The key has reached [`max_kept_len`](super::Config::max_kept_len), or a thief has used up its head numbers.
+    #[error("this key cannot publish any more; the owner can admit a new key under the same name")]
+    Exhausted,
+}
+
+/// Why no release was chosen.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ResolveError {
+    /// No publisher, or not the named one, has the package.
+    #[error("the registry has no package {0}")]
+    Unknown(String),
+    /// Several publishers have a package of this name.
+    #[error("several publishers have this package; choose one of {}", list(.0))]
+    Ambiguous(Vec<FullName>),
+    /// The package exists, but no fitting release that is not yanked.
+    #[error("no release fits {spec}; {}", newest.as_ref().map_or("all are yanked".into(), |v| ["the newest is ", v].concat()))]
+    NoVersion {
+        /// The request.
+        spec: String,
+        /// The newest version that is not yanked.
+        newest: Option<String>,
+    },
+    /// A dependency has no fitting release.
+    #[error("{by} needs {need}, which is yanked, removed or has not arrived yet")]
+    Unmet {
+        /// The release that has the dependency.
+        by: String,
+        /// The dependency.
+        need: String,
+    },
+    /// An exact version or a pre-release was asked for, and another version of the same major is needed, too.
+    #[error("both {0} and {1} are needed, but only one release of a major can be used")]
+    Clash(String, String),
+    /// A dependency names an exact version.
+    #[error("a dependency cannot name an exact version; leave out the '='")]
+    Pinned,
+}
+
+/// Why a [`Saved`](super::Saved) cannot be read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RestoreError {
+    /// The format has another version.
+    #[error("it was written by a newer version of Septa")]
+    Newer,
+    /// The bytes have changed, or belong to another registry.
+    #[error("it is damaged; move it away, and other followers will send the index again")]
+    Damaged,
+}
+
+fn list(names: &[FullName]) -> String {
+    Vec::from_iter(names.iter().map(ToString::to_string)).join(", ")
+}
