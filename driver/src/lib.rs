@@ -24,6 +24,8 @@ pub mod channel;
 #[cfg(feature = "cluster")]
 pub mod cluster;
 mod connection;
+#[cfg(feature = "mesh")]
+pub mod content;
 #[cfg(feature = "contract")]
 #[doc(hidden)]
 pub mod contract;

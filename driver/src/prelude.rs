@@ -12,6 +12,8 @@ pub use septa_core::{
 #[cfg(feature = "cluster")]
 pub use crate::cluster::{self, Cache, CacheOptions, Cluster, ClusterOptions};
 #[cfg(feature = "mesh")]
+pub use crate::content::{self, Content, ContentBuilder, ContentId};
+#[cfg(feature = "mesh")]
 pub use crate::dht::{self, Dht};
 #[cfg(feature = "mesh")]
 pub use crate::mesh::{self, Mesh, MeshBuilder, Topic, TopicOptions, Verdict};

@@ -10,6 +10,8 @@ pub mod channels;
 #[cfg(feature = "cluster")]
 pub mod cluster;
 pub mod connecting;
+#[cfg(feature = "mesh")]
+pub mod content;
 mod descriptors;
 #[cfg(feature = "mesh")]
 pub mod dht;

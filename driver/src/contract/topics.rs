@@ -22,6 +22,12 @@ use crate::{
 macro_rules! mesh_contract {
     ($ends:expr) => {
         $crate::contract! { @cases $ends,
+            content {
+                files_and_folders_are_saved_and_passed_on
+                saves_of_one_id_take_turns
+                a_cancelled_save_does_not_disturb_the_next
+                a_shutdown_ends_every_call_and_unlocks_the_store
+            }
             dht {
                 clients_find_each_other_by_id_and_by_key
                 queries_wait_for_a_place_and_cancelled_ones_free_theirs

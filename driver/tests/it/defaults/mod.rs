@@ -61,6 +61,7 @@ fn defaults() -> Vec<Value> {
         Value::of::<septa_driver::channel::ChannelOptions>(),
         Value::of::<cluster::CacheOptions>(),
         Value::new("new", &cluster::ClusterOptions::new("shop", cluster::Key::from_bytes([1; 32]))),
+        Value::new("builder", &septa_driver::content::Content::builder(&node)),
         Value::of::<septa_driver::Limits>(),
         Value::of::<septa_driver::mesh::TopicOptions>(),
         Value::new("builder", &septa_driver::mesh::Mesh::builder(&node)),

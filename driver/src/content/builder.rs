@@ -1,0 +1,120 @@
+//! Opens the store, and starts the machine.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use septa_core::group::{ExchangeGate, Group};
+use septa_mesh::content::{Config, Transfers};
+
+use super::{
+    error::ContentError,
+    files::{Found, Store, Volume},
+    handle::Content,
+    shared::{Dispatcher, Shared},
+    table::Table,
+    worker,
+};
+use crate::{blocking::Blocking, node::Node};
+
+impl Content {
+    /// Serves content on `node` with the default settings, and remembers it in the folder `store`.
+    ///
+    /// # Errors
+    /// See [`ContentBuilder::open`].
+    pub async fn open(node: &Node, store: impl AsRef<Path>) -> Result<Self, ContentError> {
+        Self::builder(node).store(store).open().await
+    }
+
+    /// Starts configuring content on `node`.
+    pub fn builder(node: &Node) -> ContentBuilder {
+        let (store, group, config, volume) = Default::default();
+        ContentBuilder { node: node.clone(), store, keep: ContentBuilder::DEFAULT_KEEP, group, config, volume }
+    }
+}
+
+/// Configures [`Content`].
+#[derive(Debug)]
+#[must_use]
+pub struct ContentBuilder {
+    node: Node,
+    store: Option<PathBuf>,
+    keep: u64,
+    group: Option<Group>,
+    config: Config,
+    volume: Volume,
+}
+
+impl ContentBuilder {
+    /// The default of [`keep`](Self::keep).
+    pub const DEFAULT_KEEP: u64 = 10 << 30;
+
+    /// Sets the folder that holds copies and remembers content across restarts. It is created if necessary.
+    ///
+    /// Adding in place, saving and resuming also work without one. Default: none.
+    pub fn store(mut self, path: impl AsRef<Path>) -> Self {
+        self.store = Some(path.as_ref().into());
+        self
+    }
+
+    /// Sets the maximum number of bytes of content in the store. The least recently used is evicted first.
+    ///
+    /// Content that was added on this node counts, but is never evicted or refused. Default: 10 GiB.
+    pub fn keep(mut self, bytes: u64) -> Self {
+        self.keep = bytes;
+        self
+    }
+
+    /// Closes all content to peers that cannot prove the group's key. They get no answer and learn no id. Default: none.
+    pub fn group(mut self, group: Group) -> Self {
+        self.group = Some(group);
+        self
+    }
+
+    /// Sets the limits of transfers. Fetches beyond `max_fetches` wait for their turn. Default: [`Config::default`].
+    pub fn config(mut self, config: Config) -> Self {
+        self.config = config;
+        self
+    }
+
+    /// Calls `faults` before each change of the disk, for tests. An error takes the place of the change. Default: none.
+    pub fn disk_faults(mut self, faults: impl Fn(&Path) -> io::Result<()> + Send + Sync + 'static) -> Self {
+        self.volume.faults = Some(Arc::new(faults));
+        self
+    }
+
+    /// Opens the store, and serves its content.
+    ///
+    /// # Errors
+    /// The store is in use, has another version or cannot be read, or the node already serves content.
+    pub async fn open(self) -> Result<Content, ContentError> {
+        let Self { node, store, keep, group, mut config, volume } = self;
+        let (runtime, table, for_store) = (node.runtime().clone(), Table::default(), volume.clone());
+        let opening = Blocking::new(&*runtime, || store.map(|path| Store::open(for_store, &path)).transpose());
+        let (store, found) = opening.done().await.ok_or(ContentError::Closed)??.unzip();
+        let store_path = store.as_ref().map(|store| store.root.clone());
+        config.max_fetches = config.max_fetches.max(1);
+        let mut machine = Transfers::new(config.clone(), node.peer_id(), runtime.seed());
+        table.with(|state| {
+            (state.store, state.free_slots) = (store.map(Arc::new), config.max_fetches);
+            for Found { id, held, standing, size } in found.into_iter().flatten() {
+                state.usage.insert(id, standing, size);
+                if let Some(held) = held {
+                    state.insert(&mut machine, Arc::new(held));
+                }
+            }
+        });
+        let machine =
+            node.run_observed(ExchangeGate::new(machine, group)?, Some(Box::new(Dispatcher(table.clone()))))?;
+        let content = Content::new(Arc::new(Shared { runtime, machine, table, volume, store_path, keep }));
+        (0..worker::WORKERS).for_each(|_| node.spawn("content disk", worker::run(content.shared().clone())));
+        let trim = |shared: &Shared| {
+            shared.trim();
+            Ok(())
+        };
+        content.shared().blocking(trim).await?;
+        Ok(content)
+    }
+}

@@ -1,0 +1,181 @@
+//! Content that is being written: its destination, the pieces it has, and news for the caller.
+
+use std::{
+    collections::BTreeMap,
+    mem,
+    path::PathBuf,
+    sync::{Mutex, MutexGuard, OnceLock, PoisonError},
+    task::Waker,
+};
+
+use bytes::Bytes;
+use septa_mesh::{
+    content::{FetchError, Outcome, Piece},
+    hash::{HashList, Kind},
+};
+
+use super::{
+    error::{ContentError, Result},
+    files::{Body, Held, Staging, Volume, check_space},
+    info::Progress,
+};
+use crate::waiters::{Woken, set_waker};
+
+/// The place to which pieces are written.
+pub(super) enum Sink {
+    Memory,
+    Store(Volume, PathBuf),
+    User(Box<Staging>),
+}
+
+pub(super) struct Download {
+    sink: Sink,
+    /// Whether the sink had bytes before.
+    pub(super) resumes: bool,
+    /// Set by the first verified piece.
+    kind: OnceLock<Kind>,
+    status: Mutex<Status>,
+}
+
+#[derive(Default)]
+struct Status {
+    has_piece: Vec<bool>,
+    in_memory: BTreeMap<u32, Bytes>,
+    progress: Progress,
+    news: News,
+    caller: Option<Waker>,
+}
+
+/// Changes that the caller has not seen yet.
+#[derive(Default)]
+pub(super) struct News {
+    pub(super) progress: Option<Progress>,
+    pub(super) wants_holders: bool,
+    pub(super) end: Option<Result<HashList>>,
+}
+
+impl Download {
+    pub(super) fn new(sink: Sink) -> Self {
+        let resumes = match &sink {
+            Sink::Memory => false,
+            Sink::Store(_, path) => path.exists(),
+            Sink::User(staging) => staging.data.exists(),
+        };
+        Self { sink, resumes, kind: OnceLock::new(), status: Mutex::default() }
+    }
+
+    /// Whether the next write is the first to the store.
+    pub(super) fn needs_room(&self) -> bool {
+        matches!(self.sink, Sink::Store(..)) && self.kind.get().is_none()
+    }
+
+    /// Writes a verified piece. `is_local` if it did not come from a peer.
+    pub(super) fn write(&self, piece: &Piece, bytes: Bytes, is_local: bool) -> Result<Outcome> {
+        let kind = self.kind.get().map_or_else(|| self.begin(piece, &bytes), |kind| Ok(*kind))?;
+        match &self.sink {
+            Sink::Memory => {}
+            Sink::Store(volume, path) => volume.write(path, piece.layout.offset(piece.number), &bytes)?,
+            Sink::User(staging) => staging.write(kind, piece, &bytes)?,
+        }
+        self.count(piece, bytes, is_local)
+    }
+
+    fn begin(&self, piece: &Piece, bytes: &[u8]) -> Result<Kind> {
+        let whole = (piece.layout.pieces() == 1).then(|| piece.content.verify(bytes)).flatten();
+        let kind = whole.unwrap_or(if piece.is_folder { Kind::Folder } else { Kind::File });
+        // How much of an earlier attempt counts is not known yet.
+        let needed = if self.resumes { 0 } else { piece.layout.size() };
+        match &self.sink {
+            Sink::Memory if kind == Kind::Folder => return Err(ContentError::IsFolder(piece.content)),
+            Sink::Memory => {}
+            Sink::Store(volume, path) => check_space(path, needed).and_then(|()| volume.create(path).map(drop))?,
+            Sink::User(staging) => check_space(&staging.destination, needed).and_then(|()| staging.begin(kind))?,
+        }
+        Ok(*self.kind.get_or_init(|| kind))
+    }
+
+    /// Takes a piece over if an earlier attempt has left it.
+    pub(super) fn check(&self, piece: &Piece) -> Result<Outcome> {
+        let found = match &self.sink {
+            Sink::Memory => return Ok(Outcome::Wrong),
+            Sink::Store(_, path) => Body::Stored(path.clone()).read_piece(piece, &[]),
+            Sink::User(staging) => staging.read(self.kind()?, piece),
+        };
+        found.map_or(Ok(Outcome::Wrong), |bytes| self.count(piece, bytes, true))
+    }
+
+    fn count(&self, piece: &Piece, bytes: Bytes, is_local: bool) -> Result<Outcome> {
+        let outcome = match piece.number {
+            0 if piece.is_folder => Outcome::Listing { pieces: Staging::listing_pieces(piece.layout, &bytes)? },
+            _ => Outcome::Good,
+        };
+        let mut status = self.status();
+        status.has_piece.resize(piece.layout.pieces() as usize, false);
+        if !mem::replace(&mut status.has_piece[piece.number as usize], true) {
+            status.progress.total = piece.layout.size();
+            status.progress.done += bytes.len() as u64;
+            status.progress.resumed += if is_local { bytes.len() as u64 } else { 0 };
+            status.news.progress = Some(status.progress);
+        }
+        if matches!(self.sink, Sink::Memory) {
+            status.in_memory.insert(piece.number, bytes);
+        }
+        Ok(outcome)
+    }
+
+    /// Returns `header`, followed by a piece that was written or taken over.
+    pub(super) fn serve(&self, piece: &Piece, header: &[u8]) -> Result<Bytes> {
+        match &self.sink {
+            Sink::Memory => {
+                let bytes = self.status().in_memory.get(&piece.number).cloned().ok_or(FetchError::Disk)?;
+                Ok([header, &bytes].concat().into())
+            }
+            Sink::Store(_, path) => Body::Stored(path.clone()).read_piece(piece, header),
+            Sink::User(staging) => staging.serve(self.kind()?, piece, header),
+        }
+    }
+
+    /// Completes the content. It relies on its own count of the pieces, not on the machine's.
+    pub(super) fn finish(&self, list: HashList) -> Result<Held> {
+        let (kind, layout) = (self.kind()?, list.layout());
+        if self.status().progress.done != layout.size() {
+            return Err(FetchError::Disk.into());
+        }
+        let body = match &self.sink {
+            Sink::Memory => {
+                let pieces: Vec<_> = self.status().in_memory.values().cloned().collect();
+                Body::Memory(pieces.concat().into())
+            }
+            Sink::Store(volume, path) => volume.seal(path, layout.size()).map(|()| Body::Stored(path.clone()))?,
+            Sink::User(staging) => staging.finish(kind, layout)?,
+        };
+        Held::new(list, kind, body)
+    }
+
+    /// Changes the news, and wakes the caller.
+    pub(super) fn tell(&self, woken: &mut Woken, change: impl FnOnce(&mut News)) {
+        let mut status = self.status();
+        change(&mut status.news);
+        woken.extend(status.caller.take());
+    }
+
+    /// Reports the end. The first cause counts.
+    pub(super) fn end(&self, woken: &mut Woken, result: Result<HashList>) {
+        self.tell(woken, |news| _ = news.end.get_or_insert(result));
+    }
+
+    /// Takes the news, and registers `caller` for the next.
+    pub(super) fn take_news(&self, caller: &Waker) -> News {
+        let mut status = self.status();
+        set_waker(&mut status.caller, caller);
+        mem::take(&mut status.news)
+    }
+
+    fn kind(&self) -> Result<Kind> {
+        Ok(*self.kind.get().ok_or(FetchError::Disk)?)
+    }
+
+    fn status(&self) -> MutexGuard<'_, Status> {
+        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

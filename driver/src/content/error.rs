@@ -1,0 +1,93 @@
+//! The errors of content.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use septa_core::InvalidProtocolId;
+use septa_mesh::{content::FetchError, folder::ListingError, hash::ContentId};
+
+use crate::node::AcceptError;
+
+pub(super) type Result<T> = std::result::Result<T, ContentError>;
+
+/// Why content was not added, fetched or saved. The text is one line, and includes the cause.
+#[derive(Clone, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ContentError {
+    /// The peers did not deliver.
+    #[error(transparent)]
+    Fetch(#[from] FetchError),
+    /// The destination exists. It is unchanged.
+    #[error("{0:?} exists already; move it, or choose another name")]
+    Exists(PathBuf),
+    /// The disk or the user's quota is full.
+    #[error("the disk is full at {0:?}; free some space and try again")]
+    DiskFull(PathBuf),
+    /// Another file operation has failed.
+    #[error("cannot use {path:?}: {error}")]
+    Io {
+        /// The file or folder.
+        path: PathBuf,
+        /// The error of the system.
+        error: Arc<io::Error>,
+    },
+    /// The store or a partial download is locked.
+    #[error("{0:?} is in use by another process; wait for it to end, or use another folder")]
+    InUse(PathBuf),
+    /// A file no longer has the bytes that it had.
+    #[error("{0:?} has changed; add it again when no program writes to it")]
+    Changed(PathBuf),
+    /// A file cannot be part of content.
+    #[error("cannot add {path:?}: {reason}")]
+    Unsupported {
+        /// The file.
+        path: PathBuf,
+        /// The rule that it breaks.
+        reason: &'static str,
+    },
+    /// A folder breaks the rules for listings.
+    #[error("the folder cannot be transferred: {0}")]
+    Listing(ListingError),
+    /// The content does not fit under [`keep`](super::ContentBuilder::keep). Nothing was evicted.
+    #[error("the store has no room for {0} bytes; raise the amount to keep")]
+    NoRoom(u64),
+    /// The store was written by a later version, or the file is not Septa's.
+    #[error("{0:?} does not mark a store of this version; update Septa, or use another folder")]
+    UnknownStore(PathBuf),
+    /// The call needs a [store](super::ContentBuilder::store).
+    #[error("there is no store to keep the content in")]
+    NoStore,
+    /// This node does not have the content.
+    #[error("this node does not have {0}; add or fetch it first")]
+    NotHeld(ContentId),
+    /// A folder cannot be fetched into memory.
+    #[error("{0} is a folder; save it instead")]
+    IsFolder(ContentId),
+    /// The node already serves content, or was shut down.
+    #[error(transparent)]
+    Node(#[from] AcceptError),
+    /// The protocol id is too long for a closed group, which adds a prefix.
+    #[error(transparent)]
+    Protocol(#[from] InvalidProtocolId),
+    /// The handle or its node was shut down.
+    #[error("the content service or its node was shut down")]
+    Closed,
+}
+
+/// Adds the path to the error of a file operation.
+pub(super) trait At<T> {
+    fn at(self, path: &Path) -> Result<T>;
+}
+
+impl<T> At<T> for io::Result<T> {
+    fn at(self, path: &Path) -> Result<T> {
+        self.map_err(|error| match error.kind() {
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => ContentError::DiskFull(path.into()),
+            io::ErrorKind::UnexpectedEof => ContentError::Changed(path.into()),
+            _ => ContentError::Io { path: path.into(), error: Arc::new(error) },
+        })
+    }
+}

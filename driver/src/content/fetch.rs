@@ -1,0 +1,213 @@
+//! Gets content from peers, or from this machine if it has it.
+
+use std::{
+    future::poll_fn,
+    path::{Path, PathBuf},
+    sync::Arc,
+    task::Poll,
+    time::Duration,
+};
+
+use bytes::Bytes;
+use septa_core::PeerId;
+use septa_mesh::{
+    content::{FetchError, Request},
+    hash::{ContentId, HashList, MAX_SIZE},
+};
+
+use super::{
+    download::{Download, Sink},
+    error::ContentError,
+    files::{Body, Held, Staging},
+    handle::Content,
+    info::{Info, Progress, Reporter},
+    shared::Shared,
+    table::Writing,
+};
+use crate::dht::Key;
+
+/// The default limit of a fetch into memory. Stops an id from a stranger from filling it.
+const MAX_IN_MEMORY: u64 = 64 << 20;
+/// Holders after which a lookup in the DHT ends. They name further ones.
+const ENOUGH_HOLDERS: usize = 8;
+
+impl Content {
+    /// Prepares to fetch content. [`save`](Fetch::save), [`keep`](Fetch::keep) or [`bytes`](Fetch::bytes) starts it.
+    ///
+    /// Content that this node has is copied, and needs no peer. Each verified piece is served at once.
+    pub fn fetch<'a>(&self, id: ContentId) -> Fetch<'a> {
+        let (request, max_size, reporter) = Default::default();
+        Fetch { content: self.clone(), id, request, max_size, reporter }
+    }
+}
+
+/// A call of [`Content::fetch`].
+#[derive(Debug)]
+#[must_use = "nothing is fetched until `save`, `keep` or `bytes` is awaited"]
+pub struct Fetch<'a> {
+    content: Content,
+    id: ContentId,
+    request: Request,
+    max_size: Option<u64>,
+    reporter: Reporter<'a>,
+}
+
+#[derive(Clone)]
+enum Target {
+    Memory,
+    Store,
+    Path(PathBuf),
+}
+
+impl<'a> Fetch<'a> {
+    /// Adds a peer to ask first. It is dialed if necessary. Connected peers are asked in any case. Default: none.
+    pub fn from(mut self, peer: PeerId) -> Self {
+        self.request.from.push(peer);
+        self
+    }
+
+    /// Refuses content of more bytes. Default: 4 TiB, and 64 MiB for [`bytes`](Self::bytes).
+    pub fn max_size(mut self, bytes: u64) -> Self {
+        self.max_size = Some(bytes);
+        self
+    }
+
+    /// Sets the time without a holder after which the fetch fails. Raising it bridges longer cuts. Default: 10 s.
+    pub fn patience(mut self, patience: Duration) -> Self {
+        self.request.patience = patience;
+        self
+    }
+
+    /// Calls `report` when further pieces are verified, up to once for each.
+    pub fn progress(mut self, report: impl FnMut(Progress) + Send + 'a) -> Self {
+        self.reporter = Reporter(Box::new(report));
+        self
+    }
+
+    /// Saves the file or folder as `path`, and serves it from there. Missing parent folders are created.
+    ///
+    /// `path` appears once every byte is verified and on the disk. Until then the pieces are in a hidden folder beside
+    /// it. That folder stays after an error or a crash, and the next save of this id beside it resumes.
+    ///
+    /// # Errors
+    /// `path` exists, the peers do not deliver, or the disk fails. Nothing is overwritten.
+    pub async fn save(self, path: impl AsRef<Path>) -> Result<Info, ContentError> {
+        let target = Target::Path(path.as_ref().into());
+        Ok(self.run(target, MAX_SIZE).await?.info)
+    }
+
+    /// Puts the content into the store, and serves it until it is [evicted](super::ContentBuilder::keep).
+    ///
+    /// # Errors
+    /// There is no store or no room in it, the peers do not deliver, or the disk fails. The next call resumes.
+    pub async fn keep(self) -> Result<Info, ContentError> {
+        Ok(self.run(Target::Store, MAX_SIZE).await?.info)
+    }
+
+    /// Returns the bytes of a file, and serves them from memory until [`Content::remove_bytes`].
+    ///
+    /// # Errors
+    /// The content is a folder or too large, or the peers do not deliver.
+    pub async fn bytes(self) -> Result<Bytes, ContentError> {
+        let id = self.id;
+        match &self.run(Target::Memory, MAX_IN_MEMORY).await?.body {
+            Body::Memory(bytes) => Ok(bytes.clone()),
+            _ => Err(ContentError::NotHeld(id)),
+        }
+    }
+
+    async fn run(mut self, target: Target, default_max_size: u64) -> Result<Arc<Held>, ContentError> {
+        let (shared, id, max) = (self.content.shared().clone(), self.id, self.max_size.unwrap_or(default_max_size));
+        self.request.max_size = max;
+        // It repeats if this machine's copy turns out to be lost.
+        loop {
+            let (claim, to) = (shared.table.claim(id, true).await?, target.clone());
+            let open = move |shared: &Shared| Ok(Writing { download: to.open(shared, id)?, claim, is_own: false });
+            let writing = shared.blocking(open).await?;
+            if writing.claim.has_slot {
+                return self.download(Arc::new(writing)).await;
+            }
+            let Some(held) = shared.table.with(|state| state.held(id).cloned()) else { continue };
+            let size = held.info.size;
+            if size > max {
+                return Err(FetchError::TooLarge { size, max }.into());
+            }
+            let mut report = |done| self.reporter.0(Progress { done, total: size, resumed: done });
+            if matches!((&target, &held.body), (Target::Store, Body::Stored(_)) | (Target::Memory, Body::Memory(_))) {
+                report(size);
+                return Ok(held);
+            }
+            let result = shared.copy(held, writing, report).await;
+            if result.is_ok() || self.content.has(id) {
+                return result;
+            }
+        }
+    }
+
+    async fn download(self, writing: Arc<Writing>) -> Result<Arc<Held>, ContentError> {
+        let Self { content, id, request, reporter, .. } = self;
+        let fetching = Fetching { shared: content.shared(), id, writing: writing.clone() };
+        fetching.start(Request { resume: writing.download.resumes, ..request })?;
+        let list = fetching.wait(reporter).await?;
+        content.shared().blocking(move |shared| shared.finish(&writing, list)).await
+    }
+}
+
+impl Target {
+    fn open(self, shared: &Shared, id: ContentId) -> Result<Download, ContentError> {
+        shared.touch(id);
+        Ok(Download::new(match self {
+            Self::Memory => Sink::Memory,
+            Self::Store => shared.store_sink(id)?,
+            Self::Path(path) => Sink::User(Box::new(Staging::open(shared.volume.clone(), id, &path)?)),
+        }))
+    }
+}
+
+/// A fetch in the machine. Dropping it cancels the fetch, unless the content is held by then.
+struct Fetching<'a> {
+    shared: &'a Shared,
+    id: ContentId,
+    writing: Arc<Writing>,
+}
+
+impl Fetching<'_> {
+    fn start(&self, request: Request) -> Result<(), ContentError> {
+        self.shared.with(|state, machine, now| {
+            if state.is_closed {
+                return Err(ContentError::Closed);
+            }
+            state.fetching.insert(self.id, self.writing.clone());
+            Ok(machine.fetch(now, self.id, request)?)
+        })
+    }
+
+    async fn wait(&self, mut reporter: Reporter<'_>) -> Result<HashList, ContentError> {
+        let mut lookup = None;
+        poll_fn(|cx| {
+            let news = self.writing.download.take_news(cx.waker());
+            news.progress.into_iter().for_each(&mut reporter.0);
+            if news.wants_holders {
+                lookup.get_or_insert_with(|| Box::pin(self.look_up()));
+            }
+            lookup.take_if(|lookup| lookup.as_mut().poll(cx).is_ready());
+            news.end.map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
+    }
+
+    /// A failed lookup is no error: a neighbour may still get the content, and the machine reports it if none does.
+    async fn look_up(&self) {
+        let Some(dht) = self.shared.table.with(|state| state.dht.clone()) else { return };
+        for holder in dht.find_holders(Key::content(self.id.as_bytes()), ENOUGH_HOLDERS).await.unwrap_or_default() {
+            self.shared.with(|_, machine, now| machine.add_holder(now, &self.id, holder.id, &holder.addrs));
+        }
+    }
+}
+
+impl Drop for Fetching<'_> {
+    fn drop(&mut self) {
+        self.shared
+            .with(|state, machine, _| state.fetching.remove(&self.id).inspect(|_| state.update(machine, self.id)));
+    }
+}

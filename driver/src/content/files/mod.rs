@@ -1,0 +1,18 @@
+//! Content on the disk. Every call here can block.
+
+mod body;
+mod record;
+mod scan;
+mod staging;
+mod store;
+mod system;
+mod tree;
+mod volume;
+
+pub(super) use body::{Body, Held};
+pub(super) use record::Standing;
+pub(super) use scan::scan;
+pub(super) use staging::Staging;
+pub(super) use store::{Found, Store};
+pub(super) use system::is_shortage;
+pub(super) use volume::{Volume, check_space};

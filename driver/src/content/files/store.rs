@@ -1,0 +1,122 @@
+//! The folder in which a node remembers its content. Files with other names than these are never touched.
+
+use std::{
+    collections::BTreeSet,
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use septa_mesh::hash::ContentId;
+
+use super::{
+    body::Held,
+    record::{self, Standing},
+    volume::{Lock, Volume},
+};
+use crate::content::error::{At, ContentError, Result};
+
+const VERSION_FILE: &str = "septa-store";
+const VERSION: &[u8] = b"septa content store 1\n";
+const LOCK_FILE: &str = "septa-store.lock";
+const DATA: &str = "data";
+const RECORD: &str = "record";
+const NEW_RECORD: &str = "record-new";
+
+pub(crate) struct Store {
+    volume: Volume,
+    pub(crate) root: PathBuf,
+    _lock: Lock,
+}
+
+/// Content that was in the store when it was opened.
+pub(crate) struct Found {
+    pub(crate) id: ContentId,
+    /// `None` for a partial download.
+    pub(crate) held: Option<Held>,
+    pub(crate) standing: Standing,
+    /// The length of its file in the store.
+    pub(crate) size: u64,
+}
+
+impl Store {
+    pub(crate) fn open(volume: Volume, path: &Path) -> Result<(Self, Vec<Found>)> {
+        volume.create_private_folder(path)?;
+        let root = fs::canonicalize(path).at(path)?;
+        let store = Self { _lock: volume.lock(&root.join(LOCK_FILE))?, volume, root };
+        store.check_version()?;
+        let mut ids = BTreeSet::<ContentId>::new();
+        for child in fs::read_dir(path).at(path)? {
+            let name = child.at(path)?.file_name();
+            if let Some((id, DATA | RECORD | NEW_RECORD)) = name.to_str().and_then(|name| name.split_once('.')) {
+                ids.extend(id.parse::<ContentId>());
+            }
+        }
+        let found = ids.into_iter().filter_map(|id| store.load(id).transpose()).collect::<Result<_>>()?;
+        Ok((store, found))
+    }
+
+    fn check_version(&self) -> Result<()> {
+        let path = self.root.join(VERSION_FILE);
+        match &read(&path)?.unwrap_or_default()[..] {
+            VERSION => Ok(()),
+            // The store is new, or its first start has crashed.
+            start if VERSION.starts_with(start) => self.volume.write_whole(&path, VERSION),
+            _ => Err(ContentError::UnknownStore(path)),
+        }
+    }
+
+    fn load(&self, id: ContentId) -> Result<Option<Found>> {
+        self.volume.remove(&self.path(id, NEW_RECORD))?;
+        let (path, data) = (self.path(id, RECORD), self.data(id));
+        let size = fs::metadata(&data).ok().map(|metadata| metadata.len());
+        let is_gone = |held: &Held| matches!(held.body.user_path().unwrap_or(&data).try_exists(), Ok(false));
+        if let Some(bytes) = read(&path)? {
+            match record::decode(id, data.clone(), &bytes) {
+                Some((held, _)) if is_gone(&held) => {}
+                Some((held, standing)) => {
+                    return Ok(Some(Found { id, held: Some(held), standing, size: size.unwrap_or(0) }));
+                }
+                None => {
+                    septa_core::log!(WARN, "a record of the store is damaged; add or fetch its content again", id = id)
+                }
+            }
+            self.volume.remove(&path)?;
+        }
+        Ok(size.map(|size| Found { id, held: None, standing: Standing::default(), size }))
+    }
+
+    /// The file for the bytes. It is a partial download until a record refers to it.
+    pub(crate) fn data(&self, id: ContentId) -> PathBuf {
+        self.path(id, DATA)
+    }
+
+    /// Writes or replaces a record. A crash leaves the old one or the new one.
+    pub(crate) fn record(&self, held: &Held, standing: Standing) -> Result<()> {
+        let (id, bytes) = (held.list.id(), record::encode(held, standing));
+        let new = self.path(id, NEW_RECORD);
+        self.volume.write_whole(&new, &bytes)?;
+        self.volume.change(&self.path(id, RECORD), |path| fs::rename(&new, path))?;
+        self.volume.sync_folder(&self.root)
+    }
+
+    /// Notes a use. A failure only changes the order of evictions after a restart.
+    pub(crate) fn touch(&self, id: ContentId, used: u64) {
+        let _ = self.volume.write(&self.path(id, RECORD), 0, &record::encode_use(used));
+    }
+
+    /// Deletes the record first, so that none outlives its bytes.
+    pub(crate) fn delete(&self, id: ContentId) -> Result<()> {
+        [RECORD, DATA].into_iter().try_for_each(|ending| self.volume.remove(&self.path(id, ending)))
+    }
+
+    fn path(&self, id: ContentId, ending: &str) -> PathBuf {
+        self.root.join(format!("{id}.{ending}"))
+    }
+}
+
+fn read(path: &Path) -> Result<Option<Vec<u8>>> {
+    match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some).at(path),
+    }
+}

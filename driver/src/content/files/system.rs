@@ -1,0 +1,147 @@
+//! File operations that differ between systems.
+
+#[cfg(unix)]
+use std::{
+    ffi::OsStr,
+    os::unix::{
+        ffi::OsStrExt,
+        fs::{DirBuilderExt, MetadataExt, OpenOptionsExt},
+    },
+};
+use std::{
+    fs::{self, DirBuilder, File, Metadata, OpenOptions},
+    io::{self, Read, Seek, SeekFrom},
+    path::{Path, PathBuf},
+};
+
+#[cfg(unix)]
+use rustix::{fs::OFlags, io::Errno};
+
+/// Opens a file at an offset. It follows no link, and does not wait for a pipe that has taken the file's place.
+fn open(options: &mut OpenOptions, path: &Path, offset: u64) -> io::Result<File> {
+    #[cfg(unix)]
+    options.custom_flags((OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed());
+    let mut file = options.open(path)?;
+    if offset > 0 {
+        file.seek(SeekFrom::Start(offset))?;
+    }
+    Ok(file)
+}
+
+pub(super) fn read_at(path: &Path, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+    open(File::options().read(true), path, offset)?.read_exact(buffer)
+}
+
+/// Opens an existing file for writing.
+///
+/// A virus scanner or the user can delete a partial file. Creating it again would leave holes for its earlier pieces.
+pub(super) fn reopen(path: &Path, offset: u64) -> io::Result<File> {
+    open(File::options().write(true), path, offset)
+}
+
+/// Opens or creates a file for writing. The user's umask applies.
+#[cfg_attr(not(unix), allow(unused_variables))]
+pub(super) fn create(path: &Path, offset: u64, is_executable: bool) -> io::Result<File> {
+    let mut options = File::options();
+    #[cfg(unix)]
+    options.mode(if is_executable { 0o777 } else { 0o666 });
+    open(options.write(true).create(true), path, offset)
+}
+
+/// Creates a folder that only this user can enter.
+pub(super) fn create_private_folder(path: &Path) -> io::Result<()> {
+    let builder = &mut DirBuilder::new();
+    #[cfg(unix)]
+    builder.mode(0o700);
+    builder.create(path)
+}
+
+#[cfg_attr(not(unix), allow(unused_variables))]
+pub(super) fn is_ours(metadata: &Metadata) -> bool {
+    #[cfg(unix)]
+    return metadata.uid() == rustix::process::geteuid().as_raw();
+    #[cfg(not(unix))]
+    true
+}
+
+#[cfg_attr(not(unix), allow(unused_variables))]
+pub(super) fn is_deleted(metadata: &Metadata) -> bool {
+    #[cfg(unix)]
+    return metadata.nlink() == 0;
+    #[cfg(not(unix))]
+    false
+}
+
+/// Whether the process is short of descriptors or memory, which says nothing about the file.
+pub(crate) fn is_shortage(error: &io::Error) -> bool {
+    #[cfg(unix)]
+    if matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE)) {
+        return true;
+    }
+    error.kind() == io::ErrorKind::OutOfMemory
+}
+
+/// Reverses `OsStr::as_encoded_bytes`.
+pub(super) fn path_from_bytes(bytes: &[u8]) -> Option<PathBuf> {
+    #[cfg(unix)]
+    return Some(OsStr::from_bytes(bytes).into());
+    #[cfg(not(unix))]
+    str::from_utf8(bytes).ok().map(PathBuf::from)
+}
+
+/// Flushes the whole file system of `path`.
+#[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
+pub(super) fn sync_file_system(path: &Path) -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    return Ok(rustix::fs::syncfs(File::open(path)?)?);
+    #[cfg(not(target_os = "linux"))]
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Renames a file or folder, and fails if the new name is taken.
+pub(super) fn rename_new(from: &Path, to: &Path) -> io::Result<()> {
+    #[cfg(any(target_os = "linux", target_vendor = "apple"))]
+    {
+        use rustix::fs::{CWD, RenameFlags, renameat_with};
+        match renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
+            Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) => {}
+            result => return Ok(result?),
+        }
+    }
+    reserve_and_rename(from, to)
+}
+
+/// For file systems such as NFS. Unless a hard link works, the new name is empty for a moment.
+fn reserve_and_rename(from: &Path, to: &Path) -> io::Result<()> {
+    if from.is_dir() {
+        fs::create_dir(to)?;
+    } else if fs::hard_link(from, to).is_ok() {
+        return fs::remove_file(from);
+    } else {
+        File::create_new(to)?;
+    }
+    fs::rename(from, to)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_portable_rename_replaces_nothing() {
+        let root = tempfile::tempdir().unwrap();
+        let at = |name: &str| root.path().join(name);
+        for (file, folder) in [("file", "folder"), ("old file", "old folder")] {
+            fs::write(at(file), file).unwrap();
+            fs::create_dir(at(folder)).unwrap();
+        }
+        for from in ["file", "folder"] {
+            for to in ["old file", "old folder"] {
+                assert_eq!(reserve_and_rename(&at(from), &at(to)).unwrap_err().kind(), io::ErrorKind::AlreadyExists);
+            }
+            reserve_and_rename(&at(from), &at(&format!("new {from}"))).unwrap();
+            assert!(!at(from).exists());
+        }
+        assert_eq!(fs::read(at("new file")).unwrap(), b"file");
+    }
+}

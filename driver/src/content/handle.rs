@@ -1,0 +1,165 @@
+//! The application's handle.
+
+use std::{fmt, path::Path, sync::Arc, time::Duration};
+
+use septa_core::group::Group;
+use septa_mesh::hash::ContentId;
+use sha2::{Digest, Sha256};
+
+use super::{error::ContentError, files::Held, info::Info, shared::Shared};
+use crate::{
+    dht::Dht,
+    time::{after, within},
+};
+
+/// Time between two rounds of [`Content::copies`].
+const COPIES_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Adds, fetches and serves files and folders. Cheap to clone; dropping the last clone stops serving.
+///
+/// Every peer that knows an id can fetch its content, unless a [group](super::ContentBuilder::group) is set. Calls that
+/// change the same content wait for each other. Dropping a future cancels its call, but a last step that has begun,
+/// such as the final rename, still ends.
+#[derive(Clone)]
+#[must_use = "dropping the handle stops serving"]
+pub struct Content(Arc<Owner>);
+
+struct Owner(Arc<Shared>);
+
+impl Content {
+    pub(super) fn new(shared: Arc<Shared>) -> Self {
+        Self(Arc::new(Owner(shared)))
+    }
+
+    pub(super) fn shared(&self) -> &Arc<Shared> {
+        &self.0.0
+    }
+
+    fn held(&self, id: ContentId) -> Option<Arc<Held>> {
+        self.shared().table.with(|state| state.held(id).cloned())
+    }
+
+    /// Whether this node has all of the content. A changed file counts until it is read.
+    pub fn has(&self, id: ContentId) -> bool {
+        self.held(id).is_some()
+    }
+
+    /// Describes content that this node [has](Self::has).
+    pub fn info(&self, id: ContentId) -> Option<Info> {
+        self.held(id).map(|held| held.info)
+    }
+
+    /// The folder of the store, as an absolute path. Other files can be kept in it.
+    pub fn store_path(&self) -> Option<&Path> {
+        self.shared().store_path.as_deref()
+    }
+
+    /// The [group](super::ContentBuilder::group) to which the content is closed.
+    pub fn group(&self) -> Option<Group> {
+        self.shared().machine.without_waking(|gate, _| gate.group().cloned())
+    }
+
+    /// The DHT that is [in use](Self::use_dht).
+    pub fn dht(&self) -> Option<Dht> {
+        self.shared().table.with(|state| state.dht.clone())
+    }
+
+    /// The configured [maximum](super::ContentBuilder::keep) of the store in bytes.
+    pub fn keep(&self) -> u64 {
+        self.shared().keep
+    }
+
+    /// The bytes that count towards [`keep`](super::ContentBuilder::keep).
+    pub fn stored_bytes(&self) -> u64 {
+        self.shared().table.with(|state| state.usage.bytes())
+    }
+
+    /// The bytes of this content that were sent to peers.
+    pub fn served_bytes(&self, id: ContentId) -> u64 {
+        self.shared().without_turn(|_, machine, _| machine.served_bytes(&id))
+    }
+
+    /// Asks `dht` for holders when no neighbour has some content, and announces content that is added in place.
+    ///
+    /// The DHT sees a hash of each id. So a stranger who knows an id learns its holders, even those in a closed group.
+    pub fn use_dht(&self, dht: &Dht) {
+        self.shared().table.with(|state| {
+            state.dht = (!state.is_closed).then(|| dht.clone());
+            state.on_disk.values().for_each(|held| state.announce(held, true));
+        });
+    }
+
+    /// Computes the SHA-256 of content that this node has. For a folder, it covers the listing and then the files.
+    ///
+    /// # Errors
+    /// The content is not held, has changed or cannot be read.
+    pub async fn sha256(&self, id: ContentId) -> Result<[u8; 32], ContentError> {
+        let held = self.held(id).ok_or(ContentError::NotHeld(id))?;
+        let each = |shared: &Shared, (held, hasher): &mut (Arc<Held>, Sha256), number| {
+            shared.read(held, &held.piece(number), &[]).map(|bytes| hasher.update(bytes))
+        };
+        let (_, hasher) = self.shared().for_each_piece(held.list.layout(), (held, Sha256::new()), each, drop).await?;
+        Ok(hasher.finalize().into())
+    }
+
+    /// Waits until `count` connected peers claim to have all of the content. It does not make them fetch it.
+    ///
+    /// # Errors
+    /// This node does not have the content, or was shut down.
+    pub async fn copies(&self, id: ContentId, count: usize) -> Result<(), ContentError> {
+        let (shared, runtime) = (self.shared(), &*self.shared().runtime);
+        loop {
+            self.held(id).ok_or(ContentError::NotHeld(id))?;
+            shared.with(|_, machine, _| machine.ask_copies(&id));
+            let enough = shared.machine.until(|gate| gate.inner().copies(&id) >= count);
+            if let Some(is_enough) = within(runtime, after(runtime, COPIES_INTERVAL), enough).await {
+                return is_enough.then_some(()).ok_or(ContentError::Closed);
+            }
+        }
+    }
+
+    /// Waits until this node no longer has the content: a read has found it changed, or it was evicted or removed.
+    ///
+    /// # Errors
+    /// The node was shut down first.
+    pub async fn lost(&self, id: ContentId) -> Result<(), ContentError> {
+        let lost = self.shared().table.wait(|state| match state.held(id) {
+            Some(_) => state.is_closed.then_some(Err(ContentError::Closed)),
+            None => Some(Ok(())),
+        });
+        lost.await
+    }
+
+    /// Stops serving content, and deletes it from memory and from the store. Files outside the store stay.
+    ///
+    /// # Errors
+    /// The store cannot be changed. The content can then be served again after a restart.
+    pub async fn remove(&self, id: ContentId) -> Result<(), ContentError> {
+        let claim = self.shared().table.claim(id, false).await?;
+        self.remove_bytes(id);
+        self.shared().blocking(move |shared| shared.remove(&claim)).await
+    }
+
+    /// Frees the memory of [`add_bytes`](Self::add_bytes) or [`Fetch::bytes`](super::Fetch::bytes). Other copies stay.
+    pub fn remove_bytes(&self, id: ContentId) {
+        self.shared().with(|state, machine, _| state.in_memory.remove(&id).inspect(|_| state.update(machine, id)));
+    }
+
+    /// Stops serving, ends all calls with [`ContentError::Closed`], and waits until the store can be opened again.
+    pub async fn shutdown(&self) {
+        self.shared().machine.stop().await;
+        self.shared().table.wait(|state| (state.blocking == 0).then_some(())).await;
+    }
+}
+
+impl fmt::Debug for Content {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Content").field("store", &self.store_path()).finish_non_exhaustive()
+    }
+}
+
+impl Drop for Owner {
+    fn drop(&mut self) {
+        self.0.machine.begin_stop();
+    }
+}

@@ -1,0 +1,230 @@
+//! The content that a node has or fetches, and the calls that work on it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    future::poll_fn,
+    mem,
+    path::PathBuf,
+    sync::{Arc, Mutex, PoisonError},
+    task::Poll,
+};
+
+use septa_mesh::{
+    content::{Event, Transfers},
+    hash::ContentId,
+};
+
+use super::{
+    download::Download,
+    error::{ContentError, Result},
+    files::{Held, Store},
+    usage::Usage,
+};
+use crate::{
+    dht::{Dht, Key},
+    waiters::{Waiters, Woken},
+};
+
+/// It can be locked while the machine is, never the other way round. Dropping a [`Claim`] locks it.
+#[derive(Clone, Default)]
+pub(super) struct Table(Arc<Mutex<State>>);
+
+#[derive(Default)]
+pub(super) struct State {
+    pub(super) in_memory: BTreeMap<ContentId, Arc<Held>>,
+    pub(super) on_disk: BTreeMap<ContentId, Arc<Held>>,
+    /// The content in `on_disk` that was last seen at each path of the user.
+    by_path: BTreeMap<PathBuf, ContentId>,
+    pub(super) fetching: BTreeMap<ContentId, Arc<Writing>>,
+    pub(super) usage: Usage,
+    pub(super) claimed: BTreeSet<ContentId>,
+    /// The number of further claims that can fetch from peers.
+    pub(super) free_slots: usize,
+    /// The number of closures on blocking threads.
+    pub(super) blocking: usize,
+    pub(super) store: Option<Arc<Store>>,
+    pub(super) dht: Option<Dht>,
+    pub(super) is_closed: bool,
+    waiters: Waiters,
+    pub(super) woken: Woken,
+}
+
+/// The sole right to change the files of one content.
+///
+/// Blocking work owns it, so a call that follows a cancelled one waits for the last write.
+pub(super) struct Claim {
+    pub(super) id: ContentId,
+    pub(super) has_slot: bool,
+    table: Table,
+}
+
+/// A download with its claim, which is dropped last.
+pub(super) struct Writing {
+    pub(super) download: Download,
+    pub(super) claim: Claim,
+    /// Whether the content was added on this node.
+    pub(super) is_own: bool,
+}
+
+impl Table {
+    pub(super) fn with<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        let (result, woken) = self.without_waking(change);
+        woken.wake();
+        result
+    }
+
+    pub(super) fn without_waking<T>(&self, change: impl FnOnce(&mut State) -> T) -> (T, Woken) {
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        (change(&mut state), mem::take(&mut state.woken))
+    }
+
+    /// Waits until `take` returns something. It is called again after each [`State::notify`].
+    pub(super) async fn wait<T>(&self, mut take: impl FnMut(&mut State) -> Option<T>) -> T {
+        let mut waiting = Waiting { table: self, key: None };
+        poll_fn(|cx| {
+            self.with(|state| {
+                let Some(taken) = take(state) else {
+                    state.waiters.wait(&mut waiting.key, cx.waker());
+                    return Poll::Pending;
+                };
+                Poll::Ready(taken)
+            })
+        })
+        .await
+    }
+
+    /// Waits for other calls on `id`. A fetch of content that is not held also waits for a slot.
+    pub(super) async fn claim(&self, id: ContentId, is_fetch: bool) -> Result<Claim> {
+        self.wait(|state| {
+            if state.is_closed {
+                return Some(Err(ContentError::Closed));
+            }
+            let has_slot = is_fetch && state.held(id).is_none();
+            self.try_claim(state, id, has_slot).map(Ok)
+        })
+        .await
+    }
+
+    pub(super) fn try_claim(&self, state: &mut State, id: ContentId, has_slot: bool) -> Option<Claim> {
+        let free_slots = state.free_slots.checked_sub(has_slot.into())?;
+        state.claimed.insert(id).then(|| {
+            state.free_slots = free_slots;
+            Claim { id, has_slot, table: self.clone() }
+        })
+    }
+
+    /// Ends every call, and unlocks the store once no blocking work is left.
+    pub(super) fn close(&self) {
+        drop(self.with(|state| {
+            state.is_closed = true;
+            state.notify();
+            for writing in state.fetching.values() {
+                writing.download.end(&mut state.woken, Err(ContentError::Closed));
+            }
+            state.on_disk.values().for_each(|held| state.announce(held, false));
+            (mem::take(&mut state.fetching), state.dht.take(), state.take_idle_store())
+        }));
+    }
+}
+
+impl State {
+    pub(super) fn notify(&mut self) {
+        self.waiters.wake_into(&mut self.woken);
+    }
+
+    pub(super) fn take_idle_store(&mut self) -> Option<Arc<Store>> {
+        self.store.take_if(|_| self.is_closed && self.blocking == 0)
+    }
+
+    pub(super) fn held(&self, id: ContentId) -> Option<&Arc<Held>> {
+        self.in_memory.get(&id).or_else(|| self.on_disk.get(&id))
+    }
+
+    /// Serves content from the disk. Returns other content that was at its path before.
+    pub(super) fn insert(&mut self, machine: &mut Transfers, held: Arc<Held>) -> Option<Arc<Held>> {
+        let id = held.list.id();
+        self.take_from_disk(id);
+        let outdated = held.body.user_path().and_then(|path| self.by_path.insert(path.into(), id));
+        self.announce(&held, true);
+        self.on_disk.insert(id, held);
+        self.update(machine, id);
+        self.on_disk.get(&outdated?).cloned()
+    }
+
+    /// Stops serving content from the disk.
+    pub(super) fn forget(&mut self, machine: &mut Transfers, id: ContentId) {
+        if let Some(held) = self.take_from_disk(id) {
+            self.announce(&held, false);
+            self.update(machine, id);
+        }
+    }
+
+    fn take_from_disk(&mut self, id: ContentId) -> Option<Arc<Held>> {
+        let held = self.on_disk.remove(&id)?;
+        if let Some(path) = held.body.user_path().filter(|path| self.by_path.get(*path) == Some(&id)) {
+            self.by_path.remove(path);
+        }
+        Some(held)
+    }
+
+    /// Makes the machine serve `id` if it is in the table, and not otherwise.
+    pub(super) fn update(&mut self, machine: &mut Transfers, id: ContentId) {
+        match self.held(id) {
+            Some(held) if !machine.holds(&id) => machine.hold(held.list.clone()),
+            None if !self.fetching.contains_key(&id) => machine.remove(&id),
+            _ => {}
+        }
+        self.notify();
+    }
+
+    /// Tells the DHT about content that was added in place. Publications are found through their registry.
+    pub(super) fn announce(&self, held: &Held, is_served: bool) {
+        let id = held.list.id();
+        let Some(dht) = self.dht.as_ref().filter(|_| self.usage.get(id).0.is_own) else { return };
+        let key = Key::content(id.as_bytes());
+        if !is_served {
+            dht.withdraw(&key);
+        } else if !held.is_stored()
+            && let Err(error) = dht.announce(key)
+        {
+            septa_core::log!(WARN, "content is not announced in the DHT", id = id, error = error);
+        }
+    }
+
+    pub(super) fn handle(&mut self, machine: &mut Transfers, event: Event) {
+        let (id, end) = match event {
+            // The worker has removed content that is really lost. The rest has moved, or descriptors were short.
+            Event::Lost(id) => return self.update(machine, id),
+            Event::HoldersWanted(id) => (id, None),
+            Event::Fetched(list) => (list.id(), Some(Ok(list))),
+            Event::Failed(id, error) => (id, Some(Err(error.into()))),
+        };
+        match (self.fetching.get(&id), end) {
+            (Some(writing), Some(end)) => writing.download.end(&mut self.woken, end),
+            (Some(writing), None) => writing.download.tell(&mut self.woken, |news| news.wants_holders = true),
+            (None, _) => {}
+        }
+    }
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        self.table.with(|state| {
+            state.claimed.remove(&self.id);
+            state.free_slots += usize::from(self.has_slot);
+            state.notify();
+        });
+    }
+}
+
+/// A future's entry among the waiters.
+struct Waiting<'a> {
+    table: &'a Table,
+    key: Option<u64>,
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.table.with(|state| state.waiters.forget(self.key));
+    }
+}

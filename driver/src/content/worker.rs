@@ -1,0 +1,69 @@
+//! Carries out the machine's disk jobs.
+
+use std::sync::Arc;
+
+use septa_mesh::content::{Action, Job, Outcome, Piece, Transfers};
+
+use super::{
+    error::Result,
+    files::Held,
+    shared::Shared,
+    table::{State, Writing},
+};
+use crate::tasks::yield_now;
+
+/// The number of jobs that run at a time.
+pub(super) const WORKERS: usize = 2;
+/// Jobs after which a worker gives its thread back, so that other blocking work gets a turn in a small pool.
+const JOBS_PER_BATCH: usize = 256;
+
+/// The content that a job works on.
+enum Subject {
+    Held(Arc<Held>),
+    Fetching(Arc<Writing>),
+    Removed,
+}
+
+/// Runs until the machine has stopped.
+pub(super) async fn run(shared: Arc<Shared>) {
+    while shared.machine.until(|gate| gate.inner().has_jobs()).await && shared.blocking(run_batch).await.is_ok() {
+        yield_now().await;
+    }
+}
+
+/// Takes each job straight from the machine, so that a busy worker never waits for a task.
+fn run_batch(shared: &Shared) -> Result<()> {
+    let (mut next, mut left) = (shared.without_turn(|state, machine, _| take(state, machine)), JOBS_PER_BATCH);
+    while let Some((Job { id, piece, action }, subject)) = next {
+        let result = perform(shared, &subject, &piece, action);
+        left -= 1;
+        next = shared.with(|state, machine, now| {
+            match (&subject, &result) {
+                (Subject::Fetching(writing), Err(error)) => writing.download.end(&mut state.woken, Err(error.clone())),
+                (Subject::Fetching(writing), Ok(_)) => writing.download.tell(&mut state.woken, |_| ()),
+                _ => {}
+            }
+            machine.handle_disk(now, id, result.unwrap_or(Outcome::Failed));
+            if left == 0 || state.is_closed { None } else { take(state, machine) }
+        });
+    }
+    Ok(())
+}
+
+fn take(state: &State, machine: &mut Transfers) -> Option<(Job, Subject)> {
+    let job = machine.poll_disk()?;
+    let id = job.piece.content;
+    let fetching = || state.fetching.get(&id).cloned().map_or(Subject::Removed, Subject::Fetching);
+    Some((job, state.held(id).cloned().map_or_else(fetching, Subject::Held)))
+}
+
+fn perform(shared: &Shared, subject: &Subject, piece: &Piece, action: Action) -> Result<Outcome> {
+    match (subject, action) {
+        (Subject::Held(held), Action::Read { header }) => shared.read(held, piece, &header).map(Outcome::Read),
+        (Subject::Fetching(from), Action::Read { header }) => from.download.serve(piece, &header).map(Outcome::Read),
+        (Subject::Fetching(to), Action::Write(bytes)) if piece.verify(&bytes) => shared.write(to, piece, bytes, false),
+        (Subject::Fetching(_), Action::Write(_)) => Ok(Outcome::Wrong),
+        (Subject::Fetching(writing), Action::Check) => writing.download.check(piece),
+        (Subject::Held(_) | Subject::Removed, _) => Ok(Outcome::Failed),
+    }
+}
