@@ -85,7 +85,8 @@ impl Kademlia {
 
     pub(super) fn next_question(&mut self, now: Instant) -> Option<Question> {
         let (to, purpose, body) = self.next_of_query().or_else(|| self.next_probe())?;
-        Some(Question { id: self.pending.insert(now, to, purpose), to, body, timeout: HARD_DEADLINE })
+        let id = self.pending.insert(now, to, purpose, !self.neighbours.contains_key(&to));
+        Some(Question { id, to, body, timeout: HARD_DEADLINE })
     }
 
     fn next_of_query(&mut self) -> Option<(PeerId, Purpose, Bytes)> {

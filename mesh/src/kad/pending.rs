@@ -29,6 +29,7 @@ pub(super) enum Purpose {
 pub(super) struct Open {
     pub(super) peer: PeerId,
     pub(super) purpose: Purpose,
+    needs_dial: bool,
     asked: Instant,
     soft_deadline: Instant,
 }
@@ -40,8 +41,23 @@ pub(super) struct Pending {
     open: BTreeMap<u64, Open>,
     soft_deadlines: BTreeSet<(Instant, u64)>,
     overdue: BTreeSet<(PeerId, u64)>,
-    round_trips: VecDeque<Duration>,
+    round_trips: Times,
+    /// Those of questions that needed a dial, which takes several round trips itself.
+    first_contacts: Times,
+}
+
+#[derive(Default, Debug)]
+struct Times {
+    recent: VecDeque<Duration>,
     median: Option<Duration>,
+}
+
+impl Times {
+    fn push(&mut self, time: Duration) {
+        self.recent.truncate(SAMPLES - 1);
+        self.recent.push_front(time);
+        self.median = Some(*Vec::from(self.recent.clone()).select_nth_unstable(self.recent.len() / 2).1);
+    }
 }
 
 impl Pending {
@@ -55,14 +71,17 @@ impl Pending {
     }
 
     /// Returns the id of the new question.
-    pub(super) fn insert(&mut self, now: Instant, peer: PeerId, purpose: Purpose) -> u64 {
-        let soft_deadline = now.saturating_add(match (purpose, self.median) {
+    pub(super) fn insert(&mut self, now: Instant, peer: PeerId, purpose: Purpose, needs_dial: bool) -> u64 {
+        let dial = if needs_dial { self.first_contacts.median } else { Some(Duration::ZERO) };
+        let soft_deadline = now.saturating_add(match (purpose, self.round_trips.median.zip(dial)) {
             _ if septa_core::mutant!("silent-peer-awaited") => HARD_DEADLINE,
             (Purpose::Announce(_), _) | (_, None) => MAX_SOFT_DEADLINE,
-            (_, Some(median)) => median.saturating_mul(4).clamp(MIN_SOFT_DEADLINE, MAX_SOFT_DEADLINE),
+            (_, Some((median, dial))) => {
+                median.saturating_mul(4).saturating_add(dial).clamp(MIN_SOFT_DEADLINE, MAX_SOFT_DEADLINE)
+            }
         });
         self.last_id = self.last_id.wrapping_add(1);
-        self.open.insert(self.last_id, Open { peer, purpose, asked: now, soft_deadline });
+        self.open.insert(self.last_id, Open { peer, purpose, needs_dial, asked: now, soft_deadline });
         self.soft_deadlines.insert((soft_deadline, self.last_id));
         self.last_id
     }
@@ -72,10 +91,8 @@ impl Pending {
         self.soft_deadlines.remove(&(open.soft_deadline, id));
         self.overdue.remove(&(open.peer, id));
         if is_answered {
-            self.round_trips.truncate(SAMPLES - 1);
-            self.round_trips.push_front(now.saturating_duration_since(open.asked));
-            let mut samples = Vec::from(self.round_trips.clone());
-            self.median = Some(*samples.select_nth_unstable(self.round_trips.len() / 2).1);
+            let times = if open.needs_dial { &mut self.first_contacts } else { &mut self.round_trips };
+            times.push(now.saturating_duration_since(open.asked));
         }
         Some(open)
     }

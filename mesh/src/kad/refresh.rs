@@ -40,19 +40,21 @@ impl Refresh {
             self.next_bucket = Some(0);
             return Some((local.into(), K));
         }
+        let next = self.next_bucket?;
         let last = table.radius().map(|radius| radius.bucket().min(MAX_BUCKET));
-        // While the node joins, full buckets are fresh.
-        let needs_lookup = |bucket: &u32| self.pause == INTERVAL || !table.is_full(*bucket);
-        if let Some(bucket) = (self.next_bucket?..).take_while(|bucket| Some(*bucket) <= last).find(needs_lookup) {
+        // Nodes that start together ask servers that know nothing yet. So rounds repeat until they bring no change.
+        let closest = (table.len().min(K), table.radius());
+        let has_settled = closest == self.closest || septa_core::mutant!("join-not-repeated");
+        // While the node joins, its entries are fresh, and only the last round fills the buckets.
+        let wanted = if has_settled { K } else { 1 };
+        let needs_lookup = |bucket: &u32| self.pause == INTERVAL || table.bucket_len(*bucket) < wanted;
+        if let Some(bucket) = (next..).take_while(|bucket| Some(*bucket) <= last).find(needs_lookup) {
             self.next_bucket = bucket.checked_add(1);
             // A SHA-256 multihash is also a peer id, which js-libp2p expects here.
             let mut keys = iter::repeat_with(|| Key::sha256(&rng.next_key()));
             return keys.find(|key| table.bucket_of(key.point()) == bucket).map(|key| (key, BETA));
         }
-        // Nodes that start together ask servers that know nothing yet. So rounds repeat until they bring no change.
-        let closest = (table.len().min(K), table.radius());
-        let pause =
-            if closest == self.closest || septa_core::mutant!("join-not-repeated") { INTERVAL } else { self.pause };
+        let pause = if has_settled { INTERVAL } else { self.pause };
         let due = Some(now.saturating_add(pause));
         *self = Self { due, next_bucket: None, pause: pause.saturating_mul(2).min(INTERVAL), closest };
         None

@@ -98,8 +98,8 @@ impl Table {
         all.into_iter().map(|(_, contact)| contact)
     }
 
-    pub(super) fn is_full(&self, bucket: u32) -> bool {
-        self.bucket(bucket).len() >= K
+    pub(super) fn bucket_len(&self, bucket: u32) -> usize {
+        self.bucket(bucket).len()
     }
 
     fn bucket(&self, index: u32) -> &[Entry] {

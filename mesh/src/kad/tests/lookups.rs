@@ -21,6 +21,17 @@ fn the_soft_deadline_is_four_round_trips_within_its_bounds() {
 }
 
 #[test]
+fn a_dial_adds_its_median_time_to_the_soft_deadline() {
+    let (mut pending, time) =
+        (pending::Pending::default(), |millis: u32| Instant::EPOCH.saturating_add(millis * MILLI));
+    for (needs_dial, deadline, took) in [(false, 1000, 100), (true, 1000, 450), (true, 850, 450), (false, 400, 100)] {
+        let id = pending.insert(time(0), peer_id(1), pending::Purpose::Probe, needs_dial);
+        assert_eq!(pending.next_deadline(), Some(time(deadline)));
+        pending.remove(time(took), id, true);
+    }
+}
+
+#[test]
 fn a_small_network_waits_for_the_slow_peer_that_knows() {
     let s = &mut Scene::knowing(&by_distance(5));
     s.find(Target::Holders(key()), 1);

@@ -120,6 +120,7 @@ impl Network {
             node.checked_sub(1000).filter(|old| *old > 0).into_iter().for_each(|old| net.cut(old));
         }
         net.swarm.run(60 * SECOND);
+        println!("{nodes} nodes have joined with {} questions each", net.swarm.delivered() / 2 / nodes as u64);
         (0..nodes).for_each(|node| net.cut(node));
         net
     }

@@ -24,7 +24,7 @@ fn summarize(name: &str, outcomes: &[Outcome], expected: impl Iterator<Item = us
 
 #[test]
 fn lookups_stay_fast_and_right_with_30_percent_silent() {
-    let nodes = size(400, 10_000);
+    let nodes = size(200, 10_000);
     let mut net = Network::new(nodes, 20 * MILLI);
     let (silent, live): (Vec<_>, Vec<_>) = (0..nodes).partition(|_| net.rng.next_u64() % 100 < 30);
     silent.iter().for_each(|node| net.swarm.machine_mut(*node).behaviour = Behaviour::Silent);
@@ -49,9 +49,9 @@ fn lookups_stay_fast_and_right_with_30_percent_silent() {
 
 #[test]
 fn all_find_all_in_one_private_network_that_starts_at_once() {
-    let nodes = Vec::from_iter(0..size(250, 500));
+    let nodes = Vec::from_iter(0..size(120, 500));
     let mut net = Network::new(nodes.len(), Duration::ZERO);
-    for shift in (1..nodes.len()).step_by(size(50, 1)) {
+    for shift in (1..nodes.len()).step_by(size(30, 1)) {
         let wanted = |node| (node + shift) % nodes.len();
         let outcomes =
             net.query(&nodes, |node, machine, now| machine.find(now, Target::Peer(peer_id(wanted(node))), 1));
@@ -67,7 +67,7 @@ fn all_find_all_in_one_private_network_that_starts_at_once() {
 /// Turns the nodes next to a key into censors that name `invented` peers after each other. A far node then provides the
 /// key. Returns how many of ten others find it.
 fn censored(censors: usize, invented: usize) -> usize {
-    let (mut net, key) = (Network::new(size(80, 500), 20 * MILLI), key_of(0));
+    let (mut net, key) = (Network::new(size(60, 500), 20 * MILLI), key_of(0));
     let nodes = net.by_distance(&key);
     let mut ghosts = Vec::from_iter((1000..).take(invented));
     ghosts.sort_by_cached_key(|ghost| key.distance(&peer_id(*ghost)));
