@@ -39,6 +39,8 @@ pub mod machine;
 pub mod mesh;
 pub mod node;
 pub mod prelude;
+#[cfg(feature = "mesh")]
+pub mod registry;
 pub mod requests;
 pub mod runtime;
 mod services;

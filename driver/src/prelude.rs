@@ -17,6 +17,8 @@ pub use crate::content::{self, Content, ContentBuilder, ContentId};
 pub use crate::dht::{self, Dht};
 #[cfg(feature = "mesh")]
 pub use crate::mesh::{self, Mesh, MeshBuilder, Topic, TopicOptions, Verdict};
+#[cfg(feature = "mesh")]
+pub use crate::registry::{self, Registry};
 pub use crate::{CloseReason, EndpointBuilder, Limits, Priority, ReadError, RefuseReason, StreamId, WriteError};
 pub use crate::{
     channel::{self, Channel, ChannelError, ChannelOptions, Epoch, Received, SendError, TrySendError},

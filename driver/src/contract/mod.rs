@@ -20,6 +20,8 @@ pub mod panics;
 mod polled;
 pub mod pressure;
 pub mod reconnecting;
+#[cfg(feature = "mesh")]
+pub mod registry;
 pub mod requests;
 pub mod runtime;
 pub mod shutting_down;

@@ -33,6 +33,10 @@ macro_rules! mesh_contract {
                 queries_wait_for_a_place_and_cancelled_ones_free_theirs
                 a_shutdown_ends_every_query
             }
+            registry {
+                a_mirror_serves_a_team_whose_publishers_have_left
+                the_catalogue_outlasts_a_shutdown_that_wakes_every_caller
+            }
             topics {
                 ten_nodes_that_know_one_address_publish_to_all
                 a_validator_can_use_the_mesh_and_panic

@@ -20,7 +20,7 @@ pub enum BuildError {
     /// A configured protocol id is too long for a closed group, which adds a prefix.
     #[error(transparent)]
     Protocol(#[from] InvalidProtocolId),
-    /// The node already has a mesh, or was shut down.
+    /// The node already has a mesh, or was shut down. A registry starts a mesh if it finds none.
     #[error(transparent)]
     Node(#[from] AcceptError),
 }

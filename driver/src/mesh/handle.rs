@@ -3,12 +3,13 @@
 use std::{
     fmt,
     sync::{
-        Arc,
+        Arc, Mutex, PoisonError, Weak,
         atomic::{AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
 
+use septa_core::group::Group;
 use septa_mesh::gossip::Gossip;
 
 use super::{
@@ -18,6 +19,7 @@ use super::{
     shared::{MESSAGES_PER_TURN, Shared},
 };
 use crate::{
+    node::Node,
     tasks::yield_now,
     time::{after, within},
 };
@@ -40,11 +42,26 @@ pub(super) struct Owner {
     publications: AtomicUsize,
 }
 
+/// The mesh that was last built on a node.
+type Latest = Mutex<Weak<Owner>>;
+
 impl Mesh {
     pub(super) fn new(shared: Arc<Shared>, discovery: Discovery) -> Self {
         let (task, discovery) = (shared.clone(), Arc::new(discovery));
         shared.node.spawn("mesh", stop_when_closed(task, discovery.clone()));
-        Self(Arc::new(Owner { shared, discovery, publications: AtomicUsize::new(0) }))
+        let owner = Arc::new(Owner { shared, discovery, publications: AtomicUsize::new(0) });
+        *owner.shared.node.extension::<Latest>().lock().unwrap_or_else(PoisonError::into_inner) =
+            Arc::downgrade(&owner);
+        Self(owner)
+    }
+
+    pub(crate) fn running_on(node: &Node) -> Option<Self> {
+        let latest = node.extension::<Latest>().lock().unwrap_or_else(PoisonError::into_inner).upgrade();
+        latest.filter(|owner| !owner.shared.is_closed()).map(Self)
+    }
+
+    pub(crate) fn group(&self) -> Option<Group> {
+        self.0.shared.machine.without_waking(|gate, _| gate.group().cloned())
     }
 
     /// Publishes on a topic, which this node need not have joined. See [`Topic::publish`](super::Topic::publish).

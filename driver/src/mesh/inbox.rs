@@ -11,7 +11,7 @@ use std::{
 use super::error::RecvError;
 use crate::waiters::{Waiters, Woken};
 
-pub(super) struct Inbox<T> {
+pub(crate) struct Inbox<T> {
     max_items: usize,
     max_bytes: usize,
     state: Mutex<State<T>>,
@@ -30,13 +30,13 @@ struct State<T> {
 
 impl<T> Inbox<T> {
     /// Creates a queue. One item always fits.
-    pub(super) fn new(max_items: usize, max_bytes: usize) -> Self {
+    pub(crate) fn new(max_items: usize, max_bytes: usize) -> Self {
         let (items, readers) = Default::default();
         let state = State { items, bytes: 0, dropped: 0, unreported: 0, is_closed: false, readers };
         Self { max_items, max_bytes, state: Mutex::new(state) }
     }
 
-    pub(super) fn push(&self, item: T, len: usize) {
+    pub(crate) fn push(&self, item: T, len: usize) {
         self.change(|state| {
             while (state.items.len() >= self.max_items || state.bytes + len > self.max_bytes) && state.pop().is_some() {
                 state.dropped += 1;
@@ -48,19 +48,19 @@ impl<T> Inbox<T> {
     }
 
     /// Ends the queue after the items that it holds.
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         self.change(|state| state.is_closed = true);
     }
 
-    pub(super) fn dropped(&self) -> u64 {
+    pub(crate) fn dropped(&self) -> u64 {
         self.lock().dropped
     }
 
-    pub(super) fn try_recv(&self) -> Result<Option<T>, RecvError> {
+    pub(crate) fn try_recv(&self) -> Result<Option<T>, RecvError> {
         self.lock().take()
     }
 
-    pub(super) async fn recv(&self) -> Result<T, RecvError> {
+    pub(crate) async fn recv(&self) -> Result<T, RecvError> {
         let mut reader = Reader { inbox: self, key: None };
         poll_fn(|cx| {
             let mut state = self.lock();
@@ -74,7 +74,7 @@ impl<T> Inbox<T> {
     }
 
     /// Works like [`recv`](Self::recv), and skips gaps.
-    pub(super) async fn next(&self) -> Option<T> {
+    pub(crate) async fn next(&self) -> Option<T> {
         loop {
             match self.recv().await {
                 Err(RecvError::Lagged(_)) => {}

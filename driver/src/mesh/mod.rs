@@ -23,7 +23,7 @@ mod discovery;
 mod error;
 pub mod exchange;
 mod handle;
-mod inbox;
+pub(crate) mod inbox;
 pub mod mdns;
 mod message;
 mod options;

@@ -235,6 +235,19 @@ impl Node {
         (self.shared.endpoint.profile.identity.clone(), self.shared.endpoint.credentials.provider().clone())
     }
 
+    /// Returns the node's one value of type `T`, through which higher layers share state. It must not hold the node.
+    #[cfg(feature = "mesh")]
+    pub(crate) fn extension<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        self.shared.look(|state| {
+            let known = state.extensions.iter().filter(|value| value.is::<T>()).find_map(|v| v.clone().downcast().ok());
+            known.unwrap_or_else(|| {
+                let new = Arc::<T>::default();
+                state.extensions.push(new.clone());
+                new
+            })
+        })
+    }
+
     /// Calls `hook` before a shutdown closes the connections, unless the result has been dropped.
     #[cfg(feature = "mesh")]
     pub(crate) fn before_shutdown(&self, hook: impl Fn() + Send + Sync + 'static) -> Arc<dyn Fn() + Send + Sync> {

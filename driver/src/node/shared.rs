@@ -67,6 +67,9 @@ pub(super) struct State {
     pub(super) shut_down: bool,
     /// Called before a shutdown closes the connections.
     pub(super) before_shutdown: Vec<Weak<dyn Fn() + Send + Sync>>,
+    /// At most one value of each type; see `Node::extension`.
+    #[cfg(feature = "mesh")]
+    pub(super) extensions: Vec<Arc<dyn std::any::Any + Send + Sync>>,
     /// The core panicked.
     pub(super) broken: bool,
     /// The deadline of the shutdown has passed: the node waits for nothing more.
@@ -107,6 +110,8 @@ impl NodeShared {
             lag: Lag::default(),
             shut_down: false,
             before_shutdown: Vec::new(),
+            #[cfg(feature = "mesh")]
+            extensions: Vec::new(),
             broken: false,
             is_cut: false,
         };

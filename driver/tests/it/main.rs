@@ -22,6 +22,7 @@ mod node;
 mod perf;
 mod pings;
 mod questions;
+mod registry;
 mod requests;
 mod scripted;
 mod services;

@@ -26,6 +26,7 @@ const NOT_COMPARED: [&str; 5] = [
 fn defaults() -> Vec<Value> {
     let simulation = septa_sim::Simulation::new(1);
     let node = septa_driver::Node::builder(testing::identity(1)).build(simulation.host("node")).unwrap();
+    let files = simulation.block_on(septa_driver::content::Content::builder(&node).open()).unwrap().unwrap();
     vec![
         Value::of::<channel::Config>(),
         Value::of::<channel::TotalLimits>(),
@@ -54,6 +55,7 @@ fn defaults() -> Vec<Value> {
         Value::new("new", &septa_mesh::kad::Config::new("team").unwrap()),
         Value::of::<septa_mesh::mdns::Config>(),
         Value::of::<septa_mesh::offer::Config>(),
+        Value::of::<septa_mesh::registry::Config>(),
         Value::of::<septa_cluster::Config>(),
         Value::new("new", &septa_cluster::cache::Bucket::new("prices")),
         Value::of::<septa_cluster::cache::Config>(),
@@ -66,6 +68,7 @@ fn defaults() -> Vec<Value> {
         Value::of::<septa_driver::mesh::TopicOptions>(),
         Value::new("builder", &septa_driver::mesh::Mesh::builder(&node)),
         Value::of::<septa_driver::node::NodeLimits>(),
+        Value::new("builder", &septa_driver::registry::Registry::builder(&node, &files, node.peer_id())),
         Value::of::<septa_driver::requests::RequestOptions>(),
         Value::new("builder", &septa_driver::Endpoint::builder(testing::identity(1))),
         Value::new("builder", &septa_driver::Node::builder(testing::identity(1))),
