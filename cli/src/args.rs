@@ -5,6 +5,7 @@ mod control;
 mod nick;
 mod node;
 pub(crate) mod quantity;
+mod transfer;
 
 use std::{num::NonZeroUsize, ops::Range, path::PathBuf, time::Duration};
 
@@ -16,6 +17,7 @@ use crate::escape;
 pub(crate) use control::{CacheCommand, ControlArgs, ControlCommand, StateCommand};
 pub(crate) use nick::nick;
 pub(crate) use node::{NodeFlags, SETTINGS, Setting};
+pub(crate) use transfer::{NetworkArgs, RecvArgs, SendArgs};
 
 /// The topic of `chat` without `--topic`.
 pub(crate) const CHAT_TOPIC: &str = "septa-chat";
@@ -46,6 +48,10 @@ pub(crate) struct Cli {
 /// The command to run.
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {
+    /// Offer a file or folder, and print the code with which another machine on this network receives it.
+    Send(SendArgs),
+    /// Receive the file or folder of a code. Resumes an earlier attempt, and never overwrites.
+    Recv(RecvArgs),
     /// Connect two nodes over loopback TCP, exchange data, cut the connection and reconnect.
     Demo {
         /// Give up after this time.

@@ -1,6 +1,7 @@
 //! The `septa` command: talk to libp2p peers from a terminal.
 
 mod args;
+mod bar;
 mod commands;
 mod console;
 mod control;
@@ -14,6 +15,7 @@ mod key_log;
 mod log;
 mod monitor;
 mod output;
+mod own_sockets;
 mod settings;
 mod signals;
 mod small_file;
@@ -86,6 +88,8 @@ async fn run(command: Command, world: &World) -> Result<(), Failure> {
         Command::Id { command: IdCommand::New { out } } => commands::id::new(world, &out),
         Command::Id { command: IdCommand::Import { file, out } } => commands::id::import(world, &file, &out),
         Command::Id { command: IdCommand::Show { file } } => commands::id::show(world, &file),
+        Command::Send(args) => commands::transfer::send::run(world, args).await,
+        Command::Recv(args) => commands::transfer::recv::run(world, args).await,
         Command::Listen(args) => commands::listen::run(world, args).await,
         Command::Chat(args) => commands::chat::run(world, args).await,
         Command::Key { command: KeyCommand::New { out } } => commands::key::new(world, &out),

@@ -38,6 +38,8 @@ pub mod machine;
 #[cfg(feature = "mesh")]
 pub mod mesh;
 pub mod node;
+#[cfg(feature = "mesh")]
+pub mod offer;
 pub mod prelude;
 #[cfg(feature = "mesh")]
 pub mod registry;

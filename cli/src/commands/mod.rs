@@ -16,6 +16,7 @@ pub(crate) mod node;
 pub(crate) mod perf;
 pub(crate) mod ping;
 pub(crate) mod sim;
+pub(crate) mod transfer;
 
 use std::{future::Future, time::Duration};
 

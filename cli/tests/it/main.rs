@@ -11,6 +11,8 @@ mod monitoring;
 #[cfg(unix)]
 mod node;
 mod people;
+#[cfg(unix)]
+mod send;
 mod sim;
 mod support;
 mod unread;

@@ -9,7 +9,6 @@ mod screen;
 use std::{
     env,
     io::{self, IsTerminal},
-    net::{IpAddr, SocketAddr},
     time::Duration,
 };
 
@@ -25,6 +24,7 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use crate::{
     args::{self, ChatArgs},
     failure::Failure,
+    own_sockets::own_sockets,
     signals,
     world::World,
 };
@@ -154,23 +154,8 @@ fn login_name() -> String {
 
 /// Returns the commands with which others can join, one for each address of this machine.
 async fn invitations(node: &Node, topic: &str) -> Vec<String> {
-    let interfaces = node.runtime().interfaces().await.unwrap_or_default();
-    let mut sockets = Vec::new();
-    for socket in node.listen_addrs().iter().filter_map(Multiaddr::socket_addr) {
-        let is_served = |ip: &IpAddr| match ip {
-            _ if !socket.ip().is_unspecified() => false,
-            IpAddr::V4(_) => socket.is_ipv4(),
-            IpAddr::V6(ip) => socket.is_ipv6() && !ip.is_unicast_link_local(),
-        };
-        let ips: Vec<_> = interfaces.iter().map(|interface| interface.ip).filter(is_served).collect();
-        sockets.extend(ips.is_empty().then_some(socket));
-        sockets.extend(ips.into_iter().map(|ip| SocketAddr::new(ip, socket.port())));
-    }
-    if !sockets.iter().all(|socket| socket.ip().is_loopback()) {
-        sockets.retain(|socket| !socket.ip().is_loopback());
-    }
     let topic =
         if topic == args::CHAT_TOPIC { String::new() } else { format!(" --topic='{}'", topic.replace('\'', r"'\''")) };
     let command = |socket| format!("septa chat{topic} {}/p2p/{}", Multiaddr::from_socket_addr(socket), node.peer_id());
-    sockets.into_iter().map(command).collect()
+    own_sockets(node).await.into_iter().map(command).collect()
 }

@@ -11,9 +11,9 @@ use task::{Shared, Task, lock};
 use crate::node::Node;
 
 /// The running mDNS of a node. It stops when this is dropped or the node shuts down.
-pub(super) struct Handle(Arc<Mutex<Shared>>);
+pub(crate) struct Handle(Arc<Mutex<Shared>>);
 
-pub(super) fn start(node: &Node, config: Config) -> Handle {
+pub(crate) fn start(node: &Node, config: Config) -> Handle {
     let shared = Arc::new(Mutex::default());
     node.spawn("mdns", Task::new(node.clone(), config, shared.clone()).run());
     Handle(shared)
@@ -21,7 +21,7 @@ pub(super) fn start(node: &Node, config: Config) -> Handle {
 
 impl Handle {
     /// Why this node finds no local peers, or they do not find it.
-    pub(super) fn problem(&self) -> Option<String> {
+    pub(crate) fn problem(&self) -> Option<String> {
         lock(&self.0).problem.clone()
     }
 

@@ -1,0 +1,52 @@
+//! What to try after a transfer has failed.
+
+use septa_driver::{
+    content::ContentError,
+    offer::{Code, OfferError, SenderError},
+};
+
+use crate::failure::Failure;
+
+pub(super) const RESUME: &str = "run the same command again to resume";
+
+pub(super) fn of_sender(error: OfferError) -> Failure {
+    match error {
+        OfferError::Content(ContentError::Changed(path)) => {
+            Failure::new(format_args!("{path:?} has changed"), "send it again when no program writes to it")
+        }
+        OfferError::Content(ContentError::Unsupported { .. } | ContentError::Listing(_)) => {
+            Failure::new(error, "an archive made with tar can hold it")
+        }
+        OfferError::Content(ContentError::Io { .. }) => Failure::new(error, "check the path and its permissions"),
+        _ => Failure::new(error, "run septa send again"),
+    }
+}
+
+pub(super) fn not_found(code: &Code, why: &str) -> Failure {
+    let hint = format!("type the address that septa send has printed, too: septa recv {code} HOST:PORT");
+    Failure::new(format_args!("no sender was found: {why}"), hint)
+}
+
+pub(super) fn of_receiver(error: OfferError) -> Failure {
+    let hint = match &error {
+        OfferError::WrongCode => "compare the code with the sender's screen, and type the address that it shows, too",
+        OfferError::Sender(SenderError::Unreachable(_)) => {
+            "check that septa send still runs, and that no firewall or NAT is in the way"
+        }
+        OfferError::Sender(SenderError::NoOffer(_)) => "compare the address with the sender's screen",
+        OfferError::Sender(SenderError::Lost | SenderError::Withdrawn) => {
+            "to resume, run septa recv here again with the code of a running septa send"
+        }
+        OfferError::Sender(_) => "ask for a new code",
+        OfferError::Content(ContentError::Exists(path)) => {
+            return Failure::new(format_args!("{path:?} exists already"), "move it, or choose another name with --out");
+        }
+        OfferError::Content(ContentError::DiskFull(path)) => {
+            let hint = format!("free some space and {RESUME}, or choose another disk with --out");
+            return Failure::new(format_args!("the disk is full at {path:?}"), hint);
+        }
+        OfferError::Content(ContentError::Io { .. }) => "choose another place with --out",
+        _ => RESUME,
+    };
+    Failure::new(error, hint)
+}

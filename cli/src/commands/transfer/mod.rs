@@ -1,0 +1,52 @@
+//! `septa send` and `septa recv`.
+
+mod failure;
+pub(crate) mod recv;
+pub(crate) mod send;
+
+use std::time::Duration;
+
+use indicatif::DecimalBytes;
+use septa_driver::{
+    Node,
+    content::{Info, Kind},
+    offer::Stage,
+};
+
+use crate::{args::NetworkArgs, failure::Failure, world::World};
+
+/// How often the state of a transfer is shown.
+const TICK: Duration = Duration::from_millis(50);
+
+/// Starts a node with a new identity.
+async fn start(world: &World, network: &NetworkArgs) -> Result<Node, Failure> {
+    let node = world.build_node(world.node(world.identity(None)?, None)?)?;
+    for address in &network.listen {
+        node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
+    }
+    Ok(node)
+}
+
+/// Runs `work`, and calls `show` regularly meanwhile.
+async fn showing<T>(work: impl Future<Output = T>, mut show: impl FnMut()) -> T {
+    tokio::pin!(work);
+    loop {
+        match tokio::time::timeout(TICK, &mut work).await {
+            Ok(outcome) => return outcome,
+            Err(_) => show(),
+        }
+    }
+}
+
+/// Describes the size of a file or folder.
+fn amount(Info { kind, size, files, .. }: Info) -> String {
+    match (kind, files) {
+        (Kind::File, _) => DecimalBytes(size).to_string(),
+        (Kind::Folder, 1) => format!("1 file, {}", DecimalBytes(size)),
+        (Kind::Folder, _) => format!("{files} files, {}", DecimalBytes(size)),
+    }
+}
+
+fn id(stage: Stage) -> Option<String> {
+    if let Stage::Ready { id, .. } = stage { Some(id.to_string()) } else { None }
+}

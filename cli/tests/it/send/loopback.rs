@@ -1,0 +1,130 @@
+//! Transfers with an address, and without mDNS.
+
+use std::{
+    fs::{self, File},
+    io::{BufRead, BufReader},
+    os::unix::fs::{FileExt, symlink},
+};
+
+use super::ends::{Folders, LOOPBACK, MIB, Stalled};
+use crate::support::{ClosedPort, Listen, Running, command, terminal};
+
+#[test]
+fn each_mistake_gets_one_line_and_leaves_the_code_valid() {
+    let folders = Folders::new("send-mistakes", MIB);
+    folders.send("trap").fails_with("cannot read \"trap\"");
+    let (sender, closed, stranger) = (folders.send("trip/empty/.."), ClosedPort::reserve(), Listen::start(&[]));
+    let [code, address] = &sender.offered();
+    for (args, cause) in [
+        (&["00000-00000", address][..], "wrong code"),
+        (&[&code[1..], address], "this has 9"),
+        (&[code, "127.0.0.1"], "with the port"),
+        (&[code, "localhost"], "with the port"),
+        (&[code, &closed.address], "cannot be reached"),
+        (&[code, &stranger.address], "offers nothing"),
+        (&[code], &format!("septa recv {code} HOST:PORT")),
+    ] {
+        folders.recv(args).fails_with(cause);
+    }
+    let typed = code.to_uppercase().replace('0', "O").replace('1', "l");
+    let saved = folders.recv(&[address, &typed[..5], &typed[6..]]).succeeds();
+    assert!(saved["files"] == 3 && saved["id"].is_string() && saved["id"] == sender.succeeds()["id"], "{saved}");
+    folders.assert_equal();
+}
+
+#[test]
+fn the_code_comes_before_the_hash_and_a_terminal_shows_the_bar() {
+    let folders = Folders::new("send-early", 0);
+    // Sparse, and far too large to be hashed during the test.
+    File::create(folders.0.file("from/trip/film")).unwrap().set_len(1 << 41).unwrap();
+    let sender = folders.send("trip");
+    let [code, address] = &sender.offered();
+    let (screen, stdout) = terminal::open();
+    let _watcher =
+        Running::start(command(&["recv", code, address, "-o", &folders.0.file("seen")]).args(LOOPBACK).stdout(stdout));
+    let frames = BufReader::new(&screen).split(b'\r').map(|frame| String::from_utf8(frame.unwrap()).unwrap());
+    assert!(
+        frames
+            .take(600)
+            .any(|frame| ["hashing [", "% of 2.20 TB", "B/s", " left"].iter().all(|part| frame.contains(part)))
+    );
+
+    let receiver = folders.recv(&[code, address]);
+    receiver.event("found");
+    sender.process.signal("INT");
+    sender.fails_with("interrupted");
+    receiver.fails_with("the sender has left");
+}
+
+#[test]
+fn existing_and_hidden_names_need_another_destination() {
+    let folders = Folders::new("send-names", 5);
+    symlink("elsewhere", folders.0.file("to/film")).unwrap();
+    for (name, cause, out, path) in
+        [("film", "exists already", "new/", "new/film"), (".hidden", "hidden name", ".seen", ".seen")]
+    {
+        let sender = folders.send(&format!("trip/{name}"));
+        let [code, address] = &sender.offered();
+        folders.recv(&[code, address]).fails_with(cause);
+        assert_eq!(folders.recv(&[code, address, "--out", out]).succeeds()["path"], path);
+        let read = |path: String| fs::read(folders.0.file(&path)).unwrap();
+        assert_eq!(read(format!("to/{path}")), read(format!("from/trip/{name}")));
+    }
+    assert_eq!(fs::read_dir(folders.0.file("to")).unwrap().count(), 3);
+}
+
+#[test]
+fn a_file_that_appears_meanwhile_is_not_overwritten() {
+    let folders = Folders::new("send-race", 16 * MIB);
+    let stalled = Stalled::new(&folders, &[]);
+    fs::write(folders.0.file("to/trip"), "mine").unwrap();
+    stalled.link.send(()).unwrap();
+    stalled.receiver.fails_with("exists already");
+    assert_eq!(fs::read(folders.0.file("to/trip")).unwrap(), b"mine");
+}
+
+#[test]
+fn a_transfer_continues_after_a_cut() {
+    let folders = Folders::new("send-cut", 16 * MIB);
+    let stalled = Stalled::new(&folders, &[]);
+    drop(stalled.link);
+    stalled.receiver.succeeds();
+    stalled.sender.succeeds();
+    folders.assert_equal();
+}
+
+#[test]
+fn a_killed_receiver_resumes_with_the_same_code() {
+    let folders = Folders::new("send-receiver-killed", 16 * MIB);
+    let stalled = Stalled::new(&folders, &[]);
+    drop((stalled.receiver, stalled.link));
+    assert!(!fs::exists(folders.0.file("to/trip")).unwrap());
+    assert!(folders.recv(&[&stalled.code, &stalled.address]).succeeds()["resumed_bytes"].as_u64() > Some(MIB));
+    stalled.sender.succeeds();
+    folders.assert_equal();
+}
+
+#[test]
+fn a_killed_sender_is_reported_and_its_next_code_resumes() {
+    let folders = Folders::new("send-sender-killed", 16 * MIB);
+    let stalled = Stalled::new(&folders, &["--timeout", "10"]);
+    drop((stalled.sender, stalled.link));
+    stalled.receiver.fails_with("the sender has left");
+    let sender = folders.send("trip");
+    let [code, address] = &sender.offered();
+    assert!(folders.recv(&[code, address]).succeeds()["resumed_bytes"].as_u64() > Some(MIB));
+    folders.assert_equal();
+}
+
+#[test]
+fn a_changed_file_ends_both_ends() {
+    let folders = Folders::new("send-changed", MIB);
+    let sender = folders.send("trip");
+    let [code, address] = &sender.offered();
+    sender.event("ready");
+    File::options().write(true).open(folders.0.file("from/trip/film")).unwrap().write_all_at(b"edit", MIB / 2).unwrap();
+    // On a loaded machine, the sender can leave before it has told why.
+    folders.recv(&[code, address]).fails_with("the sender");
+    sender.fails_with("has changed");
+    assert!(!fs::exists(folders.0.file("to/trip")).unwrap());
+}

@@ -1,0 +1,7 @@
+//! `septa send` and `septa recv`.
+#![allow(clippy::disallowed_methods, reason = "a test that waits for a process needs threads and a clock")]
+
+mod ends;
+mod loopback;
+#[cfg(target_os = "linux")]
+mod multicast;

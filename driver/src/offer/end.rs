@@ -1,0 +1,84 @@
+//! The parts that a sender and a receiver have in common.
+
+use std::{fmt, future::poll_fn, ops::ControlFlow, pin::pin, task::Poll};
+
+use septa_core::{Instant, group::ExchangeGate, machine::Carrier};
+use septa_mesh::offer::Code;
+
+use crate::{
+    blocking::Blocking,
+    content::{Content, ContentError},
+    machine::{Exchange, Observer, Protocol, Running},
+    mesh::mdns,
+    node::Node,
+    waiters::Woken,
+};
+
+/// A machine and content, both closed by one code. Dropping it stops them.
+pub(super) struct End<M: Exchange> {
+    pub(super) node: Node,
+    pub(super) content: Content,
+    pub(super) gate: Running<ExchangeGate<M>>,
+    mdns: Option<mdns::Handle>,
+}
+
+impl<M: Exchange<Event: Send> + Send + 'static> End<M> {
+    pub(super) async fn open(node: &Node, code: &Code, new: impl FnOnce(Instant) -> M) -> Result<Self, ContentError> {
+        let code = code.clone();
+        let group = Blocking::new(&**node.runtime(), move || code.group()).done().await.ok_or(ContentError::Closed)?;
+        let content = Content::builder(node).group(group.clone()).open().await?;
+        let gate = ExchangeGate::new(new(node.runtime().now()), Some(group))?;
+        let gate = node.run_observed(gate, Some(Box::new(Discard)))?;
+        Ok(Self { node: node.clone(), content, gate, mdns: None })
+    }
+
+    pub(super) fn start_mdns(&mut self) {
+        // Any of the peers can be the other end.
+        let config = mdns::Config { max_connected: usize::MAX, ..mdns::Config::default() };
+        self.mdns = Some(mdns::start(&self.node, config));
+    }
+
+    pub(super) fn mdns_problem(&self) -> Option<String> {
+        self.mdns.as_ref()?.problem()
+    }
+
+    /// Calls `command`, which must leave the machine nothing to send.
+    pub(super) fn with<T>(&self, command: impl FnOnce(&mut M) -> T) -> T {
+        self.gate.without_waking(|gate, _| command(gate.inner_mut()))
+    }
+
+    /// Waits until `take` returns something.
+    pub(super) async fn wait<T>(&self, take: impl Fn(&M) -> Option<T>) -> Result<T, ContentError> {
+        let mut taken = None;
+        self.gate.until(|gate| take(gate.inner()).map(|value| taken = Some(value)).is_some()).await;
+        taken.ok_or(ContentError::Closed)
+    }
+}
+
+impl<M: Exchange> fmt::Debug for End<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("End").field("node", &self.node.peer_id()).finish_non_exhaustive()
+    }
+}
+
+/// Takes the gate's reports of strangers, which would otherwise stop the machine.
+struct Discard;
+
+impl<M: Protocol> Observer<M> for Discard {
+    fn before_turn(&mut self, _: &mut M, _: Instant) {}
+
+    fn after_turn(&mut self, carrier: &mut Carrier<M>, _: Instant, _: &mut Woken) -> ControlFlow<()> {
+        while carrier.poll_event().is_some() {}
+        ControlFlow::Continue(())
+    }
+}
+
+/// Returns the output of the future that ends first.
+pub(super) async fn race<T>(preferred: impl Future<Output = T>, other: impl Future<Output = T>) -> T {
+    let (mut preferred, mut other) = (pin!(preferred), pin!(other));
+    poll_fn(|cx| match preferred.as_mut().poll(cx) {
+        Poll::Pending => other.as_mut().poll(cx),
+        ready => ready,
+    })
+    .await
+}
