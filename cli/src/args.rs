@@ -2,6 +2,7 @@
 
 pub(crate) mod address;
 mod control;
+mod dht;
 mod nick;
 mod node;
 pub(crate) mod quantity;
@@ -15,6 +16,7 @@ use septa_core::{Multiaddr, ProtocolId};
 
 use crate::escape;
 pub(crate) use control::{CacheCommand, ControlArgs, ControlCommand, StateCommand};
+pub(crate) use dht::{DhtArgs, DhtCommand, DhtTarget};
 pub(crate) use nick::nick;
 pub(crate) use node::{NodeFlags, SETTINGS, Setting};
 pub(crate) use transfer::{NetworkArgs, RecvArgs, SendArgs};
@@ -30,7 +32,7 @@ Exit codes:
   0    success, or the reader closed the output early, as head does
   1    failure: a line on standard error says what failed and what to try
   2    wrong usage
-  3    state get or cache get found no value
+  3    state get or cache get found no value, or dht find no peer
   130  ended by a second Ctrl-C, or still running 5 s after the first (node: plus its --leave-timeout)
   143  the same with SIGTERM";
 
@@ -91,6 +93,11 @@ pub(crate) enum Command {
         /// Time between two pings.
         #[arg(long, default_value = "1", value_name = "SECONDS", value_parser = quantity::seconds)]
         interval: Duration,
+    },
+    /// Find peers and the holders of keys in a Kademlia network.
+    Dht {
+        #[command(subcommand)]
+        command: DhtCommand,
     },
     /// Ask a peer for its identity, software, addresses and protocols.
     Identify {

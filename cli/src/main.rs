@@ -96,6 +96,7 @@ async fn run(command: Command, world: &World) -> Result<(), Failure> {
         Command::Node(flags) => commands::node::run(world, flags).await,
         Command::Control(command) => commands::control::run(command, world.output).await,
         Command::Ping { dial, count, interval } => commands::ping::run(world, dial, count, interval).await,
+        Command::Dht { command } => commands::dht::run(world, command).await,
         Command::Identify { dial } => commands::identify::run(world, dial).await,
         Command::Echo { dial, protocol, bytes, streams } => {
             commands::echo::run(world, dial, protocol, bytes, streams).await

@@ -4,6 +4,7 @@ pub(crate) mod chat;
 pub(crate) mod completions;
 pub(crate) mod control;
 pub(crate) mod demo;
+pub(crate) mod dht;
 pub(crate) mod echo;
 mod hints;
 pub(crate) mod id;

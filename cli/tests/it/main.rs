@@ -4,6 +4,7 @@ mod chat;
 #[cfg(target_os = "linux")]
 mod chat_terminals;
 mod commands;
+mod dht;
 mod ending;
 mod keeping;
 #[cfg(unix)]

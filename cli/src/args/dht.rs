@@ -1,0 +1,86 @@
+//! Arguments of `dht`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use septa_core::{Multiaddr, PeerId};
+use septa_driver::dht::{Config, Key};
+
+use super::address;
+
+const KEY_FORMS: &str = "a content ID of 64 hex digits, name:TEXT, registry:KEY or hex:BYTES";
+
+/// Commands for a Kademlia network.
+#[derive(Subcommand, Debug)]
+pub(crate) enum DhtCommand {
+    /// Print the addresses of a peer, or the peers that hold a key.
+    Find {
+        /// A peer ID, a content ID, name:TEXT, registry:KEY or hex:BYTES.
+        #[arg(value_parser = target)]
+        target: DhtTarget,
+        #[command(flatten)]
+        join: DhtArgs,
+        /// Stop at this number of holders.
+        #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u8).range(1..=100))]
+        count: u8,
+    },
+    /// Announce that this node holds a key, until Ctrl-C or SIGTERM. Serves no file.
+    Provide {
+        /// A content ID, name:TEXT, registry:KEY or hex:BYTES.
+        #[arg(value_parser = key)]
+        key: Key,
+        #[command(flatten)]
+        join: DhtArgs,
+        /// Address to listen on; can be repeated.
+        #[arg(long, default_value = "/ip4/0.0.0.0/tcp/0", value_name = "MULTIADDR", value_parser = address::to_listen)]
+        listen: Vec<Multiaddr>,
+        /// Answer no questions of others. For public networks.
+        #[arg(long)]
+        client: bool,
+    },
+}
+
+/// How to join a network.
+#[derive(Args, Debug)]
+pub(crate) struct DhtArgs {
+    /// The address of a server, as a multiaddr or HOST:PORT.
+    #[arg(value_parser = address::of_anyone)]
+    pub(crate) address: Vec<Multiaddr>,
+    /// The network, whose protocol is /NAME/kad/1.0.0.
+    #[arg(long, value_name = "NAME", value_parser = Config::new)]
+    pub(crate) network: Config,
+    /// Neither search the local network nor announce this node there.
+    #[arg(long)]
+    pub(crate) no_mdns: bool,
+    /// The identity file. Default: a new identity for this run.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) identity: Option<PathBuf>,
+}
+
+/// The goal of `dht find`.
+#[derive(Clone, Debug)]
+pub(crate) enum DhtTarget {
+    Peer(PeerId),
+    Holders(Key),
+}
+
+fn target(text: &str) -> Result<DhtTarget, String> {
+    let peer = |_| text.trim().trim_start_matches("/p2p/").parse().map(DhtTarget::Peer);
+    key(text).map(DhtTarget::Holders).or_else(peer).map_err(|_| format!("write a peer ID, {KEY_FORMS}"))
+}
+
+/// A name needs its prefix, so that a mistyped ID is an error and not a search that finds nothing.
+fn key(text: &str) -> Result<Key, String> {
+    let key = match text.trim().split_once(':') {
+        Some(("name", name)) if !name.is_empty() => Some(Key::sha256(name.as_bytes())),
+        Some(("registry", owner)) => owner.parse().ok().map(|owner: PeerId| Key::registry(owner.as_bytes())),
+        Some(("hex", bytes)) => hex(bytes).and_then(|bytes| Key::new(&bytes).ok()),
+        _ => hex(text.trim()).and_then(|id| id.try_into().ok()).map(|id| Key::content(&id)),
+    };
+    key.ok_or_else(|| format!("write {KEY_FORMS}"))
+}
+
+fn hex(text: &str) -> Option<Vec<u8>> {
+    let digits: Vec<u32> = text.chars().map(|digit| digit.to_digit(16)).collect::<Option<_>>()?;
+    digits.chunks(2).map(|pair| u8::try_from(pair[0] * 16 + pair.get(1)?).ok()).collect()
+}

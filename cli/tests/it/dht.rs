@@ -1,0 +1,59 @@
+//! `septa dht`, on loopback and without multicast.
+
+use std::process::Output;
+
+use septa_tokio::dht::Key;
+use serde_json::json;
+
+use crate::support::{Reader, Running, command, json_lines, septa, stderr, stdout};
+
+/// Returns the process, its output and its address.
+fn provide(args: &[&str]) -> (Running, Reader, String) {
+    let (mut output, pipe) = Reader::new();
+    let common = ["dht", "provide", "--no-mdns", "--network", "test", "--listen", "/ip4/127.0.0.1/tcp/0"];
+    let process = Running::start(command(&common).args(args).stdout(pipe));
+    let address = output.after("listening on ");
+    output.after("providing");
+    (process, output, address)
+}
+
+fn find(network: &str, args: &[&str]) -> Output {
+    septa(&[&["dht", "find", "--no-mdns", "--network", network], args].concat())
+}
+
+#[test]
+fn a_holder_and_a_peer_are_found_through_another_node() {
+    let id = "aB".repeat(32);
+    let (_first, _output, server) = provide(&["name:printer"]);
+    let (mut second, mut output, holder) = provide(&[&id, &server, "--client"]);
+    let peer = holder.rsplit('/').next().unwrap();
+    // An announcement has no receipt.
+    assert!((0..50).any(|_| find("test", &[&id, &server]).status.success()));
+    assert_eq!(output.line(), "servers told: 1");
+    let raw = format!("hex:{}", Key::content(&[0xab; 32]));
+    for (target, expected) in [("name:printer", &server), (&raw, &holder), (peer, &holder)] {
+        assert_eq!(stdout(&find("test", &[target, &server])), format!("{expected}\n"), "{target}");
+    }
+    let expected = json!({ "ok": true, "found": [{ "peer": peer, "addresses": [holder] }] });
+    assert_eq!(json_lines(&stdout(&find("test", &[&id, &server, "--json"]))), [expected]);
+
+    second.signal("TERM");
+    assert!(second.wait().success());
+    for target in [peer, &format!("registry:{peer}")] {
+        assert_eq!(find("test", &[target, &server]).status.code(), Some(3), "{target}");
+    }
+}
+
+#[test]
+fn mistakes_are_named() {
+    let (_process, _output, server) = provide(&["name:printer"]);
+    let check = |output: Output, code, text| {
+        assert!(output.status.code() == Some(code) && stderr(&output).contains(text), "{output:?}");
+    };
+    for target in ["printer", "name:", "hex:", "hex:+1", "hex:ü", "registry:x", "12D3Koo", &"a".repeat(63)] {
+        check(find("test", &[target, &server]), 2, "name:TEXT");
+    }
+    check(find("a b", &["name:printer", &server]), 2, "no spaces");
+    check(find("test", &["name:printer"]), 2, "give the address");
+    check(find("other", &["name:printer", &server]), 1, "check --network");
+}
