@@ -69,8 +69,9 @@ impl Transfers {
         if self.data(&query).is_none() {
             return Reply::Now(self.header(&peer, &query, Status::NoData).into());
         }
+        let is_whole = self.holds(&query.content);
         let has_others = self.contents.get(&query.content).is_some_and(|entry| entry.crowd.len() > 1);
-        if (has_others && self.uploads.is_crowded(now, &peer, &query))
+        if (has_others && self.uploads.turns_away(now, &peer, &query, is_whole))
             || !self.uploads.push(&self.config, inquiry, peer, query)
         {
             return Reply::Now(self.header(&peer, &query, Status::Busy).into());

@@ -3,18 +3,21 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
 
-use septa_core::{Instant, PeerId, machine::Inquiry};
+use septa_core::{Instant, PeerId, machine::Inquiry, mutant};
 
 use super::{
     config::Config,
     wire::{Part, Query},
 };
+use crate::hash::ContentId;
 
 /// Peers that get pieces at a time, unless more insist. A piece that reaches a few peers soon is passed on sooner than
 /// one that reaches all of them late.
-pub(super) const UPLOAD_SLOTS: usize = 4;
+pub(super) const UPLOAD_SLOTS: usize = 3;
 /// For this long after a peer has found no slot, the others cannot queue questions, so that slots change hands.
 const CROWDED_TIME: Duration = Duration::from_secs(1);
+/// Number of pieces that count as just sent.
+const RECENT_PIECES: usize = 32;
 
 #[derive(Default, Debug)]
 pub(super) struct Uploads {
@@ -25,6 +28,8 @@ pub(super) struct Uploads {
     turns: VecDeque<PeerId>,
     in_memory: usize,
     crowded_until: Option<Instant>,
+    /// The latest pieces that were granted while crowded.
+    recent: VecDeque<(ContentId, Part)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -44,18 +49,28 @@ struct Load {
 
 impl Uploads {
     /// Whether a question for a piece is better sent to other peers.
-    pub(super) fn is_crowded(&mut self, now: Instant, peer: &PeerId, query: &Query) -> bool {
-        if query.insists || !matches!(query.part, Part::Piece(_)) {
+    ///
+    /// A whole copy may be the only source of some pieces, and the crowd cannot finish before it has sent each once.
+    /// So it does not repeat a piece that is already spreading, unless it has nothing else to do.
+    pub(super) fn turns_away(&mut self, now: Instant, peer: &PeerId, query: &Query, is_whole: bool) -> bool {
+        if query.insists || !matches!(query.part, Part::Piece(_)) || mutant!("crowd-served-at-once") {
             return false;
         }
-        if self.peers.contains_key(peer) {
-            return self.crowded_until > Some(now);
-        }
-        let is_full = self.peers.len() >= UPLOAD_SLOTS;
-        if is_full {
+        let has_slot = self.peers.contains_key(peer);
+        if !has_slot && self.peers.len() >= UPLOAD_SLOTS {
             self.crowded_until = Some(now.saturating_add(CROWDED_TIME));
+            return true;
         }
-        is_full
+        if self.crowded_until <= Some(now) {
+            return false;
+        }
+        let piece = (query.content, query.part);
+        if has_slot || (is_whole && self.in_memory > 0 && self.recent.contains(&piece) && !mutant!("piece-repeated")) {
+            return true;
+        }
+        self.recent.push_front(piece);
+        self.recent.truncate(RECENT_PIECES);
+        false
     }
 
     /// Queues a question. False if too many of its peer wait.

@@ -88,8 +88,8 @@ fn overdue_parts_are_asked_of_another_peer() {
         let rig = &mut Rig::fetching(1, &list);
         rig.deliver(&list, answers);
         rig.connect(1);
-        for is_done in [false, true] {
-            rig.run(SECOND / 2, |peer, part| honest(&list, part).filter(|_| peer == 1));
+        for (time, is_done) in [(SECOND / 2, false), (2 * SECOND, true)] {
+            rig.run(time, |peer, part| honest(&list, part).filter(|_| peer == 1));
             assert_eq!(rig.machine.holds(&list.id()), is_done);
         }
     }

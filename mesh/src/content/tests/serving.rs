@@ -96,7 +96,12 @@ fn a_crowd_is_sent_to_each_other_unless_it_insists() {
     assert!((0..UPLOAD_SLOTS).all(|peer| rig.ask(peer, modest(peer)).is_none()));
     let refusal = rig.ask(50, modest(50)).unwrap();
     assert_eq!((refusal.status, refusal.peers.len()), (Status::Busy, 16));
-    assert_eq!(rig.ask(50, query(&list, Part::Piece(50))), None);
+    rig.replies().into_iter().for_each(|(inquiry, ..)| rig.machine.handle_sent(rig.now, inquiry));
+    // Neither a second piece for one peer, nor one piece for a second peer.
+    for (peer, piece, is_served) in [(50, 50, true), (50, 51, false), (51, 50, false), (51, 51, true)] {
+        assert_eq!(rig.ask(peer, modest(piece)).is_none(), is_served);
+    }
+    assert!((60..70).all(|peer| rig.ask(peer, query(&list, Part::Piece(50))).is_none()));
 }
 
 #[test]
