@@ -72,6 +72,10 @@ struct LimitsPage;
 struct Topics;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../docs/content.md")]
+struct ContentPage;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/discovery.md")]
 struct Discovery;
 
