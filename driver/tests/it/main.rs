@@ -7,6 +7,7 @@ mod channel;
 mod close;
 mod cluster;
 mod connect;
+mod content;
 mod defaults;
 mod discovery;
 mod families;

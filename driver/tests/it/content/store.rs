@@ -1,0 +1,117 @@
+//! What a store keeps, evicts and remembers.
+
+use super::*;
+
+#[test]
+fn the_least_recently_used_goes_first_and_publications_stay() {
+    let row = Row::new(2);
+    let (alice, mut bob) = (row.without_store(0), row.with_store(1, 400));
+    let own = row.run(bob.add(row.write("own", 100)).copy()).unwrap();
+    fs::remove_file(row.at("own")).unwrap();
+    let ids = [0, 1, 2, 3, 4].map(|byte| row.run(alice.add_bytes(vec![byte; 100])).unwrap());
+    let keep = |bob: &Content, n: usize| row.run(bob.fetch(ids[n]).keep()).map(drop).unwrap();
+    let kept = |bob: &Content| (0..5).filter(|&n| bob.has(ids[n])).collect::<Vec<_>>();
+    [0, 1, 2, 0, 3].into_iter().for_each(|n| keep(&bob, n));
+    assert_eq!((kept(&bob), bob.stored_bytes()), (vec![0, 2, 3], 400));
+
+    // Serving is a use, and the order survives a restart.
+    alice.remove_bytes(ids[2]);
+    row.run(alice.fetch(ids[2]).bytes()).unwrap();
+    row.run(bob.shutdown());
+    bob = row.with_store(1, 400);
+    keep(&bob, 4);
+    keep(&bob, 1);
+    let too_large = row.run(alice.add_bytes(vec![0; 301])).unwrap();
+    assert_fails!(row.run(bob.fetch(too_large).keep()), ContentError::NoRoom(301));
+    assert_eq!(kept(&bob), [1, 2, 4]);
+
+    row.run(bob.shutdown());
+    bob = row.with_store(1, 0);
+    bob.remove_bytes(own);
+    assert_eq!((kept(&bob), row.run(alice.fetch(own).bytes()).unwrap().len()), (vec![], 100));
+    row.run(bob.remove(own)).unwrap();
+    assert_eq!(row.names("store"), ["septa-store", "septa-store.lock"]);
+}
+
+#[test]
+fn a_partial_download_counts_and_is_evicted_only_when_idle() {
+    let row = Row::slow(2);
+    let (alice, bob) = (row.without_store(0), row.with_store(1, 30 * PIECE));
+    let first = row.run(alice.add(row.write("first", 30 * PIECE))).unwrap();
+    let second = row.run(bob.add_bytes("x")).unwrap();
+    let mut running = Box::pin(bob.fetch(first).keep());
+    assert!(row.run_for(SECOND, &mut running).is_none());
+    assert_fails!(row.run(bob.fetch(second).keep()), ContentError::NoRoom(1));
+    drop(running);
+    row.run(bob.shutdown());
+    let bob = row.with_store(1, 30 * PIECE);
+    assert_eq!((bob.has(first), bob.stored_bytes()), (false, 30 * PIECE));
+    row.run(bob.add(row.write("own", 1)).copy()).unwrap();
+    assert_eq!((bob.stored_bytes(), row.names("store").len()), (1, 4));
+}
+
+#[test]
+fn added_paths_are_remembered_but_neither_copied_nor_deleted() {
+    let row = Row::new(2);
+    let (alice, bob) = (row.with_store(0, 0), row.without_store(1));
+    let outdated = row.run(alice.add(row.write("file", 7))).unwrap();
+    let deleted = row.run(alice.add(row.write("deleted", 7))).unwrap();
+    let added = row.samples(2).map(|source| (row.run(alice.add(&source)).unwrap(), source));
+    row.run(alice.shutdown());
+    fs::remove_file(row.at("deleted")).unwrap();
+    let alice = row.with_store(0, 0);
+    assert_eq!((alice.has(outdated), alice.has(deleted), row.names("store").len()), (false, false, 4));
+    for (id, source) in added {
+        row.run(bob.fetch(id).save(row.at("to/copy"))).unwrap();
+        row.run(alice.remove(id)).unwrap();
+        row.take_copy(&source);
+    }
+}
+
+#[test]
+fn a_store_has_one_user_and_one_version() {
+    let row = Row::new(2);
+    let (first, open) = (row.with_store(0, 0), || row.run(Content::open(&row.nodes[1], row.at("store"))));
+    assert_fails!(open(), ContentError::InUse(_));
+    drop(first);
+    row.simulation.run_for(SECOND).unwrap();
+    fs::write(row.at("store/septa-store"), "septa content store 2\n").unwrap();
+    assert_fails!(open(), ContentError::UnknownStore(_));
+}
+
+#[test]
+fn damage_in_the_store_costs_only_the_bad_pieces() {
+    let row = Row::new(2);
+    let (alice, mut bob) = (row.without_store(0), row.with_store(1, u64::MAX));
+    let id = row.run(alice.add(row.write("file", 2 * PIECE + 1))).unwrap();
+    row.run(bob.fetch(id).keep()).unwrap();
+    damage(&row.at(&format!("store/{id}.data")));
+    assert_fails!(row.run(bob.sha256(id)), ContentError::Changed(_));
+    row.run(bob.fetch(id).keep()).unwrap();
+    let path = row.at(&format!("store/{id}.record"));
+    let record = fs::read(&path).unwrap();
+    for at in 0..record.len() {
+        for damaged in [record[..at].to_vec(), [&record[..at], &[!record[at]], &record[at + 1..]].concat()] {
+            row.run(bob.shutdown());
+            fs::write(&path, damaged).unwrap();
+            bob = row.with_store(1, u64::MAX);
+            row.run(bob.fetch(id).keep()).unwrap();
+        }
+    }
+    assert!(alice.served_bytes(id) < 4 * PIECE);
+    assert_eq!(row.run(bob.sha256(id)).unwrap(), row.run(alice.sha256(id)).unwrap());
+}
+
+#[test]
+fn a_store_of_version_1_opens() {
+    let row = Row::new(1);
+    fs::create_dir(row.at("store")).unwrap();
+    for file in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/store-1")).unwrap().map(Result::unwrap) {
+        fs::copy(file.path(), row.at("store").join(file.file_name())).unwrap();
+    }
+    let (files, [_, folder]) = (row.with_store(0, 0), row.samples(0));
+    // FIPS 180-2, appendix B.1.
+    assert_eq!(row.run(files.sha256(ContentId::of(b"abc"))).unwrap()[..4], [0xba, 0x78, 0x16, 0xbf]);
+    row.run(files.fetch(row.run(files.id_of(&folder)).unwrap()).save(row.at("to/copy"))).unwrap();
+    row.take_copy(&folder);
+}
