@@ -13,7 +13,7 @@
 //!   Without it, cryptography is pure Rust.
 //! * `rsa`, `ecdsa`, `secp256k1` (default): accept peers with keys of these types. Ed25519 is always accepted.
 //! * `cluster`: enables `Cluster`, with members, shared state and a cache.
-//! * `mesh`: enables `Mesh`, with topics by gossipsub and peer discovery.
+//! * `mesh`: enables `Mesh`, with topics by gossipsub and peer discovery, and `Content`, `Registry` and `Dht`.
 //! * `zstd`: enables compressed channels. Needs a C compiler.
 #![forbid(unsafe_code)]
 

@@ -49,6 +49,8 @@ fn defaults() -> Vec<Value> {
         Value::of::<yamux::MemoryLimits>(),
         Value::of::<yamux::MemoryPool>(),
         Value::of::<septa_mesh::bootstrap::Config>(),
+        Value::of::<septa_mesh::content::Config>(),
+        Value::of::<septa_mesh::content::Request>(),
         Value::of::<septa_mesh::exchange::Config>(),
         Value::of::<septa_mesh::gossip::Config>(),
         Value::of::<septa_mesh::gossip::TopicConfig>(),

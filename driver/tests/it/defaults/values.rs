@@ -64,6 +64,8 @@ fn quantity(stated: &str) -> Option<String> {
         "" | "bytes" => number.to_string(),
         "KiB" => (number << 10).to_string(),
         "MiB" => (number << 20).to_string(),
+        "GiB" => (number << 30).to_string(),
+        "TiB" => (number << 40).to_string(),
         "ms" => time(1),
         "s" => time(1000),
         "min" => time(60_000),
