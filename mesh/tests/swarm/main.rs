@@ -1,4 +1,4 @@
-//! Gossip in large networks, with churn and adversaries, at the level of whole messages and in virtual time.
+//! The machines in large networks, with churn and adversaries, at the level of whole messages and in virtual time.
 //!
 //! Each test prints its figures. `SEPTA_SWARM=full` runs the full sizes, and `SEPTA_SEED=N` draws other networks.
 #![allow(
@@ -11,6 +11,7 @@
 )]
 
 mod churn;
+mod content;
 mod delays;
 mod floods;
 mod foreign_ids;
