@@ -26,3 +26,5 @@ pub(super) const CACHE_HIT: &str = "a value was read from the cache";
 pub(super) const KEY_DELETED: &str = "a key of the state was deleted";
 pub(super) const WRITTEN_IN_HAND_OFF: &str = "a value was written while a member joined or left";
 pub(super) const SLOW_VALUE: &str = "a value was in transit for longer than the loss timeout";
+pub(super) const CATALOGUE_RESTORED: &str = "a follower restored its catalogue after a crash";
+pub(super) const PIECE_PASSED_ON: &str = "a node served a piece that it had fetched";

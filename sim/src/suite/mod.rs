@@ -14,6 +14,7 @@ mod hostile;
 mod label;
 mod levels;
 mod networks;
+mod packages;
 mod requests;
 mod service;
 mod setup;
@@ -34,6 +35,7 @@ pub fn all() -> Vec<Box<dyn Scenario>> {
     all.push(Box::new(gossip::Gossip));
     all.push(Box::new(gossip::HostileGossip));
     all.extend(service::all());
+    all.push(Box::new(packages::Packages));
     all
 }
 

@@ -1,6 +1,7 @@
 //! Tests of the simulator through its public API, in one binary to save link time.
 
 mod campaign;
+mod content;
 mod contract;
 mod direct;
 mod export;

@@ -68,6 +68,7 @@ check_each! {
     cluster_neighbours: "cluster-neighbours", 5;
     cluster_rollout: "cluster-rollout", 5;
     cluster_slow_link: "cluster-slow-link", 5;
+    packages: "packages", 5;
 }
 
 #[test]
