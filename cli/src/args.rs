@@ -5,6 +5,7 @@ mod control;
 mod dht;
 mod nick;
 mod node;
+mod packages;
 pub(crate) mod quantity;
 mod transfer;
 
@@ -19,6 +20,7 @@ pub(crate) use control::{CacheCommand, ControlArgs, ControlCommand, StateCommand
 pub(crate) use dht::{DhtArgs, DhtCommand, DhtTarget};
 pub(crate) use nick::nick;
 pub(crate) use node::{NodeFlags, SETTINGS, Setting};
+pub(crate) use packages::{AdmitArgs, FollowArgs, GetArgs, HomeArgs, PackageCommand, PublishArgs, YankArgs, version};
 pub(crate) use transfer::{NetworkArgs, RecvArgs, SendArgs};
 
 /// The topic of `chat` without `--topic`.
@@ -71,12 +73,14 @@ pub(crate) enum Command {
     ///
     /// Type /help for the commands. Anyone who can reach a participant can read and write.
     Chat(ChatArgs),
-    /// Create the key of a cluster.
+    #[command(flatten)]
+    Packages(PackageCommand),
+    /// Create the key of a cluster or of a closed team.
     Key {
         #[command(subcommand)]
         command: KeyCommand,
     },
-    /// Run a member of a cluster, with shared state and a cache, or a plain node.
+    /// Serve packages, or run a member of a cluster, with shared state and a cache.
     ///
     /// Each flag is also a line in the --config file and a variable: --key-file is key-file = 'FILE' and
     /// SEPTA_KEY_FILE. Variables override the file, and flags override both.

@@ -1,6 +1,6 @@
 //! Errors as the user sees them.
 
-use std::{borrow::Cow, fmt};
+use std::{borrow::Cow, fmt, path::Path};
 
 use crate::signals::Stop;
 
@@ -27,6 +27,23 @@ impl Failure {
     /// Something failed while running: exit code 1.
     pub(crate) fn new(what: impl fmt::Display, hint: impl Into<Cow<'static, str>>) -> Self {
         Self { what: what.to_string(), hint: hint.into(), kind: Kind::Failed, mistakes: Vec::new() }
+    }
+
+    /// Converts an error of a library. Most have their own hint, after a semicolon.
+    pub(crate) fn explain(error: impl fmt::Display, default_hint: &str) -> Self {
+        let text = error.to_string();
+        let (what, hint) = text.split_once("; ").unwrap_or((&text, default_hint));
+        Self::new(what, hint.to_owned())
+    }
+
+    /// An error that no input should cause.
+    pub(crate) fn bug(error: impl fmt::Display) -> Self {
+        Self::new(error, "report this as a bug in septa")
+    }
+
+    /// A file has a later version of its format.
+    pub(crate) fn newer_format(path: &Path) -> Self {
+        Self::new(format_args!("{} was written by a newer version of septa", path.display()), "update this one")
     }
 
     /// The arguments are invalid: exit code 2.

@@ -17,6 +17,16 @@ pub(crate) fn load(file: &Path) -> Result<Identity, Failure> {
     Ok(identity)
 }
 
+/// Works like [`load`], but creates the file if there is none.
+pub(crate) fn load_or_create(file: &Path) -> Result<Identity, Failure> {
+    if file.exists() { load(file) } else { adapter::load_or_create_identity(file).map_err(explain) }
+}
+
+/// Fails if [`load`] would.
+pub(crate) fn check(file: &Path) -> Result<(), Failure> {
+    adapter::load_identity(file).map(drop).map_err(explain)
+}
+
 /// Writes an identity to `file`, which must not exist.
 pub(crate) fn save(file: &Path, identity: &Identity) -> Result<(), Failure> {
     adapter::save_identity(file, identity).map_err(explain)

@@ -16,12 +16,14 @@ mod log;
 mod monitor;
 mod output;
 mod own_sockets;
+mod packages;
 mod settings;
 mod signals;
 mod small_file;
 mod statistics;
 mod table;
 mod terminal;
+mod whole_file;
 mod world;
 
 use std::process::ExitCode;
@@ -94,6 +96,7 @@ async fn run(command: Command, world: &World) -> Result<(), Failure> {
         Command::Chat(args) => commands::chat::run(world, args).await,
         Command::Key { command: KeyCommand::New { out } } => commands::key::new(world, &out),
         Command::Node(flags) => commands::node::run(world, flags).await,
+        Command::Packages(command) => commands::packages::run(world, command).await,
         Command::Control(command) => commands::control::run(command, world.output).await,
         Command::Ping { dial, count, interval } => commands::ping::run(world, dial, count, interval).await,
         Command::Dht { command } => commands::dht::run(world, command).await,

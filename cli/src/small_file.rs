@@ -6,6 +6,7 @@ use std::{
     path::Path,
 };
 
+use septa_driver::text_file;
 use zeroize::Zeroizing;
 
 use crate::failure::Failure;
@@ -15,6 +16,15 @@ pub(crate) fn read(path: &Path, max_len: usize) -> Result<Zeroizing<Vec<u8>>, Fa
     File::open(path).and_then(|file| read_from(file, max_len)).map_err(|error| {
         Failure::new(format_args!("cannot read {}: {error}", path.display()), "check the path and its permissions")
     })
+}
+
+/// Reads text in the encodings and with the line ends that editors save.
+pub(crate) fn read_text(path: &Path, max_len: usize) -> Result<String, Failure> {
+    let bytes = read(path, max_len)?;
+    let text = text_file::decode(&bytes).map_err(|error| {
+        Failure::new(format_args!("{}: {error}", path.display()), "check that it is the right file")
+    })?;
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
 /// Reads `source` to its end, which must come within `max_len` bytes.

@@ -32,6 +32,11 @@ pub(crate) fn of_anyone(text: &str) -> Result<Multiaddr, String> {
     of_peer(text).or_else(|error| meant(text).ok_or(error))
 }
 
+/// Works like [`of_anyone`], but only for TCP.
+pub(crate) fn of_seed(text: &str) -> Result<Multiaddr, String> {
+    Some(of_anyone(text)?).filter(is_tcp).ok_or_else(|| "write a TCP address, such as /dns4/HOST/tcp/4001".to_owned())
+}
+
 /// Whether an address is reachable over TCP. A node would only report that the transport failed.
 pub(crate) fn is_tcp(address: &Multiaddr) -> bool {
     let mut protocols = address.protocols();

@@ -46,6 +46,9 @@ pub(crate) struct ControlArgs {
     /// The node's Unix socket. Default: SEPTA_SOCKET, or the socket in the node's settings.
     #[arg(long, global = true, value_name = "PATH")]
     socket: Option<OsString>,
+    /// The home folder of a node that serves packages. Default: SEPTA_HOME, or ~/.septa.
+    #[arg(long, global = true, value_name = "FOLDER")]
+    home: Option<OsString>,
     /// The node's file of settings. Default: SEPTA_CONFIG.
     #[arg(long, global = true, value_name = "FILE")]
     config: Option<OsString>,
@@ -57,8 +60,7 @@ pub(crate) struct ControlArgs {
 impl ControlArgs {
     /// Returns the flags that `septa node` has, too.
     pub(crate) fn flags(&self) -> NodeFlags {
-        let flags = [("socket", &self.socket), ("config", &self.config)];
-        NodeFlags(flags.into_iter().filter_map(|(name, value)| Some((name, vec![value.clone()?]))).collect())
+        NodeFlags::given([("socket", &self.socket), ("home", &self.home), ("config", &self.config)])
     }
 }
 

@@ -13,6 +13,15 @@ pub(crate) struct Setting {
     help: &'static str,
 }
 
+/// The value of a setting whose flag needs none.
+const SWITCH: &str = "BOOL";
+
+impl Setting {
+    pub(crate) fn is_switch(&self) -> bool {
+        self.value_name == SWITCH
+    }
+}
+
 const fn one(name: &'static str, value_name: &'static str, help: &'static str) -> Setting {
     Setting { name, is_list: false, value_name, help }
 }
@@ -24,14 +33,19 @@ const fn list(name: &'static str, value_name: &'static str, help: &'static str) 
 /// All settings, in the order of the help.
 pub(crate) const SETTINGS: &[Setting] = &[
     one("config", "FILE", "Read settings from this TOML file"),
-    one("cluster", "NAME", "Join this cluster. Default: run a plain node"),
-    one("key-file", "FILE", "The cluster's key; septa key new creates one"),
+    one("cluster", "NAME", "Join this cluster. Default: serve packages, or with only --socket run a plain node"),
+    one("key-file", "FILE", "The key of the cluster, or of a closed team; septa key new creates one"),
     one("second-key-file", "FILE", "Another valid key, while the key is being changed"),
-    list("seed", "ADDRESS", "Where to find other members, as a multiaddr or HOST:PORT; can be repeated"),
-    list("listen", "ADDRESS", "Address to listen on; can be repeated. Default: /ip4/127.0.0.1/tcp/0"),
-    one("identity", "FILE", "The identity file. Default: a new identity for this run"),
+    list("seed", "ADDRESS", "Where to find other nodes, as a multiaddr or HOST:PORT; can be repeated"),
+    list("listen", "ADDRESS", "Address to listen on; can be repeated. Default: 127.0.0.1:0; for packages 0.0.0.0:0"),
+    one("identity", "FILE", "The identity file. Default: the home folder's, or a new one for this run"),
     one("socket", "PATH", "Answer septa members, state, cache, ready and leave on this Unix socket"),
     one("http", "PORT", "Serve /metrics, /health and /ready on this loopback port"),
+    one("home", "FOLDER", "The folder with your key, registries and store. Default: ~/.septa"),
+    one("keep", "BYTES", "Disk space for packages to pass on. Default: the last value, at first 10G"),
+    one("mirror", SWITCH, "Fetch every release of the followed registries, to serve it while its publisher is away"),
+    one("no-mdns", SWITCH, "Neither search the local network for packages nor announce this node there"),
+    one("dht", "NETWORK", "Be a server of this Kademlia DHT, and find registries through it"),
     one("zone", "NAME", "The failure domain. The two copies of a cache entry go to different zones"),
     list("meta", "KEY=VALUE", "A label for the other members to read; can be repeated"),
     one("cache-memory", "BYTES", "Memory for this node's share of the cache. Default: 64M"),
@@ -44,16 +58,24 @@ pub(crate) const SETTINGS: &[Setting] = &[
 #[derive(Debug)]
 pub(crate) struct NodeFlags(pub(crate) Vec<(&'static str, Vec<OsString>)>);
 
+impl NodeFlags {
+    /// Collects the flags of another command that have a value.
+    pub(super) fn given<const N: usize>(flags: [(&'static str, &Option<OsString>); N]) -> Self {
+        Self(flags.into_iter().filter_map(|(name, value)| Some((name, vec![value.clone()?]))).collect())
+    }
+}
+
 impl Args for NodeFlags {
     fn augment_args(command: Command) -> Command {
         command.args(SETTINGS.iter().map(|setting| {
-            Arg::new(setting.name)
+            let flag = Arg::new(setting.name)
                 .long(setting.name)
                 .value_name(setting.value_name)
                 .help(setting.help)
                 .value_parser(value_parser!(OsString))
                 .allow_negative_numbers(true)
-                .action(ArgAction::Append)
+                .action(ArgAction::Append);
+            if setting.is_switch() { flag.num_args(0..=1).default_missing_value("true") } else { flag }
         }))
     }
 

@@ -60,7 +60,7 @@ fn or_stdin(value: String) -> Result<String, Failure> {
 }
 
 async fn ask(args: &ControlArgs, request: &Request, retries: bool) -> Result<Value, Failure> {
-    let socket = settings::socket(args.flags())?;
+    let socket = settings::socket(args.flags(), !matches!(request, Request::Ready))?;
     let mut last = Failure::new(
         format_args!("the node at {} did not answer within {} s", socket.display(), args.timeout.as_secs_f64()),
         "check that it is not paused, or pass a longer --timeout",

@@ -14,6 +14,7 @@ mod kept_peers;
 pub(crate) mod key;
 pub(crate) mod listen;
 pub(crate) mod node;
+pub(crate) mod packages;
 pub(crate) mod perf;
 pub(crate) mod ping;
 pub(crate) mod sim;

@@ -2,26 +2,30 @@
 
 use std::{convert::Infallible, future::pending, net::SocketAddr};
 
-use futures_util::future::OptionFuture;
+use futures_util::future::{OptionFuture, join_all};
 use septa_core::{Identity, Multiaddr};
 use septa_driver::{
     Node,
     cluster::{Cluster, ClusterOptions},
+    dht::Dht,
 };
 use serde_json::json;
 
 use super::{
     kept_peers::KeptPeers,
     listen::{listen_addresses, print_listening},
+    packages::take_over,
+    unless_stopped,
 };
 use crate::{
     args::NodeFlags,
-    control::{self, Socket, Target},
+    control::{Server, Socket, Target},
     failure::Failure,
     log,
     monitor::{self, Monitor},
     output::Output,
-    settings::{self, ClusterSettings},
+    packages::Service,
+    settings::{self, ClusterSettings, Role, Stateless},
     signals,
     world::{AGENT, SHUTDOWN, World},
 };
@@ -30,10 +34,33 @@ use crate::{
 pub(crate) async fn run(world: &World, flags: NodeFlags) -> Result<(), Failure> {
     let (settings, output) = (settings::read(flags)?, world.output);
     log::start(settings.log);
+    let is_further = |path: &_| !matches!(&settings.role, Role::Packages(options) if options.home.socket() == *path);
     // First, so that a node that was started twice ends before it meets the cluster.
-    let socket = OptionFuture::from(settings.socket.as_deref().map(Socket::bind)).await.transpose()?;
+    let socket = settings.socket.filter(is_further);
+    let mut sockets = Vec::from_iter(OptionFuture::from(socket.as_deref().map(Socket::bind)).await.transpose()?);
+    let (target, _dht) = match settings.role {
+        Role::Stateless(settings) => start(world, *settings).await?,
+        Role::Packages(options) => {
+            sockets.push(unless_stopped(take_over(&options.home)).await?);
+            let service = Service::start(world, *options).await?;
+            service.node.listen_addrs().iter().for_each(|address| print_listening(address, output));
+            (Target::of_packages(service), None)
+        }
+    };
+    let _monitor = OptionFuture::from(settings.http.map(|http| serve_http(http, &target, output))).await.transpose()?;
+    let servers = sockets.into_iter().map(|socket| Server::start(socket, target.clone())).collect();
+    tokio::select! {
+        never = announce_ready(&target, output) => match never {},
+        outcome = leave_when_stopped(&target, servers) => outcome,
+    }
+}
+
+/// Starts a member of a cluster or a plain node. Its DHT runs until it is dropped.
+async fn start(world: &World, settings: Stateless) -> Result<(Target, Option<Dht>), Failure> {
+    let output = world.output;
     let identity = settings.identity.unwrap_or_else(|| Identity::generate(world.seed()));
     let node = world.build_node(world.node(identity, None)?)?;
+    let dht = settings.dht.map(|config| Dht::with_config(&node, config)).transpose().map_err(Failure::bug)?;
     for address in listen_addresses(settings.listen, true)? {
         let address =
             node.listen(&address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
@@ -41,13 +68,7 @@ pub(crate) async fn run(world: &World, flags: NodeFlags) -> Result<(), Failure> 
     }
     keep(&node, &settings.peers, output)?;
     let cluster = settings.cluster.map(|settings| join(&node, settings)).transpose()?;
-    let target = Target { node, cluster };
-    let _monitor = OptionFuture::from(settings.http.map(|http| serve_http(http, &target, output))).await.transpose()?;
-    tokio::select! {
-        never = serve_socket(socket.as_ref(), &target) => match never {},
-        never = announce_ready(&target, output) => match never {},
-        outcome = leave_when_stopped(&target) => outcome,
-    }
+    Ok((Target { node, cluster, packages: None }, dht))
 }
 
 /// Stays connected to the seeds of a plain node.
@@ -73,7 +94,7 @@ fn join(node: &Node, settings: ClusterSettings) -> Result<Cluster, Failure> {
     if let Some(key) = second_key {
         options = options.second_key(key);
     }
-    Cluster::start(node, options).map_err(|error| Failure::new(error, "report this as a bug in septa"))
+    Cluster::start(node, options).map_err(Failure::bug)
 }
 
 async fn serve_http(address: SocketAddr, target: &Target, output: Output) -> Result<Monitor, Failure> {
@@ -85,13 +106,6 @@ async fn serve_http(address: SocketAddr, target: &Target, output: Output) -> Res
     Ok(monitor)
 }
 
-async fn serve_socket(socket: Option<&Socket>, target: &Target) -> Infallible {
-    match socket {
-        Some(socket) => control::serve(socket, target).await,
-        None => pending().await,
-    }
-}
-
 async fn announce_ready(target: &Target, output: Output) -> Infallible {
     if OptionFuture::from(target.cluster.as_ref().map(Cluster::ready)).await.transpose().is_ok() {
         output.print("READY", json!({ "event": "ready" }));
@@ -99,10 +113,16 @@ async fn announce_ready(target: &Target, output: Output) -> Infallible {
     pending().await
 }
 
-async fn leave_when_stopped(target: &Target) -> Result<(), Failure> {
+async fn leave_when_stopped(target: &Target, mut servers: Vec<Server>) -> Result<(), Failure> {
     signals::stop_requested().await;
     let left = target.leave().await;
+    if let Some(service) = &target.packages {
+        // The clients go first, so that they repeat their calls instead of seeing them fail.
+        join_all(servers.iter_mut().map(Server::stop)).await;
+        service.stop().await;
+    }
     // The socket is held until the ports are closed, so that a successor can wait for it to disappear.
     target.node.shutdown(SHUTDOWN).await;
+    join_all(servers.iter_mut().map(Server::stop)).await;
     left
 }

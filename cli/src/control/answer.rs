@@ -1,6 +1,6 @@
 //! Carries out the requests of the control socket.
 
-use std::fmt::Display;
+use std::sync::Arc;
 
 use base64ct::{Base64, Encoding};
 use septa_driver::{
@@ -10,16 +10,24 @@ use septa_driver::{
 use serde_json::{Value, json};
 
 use super::Request;
-use crate::failure::Failure;
+use crate::{
+    failure::Failure,
+    packages::{Events, Service},
+};
 
-/// A running node, and its cluster if it has one.
+/// A running node, and its cluster or its packages.
 #[derive(Clone)]
 pub(crate) struct Target {
     pub(crate) node: Node,
     pub(crate) cluster: Option<Cluster>,
+    pub(crate) packages: Option<Arc<Service>>,
 }
 
 impl Target {
+    pub(crate) fn of_packages(service: Arc<Service>) -> Self {
+        Self { node: service.node.clone(), cluster: None, packages: Some(service) }
+    }
+
     /// Hands off the node's data and leaves its cluster. Can be repeated.
     pub(crate) async fn leave(&self) -> Result<(), Failure> {
         let Some(cluster) = &self.cluster else { return Ok(()) };
@@ -31,7 +39,7 @@ impl Target {
         })
     }
 
-    pub(super) async fn answer(&self, request: Request) -> Result<Value, Failure> {
+    pub(super) async fn answer(&self, request: Request, events: &Events) -> Result<Value, Failure> {
         let state = || self.ready_cluster().map(Cluster::state);
         let open = |name: &str, options| self.ready_cluster()?.cache(name, options).map_err(Failure::from);
         let mut answer = json!({});
@@ -56,9 +64,15 @@ impl Target {
             Request::CacheDel { cache, key } => open(&cache, CacheOptions::default())?.remove(key).await?,
             Request::CacheClear { cache } => open(&cache, CacheOptions::default())?.clear().await?,
             Request::CacheStats => answer = counters(self.cluster()?.stats().cache),
+            Request::Packages { call } => answer = self.packages()?.answer(&call, events).await?,
+            Request::HandOver => self.packages()?.hand_over()?,
         }
         answer["ok"] = true.into();
         Ok(answer)
+    }
+
+    fn packages(&self) -> Result<&Service, Failure> {
+        self.packages.as_deref().ok_or_else(|| Failure::new("the node serves no packages", "choose another --home"))
     }
 
     fn cluster(&self) -> Result<&Cluster, Failure> {
@@ -75,7 +89,7 @@ impl Target {
             return Err(Failure::new("the node is leaving or has left its cluster", "ask another member"));
         }
         Err(match cluster.problems().first() {
-            Some(problem) => explain(format_args!("the node is not ready: {problem}"), "see its log"),
+            Some(problem) => Failure::explain(format_args!("the node is not ready: {problem}"), "see its log"),
             None => Failure::new("the node is not ready: it is still joining", "wait with septa ready --wait"),
         })
     }
@@ -119,15 +133,11 @@ fn counters(stats: CacheStats) -> Value {
 
 impl From<cluster::Error> for Failure {
     fn from(error: cluster::Error) -> Self {
-        explain(&error, if error == cluster::Error::Closed { "ask another member" } else { "nothing was changed" })
+        Self::explain(
+            &error,
+            if error == cluster::Error::Closed { "ask another member" } else { "nothing was changed" },
+        )
     }
-}
-
-/// Converts an error of the cluster. Most have their own hint, after a semicolon.
-fn explain(error: impl Display, default_hint: &str) -> Failure {
-    let text = error.to_string();
-    let (what, hint) = text.split_once("; ").unwrap_or((&text, default_hint));
-    Failure::new(what, hint.to_owned())
 }
 
 #[cfg(test)]

@@ -1,39 +1,69 @@
 //! A command's end of the control socket.
 
-use std::{io::ErrorKind, path::Path};
+use std::{io::ErrorKind, path::Path, time::Duration};
 
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
     net::UnixStream,
+    time::timeout,
 };
 
-use super::Request;
-use crate::failure::Failure;
+use super::{Outcome, Request};
+use crate::{failure::Failure, packages::Event};
 
 /// Maximum length of an answer, in bytes. Holds a full state, and stops another program's socket from filling memory.
 const MAX_ANSWER_LEN: u64 = 128 << 20;
 
 /// Sends a request to the node at `socket`, and returns its answer.
 pub(crate) async fn ask(socket: &Path, request: &Request) -> Result<Value, Failure> {
+    match converse(socket, request, Duration::MAX, drop).await? {
+        Outcome::Answer(answer) => Ok(answer),
+        Outcome::Gone(failure) => Err(failure),
+    }
+}
+
+/// Sends a request, and hands the events before its answer to `hear`. Fails if the node is silent for `patience`.
+pub(crate) async fn converse(
+    socket: &Path,
+    request: &Request,
+    patience: Duration,
+    mut hear: impl FnMut(Event),
+) -> Result<Outcome, Failure> {
     let path = socket.display();
-    let mut stream = UnixStream::connect(socket).await.map_err(|error| {
+    let connected = UnixStream::connect(socket).await.map_err(|error| {
         let hint = match error.kind() {
             ErrorKind::PermissionDenied => "run this command as the node's user",
             ErrorKind::WouldBlock => "the node is overloaded or paused; try again",
             _ => "check that septa node is running with this --socket",
         };
         Failure::new(format_args!("cannot reach a node at {path}: {error}"), hint)
-    })?;
+    });
+    let mut stream = match connected {
+        Ok(stream) => BufReader::new(stream),
+        Err(failure) => return Ok(Outcome::Gone(failure)),
+    };
     // A node that refuses a long request stops reading, and its answer explains more than the failed write.
     let _ = stream.write_all(format!("{}\n", json!(request)).as_bytes()).await;
-    let mut line = Vec::new();
-    if !matches!(BufReader::new(stream.take(MAX_ANSWER_LEN)).read_until(b'\n', &mut line).await, Ok(1..)) {
-        return Err(Failure::new(
-            format_args!("the node at {path} closed the connection without an answer"),
-            "it may have stopped; try again, or ask another member",
-        ));
-    }
+    let line = loop {
+        let mut line = Vec::new();
+        if timeout(patience, (&mut stream).take(MAX_ANSWER_LEN).read_until(b'\n', &mut line)).await.is_err() {
+            return Err(Failure::new(
+                format_args!("the node at {path} does not answer"),
+                "check that it is not paused",
+            ));
+        }
+        if !line.ends_with(b"\n") && (line.len() as u64) < MAX_ANSWER_LEN {
+            return Ok(Outcome::Gone(Failure::new(
+                format_args!("the node at {path} closed the connection without an answer"),
+                "it may have stopped; try again, or ask another member",
+            )));
+        }
+        match serde_json::from_slice(&line) {
+            Ok(event) => hear(event),
+            Err(_) => break line,
+        }
+    };
     let answer =
         serde_json::from_slice(&line).ok().filter(|answer: &Value| answer["ok"].is_boolean()).ok_or_else(|| {
             Failure::new(
@@ -41,5 +71,5 @@ pub(crate) async fn ask(socket: &Path, request: &Request) -> Result<Value, Failu
                 "check that this is the socket of septa node",
             )
         })?;
-    Failure::from_json(&answer).map_or(Ok(answer), Err)
+    Failure::from_json(&answer).map_or(Ok(Outcome::Answer(answer)), Err)
 }

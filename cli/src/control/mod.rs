@@ -1,6 +1,7 @@
 //! The control socket, over which other commands talk to a running `septa node`.
 //!
 //! A connection carries one [`Request`] and its answer, each a line of JSON. The answer is what `--json` prints.
+//! Lines with [events](crate::packages::Event) can precede the answer to a call for packages.
 
 mod answer;
 #[cfg(unix)]
@@ -14,8 +15,12 @@ mod socket;
 mod unsupported;
 
 pub(crate) use answer::Target;
-pub(crate) use request::{MAX_REQUEST_LEN, Request};
+pub(crate) use request::{MAX_REQUEST_LEN, Outcome, Request};
 #[cfg(not(unix))]
-pub(crate) use unsupported::{Socket, ask, serve};
+pub(crate) use unsupported::{Server, Socket, ask, converse};
 #[cfg(unix)]
-pub(crate) use {client::ask, server::serve, socket::Socket};
+pub(crate) use {
+    client::{ask, converse},
+    server::Server,
+    socket::Socket,
+};

@@ -3,11 +3,21 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::{failure::Failure, packages::Call};
 
 /// Maximum length of a request with its line break, in bytes. Stops an endless line from filling the node's memory.
 ///
 /// It holds the largest value of the cache even if JSON escapes every byte.
 pub(crate) const MAX_REQUEST_LEN: usize = 8 << 20;
+
+/// The end of a request that has not failed.
+pub(crate) enum Outcome {
+    Answer(Value),
+    /// The node was not there, or has left without an answer.
+    Gone(Failure),
+}
 
 /// A command for the node.
 #[derive(Debug, Serialize, Deserialize)]
@@ -25,4 +35,6 @@ pub(crate) enum Request {
     CacheDel { cache: String, key: String },
     CacheClear { cache: String },
     CacheStats,
+    Packages { call: Box<Call> },
+    HandOver,
 }

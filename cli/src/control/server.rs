@@ -1,16 +1,22 @@
 //! The node's end of the control socket.
 
-use std::{convert::Infallible, io, mem, time::Duration};
+use std::{convert::Infallible, io, mem, pin::pin, sync::Arc, time::Duration};
 
+use serde_json::{Value, json};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
     net::UnixStream,
-    task::JoinSet,
+    sync::oneshot,
+    task::{JoinHandle, JoinSet},
     time::{sleep, timeout},
 };
 
 use super::{MAX_REQUEST_LEN, Request, Socket, Target};
-use crate::{failure::Failure, output::warn};
+use crate::{
+    failure::Failure,
+    output::warn,
+    packages::{Event, Events},
+};
 
 /// Maximum number of clients served at once; others wait. Stops a script from using up the node's descriptors.
 const MAX_CLIENTS: usize = 32;
@@ -18,10 +24,40 @@ const MAX_CLIENTS: usize = 32;
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause after a failure to accept, which would otherwise repeat at once.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Time without an event after which a call for packages shows a sign of life.
+const HEARTBEAT: Duration = Duration::from_secs(1);
 
-/// Answers clients until the future is dropped.
-pub(crate) async fn serve(socket: &Socket, target: &Target) -> Infallible {
-    let (mut clients, mut is_failing) = (JoinSet::new(), false);
+/// Answers clients in the background. Dropping it frees the socket.
+pub(crate) struct Server {
+    _socket: Arc<Socket>,
+    running: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
+}
+
+impl Server {
+    pub(crate) fn start(socket: Socket, target: Target) -> Self {
+        let (socket, (stop, stopped)) = (Arc::new(socket), oneshot::channel());
+        let held = socket.clone();
+        let task = tokio::spawn(async move {
+            let mut clients = JoinSet::new();
+            tokio::select! {
+                never = serve(&socket, &target, &mut clients) => match never {},
+                _ = stopped => clients.shutdown().await,
+            }
+        });
+        Self { _socket: held, running: Some((stop, task)) }
+    }
+
+    /// Drops all clients and accepts no more, but keeps the socket.
+    pub(crate) async fn stop(&mut self) {
+        if let Some((stop, task)) = self.running.take() {
+            drop(stop);
+            let _ = task.await;
+        }
+    }
+}
+
+async fn serve(socket: &Socket, target: &Target, clients: &mut JoinSet<io::Result<()>>) -> Infallible {
+    let mut is_failing = false;
     loop {
         if clients.len() == MAX_CLIENTS {
             clients.join_next().await;
@@ -54,8 +90,27 @@ async fn serve_client(mut stream: UnixStream, target: Target) -> io::Result<()> 
         return Ok(());
     }
     let mut stream = UnixStream::from_std(stream)?;
-    let answer = async { target.answer(parse(line)?).await }.await.unwrap_or_else(|failure| failure.to_json());
-    timeout(CLIENT_TIMEOUT, stream.write_all(format!("{answer}\n").as_bytes())).await?
+    let (request, (events, mut news)) = (parse(line), Events::channel());
+    let is_long = matches!(request, Ok(Request::Packages { .. }));
+    let mut answer = pin!(async { target.answer(request?, &events).await });
+    let answer = loop {
+        let event = tokio::select! {
+            answer = &mut answer => break answer,
+            Some(event) = news.recv() => event,
+            () = sleep(HEARTBEAT), if is_long => Event::Heartbeat,
+            // Ctrl-C in the client cancels its call.
+            _ = stream.read_u8(), if is_long => return Ok(()),
+        };
+        send(&mut stream, json!(event)).await?;
+    };
+    while let Ok(event) = news.try_recv() {
+        send(&mut stream, json!(event)).await?;
+    }
+    send(&mut stream, answer.unwrap_or_else(|failure| failure.to_json())).await
+}
+
+async fn send(stream: &mut UnixStream, line: Value) -> io::Result<()> {
+    timeout(CLIENT_TIMEOUT, stream.write_all(format!("{line}\n").as_bytes())).await?
 }
 
 fn parse(line: Vec<u8>) -> Result<Request, Failure> {

@@ -42,16 +42,24 @@ impl Socket {
 
     /// Listens at `path`. Replaces the socket of a killed node, and nothing else.
     pub(crate) async fn bind(path: &Path) -> Result<Self, Failure> {
-        Self::try_bind(path).await.map_err(|error| match error.kind() {
-            ErrorKind::AddrInUse => Failure::new(
+        Self::claim(path).await?.ok_or_else(|| {
+            Failure::new(
                 format_args!("a running program uses the socket {}", path.display()),
                 "stop it, or give each node its own --socket",
-            ),
-            _ => Failure::new(
+            )
+        })
+    }
+
+    /// Works like [`bind`](Self::bind), but returns `None` if a running program has the path.
+    pub(crate) async fn claim(path: &Path) -> Result<Option<Self>, Failure> {
+        match Self::try_bind(&Self::check(path)?).await {
+            Ok(socket) => Ok(Some(socket)),
+            Err(error) if error.kind() == ErrorKind::AddrInUse => Ok(None),
+            Err(error) => Err(Failure::new(
                 format_args!("cannot create the socket {}: {error}", path.display()),
                 "check that this user can write to its folder",
-            ),
-        })
+            )),
+        }
     }
 
     async fn try_bind(path: &Path) -> io::Result<Self> {

@@ -1,20 +1,25 @@
 //! The errors of a system without Unix sockets.
 
 use std::{
-    convert::Infallible,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use serde_json::Value;
 
-use super::{Request, Target};
-use crate::failure::Failure;
+use super::{Outcome, Request, Target};
+use crate::{failure::Failure, packages::Event};
 
-pub(crate) enum Socket {}
+pub(crate) struct Socket;
 
 impl Socket {
     pub(crate) fn check(_: &Path) -> Result<PathBuf, Failure> {
         Err(unsupported())
+    }
+
+    /// Each command runs its own node. The lock of the address book turns a second one away.
+    pub(crate) async fn claim(_: &Path) -> Result<Option<Self>, Failure> {
+        Ok(Some(Self))
     }
 
     pub(crate) async fn bind(_: &Path) -> Result<Self, Failure> {
@@ -22,8 +27,18 @@ impl Socket {
     }
 }
 
-pub(crate) async fn serve(socket: &Socket, _: &Target) -> Infallible {
-    match *socket {}
+pub(crate) struct Server;
+
+impl Server {
+    pub(crate) fn start(_: Socket, _: Target) -> Self {
+        Self
+    }
+
+    pub(crate) async fn stop(&mut self) {}
+}
+
+pub(crate) async fn converse(_: &Path, _: &Request, _: Duration, _: impl FnMut(Event)) -> Result<Outcome, Failure> {
+    Err(unsupported())
 }
 
 pub(crate) async fn ask(_: &Path, _: &Request) -> Result<Value, Failure> {

@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeMap, ffi::OsString, path::Path};
 
-use septa_driver::text_file;
 use toml::de::{DeTable, DeValue};
 
 use super::names;
@@ -22,9 +21,7 @@ pub(super) struct Entry {
 
 /// Returns the text of the file.
 pub(super) fn read(path: &Path) -> Result<String, Failure> {
-    let bytes = small_file::read(path, MAX_LEN)?;
-    let text = text_file::decode(&bytes)
-        .map_err(|error| Failure::new(format_args!("{}: {error}", path.display()), "check that it is a TOML file"))?;
+    let text = small_file::read_text(path, MAX_LEN)?;
     // A template that failed must not turn a member into a plain node, which reports ready.
     if text.trim().is_empty() {
         return Err(Failure::new(
@@ -32,7 +29,7 @@ pub(super) fn read(path: &Path) -> Result<String, Failure> {
             "write settings into it or leave it out",
         ));
     }
-    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+    Ok(text)
 }
 
 /// Returns the settings in `text`, and adds the first mistake of each line to `mistakes`.
@@ -82,6 +79,7 @@ pub(super) fn parse(path: &Path, text: &str, mistakes: &mut Vec<String>) -> Vec<
 fn texts(setting: &Setting, value: &DeValue<'_>) -> Result<Vec<String>, String> {
     match value {
         DeValue::Array(items) if setting.is_list => items.iter().map(|item| scalar(item.get_ref())).collect(),
+        DeValue::Boolean(is_on) if setting.is_switch() => Ok(vec![is_on.to_string()]),
         DeValue::Table(labels) if setting.name == "meta" => {
             labels.iter().map(|(key, value)| label(key.get_ref(), value.get_ref())).collect()
         }

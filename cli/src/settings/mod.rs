@@ -3,6 +3,7 @@
 mod file;
 mod layers;
 mod names;
+mod packages;
 
 use std::{
     env,
@@ -12,7 +13,7 @@ use std::{
 };
 
 use septa_core::{Identity, Multiaddr, group::Key};
-use septa_driver::cluster::Config;
+use septa_driver::{cluster::Config, dht};
 
 use crate::{
     args::{NodeFlags, address, quantity},
@@ -20,6 +21,7 @@ use crate::{
     failure::Failure,
     identity_file, key_file, log,
     output::warn,
+    packages::Options,
 };
 use layers::Layers;
 
@@ -32,14 +34,26 @@ const OF_CLUSTER: [&str; 7] =
 
 /// The checked settings of a node.
 pub(crate) struct Settings {
+    pub(crate) role: Role,
+    pub(crate) socket: Option<PathBuf>,
+    pub(crate) http: Option<SocketAddr>,
+    pub(crate) log: log::Filter,
+}
+
+/// The work of a node.
+pub(crate) enum Role {
+    Packages(Box<Options>),
+    Stateless(Box<Stateless>),
+}
+
+/// The settings of a node that stores nothing: a member of a cluster, or a plain node.
+pub(crate) struct Stateless {
     pub(crate) cluster: Option<ClusterSettings>,
     /// The seeds of a plain node, to which it stays connected.
     pub(crate) peers: Vec<Multiaddr>,
     pub(crate) listen: Vec<Multiaddr>,
     pub(crate) identity: Option<Identity>,
-    pub(crate) socket: Option<PathBuf>,
-    pub(crate) http: Option<SocketAddr>,
-    pub(crate) log: log::Filter,
+    pub(crate) dht: Option<dht::Config>,
 }
 
 /// The settings of a member of a cluster.
@@ -58,28 +72,59 @@ pub(crate) fn read(flags: NodeFlags) -> Result<Settings, Failure> {
     check(layers)
 }
 
+/// Reads the settings of the node that a command for packages starts if none is running.
+pub(crate) fn of_command(flags: NodeFlags) -> Result<Options, Failure> {
+    let mut layers = Layers::read(flags, env::vars_os());
+    layers.ignored.iter().for_each(warn);
+    // The home folder would remember the cluster's key, and the node would take a member's port.
+    layers.reject("cluster", "these are the settings of a cluster; packages need their own");
+    let options = packages::options(&mut layers, true);
+    layers.finish().map(|()| options)
+}
+
 /// Finds the socket of the node that has these settings.
-pub(crate) fn socket(flags: NodeFlags) -> Result<PathBuf, Failure> {
+pub(crate) fn socket(flags: NodeFlags, needs_cluster: bool) -> Result<PathBuf, Failure> {
     let mut layers = Layers::read(flags, env::vars_os());
     // Other mistakes do not count: an edit of the file must not fail the probes of a running node.
     if let Some(path) = layers.path("socket", |path| Ok(path.to_owned())) {
         return Ok(path);
     }
+    let home = packages::home(&mut layers).filter(|_| layers.has("home") || !needs_cluster && !layers.has("cluster"));
     layers.finish()?;
-    Err(Failure::usage("pass the same --socket PATH as to septa node, or set SEPTA_SOCKET"))
+    home.map(|home| home.socket())
+        .ok_or_else(|| Failure::usage("pass the same --socket PATH as to septa node, or set SEPTA_SOCKET"))
 }
 
 fn check(mut layers: Layers) -> Result<Settings, Failure> {
     let settings = Settings {
-        cluster: cluster(&mut layers),
-        peers: if layers.has("cluster") { Vec::new() } else { layers.list("seed", peer) },
-        listen: layers.list("listen", listen),
-        identity: layers.path("identity", identity_file::load),
+        role: role(&mut layers),
         socket: layers.path("socket", Socket::check),
         http: layers.one("http", http),
         log: layers.one("log", str::parse).unwrap_or_default(),
     };
     layers.finish().map(|()| settings)
+}
+
+fn role(layers: &mut Layers) -> Role {
+    let serves_packages = packages::are_served(layers);
+    let is_misplaced = |name: &&str| layers.has(name) && !(serves_packages && *name == "key-file");
+    if layers.has("cluster") {
+        for name in packages::OF_PACKAGES {
+            layers.reject(name, "a member of a cluster serves no packages; run a second node for them");
+        }
+    } else if let Some(name) = OF_CLUSTER.into_iter().find(is_misplaced) {
+        layers.reject(name, "this setting needs a cluster; add --cluster NAME");
+    }
+    if serves_packages {
+        return Role::Packages(Box::new(packages::options(layers, false)));
+    }
+    Role::Stateless(Box::new(Stateless {
+        cluster: cluster(layers),
+        peers: if layers.has("cluster") { Vec::new() } else { layers.list("seed", peer) },
+        listen: layers.list("listen", listen),
+        identity: layers.path("identity", identity_file::load),
+        dht: layers.one("dht", packages::network),
+    }))
 }
 
 fn cluster(layers: &mut Layers) -> Option<ClusterSettings> {
@@ -89,9 +134,7 @@ fn cluster(layers: &mut Layers) -> Option<ClusterSettings> {
         if !layers.has("key-file") {
             layers.reject("cluster", "a cluster needs --key-file; create one with septa key new --out FILE");
         }
-        config.seeds = layers.list("seed", seed);
-    } else if let Some(name) = OF_CLUSTER.iter().find(|name| layers.has(name)) {
-        layers.reject(name, "this setting needs a cluster; add --cluster NAME");
+        config.seeds = layers.list("seed", address::of_seed);
     }
     let (key, second_key) = (layers.path("key-file", key_file::load), layers.path("second-key-file", key_file::load));
     config.zone = layers.one("zone", self::name).unwrap_or_default();
@@ -111,13 +154,8 @@ fn name(text: &str) -> Result<String, String> {
     if bare == text { Ok(text.to_owned()) } else { Err("remove the spaces or quotes around the name".to_owned()) }
 }
 
-fn seed(text: &str) -> Result<Multiaddr, String> {
-    let seed = address::of_anyone(text)?;
-    address::is_tcp(&seed).then_some(seed).ok_or_else(|| "write a TCP address, such as /dns4/HOST/tcp/4001".to_owned())
-}
-
 fn peer(text: &str) -> Result<Multiaddr, String> {
-    let peer = Some(seed(text)?).filter(|seed| seed.peer_id().is_some());
+    let peer = Some(address::of_seed(text)?).filter(|seed| seed.peer_id().is_some());
     peer.ok_or_else(|| "add --cluster NAME, or for a plain node end the multiaddr in /p2p/PEER_ID".to_owned())
 }
 
@@ -141,9 +179,12 @@ fn label(text: &str) -> Result<(String, String), String> {
     Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
 
-fn memory(text: &str) -> Result<usize, String> {
+fn size(text: &str) -> Result<u64, String> {
     // People write "64 MB", and Kubernetes writes "64Mi".
-    let bytes = quantity::bytes(text.strip_suffix('i').unwrap_or(text).replacen(' ', "", 1).as_str())?;
-    let bytes = usize::try_from(bytes).ok().filter(|bytes| *bytes >= 64 << 10);
+    quantity::bytes(text.strip_suffix('i').unwrap_or(text).replacen(' ', "", 1).as_str())
+}
+
+fn memory(text: &str) -> Result<usize, String> {
+    let bytes = usize::try_from(size(text)?).ok().filter(|bytes| *bytes >= 64 << 10);
     bytes.ok_or_else(|| "the cache needs at least 64k; write a size with its unit, such as 256M".to_owned())
 }

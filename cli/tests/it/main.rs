@@ -11,6 +11,9 @@ mod keeping;
 mod monitoring;
 #[cfg(unix)]
 mod node;
+// Only Linux lets a node listen on a port that the test keeps reserved.
+#[cfg(target_os = "linux")]
+mod packages;
 mod people;
 #[cfg(unix)]
 mod send;

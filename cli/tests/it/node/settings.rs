@@ -72,7 +72,7 @@ fn all_mistakes_of_all_layers_are_reported_at_once() {
 fn settings_that_need_each_other_say_so() {
     assert_fails(refused(&mut command(&["node", "--cluster", "shop"])), 2, "septa key new");
     assert_fails(refused(&mut command(&["node", "--zone", "east"])), 2, "add --cluster");
-    assert_fails(refused(&mut command(&["node", "--seed", "127.0.0.1:1"])), 2, "add --cluster");
+    assert_fails(refused(&mut command(&["node", "--socket", "a", "--seed", "127.0.0.1:1"])), 2, "add --cluster");
     assert_fails(septa(&["members"]), 2, "--socket");
 }
 
@@ -92,7 +92,7 @@ fn a_misspelt_variable_is_reported_and_those_of_kubernetes_are_not() {
     let folder = Folder::for_sockets("variables");
     let names = ["PORT", "SERVICE_HOST", "SERVICE_PORT_P2P", "PORT_4001_TCP_ADDR", "HTTP_PORT", "SEED_PORT", "ZOME"];
     let variables = names.map(|name| (format!("SEPTA_{name}"), "tcp://127.0.0.1:1"));
-    let mut node = Node::spawn(&folder, "a", command(&["node"]).envs(variables));
+    let mut node = Node::spawn(&folder, "a", command(&["node", "--socket", &folder.file("a.sock")]).envs(variables));
     assert_eq!(node.after("SEPTA_ZOME"), " is not a setting and is ignored; did you mean SEPTA_ZONE?");
     node.stop();
     assert_eq!(node.log().matches("not a setting").count(), 1);

@@ -24,7 +24,8 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 pub(crate) fn command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_septa"));
-    command.args(args);
+    // No home folder can be created there, so a test cannot reach the user's by mistake.
+    command.args(args).env("HOME", "/dev/null");
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("SEPTA_")) {
         command.env_remove(name);
     }

@@ -26,7 +26,7 @@ pub(crate) fn eventually<T, E: Debug>(what: &str, mut attempt: impl FnMut() -> R
     }
 }
 
-/// Runs a node that should refuse to start. One that starts is killed after [`DEADLINE`].
+/// Runs a command that should end, such as a node that refuses to start. Otherwise it is killed after [`DEADLINE`].
 pub(crate) fn refused(command: &mut Command) -> Output {
     let ((out, stdout), (err, stderr)) = (Reader::new(), Reader::new());
     let status = Running::start(command.stdout(stdout).stderr(stderr)).wait();

@@ -1,0 +1,180 @@
+//! The commands for packages.
+
+use std::{ffi::OsString, path::PathBuf, time::Duration};
+
+use clap::{Args, Subcommand};
+use septa_core::{Multiaddr, PeerId};
+use septa_driver::registry::{Name, Spec, Version};
+
+use super::{NodeFlags, address, quantity};
+
+/// A command that uses the node of a home folder, or starts it.
+#[derive(Subcommand, Debug)]
+pub(crate) enum PackageCommand {
+    /// Publish a folder or file as a package. The first publication creates your registry.
+    Publish(WithNode<PublishArgs>),
+    /// Withdraw one of your releases. Lock files that name it still work.
+    Yank(WithNode<YankArgs>),
+    /// Let a key publish in your registry.
+    Admit(WithNode<AdmitArgs>),
+    /// Remove a key from your registry for good, and hide its releases from all but lock files.
+    Remove(WithNode<KeyArgs>),
+    /// Follow a registry. Without a key, list the followed registries and their publishers.
+    Follow(WithNode<FollowArgs>),
+    /// Stop following a registry.
+    Unfollow(WithNode<KeyArgs>),
+    /// Search the packages of the followed registries.
+    Search(WithNode<SearchArgs>),
+    /// Fetch packages with their dependencies, and write septa.lock. Without a package, fetch those in septa.lock.
+    Get(WithNode<GetArgs>),
+    /// Print each new release until Ctrl-C.
+    Subscribe(WithNode<RegistryArgs>),
+}
+
+// The arguments of one command, and those that all share.
+#[derive(Args, Debug)]
+pub(crate) struct WithNode<T: Args> {
+    #[command(flatten)]
+    pub(crate) own: T,
+    #[command(flatten)]
+    pub(crate) node: HomeArgs,
+}
+
+/// How to find or start the node.
+#[derive(Args, Debug)]
+#[command(next_help_heading = "Node")]
+pub(crate) struct HomeArgs {
+    /// The folder with your key, registries and store. Default: SEPTA_HOME, or ~/.septa.
+    #[arg(long, value_name = "FOLDER")]
+    home: Option<OsString>,
+    /// Share packages only with nodes that have this key. The home folder remembers it.
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<OsString>,
+    /// A file with the settings of septa node. Default: SEPTA_CONFIG.
+    #[arg(long, value_name = "FILE")]
+    config: Option<OsString>,
+    /// Give up after waiting this long for other nodes.
+    #[arg(long, default_value = "30", value_name = "SECONDS", value_parser = quantity::seconds)]
+    pub(crate) timeout: Duration,
+}
+
+impl HomeArgs {
+    /// Returns the flags that `septa node` has, too.
+    pub(crate) fn flags(&self) -> NodeFlags {
+        NodeFlags::given([("home", &self.home), ("key-file", &self.key_file), ("config", &self.config)])
+    }
+}
+
+/// The choice of a registry.
+#[derive(Args, Debug)]
+pub(crate) struct RegistryArgs {
+    /// Use only this registry, if you follow several.
+    #[arg(long = "registry", id = "registry", value_name = "KEY", value_parser = key)]
+    pub(crate) only: Option<PeerId>,
+}
+
+/// Arguments of `publish`.
+#[derive(Args, Debug)]
+#[command(disable_version_flag = true)]
+pub(crate) struct PublishArgs {
+    /// The folder or file. A septa.toml in the folder can hold the next five options.
+    pub(crate) path: PathBuf,
+    /// The version, such as 1.2.0.
+    #[arg(long, value_parser = version)]
+    pub(crate) version: Option<Version>,
+    /// The name of the package. Default: that of the folder or file.
+    #[arg(long)]
+    pub(crate) name: Option<Name>,
+    /// One line about the package.
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) description: Option<String>,
+    /// Further words by which a search finds it, separated by commas.
+    #[arg(long, value_delimiter = ',')]
+    pub(crate) words: Vec<String>,
+    /// A dependency, such as bob/json@1.4; can be repeated.
+    #[arg(long, value_name = "PACKAGE", value_delimiter = ',')]
+    pub(crate) needs: Vec<Spec>,
+    /// Your name in a new registry. Default: your login name.
+    #[arg(long = "as", value_name = "NAME")]
+    pub(crate) publisher: Option<Name>,
+    /// Wait until this many other nodes have the whole package, and fail otherwise.
+    #[arg(long, value_name = "N")]
+    pub(crate) copies: Option<usize>,
+    #[command(flatten)]
+    pub(crate) registry: RegistryArgs,
+}
+
+/// Arguments of `yank`.
+#[derive(Args, Debug)]
+pub(crate) struct YankArgs {
+    /// The release, such as tool@1.2.0.
+    #[arg(value_parser = release)]
+    pub(crate) release: (Spec, Version),
+    #[command(flatten)]
+    pub(crate) registry: RegistryArgs,
+}
+
+/// Arguments of `admit`.
+#[derive(Args, Debug)]
+pub(crate) struct AdmitArgs {
+    /// The publisher's name, as in NAME/tool. Several keys can share it.
+    pub(crate) name: Name,
+    /// The key that septa follow has printed on the publisher's machine.
+    #[arg(value_parser = key)]
+    pub(crate) key: PeerId,
+}
+
+/// Arguments of `remove` and `unfollow`.
+#[derive(Args, Debug)]
+pub(crate) struct KeyArgs {
+    /// The key, as septa follow lists it.
+    #[arg(value_parser = key)]
+    pub(crate) key: PeerId,
+}
+
+/// Arguments of `follow`.
+#[derive(Args, Debug)]
+pub(crate) struct FollowArgs {
+    /// The registry's key, which septa publish prints.
+    #[arg(value_parser = key)]
+    pub(crate) key: Option<PeerId>,
+    /// Where its nodes are, as HOST:PORT or multiaddrs. Default: search the local network.
+    #[arg(value_parser = address::of_seed)]
+    pub(crate) address: Vec<Multiaddr>,
+}
+
+/// Arguments of `search`.
+#[derive(Args, Debug)]
+pub(crate) struct SearchArgs {
+    /// Words, or their beginnings. Default: list all packages.
+    pub(crate) words: Vec<String>,
+    #[command(flatten)]
+    pub(crate) registry: RegistryArgs,
+}
+
+/// Arguments of `get`.
+#[derive(Args, Debug)]
+pub(crate) struct GetArgs {
+    /// Such as tool, alice/tool@1 (the newest 1.x) or alice/tool@=1.2.0.
+    pub(crate) packages: Vec<Spec>,
+    /// The folder for the packages.
+    #[arg(long, default_value = "septa_packages", value_name = "FOLDER")]
+    pub(crate) into: PathBuf,
+    #[command(flatten)]
+    pub(crate) registry: RegistryArgs,
+}
+
+fn key(text: &str) -> Result<PeerId, &'static str> {
+    let key = text.trim().parse::<PeerId>().ok().filter(|key| key.to_string().starts_with("12D3KooW"));
+    key.ok_or("a key has 52 letters and digits, and begins with 12D3KooW")
+}
+
+/// Parses a version. A git tag, such as `v1.2.0`, is one, too.
+pub(crate) fn version(text: &str) -> Result<Version, &'static str> {
+    text.trim().trim_start_matches('v').parse().map_err(|_| "a version has three numbers, such as 1.2.0 or 2.0.0-rc.1")
+}
+
+fn release(text: &str) -> Result<(Spec, Version), String> {
+    let (name, number) = text.split_once('@').ok_or("name the version, as in tool@1.2.0")?;
+    Ok((name.parse::<Spec>().map_err(|error| error.to_string())?, version(number.trim_start_matches('='))?))
+}

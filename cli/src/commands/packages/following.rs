@@ -1,0 +1,96 @@
+//! `septa follow`, `unfollow`, `search` and `subscribe`.
+
+use std::{collections::BTreeSet, mem};
+
+use indicatif::DecimalBytes;
+use septa_core::PeerId;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{Link, read};
+use crate::{
+    args::FollowArgs,
+    failure::Failure,
+    output::{Output, warn},
+    packages::{Action, Event, Listed},
+    table,
+};
+
+#[derive(Deserialize)]
+struct Followed {
+    registry: PeerId,
+    key: PeerId,
+    name: Option<String>,
+    packages: usize,
+    publishers: Vec<Publisher>,
+    conflicts: Vec<String>,
+    follow: String,
+}
+
+#[derive(Deserialize)]
+struct Publisher {
+    name: String,
+    key: String,
+}
+
+pub(super) async fn follow(link: &mut Link<'_>, args: FollowArgs, output: Output) -> Result<(), Failure> {
+    let Some(key) = args.key else { return list(link, output).await };
+    let answer = link.call(Action::Follow(key, args.address)).await?;
+    let Followed { registry, key, name, packages, .. } = read(&answer)?;
+    let role = match name {
+        Some(name) => format!("You publish as {name}."),
+        None if key == registry => "It is your own.".to_owned(),
+        None => format!("To publish, ask its owner to type:\n\n  septa admit NAME {key}"),
+    };
+    let plural = if packages == 1 { "" } else { "s" };
+    output.result(format_args!("following a registry with {packages} package{plural}. {role}"), answer);
+    Ok(())
+}
+
+async fn list(link: &mut Link<'_>, output: Output) -> Result<(), Failure> {
+    let answer = link.call(Action::List).await?;
+    let mut text = format!("your key: {}", read::<PeerId>(&answer["key"])?);
+    for Followed { follow, publishers, conflicts, .. } in read::<Vec<_>>(&answer["registries"])? {
+        let rows: BTreeSet<_> = publishers.into_iter().map(|Publisher { name, key }| [name, key]).collect();
+        text += &format!("\n\n{follow}\n{}", table::format(["PUBLISHER", "KEY"], rows));
+        conflicts.iter().for_each(warn);
+    }
+    output.result(text, answer);
+    Ok(())
+}
+
+pub(super) async fn unfollow(link: &mut Link<'_>, key: PeerId, output: Output) -> Result<(), Failure> {
+    output.result(format!("not following {key}"), link.call(Action::Unfollow(key)).await?);
+    Ok(())
+}
+
+pub(super) async fn search(link: &mut Link<'_>, query: String, output: Output) -> Result<(), Failure> {
+    let answer = link.call(Action::Search(query)).await?;
+    let hits: Vec<Listed> = read(&answer["packages"])?;
+    let row = |Listed { entry, description, .. }| {
+        [entry.name.to_string(), entry.version.to_string(), DecimalBytes(entry.size).to_string(), description]
+    };
+    let text = match hits.is_empty() {
+        true => "no package matches".to_owned(),
+        false => table::format(["PACKAGE", "VERSION", "SIZE", "DESCRIPTION"], hits.into_iter().map(row)),
+    };
+    output.result(text, answer);
+    Ok(())
+}
+
+pub(super) async fn subscribe(link: &mut Link<'_>, output: Output) -> Result<(), Failure> {
+    let (mut seen, mut has_begun) = (BTreeSet::new(), false);
+    let print = |event| match event {
+        Event::Release(release) if seen.insert((release.entry.registry, release.entry.to_string())) && has_begun => {
+            let text = format!("{}  {}", release.entry, release.description);
+            // Never dropped: the catalogue bounds the lines that can wait.
+            output.result(text.trim_end(), json!({ "event": "release", "release": release }));
+        }
+        // A script that reads text gets only releases.
+        Event::Subscribed if !mem::replace(&mut has_begun, true) && (output.is_json() || output.is_for_people()) => {
+            output.print("waiting for new releases; Ctrl-C ends it", json!({ "event": "subscribed" }));
+        }
+        _ => {}
+    };
+    link.watch(Action::Subscribe, print).await.map(drop)
+}

@@ -1,0 +1,133 @@
+//! A command's way to the node of its home folder.
+//!
+//! The process that holds the folder's socket runs the node, and the others are its clients. When it ends, one of them
+//! takes over, and they repeat their calls.
+
+use std::{pin::pin, sync::Arc, time::Duration};
+
+use septa_core::PeerId;
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    args::HomeArgs,
+    bar::Bar,
+    control::{self, Outcome, Request, Server, Socket, Target},
+    failure::Failure,
+    output::warn,
+    packages::{Action, Call, Event, Events, Home, Options, Service},
+    settings,
+    world::World,
+};
+
+/// Time between two attempts while the node changes hands.
+const RETRY: Duration = Duration::from_millis(20);
+/// The lead that `septa node` gets over the command that has made way for it.
+const LEAD: Duration = Duration::from_millis(200);
+/// The least time that another process has to start, stop or show a sign of life.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+pub(super) struct Link<'a> {
+    world: &'a World,
+    options: Options,
+    registry: Option<PeerId>,
+    timeout: Duration,
+    own: Option<(Arc<Service>, Server)>,
+}
+
+impl<'a> Link<'a> {
+    /// Reads the settings. The first call finds or starts the node.
+    pub(super) fn new(world: &'a World, args: &HomeArgs, registry: Option<PeerId>) -> Result<Self, Failure> {
+        Ok(Self { world, options: settings::of_command(args.flags())?, registry, timeout: args.timeout, own: None })
+    }
+
+    /// Makes a call, and shows its warnings and progress.
+    pub(super) async fn call(&mut self, action: Action) -> Result<Value, Failure> {
+        self.watch(action, drop).await
+    }
+
+    /// Works like [`call`](Self::call), and hands the other events to `hear`.
+    pub(super) async fn watch(&mut self, action: Action, mut hear: impl FnMut(Event)) -> Result<Value, Failure> {
+        let call = Call { action, registry: self.registry, group: self.options.group(), timeout: self.timeout };
+        let (bar, mut heard_at) = (Bar::new(self.world.output), Instant::now());
+        loop {
+            let show = |event| {
+                heard_at = Instant::now();
+                match event {
+                    Event::Progress { step, done, total } => bar.show(&step, done, total),
+                    Event::Warning(text) => {
+                        bar.clear();
+                        warn(text);
+                    }
+                    event => hear(event),
+                }
+            };
+            match self.attempt(&call, show).await? {
+                Outcome::Answer(answer) => return Ok(answer),
+                Outcome::Gone(failure) if heard_at.elapsed() > PATIENCE => return Err(failure),
+                Outcome::Gone(_) => sleep(RETRY).await,
+            }
+        }
+    }
+
+    async fn attempt(&mut self, call: &Call, mut show: impl FnMut(Event)) -> Result<Outcome, Failure> {
+        if self.own.is_none()
+            && let Some(socket) = claim(&self.options.home).await?
+        {
+            let service = Service::start(self.world, self.options.clone()).await?;
+            self.own = Some((service.clone(), Server::start(socket, Target::of_packages(service))));
+        }
+        if let Some((service, _)) = &self.own {
+            tokio::select! {
+                answer = answer(service, call, &mut show) => return answer.map(Outcome::Answer),
+                () = service.successor() => show(Event::Heartbeat),
+            }
+            self.close().await;
+            sleep(LEAD).await;
+        }
+        let request = Request::Packages { call: Box::new(call.clone()) };
+        control::converse(&self.options.home.socket(), &request, self.timeout.max(PATIENCE), show).await
+    }
+
+    /// Stops the node, if this process runs it.
+    pub(super) async fn close(&mut self) {
+        if let Some((service, server)) = &mut self.own {
+            // The clients go first, so that they repeat their calls instead of seeing them fail.
+            server.stop().await;
+            service.stop().await;
+        }
+        self.own = None;
+    }
+}
+
+async fn answer(service: &Service, call: &Call, mut show: impl FnMut(Event)) -> Result<Value, Failure> {
+    let (events, mut news) = Events::channel();
+    let mut answer = pin!(service.answer(call, &events));
+    let answer = loop {
+        tokio::select! {
+            answer = &mut answer => break answer,
+            Some(event) = news.recv() => show(event),
+        }
+    };
+    std::iter::from_fn(|| news.try_recv().ok()).for_each(show);
+    answer
+}
+
+async fn claim(home: &Home) -> Result<Option<Socket>, Failure> {
+    home.create()?;
+    Socket::claim(&home.socket()).await
+}
+
+/// Gets the socket of a home folder for `septa node`. A command that holds it makes way, and becomes a client.
+pub(in crate::commands) async fn take_over(home: &Home) -> Result<Socket, Failure> {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        if let Some(socket) = claim(home).await? {
+            return Ok(socket);
+        }
+        match control::converse(&home.socket(), &Request::HandOver, PATIENCE, drop).await? {
+            Outcome::Gone(failure) if Instant::now() > deadline => return Err(failure),
+            _ => sleep(RETRY).await,
+        }
+    }
+}

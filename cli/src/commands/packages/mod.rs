@@ -1,0 +1,66 @@
+//! `septa publish`, `follow`, `get` and the other commands for packages.
+
+mod following;
+mod get;
+mod link;
+mod publishing;
+
+use septa_core::PeerId;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::{
+    args::{HomeArgs, PackageCommand},
+    failure::Failure,
+    signals,
+    world::World,
+};
+use link::Link;
+pub(super) use link::take_over;
+
+/// Runs a command against the node of its home folder.
+pub(crate) async fn run(world: &World, command: PackageCommand) -> Result<(), Failure> {
+    let ((node, registry), output) = (scope(&command), world.output);
+    let link = &mut Link::new(world, node, registry)?;
+    let is_endless = matches!(command, PackageCommand::Subscribe(_));
+    let work = async {
+        match command {
+            PackageCommand::Publish(args) => publishing::publish(link, args.own, output).await,
+            PackageCommand::Yank(args) => publishing::yank(link, args.own, output).await,
+            PackageCommand::Admit(args) => publishing::admit(link, args.own, output).await,
+            PackageCommand::Remove(args) => publishing::remove(link, args.own.key, output).await,
+            PackageCommand::Follow(args) => following::follow(link, args.own, output).await,
+            PackageCommand::Unfollow(args) => following::unfollow(link, args.own.key, output).await,
+            PackageCommand::Search(args) => following::search(link, args.own.words.join(" "), output).await,
+            PackageCommand::Subscribe(_) => following::subscribe(link, output).await,
+            PackageCommand::Get(args) => get::run(link, args.own, output).await,
+        }
+    };
+    let outcome = tokio::select! {
+        outcome = work => outcome,
+        by = signals::stop_requested() => if is_endless { Ok(()) } else { Err(Failure::stopped(by)) },
+    };
+    link.close().await;
+    outcome
+}
+
+/// Returns the node and the registry that a command is about.
+fn scope(command: &PackageCommand) -> (&HomeArgs, Option<PeerId>) {
+    match command {
+        PackageCommand::Publish(args) => (&args.node, args.own.registry.only),
+        PackageCommand::Yank(args) => (&args.node, args.own.registry.only),
+        PackageCommand::Search(args) => (&args.node, args.own.registry.only),
+        PackageCommand::Get(args) => (&args.node, args.own.registry.only),
+        PackageCommand::Subscribe(args) => (&args.node, args.own.only),
+        PackageCommand::Admit(args) => (&args.node, None),
+        PackageCommand::Follow(args) => (&args.node, None),
+        PackageCommand::Remove(args) | PackageCommand::Unfollow(args) => (&args.node, None),
+    }
+}
+
+/// Reads a part of the node's answer.
+fn read<T: DeserializeOwned>(value: &Value) -> Result<T, Failure> {
+    T::deserialize(value).map_err(|error| {
+        Failure::new(format_args!("the node's answer is not understood: {error}"), "use the node's version of septa")
+    })
+}

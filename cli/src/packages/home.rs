@@ -1,0 +1,67 @@
+//! The folder with a user's keys, registries and store.
+
+use std::{
+    fs::DirBuilder,
+    path::{Path, PathBuf},
+};
+
+use septa_core::{Identity, group::Key};
+
+use crate::{failure::Failure, identity_file, key_file, output::warn, whole_file};
+
+/// A home folder. The process that holds its [socket](Self::socket) runs its node, and only that one changes it.
+#[derive(Clone, Default, Debug)]
+pub(crate) struct Home(pub(crate) PathBuf);
+
+impl Home {
+    /// Creates the folder, for this user only.
+    pub(crate) fn create(&self) -> Result<(), Failure> {
+        let mut builder = DirBuilder::new();
+        #[cfg(unix)]
+        std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+        builder.recursive(true).create(&self.0).map_err(|error| {
+            Failure::new(format_args!("cannot create {}: {error}", self.0.display()), "choose another --home")
+        })
+    }
+
+    pub(crate) fn socket(&self) -> PathBuf {
+        self.0.join("node.sock")
+    }
+
+    pub(super) fn book(&self) -> PathBuf {
+        self.0.join("book")
+    }
+
+    pub(super) fn store(&self) -> PathBuf {
+        self.0.join("store")
+    }
+
+    pub(super) fn state(&self) -> PathBuf {
+        self.0.join("state.json")
+    }
+
+    /// The key of the node, which also signs its publications.
+    pub(super) fn identity(&self) -> Result<Identity, Failure> {
+        identity_file::load_or_create(&self.0.join("identity.key"))
+    }
+
+    /// Returns the key of the closed group. It is remembered, or one forgotten flag would open the store to strangers.
+    pub(super) fn group_key(&self, given: Option<&Key>) -> Result<Option<Key>, Failure> {
+        let path = self.0.join("group.key");
+        let saved = path.symlink_metadata().is_ok().then(|| key_file::load(&path)).transpose();
+        let Some(given) = given else { return saved };
+        if saved.ok().flatten().is_none_or(|saved| saved.to_hex() != given.to_hex()) {
+            whole_file::replace_with(&path, |temporary| key_file::save(temporary, given))?;
+            warn(format_args!(
+                "from now on, packages are shared only with nodes that have the key in {}",
+                path.display()
+            ));
+        }
+        Ok(Some(given.clone()))
+    }
+
+    /// Whether publishing `path`, which is canonical, would give away a file of this folder.
+    pub(super) fn overlaps(&self, path: &Path) -> bool {
+        self.0.canonicalize().is_ok_and(|home| home.starts_with(path) || path.parent() == Some(&home) && path.is_file())
+    }
+}

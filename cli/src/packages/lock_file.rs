@@ -1,0 +1,133 @@
+//! `septa.lock`, which names the exact releases of a project.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
+
+use septa_driver::registry::{FullName, Major, Spec, Version};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{Entry, toml_file};
+use crate::{failure::Failure, small_file, whole_file};
+
+const NAME: &str = "septa.lock";
+const VERSION: u64 = 1;
+/// Maximum length of the file, in bytes. It holds about 10,000 releases.
+const MAX_LEN: usize = 4 << 20;
+const REPAIR: &str = "correct it, or delete it and get the packages by name";
+
+/// A project has one release in each slot.
+type Slot = (FullName, Major);
+
+/// The releases that were asked for, and all that they need.
+#[derive(Default)]
+pub(crate) struct LockFile(BTreeMap<Slot, Entry>);
+
+#[derive(Deserialize)]
+struct Header {
+    version: u64,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Body {
+    #[serde(rename = "version")]
+    _version: u64,
+    #[serde(default)]
+    package: Vec<Entry>,
+}
+
+impl LockFile {
+    /// Reads the file in the working directory, if there is one.
+    pub(crate) fn read() -> Result<Option<Self>, Failure> {
+        let path = Path::new(NAME);
+        if !path.exists() {
+            return Ok(None);
+        }
+        let text = small_file::read_text(path, MAX_LEN)?;
+        if toml_file::parse::<Header>(path, &text, REPAIR)?.version > VERSION {
+            return Err(Failure::newer_format(path));
+        }
+        let mut entries = BTreeMap::new();
+        for entry in toml_file::parse::<Body>(path, &text, REPAIR)?.package {
+            if let Some((name, major)) = entries.insert(slot(&entry), entry).as_ref().map(slot) {
+                return Err(Failure::new(format_args!("{NAME} has {name}@{major} twice"), REPAIR));
+            }
+        }
+        Ok(Some(Self(entries)))
+    }
+
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.0.values()
+    }
+
+    /// Adds newly resolved releases, and drops those that are no longer needed.
+    ///
+    /// A release that was asked for by name stays for as long as it fits the needs of the new ones.
+    pub(crate) fn merge(mut self, resolved: Vec<Entry>) -> Result<Self, Failure> {
+        let new = Self(resolved.into_iter().map(|entry| (slot(&entry), entry)).collect());
+        let unmet = new.entries().flat_map(|entry| &entry.needs).filter(|need| self.fitting(&need.0).is_none());
+        let outdated: BTreeSet<_> = unmet.filter_map(|need| new.fitting(&need.0)).map(slot).collect();
+        for (slot, mut entry) in new.0 {
+            if let Some(old) = self.0.get(&slot) {
+                if old.registry != entry.registry || (old.version == entry.version && old.id != entry.id) {
+                    return Err(Failure::new(
+                        format_args!("{NAME} has {old} with other content or from another registry"),
+                        "ask its publisher which is right; to take the new one, delete the entry",
+                    ));
+                }
+                if entry.indirect && !old.indirect && !outdated.contains(&slot) {
+                    continue;
+                }
+                entry.indirect &= old.indirect;
+            }
+            self.0.insert(slot, entry);
+        }
+        self.needed()
+    }
+
+    /// Returns the releases that were asked for and all that they need. Fails if one of those is missing.
+    pub(crate) fn needed(&self) -> Result<Self, Failure> {
+        let mut pending: Vec<_> = self.entries().filter(|entry| !entry.indirect).collect();
+        let mut needed = BTreeMap::new();
+        while let Some(entry) = pending.pop() {
+            if needed.insert(slot(entry), entry.clone()).is_some() {
+                continue;
+            }
+            for need in &entry.needs {
+                let fitting = self.fitting(&need.0).filter(|found| found.registry == entry.registry);
+                pending.push(fitting.ok_or_else(|| {
+                    Failure::new(format_args!("{entry} in {NAME} needs {need}"), format!("run septa get {need}"))
+                })?);
+            }
+        }
+        Ok(Self(needed))
+    }
+
+    fn fitting(&self, need: &Spec) -> Option<&Entry> {
+        let name = FullName { publisher: need.publisher.clone()?, package: need.package.clone() };
+        let following = self.0.range((name.clone(), Major::of(&Version::new(0, 0, 0)))..).map(|(_, entry)| entry);
+        following.take_while(|entry| entry.name.0 == name).find(|entry| need.accepts(&entry.version.0))
+    }
+
+    pub(crate) fn write(&self) -> Result<(), Failure> {
+        let mut text = format!("# Written by septa get. Keep it in version control.\nversion = {VERSION}\n");
+        for entry in self.entries().map(|entry| json!(entry)) {
+            text += "\n[[package]]\n";
+            // These values are written alike in JSON and TOML.
+            for field in ["name", "version", "registry", "id", "size", "sha256", "needs", "indirect"] {
+                text.extend(entry.get(field).map(|value| format!("{field} = {value}\n")));
+            }
+        }
+        if text.len() > MAX_LEN {
+            return Err(Failure::new(format_args!("{NAME} would exceed {MAX_LEN} bytes"), "get fewer packages"));
+        }
+        whole_file::replace(Path::new(NAME), &text)
+    }
+}
+
+fn slot(entry: &Entry) -> Slot {
+    (entry.name.0.clone(), Major::of(&entry.version.0))
+}

@@ -1,0 +1,43 @@
+//! `septa.toml`, which describes the package in its folder.
+
+use std::path::Path;
+
+use septa_driver::registry::{Name, Spec, Version};
+use serde::{Deserialize, Deserializer, de::Error};
+
+use super::{Text, toml_file};
+use crate::{args, failure::Failure, small_file};
+
+/// Maximum length of the file, in bytes.
+const MAX_LEN: usize = 64 << 10;
+
+/// The defaults for the flags of `septa publish`.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Manifest {
+    pub(crate) name: Option<Text<Name>>,
+    #[serde(deserialize_with = "version")]
+    pub(crate) version: Option<Version>,
+    pub(crate) description: String,
+    #[serde(alias = "keywords")]
+    pub(crate) words: Vec<String>,
+    #[serde(alias = "dependencies")]
+    pub(crate) needs: Vec<Text<Spec>>,
+}
+
+impl Manifest {
+    /// Reads the manifest of a package. It is empty if there is none.
+    pub(crate) fn of(package: &Path) -> Result<Self, Failure> {
+        // Any case counts, so that a folder has the same dependencies on every system.
+        let mut files = package.read_dir().into_iter().flatten().flatten();
+        let Some(file) = files.find(|file| file.file_name().eq_ignore_ascii_case("septa.toml")) else {
+            return Ok(Self::default());
+        };
+        let hint = r#"its lines look like version = "1.2.0" and needs = ["bob/json@1.4"]"#;
+        toml_file::parse(&file.path(), &small_file::read_text(&file.path(), MAX_LEN)?, hint)
+    }
+}
+
+fn version<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Version>, D::Error> {
+    args::version(&String::deserialize(deserializer)?).map(Some).map_err(D::Error::custom)
+}

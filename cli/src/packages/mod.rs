@@ -1,0 +1,17 @@
+//! Packages: the node's service, the calls that commands make to it, and their files.
+
+mod call;
+mod home;
+mod lock_file;
+mod manifest;
+mod service;
+mod state;
+mod text;
+mod toml_file;
+
+pub(crate) use call::{Action, Call, Entry, Event, Events, Listed, Publication};
+pub(crate) use home::Home;
+pub(crate) use lock_file::LockFile;
+pub(crate) use manifest::Manifest;
+pub(crate) use service::{Options, Service};
+pub(crate) use text::Text;

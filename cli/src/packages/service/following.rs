@@ -1,0 +1,130 @@
+//! Adds, lists and drops the followed registries.
+
+use std::time::Duration;
+
+use septa_core::{Multiaddr, PeerId};
+use septa_driver::registry::Registry;
+use serde_json::{Value, json};
+use tokio::time::{Instant, timeout};
+
+use super::{
+    Job, Service,
+    reaching::{followers, while_followed},
+};
+use crate::{failure::Failure, output::warn, own_sockets::own_sockets};
+
+/// Maximum number of addresses remembered for a registry; the oldest is dropped. Bounds the dials of each command.
+const MAX_ADDRESSES: usize = 8;
+/// Time that `follow` looks for a first follower.
+const FIRST_SEARCH: Duration = Duration::from_secs(5);
+/// Time that a command's node stays to meet a second follower, such as the mirror, for when the first is away.
+const INTRODUCTION: Duration = Duration::from_millis(500);
+
+impl Service {
+    /// Follows a registry from now on, if it does not already, and remembers further addresses for it.
+    pub(super) async fn follow(&self, key: PeerId, addresses: &[Multiaddr]) -> Result<Registry, Failure> {
+        let mut state = self.state.lock().await;
+        let mirrors = self.options.mirror && !self.options.is_temporary;
+        let registry = match self.registry(key) {
+            Ok(registry) => registry,
+            Err(_) => Registry::builder(&self.node, &self.files, key).mirror(mirrors).follow().await?,
+        };
+        state.change(&self.options.home, |state| {
+            let known = state.registries.entry(key).or_default();
+            let older = known.iter().filter(|address| !addresses.contains(address));
+            *known = addresses.iter().chain(older).take(MAX_ADDRESSES).cloned().collect();
+        })?;
+        if self.registries.send_if_modified(|all| all.insert(key, registry.clone()).is_none()) {
+            let registry = registry.clone();
+            tokio::spawn(async move {
+                while let Some(notice) = registry.next_notice().await {
+                    warn(notice);
+                }
+            });
+        }
+        Ok(registry)
+    }
+
+    /// Returns the command with which others follow a registry.
+    pub(super) async fn invitation(&self, key: PeerId) -> String {
+        let mut addresses: Vec<_> =
+            own_sockets(&self.node).await.into_iter().map(Multiaddr::from_socket_addr).collect();
+        let mut given = self.state.lock().await.registries.get(&key).cloned().unwrap_or_default();
+        given.retain(|address| !addresses.contains(address));
+        addresses.splice(..0, given);
+        let mut line = format!("septa follow {key}");
+        for address in addresses.iter().take(MAX_ADDRESSES) {
+            // A shell would take the brackets of an IPv6 address for a pattern.
+            let short = address.socket_addr().filter(|socket| socket.is_ipv4());
+            line += &short.map_or_else(|| format!(" {address}"), |socket| format!(" {socket}"));
+        }
+        line + if self.options.key.is_some() { " --key-file FILE" } else { "" }
+    }
+
+    async fn describe(&self, registry: &Registry) -> Value {
+        let publishers: Value = registry.inspect(|catalogue| {
+            catalogue.publishers().map(|(key, name)| json!({ "name": name.as_str(), "key": key })).collect()
+        });
+        let invitation = self.invitation(registry.owner()).await;
+        json!({
+            "registry": registry.owner(),
+            "key": registry.key(),
+            "name": registry.name().map(|name| name.to_string()),
+            "packages": registry.search("").len(),
+            "publishers": publishers,
+            "followers": registry.followers(),
+            "conflicts": registry.conflicts().iter().map(ToString::to_string).collect::<Value>(),
+            "follow": invitation,
+        })
+    }
+}
+
+impl Job<'_> {
+    pub(super) async fn follow(&self, key: PeerId, addresses: &[Multiaddr]) -> Result<Value, Failure> {
+        let (service, limit) = (self.service, self.call.timeout);
+        let registry = service.follow(key, addresses).await?;
+        // The owner needs no other node, and may have typed its own address.
+        if key == registry.key() {
+            self.catch_up(&registry).await;
+            return Ok(service.describe(&registry).await);
+        }
+        let unreached = |cause: &str| {
+            let check =
+                if addresses.is_empty() { "add the ADDRESS of one" } else { "check that septa node runs there" };
+            let hint = format!("{check}; the registry stays followed until septa unfollow");
+            Failure::new(format_args!("no node of the registry was reached: {cause}"), hint)
+        };
+        let patience = FIRST_SEARCH.min(limit);
+        if !addresses.is_empty() && !registry.followers().is_empty() {
+            let _ = timeout(patience, service.dial(&registry)).await;
+        }
+        service.reach(&registry, Instant::now(), patience).await.map_err(|cause| unreached(&cause))?;
+        if !while_followed(&registry, limit, registry.synced()).await {
+            return Err(unreached("its catalogue did not arrive"));
+        }
+        if service.options.is_temporary {
+            let _ = timeout(INTRODUCTION, followers(&registry, 2)).await;
+        }
+        Ok(service.describe(&registry).await)
+    }
+
+    pub(super) async fn unfollow(&self, key: PeerId) -> Result<Value, Failure> {
+        let mut state = self.service.state.lock().await;
+        state.change(&self.service.options.home, |state| _ = state.registries.remove(&key))?;
+        if let Ok(registry) = self.service.registry(key) {
+            self.service.registries.send_modify(|all| _ = all.remove(&key));
+            registry.shutdown().await;
+        } else {
+            self.events.warn(format!("the registry {key} was not followed")).await;
+        }
+        Ok(json!({ "registry": key }))
+    }
+
+    pub(super) async fn list(&self) -> Result<Value, Failure> {
+        let mut registries = Vec::new();
+        for registry in self.current_registries().await.unwrap_or_default() {
+            registries.push(self.service.describe(&registry).await);
+        }
+        Ok(json!({ "key": self.service.node.peer_id(), "registries": registries }))
+    }
+}

@@ -1,0 +1,144 @@
+//! The node of a home folder: it follows registries, serves their content and carries out calls.
+
+mod book;
+mod following;
+mod publishing;
+mod reaching;
+mod reading;
+mod start;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use septa_core::PeerId;
+use septa_driver::{
+    Node,
+    content::{Content, ContentError},
+    mesh::Mesh,
+    registry::{PublishError, Registry, RegistryError},
+    storage::StorageError,
+};
+use serde_json::Value;
+use tokio::{
+    sync::{Mutex, Notify, Semaphore, watch},
+    time::Instant,
+};
+
+use super::{Action, Call, Events, state::State};
+use crate::failure::Failure;
+use book::Book;
+pub(crate) use start::Options;
+
+/// Maximum number of subscriptions at once. Leaves places on the control socket for other commands.
+const MAX_SUBSCRIPTIONS: usize = 16;
+
+/// A running node with a home folder.
+pub(crate) struct Service {
+    pub(crate) node: Node,
+    options: Options,
+    started: Instant,
+    book: Arc<Book>,
+    mesh: Mesh,
+    files: Content,
+    /// Held while a registry is added or removed, so that the file and `registries` agree.
+    state: Mutex<State>,
+    registries: watch::Sender<BTreeMap<PeerId, Registry>>,
+    subscriptions: Semaphore,
+    successor: Notify,
+}
+
+/// A call that is being carried out.
+struct Job<'a> {
+    service: &'a Service,
+    call: &'a Call,
+    events: &'a Events,
+}
+
+impl Service {
+    /// Carries out a call. Dropping the future cancels it.
+    pub(crate) async fn answer(&self, call: &Call, events: &Events) -> Result<Value, Failure> {
+        if call.group.is_some() && call.group != self.options.group() {
+            return Err(Failure::new("the running node does not use this --key-file", "restart it with the same one"));
+        }
+        let job = Job { service: self, call, events };
+        let mut answer = match &call.action {
+            Action::Publish(publication) => job.publish(publication).await,
+            Action::Yank(package, version) => job.yank(&package.0, &version.0).await,
+            Action::Admit(name, key) => job.admit(&name.0, *key).await,
+            Action::Remove(key) => job.remove(*key).await,
+            Action::Follow(key, addresses) => job.follow(*key, addresses).await,
+            Action::Unfollow(key) => job.unfollow(*key).await,
+            Action::List => job.list().await,
+            Action::Search(query) => job.search(query).await,
+            Action::Resolve(specs) => job.resolve(specs).await,
+            Action::Install(entry, path) => job.install(entry, path.as_ref()).await,
+            Action::Subscribe => job.subscribe().await,
+        }?;
+        answer["ok"] = true.into();
+        Ok(answer)
+    }
+
+    /// Asks the command that runs this node to make way for `septa node`.
+    pub(crate) fn hand_over(&self) -> Result<(), Failure> {
+        if !self.options.is_temporary {
+            let what = format!("septa node is already running in {}", self.options.home.0.display());
+            return Err(Failure::new(what, "stop it, or give each node its own --home"));
+        }
+        self.successor.notify_one();
+        Ok(())
+    }
+
+    /// Waits for [`hand_over`](Self::hand_over).
+    pub(crate) async fn successor(&self) {
+        self.successor.notified().await;
+    }
+
+    fn followed(&self) -> Vec<Registry> {
+        self.registries.borrow().values().cloned().collect()
+    }
+
+    fn registry(&self, key: PeerId) -> Result<Registry, Failure> {
+        self.registries.borrow().get(&key).cloned().ok_or_else(|| {
+            Failure::new(format_args!("the registry {key} is not followed"), "run the septa follow line of its owner")
+        })
+    }
+}
+
+impl Job<'_> {
+    /// The registries that the call is about; at least one.
+    fn registries(&self) -> Result<Vec<Registry>, Failure> {
+        match (self.call.registry, self.service.followed()) {
+            (Some(key), _) => Ok(vec![self.service.registry(key)?]),
+            (None, all) if all.is_empty() => {
+                Err(Failure::new("no registry is followed", "run the septa follow line that septa publish prints"))
+            }
+            (None, all) => Ok(all),
+        }
+    }
+}
+
+/// Returns the hint for a choice that is the user's.
+fn choose_among<'a>(registries: impl IntoIterator<Item = &'a Registry>) -> String {
+    let flags: Vec<_> = registries.into_iter().map(|registry| format!("--registry {}", registry.owner())).collect();
+    format!("add {}", flags.join(" or "))
+}
+
+impl From<RegistryError> for Failure {
+    fn from(error: RegistryError) -> Self {
+        let hint = match error {
+            RegistryError::Content(error) => return content_failure(error),
+            RegistryError::TooMany => "drop one with septa unfollow",
+            RegistryError::Refused(PublishError::NotAdmitted(_)) => "septa follow lists the keys",
+            RegistryError::Refused(_) | RegistryError::InvalidKey(_) => "nothing was changed",
+            _ => "check the home folder",
+        };
+        Self::explain(error, hint)
+    }
+}
+
+fn content_failure(error: ContentError) -> Failure {
+    Failure::explain(error, "check the files and try again")
+}
+
+fn book_failure(error: StorageError) -> Failure {
+    Failure::explain(error, "check the home folder")
+}

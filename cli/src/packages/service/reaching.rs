@@ -1,0 +1,133 @@
+//! Finds the other followers of a registry, and catches up with them.
+
+use std::{sync::Weak, time::Duration};
+
+use futures_util::{
+    FutureExt, StreamExt,
+    future::{Either, join_all},
+    stream::FuturesUnordered,
+};
+use septa_driver::registry::Registry;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::{Job, Service};
+use crate::failure::Failure;
+
+/// Time that a command looks for a follower before it works with the saved catalogue.
+const SEARCH: Duration = Duration::from_secs(2);
+const POLL: Duration = Duration::from_millis(10);
+/// Time between two dials of the addresses of a registry without followers.
+const REDIAL: Duration = Duration::from_secs(30);
+/// Maximum number of peers of the book that are dialed at once. Leaves dial slots for others.
+const MAX_DIALS: usize = 16;
+
+impl Service {
+    /// Dials the registry's addresses and some known peers, until one answers. Otherwise returns the causes.
+    pub(super) async fn dial(&self, registry: &Registry) -> Result<(), Vec<String>> {
+        let (node, owner) = (&self.node, registry.owner());
+        let given = self.state.lock().await.registries.get(&owner).cloned().unwrap_or_default();
+        let addresses = given.into_iter().chain(self.options.seeds.clone()).map(|address| async move {
+            let dialed = node.dial_addr(&address).await.map_err(|_| None)?;
+            let cause = dialed.failed.first().map(|attempt| format!("{address}: {}", attempt.why));
+            if dialed.reached.is_empty() { Err(cause) } else { Ok(()) }
+        });
+        let mut peers = node.known_peers();
+        peers.retain(|peer| node.connection(peer).is_none());
+        let peers =
+            peers.into_iter().take(MAX_DIALS).map(|peer| node.connect(peer).map(|end| end.map(drop).or(Err(None))));
+        let mut dials: FuturesUnordered<_> = addresses.map(Either::Left).chain(peers.map(Either::Right)).collect();
+        let mut causes = Vec::new();
+        while let Some(outcome) = dials.next().await {
+            let Err(cause) = outcome else { return Ok(()) };
+            causes.extend(cause);
+        }
+        Err(causes)
+    }
+
+    /// The mesh only knows the addresses from before its start, and is content with peers of other registries.
+    pub(super) async fn keep_dialing(service: Weak<Self>) {
+        loop {
+            sleep(REDIAL).await;
+            let Some(service) = service.upgrade() else { return };
+            for registry in service.followed() {
+                if registry.followers().is_empty() {
+                    let _ = service.dial(&registry).await;
+                }
+            }
+        }
+    }
+
+    /// Waits for a connected follower, for as long as one can be expected. Otherwise returns the cause.
+    ///
+    /// Discovery has had its chance at `since + patience`.
+    pub(super) async fn reach(&self, registry: &Registry, since: Instant, patience: Duration) -> Result<(), String> {
+        let give_up = async {
+            let causes = match timeout(patience, self.dial(registry)).await {
+                Ok(Ok(())) => {
+                    sleep(patience).await;
+                    return "the nodes that answer do not follow it, or differ in their --key-file".to_owned();
+                }
+                Ok(Err(causes)) => causes,
+                Err(_) => return "no address answers".to_owned(),
+            };
+            if self.options.mdns || !self.node.connected_peers().is_empty() {
+                sleep_until(since + patience).await;
+            }
+            if causes.is_empty() { "none was found nearby".to_owned() } else { causes.join(", ") }
+        };
+        tokio::select! {
+            biased;
+            () = followers(registry, 1) => Ok(()),
+            cause = give_up => Err(cause),
+        }
+    }
+}
+
+/// Waits until `count` followers are connected.
+pub(super) async fn followers(registry: &Registry, count: usize) {
+    while registry.followers().len() < count {
+        sleep(POLL).await;
+    }
+}
+
+/// Runs `work` until the last follower has left, or for at most `limit`. True if it has succeeded.
+pub(super) async fn while_followed<E>(
+    registry: &Registry,
+    limit: Duration,
+    work: impl Future<Output = Result<(), E>>,
+) -> bool {
+    let alone = async {
+        while !registry.followers().is_empty() {
+            sleep(POLL).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        outcome = timeout(limit, work) => matches!(outcome, Ok(Ok(()))),
+        () = alone => false,
+    }
+}
+
+impl Job<'_> {
+    /// Returns the call's registries, with the news of the followers that can be reached.
+    pub(super) async fn current_registries(&self) -> Result<Vec<Registry>, Failure> {
+        let registries = self.registries()?;
+        join_all(registries.iter().map(|registry| self.catch_up(registry))).await;
+        Ok(registries)
+    }
+
+    pub(super) async fn catch_up(&self, registry: &Registry) {
+        let (owner, limit) = (registry.owner(), self.call.timeout);
+        let cause = match self.service.reach(registry, self.service.started, SEARCH.min(limit)).await {
+            Ok(()) if while_followed(registry, limit, registry.synced()).await => return,
+            Ok(()) => "its catalogue did not arrive".to_owned(),
+            Err(cause) => cause,
+        };
+        let key = registry.key();
+        if owner != key || registry.inspect(|catalogue| catalogue.publishers().any(|(other, _)| other != key)) {
+            self.events
+                .warn(format!("no other node of the registry {owner} was reached ({cause}); news may be missing"))
+                .await;
+        }
+    }
+}

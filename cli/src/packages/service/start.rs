@@ -1,0 +1,132 @@
+//! Starts and stops the service.
+
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    path::PathBuf,
+    sync::Arc,
+    time::Duration,
+};
+
+use futures_util::future::join_all;
+use septa_core::{
+    Multiaddr,
+    group::{Group, Key},
+};
+use septa_driver::{
+    Node,
+    content::{Content, ContentBuilder, ContentId},
+    dht::{self, Dht, Mode},
+    mesh::{Mesh, exchange},
+};
+use tokio::{
+    sync::{Notify, Semaphore, watch},
+    time::Instant,
+};
+
+use super::{Book, MAX_SUBSCRIPTIONS, Service, book_failure, content_failure};
+use crate::{
+    failure::Failure,
+    identity_file,
+    packages::{Home, state::State},
+    world::{SHUTDOWN, World},
+};
+
+/// The name of every closed group. It keeps a proof for packages from being one for a cluster with the same key.
+const GROUP: &str = "septa-packages";
+/// Content is only found through neighbours, so a small team should soon be fully connected.
+const EXCHANGE: exchange::Config =
+    exchange::Config { wanted_peers: 16, interval: Duration::from_secs(3), protocol: None };
+
+/// The settings of a node with a home folder.
+#[derive(Clone)]
+pub(crate) struct Options {
+    pub(crate) home: Home,
+    /// Takes the place of the identity in the home folder.
+    pub(crate) identity: Option<PathBuf>,
+    pub(crate) key: Option<Key>,
+    pub(crate) listen: Vec<Multiaddr>,
+    pub(crate) seeds: Vec<Multiaddr>,
+    pub(crate) dht: Option<dht::Config>,
+    pub(crate) mdns: bool,
+    pub(crate) keep: Option<u64>,
+    pub(crate) mirror: bool,
+    /// Whether the node ends with a command.
+    pub(crate) is_temporary: bool,
+}
+
+impl Options {
+    /// The hash of the group's key.
+    pub(crate) fn group(&self) -> Option<String> {
+        self.key.as_ref().map(|key| ContentId::of(key.to_hex().as_bytes()).to_string())
+    }
+}
+
+impl Service {
+    /// Starts the node of a home folder. The caller holds the folder's socket.
+    pub(crate) async fn start(world: &World, mut options: Options) -> Result<Arc<Self>, Failure> {
+        let home = &options.home;
+        let book = Arc::new(Book::open(home.book()).map_err(book_failure)?);
+        let mut state = State::read(home)?;
+        options.key = home.group_key(options.key.as_ref())?;
+        let identity = options.identity.as_deref().map_or_else(|| home.identity(), identity_file::load)?;
+        let node = world.start_node(world.node(identity, None)?.storage(book.clone())).await?;
+        let port = listen(&node, &options.listen, state.port).await?;
+        state.change(home, |state| (state.port, state.keep) = (port, options.keep.or(state.keep)))?;
+
+        let seeds = options.seeds.iter().chain(state.registries.values().flatten()).cloned();
+        let mut mesh = Mesh::builder(&node).mdns(options.mdns).bootstrap(seeds).exchange_config(EXCHANGE);
+        let mut files =
+            Content::builder(&node).store(home.store()).keep(state.keep.unwrap_or(ContentBuilder::DEFAULT_KEEP));
+        if let Some(group) = options.key.clone().map(|key| Group::new(GROUP, key)) {
+            (mesh, files) = (mesh.group(group.clone()), files.group(group));
+        }
+        let files = files.open().await.map_err(content_failure)?;
+        if let Some(mut config) = options.dht.clone() {
+            // A server that leaves at once would only be a dead entry in the tables of others.
+            config.mode = if options.is_temporary { Mode::Client } else { Mode::Server };
+            files.use_dht(&Dht::with_config(&node, config).map_err(Failure::bug)?);
+        }
+        let service = Arc::new(Self {
+            mesh: mesh.build().map_err(Failure::bug)?,
+            started: Instant::now(),
+            state: state.clone().into(),
+            registries: watch::Sender::default(),
+            subscriptions: Semaphore::new(MAX_SUBSCRIPTIONS),
+            successor: Notify::new(),
+            node,
+            options,
+            book,
+            files,
+        });
+        for key in state.registries.into_keys() {
+            drop(service.follow(key, &[]).await?);
+        }
+        tokio::spawn(Self::keep_dialing(Arc::downgrade(&service)));
+        Ok(service)
+    }
+
+    /// Saves everything, and frees the home folder and the port for the next process.
+    pub(crate) async fn stop(&self) {
+        join_all(self.followed().iter().map(|registry| registry.shutdown())).await;
+        tokio::join!(self.files.shutdown(), self.mesh.shutdown());
+        self.node.shutdown(SHUTDOWN).await;
+        self.book.close();
+    }
+}
+
+/// Listens, by default on every IPv4 address. Port 0 stands for `last` if that is free. Returns the port to remember.
+async fn listen(node: &Node, addresses: &[Multiaddr], mut last: Option<u16>) -> Result<Option<u16>, Failure> {
+    let default = addresses.is_empty().then_some((Ipv4Addr::UNSPECIFIED, 0).into());
+    for socket in addresses.iter().filter_map(Multiaddr::socket_addr).chain(default) {
+        let at = |port| Multiaddr::from_socket_addr(SocketAddr::new(socket.ip(), port));
+        if let (0, Some(port)) = (socket.port(), last)
+            && node.listen(&at(port)).await.is_ok()
+        {
+            continue;
+        }
+        let bound = node.listen(&at(socket.port())).await;
+        let bound = bound.map_err(|error| Failure::new(error, "choose another --listen address"))?;
+        last = bound.socket_addr().map(|bound| bound.port());
+    }
+    Ok(last)
+}

@@ -1,0 +1,35 @@
+//! Replaces a file in one step.
+
+use std::{
+    fs::{self, File},
+    io::{self, Write},
+    path::Path,
+};
+
+use crate::failure::Failure;
+
+/// Writes `text` to `path`. A crash leaves the old or the new text. The caller keeps other writers away.
+pub(crate) fn replace(path: &Path, text: &str) -> Result<(), Failure> {
+    replace_with(path, |temporary| {
+        let written =
+            File::create_new(temporary).and_then(|mut file| file.write_all(text.as_bytes()).and(file.sync_all()));
+        written.map_err(|error| cannot_write(path, error))
+    })
+}
+
+/// Works like [`replace`], with a function that creates the new file at the path that it gets.
+pub(crate) fn replace_with(path: &Path, create: impl FnOnce(&Path) -> Result<(), Failure>) -> Result<(), Failure> {
+    let temporary = path.with_extension("septa-tmp");
+    // A killed process may have left it.
+    let _ = fs::remove_file(&temporary);
+    let replaced =
+        create(&temporary).and_then(|()| fs::rename(&temporary, path).map_err(|error| cannot_write(path, error)));
+    replaced.inspect_err(|_| _ = fs::remove_file(&temporary))
+}
+
+pub(crate) fn cannot_write(path: &Path, error: io::Error) -> Failure {
+    Failure::new(
+        format_args!("cannot write {}: {error}", path.display()),
+        "check its permissions and the free space of the disk",
+    )
+}

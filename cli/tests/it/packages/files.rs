@@ -1,0 +1,142 @@
+//! The lock file, the manifest, the home folder, and mistakes in them.
+
+use std::fs;
+
+use serde_json::json;
+
+use super::person::Person;
+
+const LOCK: &str = include_str!("../../formats/lock-1.toml");
+const STATE: &str = include_str!("../../formats/state-1.json");
+
+#[test]
+fn the_lock_file_holds_versions_until_a_package_is_named() {
+    let alice = Person::new("alice");
+    let _node = alice.node("");
+    alice.publish("json@1.0.0", "");
+    alice.publish("tool@1.0.0", "--needs json@1");
+    let first = alice.list("get tool");
+    alice.publish("json@1.1.0", "");
+    alice.publish("json@2.0.0", "");
+    assert_eq!(alice.list("get"), first);
+    assert_eq!(alice.list("get tool"), ["alice/json@1.1.0", "alice/tool@1.0.0"]);
+    assert_eq!(alice.list("get json@=1.0.0"), first);
+    assert_eq!(alice.list("get tool"), first);
+    alice.publish("tool@1.1.0", "--needs json@1.1,json@2");
+    assert_eq!(alice.list("get tool"), ["alice/json@1.1.0", "alice/json@2.0.0", "alice/tool@1.1.0"]);
+    alice.fails("get json@=1.0.0", "alice/tool@1.1.0 in septa.lock needs alice/json@1.1.0");
+    alice.ok("yank alice/tool@1.1.0");
+    alice.fails("publish tool --version 1.1.0 --needs json@1.1,json@2", "was yanked");
+    alice.warns("get --into elsewhere", "alice/tool@1.1.0 was yanked");
+    assert_eq!(alice.read("elsewhere/alice/tool@1.1.0/data"), "tool@1.1.0");
+    assert_eq!(alice.list("get tool"), ["alice/json@1.1.0", "alice/tool@1.0.0"]);
+}
+
+#[test]
+fn changed_content_is_neither_accepted_nor_overwritten() {
+    let alice = Person::new("alice");
+    let id = alice.publish("tool@1.0.0", "")["release"]["id"].clone();
+    alice.write("tool/data", "changed");
+    alice.fails("publish tool --version 1.0.0", "choose a new version");
+    alice.ok("get tool");
+    let data = "septa_packages/alice/tool@1.0.0/data";
+    alice.write(data, "my notes");
+    alice.fails("get", "differs from the published alice/tool@1.0.0");
+    assert_eq!(alice.read(data), "my notes");
+    alice.ok("get --into clean");
+    assert_eq!(alice.read("clean/alice/tool@1.0.0/data"), "tool@1.0.0");
+    alice.write("septa.lock", alice.read("septa.lock").replace(id.as_str().unwrap(), &"0".repeat(64)));
+    alice.fails("get tool", "septa.lock has alice/tool@1.0.0 with other content");
+}
+
+#[test]
+fn files_of_version_1_are_read_and_damaged_ones_are_left_alone() {
+    let bob = Person::new("bob");
+    bob.write(".septa/state.json", STATE);
+    bob.write("septa_packages/alice/tool@1.2.0", "tool\n");
+    bob.write("septa_packages/alice/json@1.4.2", "json\n");
+    for saved in [LOCK.to_owned(), format!("\u{feff}{}", LOCK.replace('\n', "\r\n"))] {
+        bob.write("septa.lock", saved);
+        assert_eq!(bob.list("get"), ["alice/json@1.4.2", "alice/tool@1.2.0"]);
+    }
+    for (from, to, words) in [
+        ("version = 1", "version = 2", "newer version"),
+        ("\"alice/json\"", "\"../json\"", "septa.lock:5: cannot use \"../json\""),
+        ("\"1.4.2\"", "\"1.4.2/../..\"", "septa.lock:6: "),
+        ("id = \"", "id = \"f", "septa.lock:8: "),
+        ("\"alice/json\"", "\"alice/tool\"", "alice/tool@1 twice"),
+        ("[[package]]", "<<<<<<< HEAD", "merge conflict"),
+        ("[[package]]", "[[packages]]", "unknown field"),
+        ("#", &"#".repeat(4 << 20), "longer than"),
+    ] {
+        let damaged = LOCK.replacen(from, to, 1);
+        bob.write("septa.lock", &damaged);
+        bob.fails("get tool", words);
+        assert!(bob.read("septa.lock") == damaged);
+    }
+    for (state, words) in [("{\"version\":2}", "newer version"), (&STATE[..20], "is damaged")] {
+        bob.write(".septa/state.json", state);
+        bob.fails("search", words);
+        assert_eq!(bob.read(".septa/state.json"), state);
+    }
+}
+
+#[test]
+fn the_latest_eight_addresses_of_a_registry_are_kept() {
+    let (bob, absent) = (Person::new("bob"), ["absent"; 9].map(Person::new));
+    let key = absent[0].ok("follow")["key"].as_str().unwrap().to_owned();
+    for person in &absent {
+        bob.fails(&format!("follow {key} {}", person.address), "stays followed");
+    }
+    let state = bob.read(".septa/state.json");
+    let is_kept = |person: &Person| state.contains(&person.address.replace(':', "/tcp/"));
+    assert!(!is_kept(&absent[0]) && absent[1..].iter().all(is_kept), "{state}");
+}
+
+#[test]
+fn the_manifest_is_read_as_people_save_it() {
+    let alice = Person::new("alice");
+    let saved =
+        "\u{feff}name = 'Tool'\r\nversion = 'v1.0.0'\r\ndescription = '''\r\nGrüße\r\nan alle'''\r\nkeywords = ['a']";
+    alice.write("x/Septa.toml", saved.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>());
+    let release = &alice.ok("publish x/ --as al --words b,c")["release"];
+    let fields = ["name", "version", "description", "words"].map(|field| &release[field]);
+    assert_eq!(json!(fields), json!(["al/tool", "1.0.0", "Grüße an alle", ["b", "c"]]));
+    for (saved, words) in [
+        ("\nneed = []", "Septa.toml:2: unknown field `need`"),
+        ("version = '1.2'", "three numbers"),
+        ("name = “tool”", "straight quotes"),
+        ("needs = ['tool@<2']", "a version looks like"),
+        ("", "add --version"),
+    ] {
+        alice.write("x/Septa.toml", saved);
+        alice.fails("publish x", words);
+    }
+}
+
+#[test]
+fn mistakes_name_their_cause_and_publish_nothing() {
+    let alice = Person::new("alice");
+    alice.publish("tool@1.0.0", "");
+    fs::create_dir(alice.path("größe")).unwrap();
+    for (line, words) in [
+        ("publish . --version 1.0.0", "holds the private files"),
+        ("publish .septa/identity.key --version 1.0.0", "holds the private files"),
+        ("publish missing --version 1.0.0", "cannot read missing"),
+        ("publish größe --version 1.0.0", "add --name"),
+        ("publish tool --version 2.0.0 --needs nothing", "no package nothing"),
+        ("publish tool --version 2.0.0 --as bob", "your name in this registry is alice"),
+        ("publish tool --version 2.0.0 --description \u{1b}[2J", "control characters"),
+        ("admit bob 12D3KooW", "a key has 52"),
+        ("yank tool", "name the version"),
+        ("yank bob/tool@1.0.0", "not yours"),
+        ("get tool@2", "the newest is 1.0.0"),
+        ("get ../tool", "a name has"),
+        ("get", "no septa.lock"),
+        ("node --keep 100", "such as 100G"),
+        ("node --mirror --cluster shop", "serves no packages"),
+    ] {
+        alice.fails(line, words);
+    }
+    assert_eq!(alice.list("search"), ["alice/tool@1.0.0"]);
+}

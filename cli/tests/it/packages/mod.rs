@@ -1,0 +1,8 @@
+//! The commands for packages, with a home folder and real processes for each person.
+#![allow(clippy::disallowed_methods, reason = "a test that waits for a process needs threads")]
+
+mod files;
+mod manual;
+mod person;
+mod sharing;
+mod team;
