@@ -130,8 +130,8 @@ impl Kademlia {
     ) -> Result<(), Violation> {
         let Open { peer, purpose, .. } = open;
         if let Purpose::Announce(query) = purpose {
-            // py-libp2p echoes an announcement. The others close the stream.
-            self.handle_announced(query, peer, matches!(answer, Ok(_) | Err(Failure::Closed)));
+            // py-libp2p echoes an announcement. js-libp2p stores it and resets the stream. The others close it.
+            self.handle_announced(query, peer, matches!(answer, Ok(_) | Err(Failure::Closed | Failure::Reset)));
             return Ok(());
         }
         let answer = answer.and_then(|bytes| wire::decode(bytes, self.scope_of(&peer)).map_err(|_| Failure::Violation));

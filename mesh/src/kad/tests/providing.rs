@@ -16,8 +16,10 @@ fn fifteen_of_the_20_closest_are_a_success_however_they_end_the_stream() {
         let s = &mut Scene::knowing(&peers);
         s.node.provide(s.now, key()).unwrap();
         s.run(SECOND, |peer, kind| match kind {
-            Kind::AddProvider if peers[sent..20].contains(&peer) => Some(Err(Failure::Reset)),
-            Kind::AddProvider => [None, Some(Err(Failure::Closed)), naming(&[], &[])][peer % 3].clone(),
+            Kind::AddProvider if peers[sent..20].contains(&peer) => Some(Err(Failure::Disconnected)),
+            Kind::AddProvider => {
+                [None, Some(Err(Failure::Closed)), Some(Err(Failure::Reset)), naming(&[], &[])][peer % 4].clone()
+            }
             _ => naming(&[], &[]),
         });
         s.found.sort_by_key(|peer| key().distance(&peer_id(*peer)));
