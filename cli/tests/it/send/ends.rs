@@ -16,7 +16,9 @@ use serde_json::Value;
 use crate::support::{DEADLINE, Folder, Reader, Running, command};
 
 pub(super) const MIB: u64 = 1 << 20;
-pub(super) const LOOPBACK: [&str; 3] = ["--no-mdns", "--listen", "/ip4/127.0.0.1/tcp/0"];
+pub(super) const LOOPBACK: [&str; 3] = ["--no-mdns", "--listen", LISTEN];
+/// Each end redials the other after its death. Another IP keeps that from a test that has got the same port since.
+const LISTEN: &str = if cfg!(target_os = "linux") { "/ip4/127.0.0.24/tcp/0" } else { "/ip4/127.0.0.1/tcp/0" };
 
 /// A running `send` or `recv` with `--json`.
 pub(super) struct End {
