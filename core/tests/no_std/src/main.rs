@@ -19,6 +19,7 @@
 extern crate alloc;
 
 mod arena;
+mod packages;
 
 use core::{ffi::c_int, hint::black_box, panic::PanicInfo, time::Duration};
 
@@ -71,6 +72,7 @@ extern "C" fn main(_argc: c_int, _argv: *const *const u8) -> c_int {
     connections();
     topics();
     cluster();
+    packages::run();
     0
 }
 
