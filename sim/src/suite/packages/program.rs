@@ -6,7 +6,7 @@ use septa_driver::{
     Node,
     content::{Content, ContentError},
     dht::Dht,
-    node::Intent,
+    node::{Backoff, Config, Intent},
     registry::{FullName, Package, Registry, Release},
     runtime::Runtime,
 };
@@ -43,7 +43,10 @@ async fn live(team: &Team, place: usize, boot: Boot) -> Fallible {
     };
     team.set_awaited(place, Some("its start".to_owned()));
     until(&*boot.runtime, || (*lock(&team.phase) >= starts).then_some(())).await;
-    let node = Node::builder(team.identity(place)).build(boot.runtime.clone())?;
+    // A reset right after the handshake looks like a denial, and costs the longest backoff: by default 5 minutes.
+    let backoff = Backoff { max: Duration::from_secs(4), ..Backoff::default() };
+    let config = Config { backoff, ..Config::default() };
+    let node = Node::builder(team.identity(place)).config(config).build(boot.runtime.clone())?;
     node.listen(&addr(place)).await?;
     let (dht, mut follower) = (Dht::join(&node, "team")?, None);
     if place != SERVER {
