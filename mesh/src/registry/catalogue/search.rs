@@ -1,7 +1,11 @@
 //! Finds packages by their words and the beginnings of their words.
 
-use alloc::{collections::BTreeSet, sync::Arc, vec, vec::Vec};
-use core::{cmp::Reverse, mem};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    vec,
+    vec::Vec,
+};
 
 use super::Catalogue;
 use crate::registry::Release;
@@ -13,19 +17,26 @@ pub const MAX_WORDS: usize = 64;
 const IN_NAME: u8 = 9;
 const IN_WORDS: u8 = 3;
 const ELSEWHERE: u8 = 1;
-/// The score of a package whose name is the query.
-const EXACT: u16 = u16::MAX;
+/// The score of a package whose name is the query. It is above every sum.
+const EXACT: u16 = MAX_WORDS as u16 * 2 * IN_NAME as u16 + 1;
 
-/// The first bytes of a word in lower case, padded with zeros. It is inline, so that a search follows no pointers.
+/// The first bytes of a word in lower case, padded with zeros.
 type Word = [u8; 23];
 
 /// The table of words.
 #[derive(Default, Debug)]
 pub(super) struct Words {
-    /// Each word with the place of its package, and its score.
-    postings: BTreeSet<(Word, usize, u8)>,
+    /// Sorted lists, so that a common word is read from one stretch of memory.
+    postings: BTreeMap<Word, Vec<Posting>>,
     /// The release that stands for each package.
     shown: Vec<Option<Arc<Release>>>,
+}
+
+/// An occurrence of a word in a package.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct Posting {
+    place: u32,
+    score: u8,
 }
 
 /// How well a package matches the words of a query so far.
@@ -42,27 +53,47 @@ impl Words {
     pub(super) fn set(&mut self, place: usize, release: Option<Arc<Release>>) {
         self.shown.resize(self.shown.len().max(place.saturating_add(1)), None);
         let Some(shown) = self.shown.get_mut(place).filter(|shown| **shown != release) else { return };
-        for (word, score) in mem::replace(shown, release).iter().flat_map(|old| scored_words(old)) {
-            self.postings.remove(&(word, place, score));
+        let postings = |release: &Option<Arc<Release>>| {
+            let words = release.iter().flat_map(|release| scored_words(release));
+            BTreeSet::from_iter(words.map(|(word, score)| (word, Posting { place: place as u32, score })))
+        };
+        let (old, new) = (postings(shown), postings(&release));
+        *shown = release;
+        for (word, posting) in old.symmetric_difference(&new) {
+            let list = self.postings.entry(*word).or_default();
+            match list.binary_search(posting) {
+                Ok(found) => _ = list.remove(found),
+                Err(gap) => list.insert(gap, *posting),
+            }
+            if list.is_empty() {
+                self.postings.remove(word);
+            }
         }
-        self.postings.extend(shown.iter().flat_map(|new| scored_words(new)).map(|(word, score)| (word, place, score)));
     }
 
     fn tally(&self, query: &BTreeSet<Word>) -> Vec<Tally> {
         let mut tallies = vec![Tally::default(); self.shown.len()];
         for (count, start) in (1u8..).zip(query) {
             let end = start.map(|byte| if byte == 0 { u8::MAX } else { byte });
-            for (word, place, score) in self.postings.range((*start, 0, 0)..=(end, usize::MAX, 0)) {
-                let Some(tally) = tallies.get_mut(*place) else { continue };
-                if tally.matched.saturating_add(1) == count {
-                    (tally.matched, tally.last) = (count, 0);
+            for (word, list) in self.postings.range(*start..=end) {
+                let factor = if word == start { 2 } else { 1 };
+                for Posting { place, score } in list {
+                    if let Some(tally) = tallies.get_mut(*place as usize) {
+                        *tally = tally.with(count, score.saturating_mul(factor));
+                    }
                 }
-                let score = if word == start { score.saturating_mul(2) } else { *score };
-                tally.sum = tally.sum.saturating_add(score.saturating_sub(tally.last).into());
-                tally.last = tally.last.max(score);
             }
         }
         tallies
+    }
+}
+
+impl Tally {
+    /// Adds a match of word number `count`. Once a word has had none, `matched` stays behind.
+    fn with(self, count: u8, score: u8) -> Self {
+        let is_first = self.matched.saturating_add(1) == count;
+        let (matched, last) = if is_first { (count, 0) } else { (self.matched, self.last) };
+        Self { matched, last: last.max(score), sum: self.sum.saturating_add(score.saturating_sub(last).into()) }
     }
 }
 
@@ -77,12 +108,18 @@ impl Catalogue {
         for (_, place) in query.trim().parse().iter().flat_map(|name| self.named(name)) {
             tallies.get_mut(place).into_iter().for_each(|tally| tally.sum = EXACT);
         }
-        let mut hits = Vec::from_iter(self.places.values().filter_map(|place| {
-            let tally = tallies.get(*place).filter(|tally| usize::from(tally.matched) == words.len())?;
-            Some((Reverse(tally.sum), self.words.shown.get(*place)?.as_ref()?))
-        }));
-        hits.sort_by_key(|(score, _)| *score);
-        hits.into_iter().map(|(_, release)| release).collect()
+        // The places are in the order of names, so one pass sorts the hits.
+        let mut by_score = vec![Vec::new(); usize::from(EXACT).saturating_add(1)];
+        for place in self.places.values() {
+            if let Some(tally) = tallies.get(*place).filter(|tally| usize::from(tally.matched) == words.len())
+                && let Some(Some(release)) = self.words.shown.get(*place)
+                && let Some(hits) = by_score.get_mut(usize::from(tally.sum))
+            {
+                hits.push(release);
+            }
+        }
+        by_score.reverse();
+        by_score.concat()
     }
 }
 
