@@ -1,4 +1,4 @@
-//! Kademlia. Every table is the result of a real join through one known node.
+//! Kademlia.
 
 mod hosts;
 mod network;

@@ -1,6 +1,6 @@
 //! A network of Kademlia nodes with round trips of 20 to 200 ms. A dial costs another round trip.
 
-use std::{env, time::Duration};
+use std::{collections::BTreeSet, env, iter, time::Duration};
 
 use bytes::Bytes;
 use septa_core::{
@@ -9,6 +9,7 @@ use septa_core::{
     testing::swarm::{Swarm, arrival, node_of, peer_id},
 };
 use septa_mesh::kad::{self, Censor, Config, Contact, Event, Kademlia, Key, QueryId};
+use sha2::{Digest, Sha256};
 
 use crate::network::SECOND;
 
@@ -100,9 +101,22 @@ pub(super) fn contact(node: usize) -> Contact {
     Contact { id: peer_id(node), addrs: vec![arrival(node, Role::Dialer, 0).remote] }
 }
 
+/// Plays the first seconds of a machine whose peers answer after the median round trip, and name no others.
+fn introduce(machine: &mut Kademlia, peers: &BTreeSet<usize>) {
+    let mut now = Instant::EPOCH;
+    peers.iter().for_each(|peer| machine.handle_connected(now, &arrival(*peer, Role::Listener, 0)));
+    while machine.poll_timeout().is_some_and(|next| next < Instant::EPOCH.saturating_add(60 * SECOND)) {
+        let questions = Vec::from_iter(iter::from_fn(|| machine.poll_question(now)));
+        now = now.saturating_add(110 * MILLI);
+        questions.into_iter().for_each(|asked| machine.handle_answer(now, asked.id, Ok(asked.body)).unwrap());
+        machine.handle_timeout(now);
+    }
+    peers.iter().for_each(|peer| machine.handle_disconnected(now, &peer_id(*peer)));
+    assert_eq!(machine.peers().len(), peers.len());
+}
+
 impl Network {
-    /// Lets the nodes join through node 0, `gap` apart. No connection is left afterwards.
-    pub(super) fn new(nodes: usize, gap: Duration) -> Self {
+    pub(super) fn unconnected(nodes: usize) -> Self {
         let seed = env::var("SEPTA_SEED").unwrap_or_default();
         let mut rng = Seed::from_bytes([1; 32]).child(&seed).public_stream();
         let places = Vec::from_iter((0..nodes).map(|_| rng.next_u64()));
@@ -112,12 +126,38 @@ impl Network {
             Node { machine, behaviour: Behaviour::Honest, questions: 0 }
         });
         let latency = move |from: usize, to: usize| Duration::from_millis(10 + (places[from] ^ places[to]) % 91);
-        let mut net = Self { swarm: Swarm::of_exchanges(machines, Duration::ZERO).with_latencies(latency), rng };
+        Self { swarm: Swarm::of_exchanges(machines, Duration::ZERO).with_latencies(latency), rng }
+    }
+
+    /// Gives each bucket 20 random nodes of its range. Real joins of 10,000 nodes take too long for a test.
+    pub(super) fn with_drawn_tables(nodes: usize) -> Self {
+        let mut net = Self::unconnected(nodes);
+        net.swarm.run(60 * SECOND);
+        let place = |node: usize| u64::from_be_bytes(Sha256::digest(peer_id(node).as_bytes())[..8].try_into().unwrap());
+        let mut places = Vec::from_iter((0..nodes).map(|node| (place(node), node)));
+        places.sort();
+        for &(own, node) in &places {
+            let mut peers = BTreeSet::new();
+            for bit in 0..64 {
+                let prefix = (own >> bit) ^ 1;
+                let rest = &places[places.partition_point(|other| (other.0 >> bit) < prefix)..];
+                let bucket = &rest[..rest.partition_point(|other| (other.0 >> bit) == prefix)];
+                let wanted = peers.len() + bucket.len().min(kad::K);
+                while peers.len() < wanted {
+                    peers.insert(bucket[net.rng.next_u64() as usize % bucket.len()].1);
+                }
+            }
+            introduce(&mut net.swarm.machine_mut(node).machine, &peers);
+        }
+        net
+    }
+
+    /// Lets the nodes join through node 0, `gap` apart. No connection is left afterwards.
+    pub(super) fn new(nodes: usize, gap: Duration) -> Self {
+        let mut net = Self::unconnected(nodes);
         for node in 1..nodes {
             net.swarm.connect(node, 0);
             net.swarm.run(gap);
-            // A million links would not fit into memory.
-            node.checked_sub(1000).filter(|old| *old > 0).into_iter().for_each(|old| net.cut(old));
         }
         net.swarm.run(60 * SECOND);
         println!("{nodes} nodes have joined with {} questions each", net.swarm.delivered() / 2 / nodes as u64);

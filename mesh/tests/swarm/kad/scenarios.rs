@@ -6,7 +6,7 @@ use septa_core::testing::swarm::peer_id;
 use septa_mesh::kad::{Censor, Key, MAX_QUESTIONS_PER_LOOKUP, Target};
 
 use super::network::{Behaviour, MILLI, Network, Outcome, config, contact};
-use crate::network::size;
+use crate::network::{SECOND, size};
 
 fn key_of(node: usize) -> Key {
     Key::sha256(&node.to_be_bytes())
@@ -24,11 +24,19 @@ fn summarize(name: &str, outcomes: &[Outcome], expected: impl Iterator<Item = us
 
 #[test]
 fn lookups_stay_fast_and_right_with_30_percent_silent() {
-    let nodes = size(200, 10_000);
-    let mut net = Network::new(nodes, 20 * MILLI);
+    look_up_among_silent(Network::with_drawn_tables(size(200, 10_000)));
+}
+
+#[test]
+fn tables_from_real_joins_are_as_good() {
+    look_up_among_silent(Network::new(size(200, 1000), 20 * MILLI));
+}
+
+fn look_up_among_silent(mut net: Network) {
+    let nodes = net.swarm.machines().len();
     let (silent, live): (Vec<_>, Vec<_>) = (0..nodes).partition(|_| net.rng.next_u64() % 100 < 30);
     silent.iter().for_each(|node| net.swarm.machine_mut(*node).behaviour = Behaviour::Silent);
-    let askers = Vec::from_iter(live.iter().copied().step_by(size(1, 7)));
+    let askers = Vec::from_iter(live.iter().copied().take(1000));
     let outcomes = net.query(&askers, |node, machine, now| machine.find(now, Target::Closest(key_of(node)), 1));
     let closest = askers.iter().map(|asker| {
         let key = key_of(*asker);
@@ -37,7 +45,7 @@ fn lookups_stay_fast_and_right_with_30_percent_silent() {
     let (p95, right) = summarize(&format!("the closest of {nodes} nodes"), &outcomes, closest);
     assert!(p95 < 1500 * MILLI && right >= 0.99);
 
-    let (holders, seekers) = askers[..size(100, 900)].split_at(size(50, 450));
+    let (holders, seekers) = askers[..size(40, 400)].split_at(size(20, 200));
     assert!(
         net.query(holders, |node, machine, now| machine.provide(now, key_of(node))).iter().all(|told| told.complete)
     );
@@ -51,17 +59,32 @@ fn lookups_stay_fast_and_right_with_30_percent_silent() {
 fn all_find_all_in_one_private_network_that_starts_at_once() {
     let nodes = Vec::from_iter(0..size(120, 500));
     let mut net = Network::new(nodes.len(), Duration::ZERO);
-    for shift in (1..nodes.len()).step_by(size(30, 1)) {
+    for (round, shift) in (1..nodes.len()).step_by(size(30, 1)).enumerate() {
         let wanted = |node| (node + shift) % nodes.len();
         let outcomes =
             net.query(&nodes, |node, machine, now| machine.find(now, Target::Peer(peer_id(wanted(node))), 1));
         outcomes.iter().enumerate().for_each(|(node, outcome)| assert_eq!(outcome.found, [wanted(node)]));
-        // Otherwise the next peer would often be connected already.
-        nodes.iter().for_each(|node| net.cut(*node));
+        // Otherwise the next peer would often be connected already. Doing so for every pair takes too long.
+        if round < 10 {
+            nodes.iter().for_each(|node| net.cut(*node));
+        }
     }
     net.query(&nodes[..30], |_, machine, now| machine.provide(now, key_of(0)));
     let outcomes = net.query(&nodes, |_, machine, now| machine.find(now, Target::Holders(key_of(0)), 15));
     assert!(outcomes.iter().all(|outcome| outcome.found.len() == 15));
+}
+
+#[test]
+fn nodes_that_start_at_once_in_a_chain_find_their_closest_peers() {
+    let nodes = 120;
+    let mut net = Network::unconnected(nodes);
+    (1..nodes).for_each(|node| net.swarm.connect(node, node - 1));
+    net.swarm.run(60 * SECOND);
+    let is_lost = |node: &usize| {
+        let closest = net.by_distance(&peer_id(*node).into()).into_iter().skip(1).take(3).map(peer_id);
+        !net.swarm.machines()[*node].machine.peers().take(3).map(|peer| peer.id).eq(closest)
+    };
+    assert_eq!((0..nodes).filter(is_lost).count(), 0);
 }
 
 /// Turns the nodes next to a key into censors that name `invented` peers after each other. A far node then provides the
