@@ -36,6 +36,12 @@ fn owners_file(place: &Workplace, ending: &str) -> PathBuf {
 }
 
 #[test]
+fn names_and_versions_parse_with_a_question_mark() -> Result<(), Box<dyn std::error::Error>> {
+    assert_eq!(registry::Package::new("Tool".parse()?, "1.2.0".parse()?).name.as_str(), "tool");
+    Ok(())
+}
+
+#[test]
 fn heads_travel_on_the_mesh_of_the_application() {
     simulate(async |host| {
         let (alice, bob) = (place(host, 1).await, place(host, 2).await);
@@ -122,7 +128,12 @@ fn followers_and_publishers_are_found_in_the_dht() {
         let server = place(host, 9).await;
         let _serving = Dht::join(&server.node, "team").unwrap();
         let ((alice, _, _first), (bob, _, _second)) = (in_dht(host, 1).await, in_dht(host, 2).await);
-        let (at_alice, at_bob) = (alice.follow(false).await, bob.follow(false).await);
+        let follow_passively = async |at: &Workplace| {
+            let config = registry::Config { min_followers: 0, ..Default::default() };
+            Registry::builder(&at.node, &at.files, Workplace::owner()).config(config).follow().await.unwrap()
+        };
+        let (at_alice, at_bob) = (follow_passively(&alice).await, bob.follow(false).await);
+        at_alice.admit("alice".parse().unwrap(), at_alice.key()).await.unwrap();
         alice.publish(&at_alice, "tool@1.0.0", "found").await.unwrap();
         future::join(alice.meet(&server.node), bob.meet(&server.node)).await;
         at_bob.synced().await.unwrap();
@@ -130,8 +141,7 @@ fn followers_and_publishers_are_found_in_the_dht() {
         // Carol's only follower is Bob, who does not have the file.
         let (carol, _, _third) = in_dht(host, 3).await;
         future::join(carol.meet(&server.node), carol.meet(&bob.node)).await;
-        let config = registry::Config { min_followers: 0, ..Default::default() };
-        let team = Registry::builder(&carol.node, &carol.files, at_bob.owner()).config(config).follow().await.unwrap();
+        let team = follow_passively(&carol).await;
         team.synced().await.unwrap();
         assert_eq!(carol.get(&team, "tool").await, ["found"]);
     });
