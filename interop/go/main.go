@@ -34,7 +34,7 @@ func run(args []string) error {
 		return runMdns()
 	}
 	if len(args) < 3 {
-		return errors.New("usage: peer KEY-TYPE SEED PORT [gossip OPTION...]")
+		return errors.New("usage: peer KEY-TYPE SEED PORT [gossip OPTION... | dht MODE]")
 	}
 	key, err := identity(args[0], args[1])
 	if err != nil {
@@ -53,6 +53,13 @@ func run(args []string) error {
 	execute := command
 	if len(args) > 3 && args[3] == "gossip" {
 		router, err := newGossip(node, args[4:])
+		if err != nil {
+			return err
+		}
+		execute = router.command
+	}
+	if len(args) == 5 && args[3] == "dht" {
+		router, err := newKademlia(node, args[4])
 		if err != nil {
 			return err
 		}

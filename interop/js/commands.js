@@ -129,14 +129,22 @@ async function command (node, words) {
  *
  * @param {Node} node
  */
-export async function obey (node) {
-  console.log(`ready ${node.address}`)
+export const obey = node => answer(node.address, words => command(node, words))
+
+/**
+ * Prints the address, and then the result of `execute` for each line of the standard input.
+ *
+ * @param {string} address
+ * @param {(words: string[]) => Promise<unknown>} execute
+ */
+export async function answer (address, execute) {
+  console.log(`ready ${address}`)
   const lines = createInterface({ input: process.stdin })
   // Even if a command still waits for an answer that never comes.
   lines.once('close', () => process.exit())
   for await (const line of lines) {
     try {
-      console.log(`ok ${await command(node, line.split(' '))}`)
+      console.log(`ok ${await execute(line.split(' '))}`)
     } catch (error) {
       console.log(`error ${String(error).replaceAll('\n', '; ')}`)
     }

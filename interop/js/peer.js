@@ -12,7 +12,7 @@ import { createLibp2p } from 'libp2p'
 import { handlers, identified, obey } from './commands.js'
 
 const [keyType, seed, port, mode, ...options] = process.argv.slice(2)
-const gossip = mode === 'gossip' ? await import('./gossip.js') : undefined
+const layer = mode === 'gossip' ? await import('./gossip.js') : mode === 'dht' ? await import('./dht.js') : undefined
 const types = /** @type {const} */ ({ rsa: 'RSA', secp256k1: 'secp256k1' })
 // An Ed25519 key comes from the seed, so that a restarted node is the same peer.
 const privateKey = keyType === 'ed25519'
@@ -25,7 +25,7 @@ const node = await createLibp2p({
   transports: [tcp()],
   connectionEncrypters: [noise()],
   streamMuxers: [yamux()],
-  services: { identify: identify(), ping: ping(), ...(gossip && { pubsub: gossip.service(options) }) }
+  services: { identify: identify(), ping: ping(), ...(layer && { layer: /** @type {any} */ (layer.service(options)) }) }
 })
 
 /**
@@ -60,6 +60,6 @@ await obey({
   dial: address => node.dial(multiaddr(address)),
   ping: peer => node.services.ping.ping(peerIdFromString(peer)),
   identify: identified(node),
-  commands: gossip?.commands(node.services.pubsub),
+  commands: layer?.commands(node.services.layer),
   open: async (peer, protocol) => duplex(await node.dialProtocol(peerIdFromString(peer), protocol))
 })

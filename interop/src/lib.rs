@@ -4,6 +4,7 @@
 //! wait has a time limit.
 
 pub mod commands;
+pub mod dht;
 pub mod exchange;
 pub mod gossip;
 mod rsa_key;

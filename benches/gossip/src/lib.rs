@@ -11,7 +11,7 @@ mod subject;
 
 use std::{env, process::ExitCode};
 
-use septa_race_scenarios::{Failure, median, ratios};
+use septa_race_scenarios::{Failure, ratios, summary};
 use tokio::runtime;
 
 use crate::{
@@ -79,11 +79,6 @@ async fn race(scenario: Scenario, rounds: usize, size: &Size) -> Result<[Vec<Vec
         sides[side].push(scenario.run(name, size).await.map_err(|failure| format!("{name}: {failure}"))?);
     }
     Ok(sides)
-}
-
-fn summary(values: &[f64]) -> String {
-    let [least, most] = [f64::min, f64::max].map(|pick| values.iter().copied().fold(f64::NAN, pick));
-    format!("{:.2} ({least:.2} to {most:.2})", median(values))
 }
 
 fn print_row([scenario, unit, ours, theirs, ratio]: [&str; 5]) {

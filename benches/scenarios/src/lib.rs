@@ -19,4 +19,4 @@ pub use messages::{Messages, StreamMessages};
 pub use network::{Failure, Network};
 pub use scenario::Scenario;
 pub use server::{READ_LEN, ServedConnection, Server, read_to_end};
-pub use statistics::{median, ratios};
+pub use statistics::{median, ratios, summary};

@@ -19,6 +19,12 @@ pub fn ratios(values: &[f64], others: &[f64]) -> Vec<f64> {
     values.iter().zip(others).map(|(value, other)| value / other).collect()
 }
 
+/// Formats the median, the minimum and the maximum.
+pub fn summary(values: &[f64]) -> String {
+    let [least, most] = [f64::min, f64::max].map(|pick| values.iter().copied().fold(f64::NAN, pick));
+    format!("{:.2} ({least:.2} to {most:.2})", median(values))
+}
+
 #[cfg(test)]
 mod tests {
     use super::{median, ratios};

@@ -4,7 +4,7 @@ use libp2p::{StreamProtocol, identity::Keypair, multiaddr::Protocol};
 use septa_interop::{
     Event, RustPeer, RustPeerConfig, WAIT,
     commands::{Failure, Node, obey},
-    gossip, rsa_key,
+    dht, gossip, rsa_key,
 };
 
 struct Peer(RustPeer);
@@ -13,7 +13,7 @@ struct Peer(RustPeer);
 async fn main() -> Result<(), Failure> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [key_type, seed, port, rest @ ..] = &arguments[..] else {
-        return Err("usage: rust-peer KEY-TYPE SEED PORT [gossip OPTION...]".into());
+        return Err("usage: rust-peer KEY-TYPE SEED PORT [gossip OPTION... | dht MODE]".into());
     };
     let keypair = match key_type.as_str() {
         "ed25519" => Keypair::ed25519_from_bytes([seed.parse()?; 32])?,
@@ -23,10 +23,10 @@ async fn main() -> Result<(), Failure> {
         _ => return Err(format!("{key_type} is no type of key").into()),
     };
     let addr = format!("/ip4/127.0.0.1/tcp/{port}").parse()?;
-    if let [mode, options @ ..] = rest
-        && mode == "gossip"
-    {
-        return gossip::rust::run(keypair, addr, options).await;
+    match rest {
+        [layer, options @ ..] if layer == "gossip" => return gossip::rust::run(keypair, addr, options).await,
+        [layer, mode] if layer == "dht" => return dht::rust::run(keypair, addr, mode == "server").await,
+        _ => {}
     }
     // The node pings by itself, every 15 s by default.
     let ping_interval = Some(std::time::Duration::from_secs(1));

@@ -5,6 +5,7 @@ use septa_core::{Identity, PeerId, ProtocolId, Seed};
 use septa_driver::{Connection, Node as Septa, Stream, node::IncomingStreams};
 use septa_interop::{
     commands::{Failure, Node, obey},
+    dht,
     exchange::{self, ECHO, REPLY, UNREAD, WHOLE},
     gossip,
 };
@@ -15,7 +16,7 @@ struct Peer(Septa);
 async fn main() -> Result<(), Failure> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [key_type, seed, port, rest @ ..] = &arguments[..] else {
-        return Err("usage: septa-peer ed25519 SEED PORT [gossip OPTION...]".into());
+        return Err("usage: septa-peer ed25519 SEED PORT [gossip OPTION... | dht MODE]".into());
     };
     if key_type != "ed25519" {
         return Err(format!("Septa has no keys of the type {key_type}").into());
@@ -23,10 +24,10 @@ async fn main() -> Result<(), Failure> {
     let identity = Identity::generate(Seed::from_bytes([seed.parse()?; 32]));
     let node = septa_tokio::build_node(Septa::builder(identity))?;
     let addr = format!("/ip4/127.0.0.1/tcp/{port}").parse()?;
-    if let [mode, options @ ..] = rest
-        && mode == "gossip"
-    {
-        return gossip::septa::run(node, &addr, options).await;
+    match rest {
+        [layer, options @ ..] if layer == "gossip" => return gossip::septa::run(node, &addr, options).await,
+        [layer, mode] if layer == "dht" => return dht::septa::run(node, &addr, mode == "server").await,
+        _ => {}
     }
     for protocol in [ECHO, WHOLE, REPLY, UNREAD] {
         tokio::spawn(serve(node.accept(ProtocolId::new(protocol.as_ref())?)?, protocol));

@@ -1,4 +1,4 @@
-//! Finds the `septa` program, for the test binaries that run it.
+//! Finds programs of the product's workspace, for the test binaries that run them.
 
 use std::{path::PathBuf, process::Stdio};
 
@@ -7,27 +7,29 @@ use tokio::{process::Command, sync::OnceCell};
 /// The program that `SEPTA_PROGRAM` names. Without that variable it is built, once, in the product's own workspace.
 pub(crate) async fn septa() -> Command {
     static PROGRAM: OnceCell<PathBuf> = OnceCell::const_new();
-    let program = PROGRAM.get_or_init(|| async {
-        if let Some(program) = std::env::var_os("SEPTA_PROGRAM") {
-            return program.into();
-        }
-        // Not bounded: a first build may take minutes.
-        let built = Command::new(env!("CARGO"))
-            .args(["build", "--locked", "-p", "septa-cli", "--message-format", "json-render-diagnostics"])
-            .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
-            .stderr(Stdio::inherit())
-            .output()
-            .await
-            .unwrap();
-        assert!(built.status.success(), "septa-cli does not build");
-        let messages = String::from_utf8(built.stdout).unwrap();
-        let executable = messages.lines().find_map(|message| {
-            let (_, rest) = message.split_once(r#""executable":""#)?;
-            Some(rest.split_once('"')?.0.to_owned())
-        });
-        PathBuf::from(executable.expect("cargo names the program"))
-    });
-    let mut command = Command::new(program.await);
+    let mut command = Command::new(PROGRAM.get_or_init(|| program("SEPTA_PROGRAM", "septa-cli")).await);
     command.kill_on_drop(true);
     command
+}
+
+/// The path in `variable`, or else the program of `package`, after building it.
+pub(crate) async fn program(variable: &str, package: &str) -> PathBuf {
+    if let Some(program) = std::env::var_os(variable) {
+        return program.into();
+    }
+    // Not bounded: a first build may take minutes.
+    let built = Command::new(env!("CARGO"))
+        .args(["build", "--locked", "-p", package, "--message-format", "json-render-diagnostics"])
+        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
+        .stderr(Stdio::inherit())
+        .output()
+        .await
+        .unwrap();
+    assert!(built.status.success(), "{package} does not build");
+    let messages = String::from_utf8(built.stdout).unwrap();
+    let executable = messages.lines().find_map(|message| {
+        let (_, rest) = message.split_once(r#""executable":""#)?;
+        Some(rest.split_once('"')?.0.to_owned())
+    });
+    PathBuf::from(executable.expect("cargo names the program"))
 }

@@ -3,13 +3,19 @@
 //! `README.md` tells how to build the peers and to run one case. The peers of a case are processes of their own, Septa
 //! too, so that each sees the others as strangers do.
 
+mod b3sum;
 mod bindings;
+mod bitswap;
 mod cases;
 #[path = "../cli/mod.rs"]
 mod cli;
+mod dht;
 mod gossip;
+mod kubo;
 mod mdns;
+mod netns;
 mod peer;
+mod wait;
 
 /// Names a test for each peer, each end that dials and each case: `go::septa_dials::pings`.
 macro_rules! table {

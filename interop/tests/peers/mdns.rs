@@ -1,6 +1,6 @@
 //! mDNS with stock peers and on real interfaces. Each case runs in a network of its own, which `netns` describes.
 
-use std::{env, process::Stdio, thread};
+use std::process::Stdio;
 
 use tokio::{
     io::{AsyncBufReadExt as _, BufReader, Lines},
@@ -8,7 +8,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::peer::ANSWER;
+use crate::{netns::isolated, peer::ANSWER};
 
 const MDNS_PEER: &str = env!("CARGO_BIN_EXE_mdns-peer");
 const GO: &[&str] = &["target/peers/go", "mdns"];
@@ -22,19 +22,6 @@ const MIDDLE: &str = "/proc/self/ns/net";
 const LEFT: &str = "/run/netns/left";
 const RIGHT: &str = "/run/netns/right";
 const ALONE: &str = "/run/netns/alone";
-
-/// Runs the current test again under `netns`, where it runs `case`.
-async fn isolated(case: impl Future<Output = ()>) {
-    if env::var_os("SEPTA_MDNS_CASE").is_some() {
-        return case.await;
-    }
-    let name = thread::current().name().unwrap().to_owned();
-    let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/netns"));
-    command.arg(env::current_exe().unwrap()).args(["--exact", &name]).env("SEPTA_MDNS_CASE", "1");
-    let output = command.current_dir(env!("CARGO_MANIFEST_DIR")).kill_on_drop(true).output().await.unwrap();
-    let text = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && text.contains("1 passed"), "{text}");
-}
 
 fn on(host: &str, words: &[&str]) -> Command {
     let mut command = Command::new("nsenter");

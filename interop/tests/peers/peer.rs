@@ -21,6 +21,7 @@ pub(crate) const ANSWER: Duration = Duration::from_secs(90);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Program {
     Go,
+    Helia,
     Js,
     Js2,
     Py,
@@ -47,7 +48,7 @@ impl Program {
         match self {
             Self::Go | Self::Rust => &["rsa", "ecdsa", "secp256k1"],
             Self::Js | Self::Js2 | Self::Py => &["rsa", "secp256k1"],
-            Self::Septa => &[],
+            Self::Helia | Self::Septa => &[],
         }
     }
 
@@ -65,6 +66,7 @@ impl Program {
         };
         match self {
             Self::Go => Command::new(built("go")),
+            Self::Helia => script(Path::new("node"), "helia/peer.js"),
             Self::Js => script(Path::new("node"), "js/peer.js"),
             Self::Js2 => script(Path::new("node"), "js2/peer.js"),
             Self::Py => script(&built("py/bin/python"), "py/peer.py"),
@@ -184,4 +186,12 @@ impl fmt::Debug for Peer {
             errors => write!(f, " (stderr: {errors})"),
         }
     }
+}
+
+/// Runs a program to its end. Returns its standard output, or its standard error if it fails.
+pub(crate) async fn output(command: &mut Command) -> Result<Vec<u8>, String> {
+    let ended = timeout(ANSWER, command.stdin(Stdio::null()).kill_on_drop(true).output()).await;
+    let ended = ended.unwrap_or_else(|_| panic!("{command:?} does not end within {ANSWER:?}"));
+    let output = ended.unwrap_or_else(|error| panic!("{command:?} does not start: {error}; see interop/build"));
+    if output.status.success() { Ok(output.stdout) } else { Err(String::from_utf8_lossy(&output.stderr).into()) }
 }

@@ -5,10 +5,12 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::steps::{
-    TOPIC, both_ways, connect, deliver, in_full, link, publish, receive, subscriber, subscriber_with_key, until,
-    until_empty, until_listed, until_mutual,
+    TOPIC, both_ways, connect, deliver, in_full, link, publish, receive, subscriber, subscriber_with_key, until_mutual,
 };
-use crate::peer::{Peer, Program};
+use crate::{
+    peer::{Peer, Program},
+    wait::{until, until_empty, until_listed},
+};
 
 pub(super) async fn signed_on_1_1(program: Program) {
     exchange_and_forward(program, "", "1.1").await;

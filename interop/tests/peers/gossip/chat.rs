@@ -7,10 +7,11 @@ use tokio::{
     time::timeout,
 };
 
-use super::steps::{TOPIC, publish, receive, subscriber, until};
+use super::steps::{TOPIC, publish, receive, subscriber};
 use crate::{
     cli::septa,
     peer::{ANSWER, Program},
+    wait::until,
 };
 
 mod go {

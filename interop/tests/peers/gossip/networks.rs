@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
-use super::steps::{TOPIC, both_ways, connect, in_full, link, publish, receive, subscriber, until_empty};
-use crate::peer::Program;
+use super::steps::{TOPIC, both_ways, connect, in_full, link, publish, receive, subscriber};
+use crate::{peer::Program, wait::until_empty};
 
 /// A test's path names each language that it needs, so that `--skip go::` and the like leave it out.
 mod go {

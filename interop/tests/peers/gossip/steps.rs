@@ -1,15 +1,11 @@
 //! The steps that the gossip cases are made of.
 
-use std::time::Duration;
-
-use tokio::time::{Instant, sleep};
-
-use crate::peer::{Peer, Program};
+use crate::{
+    peer::{Peer, Program},
+    wait::{until, until_listed},
+};
 
 pub(super) const TOPIC: &str = "news";
-
-/// The bound of a wait. It is below the 60 s of backoff that an early GRAFT earns, so such a GRAFT fails its test.
-const PATIENCE: Duration = Duration::from_secs(45);
 
 /// True if the checks that need ten minutes or an idle machine are wanted.
 pub(super) fn in_full() -> bool {
@@ -25,31 +21,6 @@ pub(super) async fn subscriber_with_key(program: Program, key_type: &str, seed: 
     let mut peer = Peer::start_on(program, key_type, seed, 0, &format!("gossip {options}")).await;
     peer.ask(&format!("subscribe {TOPIC}")).await;
     peer
-}
-
-/// Repeats `question` until the words of the answer satisfy `done`.
-pub(super) async fn until(peer: &mut Peer, question: &str, wanted: &str, done: impl Fn(&[&str]) -> bool) {
-    let start = Instant::now();
-    loop {
-        let answer = peer.ask(question).await;
-        let words: Vec<&str> = answer.split_whitespace().collect();
-        if done(&words) {
-            return;
-        }
-        let (waited, count) = (start.elapsed(), words.len());
-        assert!(waited < PATIENCE, "{peer:?}, `{question}`: expected {wanted:.200}, got {count} words: {answer:.500}");
-        sleep((waited / 4).min(Duration::from_millis(200))).await;
-    }
-}
-
-/// Waits until the answer to `question` contains `word`.
-pub(super) async fn until_listed(peer: &mut Peer, question: &str, word: &str) {
-    until(peer, question, word, |words| words.contains(&word)).await;
-}
-
-/// Waits until the answer to `question` is empty.
-pub(super) async fn until_empty(peer: &mut Peer, question: &str) {
-    until(peer, question, "nothing", |words| words.is_empty()).await;
 }
 
 /// Waits until each peer lists the other in its answer to `question`.

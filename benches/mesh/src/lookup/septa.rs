@@ -1,0 +1,48 @@
+//! Septa's DHT, with its defaults.
+
+use septa_core::node::Config;
+use septa_driver::dht::{Contact, Dht, Key};
+use septa_race_scenarios::Failure;
+
+use super::node::{LOOPBACK, Node, PROTOCOL};
+
+pub(super) struct Septa {
+    node: septa_tokio::Node,
+    dht: Dht,
+}
+
+pub(super) async fn start() -> Result<(Septa, String), Failure> {
+    // All nodes have one IP address, so the limits for an address would refuse most of them.
+    let mut config = Config::default();
+    (config.max_per_prefix, config.max_pending_per_prefix) = (u32::MAX, config.max_pending_inbound);
+    for rates in [&mut config.connect_rates, &mut config.handshake_rates] {
+        rates.prefix = rates.overall;
+    }
+    let node = septa_tokio::build_node(septa_tokio::Node::builder(septa_tokio::new_identity()?).config(config))?;
+    let address = node.listen(&LOOPBACK.parse()?).await?.to_string();
+    Ok((Septa { dht: Dht::join(&node, PROTOCOL)?, node }, address))
+}
+
+impl Node for Septa {
+    async fn join(&self, address: &str) -> Result<(), Failure> {
+        self.node.connect_to(&address.parse()?).await?;
+        Ok(self.dht.wait_for_peers(1).await?)
+    }
+
+    async fn provide(&self, key: Key) -> Result<(), Failure> {
+        self.dht.provide(key).await?;
+        Ok(())
+    }
+
+    async fn closest(&self, key: Key) -> Result<Vec<String>, Failure> {
+        Ok(ids(&self.dht.closest(key).await?))
+    }
+
+    async fn holders(&self, key: Key) -> Result<Vec<String>, Failure> {
+        Ok(ids(&self.dht.find_holders(key, 1).await?))
+    }
+}
+
+fn ids(contacts: &[Contact]) -> Vec<String> {
+    contacts.iter().map(|contact| contact.id.to_string()).collect()
+}

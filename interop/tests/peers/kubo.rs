@@ -1,0 +1,49 @@
+//! Kubo's daemon, without bootstrap peers, routing, relays, discovery, port mapping or telemetry.
+
+use std::{path::Path, process::Stdio};
+
+use tempfile::TempDir;
+use tokio::{
+    io::{AsyncBufReadExt as _, BufReader},
+    process::{Child, Command},
+    time::timeout,
+};
+
+use crate::peer::{ANSWER, output};
+
+/// A running daemon. It ends when it is dropped.
+pub(crate) struct Kubo {
+    _daemon: Child,
+    home: TempDir,
+}
+
+impl Kubo {
+    pub(crate) async fn start() -> Self {
+        let home = TempDir::new().unwrap();
+        // The profile `test` listens on free ports of loopback, and switches off mDNS and port mapping.
+        for step in ["init --profile test,autoconf-off,announce-off", "config --bool Swarm.RelayClient.Enabled false"] {
+            output(ipfs(home.path()).args(step.split(' '))).await.unwrap();
+        }
+        let mut daemon = ipfs(home.path()).args(["daemon", "--routing=none"]).stdout(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(daemon.stdout.as_mut().unwrap()).lines();
+        let ready = async { while lines.next_line().await.unwrap().expect("Kubo has ended") != "Daemon is ready" {} };
+        timeout(ANSWER, ready).await.expect("Kubo does not start");
+        Self { _daemon: daemon, home }
+    }
+
+    /// Returns the output of a command of `ipfs`.
+    pub(crate) async fn bytes(&self, arguments: &[&str]) -> Vec<u8> {
+        output(ipfs(self.home.path()).args(arguments)).await.unwrap()
+    }
+
+    /// Returns the first line that a command of `ipfs` prints.
+    pub(crate) async fn line(&self, arguments: &[&str]) -> String {
+        String::from_utf8(self.bytes(arguments).await).unwrap().lines().next().unwrap().to_owned()
+    }
+}
+
+fn ipfs(home: &Path) -> Command {
+    let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/target/peers/kubo/bin/ipfs"));
+    command.env_clear().env("HOME", home).env("IPFS_TELEMETRY", "off").kill_on_drop(true);
+    command
+}
