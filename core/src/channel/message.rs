@@ -188,11 +188,9 @@ impl MessageReader {
         }
     }
 
-    /// Allocates the announced length of the current message at once.
-    pub(crate) fn reserve(&mut self) {
-        if let State::Body { len, body } = &mut self.state {
-            body.reserve_exact(len.saturating_sub(body.len()));
-        }
+    /// Expects a prefix again, after the caller has read the announced body itself.
+    pub(crate) fn skip_body(&mut self) {
+        self.state = State::START;
     }
 
     /// Reads the prefix byte by byte, so that no byte after it is consumed.

@@ -12,7 +12,7 @@ pub struct Limits {
     /// violation. Each of them can hold this much memory. Default: 1 MiB.
     pub max_answer_len: usize,
     /// Whether the answers of an [`Exchange`](super::Exchange) are bulk data. Each question then grants credit for
-    /// `max_answer_len`, which saves a round trip above 256 KiB, and an answer's buffer is allocated in one step. An
+    /// `max_answer_len`, which saves a round trip above 256 KiB, and answers are read into reused buffers. An
     /// answer counts as [sent](super::Exchange::handle_sent) only once it has left its stream. Default: false.
     pub bulk_answers: bool,
     /// Messages handled from one stream before other streams take their turn; 0 counts as 1. Raising it lets a peer

@@ -21,6 +21,7 @@
 //!
 //! This contract can still change, until Septa's own protocols have used it.
 
+mod buffers;
 mod carrier;
 mod dialogue;
 mod exchange;
@@ -33,6 +34,7 @@ mod tests;
 mod transport;
 mod wish;
 
+pub use buffers::Buffers;
 pub use carrier::{AsDialogue, AsExchange, AsMachine, Carrier, Runnable};
 pub use dialogue::{Dialogue, DialogueId, Handover, Opening, Step};
 pub use exchange::{Exchange, Inquiry, Question, Reply};

@@ -1,7 +1,7 @@
 //! The interface between a carrier and the node that it runs on.
 
 use alloc::vec::Vec;
-use core::task::Poll;
+use core::task::{Poll, ready};
 
 use bytes::Bytes;
 
@@ -56,6 +56,13 @@ pub trait Transport {
 
     /// Reads 1 to `max` bytes. The end of the stream is [`Failure::Closed`].
     fn poll_read(&mut self, stream: StreamId, max: usize) -> Poll<Result<Bytes, Failure>>;
+
+    /// Like [`poll_read`](Self::poll_read), but copies into `out`, which is not empty. Returns the number of bytes.
+    fn poll_read_into(&mut self, stream: StreamId, out: &mut [u8]) -> Poll<Result<usize, Failure>> {
+        let chunk = ready!(self.poll_read(stream, out.len()))?;
+        out.get_mut(..chunk.len()).ok_or(Failure::Reset)?.copy_from_slice(&chunk);
+        Poll::Ready(Ok(chunk.len()))
+    }
 
     /// Writes at least one byte, and removes the written ones from `chunk`.
     fn poll_write(&mut self, stream: StreamId, chunk: &mut Bytes) -> Poll<Result<(), Failure>>;

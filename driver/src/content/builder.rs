@@ -13,7 +13,7 @@ use super::{
     error::ContentError,
     files::{Found, Store, Volume},
     handle::Content,
-    shared::{Dispatcher, Shared},
+    shared::{Dispatcher, READ_BUFFERS, Shared},
     table::Table,
     worker,
 };
@@ -108,7 +108,8 @@ impl ContentBuilder {
         });
         let machine =
             node.run_observed(ExchangeGate::new(machine, group)?, Some(Box::new(Dispatcher(table.clone()))))?;
-        let content = Content::new(Arc::new(Shared { runtime, machine, table, volume, store_path, keep }));
+        let buffers = READ_BUFFERS.into();
+        let content = Content::new(Arc::new(Shared { runtime, machine, table, volume, store_path, keep, buffers }));
         (0..worker::WORKERS).for_each(|_| node.spawn("content disk", worker::run(content.shared().clone())));
         let trim = |shared: &Shared| {
             shared.trim();

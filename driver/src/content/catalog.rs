@@ -23,9 +23,12 @@ impl Shared {
 
     /// Returns `header`, followed by a verified piece. Content that fails is no longer served.
     pub(super) fn read(&self, held: &Arc<Held>, piece: &Piece, header: &[u8]) -> Result<Bytes> {
-        let result = held.body.read_piece(piece, header);
+        let result = held.body.read_piece_with(piece, header, |len| self.buffers().take(len));
         match &result {
-            Ok(_) => self.touch(piece.content),
+            Ok(bytes) => {
+                self.buffers().keep(bytes);
+                self.touch(piece.content);
+            }
             Err(ContentError::Io { error, .. }) if is_shortage(error) => {}
             Err(error) => self.lose(held, error),
         }

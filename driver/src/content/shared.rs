@@ -1,11 +1,15 @@
 //! Joins the machine, the table and the blocking threads.
 
-use std::{ops::ControlFlow, path::PathBuf, sync::Arc};
+use std::{
+    ops::ControlFlow,
+    path::PathBuf,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
 
 use septa_core::{
     Instant,
     group::{self, ExchangeGate},
-    machine::{Carrier, Protocol},
+    machine::{Buffers, Carrier, Protocol},
 };
 use septa_mesh::{content::Transfers, hash::Layout};
 
@@ -24,6 +28,8 @@ use crate::{
 
 /// Pieces that are read between two reports of progress, and after a call is cancelled: 8 MiB.
 const PIECES_PER_STEP: u32 = 32;
+/// The buffers for pieces that are read. They keep about 4 MiB.
+pub(super) const READ_BUFFERS: Buffers = Buffers::new(16);
 
 type Machine = ExchangeGate<Transfers>;
 
@@ -34,6 +40,7 @@ pub(super) struct Shared {
     pub(super) volume: Volume,
     pub(super) store_path: Option<PathBuf>,
     pub(super) keep: u64,
+    pub(super) buffers: Mutex<Buffers>,
 }
 
 impl Shared {
@@ -58,6 +65,10 @@ impl Shared {
         });
         woken.wake();
         result
+    }
+
+    pub(super) fn buffers(&self) -> MutexGuard<'_, Buffers> {
+        self.buffers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn store(&self) -> Option<Arc<Store>> {

@@ -148,6 +148,11 @@ impl Transport for NodeTransport {
         stream.poll_read_up_to(&mut cx, max).map(|read| read?.ok_or(Failure::Closed))
     }
 
+    fn poll_read_into(&mut self, id: StreamId, out: &mut [u8]) -> Poll<Result<usize, Failure>> {
+        let (stream, mut cx) = self.stream(id)?;
+        pin!(stream.read(out)).poll(&mut cx).map(|read| Some(read?).filter(|len| *len > 0).ok_or(Failure::Closed))
+    }
+
     fn poll_write(&mut self, id: StreamId, chunk: &mut Bytes) -> Poll<Result<(), Failure>> {
         let (stream, mut cx) = self.stream(id)?;
         stream.poll_write_chunk(&mut cx, chunk).map_ok(drop).map_err(Failure::from)

@@ -96,7 +96,7 @@ impl Conversation {
                 Step::Receive | Step::HandOver if !self.is_negotiated => return Poll::Pending,
                 Step::Receive | Step::HandOver if !cx.collect_events(machine) => return Poll::Ready(Ok(Turn::Stalled)),
                 Step::Receive => {
-                    let message = ready!(inbound.poll_exact(cx.transport))?;
+                    let message = ready!(inbound.poll_exact(cx.transport, &mut cx.shared.buffers))?;
                     self.has_received = true;
                     machine.handle_message(cx.now, id, message).map_err(|_| Failure::Violation)?;
                 }

@@ -75,6 +75,9 @@ impl<M: Dialogue> Form<M> for Dialogues {
                 cx.shared.dials.push(opening.to);
             }
         }
+        if self.outbound == 0 {
+            cx.shared.buffers.clear();
+        }
         while let Some(id) = machine.poll_dialogue().or_else(|| self.retries.pop_due(cx.now)) {
             self.ready.push(id);
         }

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use crate::{
     ConnectionId, Instant, PeerId,
     host::StreamId,
-    machine::{Failure, Handover, Limits, Protocol, Transport},
+    machine::{Buffers, Failure, Handover, Limits, Protocol, Transport},
 };
 
 /// Time until the next attempt to open a stream on a connection that has too many.
@@ -71,6 +71,8 @@ pub(super) struct Shared<E> {
     pub(super) handovers: VecDeque<Handover<StreamId>>,
     /// Peers to dial at the end of the round, for new dialogues.
     pub(super) dials: Vec<PeerId>,
+    /// For bulk answers. Empty while no question is open.
+    pub(super) buffers: Buffers,
 }
 
 impl<E> Shared<E> {

@@ -1,13 +1,17 @@
 //! Reads messages from a stream.
 
-use core::task::{Poll, ready};
+use alloc::vec::Vec;
+use core::{
+    mem,
+    task::{Poll, ready},
+};
 
 use bytes::Bytes;
 
 use crate::{
     channel::message::MessageReader,
     host::StreamId,
-    machine::{Failure, Transport},
+    machine::{Buffers, Failure, Transport},
 };
 
 /// Maximum number of bytes taken from a stream at once.
@@ -23,18 +27,18 @@ pub(super) struct Inbound {
     rest: Bytes,
     /// Bytes of the current message's body that [`poll_exact`](Self::poll_exact) has read.
     received: usize,
-    /// Whether the buffer of a message is allocated in one step, so that its bytes are copied only once.
-    is_bulk: bool,
+    /// For bulk data, the buffer into which the body is read directly. Empty until the length is known.
+    bulk: Option<Vec<u8>>,
 }
 
 impl Inbound {
     pub(super) fn new(stream: StreamId, max_len: usize) -> Self {
-        Self { stream, reader: MessageReader::new(max_len), rest: Bytes::new(), received: 0, is_bulk: false }
+        Self { stream, reader: MessageReader::new(max_len), rest: Bytes::new(), received: 0, bulk: None }
     }
 
     /// Prepares for a message of up to `len` bytes that this node has asked for.
     pub(super) fn expect_bulk(&mut self, transport: &mut dyn Transport, len: usize) {
-        self.is_bulk = true;
+        self.bulk = Some(Vec::new());
         transport.grow_window(self.stream, u32::try_from(len.saturating_add(PREAMBLE_LEN)).unwrap_or(u32::MAX));
     }
 
@@ -57,10 +61,24 @@ impl Inbound {
     }
 
     /// Polls for the next message, and leaves every byte after it in the stream.
-    pub(super) fn poll_exact(&mut self, transport: &mut dyn Transport) -> Poll<Result<Bytes, Failure>> {
+    pub(super) fn poll_exact(
+        &mut self,
+        transport: &mut dyn Transport,
+        buffers: &mut Buffers,
+    ) -> Poll<Result<Bytes, Failure>> {
         loop {
-            if self.is_bulk {
-                self.reader.reserve();
+            if let (Some(body), len @ 1..) = (&mut self.bulk, self.reader.announced()) {
+                if body.is_empty() {
+                    *body = buffers.take(len);
+                }
+                while let Some(rest @ [_, ..]) = body.get_mut(self.received..) {
+                    self.received = self.received.saturating_add(ready!(transport.poll_read_into(self.stream, rest))?);
+                }
+                self.received = 0;
+                self.reader.skip_body();
+                let message = mem::take(body).into();
+                buffers.keep(&message);
+                return Poll::Ready(Ok(message));
             }
             // 0 until the length is complete, which is read a byte at a time.
             let missing = self.reader.announced().saturating_sub(self.received);

@@ -17,12 +17,15 @@ use core::fmt;
 use crate::{
     Instant, PeerId,
     host::StreamId,
-    machine::{Dialogue, Exchange, Handover, Machine, Protocol, Transport},
+    machine::{Buffers, Dialogue, Exchange, Handover, Machine, Protocol, Transport},
     node,
     time::earlier,
 };
 use form::{Context, Form, Input, Shared};
 use peers::Peers;
+
+/// Maximum number of buffers of bulk answers that are kept for reuse.
+const MAX_BUFFERS: usize = 64;
 
 /// Maximum number of rounds before a stop. Each writes one batch to each peer.
 const LAST_ROUNDS: usize = 64;
@@ -58,7 +61,8 @@ impl<M: Protocol> Carrier<M> {
 
     fn with_form(machine: M, form: Box<dyn Form<M>>) -> Self {
         let (connected, events, handovers, dials) = Default::default();
-        let shared = Shared { limits: machine.limits(), connected, events, handovers, dials };
+        let buffers = Buffers::new(MAX_BUFFERS);
+        let shared = Shared { buffers, limits: machine.limits(), connected, events, handovers, dials };
         Self { machine, form, peers: Peers::default(), shared, accepted: BTreeMap::new() }
     }
 

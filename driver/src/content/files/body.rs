@@ -45,7 +45,17 @@ impl Body {
 
     /// Returns `header`, followed by the verified piece.
     pub(crate) fn read_piece(&self, piece: &Piece, header: &[u8]) -> Result<Bytes> {
-        let mut buffer = vec![0; header.len() + piece.layout.piece_len(piece.number)];
+        self.read_piece_with(piece, header, |len| vec![0; len])
+    }
+
+    /// Like [`read_piece`](Self::read_piece), into a buffer from `allocate`.
+    pub(crate) fn read_piece_with(
+        &self,
+        piece: &Piece,
+        header: &[u8],
+        allocate: impl FnOnce(usize) -> Vec<u8>,
+    ) -> Result<Bytes> {
+        let mut buffer = allocate(header.len() + piece.layout.piece_len(piece.number));
         let (start, bytes) = buffer.split_at_mut(header.len());
         start.copy_from_slice(header);
         self.read(piece.layout.offset(piece.number), bytes)?;
