@@ -16,6 +16,8 @@ use crate::tasks::yield_now;
 pub(super) const WORKERS: usize = 2;
 /// Jobs after which a worker gives its thread back, so that other blocking work gets a turn in a small pool.
 const JOBS_PER_BATCH: usize = 256;
+/// Jobs after which a busy worker wakes the machine's task and the caller. Each wake-up costs a switch of threads.
+const JOBS_PER_WAKE: usize = 4;
 
 /// The content that a job works on.
 enum Subject {
@@ -37,15 +39,20 @@ fn run_batch(shared: &Shared) -> Result<()> {
     while let Some((Job { id, piece, action }, subject)) = next {
         let result = perform(shared, &subject, &piece, action);
         left -= 1;
-        next = shared.with(|state, machine, now| {
+        let mut wakes = left % JOBS_PER_WAKE == 0;
+        next = shared.without_turn(|state, machine, now| {
+            wakes |= !machine.has_jobs();
             match (&subject, &result) {
                 (Subject::Fetching(writing), Err(error)) => writing.download.end(&mut state.woken, Err(error.clone())),
-                (Subject::Fetching(writing), Ok(_)) => writing.download.tell(&mut state.woken, |_| ()),
+                (Subject::Fetching(writing), Ok(_)) if wakes => writing.download.tell(&mut state.woken, |_| ()),
                 _ => {}
             }
             machine.handle_disk(now, id, result.unwrap_or(Outcome::Failed));
             if left == 0 || state.is_closed { None } else { take(state, machine) }
         });
+        if wakes || next.is_none() {
+            shared.machine.wake();
+        }
     }
     Ok(())
 }
