@@ -36,6 +36,7 @@ fn wrong_hashes_or_bytes_exclude_their_sender() {
             *bytes.last_mut()? ^= u8::from(part == forged);
             Some(Ok(bytes.into()))
         });
+        assert!(rig.asked_pieces().iter().all(|piece| Part::Hashes(piece / 4096) != forged), "wrong hashes are used");
         rig.machine.handle_disconnected(rig.now, &peer_id(0));
         rig.connect(0);
         rig.run(12 * SECOND, |_, part| panic!("{part:?} is asked after a wrong {forged:?}"));
