@@ -9,13 +9,19 @@ use crate::failure::Failure;
 
 pub(super) const RESUME: &str = "run the same command again to resume";
 
+/// Returns the text of an error without the advice at its end.
+pub(super) fn cause(text: &str) -> &str {
+    // A quoted path can have a semicolon, too.
+    text.rsplit_once("; ").filter(|(_, advice)| !advice.contains('"')).map_or(text, |(cause, _)| cause)
+}
+
 pub(super) fn of_sender(error: OfferError) -> Failure {
     match error {
         OfferError::Content(ContentError::Changed(path)) => {
             Failure::new(format_args!("{path:?} has changed"), "send it again when no program writes to it")
         }
         OfferError::Content(ContentError::Unsupported { .. } | ContentError::Listing(_)) => {
-            Failure::new(error, "an archive made with tar can hold it")
+            Failure::new(cause(&error.to_string()), "send an archive made with tar")
         }
         OfferError::Content(ContentError::Io { .. }) => Failure::new(error, "check the path and its permissions"),
         _ => Failure::new(error, "run septa send again"),
@@ -46,7 +52,8 @@ pub(super) fn of_receiver(error: OfferError) -> Failure {
             return Failure::new(format_args!("the disk is full at {path:?}"), hint);
         }
         OfferError::Content(ContentError::Io { .. }) => "choose another place with --out",
+        OfferError::Content(ContentError::InUse(_)) => "wait for it to end, or choose another folder with --out",
         _ => RESUME,
     };
-    Failure::new(error, hint)
+    Failure::new(cause(&error.to_string()), hint)
 }

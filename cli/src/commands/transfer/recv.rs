@@ -44,8 +44,7 @@ async fn receive(world: &World, args: RecvArgs) -> Result<(), Failure> {
         OfferError::Sender(SenderError::NotFound) if !has_mdns => failure::not_found(&code, "mDNS is off"),
         OfferError::Sender(SenderError::NotFound) => {
             let problem = receiving.mdns_problem();
-            // The problem ends with advice of its own.
-            let cause = problem.as_deref().and_then(|problem| problem.split(';').next());
+            let cause = problem.as_deref().map(failure::cause);
             failure::not_found(&code, cause.unwrap_or("it has left, or mDNS does not reach it"))
         }
         _ => failure::of_receiver(error),

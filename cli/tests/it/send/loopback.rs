@@ -40,7 +40,7 @@ fn the_code_comes_before_the_hash_and_a_terminal_shows_the_bar() {
     let sender = folders.send("trip");
     let [code, address] = &sender.offered();
     let (screen, stdout) = terminal::open();
-    let _watcher =
+    let watcher =
         Running::start(command(&["recv", code, address, "-o", &folders.0.file("seen")]).args(LOOPBACK).stdout(stdout));
     let frames = BufReader::new(&screen).split(b'\r').map(|frame| String::from_utf8(frame.unwrap()).unwrap());
     assert!(
@@ -48,6 +48,7 @@ fn the_code_comes_before_the_hash_and_a_terminal_shows_the_bar() {
             .take(600)
             .any(|frame| ["hashing [", "% of 2.20 TB", "B/s", " left"].iter().all(|part| frame.contains(part)))
     );
+    drop(watcher);
 
     let receiver = folders.recv(&[code, address]);
     receiver.event("found");
