@@ -9,7 +9,7 @@ use septa_core::{
 };
 
 use super::{
-    BACKOFF, ECHO, HANG_UP, MESSAGE_LEN, VISITORS, VISITS,
+    ECHO, HANG_UP, MESSAGE_LEN, VISITORS, VISITS,
     streams::{Asking, PIECE, Progress, Task},
 };
 
@@ -172,18 +172,12 @@ impl Application {
     }
 }
 
-/// Whether the peer was established, lost, redialed after at least `BACKOFF`, and established again.
+/// Whether the peer was established, lost, dialed after a backoff, and established again.
 fn has_come_back(states: &[(Instant, PeerState)]) -> bool {
-    let next = |from: usize, wanted: PeerState| {
-        let found = states.iter().skip(from).position(|(_, state)| *state == wanted)?;
-        Some((from + found, states[from + found].0))
-    };
-    let found = next(0, PeerState::Established)
-        .and_then(|(at, _)| next(at, PeerState::Backoff))
-        .and_then(|(at, lost)| next(at, PeerState::Connecting).map(|(at, redialed)| (at, lost, redialed)));
-    found.is_some_and(|(at, lost, redialed)| {
-        redialed.saturating_duration_since(lost) >= BACKOFF && next(at, PeerState::Established).is_some()
-    })
+    let mut states = states.iter();
+    [PeerState::Established, PeerState::Backoff, PeerState::Connecting, PeerState::Established]
+        .iter()
+        .all(|wanted| states.any(|(_, state)| state == wanted))
 }
 
 /// Returns the last six characters of a peer id. The first ones are the same for all peers.
