@@ -13,7 +13,7 @@
 //!   Without it, cryptography is pure Rust.
 //! * `rsa`, `ecdsa`, `secp256k1` (default): accept peers with keys of these types. Ed25519 is always accepted.
 //! * `cluster`: enables `Cluster`, with members, shared state and a cache.
-//! * `mesh`: enables `Mesh`, with topics by gossipsub and peer discovery.
+//! * `mesh`: enables `Mesh`, with topics by gossipsub and peer discovery, and `Content`, `Registry` and `Dht`.
 //! * `zstd`: enables compressed channels. Needs a C compiler.
 #![forbid(unsafe_code)]
 
@@ -72,8 +72,16 @@ struct LimitsPage;
 struct Topics;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../docs/content.md")]
+struct ContentPage;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/discovery.md")]
 struct Discovery;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/dht.md")]
+struct DhtPage;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/cluster.md")]

@@ -2,9 +2,12 @@
 
 pub(crate) mod address;
 mod control;
+mod dht;
 mod nick;
 mod node;
+mod packages;
 pub(crate) mod quantity;
+mod transfer;
 
 use std::{num::NonZeroUsize, ops::Range, path::PathBuf, time::Duration};
 
@@ -14,8 +17,11 @@ use septa_core::{Multiaddr, ProtocolId};
 
 use crate::escape;
 pub(crate) use control::{CacheCommand, ControlArgs, ControlCommand, StateCommand};
+pub(crate) use dht::{DhtArgs, DhtCommand, DhtTarget};
 pub(crate) use nick::nick;
 pub(crate) use node::{NodeFlags, SETTINGS, Setting};
+pub(crate) use packages::{AdmitArgs, FollowArgs, GetArgs, HomeArgs, PackageCommand, PublishArgs, YankArgs, version};
+pub(crate) use transfer::{NetworkArgs, RecvArgs, SendArgs};
 
 /// The topic of `chat` without `--topic`.
 pub(crate) const CHAT_TOPIC: &str = "septa-chat";
@@ -28,7 +34,7 @@ Exit codes:
   0    success, or the reader closed the output early, as head does
   1    failure: a line on standard error says what failed and what to try
   2    wrong usage
-  3    state get or cache get found no value
+  3    state get or cache get found no value, or dht find no peer
   130  ended by a second Ctrl-C, or still running 5 s after the first (node: plus its --leave-timeout)
   143  the same with SIGTERM";
 
@@ -46,6 +52,10 @@ pub(crate) struct Cli {
 /// The command to run.
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {
+    /// Offer a file or folder, and print the code with which another machine on this network receives it.
+    Send(SendArgs),
+    /// Receive the file or folder of a code. Resumes an earlier attempt, and never overwrites.
+    Recv(RecvArgs),
     /// Connect two nodes over loopback TCP, exchange data, cut the connection and reconnect.
     Demo {
         /// Give up after this time.
@@ -63,12 +73,14 @@ pub(crate) enum Command {
     ///
     /// Type /help for the commands. Anyone who can reach a participant can read and write.
     Chat(ChatArgs),
-    /// Create the key of a cluster.
+    #[command(flatten)]
+    Packages(PackageCommand),
+    /// Create the key of a cluster or of a closed team.
     Key {
         #[command(subcommand)]
         command: KeyCommand,
     },
-    /// Run a member of a cluster, with shared state and a cache, or a plain node.
+    /// Serve packages, or run a member of a cluster, with shared state and a cache.
     ///
     /// Each flag is also a line in the --config file and a variable: --key-file is key-file = 'FILE' and
     /// SEPTA_KEY_FILE. Variables override the file, and flags override both.
@@ -85,6 +97,11 @@ pub(crate) enum Command {
         /// Time between two pings.
         #[arg(long, default_value = "1", value_name = "SECONDS", value_parser = quantity::seconds)]
         interval: Duration,
+    },
+    /// Find peers and the holders of keys in a Kademlia network.
+    Dht {
+        #[command(subcommand)]
+        command: DhtCommand,
     },
     /// Ask a peer for its identity, software, addresses and protocols.
     Identify {

@@ -1,6 +1,7 @@
 //! The `septa` command: talk to libp2p peers from a terminal.
 
 mod args;
+mod bar;
 mod commands;
 mod console;
 mod control;
@@ -14,12 +15,15 @@ mod key_log;
 mod log;
 mod monitor;
 mod output;
+mod own_sockets;
+mod packages;
 mod settings;
 mod signals;
 mod small_file;
 mod statistics;
 mod table;
 mod terminal;
+mod whole_file;
 mod world;
 
 use std::process::ExitCode;
@@ -86,12 +90,16 @@ async fn run(command: Command, world: &World) -> Result<(), Failure> {
         Command::Id { command: IdCommand::New { out } } => commands::id::new(world, &out),
         Command::Id { command: IdCommand::Import { file, out } } => commands::id::import(world, &file, &out),
         Command::Id { command: IdCommand::Show { file } } => commands::id::show(world, &file),
+        Command::Send(args) => commands::transfer::send::run(world, args).await,
+        Command::Recv(args) => commands::transfer::recv::run(world, args).await,
         Command::Listen(args) => commands::listen::run(world, args).await,
         Command::Chat(args) => commands::chat::run(world, args).await,
         Command::Key { command: KeyCommand::New { out } } => commands::key::new(world, &out),
         Command::Node(flags) => commands::node::run(world, flags).await,
+        Command::Packages(command) => commands::packages::run(world, command).await,
         Command::Control(command) => commands::control::run(command, world.output).await,
         Command::Ping { dial, count, interval } => commands::ping::run(world, dial, count, interval).await,
+        Command::Dht { command } => commands::dht::run(world, command).await,
         Command::Identify { dial } => commands::identify::run(world, dial).await,
         Command::Echo { dial, protocol, bytes, streams } => {
             commands::echo::run(world, dial, protocol, bytes, streams).await

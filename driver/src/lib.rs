@@ -24,9 +24,13 @@ pub mod channel;
 #[cfg(feature = "cluster")]
 pub mod cluster;
 mod connection;
+#[cfg(feature = "mesh")]
+pub mod content;
 #[cfg(feature = "contract")]
 #[doc(hidden)]
 pub mod contract;
+#[cfg(feature = "mesh")]
+pub mod dht;
 mod disk;
 mod endpoint;
 mod error;
@@ -34,7 +38,11 @@ pub mod machine;
 #[cfg(feature = "mesh")]
 pub mod mesh;
 pub mod node;
+#[cfg(feature = "mesh")]
+pub mod offer;
 pub mod prelude;
+#[cfg(feature = "mesh")]
+pub mod registry;
 pub mod requests;
 pub mod runtime;
 mod services;

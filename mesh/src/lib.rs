@@ -12,9 +12,16 @@ extern crate std;
 #[cfg(feature = "adversary")]
 pub mod adversary;
 pub mod bootstrap;
+pub mod content;
 pub mod exchange;
+pub mod folder;
 pub mod gossip;
+pub mod hash;
+mod ip_group;
+pub mod kad;
 pub mod mdns;
+pub mod offer;
+pub mod registry;
 mod sample;
 #[cfg(feature = "testing")]
 pub mod testing;

@@ -4,6 +4,7 @@ pub(crate) mod chat;
 pub(crate) mod completions;
 pub(crate) mod control;
 pub(crate) mod demo;
+pub(crate) mod dht;
 pub(crate) mod echo;
 mod hints;
 pub(crate) mod id;
@@ -13,9 +14,11 @@ mod kept_peers;
 pub(crate) mod key;
 pub(crate) mod listen;
 pub(crate) mod node;
+pub(crate) mod packages;
 pub(crate) mod perf;
 pub(crate) mod ping;
 pub(crate) mod sim;
+pub(crate) mod transfer;
 
 use std::{future::Future, time::Duration};
 

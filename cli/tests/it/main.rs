@@ -4,13 +4,19 @@ mod chat;
 #[cfg(target_os = "linux")]
 mod chat_terminals;
 mod commands;
+mod dht;
 mod ending;
 mod keeping;
 #[cfg(unix)]
 mod monitoring;
 #[cfg(unix)]
 mod node;
+// Only Linux lets a node listen on a port that the test keeps reserved.
+#[cfg(target_os = "linux")]
+mod packages;
 mod people;
+#[cfg(unix)]
+mod send;
 mod sim;
 mod support;
 mod unread;

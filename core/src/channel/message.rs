@@ -188,6 +188,11 @@ impl MessageReader {
         }
     }
 
+    /// Expects a prefix again, after the caller has read the announced body itself.
+    pub(crate) fn skip_body(&mut self) {
+        self.state = State::START;
+    }
+
     /// Reads the prefix byte by byte, so that no byte after it is consumed.
     fn read_length(&mut self, data: &[u8]) -> Result<usize, Error> {
         let State::Length { bytes, count } = &mut self.state else { return Ok(0) };

@@ -11,6 +11,10 @@ pub struct Limits {
     /// Maximum length of a message received in an exchange or dialogue that this node began. A longer one is a
     /// violation. Each of them can hold this much memory. Default: 1 MiB.
     pub max_answer_len: usize,
+    /// Whether the answers of an [`Exchange`](super::Exchange) are bulk data. Each question then grants credit for
+    /// `max_answer_len`, which saves a round trip above 256 KiB, and answers are read into reused buffers. An
+    /// answer counts as [sent](super::Exchange::handle_sent) only once it has left its stream. Default: false.
+    pub bulk_answers: bool,
     /// Messages handled from one stream before other streams take their turn; 0 counts as 1. Raising it lets a peer
     /// that floods delay the others for longer. Default: 32.
     pub messages_per_turn: usize,
@@ -29,6 +33,10 @@ pub struct Limits {
     /// Time allowed for a whole exchange or dialogue that a peer began. Raising it lets silent peers keep their places
     /// for longer. Default: 30 s.
     pub inbound_timeout: Duration,
+    /// Whether a peer can ask one question after another on a stream, as go-libp2p's Kademlia does. The stream then
+    /// stays open after any [`Reply`](super::Reply) until the peer finishes it, and each message restarts
+    /// `inbound_timeout`. It lets a peer keep its place for as long as it asks. Default: false.
+    pub reuse_inbound: bool,
     /// Time that a new peer has to identify itself. After it, the peer arrives without its addresses. Raising it delays
     /// peers that do not support identify. Default: 2 s.
     pub identify_timeout: Duration,
@@ -49,12 +57,14 @@ impl Default for Limits {
         Self {
             max_message_len: 64 * 1024,
             max_answer_len: 1024 * 1024,
+            bulk_answers: false,
             messages_per_turn: 32,
             max_events: 1024,
             max_outbound: 64,
             max_inbound: 1024,
             max_inbound_per_peer: 64,
             inbound_timeout: Duration::from_secs(30),
+            reuse_inbound: false,
             identify_timeout: Duration::from_secs(2),
             max_reopens: 3,
             reopen_pause: Duration::from_secs(60),

@@ -10,12 +10,18 @@ pub mod channels;
 #[cfg(feature = "cluster")]
 pub mod cluster;
 pub mod connecting;
+#[cfg(feature = "mesh")]
+pub mod content;
 mod descriptors;
+#[cfg(feature = "mesh")]
+pub mod dht;
 mod ends;
 pub mod panics;
 mod polled;
 pub mod pressure;
 pub mod reconnecting;
+#[cfg(feature = "mesh")]
+pub mod registry;
 pub mod requests;
 pub mod runtime;
 pub mod shutting_down;

@@ -131,6 +131,12 @@ impl Node {
         stopped.is_some()
     }
 
+    /// The addresses that identify announces.
+    #[cfg(feature = "mesh")]
+    pub(crate) fn announced_addrs(&self) -> Vec<Multiaddr> {
+        self.shared.endpoint.profile.announced_addrs(&self.shared.endpoint.listen_addrs())
+    }
+
     /// The addresses that the node listens on.
     pub fn listen_addrs(&self) -> Vec<Multiaddr> {
         let addrs: Vec<Multiaddr> =
@@ -227,6 +233,19 @@ impl Node {
     #[cfg(feature = "mesh")]
     pub(crate) fn signer(&self) -> (Arc<Identity>, Arc<dyn septa_core::crypto::Provider>) {
         (self.shared.endpoint.profile.identity.clone(), self.shared.endpoint.credentials.provider().clone())
+    }
+
+    /// Returns the node's one value of type `T`, through which higher layers share state. It must not hold the node.
+    #[cfg(feature = "mesh")]
+    pub(crate) fn extension<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        self.shared.look(|state| {
+            let known = state.extensions.iter().filter(|value| value.is::<T>()).find_map(|v| v.clone().downcast().ok());
+            known.unwrap_or_else(|| {
+                let new = Arc::<T>::default();
+                state.extensions.push(new.clone());
+                new
+            })
+        })
     }
 
     /// Calls `hook` before a shutdown closes the connections, unless the result has been dropped.

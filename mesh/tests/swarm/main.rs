@@ -1,4 +1,4 @@
-//! Gossip in large networks, with churn and adversaries, at the level of whole messages and in virtual time.
+//! The machines in large networks, with churn and adversaries, at the level of whole messages and in virtual time.
 //!
 //! Each test prints its figures. `SEPTA_SWARM=full` runs the full sizes, and `SEPTA_SEED=N` draws other networks.
 #![allow(
@@ -11,11 +11,14 @@
 )]
 
 mod churn;
+mod content;
 mod delays;
 mod floods;
 mod foreign_ids;
 mod forgers;
+mod kad;
 mod network;
 mod node;
+mod registry;
 mod scale;
 mod sybils;

@@ -21,8 +21,12 @@ pub(super) struct Conversation {
     pub(super) inbound: Option<Inbound>,
     /// Whether the machine has been told the protocol.
     pub(super) is_negotiated: bool,
+    /// Whether a message has arrived in the current turn.
+    pub(super) has_received: bool,
     /// Whether the machine has asked for a handover, which can have to wait for room.
     hands_over: bool,
+    /// Whether the next step waits until the last message has left the stream's buffer.
+    is_flushing: bool,
     /// The rest of the last message.
     unsent: VecDeque<Bytes>,
 }
@@ -40,7 +44,17 @@ pub(super) enum Turn {
 
 impl Conversation {
     pub(super) fn new(peer: PeerId, role: Role) -> Self {
-        Self { peer, role, inbound: None, is_negotiated: false, hands_over: false, unsent: VecDeque::new() }
+        let unsent = VecDeque::new();
+        Self {
+            peer,
+            role,
+            inbound: None,
+            is_negotiated: false,
+            has_received: false,
+            hands_over: false,
+            is_flushing: false,
+            unsent,
+        }
     }
 
     pub(super) fn stream(&self) -> Option<StreamId> {
@@ -72,19 +86,25 @@ impl Conversation {
         }
         for _ in 0..cx.shared.limits.messages_per_turn.max(1) {
             ready!(cx.flush(stream, &mut self.unsent))?;
+            if self.is_flushing {
+                ready!(cx.transport.poll_flushed(stream))?;
+                self.is_flushing = false;
+            }
             let step = if self.hands_over { Step::HandOver } else { machine.poll_step(cx.now, id) };
             self.hands_over = step == Step::HandOver;
             match step {
                 Step::Receive | Step::HandOver if !self.is_negotiated => return Poll::Pending,
                 Step::Receive | Step::HandOver if !cx.collect_events(machine) => return Poll::Ready(Ok(Turn::Stalled)),
                 Step::Receive => {
-                    let message = ready!(inbound.poll_exact(cx.transport))?;
+                    let message = ready!(inbound.poll_exact(cx.transport, &mut cx.shared.buffers))?;
+                    self.has_received = true;
                     machine.handle_message(cx.now, id, message).map_err(|_| Failure::Violation)?;
                 }
                 Step::Send(message) => {
                     let mut out = Out::framed();
                     out.share(message);
                     self.unsent.extend(out.drain());
+                    self.is_flushing = cx.shared.limits.bulk_answers && self.role == Role::Listener;
                 }
                 Step::Wait => return cx.transport.poll_lost(stream).map(Err),
                 Step::Finish => cx.transport.finish(stream),

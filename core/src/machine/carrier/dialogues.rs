@@ -4,7 +4,7 @@ use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
-use core::task::Poll;
+use core::{mem, task::Poll};
 
 use super::{
     conversation::{Conversation, Turn},
@@ -74,6 +74,9 @@ impl<M: Dialogue> Form<M> for Dialogues {
             if !cx.shared.connected.contains_key(&opening.to) {
                 cx.shared.dials.push(opening.to);
             }
+        }
+        if self.outbound == 0 {
+            cx.shared.buffers.clear();
         }
         while let Some(id) = machine.poll_dialogue().or_else(|| self.retries.pop_due(cx.now)) {
             self.ready.push(id);
@@ -146,12 +149,18 @@ impl Dialogues {
         if conversation.inbound.is_none() {
             let Some(connection) = cx.shared.connected.get(&peer).map(|known| known.connection) else { return };
             let Some(stream) = cx.open(machine, connection) else { return self.retries.set(id, cx.after(OPEN_RETRY)) };
-            conversation.inbound = Some(Inbound::new(stream, cx.shared.limits.max_answer_len));
+            let inbound = conversation.inbound.insert(Inbound::new(stream, cx.shared.limits.max_answer_len));
+            if cx.shared.limits.bulk_answers {
+                inbound.expect_bulk(cx.transport, cx.shared.limits.max_answer_len);
+            }
             self.by_stream.insert(stream, id);
         }
-        let (Poll::Ready(turn), Some(stream)) = (conversation.advance(cx, machine, id), conversation.stream()) else {
-            return;
-        };
+        let turn = conversation.advance(cx, machine, id);
+        let has_asked = mem::take(&mut conversation.has_received) && conversation.role == Role::Listener;
+        if has_asked && cx.shared.limits.reuse_inbound {
+            self.deadlines.set(id, cx.after(cx.shared.limits.inbound_timeout));
+        }
+        let (Poll::Ready(turn), Some(stream)) = (turn, conversation.stream()) else { return };
         match turn {
             Ok(Turn::Yielded) => self.ready.push(id),
             Ok(Turn::Stalled) => self.stalled.push(id),

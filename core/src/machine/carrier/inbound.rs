@@ -1,17 +1,23 @@
 //! Reads messages from a stream.
 
-use core::task::{Poll, ready};
+use alloc::vec::Vec;
+use core::{
+    mem,
+    task::{Poll, ready},
+};
 
 use bytes::Bytes;
 
 use crate::{
     channel::message::MessageReader,
     host::StreamId,
-    machine::{Failure, Transport},
+    machine::{Buffers, Failure, Transport},
 };
 
 /// Maximum number of bytes taken from a stream at once.
 const MAX_CHUNK: usize = 64 * 1024;
+/// Credit for the bytes before a message: the agreement on the protocol, and the length.
+const PREAMBLE_LEN: usize = 2048;
 
 /// The receiving half of a stream.
 pub(super) struct Inbound {
@@ -21,11 +27,19 @@ pub(super) struct Inbound {
     rest: Bytes,
     /// Bytes of the current message's body that [`poll_exact`](Self::poll_exact) has read.
     received: usize,
+    /// For bulk data, the buffer into which the body is read directly. Empty until the length is known.
+    bulk: Option<Vec<u8>>,
 }
 
 impl Inbound {
     pub(super) fn new(stream: StreamId, max_len: usize) -> Self {
-        Self { stream, reader: MessageReader::new(max_len), rest: Bytes::new(), received: 0 }
+        Self { stream, reader: MessageReader::new(max_len), rest: Bytes::new(), received: 0, bulk: None }
+    }
+
+    /// Prepares for a message of up to `len` bytes that this node has asked for.
+    pub(super) fn expect_bulk(&mut self, transport: &mut dyn Transport, len: usize) {
+        self.bulk = Some(Vec::new());
+        transport.grow_window(self.stream, u32::try_from(len.saturating_add(PREAMBLE_LEN)).unwrap_or(u32::MAX));
     }
 
     /// Tries to read a new stream once. That makes the connection confirm the protocol, which the peer waits for.
@@ -47,8 +61,25 @@ impl Inbound {
     }
 
     /// Polls for the next message, and leaves every byte after it in the stream.
-    pub(super) fn poll_exact(&mut self, transport: &mut dyn Transport) -> Poll<Result<Bytes, Failure>> {
+    pub(super) fn poll_exact(
+        &mut self,
+        transport: &mut dyn Transport,
+        buffers: &mut Buffers,
+    ) -> Poll<Result<Bytes, Failure>> {
         loop {
+            if let (Some(body), len @ 1..) = (&mut self.bulk, self.reader.announced()) {
+                if body.is_empty() {
+                    *body = buffers.take(len);
+                }
+                while let Some(rest @ [_, ..]) = body.get_mut(self.received..) {
+                    self.received = self.received.saturating_add(ready!(transport.poll_read_into(self.stream, rest))?);
+                }
+                self.received = 0;
+                self.reader.skip_body();
+                let message = mem::take(body).into();
+                buffers.keep(&message);
+                return Poll::Ready(Ok(message));
+            }
             // 0 until the length is complete, which is read a byte at a time.
             let missing = self.reader.announced().saturating_sub(self.received);
             let mut chunk = ready!(transport.poll_read(self.stream, missing.clamp(1, MAX_CHUNK)))?;

@@ -1,0 +1,5 @@
+//! Kademlia.
+
+mod hosts;
+mod network;
+mod scenarios;
