@@ -20,6 +20,7 @@ mod map;
 mod neighbours;
 mod pieces;
 mod protocol;
+mod record;
 mod serving;
 mod source;
 mod sources;
@@ -42,6 +43,7 @@ pub use event::{Event, FetchError, Progress};
 use fetch::{Fetch, Open};
 pub use job::{Action, Job, JobId, Outcome, Piece};
 use neighbours::Neighbours;
+pub use record::Record;
 use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId, Seed, SeedStream,
     machine::{Inquiry, Wish},

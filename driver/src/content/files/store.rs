@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use septa_mesh::hash::ContentId;
+use septa_mesh::{content::Record, hash::ContentId};
 
 use super::{
     body::Held,
@@ -101,7 +101,7 @@ impl Store {
 
     /// Notes a use. A failure only changes the order of evictions after a restart.
     pub(crate) fn touch(&self, id: ContentId, used: u64) {
-        let _ = self.volume.write(&self.path(id, RECORD), 0, &record::encode_use(used));
+        let _ = self.volume.write(&self.path(id, RECORD), 0, &Record::encode_use(used));
     }
 
     /// Deletes the record first, so that none outlives its bytes.

@@ -1,8 +1,12 @@
-//! The checks of hashes and pieces from peers. The subtree functions of BLAKE3 panic on wrong lengths and offsets.
+//! The checks of hashes and pieces from peers or a store. The subtree functions of BLAKE3 panic on wrong lengths and
+//! offsets.
 
 use alloc::string::ToString;
 
-use crate::hash::{ContentId, HashList, Kind, Layout, MAX_SIZE, PIECE_SIZE, verify_page, verify_piece, verify_top};
+use crate::{
+    content::Record,
+    hash::{ContentId, HashList, Kind, Layout, MAX_SIZE, PIECE_SIZE, verify_page, verify_piece, verify_top},
+};
 
 /// No size, number or length panics, a list passes only unchanged, and an id survives its text form.
 pub fn content_hashes(data: &[u8]) {
@@ -24,4 +28,13 @@ pub fn content_hashes(data: &[u8]) {
     let mut changed = hashes.to_vec();
     changed.as_flattened_mut()[number as usize / 8 % (hashes.len() * 32)] ^= 1 << (number % 8);
     assert!(!verify_top(&list.id(), layout, &changed) && !verify_page(layout, hashes, 0, &changed));
+}
+
+/// Decodes an id and its record in a store. The hashes must fit the id, and the record must survive a round trip.
+pub fn content_record(data: &[u8]) {
+    let Some((id, bytes)) = data.split_first_chunk() else { return };
+    let id = ContentId::from_bytes(*id);
+    let Some(record) = Record::decode(id, bytes) else { return };
+    assert!(verify_top(&id, record.list.layout(), record.list.top()));
+    assert_eq!(Record::decode(id, &record.encode()), Some(record));
 }

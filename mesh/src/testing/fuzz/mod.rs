@@ -26,7 +26,7 @@ pub use folder::{folder_listing, folder_paths};
 pub use gossip_bytes::gossip_bytes;
 pub use gossip_operations::gossip_operations;
 pub use gossip_wire::{gossip_id, gossip_message, gossip_rpc};
-pub use hash::content_hashes;
+pub use hash::{content_hashes, content_record};
 pub use kad::{kad_operations, kad_wire};
 pub use mdns::mdns;
 pub use offer::{offer_machines, offer_wire};
@@ -39,6 +39,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "content_hashes", run: content_hashes, max_heap: 64 * KIB },
     Target { name: "content_machine", run: content_machine, max_heap: 8192 * KIB },
     Target { name: "content_operations", run: content_operations, max_heap: 4096 * KIB },
+    Target { name: "content_record", run: content_record, max_heap: 64 * KIB },
     Target { name: "content_wire", run: content_wire, max_heap: 64 * KIB },
     Target { name: "exchange_machine", run: exchange_machine, max_heap: 1024 * KIB },
     Target { name: "exchange_wire", run: exchange_wire, max_heap: 128 * KIB },
