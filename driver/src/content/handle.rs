@@ -3,7 +3,7 @@
 use std::{fmt, path::Path, sync::Arc, time::Duration};
 
 use septa_core::group::Group;
-use septa_mesh::hash::ContentId;
+use septa_mesh::hash::{ContentId, Kind};
 use sha2::{Digest, Sha256};
 
 use super::{error::ContentError, files::Held, info::Info, shared::Shared};
@@ -100,6 +100,21 @@ impl Content {
         };
         let (_, hasher) = self.shared().for_each_piece(held.list.layout(), (held, Sha256::new()), each, drop).await?;
         Ok(hasher.finalize().into())
+    }
+
+    /// Reads a file that this node has into memory. [`info`](Self::info) tells its size beforehand.
+    ///
+    /// # Errors
+    /// The content is not held, is a folder, has changed or cannot be read.
+    pub async fn read(&self, id: ContentId) -> Result<Vec<u8>, ContentError> {
+        let held = self.held(id).ok_or(ContentError::NotHeld(id))?;
+        if held.info.kind == Kind::Folder {
+            return Err(ContentError::IsFolder(id));
+        }
+        let each = |shared: &Shared, (held, file): &mut (Arc<Held>, Vec<u8>), number| {
+            shared.read(held, &held.piece(number), &[]).map(|bytes| file.extend_from_slice(&bytes))
+        };
+        Ok(self.shared().for_each_piece(held.list.layout(), (held, Vec::new()), each, drop).await?.1)
     }
 
     /// Waits until `count` connected peers claim to have all of the content. It does not make them fetch it.

@@ -69,6 +69,18 @@ fn added_paths_are_remembered_but_neither_copied_nor_deleted() {
 }
 
 #[test]
+fn only_an_unchanged_file_is_read() {
+    let row = Row::new(1);
+    let (files, paths) = (row.without_store(0), row.samples(2));
+    let [file, folder] = paths.each_ref().map(|path| row.run(files.add(path)).unwrap());
+    assert!(row.run(files.read(file)).unwrap() == fs::read(&paths[0]).unwrap());
+    assert_fails!(row.run(files.read(folder)), ContentError::IsFolder(_));
+    damage(&paths[0]);
+    assert_fails!(row.run(files.read(file)), ContentError::Changed(_));
+    assert_fails!(row.run(files.read(file)), ContentError::NotHeld(_));
+}
+
+#[test]
 fn a_store_has_one_user_and_one_version() {
     let row = Row::new(2);
     let (first, open) = (row.with_store(0, 0), || row.run(Content::open(&row.nodes[1], row.at("store"))));
