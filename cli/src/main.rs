@@ -8,6 +8,7 @@ mod control;
 mod echo;
 mod escape;
 mod failure;
+mod http;
 mod identity_file;
 mod key_file;
 mod key_import;

@@ -44,6 +44,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     one("home", "FOLDER", "The folder with your key, registries and store. Default: ~/.septa"),
     one("keep", "BYTES", "Disk space for packages to pass on. Default: the last value, at first 10G"),
     one("mirror", SWITCH, "Fetch every release of the followed registries, to serve it while its publisher is away"),
+    one("cargo", "PORT", "Serve the crates of the followed registries to cargo on this loopback port"),
     one("no-mdns", SWITCH, "Neither search the local network for packages nor announce this node there"),
     one("dht", "NETWORK", "Be a server of this Kademlia DHT, and find registries through it"),
     one("zone", "NAME", "The failure domain. The two copies of a cache entry go to different zones"),

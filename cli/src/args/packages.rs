@@ -77,7 +77,7 @@ pub(crate) struct RegistryArgs {
 #[derive(Args, Debug)]
 #[command(disable_version_flag = true)]
 pub(crate) struct PublishArgs {
-    /// The folder or file. A septa.toml in the folder can hold the next five options.
+    /// The folder or file. A septa.toml in the folder can hold the next five options; a .crate file has its own.
     pub(crate) path: PathBuf,
     /// The version, such as 1.2.0.
     #[arg(long, value_parser = version)]

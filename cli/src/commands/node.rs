@@ -1,6 +1,6 @@
 //! `septa node`.
 
-use std::{convert::Infallible, future::pending, net::SocketAddr};
+use std::{convert::Infallible, future::pending, io, net::SocketAddr, sync::Arc};
 
 use futures_util::future::{OptionFuture, join_all};
 use septa_core::{Identity, Multiaddr};
@@ -21,10 +21,9 @@ use crate::{
     args::NodeFlags,
     control::{Server, Socket, Target},
     failure::Failure,
-    log,
-    monitor::{self, Monitor},
+    http, log, monitor,
     output::Output,
-    packages::Service,
+    packages::{Service, cargo_index},
     settings::{self, ClusterSettings, Role, Stateless},
     signals,
     world::{AGENT, SHUTDOWN, World},
@@ -48,6 +47,9 @@ pub(crate) async fn run(world: &World, flags: NodeFlags) -> Result<(), Failure> 
         }
     };
     let _monitor = OptionFuture::from(settings.http.map(|http| serve_http(http, &target, output))).await.transpose()?;
+    let cargo = settings.cargo.zip(target.packages.clone());
+    let _cargo =
+        OptionFuture::from(cargo.map(|(port, service)| serve_cargo(port, service, output))).await.transpose()?;
     let servers = sockets.into_iter().map(|socket| Server::start(socket, target.clone())).collect();
     tokio::select! {
         never = announce_ready(&target, output) => match never {},
@@ -97,13 +99,27 @@ fn join(node: &Node, settings: ClusterSettings) -> Result<Cluster, Failure> {
     Cluster::start(node, options).map_err(Failure::bug)
 }
 
-async fn serve_http(address: SocketAddr, target: &Target, output: Output) -> Result<Monitor, Failure> {
-    let monitor = monitor::serve(address, &target.node, target.cluster.as_ref()).await.map_err(|error| {
-        Failure::new(format_args!("cannot serve HTTP on {address}: {error}"), "choose another --http port")
+async fn serve_http(address: SocketAddr, target: &Target, output: Output) -> Result<http::Server, Failure> {
+    announce_server("http", address, monitor::serve(address, &target.node, target.cluster.as_ref()).await, output)
+}
+
+async fn serve_cargo(address: SocketAddr, service: Arc<Service>, output: Output) -> Result<http::Server, Failure> {
+    announce_server("cargo", address, cargo_index::serve(address, service).await, output)
+}
+
+/// Prints the address of the server that `setting` has asked for, or explains why there is none.
+fn announce_server(
+    setting: &str,
+    asked: SocketAddr,
+    server: io::Result<http::Server>,
+    output: Output,
+) -> Result<http::Server, Failure> {
+    let server = server.map_err(|error| {
+        Failure::new(format_args!("cannot serve HTTP on {asked}: {error}"), format!("choose another --{setting} port"))
     })?;
-    let address = monitor.local_addr().to_string();
-    output.print(format_args!("HTTP {address}"), json!({ "event": "http", "address": address }));
-    Ok(monitor)
+    let address = server.local_addr().to_string();
+    output.print(format_args!("{} {address}", setting.to_uppercase()), json!({ "event": setting, "address": address }));
+    Ok(server)
 }
 
 async fn announce_ready(target: &Target, output: Output) -> Infallible {

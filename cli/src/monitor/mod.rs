@@ -1,29 +1,32 @@
 //! The pages `/metrics`, `/health` and `/ready` of a running node.
 
-mod http;
 mod metrics;
 
-use std::{io, net::SocketAddr};
+use std::{future::ready, io, net::SocketAddr, time::Duration};
 
-use hyper::{Response, StatusCode};
+use hyper::StatusCode;
 use septa_tokio::{Cluster, Node};
 use serde_json::json;
 
-pub(crate) use self::http::Server as Monitor;
-use self::{
-    http::{TEXT, response},
-    metrics::Snapshot,
+use self::metrics::Snapshot;
+use crate::{
+    escape,
+    http::{JSON, Page, Server, TEXT, response},
 };
-use crate::escape;
+
+/// Time for a client to send its request and read the response.
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves the pages on `addr` until the server is dropped.
-pub(crate) async fn serve(addr: SocketAddr, node: &Node, cluster: Option<&Cluster>) -> io::Result<Monitor> {
+pub(crate) async fn serve(addr: SocketAddr, node: &Node, cluster: Option<&Cluster>) -> io::Result<Server> {
     let (node, cluster) = (node.clone(), cluster.cloned());
-    Monitor::bind(addr, http::CONNECTION_TIMEOUT, move |path| page(path, &Snapshot::take(&node, cluster.as_ref())))
-        .await
+    Server::bind(addr, CONNECTION_TIMEOUT, move |request| {
+        ready(page(request.uri().path(), &Snapshot::take(&node, cluster.as_ref())))
+    })
+    .await
 }
 
-fn page(path: &str, snapshot: &Snapshot) -> Response<String> {
+fn page(path: &str, snapshot: &Snapshot) -> Page {
     let status = |is_ok| if is_ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     match path.trim_end_matches('/') {
         "/metrics" => match snapshot.encode() {
@@ -34,13 +37,13 @@ fn page(path: &str, snapshot: &Snapshot) -> Response<String> {
         "/health" => {
             let mut body = json!(snapshot.health);
             body["cluster_problems"] = json!(snapshot.problems);
-            response(status(snapshot.health.is_healthy), "application/json", escape::json(&body) + "\n")
+            response(status(snapshot.health.is_healthy), JSON, escape::json(&body) + "\n")
         }
         "/ready" => {
             let verdict = if snapshot.is_ready { "ready\n" } else { "not ready\n" };
             let problems: String = snapshot.problems.iter().map(|problem| escape::line(problem) + "\n").collect();
             response(status(snapshot.is_ready), TEXT, format!("{verdict}{problems}"))
         }
-        _ => response(StatusCode::NOT_FOUND, TEXT, "not found: try /metrics, /health or /ready\n".to_owned()),
+        _ => response(StatusCode::NOT_FOUND, TEXT, "not found: try /metrics, /health or /ready\n"),
     }
 }

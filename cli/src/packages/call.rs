@@ -80,6 +80,11 @@ impl fmt::Display for Entry {
     }
 }
 
+/// Writes a checksum as lock files have it.
+pub(super) fn hex(sha256: &[u8; 32]) -> String {
+    sha256.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
 /// A release as `--json` prints it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Listed {

@@ -5,7 +5,7 @@ use std::path::Path;
 use septa_driver::registry::{Name, Spec, Version};
 use serde::{Deserialize, Deserializer, de::Error};
 
-use super::{Text, toml_file};
+use super::{Crate, Text, toml_file};
 use crate::{args, failure::Failure, small_file};
 
 /// Maximum length of the file, in bytes.
@@ -35,6 +35,20 @@ impl Manifest {
         };
         let hint = r#"its lines look like version = "1.2.0" and needs = ["bob/json@1.4"]"#;
         toml_file::parse(&file.path(), &small_file::read_text(&file.path(), MAX_LEN)?, hint)
+    }
+
+    /// Takes the defaults from a crate. Its dependencies are left to cargo.
+    pub(crate) fn of_crate(packed: &Crate) -> Result<Self, Failure> {
+        let name = packed.name().parse().map_err(|why| {
+            Failure::new(format_args!("\"{}\" cannot name a package: {why}", packed.name()), "rename the crate")
+        })?;
+        Ok(Self {
+            name: Some(Text(name)),
+            version: Some(packed.version().clone()),
+            description: packed.description().to_owned(),
+            words: packed.keywords().to_vec(),
+            needs: Vec::new(),
+        })
     }
 }
 

@@ -1,6 +1,8 @@
 //! Packages: the node's service, the calls that commands make to it, and their files.
 
 mod call;
+pub(crate) mod cargo_index;
+mod crate_file;
 mod home;
 mod lock_file;
 mod manifest;
@@ -10,6 +12,7 @@ mod text;
 mod toml_file;
 
 pub(crate) use call::{Action, Call, Entry, Event, Events, Listed, Publication};
+pub(crate) use crate_file::Crate;
 pub(crate) use home::Home;
 pub(crate) use lock_file::LockFile;
 pub(crate) use manifest::Manifest;

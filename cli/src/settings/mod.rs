@@ -37,6 +37,7 @@ pub(crate) struct Settings {
     pub(crate) role: Role,
     pub(crate) socket: Option<PathBuf>,
     pub(crate) http: Option<SocketAddr>,
+    pub(crate) cargo: Option<SocketAddr>,
     pub(crate) log: log::Filter,
 }
 
@@ -100,6 +101,7 @@ fn check(mut layers: Layers) -> Result<Settings, Failure> {
         role: role(&mut layers),
         socket: layers.path("socket", Socket::check),
         http: layers.one("http", http),
+        cargo: layers.one("cargo", http),
         log: layers.one("log", str::parse).unwrap_or_default(),
     };
     layers.finish().map(|()| settings)

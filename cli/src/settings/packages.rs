@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The settings that mean nothing to a member of a cluster.
-pub(super) const OF_PACKAGES: [&str; 2] = ["keep", "mirror"];
+pub(super) const OF_PACKAGES: [&str; 3] = ["keep", "mirror", "cargo"];
 
 /// Whether `septa node` serves packages. One with only a socket of its own does not, so that many can run side by side.
 pub(super) fn are_served(layers: &Layers) -> bool {

@@ -11,7 +11,7 @@ use crate::{
     args::{AdmitArgs, PublishArgs, YankArgs},
     failure::Failure,
     output::Output,
-    packages::{Action, Listed, Manifest, Publication, Text},
+    packages::{Action, Crate, Listed, Manifest, Publication, Text},
 };
 
 pub(super) async fn publish(link: &mut Link<'_>, args: PublishArgs, output: Output) -> Result<(), Failure> {
@@ -36,14 +36,22 @@ fn publication(args: PublishArgs) -> Result<Publication, Failure> {
             "{shown} will arrive without its executable bit; publish a folder to keep it"
         ));
     }
-    let manifest = Manifest::of(&args.path)?;
+    let packed = Crate::at(&args.path)?;
+    let manifest = packed.as_ref().map_or_else(|| Manifest::of(&args.path), Manifest::of_crate)?;
     let version = args.version.or(manifest.version);
     let version = version.ok_or_else(|| Failure::usage("add --version 1.0.0, or write the version into septa.toml"))?;
     let name = match args.name.map(Text).or(manifest.name) {
         Some(name) => name,
         None => Text(name_of(if args.path.file_name().is_some() { &args.path } else { &path })?),
     };
-    let words = if args.words.is_empty() { manifest.words } else { args.words };
+    let mut words = if args.words.is_empty() { manifest.words } else { args.words };
+    if let Some(packed) = packed {
+        if !packed.is(&name.0, &version) {
+            let what = format!("{shown} is a crate, and its Cargo.toml says {}@{}", packed.name(), packed.version());
+            return Err(Failure::new(what, "leave out --name and --version"));
+        }
+        words.push(Crate::WORD.to_owned());
+    }
     Ok(Publication {
         path: path.into(),
         name,

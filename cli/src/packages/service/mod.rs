@@ -26,6 +26,7 @@ use tokio::{
 use super::{Action, Call, Events, state::State};
 use crate::failure::Failure;
 use book::Book;
+pub(super) use reading::not_fetched;
 pub(crate) use start::Options;
 
 /// Maximum number of subscriptions at once. Leaves places on the control socket for other commands.
@@ -38,7 +39,7 @@ pub(crate) struct Service {
     started: Instant,
     book: Arc<Book>,
     mesh: Mesh,
-    files: Content,
+    pub(super) files: Content,
     /// Held while a registry is added or removed, so that the file and `registries` agree.
     state: Mutex<State>,
     registries: watch::Sender<BTreeMap<PeerId, Registry>>,
@@ -96,7 +97,7 @@ impl Service {
         self.registries.borrow().values().cloned().collect()
     }
 
-    fn registry(&self, key: PeerId) -> Result<Registry, Failure> {
+    pub(super) fn registry(&self, key: PeerId) -> Result<Registry, Failure> {
         self.registries.borrow().get(&key).cloned().ok_or_else(|| {
             Failure::new(format_args!("the registry {key} is not followed"), "run the septa follow line of its owner")
         })

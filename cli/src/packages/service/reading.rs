@@ -1,6 +1,6 @@
 //! The calls that find and fetch releases.
 
-use std::{collections::BTreeMap, future::pending, path::Path, time::Duration};
+use std::{collections::BTreeMap, fmt::Display, future::pending, path::Path, time::Duration};
 
 use futures_util::future::join_all;
 use septa_driver::{
@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::{Job, MAX_SUBSCRIPTIONS, choose_among, content_failure};
 use crate::{
     failure::Failure,
-    packages::{Entry, Event, Listed, Text},
+    packages::{Entry, Event, Listed, Text, call::hex},
 };
 
 /// The age in days from which `get` mentions a publisher's head. Heads do not expire, so peers could hide newer ones.
@@ -170,7 +170,7 @@ pub(super) fn listed(registry: &Registry, release: &Release) -> Listed {
         registry: registry.owner(),
         id: Text(release.id),
         size: release.size,
-        sha256: release.sha256.iter().map(|byte| format!("{byte:02x}")).collect(),
+        sha256: hex(&release.sha256),
         needs: release.needs.iter().filter_map(spec).collect(),
         indirect: false,
     };
@@ -181,7 +181,7 @@ pub(super) fn unresolved(error: ResolveError) -> Failure {
     Failure::explain(error, "septa search lists the packages")
 }
 
-fn not_fetched(entry: &Entry, error: ContentError) -> Failure {
+pub(in crate::packages) fn not_fetched(entry: impl Display, error: ContentError) -> Failure {
     match error {
         ContentError::Fetch(FetchError::NoPeers | FetchError::NotFound | FetchError::Unanswered(..)) => Failure::new(
             format_args!("no reachable node has {entry}"),

@@ -140,7 +140,7 @@ impl Background {
         self.printed() + &fs::read_to_string(&self.err).unwrap_or_default()
     }
 
-    fn printed(&self) -> String {
+    pub(super) fn printed(&self) -> String {
         fs::read_to_string(&self.out).unwrap_or_default()
     }
 

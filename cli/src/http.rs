@@ -1,10 +1,12 @@
 //! A bounded HTTP/1 server for read-only pages. Each connection carries one request.
 
-use std::{collections::VecDeque, convert::Infallible, future, io, mem, net::SocketAddr, sync::Arc, time::Duration};
+use std::{collections::VecDeque, convert::Infallible, io, mem, net::SocketAddr, sync::Arc, time::Duration};
 
+use futures_util::{FutureExt, future::BoxFuture};
+use http_body_util::Full;
 use hyper::{
     Method, Request, Response, StatusCode,
-    body::Incoming,
+    body::{Bytes, Incoming},
     header::{ALLOW, CONTENT_TYPE, HeaderValue},
     server::conn::http1,
     service::service_fn,
@@ -22,15 +24,14 @@ use tokio::{
 const MAX_CONNECTIONS: usize = 64;
 /// Maximum length of a request's head. Stops an endless header from filling the memory. Bodies are not read.
 const MAX_HEAD_LEN: usize = 16 << 10;
-/// Time for a client to send its request and read the response.
-pub(super) const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause after a failed accept, which usually fails again at once.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-pub(super) const TEXT: &str = "text/plain; charset=utf-8";
+pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
+pub(crate) const JSON: &str = "application/json";
 
-/// Returns the page at a path.
-type Pages = Arc<dyn Fn(&str) -> Response<String> + Send + Sync>;
+pub(crate) type Page = Response<Full<Bytes>>;
+type Pages = Arc<dyn Fn(Request<Incoming>) -> BoxFuture<'static, Page> + Send + Sync>;
 
 /// A running server. Dropping it closes the port and all connections.
 pub(crate) struct Server {
@@ -39,13 +40,15 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    pub(super) async fn bind(
+    /// Serves `pages`. A connection is closed after `timeout`, whichever end is slow.
+    pub(crate) async fn bind<F: Future<Output = Page> + Send + 'static>(
         addr: SocketAddr,
         timeout: Duration,
-        pages: impl Fn(&str) -> Response<String> + Send + Sync + 'static,
+        pages: impl Fn(Request<Incoming>) -> F + Send + Sync + 'static,
     ) -> io::Result<Self> {
         let listener = TcpListener::bind(addr).await?;
-        Ok(Self { addr: listener.local_addr()?, _task: Task(tokio::spawn(accept(listener, timeout, Arc::new(pages)))) })
+        let pages = Arc::new(move |request| pages(request).boxed());
+        Ok(Self { addr: listener.local_addr()?, _task: Task(tokio::spawn(accept(listener, timeout, pages))) })
     }
 
     /// The address, with its actual port.
@@ -85,24 +88,24 @@ async fn accept(listener: TcpListener, timeout: Duration, pages: Pages) {
 }
 
 async fn answer(socket: TcpStream, timeout: Duration, pages: Pages) {
-    let service = service_fn(move |request| future::ready(Ok::<_, Infallible>(route(&request, &pages))));
+    let service = service_fn(move |request| route(request, pages.clone()).map(Ok::<_, Infallible>));
     let mut builder = http1::Builder::new();
     builder.keep_alive(false).half_close(true).max_buf_size(MAX_HEAD_LEN).max_header_size(MAX_HEAD_LEN);
     // A failure concerns only this client, and hyper has told it where that is possible.
     let _ = time::timeout(timeout, builder.serve_connection(TokioIo::new(socket), service)).await;
 }
 
-fn route(request: &Request<Incoming>, pages: &Pages) -> Response<String> {
+async fn route(request: Request<Incoming>, pages: Pages) -> Page {
     if matches!(*request.method(), Method::GET | Method::HEAD) {
-        return pages(request.uri().path());
+        return pages(request).await;
     }
-    let mut refusal = response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n".to_owned());
+    let mut refusal = response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n");
     refusal.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
     refusal
 }
 
-pub(super) fn response(status: StatusCode, content_type: &'static str, body: String) -> Response<String> {
-    let mut response = Response::new(body);
+pub(crate) fn response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Page {
+    let mut response = Response::new(Full::new(body.into()));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
@@ -118,7 +121,7 @@ mod tests {
     const GET: &str = "GET /page?query HTTP/1.1\r\n\r\n";
 
     async fn start(timeout: Duration) -> Server {
-        let echo = |path: &str| response(StatusCode::OK, TEXT, path.to_owned());
+        let echo = async |request: Request<_>| response(StatusCode::OK, TEXT, request.uri().path().to_owned());
         Server::bind(([127, 0, 0, 1], 0).into(), timeout, echo).await.unwrap()
     }
 

@@ -1,0 +1,224 @@
+//! The `.crate` file that `cargo package` writes, and its line in cargo's index.
+//!
+//! The Cargo Book defines the line, in "Registry Index".
+
+use std::{
+    collections::BTreeMap,
+    io::{self, Read},
+    path::Path,
+};
+
+use flate2::read::GzDecoder;
+use septa_driver::registry::{Name, Version};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::Text;
+use crate::{failure::Failure, small_file};
+
+/// Maximum number of bytes that are inflated to find the manifest. Stops a small file from taking minutes and gigabytes.
+const MAX_INFLATED_LEN: u64 = 64 << 20;
+/// Maximum length of the manifest. Stops its tables from filling memory.
+const MAX_MANIFEST_LEN: usize = 1 << 20;
+/// The name by which an index refers to cargo's default registry.
+const DEFAULT_REGISTRY: &str = "https://github.com/rust-lang/crates.io-index";
+
+/// The manifest of a crate, in the form to which `cargo package` normalises it.
+#[derive(Deserialize)]
+pub(crate) struct Crate {
+    package: Package,
+    #[serde(default)]
+    features: BTreeMap<String, Vec<String>>,
+    #[serde(flatten)]
+    common: Dependencies,
+    #[serde(default)]
+    target: BTreeMap<String, Dependencies>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct Package {
+    name: String,
+    version: Text<Version>,
+    #[serde(default)]
+    description: String,
+    #[serde(default)]
+    keywords: Vec<String>,
+    links: Option<String>,
+    rust_version: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+struct Dependencies {
+    dependencies: BTreeMap<String, Dependency>,
+    #[serde(alias = "dev_dependencies")]
+    dev_dependencies: BTreeMap<String, Dependency>,
+    #[serde(alias = "build_dependencies")]
+    build_dependencies: BTreeMap<String, Dependency>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct Dependency {
+    version: String,
+    package: Option<String>,
+    registry_index: Option<String>,
+    #[serde(default)]
+    features: Vec<String>,
+    #[serde(default)]
+    optional: bool,
+    #[serde(alias = "default_features")]
+    default_features: Option<bool>,
+}
+
+impl Crate {
+    /// The search word that marks a release as a crate.
+    pub(crate) const WORD: &str = "crate";
+    /// Maximum length of the file, in bytes. The index holds a crate in memory while it serves it.
+    pub(crate) const MAX_LEN: usize = 32 << 20;
+
+    /// Reads a file to publish. `None` unless its name ends in `.crate`.
+    pub(crate) fn at(path: &Path) -> Result<Option<Self>, Failure> {
+        if path.extension().is_none_or(|ending| ending != "crate") || path.is_dir() {
+            return Ok(None);
+        }
+        let parsed =
+            std::fs::File::open(path).and_then(|file| Self::parse(&small_file::read_from(file, Self::MAX_LEN)?));
+        parsed.map(Some).map_err(|why| {
+            let hint = "publish the file that cargo package has written, or give this one another ending";
+            Failure::new(format_args!("{} cannot be published as a crate: {why}", path.display()), hint)
+        })
+    }
+
+    /// Finds the manifest in the bytes of a file.
+    pub(super) fn parse(file: &[u8]) -> io::Result<Self> {
+        let mut archive = tar::Archive::new(GzDecoder::new(file).take(MAX_INFLATED_LEN));
+        for entry in archive.entries()? {
+            let entry = entry?;
+            if entry.path()?.iter().skip(1).eq(["Cargo.toml"]) {
+                let text = small_file::read_from(entry, MAX_MANIFEST_LEN)?;
+                return toml::from_slice(&text).map_err(|error| io::Error::other(error.message()));
+            }
+        }
+        Err(io::Error::other("it has no Cargo.toml"))
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.package.name
+    }
+
+    pub(crate) fn version(&self) -> &Version {
+        &self.package.version.0
+    }
+
+    pub(crate) fn description(&self) -> &str {
+        &self.package.description
+    }
+
+    pub(crate) fn keywords(&self) -> &[String] {
+        &self.package.keywords
+    }
+
+    /// Whether the manifest has this name and version.
+    pub(crate) fn is(&self, name: &Name, version: &Version) -> bool {
+        self.name().eq_ignore_ascii_case(name.as_str()) && self.version() == version
+    }
+
+    /// Returns the line of the index.
+    pub(super) fn entry(&self, sha256: &str, is_yanked: bool) -> Value {
+        let targets = self.target.iter().map(|(target, tables)| (Some(target.as_str()), tables));
+        let all = [(None, &self.common)].into_iter().chain(targets).flat_map(|(target, tables)| tables.entries(target));
+        let Package { name, version, links, rust_version, .. } = &self.package;
+        json!({
+            "name": name, "vers": version, "deps": all.collect::<Value>(), "cksum": sha256, "features": self.features,
+            "yanked": is_yanked, "links": links, "rust_version": rust_version,
+        })
+    }
+}
+
+impl Dependencies {
+    fn entries(&self, target: Option<&str>) -> impl Iterator<Item = Value> {
+        let kinds =
+            [("normal", &self.dependencies), ("dev", &self.dev_dependencies), ("build", &self.build_dependencies)];
+        kinds.into_iter().flat_map(move |(kind, table)| {
+            table.iter().map(move |(name, dependency)| {
+                json!({
+                    "name": name, "package": dependency.package, "req": dependency.version, "kind": kind,
+                    "target": target, "features": dependency.features, "optional": dependency.optional,
+                    "default_features": dependency.default_features.unwrap_or(true),
+                    // Without it, cargo would look for a public dependency among the team's crates.
+                    "registry": dependency.registry_index.as_deref().unwrap_or(DEFAULT_REGISTRY),
+                })
+            })
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flate2::{Compression, write::GzEncoder};
+
+    use super::*;
+
+    const PACKAGE: &str = "[package]\nname = 'Tool'\nversion = '1.2.0'\n";
+
+    fn pack(files: &[(&str, &[u8])]) -> Vec<u8> {
+        let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
+        for (path, bytes) in files {
+            let mut header = tar::Header::new_gnu();
+            header.set_size(bytes.len() as u64);
+            archive.append_data(&mut header, path, *bytes).unwrap();
+        }
+        archive.into_inner().unwrap().finish().unwrap()
+    }
+
+    #[test]
+    fn the_entry_has_every_kind_of_dependency() {
+        let manifest = format!(
+            "{PACKAGE}links = 'z'\nrust-version = '1.80'\n[features]\nfast = ['dep:json']\n\
+             [dependencies.json]\nversion = '1.4'\npackage = 'team-json'\nregistry-index = 'sparse+http://team/'\n\
+             optional = true\ndefault-features = false\nfeatures = ['std']\n\
+             [target.'cfg(unix)'.build-dependencies.cc]\nversion = '1'\n"
+        );
+        let file = pack(&[("t/examples/a/Cargo.toml", b"nested"), ("t/Cargo.toml", manifest.as_bytes())]);
+        let expected = json!({
+            "name": "Tool", "vers": "1.2.0", "cksum": "00", "yanked": true, "links": "z", "rust_version": "1.80",
+            "features": { "fast": ["dep:json"] },
+            "deps": [
+                {
+                    "name": "json", "package": "team-json", "req": "1.4", "kind": "normal", "target": null,
+                    "features": ["std"], "optional": true, "default_features": false, "registry": "sparse+http://team/",
+                },
+                {
+                    "name": "cc", "package": null, "req": "1", "kind": "build", "target": "cfg(unix)",
+                    "features": [], "optional": false, "default_features": true, "registry": DEFAULT_REGISTRY,
+                },
+            ],
+        });
+        assert_eq!(Crate::parse(&file).unwrap().entry("00", true), expected);
+    }
+
+    #[test]
+    fn a_manifest_is_read_up_to_the_limits() {
+        for len in [MAX_MANIFEST_LEN, MAX_MANIFEST_LEN + 1] {
+            let manifest = [PACKAGE, &"#".repeat(len - PACKAGE.len())].concat();
+            assert_eq!(Crate::parse(&pack(&[("t/Cargo.toml", manifest.as_bytes())])).is_ok(), len == MAX_MANIFEST_LEN);
+        }
+        // Two headers and the manifest take three blocks.
+        let fitting = MAX_INFLATED_LEN as usize - 3 * 512;
+        for len in [fitting, fitting + 1] {
+            let file = pack(&[("t/.zeros", &vec![0; len]), ("t/Cargo.toml", PACKAGE.as_bytes())]);
+            assert_eq!(Crate::parse(&file).is_ok(), len == fitting);
+        }
+    }
+
+    #[test]
+    fn damage_causes_no_panic() {
+        let file = pack(&[("t/Cargo.toml", PACKAGE.as_bytes())]);
+        for at in 0..file.len() {
+            assert!(at > file.len() / 2 || Crate::parse(&file[..at]).is_err());
+            let _ = Crate::parse(&[&file[..at], &[!file[at]], &file[at + 1..]].concat());
+        }
+    }
+}
