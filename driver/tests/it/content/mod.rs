@@ -2,6 +2,7 @@
 #![cfg(unix)]
 
 mod faults;
+mod forging;
 mod peers;
 mod saving;
 mod store;
