@@ -22,6 +22,7 @@ use tokio::{sync::Semaphore, task::spawn_blocking};
 
 use super::{Crate, Service, call::hex, service::not_fetched};
 use crate::{
+    escape,
     http::{JSON, Page, Server, TEXT, response},
     output::warn,
 };
@@ -61,7 +62,8 @@ impl Index {
             Some(host) => self.page(&host, request.uri().path()).await,
             None => Err((StatusCode::FORBIDDEN, "use 127.0.0.1 or localhost as the host".to_owned())),
         };
-        page.unwrap_or_else(|(status, text)| response(status, TEXT, text + "\n"))
+        // Cargo prints the text, which can quote a publisher's manifest.
+        page.unwrap_or_else(|(status, text)| response(status, TEXT, escape::line(&text) + "\n"))
     }
 
     async fn page(&self, host: &Authority, path: &str) -> Result<Page, Refusal> {
@@ -122,7 +124,8 @@ impl Index {
         let _turn = self.reads.acquire().await;
         let file = self.service.files.read(release.id).await.map_err(|error| unavailable(release, error))?;
         let parsed = spawn_blocking(move || Crate::parse(&file)).await.unwrap_or_else(|error| Err(error.into()));
-        let invalid = |why| (StatusCode::UNPROCESSABLE_ENTITY, format!("{release} is not a crate: {why}; yank it"));
+        let invalid =
+            |why| (StatusCode::UNPROCESSABLE_ENTITY, format!("{release} is not a crate: {why}; tell its publisher"));
         let manifest = parsed.map_err(|why| invalid(why.to_string()))?;
         if !manifest.is(&release.name.package, &release.version) {
             return Err(invalid("its Cargo.toml has another name or version".to_owned()));

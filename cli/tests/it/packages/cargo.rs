@@ -7,6 +7,7 @@ use std::{
     process::{Command, Output},
 };
 
+use flate2::{Compression, write::GzEncoder};
 use serde_json::Value;
 
 use super::person::{Background, Person, text};
@@ -165,6 +166,20 @@ fn a_crate_is_published_up_to_32_mib() {
     let key = alice.ok("publish target/package/tool-1.0.0.crate")["release"]["registry"].clone();
     let (_node, address) = node(&alice);
     assert!(get(&address, &address, &format!("{}/to/ol/tool", text(&key))).contains(r#""vers":"1.0.0""#));
+}
+
+#[test]
+fn a_publishers_text_stays_text_in_an_error() {
+    let (alice, manifest) = (Person::new("alice"), r#"package = { name = "tool", version = "\u001b[2J" }"#);
+    let (mut archive, mut header) =
+        (tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast())), tar::Header::new_gnu());
+    header.set_size(manifest.len() as u64);
+    archive.append_data(&mut header, "tool/Cargo.toml", manifest.as_bytes()).unwrap();
+    alice.write("tool", archive.into_inner().unwrap().finish().unwrap());
+    let key = alice.ok("publish tool --version 1.0.0 --words crate")["release"]["registry"].clone();
+    let (_node, address) = node(&alice);
+    let page = get(&address, &address, &format!("{}/to/ol/tool", text(&key)));
+    assert!(page.contains("[2J") && !page.contains('\x1b'), "{page:?}");
 }
 
 #[test]
