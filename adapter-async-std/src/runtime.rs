@@ -64,11 +64,21 @@ impl Runtime for AsyncStdRuntime {
         Box::pin(async move { socket(TcpStream::connect(addr).await?, addr) })
     }
 
+    fn connect_from(&self, local: SocketAddr, remote: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {
+        Box::pin(async move {
+            let connecting = Async::new_nonblocking(adapter::connect_from(local, remote)?)?;
+            connecting.writable().await?;
+            let stream = connecting.into_inner()?;
+            stream.take_error()?.map_or_else(|| socket(stream.into(), remote), Err)
+        })
+    }
+
     fn listen(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Acceptor>>> {
         Box::pin(async move {
             let listener = TcpListener::from(adapter::listen(addr)?);
             let local = listener.local_addr()?;
-            Ok(Box::new(AcceptByFuture::new(listener, local, accept)) as Box<dyn Acceptor>)
+            let acceptor = AcceptByFuture::new(listener, local, accept);
+            Ok(Box::new(acceptor.with_share_port(|listener| adapter::share_port(listener.into()))) as Box<dyn Acceptor>)
         })
     }
 

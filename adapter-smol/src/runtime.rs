@@ -60,11 +60,20 @@ impl Runtime for SmolRuntime {
         Box::pin(async move { socket(Async::<TcpStream>::connect(addr).await?, addr) })
     }
 
+    fn connect_from(&self, local: SocketAddr, remote: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {
+        Box::pin(async move {
+            let stream = Async::new_nonblocking(adapter::connect_from(local, remote)?)?;
+            stream.writable().await?;
+            stream.get_ref().take_error()?.map_or_else(|| socket(stream, remote), Err)
+        })
+    }
+
     fn listen(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Acceptor>>> {
         Box::pin(async move {
             let listener = Async::new_nonblocking(adapter::listen(addr)?)?;
             let local = listener.get_ref().local_addr()?;
-            Ok(Box::new(AcceptByFuture::new(listener, local, accept)) as Box<dyn Acceptor>)
+            let acceptor = AcceptByFuture::new(listener, local, accept);
+            Ok(Box::new(acceptor.with_share_port(|listener| adapter::share_port(listener.into()))) as Box<dyn Acceptor>)
         })
     }
 

@@ -15,7 +15,7 @@ use septa_core::crypto::AwsLc as DefaultProvider;
 use septa_core::crypto::RustCrypto as DefaultProvider;
 use septa_core::{Instant, Seed, crypto::Provider};
 use septa_driver::{
-    adapter::{OsSeeds, bind_udp, interfaces, listen, unix_time},
+    adapter::{OsSeeds, bind_udp, connect_from, interfaces, listen, share_port, unix_time},
     runtime::{
         Acceptor, BoxFuture, InterfaceAddr, Runtime, Socket, SocketReader, SocketWriter, Timer, UdpBind, UdpSocket,
     },
@@ -85,6 +85,14 @@ impl Runtime for TokioRuntime {
 
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {
         self.within(async move { socket(TcpStream::connect(addr).await?, addr) })
+    }
+
+    fn connect_from(&self, local: SocketAddr, remote: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {
+        self.within(async move {
+            let stream = TcpStream::from_std(connect_from(local, remote)?)?;
+            stream.writable().await?;
+            stream.take_error()?.map_or_else(|| socket(stream, remote), Err)
+        })
     }
 
     fn listen(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Acceptor>>> {
@@ -210,5 +218,9 @@ impl Acceptor for TokioAcceptor {
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
         self.0.local_addr()
+    }
+
+    fn share_port(&self) -> io::Result<()> {
+        share_port((&self.0).into())
     }
 }

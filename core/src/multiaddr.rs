@@ -9,6 +9,7 @@
 
 pub(crate) mod base64url;
 mod binary;
+mod circuit;
 mod protocol;
 #[cfg(test)]
 mod tests;

@@ -188,6 +188,13 @@ impl<'v> Writer<'v> {
         self
     }
 
+    /// Writes a `fixed64` field.
+    pub fn fixed64(&mut self, field: u32, value: u64) -> &mut Self {
+        self.key(field, 1);
+        self.out.extend_from_slice(&value.to_le_bytes());
+        self
+    }
+
     fn key(&mut self, field: u32, wire_type: u64) {
         debug_assert!((1..1 << 29).contains(&field), "field number out of range");
         self.varint((u64::from(field) << 3) | wire_type);

@@ -45,6 +45,9 @@ pub enum ConfigError {
     /// The configuration of a node is invalid.
     #[error(transparent)]
     Node(InvalidValues),
+    /// The list of relays is invalid.
+    #[error(transparent)]
+    Relays(septa_nat::InvalidRelay),
     /// The agent version is longer than the 256 bytes that peers keep.
     #[error("the agent version has {len} bytes; at most 256 are kept by peers")]
     AgentVersionTooLong {
@@ -225,6 +228,9 @@ pub enum OpenStreamError {
     /// The application handshake is not complete; wait for [`Connection::ready`](crate::Connection::ready).
     #[error("the application handshake is not done yet")]
     NotReady,
+    /// The connection is a [restricted](septa_core::node::Circuit::is_restricted) circuit.
+    #[error("the connection leads through a limited relay; wait for a direct one, or allow limited relays")]
+    LimitedRelay,
     /// This end is closing the connection.
     #[error("this node is closing the connection")]
     Closing,

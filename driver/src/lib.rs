@@ -15,7 +15,8 @@
 #![forbid(unsafe_code)]
 
 // The layers, from the bottom: `connection`, `services`, `endpoint`, `node`, and then the protocols that run on a node.
-// Each imports only earlier ones. Calls go upwards through `connection::Owner` and `endpoint::Supervisor`.
+// Each imports only earlier ones. Calls go upwards through `connection::Owner` and `endpoint::Supervisor`,
+// and from a node to the methods that `nat` adds to it, which start NAT traversal when it is needed.
 
 pub mod adapter;
 mod blocking;
@@ -37,6 +38,7 @@ mod error;
 pub mod machine;
 #[cfg(feature = "mesh")]
 pub mod mesh;
+pub mod nat;
 pub mod node;
 #[cfg(feature = "mesh")]
 pub mod offer;

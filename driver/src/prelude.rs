@@ -29,6 +29,7 @@ pub use crate::{
         PingError,
     },
     machine,
+    nat::{self, Reachability},
     node::{
         self, Ban, DialError, Event, EventFilter, EventKind, InboundStream, IncomingStreams, Intent, Node, NodeBuilder,
         NodeLimits, OpenError, PeerError, PeerInfo, PeerState, ReachError, ShutDown, Subscription,

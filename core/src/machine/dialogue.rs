@@ -18,6 +18,12 @@ pub trait Dialogue: Protocol {
     /// Called while fewer than [`max_outbound`](super::Limits::max_outbound) are running.
     fn poll_open(&mut self, now: Instant, id: DialogueId) -> Option<Opening>;
 
+    /// The protocols to propose for a dialogue that this end began; by default all of [`Protocol::protocols`].
+    fn proposals(&self, id: DialogueId) -> &[ProtocolId] {
+        let _ = id;
+        self.protocols()
+    }
+
     /// Handles the protocol that the peer has agreed on for a dialogue that this end began.
     ///
     /// If several were proposed, this comes before the first step. Otherwise it comes before the first message.
@@ -50,6 +56,14 @@ pub trait Dialogue: Protocol {
 /// Identifies a dialogue. Never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct DialogueId(pub(crate) u64);
+
+#[cfg(any(test, feature = "testing"))]
+impl DialogueId {
+    /// Creates an id, for a unit test of a machine.
+    pub fn numbered(number: u64) -> Self {
+        Self(number)
+    }
+}
 
 /// A request to begin a dialogue.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

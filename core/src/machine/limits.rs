@@ -40,6 +40,9 @@ pub struct Limits {
     /// Time that a new peer has to identify itself. After it, the peer arrives without its addresses. Raising it delays
     /// peers that do not support identify. Default: 2 s.
     pub identify_timeout: Duration,
+    /// Whether peers arrive over [restricted](crate::node::Circuit::is_restricted) circuits, too. It suits only machines
+    /// that send little, because the relay cuts such a circuit after some kilobytes. Default: false.
+    pub restricted_circuits: bool,
     /// How often in a row the stream of a [`Machine`](super::Machine) is reopened at once after the peer has reset it.
     /// After that, the peer is gone. Stops two incompatible ends from retrying in a tight loop. Default: 3.
     pub max_reopens: u32,
@@ -66,6 +69,7 @@ impl Default for Limits {
             inbound_timeout: Duration::from_secs(30),
             reuse_inbound: false,
             identify_timeout: Duration::from_secs(2),
+            restricted_circuits: false,
             max_reopens: 3,
             reopen_pause: Duration::from_secs(60),
             max_reopens_per_connection: None,

@@ -10,7 +10,7 @@ use crate::{
     ConnectionId, Host, Instant, Multiaddr, PeerId, ProtocolId,
     connection::{Priority, ReadError, WriteError},
     host::{Event, StreamId},
-    node::{DialFailure, DialId, Scope},
+    node::{DialFailure, DialId, Endpoints, Scope},
 };
 
 impl<M: Protocol> Carrier<M> {
@@ -47,9 +47,11 @@ impl Transport for Host {
     }
 
     fn arrival(&mut self, id: ConnectionId) -> Option<Arrival> {
-        let (remote, info) = (self.node().endpoints(id)?.remote.clone(), self.remote_info(id).cloned());
+        let (Endpoints { local, remote }, path) = (self.node().endpoints(id)?.clone(), self.node().path(id)?);
+        let info = self.remote_info(id).cloned();
         let connection = self.connection(id)?;
-        Some(Arrival::new(connection.peer()?, connection.role(), remote, connection.channel_binding()?, info))
+        let arrival = Arrival::new(connection.peer()?, connection.role(), remote, connection.channel_binding()?, info);
+        Some(arrival.with_path(local, path))
     }
 
     fn last_received(&mut self, connection: ConnectionId) -> Option<Instant> {

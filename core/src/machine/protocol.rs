@@ -4,7 +4,7 @@ use super::{Limits, Wish};
 use crate::{
     Instant, Multiaddr, PeerId, ProtocolId, Role, SignedPeerRecord,
     connection::Priority,
-    node::{Dialed, FailedAttempt},
+    node::{Dialed, FailedAttempt, Path},
     protocol::identify::RemoteInfo,
 };
 
@@ -94,6 +94,10 @@ pub struct Arrival {
     pub role: Role,
     /// The address of the peer's end of the connection.
     pub remote: Multiaddr,
+    /// The address of this end of the connection, if the transport knows it.
+    pub local: Option<Multiaddr>,
+    /// Whether the connection is direct or relayed.
+    pub path: Path,
     /// A value that is equal on both ends and unique to the connection. A proof that covers it cannot be replayed.
     pub channel_binding: [u8; 32],
     /// The peer's identify information; `None` if it sent none within [`Limits::identify_timeout`].
@@ -103,7 +107,13 @@ pub struct Arrival {
 impl Arrival {
     /// Describes a peer, for a [`Transport`](super::Transport) or a unit test.
     pub fn new(id: PeerId, role: Role, remote: Multiaddr, channel_binding: [u8; 32], info: Option<RemoteInfo>) -> Self {
-        Self { id, role, remote, channel_binding, info }
+        Self { id, role, remote, local: None, path: Path::Direct, channel_binding, info }
+    }
+
+    /// Sets the address of this end and the path of the connection.
+    #[must_use]
+    pub fn with_path(self, local: Multiaddr, path: Path) -> Self {
+        Self { local: Some(local), path, ..self }
     }
 
     /// The addresses that the peer has announced: the signed ones if there is a [record](Self::record).

@@ -99,6 +99,15 @@ pub enum Status {
         /// Whether there is another connection, which can take over without an event.
         has_duplicate: bool,
     },
+    /// Streams can be opened only on a [restricted](crate::node::Circuit::is_restricted) circuit.
+    Restricted {
+        /// The circuit.
+        connection: ConnectionId,
+        /// Whether there is another connection, which can take over without an event.
+        has_duplicate: bool,
+        /// Whether no direct connection is to be expected.
+        is_final: bool,
+    },
 }
 
 impl Status {
@@ -107,6 +116,13 @@ impl Status {
         match (node.state(peer), node.connection_to(peer)) {
             (PeerState::Established, Some(connection)) => {
                 Self::Established { connection, has_duplicate: node.connection_count(peer) > 1 }
+            }
+            (PeerState::Connected, Some(connection)) if node.restricted_connection(peer).is_some() => {
+                Self::Restricted {
+                    connection,
+                    has_duplicate: node.connection_count(peer) > 1,
+                    is_final: node.only_limited_relay(peer).is_some(),
+                }
             }
             (PeerState::Connecting | PeerState::Connected, _) => Self::Connecting,
             _ => Self::Absent,

@@ -2,7 +2,7 @@
 
 use crate::{
     Instant, Multiaddr, PeerId,
-    node::{Misbehaviour, Node, Provenance, Scope},
+    node::{Misbehaviour, Node, Provenance, Punch, Scope},
 };
 
 /// A request of a machine to its node. Wishes are carried out in order, and have no answer unless one is named here.
@@ -53,6 +53,12 @@ pub enum Wish {
     /// Ask for at most this many [peers of the book that are worth dialing](Node::dial_candidates).
     /// [`handle_known_peers`](super::Protocol::handle_known_peers) follows.
     KnownPeers(usize),
+    /// Exempt a peer from trimming and dial it from this local port, or undo that; see [`Node::pin`].
+    Pin(PeerId, Option<u16>),
+    /// Try to connect directly to a relayed peer; see [`Node::punch`].
+    Punch(Punch),
+    /// Give up the hope for a direct connection; see [`Node::stay_relayed`].
+    StayRelayed(PeerId),
 }
 
 impl Wish {
@@ -69,6 +75,9 @@ impl Wish {
             Self::Reconnect(peer) => node.reconnect(now, *peer),
             Self::Report(peer) => node.report(now, *peer, Misbehaviour::InvalidMessage),
             Self::ReportForgery(peer) => node.report(now, *peer, Misbehaviour::ForgedData),
+            Self::Pin(peer, port) => node.pin(now, *peer, *port),
+            Self::Punch(punch) => node.punch(now, punch),
+            Self::StayRelayed(peer) => node.stay_relayed(now, *peer),
             // The carrier handles these itself.
             Self::Keep(_) | Self::Release(_) | Self::LastHeard(_) | Self::Dial { .. } | Self::KnownPeers(_) => {}
         }

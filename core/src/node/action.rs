@@ -3,7 +3,7 @@
 use alloc::{string::String, vec::Vec};
 use core::time::Duration;
 
-use super::{AttemptId, Ban, BookError, Component, DialId, Dialed, Endpoints, LimitName, PeerState};
+use super::{AttemptId, Ban, BookError, Circuit, Component, DialId, Dialed, Endpoints, LimitName, Path, PeerState};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId, Role,
     connection::{CloseReason, DenyReason},
@@ -173,6 +173,22 @@ pub enum Event {
         /// The peers that were reached, and the addresses that failed.
         outcome: Dialed,
     },
+    /// New streams to a peer take another path: its first connection is relayed, or a direct one has taken over.
+    PathChanged {
+        /// The peer.
+        peer: PeerId,
+        /// The connection for new streams.
+        connection: ConnectionId,
+        /// Its path.
+        path: Path,
+    },
+    /// Hole punching has failed or is impossible, so the connection to a peer stays relayed.
+    StaysRelayed {
+        /// The peer.
+        peer: PeerId,
+        /// The circuit. If it is restricted, the application cannot use the peer.
+        circuit: Circuit,
+    },
 }
 
 /// An address that could not be dialed.
@@ -225,6 +241,15 @@ pub enum DialFailure {
     /// The [dial of an address](super::Node::dial_addr) has reached another node with the identity of this one.
     #[error("another node there has the identity of this one (give each node its own identity file)")]
     SharedIdentity,
+    /// The relay of a circuit address was not reached, or has not opened the circuit.
+    #[error("{cause}")]
+    Relay {
+        /// The cause, with a remedy if one is known.
+        cause: String,
+    },
+    /// The peer was reached only through a relay that limits its circuits.
+    #[error("only a limited relay leads to the peer, and hole punching has failed")]
+    OnlyLimitedRelay,
 }
 
 /// Why a dial was not started.

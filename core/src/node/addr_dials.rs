@@ -85,7 +85,7 @@ impl Node {
         self.addr_dials.as_mut()?.0.get_mut(&id)
     }
 
-    fn addr_dials(&self) -> impl Iterator<Item = &AddrDial> {
+    pub(super) fn addr_dials(&self) -> impl Iterator<Item = &AddrDial> {
         self.addr_dials.iter().flat_map(|dials| dials.0.values())
     }
 

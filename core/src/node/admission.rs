@@ -40,6 +40,20 @@ impl Node {
         choose_id: impl FnOnce(&mut Self) -> ConnectionId,
     ) -> Result<Link, DenyReason> {
         self.advance(now);
+        match self.claim_accepted(&endpoints.remote) {
+            Some(peer) => self.punched((peer, Role::Dialer), endpoints, choose_id),
+            None => self.accept_as(now, endpoints, choose_id),
+        }
+    }
+
+    /// Admits a transport on which this node has the listener's role.
+    pub(super) fn accept_as(
+        &mut self,
+        now: Instant,
+        endpoints: Endpoints,
+        choose_id: impl FnOnce(&mut Self) -> ConnectionId,
+    ) -> Result<Link, DenyReason> {
+        self.advance(now);
         let slot = match self.admit_transport(&endpoints.remote) {
             Ok(slot) => slot,
             Err(reason) => {
@@ -149,7 +163,9 @@ impl Node {
             Err(DenyReason::Banned)
         } else if known.is_some_and(|peer| peer.dial_state == DialState::Cooldown) {
             Err(DenyReason::Cooldown)
-        } else if is_tentative && known.is_some_and(|peer| peer.connections.iter().any(|id| self.is_staying(id))) {
+        } else if is_tentative
+            && known.is_some_and(|peer| peer.connections.iter().any(|other| self.makes_needless(other, id)))
+        {
             Err(DenyReason::Duplicate)
         } else if others >= self.config.max_per_peer {
             Err(DenyReason::Limit)
@@ -161,8 +177,10 @@ impl Node {
         }
     }
 
-    fn is_staying(&self, id: &ConnectionId) -> bool {
-        self.connection(id).is_some_and(|entry| entry.is_admitted && !entry.is_leaving())
+    /// Whether `other` stays, and has a path that is at least as good as that of `new`.
+    fn makes_needless(&self, other: &ConnectionId, new: ConnectionId) -> bool {
+        let is_staying = self.connection(other).is_some_and(|entry| entry.is_admitted && !entry.is_leaving());
+        is_staying && (self.is_relayed(new) || !self.is_relayed(*other))
     }
 
     /// Closes an inbound connection that has not completed its handshake.

@@ -105,7 +105,8 @@ impl Node {
         is_outside || self.bans.banned_peer(self.now, *peer).is_some()
     }
 
-    pub(super) fn is_banned_addr(&self, addr: &Multiaddr) -> bool {
+    /// Whether an address begins with an IP in a banned network.
+    pub fn is_banned_addr(&self, addr: &Multiaddr) -> bool {
         leading_ip(addr).is_some_and(|ip| self.bans.banned_addr(self.now, ip).is_some())
     }
 

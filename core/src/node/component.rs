@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use crate::Multiaddr;
+use crate::{Multiaddr, PeerId};
 
 /// A component that depends on the operating system or the network; see [`Event::Failing`](super::Event::Failing).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -16,6 +16,8 @@ pub enum Component {
     Mdns,
     /// The search for the first peers. It fails while the node reaches none.
     Bootstrap,
+    /// The reservation at this relay, through which other peers reach the node.
+    Relay(PeerId),
 }
 
 impl fmt::Display for Component {
@@ -25,6 +27,7 @@ impl fmt::Display for Component {
             Self::Storage => f.write_str("the storage"),
             Self::Mdns => f.write_str("mDNS"),
             Self::Bootstrap => f.write_str("the search for peers"),
+            Self::Relay(relay) => write!(f, "the relay {relay}"),
         }
     }
 }

@@ -46,10 +46,10 @@ pub struct Config {
     pub max_dials: usize,
     /// Maximum number of addresses being resolved, dialed or upgraded at once, for one peer. Default: 4.
     pub max_dials_per_peer: usize,
-    /// Longest time to resolve an address, and then to connect to it. Default: 10 s.
+    /// Longest time to resolve an address, and then to connect to it. A circuit gets twice as long. Default: 10 s.
     pub dial_timeout: Duration,
     /// Time from the start of one attempt to the start of the next address of a peer (RFC 8305, connection attempt
-    /// delay). Default: 250 ms.
+    /// delay). A circuit waits twice as long. Default: 250 ms.
     pub dial_stagger: Duration,
     /// Time over which the addresses of 40 or more persistent peers are dialed. Stops all of them from reconnecting at
     /// the same moment when a network or a listener that they share returns. Of n peers, at most n x 100 ms /

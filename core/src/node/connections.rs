@@ -3,8 +3,8 @@
 use alloc::boxed::Box;
 
 use super::{
-    Action, AttemptId, DialFailure, Endpoints, Event, Misbehaviour, Node, Prefix, dial::Target, loss::Loss,
-    transition::Input,
+    Action, AttemptId, DialFailure, Endpoints, Event, Misbehaviour, Node, Path, Prefix, circuits::Relayed,
+    dial::Target, loss::Loss, transition::Input,
 };
 use crate::{
     ConnectionId, Instant, PeerId, Role,
@@ -19,6 +19,8 @@ pub(super) struct Entry {
     pub(super) peer: Option<PeerId>,
     pub(super) role: Role,
     pub(super) endpoints: Endpoints,
+    /// Set for a circuit.
+    pub(super) relayed: Option<Box<Relayed>>,
     /// The dial attempt that the connection belongs to, until it is open.
     pub(super) attempt: Option<AttemptId>,
     /// The network under which an inbound connection is counted.
@@ -57,11 +59,12 @@ pub(super) enum Phase {
 }
 
 impl Entry {
-    fn new(role: Role, peer: Option<PeerId>, attempt: Option<AttemptId>, endpoints: Endpoints) -> Self {
+    pub(super) fn new(role: Role, peer: Option<PeerId>, attempt: Option<AttemptId>, endpoints: Endpoints) -> Self {
         Self {
             peer,
             role,
             endpoints,
+            relayed: None,
             attempt,
             prefix: None,
             is_reserved: false,
@@ -82,7 +85,20 @@ impl Entry {
     }
 
     pub(super) fn is_ready(&self) -> bool {
-        matches!(self.phase, Phase::Open { is_ready: true, .. })
+        matches!(self.phase, Phase::Open { is_ready: true, .. }) && !self.is_restricted()
+    }
+
+    /// Whether it would be ready if its circuit were not restricted.
+    pub(super) fn is_only_restricted(&self) -> bool {
+        matches!(self.phase, Phase::Open { is_ready: true, .. }) && self.is_restricted()
+    }
+
+    fn is_restricted(&self) -> bool {
+        self.relayed.as_ref().is_some_and(|relayed| relayed.circuit.is_restricted)
+    }
+
+    pub(super) fn path(&self) -> Path {
+        self.relayed.as_ref().map_or(Path::Direct, |relayed| Path::Relayed(relayed.circuit))
     }
 
     pub(super) fn is_present(&self) -> bool {
@@ -156,6 +172,9 @@ impl Node {
             }
             Phase::Open { since, is_ready: before } => {
                 entry.phase = Phase::Open { since, is_ready: is_ready || before };
+                if self.relaying.is_some() {
+                    self.settle_duplicates(peer);
+                }
                 return self.settle_peer(peer);
             }
             Phase::Upgrading | Phase::Retiring { .. } | Phase::Leaving { .. } => return,
@@ -195,6 +214,8 @@ impl Node {
             self.counters.refused.count(DenyReason::SelfDial);
         }
         self.pending_outboxes.remove(&id);
+        // A relay can cut a circuit at any time, so that is no denial by the peer.
+        let loss = if entry.relayed.is_some() && loss == Loss::Denied { Loss::Failure } else { loss };
         if let Some(last) = &entry.report {
             self.counters.count_traffic(last);
         }
@@ -219,6 +240,9 @@ impl Node {
         self.tell(Event::Closed { peer: entry.peer, connection: id, was_open, reason: reported });
         if let Some(known) = entry.peer.and_then(|peer| self.peers.get_mut(&peer)) {
             known.connections.retain(|other| *other != id);
+        }
+        if let Some(relayed) = &entry.relayed {
+            self.circuit_closed(relayed.circuit.relay);
         }
         if let Some(attempt) = entry.attempt
             && let Some(target) = self.attempts.get(&attempt).copied()
@@ -261,9 +285,19 @@ impl Node {
             self.open = self.open.saturating_sub(1);
         }
         entry.phase = Phase::Leaving { since: entry.since() };
-        entry.outbox.put(ToConnection(ConnectionMessage::Close { code }));
-        self.pending_outboxes.insert(id);
+        let relay = entry.peer.filter(|_| self.shutting_down && entry.relayed.is_none());
         self.pending.remove(&id);
+        // The last bytes of circuits still have to pass their relay.
+        if !relay.is_some_and(|relay| self.carries_circuits(&relay)) {
+            self.send_close(id, code);
+        }
+    }
+
+    pub(super) fn send_close(&mut self, id: ConnectionId, code: u32) {
+        if let Some(entry) = self.connections.get_mut(&id) {
+            entry.outbox.put(ToConnection(ConnectionMessage::Close { code }));
+            self.pending_outboxes.insert(id);
+        }
     }
 
     /// Closes an open connection gracefully once its streams have ended, because another one replaces it.

@@ -147,7 +147,9 @@ impl Dial {
 
     /// Whether the peer has denied at least one attempt, so that another one soon would be pointless.
     pub(crate) fn was_denied(&self) -> bool {
-        self.failed.iter().any(|failed| failed.why == DialFailure::Closed(CloseReason::DeniedByRemote))
+        // A relay can cut a circuit at any time, so that is no denial by the peer.
+        let mut direct = self.failed.iter().filter(|failed| !failed.addr.is_circuit());
+        direct.any(|failed| failed.why == DialFailure::Closed(CloseReason::DeniedByRemote))
     }
 
     /// Whether no address is queued and none is being tried.
@@ -166,6 +168,11 @@ impl Dial {
     /// Takes the next address, if there is one and it can start now.
     pub(crate) fn take_next(&mut self, now: Instant) -> Option<Candidate> {
         self.race.take_next(now)
+    }
+
+    /// Whether the next address leads through a relay.
+    pub(crate) fn is_circuit_next(&self) -> bool {
+        self.race.waiting.front().is_some_and(|next| next.addr.is_circuit())
     }
 
     /// Starts an attempt for an address that was [taken](Self::take_next). The next one can start at `next`.

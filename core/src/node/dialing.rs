@@ -1,9 +1,11 @@
 //! Dialing peers: addresses are tried until the first connection opens.
 
 use alloc::{boxed::Box, vec::Vec};
+use core::time::Duration;
 
 use super::{
     Action, AttemptId, DialFailure, DialId, Endpoints, LimitName, Node, Scope,
+    circuits::circuits_last,
     connections::Entry,
     dial::{Attempt, Candidate, Dial, Step, Target},
     stats,
@@ -50,6 +52,9 @@ impl Node {
         choose_id: impl FnOnce(&mut Self) -> ConnectionId,
     ) -> Option<Link> {
         self.advance(now);
+        if let Some(punch) = self.end_punch_attempt(id) {
+            return self.punched(punch, endpoints, choose_id).ok();
+        }
         let target = self.attempts.get(&id).copied()?;
         self.dial_of(&target).filter(|dial| is_at(dial, id, Step::Connecting))?;
         let (owner, expected) = match target {
@@ -88,6 +93,7 @@ impl Node {
     /// Handles a failed attempt: its name could not be resolved, or no connection was established.
     pub fn handle_dial_failed(&mut self, now: Instant, id: AttemptId, why: DialFailure) {
         self.advance(now);
+        self.end_punch_attempt(id);
         let Some(target) = self.attempts.get(&id).copied() else { return };
         let attempt = self.dial_of(&target).and_then(|dial| dial.attempt_mut(id));
         // Once there is a transport, the connection reports the failure.
@@ -100,7 +106,7 @@ impl Node {
     pub(super) fn begin_dial(&mut self, id: PeerId) {
         stats::increase(&mut self.counters.dials_begun);
         let dial = DialId(self.new_id());
-        let dial = Dial::new(dial, self.now, self.book.dial_addrs(&id).cloned());
+        let dial = Dial::new(dial, self.now, circuits_last(self.book.dial_addrs(&id), self.config.max_dials_per_peer));
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.dial = Some(Box::new(dial));
         }
@@ -236,9 +242,11 @@ impl Node {
         } else {
             (Step::Connecting, Action::StartDial { id: attempt, addr })
         };
-        let deadline = now.saturating_add(config.dial_timeout);
-        let next = now.saturating_add(config.dial_stagger);
+        // A circuit takes two connections, and is worth less than a direct one.
+        let doubled_if = |is_circuit: bool, time: Duration| time.saturating_mul(if is_circuit { 2 } else { 1 });
+        let deadline = now.saturating_add(doubled_if(candidate.addr.is_circuit(), config.dial_timeout));
         if let Some(dial) = self.dial_of(&id) {
+            let next = now.saturating_add(doubled_if(dial.is_circuit_next(), config.dial_stagger));
             dial.begin(Attempt { id: attempt, candidate, step, deadline }, next);
         }
         self.attempts.insert(attempt, id);
@@ -254,6 +262,7 @@ impl Node {
         }
         let Target::Addr(id) = target else { return None };
         let scope = self.addr_dial(id)?.scope;
+        let addr = &addr.relay_addr().unwrap_or_else(|| addr.clone());
         (scope > Scope::Machine && !is_name(addr) && !scope.allows(addr)).then_some(DialFailure::OutOfScope)
     }
 
@@ -302,6 +311,8 @@ fn is_at(dial: &&mut Dial, id: AttemptId, step: Step) -> bool {
     dial.attempts().iter().any(|attempt| attempt.id == id && attempt.step == step)
 }
 
+/// Whether the address must be resolved. The name of a relay is resolved when the relay is dialed.
 fn is_name(addr: &Multiaddr) -> bool {
     matches!(addr.protocols().next(), Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)))
+        && !addr.is_circuit()
 }

@@ -7,6 +7,7 @@ use crate::{
     ConnectionId, Instant, PeerId, Role,
     connection::codes,
     link::{ConnectionMessage, Query, ToConnection},
+    mutant,
 };
 
 /// A pending decision between duplicate connections.
@@ -22,6 +23,8 @@ enum Asked {
     Alive { old: ConnectionId, probe: u32 },
     /// The peer decides.
     Peer,
+    /// A direct connection replaces the circuits once it has answered.
+    Direct { direct: ConnectionId, probe: u32 },
 }
 
 /// Minimum time to wait for the answer to a liveness probe.
@@ -32,11 +35,16 @@ const PROBE_TIMEOUT_RTTS: u32 = 4;
 impl Node {
     /// Returns the connection on which to open new streams to a peer.
     ///
-    /// Prefers a connection that is ready, and among duplicates the one that will be kept. Never returns a connection
-    /// that is closing.
+    /// Prefers a connection that is ready, then a direct one, and among duplicates the one that will be kept. Never
+    /// returns a connection that is closing.
     pub fn connection_to(&self, peer: &PeerId) -> Option<ConnectionId> {
         self.present(peer).into_iter().reduce(|old, new| {
             let is_ready = |id: ConnectionId| self.connection(&id).is_some_and(super::Entry::is_ready);
+            if self.is_relayed(old) != self.is_relayed(new) {
+                let (direct, relayed) = if self.is_relayed(old) { (new, old) } else { (old, new) };
+                let takes_over = (is_ready(direct) || !is_ready(relayed)) && !mutant!("circuit-preferred");
+                return if takes_over { direct } else { relayed };
+            }
             // A side that dialed twice has abandoned the older connection.
             if self.role(old) == self.role(new) && is_ready(old) == is_ready(new) { new } else { self.better(old, new) }
         })
@@ -48,6 +56,9 @@ impl Node {
     /// if the old one does not answer a probe, or if one side dialed both and has therefore abandoned the old one.
     /// Otherwise it prefers a connection that is ready, and then the one that it dialed itself.
     pub(super) fn settle_duplicates(&mut self, id: PeerId) {
+        if self.settle_paths(id) {
+            return;
+        }
         let Some((old, new)) = self.oldest_and_newest(&id) else {
             if let Some(peer) = self.peers.get_mut(&id) {
                 peer.settling = None;
@@ -64,13 +75,41 @@ impl Node {
                     self.keep_only(id, kept);
                 }
             }
-            _ if decides => self.send_probe(id, old),
+            _ if decides => self.send_probe(id, old, MIN_PATIENCE, |probe| Asked::Alive { old, probe }),
             Some(Asked::Peer) => {}
             _ => {
                 let deadline = self.now.saturating_add(self.config.settle_timeout);
                 self.set_settling(id, Settling { deadline, asked: Asked::Peer });
             }
         }
+    }
+
+    /// Takes the next step if a peer has both direct and relayed connections. Returns true while it has.
+    ///
+    /// The direct one is probed first, because a peer comes through a relay if it has lost the direct path.
+    fn settle_paths(&mut self, id: PeerId) -> bool {
+        if self.relaying.is_none() || mutant!("circuit-preferred") {
+            return false;
+        }
+        let present = self.present(&id);
+        let Some(direct) = present.iter().copied().rfind(|other| !self.is_relayed(*other)) else { return false };
+        if !present.iter().any(|other| self.is_relayed(*other)) {
+            return false;
+        }
+        match self.peers.get(&id).and_then(|peer| peer.settling).map(|settling| settling.asked) {
+            Some(Asked::Direct { direct: asked, probe }) if asked == direct => {
+                if self.connection(&direct).is_some_and(|entry| entry.is_ready() && entry.last_probe() == probe) {
+                    self.retire_all(id, |node, other| node.is_relayed(other));
+                    return false;
+                }
+            }
+            _ => {
+                // A connection that has just opened has no round-trip time yet, and is hardly dead.
+                let patience = if present.last() == Some(&direct) { self.config.settle_timeout } else { MIN_PATIENCE };
+                self.send_probe(id, direct, patience, |probe| Asked::Direct { direct, probe });
+            }
+        }
+        true
     }
 
     /// Decides after a timeout: either the probe went unanswered, or the peer did not decide.
@@ -84,6 +123,13 @@ impl Node {
         }
         let Some((old, new)) = self.oldest_and_newest(&id) else { return };
         let kept = match settling.asked {
+            Asked::Direct { direct, probe } => {
+                // One that has answered is still in the application's handshake, which has its own deadline.
+                if self.connection(&direct).is_some_and(|entry| entry.last_probe() != probe) {
+                    self.retire_connection(direct, codes::connection::SUPPLANTED);
+                }
+                return self.settle_duplicates(id);
+            }
             Asked::Alive { .. } => new,
             // Keep the connection that the peer would have chosen if the old one had answered its probe.
             Asked::Peer if self.role(old) == self.role(new) => new,
@@ -92,15 +138,15 @@ impl Node {
         self.keep_only(id, kept);
     }
 
-    fn send_probe(&mut self, id: PeerId, old: ConnectionId) {
+    fn send_probe(&mut self, id: PeerId, to: ConnectionId, patience: Duration, asked: impl FnOnce(u32) -> Asked) {
         let probe = self.new_id() as u32;
-        let Some(entry) = self.connections.get_mut(&old) else { return };
+        let Some(entry) = self.connections.get_mut(&to) else { return };
         let rtt = entry.report.as_ref().and_then(|report| report.rtt).unwrap_or_default();
         entry.outbox.put(ToConnection(ConnectionMessage::Query(Query::Probe(probe))));
-        self.pending_outboxes.insert(old);
-        let timeout = rtt.saturating_mul(PROBE_TIMEOUT_RTTS).max(MIN_PATIENCE);
+        self.pending_outboxes.insert(to);
+        let timeout = rtt.saturating_mul(PROBE_TIMEOUT_RTTS).max(patience);
         let deadline = self.now.saturating_add(timeout);
-        self.set_settling(id, Settling { deadline, asked: Asked::Alive { old, probe } });
+        self.set_settling(id, Settling { deadline, asked: asked(probe) });
     }
 
     /// Prefers the connection that is ready, and on a tie the one that the deciding side dialed.
@@ -121,8 +167,13 @@ impl Node {
 
     /// Retires every open connection to a peer except `kept`.
     fn keep_only(&mut self, id: PeerId, kept: ConnectionId) {
+        self.retire_all(id, |_, other| other != kept);
+    }
+
+    /// Retires the open connections to a peer that `is_replaced` selects.
+    fn retire_all(&mut self, id: PeerId, is_replaced: impl Fn(&Self, ConnectionId) -> bool) {
         for other in self.present(&id) {
-            if other != kept {
+            if is_replaced(self, other) {
                 self.retire_connection(other, codes::connection::SUPPLANTED);
             }
         }

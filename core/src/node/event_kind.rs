@@ -36,6 +36,10 @@ pub enum EventKind {
     MessageTooLong,
     /// [`Event::AddrDialed`].
     AddrDialed,
+    /// [`Event::PathChanged`].
+    PathChanged,
+    /// [`Event::StaysRelayed`].
+    StaysRelayed,
 }
 
 impl Event {
@@ -56,6 +60,8 @@ impl Event {
             Self::Recovered { .. } => EventKind::Recovered,
             Self::MessageTooLong { .. } => EventKind::MessageTooLong,
             Self::AddrDialed { .. } => EventKind::AddrDialed,
+            Self::PathChanged { .. } => EventKind::PathChanged,
+            Self::StaysRelayed { .. } => EventKind::StaysRelayed,
         }
     }
 
@@ -66,6 +72,8 @@ impl Event {
             | Self::Opened { peer, .. }
             | Self::DialFailed { peer, .. }
             | Self::AddrRefused { peer, .. }
+            | Self::PathChanged { peer, .. }
+            | Self::StaysRelayed { peer, .. }
             | Self::MessageTooLong { peer, .. } => Some(*peer),
             Self::Closed { peer, .. } | Self::Denied { peer, .. } | Self::HandshakeFailed { peer, .. } => *peer,
             Self::Banned { ban } | Self::Unbanned { ban } => ban.subject.peer(),

@@ -6,7 +6,7 @@
 use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;
 
-use super::{BanReason, BanSubject, Intent, LimitNear, Node, NodeStats, PeerState, connections::Entry};
+use super::{BanReason, BanSubject, Intent, LimitNear, Node, NodeStats, Path, PeerState, connections::Entry};
 use crate::{
     ConnectionId, Multiaddr, PeerId, Role,
     connection::{ProtocolStats, Stats},
@@ -74,6 +74,9 @@ pub struct ConnectionInfo {
     pub local: Multiaddr,
     /// The remote address.
     pub remote: Multiaddr,
+    /// Whether the connection is direct or relayed.
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub path: Path,
     /// The connection's current phase.
     pub phase: ConnectionPhase,
     /// Time since the connection opened; `None` if it has not opened.
@@ -95,7 +98,7 @@ pub enum ConnectionPhase {
     Upgrading,
     /// The peer was admitted.
     Admitted,
-    /// The connection is open, but the application handshake has not finished.
+    /// The connection is open, but the application handshake has not finished, or it is a restricted circuit.
     Open,
     /// The connection is ready for streams.
     Ready,
@@ -167,6 +170,7 @@ impl Node {
             role: entry.role,
             local: entry.endpoints.local.clone(),
             remote: entry.endpoints.remote.clone(),
+            path: entry.path(),
             phase: phase(entry),
             age: entry.since().map(|since| self.now.saturating_duration_since(since)),
             rtt: report.and_then(|report| report.rtt),

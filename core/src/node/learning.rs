@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Node, Provenance, Scope};
+use super::{Node, Provenance, Scope, connections::Entry};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId,
     protocol::identify::{ClaimedRecord, Received},
@@ -11,7 +11,8 @@ use crate::{
 impl Node {
     /// Adds the addresses that a connection's peer announced to the address book.
     ///
-    /// Signed addresses rank above unsigned ones. Only TCP addresses with a literal IP are used. Those with a narrower
+    /// Signed addresses rank above unsigned ones. Only TCP addresses with a literal IP are used, and circuits through
+    /// such addresses if they are [enabled](Self::enable_circuits). Those with a narrower
     /// scope than the connection's remote address are dropped, so that a peer cannot make this node dial into its own
     /// machine or private network.
     ///
@@ -20,7 +21,7 @@ impl Node {
     pub fn identified(&mut self, now: Instant, connection: ConnectionId, received: &Received) {
         self.advance(now);
         let Some(entry) = self.connection(&connection) else { return };
-        let (Some(peer), remote) = (entry.peer, entry.endpoints.remote.clone()) else { return };
+        let (Some(peer), scope) = (entry.peer, scope_of(entry)) else { return };
         if self.connection_to(&peer) != Some(connection) {
             return;
         }
@@ -28,7 +29,8 @@ impl Node {
             ClaimedRecord::Valid(record) => (record.addrs(), Provenance::PeerRecord),
             _ => (received.info.listen_addrs.as_slice(), Provenance::Identify),
         };
-        for addr in addrs.iter().filter(|addr| is_plausible(addr, &remote)) {
+        let dials_circuits = self.dials_circuits;
+        for addr in addrs.iter().filter(|addr| is_plausible(addr, scope, dials_circuits)) {
             // Fails if the book is full, which is harmless here.
             let _ = self.add_addr(now, peer, addr, provenance);
         }
@@ -40,11 +42,8 @@ impl Node {
     /// that of the connection to `source`. If `source` is not connected, only a global address is added. Addresses of
     /// this node itself, and those for which the book has no room, are dropped too.
     pub fn add_addr_from(&mut self, now: Instant, source: &PeerId, peer: PeerId, addr: &Multiaddr) {
-        let is_allowed = match self.connection_to(source).and_then(|id| self.endpoints(id)) {
-            Some(endpoints) => is_plausible(addr, &endpoints.remote),
-            None => Scope::of(addr) == Some(Scope::Global),
-        };
-        if is_allowed && peer != self.local {
+        let scope = self.connection_to(source).and_then(|id| self.connection(&id)).map_or(Scope::Global, scope_of);
+        if is_plausible(addr, scope, self.dials_circuits) && peer != self.local {
             let _ = self.add_addr(now, peer, addr, Provenance::Exchange);
         }
     }
@@ -76,10 +75,18 @@ impl Node {
     }
 }
 
-/// Whether `addr` has at least the scope of `remote`. Stops a peer from making this node dial into its own machine or
-/// private network.
-fn is_plausible(addr: &Multiaddr, remote: &Multiaddr) -> bool {
-    Scope::of(remote).unwrap_or(Scope::Machine).allows(addr)
+/// The scope of a connection's peer.
+fn scope_of(entry: &Entry) -> Scope {
+    match &entry.relayed {
+        Some(relayed) => relayed.circuit.scope,
+        None => Scope::of(&entry.endpoints.remote).unwrap_or(Scope::Machine),
+    }
+}
+
+/// Whether `addr`, or its relay, has at least the scope of the peer that names it. Stops a peer from making this node
+/// dial into its own machine or private network.
+fn is_plausible(addr: &Multiaddr, scope: Scope, dials_circuits: bool) -> bool {
+    scope.allows(addr) || (dials_circuits && addr.relay_addr().is_some_and(|relay| scope.allows(&relay)))
 }
 
 #[cfg(test)]
@@ -110,7 +117,8 @@ mod tests {
             ("/ip4/198.51.100.1/udp/1/quic-v1", [false; 3]),
             ("/ip4/198.51.100.1/tcp/1/ws", [false; 3]),
         ] {
-            let found = [&far, &near, &here].map(|remote| is_plausible(&addr(claimed), remote));
+            let found =
+                [&far, &near, &here].map(|remote| is_plausible(&addr(claimed), Scope::of(remote).unwrap(), true));
             assert_eq!(found, expected, "{claimed}");
         }
     }

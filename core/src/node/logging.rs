@@ -24,6 +24,8 @@ pub(super) fn log_event(event: &Event) {
             log!(WARN, "address refused", peer = peer, addr = addr, reason = error);
         }
         Event::LimitReached { name } => log!(WARN, "limit reached", limit = name),
+        Event::PathChanged { peer, path, .. } => log!(DEBUG, "path changed", peer = peer, path = path),
+        Event::StaysRelayed { peer, circuit } => log!(DEBUG, "stays relayed", peer = peer, relay = circuit.relay),
         // A state follows from the events above. The others are emitted by drivers.
         Event::State { .. }
         | Event::HandshakeFailed { .. }

@@ -14,6 +14,7 @@ mod bans;
 pub mod book;
 mod changed;
 mod changes;
+mod circuits;
 mod commands;
 mod component;
 mod config;
@@ -33,9 +34,11 @@ mod limits;
 mod logging;
 mod loss;
 mod pace;
+mod path;
 mod peer;
 mod prefix;
 mod prefix_count;
+mod punching;
 mod rate_limit;
 mod retry;
 mod scope;
@@ -65,6 +68,7 @@ pub use ban_record::{Ban, BanPhase, BanReason, BanRecord, BanSubject};
 pub use bans::{BanConfig, BansFull};
 pub use book::{Book, BookError, BookLimits, Restored};
 pub use changes::Changes;
+pub use circuits::{MAX_PENDING_CIRCUITS, Route};
 pub use commands::SetBackoffError;
 pub use component::Component;
 pub use config::Config;
@@ -76,8 +80,10 @@ pub use inspection::{BanInfo, ConnectionInfo, ConnectionPhase, DebugSnapshot, Pe
 pub use intent::Intent;
 pub use invalid_value::{InvalidValue, InvalidValues};
 pub use limits::{LimitName, LimitNear};
+pub use path::{Circuit, CircuitLimit, Path};
 pub use prefix::{InvalidPrefix, Prefix, leading_ip};
 pub use prefix_count::PrefixFull;
+pub use punching::{MAX_PUNCH_ADDRS, Punch};
 pub use rate_limit::{Limited, RateLimits};
 pub use scope::Scope;
 pub use score::{MAX_SCORE, Misbehaviour, ScoreConfig, Threshold};
@@ -91,6 +97,7 @@ use addr_dials::AddrDials;
 use banning::Scores;
 use bans::Bans;
 use changes::BanAge;
+use circuits::Relaying;
 use connections::Entry;
 use dial::Target;
 use peer::Peer;
@@ -132,7 +139,7 @@ pub enum PeerState {
     Disconnected,
     /// A connection is being made, by either end.
     Connecting,
-    /// A connection is open, but the application's handshake is not done.
+    /// A connection is open, but the application's handshake is not done, or it is a [restricted](Circuit) circuit.
     Connected,
     /// A connection is open and ready for streams.
     Established,
@@ -172,6 +179,9 @@ pub enum PeerState {
 /// Both ends can dial at the same time. The end with the larger peer id decides which connection to keep. The other end
 /// closes the duplicate only if no decision arrives within [`Config::settle_timeout`]. A duplicate is always drained,
 /// never aborted.
+///
+/// A direct connection replaces a relayed one without a decision: each end retires the circuit once the direct
+/// connection is ready and has answered a ping.
 #[derive(Debug)]
 pub struct Node {
     local: PeerId,
@@ -189,6 +199,8 @@ pub struct Node {
     cooling: BTreeSet<(Instant, PeerId)>,
     /// Boxed, because usually there are none.
     addr_dials: Option<Box<AddrDials>>,
+    /// Boxed, because most nodes use no relay.
+    relaying: Option<Box<Relaying>>,
     attempts: BTreeMap<AttemptId, Target>,
     /// Dials waiting for a slot ([`Config::max_dials`]) or held back by pacing, in order of arrival.
     dial_queue: BTreeMap<u64, Target>,
@@ -221,6 +233,7 @@ pub struct Node {
     served: Option<ProtocolSet>,
     /// Whether the driver can dial an address.
     is_dialable: fn(&Multiaddr) -> bool,
+    dials_circuits: bool,
     shutting_down: bool,
 }
 
@@ -249,6 +262,7 @@ impl Node {
             timers: BTreeSet::new(),
             cooling: BTreeSet::new(),
             addr_dials: None,
+            relaying: None,
             attempts: BTreeMap::new(),
             dial_queue: BTreeMap::new(),
             last_attempt: None,
@@ -265,6 +279,7 @@ impl Node {
             limits_reached: BTreeSet::new(),
             served: None,
             is_dialable: |_| true,
+            dials_circuits: false,
             shutting_down: false,
         })
     }
@@ -380,6 +395,7 @@ impl Node {
             .chain(self.bans.next_expiry())
             .chain(self.next_trim())
             .chain(self.next_turn())
+            .chain(self.next_punch_deadline())
             .min()
     }
 
@@ -388,6 +404,7 @@ impl Node {
         self.advance(now);
         self.start_queued_dials();
         self.expire_bans();
+        self.expire_punches();
         self.forget_rates();
         while let Some((_, peer)) = self.timers.first().copied().filter(|(deadline, _)| *deadline <= self.now) {
             self.expire(peer);
@@ -493,6 +510,7 @@ impl Node {
 
     /// Finishes any change to a peer: rearms its timer, queues a state event, and stops tracking it if it is idle.
     fn settle_peer(&mut self, id: PeerId) {
+        self.note_path(id);
         let Some(peer) = self.peers.get(&id) else { return };
         let deadline = peer.poll_timeout(self.config.max_dials_per_peer).filter(|deadline| *deadline != Instant::NEVER);
         let (state, cooling) = (self.derive(peer), self.cools_until(&id, peer));

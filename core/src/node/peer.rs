@@ -23,6 +23,8 @@ pub(crate) struct Peer {
     pub(crate) is_lost: bool,
     /// Whether the dial after the [cooldown](DialState::Cooldown) was cancelled.
     pub(crate) is_retry_cancelled: bool,
+    /// Whether new streams take a circuit, as last reported to the application.
+    pub(crate) is_relayed: bool,
     /// Oldest first. At most [`Config::max_per_peer`](super::Config::max_per_peer), plus outbound connections that are
     /// still in their handshake or were refused.
     pub(crate) connections: Vec<ConnectionId>,
@@ -48,6 +50,7 @@ impl Peer {
             was_denied: false,
             is_lost: false,
             is_retry_cancelled: false,
+            is_relayed: false,
             connections: Vec::new(),
             settling: None,
             announced: PeerState::Disconnected,

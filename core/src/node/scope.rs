@@ -9,6 +9,7 @@ use crate::Multiaddr;
 /// An address from a stranger must have at least the scope of that stranger. Otherwise it could make this node dial
 /// into its own machine or private network.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
 pub enum Scope {
     /// Loopback addresses.
     Machine,

@@ -125,6 +125,8 @@ impl Counters {
             | Event::HandshakeFailed { .. }
             | Event::Failing { .. }
             | Event::Recovered { .. }
+            | Event::PathChanged { .. }
+            | Event::StaysRelayed { .. }
             | Event::MessageTooLong { .. } => {}
         }
     }

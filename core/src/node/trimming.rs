@@ -99,7 +99,7 @@ impl Node {
     /// When an open connection can be drained at the earliest; `None` if never.
     fn grace_end(&self, id: ConnectionId) -> Option<Instant> {
         let entry = self.connections.get(&id)?;
-        entry.peer.filter(|peer| !self.is_kept(peer))?;
+        entry.peer.filter(|peer| !self.is_kept(peer) && !self.is_pinned(peer))?;
         match entry.phase {
             Phase::Open { since, .. } => Some(since.saturating_add(self.config.trim_grace)),
             Phase::Retiring { since } => Some(since),

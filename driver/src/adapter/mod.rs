@@ -4,6 +4,7 @@
 //! in this crate uses them.
 
 mod build;
+mod connect;
 mod identity;
 mod interfaces;
 mod listen;
@@ -15,6 +16,7 @@ mod txt;
 mod udp;
 
 pub use build::{BuildError, build, build_node, start_node};
+pub use connect::{connect_from, share_port};
 pub use identity::{
     IdentityError, is_readable_by_others, load_identity, load_or_create_identity, new_identity, save_identity,
 };

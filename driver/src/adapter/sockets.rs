@@ -65,12 +65,20 @@ pub struct AcceptByFuture<L> {
     accept: fn(Arc<L>) -> BoxFuture<'static, io::Result<Socket>>,
     /// The future that waits for the next connection.
     accepting: Option<BoxFuture<'static, io::Result<Socket>>>,
+    share_port: fn(&L) -> io::Result<()>,
 }
 
 impl<L> AcceptByFuture<L> {
     /// Wraps `listener`, which listens on `local`. Runs one `accept` future at a time.
     pub fn new(listener: L, local: SocketAddr, accept: fn(Arc<L>) -> BoxFuture<'static, io::Result<Socket>>) -> Self {
-        Self { listener: Arc::new(listener), local, accept, accepting: None }
+        let share_port = |_: &L| Err(io::ErrorKind::Unsupported.into());
+        Self { listener: Arc::new(listener), local, accept, accepting: None, share_port }
+    }
+
+    /// Implements [`Acceptor::share_port`] with this function.
+    #[must_use]
+    pub fn with_share_port(self, share_port: fn(&L) -> io::Result<()>) -> Self {
+        Self { share_port, ..self }
     }
 }
 
@@ -84,6 +92,10 @@ impl<L: Send + Sync> Acceptor for AcceptByFuture<L> {
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
         Ok(self.local)
+    }
+
+    fn share_port(&self) -> io::Result<()> {
+        (self.share_port)(&self.listener)
     }
 }
 

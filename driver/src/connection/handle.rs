@@ -2,6 +2,7 @@
 
 use std::{
     fmt,
+    net::SocketAddr,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -9,6 +10,7 @@ use std::{
 use septa_core::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Role,
     connection::{CloseReason, OpenError, Stats, StreamId, codes},
+    node::Path,
 };
 
 use super::{shared::Shared, stream::Stream};
@@ -57,12 +59,17 @@ impl Connection {
         self.handle.shared().role
     }
 
-    /// The address of the peer, without its peer ID.
-    pub fn remote_addr(&self) -> Multiaddr {
-        Multiaddr::from_socket_addr(self.handle.shared().remote)
+    /// Whether the connection is direct or relayed.
+    pub fn path(&self) -> Path {
+        self.handle.shared().owner.path()
     }
 
-    /// The address of this end.
+    /// The address of the peer, without its peer ID. On a circuit, it is the one through the relay.
+    pub fn remote_addr(&self) -> Multiaddr {
+        remote_addr(self.handle.shared().remote, self.path())
+    }
+
+    /// The address of this end. On a circuit, it is that of the connection to the relay.
     pub fn local_addr(&self) -> Multiaddr {
         Multiaddr::from_socket_addr(self.handle.shared().local)
     }
@@ -76,6 +83,9 @@ impl Connection {
     /// # Errors
     /// See [`OpenStreamError`].
     pub async fn open_stream(&self, protocols: &[ProtocolId]) -> Result<Stream, OpenStreamError> {
+        if self.path().circuit().is_some_and(|circuit| circuit.is_restricted) {
+            return Err(OpenStreamError::LimitedRelay);
+        }
         let id = open(self.handle.shared(), protocols).await?;
         let mut stream = Stream::new(self.handle.clone(), id);
         if protocols.len() > 1 {
@@ -162,6 +172,12 @@ impl Connection {
     pub(crate) fn handle(&self) -> &Handle {
         &self.handle
     }
+}
+
+/// The address of a connection's peer, given the other end of its socket, which on a circuit is the relay.
+pub(crate) fn remote_addr(remote: SocketAddr, path: Path) -> Multiaddr {
+    let addr = Multiaddr::from_socket_addr(remote);
+    path.circuit().and_then(|circuit| addr.with_peer(circuit.relay).ok()?.to_circuit()).unwrap_or(addr)
 }
 
 /// Opens a stream for the first of `protocols` that the peer supports, once the stream limit allows it.

@@ -18,7 +18,7 @@ mod worker;
 
 pub use self::{handle::Connection, stream::Stream};
 pub(crate) use self::{
-    handle::{Handle, open},
+    handle::{Handle, open, remote_addr},
     inner::Inner,
     owner::{Extension, Owner, Report, Route},
     shared::Shared,

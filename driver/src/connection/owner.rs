@@ -5,6 +5,7 @@ use std::{any::Any, net::SocketAddr, sync::Arc};
 use septa_core::{
     ConnectionId, PeerId, ProtocolId,
     connection::{CloseReason, StreamId},
+    node::Path,
     protocol::identify,
 };
 
@@ -14,6 +15,9 @@ use super::shared::Shared;
 pub(crate) trait Owner: Send + Sync {
     /// The connection's ID, if it belongs to a node.
     fn id(&self) -> Option<ConnectionId>;
+
+    /// Whether the connection is direct or relayed.
+    fn path(&self) -> Path;
 
     /// Decides where an inbound stream goes. Only this method runs under the connection's lock; it must take no other.
     fn route(&self, protocol: &ProtocolId, extension: &mut Extension) -> Route;

@@ -5,6 +5,7 @@ use std::{
     fmt,
     future::poll_fn,
     io,
+    net::SocketAddr,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
@@ -185,6 +186,15 @@ impl Stream {
         self.command(|mut stream| stream.set_priority(priority));
     }
 
+    /// The local and the remote address of its connection's socket.
+    pub(crate) fn socket_addrs(&self) -> (SocketAddr, SocketAddr) {
+        (self.shared.local, self.shared.remote)
+    }
+
+    pub(crate) fn poll_read_slice(&self, cx: &mut Context<'_>, out: &mut [u8]) -> Poll<Result<usize, ReadError>> {
+        self.poll_read_with(cx, |stream| stream.read(out))
+    }
+
     pub(crate) fn poll_read_chunk(&self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, ReadError>> {
         self.poll_read_with(cx, |stream| stream.read_chunk(MAX_CHUNK))
     }
@@ -217,7 +227,7 @@ impl Stream {
     }
 
     pub(crate) async fn read(&mut self, out: &mut [u8]) -> Result<usize, ReadError> {
-        poll_fn(|cx| self.poll_read_with(cx, |stream| stream.read(out))).await
+        poll_fn(|cx| self.poll_read_slice(cx, out)).await
     }
 
     pub(crate) async fn write_all(&mut self, mut data: &[u8]) -> Result<(), WriteError> {

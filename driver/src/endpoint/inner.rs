@@ -13,6 +13,7 @@ use septa_core::{
     noise::Credentials,
     protocol::identify,
 };
+use septa_nat::Announcement;
 
 use super::{
     EndpointStats,
@@ -160,6 +161,18 @@ impl EndpointInner {
         }
     }
 
+    /// Announces these addresses instead of those of the listeners.
+    pub(crate) fn announce(&self, announcement: Announcement) {
+        if self.profile.announce(announcement) {
+            self.identify_changed();
+        }
+    }
+
+    pub(crate) fn share_listening_ports(&self) {
+        let listeners: Vec<_> = self.state(|state| state.listeners.values().cloned().collect());
+        listeners.iter().for_each(|listener| listener.socket.share_port());
+    }
+
     pub(crate) fn count_refused(&self) {
         self.state(|state| state.refused_connections += 1);
     }
@@ -168,9 +181,9 @@ impl EndpointInner {
         self.state(|state| state.shut_down)
     }
 
-    /// Encodes the identify message for a peer whose connection goes from `local` to `remote`. `None` if it cannot be
-    /// encoded.
-    pub(crate) fn identify_message(&self, local: SocketAddr, remote: SocketAddr) -> Option<identify::Listener> {
+    /// Encodes the identify message for a peer whose connection goes from `local` to `remote`, or through a relay. `None`
+    /// if it cannot be encoded.
+    pub(crate) fn identify_message(&self, local: SocketAddr, remote: Option<SocketAddr>) -> Option<identify::Listener> {
         let listening = self.listen_addrs();
         let addrs = Addresses { listening: &listening, local, remote };
         let in_use = || self.live_connections().iter().map(|connection| connection.local.ip()).collect();

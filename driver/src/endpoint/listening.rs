@@ -24,6 +24,12 @@ impl ListeningSocket {
         acceptor.as_mut().map_or(Poll::Pending, |acceptor| acceptor.poll_accept(cx))
     }
 
+    /// Lets other sockets connect from its port. If the runtime cannot, hole punching finds that out by itself.
+    pub(crate) fn share_port(&self) {
+        let acceptor = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let _ = acceptor.as_ref().map(|acceptor| acceptor.share_port());
+    }
+
     /// Frees the address. May wait for a task in the middle of `poll_accept`, which does not block.
     pub(crate) fn close(&self) {
         let acceptor = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();

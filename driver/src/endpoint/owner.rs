@@ -5,7 +5,11 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use septa_core::{ConnectionId, ProtocolId, protocol::identify};
+use septa_core::{
+    ConnectionId, ProtocolId,
+    node::{Circuit, Path},
+    protocol::identify,
+};
 
 use super::{inner::Slot, listener::Upgrade};
 use crate::{
@@ -41,6 +45,8 @@ pub(crate) enum Origin {
     /// A listener, until the connection has opened or failed.
     Listener(Mutex<Option<Upgrade>>),
     Node(Arc<dyn Supervisor>, ConnectionId),
+    /// A node, through a relay. Boxed, so that direct connections do not pay for it.
+    Circuit(Box<(Arc<dyn Supervisor>, ConnectionId, Circuit)>),
 }
 
 /// A connection's membership in an endpoint.
@@ -51,7 +57,15 @@ pub(super) struct Membership {
 
 impl Owner for Membership {
     fn id(&self) -> Option<ConnectionId> {
-        if let Origin::Node(_, id) = self.origin { Some(id) } else { None }
+        match &self.origin {
+            Origin::Node(_, id) => Some(*id),
+            Origin::Circuit(origin) => Some(origin.1),
+            Origin::Dialer | Origin::Listener(_) => None,
+        }
+    }
+
+    fn path(&self) -> Path {
+        if let Origin::Circuit(origin) = &self.origin { Path::Relayed(origin.2) } else { Path::Direct }
     }
 
     fn route(&self, protocol: &ProtocolId, extension: &mut Extension) -> Route {
@@ -72,11 +86,12 @@ impl Owner for Membership {
                 }
             }
             Origin::Node(node, id) => node.notify(*id, connection, report),
+            Origin::Circuit(origin) => origin.0.notify(origin.1, connection, report),
         }
     }
 
     fn identify_message(&self, local: SocketAddr, remote: SocketAddr) -> Option<identify::Listener> {
-        self.slot.endpoint.identify_message(local, remote)
+        self.slot.endpoint.identify_message(local, Some(remote).filter(|_| self.path() == Path::Direct))
     }
 
     fn release(&self) {

@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeSet,
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -12,6 +12,7 @@ use septa_core::{
     peer_record::{Format, MAX_ADDRS},
     protocol::identify::Info,
 };
+use septa_nat::Announcement;
 
 use super::interfaces::Interfaces;
 use crate::runtime::Runtime;
@@ -34,6 +35,8 @@ pub(crate) struct Profile {
 #[derive(Default)]
 struct Record {
     signed: Option<SignedPeerRecord>,
+    /// Set once NAT traversal decides the addresses. Peers that are not near then get a record of their own.
+    traversal: Option<Box<(Announcement, Option<SignedPeerRecord>)>>,
     last_seq: u64,
 }
 
@@ -43,8 +46,8 @@ pub(crate) struct Addresses<'a> {
     pub(crate) listening: &'a [SocketAddr],
     /// This end of the connection.
     pub(crate) local: SocketAddr,
-    /// The peer's end of the connection.
-    pub(crate) remote: SocketAddr,
+    /// The peer's end of the connection; `None` if it is relayed.
+    pub(crate) remote: Option<SocketAddr>,
 }
 
 impl Profile {
@@ -70,8 +73,27 @@ impl Profile {
         std::mem::replace(&mut *protocols, all.clone()) != all
     }
 
-    /// The addresses of the listeners. The same for every peer, in an order that does not depend on connections.
+    /// Lets NAT traversal decide the addresses. True if they may have changed.
+    pub(crate) fn announce(&self, announcement: Announcement) -> bool {
+        let mut record = lock(&self.record);
+        let is_first = record.traversal.is_none();
+        let old = std::mem::replace(&mut record.traversal.get_or_insert_default().0, announcement.clone());
+        is_first || old != announcement
+    }
+
+    /// The addresses that NAT traversal has decided for the peer at `remote`, if it runs, and whether that is near.
+    fn decided_addrs(&self, remote: Option<IpAddr>) -> Option<(Vec<Multiaddr>, bool)> {
+        let record = lock(&self.record);
+        let (announcement, _) = &**record.traversal.as_ref()?;
+        let is_near = remote.is_some_and(|remote| announcement.is_near(remote));
+        Some((announcement.addrs(is_near), is_near))
+    }
+
+    /// The addresses for a peer in this node's network, in an order that does not depend on connections.
     pub(crate) fn announced_addrs(&self, listening: &[SocketAddr]) -> Vec<Multiaddr> {
+        if let Some((addrs, _)) = self.decided_addrs(Some(Ipv4Addr::LOCALHOST.into())) {
+            return addrs;
+        }
         let interfaces = lock(&self.interfaces);
         let addrs: BTreeSet<SocketAddr> =
             listening.iter().flat_map(|addr| concrete(*addr, interfaces.iter())).collect();
@@ -92,17 +114,21 @@ impl Profile {
         if listening.iter().any(|addr| addr.ip().is_unspecified()) {
             lock(&self.interfaces).note(runtime.now(), local, in_use);
         }
-        let (record, unsigned) = self.record(runtime, provider, &self.announced_addrs(listening));
+        let decided = self.decided_addrs(addrs.remote.map(|remote| remote.ip()));
+        let (record, unsigned) = match &decided {
+            Some((addrs, is_near)) => self.record(runtime, provider, addrs, *is_near),
+            None => self.record(runtime, provider, &self.announced_addrs(listening), true),
+        };
         // The peer knows that this end of its connection is reachable.
         let here = listening.iter().flat_map(|addr| concrete(*addr, [local]));
         let info = Info {
             public_key: Some(self.identity.public_key().clone()),
             protocols: self.protocols().iter().cloned().collect(),
-            observed_addr: Some(Multiaddr::from_socket_addr(addrs.remote)),
+            observed_addr: addrs.remote.map(Multiaddr::from_socket_addr),
             protocol_version: Some(PROTOCOL_VERSION.to_owned()),
             agent_version: Some(self.agent_version.clone()),
             signed_peer_record: record.map(|record| record.envelope().to_vec()),
-            listen_addrs: here.map(Multiaddr::from_socket_addr).collect(),
+            listen_addrs: decided.map_or_else(|| here.map(Multiaddr::from_socket_addr).collect(), |(addrs, _)| addrs),
         };
         (info, unsigned)
     }
@@ -115,18 +141,19 @@ impl Profile {
         runtime: &dyn Runtime,
         provider: &dyn Provider,
         addrs: &[Multiaddr],
+        is_near: bool,
     ) -> (Option<SignedPeerRecord>, usize) {
         let (addrs, rest) = addrs.split_at_checked(MAX_ADDRS).unwrap_or((addrs, &[]));
-        let mut record = lock(&self.record);
-        if record.signed.as_ref().is_none_or(|signed| signed.addrs() != addrs) {
+        let Record { signed, traversal, last_seq } = &mut *lock(&self.record);
+        let signed = traversal.as_mut().filter(|_| !is_near).map_or(signed, |traversal| &mut traversal.1);
+        if signed.as_ref().is_none_or(|signed| signed.addrs() != addrs) {
             // Based on the time, so that it exceeds those of earlier processes, and never repeats.
             let time = u64::try_from(runtime.unix_time().as_nanos()).unwrap_or(u64::MAX);
-            record.last_seq = record.last_seq.saturating_add(1).max(time);
-            let seq = record.last_seq;
-            record.signed = SignedPeerRecord::seal(&self.identity, provider, Format::Common, seq, addrs).ok();
+            *last_seq = last_seq.saturating_add(1).max(time);
+            *signed = SignedPeerRecord::seal(&self.identity, provider, Format::Common, *last_seq, addrs).ok();
         }
-        let unsigned = if record.signed.is_some() { rest.len() } else { rest.len().saturating_add(addrs.len()) };
-        (record.signed.clone(), unsigned)
+        let unsigned = if signed.is_some() { rest.len() } else { rest.len().saturating_add(addrs.len()) };
+        (signed.clone(), unsigned)
     }
 }
 

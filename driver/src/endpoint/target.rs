@@ -23,9 +23,9 @@ pub(crate) enum Family {
 }
 
 /// Whether a node can dial `addr`. That is TCP to an IP address or a name, followed by nothing except perhaps a peer
-/// ID.
+/// ID, or a circuit through a relay at such an address.
 pub(crate) fn is_dialable(addr: &Multiaddr) -> bool {
-    Target::of(addr).is_some()
+    Target::of(addr).or_else(|| Target::of(&addr.relay_addr()?)).is_some()
 }
 
 impl Target {

@@ -167,11 +167,19 @@ impl<M: Dialogue> Running<M> {
     ///
     /// `None` once the machine has stopped, which resets the streams that were not taken.
     pub async fn next_stream(&self) -> Option<Handover<Stream>> {
-        self.wait(|state| {
-            let Handover { dialogue, peer, stream } = state.carrier.poll_handover()?;
-            Some(Handover { dialogue, peer, stream: state.transport.as_mut()?.remove(stream)? })
-        })
-        .await
+        self.wait(State::take_stream).await
+    }
+
+    /// Returns a stream that has been handed over, if one waits.
+    pub(crate) fn try_next_stream(&self) -> Option<Handover<Stream>> {
+        self.owner.0.lock().take_stream()
+    }
+}
+
+impl<M: Dialogue> State<M> {
+    fn take_stream(&mut self) -> Option<Handover<Stream>> {
+        let Handover { dialogue, peer, stream } = self.carrier.poll_handover()?;
+        Some(Handover { dialogue, peer, stream: self.transport.as_mut()?.remove(stream)? })
     }
 }
 

@@ -67,8 +67,15 @@ impl<M: Protocol> Task<M> {
         incoming: Vec<IncomingStreams>,
         observer: Option<Box<dyn Observer<M>>>,
     ) -> Self {
-        let kinds =
-            [EventKind::State, EventKind::Opened, EventKind::Closed, EventKind::DialFailed, EventKind::AddrDialed];
+        let kinds = [
+            EventKind::State,
+            EventKind::Opened,
+            EventKind::Closed,
+            EventKind::DialFailed,
+            EventKind::AddrDialed,
+            EventKind::PathChanged,
+            EventKind::StaysRelayed,
+        ];
         let events = node.subscribe(kinds.into_iter().fold(EventFilter::new(), EventFilter::kind));
         let wakeups = Wakeups::default();
         wakeups.wake(Source::NodeEvents);

@@ -90,7 +90,7 @@ impl Transport for NodeTransport {
     fn status(&mut self, peer: &PeerId) -> Status {
         let status = self.node.with_core(|core| Status::of(core, peer));
         // If the connection has been replaced in between, an event or the check of duplicates follows.
-        if let Status::Established { connection: id, .. } = status
+        if let Status::Established { connection: id, .. } | Status::Restricted { connection: id, .. } = status
             && !self.connections.contains_key(&id)
             && let Some(connection) = self.node.connection(peer).filter(|connection| connection.id() == Some(id))
         {
@@ -102,7 +102,8 @@ impl Transport for NodeTransport {
     fn arrival(&mut self, id: ConnectionId) -> Option<Arrival> {
         let connection = &self.connections.get(&id)?.connection;
         let (binding, info) = (connection.channel_binding()?, connection.remote_identify());
-        Some(Arrival::new(connection.peer_id(), connection.role(), connection.remote_addr(), binding, info))
+        let arrival = Arrival::new(connection.peer_id(), connection.role(), connection.remote_addr(), binding, info);
+        Some(arrival.with_path(connection.local_addr(), connection.path()))
     }
 
     fn last_received(&mut self, id: ConnectionId) -> Option<Instant> {

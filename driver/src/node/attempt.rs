@@ -3,6 +3,7 @@
 use std::{
     future::poll_fn,
     io,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
     pin::pin,
     sync::{Arc, Mutex, PoisonError},
     task::{Context, Poll, Waker},
@@ -10,13 +11,14 @@ use std::{
 
 use septa_core::{
     Multiaddr,
-    node::{AttemptId, DialFailure},
+    node::{AttemptId, DialFailure, Route},
 };
 
-use super::shared::NodeShared;
+use super::{Node, Recollection, shared::NodeShared};
 use crate::{
     endpoint::Target,
     error::explain_connect,
+    runtime::{Runtime, Socket},
     system_error::{classify_resolver, describe_resolver},
 };
 
@@ -93,11 +95,34 @@ async fn resolve(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
 }
 
 async fn dial(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
+    let route = node.look(|state| state.core.route(id));
+    if let Route::Circuit { peer, scope, is_manual } = route {
+        let dialed =
+            Node::new(node.clone(), Recollection::default()).dial_circuit(id, addr, (peer, scope, is_manual)).await;
+        return dialed.unwrap_or_else(|why| node.dial_failed(id, why));
+    }
     let Some(Target::Addr(addr)) = Target::of(addr) else { return node.dial_failed(id, DialFailure::Unsupported) };
-    match node.endpoint.runtime.connect(addr).await {
+    match connect(&*node.endpoint.runtime, addr, route).await {
         Ok(socket) => node.dialed(id, socket),
         Err(error) => node.dial_failed(id, connect_failure(&error)),
     }
+}
+
+async fn connect(runtime: &dyn Runtime, remote: SocketAddr, route: Route) -> io::Result<Socket> {
+    use io::ErrorKind::{AddrInUse, AddrNotAvailable, PermissionDenied, Unsupported};
+    if let Route::Preferably(port) | Route::Punch(port) = route {
+        let any: IpAddr = if remote.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+        match runtime.connect_from(SocketAddr::new(any, port), remote).await {
+            // From another port, a punch still reaches a peer whose port is open.
+            Err(error) if error.kind() == Unsupported => {}
+            // For a punch this means that the peer's packet has made the connection already.
+            Err(error)
+                if route != Route::Punch(port)
+                    && [AddrInUse, AddrNotAvailable, PermissionDenied].contains(&error.kind()) => {}
+            outcome => return outcome,
+        }
+    }
+    runtime.connect(remote).await
 }
 
 fn resolve_failure(error: &io::Error) -> DialFailure {

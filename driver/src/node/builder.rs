@@ -3,13 +3,14 @@
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
 use septa_core::{
-    Identity,
+    Identity, Multiaddr,
     connection::{Config as ConnectionConfig, OwnHandshake},
     crypto::Provider,
     node::{Config, Node as Core, Restored},
     noise::KeyLog,
     validation::Checker,
 };
+use septa_nat::{Config as NatConfig, RelayConfig};
 
 use super::{
     Node,
@@ -60,12 +61,19 @@ pub struct NodeBuilder {
     config: Config,
     limits: NodeLimits,
     storage: Option<Arc<dyn Storage>>,
+    nat: NatConfig,
 }
 
 impl NodeBuilder {
     pub(super) fn new(identity: Identity) -> Self {
         let endpoint = EndpointBuilder::new(identity);
-        Self { endpoint, config: Config::default(), limits: NodeLimits::default(), storage: None }
+        Self {
+            endpoint,
+            config: Config::default(),
+            limits: NodeLimits::default(),
+            storage: None,
+            nat: NatConfig::default(),
+        }
     }
 
     /// Sets the node's limits and delays: how many connections and dials, to which peers, how often.
@@ -110,6 +118,48 @@ impl NodeBuilder {
     #[must_use]
     pub fn storage(mut self, storage: Arc<dyn Storage>) -> Self {
         self.storage = Some(storage);
+        self
+    }
+
+    /// Makes the node reachable from anywhere through relays, whose addresses end in their peer IDs.
+    ///
+    /// It holds a reservation at the first two that work. If fewer do, connected peers that are relays fill in. See
+    /// [`nat`](crate::nat). Default: none.
+    #[must_use]
+    pub fn relays(mut self, relays: impl IntoIterator<Item = Multiaddr>) -> Self {
+        self.nat.relays.get_or_insert_default().extend(relays);
+        self
+    }
+
+    /// Adds public addresses to announce, in place of those that peers observe and test. Default: none.
+    #[must_use]
+    pub fn announce(mut self, addrs: impl IntoIterator<Item = Multiaddr>) -> Self {
+        self.nat.announce.extend(addrs);
+        self
+    }
+
+    /// Makes the node a relay and an AutoNAT server for other peers. It needs a public address. Default: none.
+    #[must_use]
+    pub fn serve_relay(mut self, config: RelayConfig) -> Self {
+        self.nat.serve_relay = Some(config);
+        self
+    }
+
+    /// Sets whether circuits are replaced by direct connections, which tells each relayed peer the node's IP address.
+    ///
+    /// Default: true.
+    #[must_use]
+    pub fn hole_punching(mut self, enabled: bool) -> Self {
+        self.nat.hole_punching = enabled;
+        self
+    }
+
+    /// Sets whether the application uses circuits that their relay cuts, usually after 2 minutes or 128 KiB.
+    ///
+    /// Otherwise its streams and channels wait for a direct connection. Default: false.
+    #[must_use]
+    pub fn allow_limited_relays(mut self, allowed: bool) -> Self {
+        self.nat.allow_limited_relays = allowed;
         self
     }
 
@@ -173,16 +223,18 @@ impl NodeBuilder {
         let mut check = endpoint.check();
         check.include(config.validate().map_err(ConfigError::Node).err());
         limits.check(&mut check);
+        check.include(self.nat.validate().map_err(ConfigError::Relays).err());
         check.finish(ConfigErrors)?;
         let recovered = self.storage.as_ref().map_or(Ok(Recovered::default()), |storage| storage.recover())?;
         let endpoint = endpoint.build(runtime.clone())?;
         let (mut core, recollection) = restore(config, &endpoint, &*runtime, recovered)?;
         core.set_dialable(is_dialable);
+        core.enable_circuits();
         let is_whole = recollection.set_aside.is_none()
             && recollection.restored == Restored { peers: recollection.restored.peers, ..Restored::default() };
         let persister = Persister::new(self.storage, limits.store_interval, runtime.now(), core.revision(), is_whole);
         let node = Arc::new(NodeShared::new(endpoint.into_inner(), core, &persister, limits));
-        Ok(Prepared { node, persister, recollection })
+        Ok(Prepared { node, persister, recollection, nat: self.nat })
     }
 }
 
@@ -191,12 +243,18 @@ struct Prepared {
     node: Arc<NodeShared>,
     persister: Persister,
     recollection: Recollection,
+    nat: NatConfig,
 }
 
 impl Prepared {
     fn start(self) -> Node {
+        let node = Node::new(self.node.clone(), self.recollection);
+        // First, because a stored peer with a circuit address would start it with the defaults.
+        if self.nat != NatConfig::default() {
+            node.start_nat(self.nat);
+        }
         self.node.endpoint.tasks.spawn_unpin("node", NodeTask::new(self.node.clone(), self.persister));
-        Node::new(self.node, self.recollection)
+        node
     }
 }
 
@@ -248,6 +306,7 @@ impl fmt::Debug for NodeBuilder {
             .field("endpoint", &self.endpoint)
             .field("config", &self.config)
             .field("limits", &self.limits)
+            .field("nat", &self.nat)
             .field("storage", &self.storage.as_ref().map(|_| ..))
             .finish_non_exhaustive()
     }

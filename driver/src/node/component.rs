@@ -53,7 +53,6 @@ impl NodeShared {
 }
 
 /// For components that run outside the node.
-#[cfg(feature = "mesh")]
 impl super::Node {
     pub(crate) fn component_fails(&self, component: &Component, cause: String) {
         self.shared.component_fails(component, cause);
@@ -63,6 +62,7 @@ impl super::Node {
         self.shared.component_works(component);
     }
 
+    #[cfg(feature = "mesh")]
     pub(crate) fn component_ended(&self, component: &Component) {
         self.shared.component_ended(component);
     }

@@ -62,7 +62,7 @@ impl Connecting {
                 waiting.failure = Some(Failure { dial: *dial, attempts: attempts.clone(), retry_at: *retry_at });
             }
             // The preferred connection can change without a change of state.
-            Event::State { .. } | Event::Opened { .. } | Event::Closed { .. } => {}
+            Event::State { .. } | Event::Opened { .. } | Event::Closed { .. } | Event::StaysRelayed { .. } => {}
             _ => return,
         }
         waiting.waiters.wake_into(woken);

@@ -68,6 +68,17 @@ pub enum ReachError {
         /// The reason.
         reason: Box<CloseReason>,
     },
+    /// Hole punching has failed, and the relay cuts its circuits after some time or bytes.
+    ///
+    /// The circuit stays open for pings. [`allow_limited_relays`](super::NodeBuilder::allow_limited_relays) lets the
+    /// application use it.
+    #[error("only the limited relay {relay} leads to {peer}, and hole punching has failed; use a relay without limits")]
+    OnlyLimitedRelay {
+        /// The peer.
+        peer: PeerId,
+        /// The relay.
+        relay: PeerId,
+    },
     /// The address has no peer ID.
     #[error("{addr} does not name a peer: add /p2p/<peer id>")]
     NoPeer {

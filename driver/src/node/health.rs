@@ -42,6 +42,9 @@ pub struct Health {
     /// Number of protocols and addresses that peers are not told of: see
     /// [`EndpointStats::unannounced`].
     pub unannounced: usize,
+    /// Two relays see different ports for one port of this node, so most hole punches fail. It does not affect
+    /// `is_healthy`.
+    pub symmetric_nat: bool,
 }
 
 /// State of one listener.
@@ -63,6 +66,7 @@ impl Node {
         let EndpointStats { panicked_tasks, unannounced, .. } = self.shared.endpoint.stats();
         let unread = self.recollection.set_aside.as_ref().map(|(_, why)| why.clone());
         let late_now = self.shared.late_since().map(|since| now.saturating_duration_since(since));
+        let symmetric_nat = self.is_behind_symmetric_nat();
         self.shared.look(|state| {
             let listeners: Vec<ListenerHealth> = state.listeners.iter().map(ListenerHealth::of).collect();
             let storage_error = state.storage.error.as_ref().map(ToString::to_string);
@@ -86,6 +90,7 @@ impl Node {
                 panicked_tasks,
                 limits_near,
                 unannounced,
+                symmetric_nat,
             }
         })
     }

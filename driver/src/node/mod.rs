@@ -7,6 +7,7 @@
 
 mod attempt;
 mod builder;
+mod circuits;
 mod component;
 mod connecting;
 mod error;
@@ -116,6 +117,7 @@ impl Node {
             ended
         });
         ended.map(drop).map_err(|ShutDown| ListenError::ShutDown)?;
+        self.tell_nat_listeners();
         Ok(self.with_peer(local))
     }
 
@@ -128,6 +130,7 @@ impl Node {
             let index = state.listeners.iter().position(|listener| self.with_peer(listener.local_addr()) == *addr)?;
             Some(state.listeners.remove(index))
         });
+        self.tell_nat_listeners();
         stopped.is_some()
     }
 
@@ -163,13 +166,20 @@ impl Node {
     /// Opens a stream to a peer for the first of `protocols` that it supports.
     ///
     /// See [`Connection::open_stream`]. While one of several connections to the peer is being closed as a duplicate,
-    /// the stream goes to the one that stays.
+    /// the stream goes to the one that stays. With nothing but a limited relay, it waits for hole punching.
     ///
     /// # Errors
     /// See [`OpenError`]. The peer must be connected first.
     pub async fn open_stream(&self, peer: &PeerId, protocols: &[ProtocolId]) -> Result<Stream, OpenError> {
         let peer = *peer;
         let mut failed = None;
+        if self
+            .connection(&peer)
+            .is_some_and(|connection| connection.path().circuit().is_some_and(|circuit| circuit.is_restricted))
+        {
+            // If that fails, the connection says why below.
+            let _ = self.awaited(peer).await;
+        }
         for _ in 0..OPEN_TRIES {
             if self.shared.look(|state| state.shut_down) {
                 return Err(ShutDown.into());
@@ -236,16 +246,19 @@ impl Node {
     }
 
     /// Returns the node's one value of type `T`, through which higher layers share state. It must not hold the node.
-    #[cfg(feature = "mesh")]
     pub(crate) fn extension<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         self.shared.look(|state| {
-            let known = state.extensions.iter().filter(|value| value.is::<T>()).find_map(|v| v.clone().downcast().ok());
-            known.unwrap_or_else(|| {
+            state.extension().unwrap_or_else(|| {
                 let new = Arc::<T>::default();
                 state.extensions.push(new.clone());
                 new
             })
         })
+    }
+
+    /// Returns the [extension](Self::extension) of type `T` if it exists.
+    pub(crate) fn find_extension<T: Send + Sync + 'static>(&self) -> Option<Arc<T>> {
+        self.shared.look(|state| state.extension())
     }
 
     /// Calls `hook` before a shutdown closes the connections, unless the result has been dropped.

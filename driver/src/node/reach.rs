@@ -28,7 +28,7 @@ impl Node {
     /// or [`remove_peer`](Self::remove_peer) is called.
     ///
     /// `addrs` can be the peer's complete list, as printed by `ipfs id`. The node tries those that it can dial, TCP to
-    /// an IP address or a name, in the given order until one has worked. It reports each of the others in an
+    /// an IP address or a name, in the given order until one has worked; those through a relay come last. It reports each of the others in an
     /// [`Event::AddrRefused`].
     ///
     /// # Errors
@@ -85,6 +85,8 @@ impl Node {
 
     /// Connects to a peer and waits until it is [established](PeerState::Established).
     ///
+    /// Through a limited relay, that is when hole punching has made a direct connection.
+    ///
     /// Returns an existing connection, and joins a dial that is already running. Dropping the future does not stop the
     /// dial: [`cancel_reconnect`](Self::cancel_reconnect) does.
     ///
@@ -101,12 +103,17 @@ impl Node {
         }
     }
 
+    /// Works like [`connect`](Self::connect), but does not dial.
+    pub(super) async fn awaited(&self, peer: PeerId) -> Result<(), ReachError> {
+        let mut waiting = Reaching::watch(&self.shared, peer);
+        poll_fn(|cx| waiting.poll(cx)).await
+    }
+
     /// Waits until a peer is [established](PeerState::Established) on another connection than `except`.
     ///
     /// Does not dial. `None` once the node was shut down.
     pub(crate) async fn established(&self, peer: PeerId, except: Option<ConnectionId>) -> Option<Connection> {
-        self.shared.look(|state| state.connecting.join(peer));
-        let mut waiting = Reaching { shared: &self.shared, peer, dial: None, key: None };
+        let mut waiting = Reaching::watch(&self.shared, peer);
         poll_fn(|cx| {
             let Reaching { shared, key, .. } = &mut waiting;
             shared.look(|state| {
@@ -248,6 +255,11 @@ struct Reaching<'a> {
 }
 
 impl<'a> Reaching<'a> {
+    fn watch(shared: &'a Arc<NodeShared>, peer: PeerId) -> Self {
+        shared.look(|state| state.connecting.join(peer));
+        Self { shared, peer, dial: None, key: None }
+    }
+
     fn join(shared: &'a Arc<NodeShared>, peer: PeerId) -> Result<Self, ReachError> {
         let dial = shared.command(|state, now| {
             // Join first, because the dial may fail at once.
@@ -272,6 +284,9 @@ impl<'a> Reaching<'a> {
         shared.look(|state: &mut State| {
             if state.shut_down {
                 return Poll::Ready(Err(ShutDown.into()));
+            }
+            if let Some(circuit) = state.core.only_limited_relay(&peer) {
+                return Poll::Ready(Err(ReachError::OnlyLimitedRelay { peer, relay: circuit.relay }));
             }
             let failure = dial.and_then(|dial| state.connecting.failure(&peer, dial));
             match (state.core.state(&peer), failure) {

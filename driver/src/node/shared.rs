@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    net::SocketAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     task::Waker,
 };
@@ -11,7 +10,7 @@ use septa_core::{
     ConnectionId, Instant, Link, Multiaddr, PeerId,
     connection::CloseReason,
     link::{Mailbox, ToConnection, ToNode},
-    node::{AttemptId, DialFailure, Endpoints, Event, Node as Core, PeerState},
+    node::{AttemptId, Circuit, DialFailure, Endpoints, Event, Node as Core, Path, PeerState},
 };
 
 use super::{
@@ -25,7 +24,7 @@ use super::{
     subscription::Subscribers,
 };
 use crate::{
-    connection::{Handle, Shared},
+    connection::{Handle, Shared, remote_addr},
     endpoint::{EndpointInner, Listener, Origin},
     runtime::Socket,
     waiters::{Waiters, Woken},
@@ -68,7 +67,6 @@ pub(super) struct State {
     /// Called before a shutdown closes the connections.
     pub(super) before_shutdown: Vec<Weak<dyn Fn() + Send + Sync>>,
     /// At most one value of each type; see `Node::extension`.
-    #[cfg(feature = "mesh")]
     pub(super) extensions: Vec<Arc<dyn std::any::Any + Send + Sync>>,
     /// The core panicked.
     pub(super) broken: bool,
@@ -110,7 +108,6 @@ impl NodeShared {
             lag: Lag::default(),
             shut_down: false,
             before_shutdown: Vec::new(),
-            #[cfg(feature = "mesh")]
             extensions: Vec::new(),
             broken: false,
             is_cut: false,
@@ -158,7 +155,7 @@ impl NodeShared {
 
     /// Sets up a connection on a dialed socket, if it is still wanted.
     pub(super) fn dialed(self: &Arc<Self>, id: AttemptId, socket: Socket) {
-        self.adopt(socket, |core, now, endpoints| core.handle_dialed(now, id, endpoints));
+        self.adopt(socket, None, |core, now, endpoints| core.handle_dialed(now, id, endpoints));
     }
 
     pub(super) fn dial_failed(&self, id: AttemptId, why: DialFailure) {
@@ -169,13 +166,19 @@ impl NodeShared {
     pub(super) fn adopt(
         self: &Arc<Self>,
         socket: Socket,
+        circuit: Option<Circuit>,
         link: impl FnOnce(&mut Core, Instant, Endpoints) -> Option<Link>,
     ) {
         let Ok(slot) = self.endpoint.reserve() else { return };
-        let endpoints = Endpoints { local: address(socket.local), remote: address(socket.remote) };
+        let remote = remote_addr(socket.remote, circuit.map_or(Path::Direct, Path::Relayed));
+        let endpoints = Endpoints { local: Multiaddr::from_socket_addr(socket.local), remote };
         let link = self.tell(|state, now| link(&mut state.core, now, endpoints));
         if let Some((id, link)) = link.and_then(|link| link.id().map(|id| (id, link))) {
-            self.endpoint.start(slot, socket, link, Origin::Node(self.clone(), id), |shared| self.register(id, shared));
+            let origin = match circuit {
+                Some(circuit) => Origin::Circuit(Box::new((self.clone(), id, circuit))),
+                None => Origin::Node(self.clone(), id),
+            };
+            self.endpoint.start(slot, socket, link, origin, |shared| self.register(id, shared));
         }
     }
 
@@ -299,6 +302,10 @@ impl State {
         self.subscribers.publish(event, &is_known, woken);
     }
 
+    pub(super) fn extension<T: Send + Sync + 'static>(&self) -> Option<Arc<T>> {
+        self.extensions.iter().filter(|value| value.is::<T>()).find_map(|value| value.clone().downcast().ok())
+    }
+
     /// Marks the node as shut down and wakes every waiting caller.
     pub(super) fn close(&mut self, woken: &mut Woken) {
         self.shut_down = true;
@@ -314,10 +321,6 @@ fn failed_handshake(connections: &BTreeMap<ConnectionId, Handle>, event: &Event)
     // This node has turned the peer away or closed the connection, or the peer has after a complete handshake.
     let is_other = matches!(reason, CloseReason::Denied(_) | CloseReason::Local | CloseReason::Remote { .. });
     let handle = connections.get(connection).filter(|_| !is_other)?;
-    let (role, remote) = (handle.shared().role, address(handle.shared().remote));
+    let (role, remote) = (handle.shared().role, remote_addr(handle.shared().remote, handle.shared().owner.path()));
     Some(Event::HandshakeFailed { peer: *peer, connection: *connection, role, remote, reason: reason.clone() })
-}
-
-fn address(addr: SocketAddr) -> Multiaddr {
-    Multiaddr::from_socket_addr(addr)
 }

@@ -13,7 +13,7 @@ use crate::{
 
 impl Supervisor for NodeShared {
     fn accepted(self: Arc<Self>, socket: Socket) {
-        self.adopt(socket, |core, now, endpoints| core.handle_incoming(now, endpoints).ok());
+        self.adopt(socket, None, |core, now, endpoints| core.handle_incoming(now, endpoints).ok());
     }
 
     fn listener_changed(&self, local: SocketAddr, status: ListenerStatus) {

@@ -59,6 +59,15 @@ pub trait Runtime: Send + Sync + fmt::Debug + 'static {
     /// Connects over TCP with `TCP_NODELAY`, so that small writes are not delayed. Dropping the future gives up.
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Socket>>;
 
+    /// Works like [`connect`](Self::connect), from the address `local`, for hole punching.
+    ///
+    /// Several such sockets can have one port, and so can a listener that [shares](Acceptor::share_port) it. The default
+    /// is [`Unsupported`](io::ErrorKind::Unsupported).
+    fn connect_from(&self, local: SocketAddr, remote: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {
+        let _ = (local, remote);
+        unsupported("this runtime cannot connect from a chosen port")
+    }
+
     /// Listens for TCP connections. Port 0 selects a free port.
     ///
     /// A listener on an IPv6 address does not accept IPv4 connections, so that `[::]` and `0.0.0.0` can share a port.
@@ -161,6 +170,11 @@ pub trait Acceptor: Send {
 
     /// The address that it listens on, with the actual port.
     fn local_addr(&self) -> io::Result<SocketAddr>;
+
+    /// Lets [`Runtime::connect_from`] use its port. The default is [`Unsupported`](io::ErrorKind::Unsupported).
+    fn share_port(&self) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
 
 impl fmt::Debug for Socket {

@@ -81,7 +81,7 @@ impl Conversation {
             self.is_negotiated = true;
         }
         // With one protocol, the first message leaves with the proposal, which saves a round trip.
-        if !self.is_negotiated && (self.role == Role::Listener || machine.protocols().len() > 1) {
+        if !self.is_negotiated && (self.role == Role::Listener || machine.proposals(id).len() > 1) {
             return Poll::Pending;
         }
         for _ in 0..cx.shared.limits.messages_per_turn.max(1) {

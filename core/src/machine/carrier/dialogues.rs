@@ -148,7 +148,9 @@ impl Dialogues {
         let peer = conversation.peer;
         if conversation.inbound.is_none() {
             let Some(connection) = cx.shared.connected.get(&peer).map(|known| known.connection) else { return };
-            let Some(stream) = cx.open(machine, connection) else { return self.retries.set(id, cx.after(OPEN_RETRY)) };
+            let Some(stream) = cx.open(connection, machine.proposals(id), machine.priority()) else {
+                return self.retries.set(id, cx.after(OPEN_RETRY));
+            };
             let inbound = conversation.inbound.insert(Inbound::new(stream, cx.shared.limits.max_answer_len));
             if cx.shared.limits.bulk_answers {
                 inbound.expect_bulk(cx.transport, cx.shared.limits.max_answer_len);

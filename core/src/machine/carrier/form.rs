@@ -12,7 +12,8 @@ use core::{
 use bytes::Bytes;
 
 use crate::{
-    ConnectionId, Instant, PeerId,
+    ConnectionId, Instant, PeerId, ProtocolId,
+    connection::Priority,
     host::StreamId,
     machine::{Buffers, Failure, Handover, Limits, Protocol, Transport},
 };
@@ -110,9 +111,14 @@ impl<E> Context<'_, E> {
         self.now.saturating_add(time)
     }
 
-    pub(super) fn open(&mut self, machine: &impl Protocol, connection: ConnectionId) -> Option<StreamId> {
-        let stream = self.transport.open_stream(self.now, connection, machine.protocols())?;
-        self.transport.set_priority(stream, machine.priority());
+    pub(super) fn open(
+        &mut self,
+        connection: ConnectionId,
+        protocols: &[ProtocolId],
+        priority: Priority,
+    ) -> Option<StreamId> {
+        let stream = self.transport.open_stream(self.now, connection, protocols)?;
+        self.transport.set_priority(stream, priority);
         Some(stream)
     }
 

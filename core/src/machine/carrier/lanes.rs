@@ -181,7 +181,7 @@ impl Lanes {
             self.reopen_at.set(peer, cx.after(cx.shared.limits.reopen_pause.max(OPEN_RETRY)));
             return cx.transport.grant(cx.now, &Wish::Reconnect(lane.id));
         }
-        let Some(stream) = cx.open(machine, lane.connection) else {
+        let Some(stream) = cx.open(lane.connection, machine.protocols(), machine.priority()) else {
             return self.reopen_at.set(peer, cx.after(OPEN_RETRY));
         };
         lane.outbound = Some(Outbound::new(stream));

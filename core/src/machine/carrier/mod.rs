@@ -76,7 +76,7 @@ impl<M: Protocol> Carrier<M> {
         &mut self.machine
     }
 
-    /// Handles an event of the node. Only `State`, `Opened`, `Closed`, `DialFailed` and `AddrDialed` matter.
+    /// Handles an event of the node. Only those about states, connections, paths and dials matter.
     pub fn handle_node_event(&mut self, event: &node::Event) {
         self.peers.handle_event(event);
     }

@@ -74,7 +74,11 @@ impl Peers {
                 }
                 self.handle_change(*peer);
             }
-            Event::State { peer, .. } | Event::Opened { peer, .. } | Event::Closed { peer: Some(peer), .. } => {
+            Event::State { peer, .. }
+            | Event::Opened { peer, .. }
+            | Event::Closed { peer: Some(peer), .. }
+            | Event::PathChanged { peer, .. }
+            | Event::StaysRelayed { peer, .. } => {
                 self.handle_change(*peer);
             }
             Event::AddrDialed { dial, outcome } => {
@@ -137,7 +141,13 @@ impl Peers {
         form: &mut dyn Form<M>,
         peer: PeerId,
     ) {
-        match cx.transport.status(&peer) {
+        let status = match cx.transport.status(&peer) {
+            Status::Restricted { connection, has_duplicate, .. } if cx.shared.limits.restricted_circuits => {
+                Status::Established { connection, has_duplicate }
+            }
+            status => status,
+        };
+        match status {
             Status::Established { connection, has_duplicate } => {
                 if cx.shared.connected.get(&peer).is_none_or(|known| known.connection != connection) {
                     self.remove(cx, machine, form, peer);
@@ -152,16 +162,18 @@ impl Peers {
                 self.unannounced.insert(peer);
             }
             _ if form.is_draining(cx, machine, peer) => self.rechecks.set(peer, cx.after(RECHECK)),
-            Status::Connecting => {
+            Status::Connecting | Status::Restricted { is_final: false, .. } => {
                 self.remove(cx, machine, form, peer);
                 self.connecting.insert(peer);
             }
-            Status::Absent => {
+            Status::Absent | Status::Restricted { is_final: true, .. } => {
                 self.remove(cx, machine, form, peer);
                 form.handle(cx, machine, Input::Absent(peer));
                 self.connecting.remove(&peer);
                 self.kept.handle_absent(cx.now, peer);
-                if let Some(Dialing { attempts, .. }) = self.dialing.remove(&peer) {
+                if let Some(Dialing { mut attempts, opened }) = self.dialing.remove(&peer) {
+                    let restricted = opened.filter(|_| status != Status::Absent);
+                    attempts.extend(restricted.map(|addr| FailedAttempt { addr, why: DialFailure::OnlyLimitedRelay }));
                     machine.handle_dial_failed(cx.now, &peer, &attempts);
                 }
             }
@@ -239,9 +251,13 @@ impl Peers {
                     // On another thread, bytes can arrive after the round has begun.
                     machine.handle_last_heard(cx.now, &peer, at.map(|at| at.min(cx.now)));
                 }
-                Wish::Learn { .. } | Wish::Report(_) | Wish::ReportForgery(_) | Wish::Reconnect(_) => {
-                    cx.transport.grant(cx.now, &wish)
-                }
+                Wish::Learn { .. }
+                | Wish::Report(_)
+                | Wish::ReportForgery(_)
+                | Wish::Reconnect(_)
+                | Wish::Pin(..)
+                | Wish::Punch(_)
+                | Wish::StayRelayed(_) => cx.transport.grant(cx.now, &wish),
             }
         }
         while let Some(peer) = self.kept.dials.pop_due(cx.now) {

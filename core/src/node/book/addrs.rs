@@ -67,6 +67,12 @@ impl Book {
         Ok(AddrAdded::New { evicted: evicted.flatten() })
     }
 
+    /// Whether the user has given this address of a peer. It has no `/p2p` suffix.
+    pub(in crate::node) fn is_manual(&self, peer: &PeerId, addr: &Multiaddr) -> bool {
+        let mut addrs = self.peers.get(peer).into_iter().flat_map(|entry| &entry.addrs);
+        addrs.any(|known| known.addr == *addr && known.is_manual())
+    }
+
     /// Removes an address. Returns false if it was not known.
     pub fn remove_addr(&mut self, peer: &PeerId, addr: &Multiaddr) -> bool {
         let Ok(addr) = without_peer(addr, peer) else { return false };

@@ -312,6 +312,7 @@ impl World {
             | Event::Recovered { .. }
             | Event::MessageTooLong { .. } => panic!("only drivers say {event:?}"),
             Event::AddrDialed { .. } => panic!("no address was dialed"),
+            Event::PathChanged { .. } | Event::StaysRelayed { .. } => panic!("no circuit was opened"),
             Event::State { peer, state, .. } => {
                 assert_eq!(state, reference.state(number_of(peer)), "the application is told something else");
                 return;

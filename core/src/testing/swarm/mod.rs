@@ -315,7 +315,7 @@ impl<M: Protocol> Swarm<M> {
                 self.net.node_of(&peer).into_iter().for_each(|other| self.disconnect(node, other));
                 self.net.dial(node, peer, false);
             }
-            // A swarm has neither addresses nor a book.
+            // A swarm has no addresses, book or relays.
             Wish::Dial { ref addr, .. } => {
                 self.machine_mut(node).handle_dialed(now, &Dialed::failure(addr.clone(), DialFailure::Unsupported));
             }
@@ -324,7 +324,12 @@ impl<M: Protocol> Swarm<M> {
                 let at = entry.peers.get(&id).and_then(|peer| Some(entry.links[peer.index()].as_ref()?.last_heard));
                 self.machine_mut(node).handle_last_heard(now, &id, at);
             }
-            Wish::Learn { .. } | Wish::Report(_) | Wish::ReportForgery(_) => {}
+            Wish::Learn { .. }
+            | Wish::Pin(..)
+            | Wish::Punch(_)
+            | Wish::StayRelayed(_)
+            | Wish::Report(_)
+            | Wish::ReportForgery(_) => {}
         }
     }
 }

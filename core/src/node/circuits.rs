@@ -1,0 +1,233 @@
+//! Connections through relays. The protocols that create them are in `septa-nat`.
+//!
+//! The remote address of a circuit begins with that of its relay, so limits and bans by network apply to the relay's.
+
+use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
+
+use super::{
+    AttemptId, Circuit, Endpoints, Event, Node, Path, Scope, connections::Entry, dial::Target, punching::Punching,
+};
+use crate::{
+    ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId,
+    connection::{DenyReason, codes},
+    mutant,
+};
+
+/// Maximum number of inbound circuits that are not open yet; a further one replaces the oldest. Stops a relay from
+/// taking the places of direct connections.
+pub const MAX_PENDING_CIRCUITS: usize = 16;
+
+/// A node's state about relays. Every table has at most one entry for each connection or pin.
+#[derive(Default, Debug)]
+pub(super) struct Relaying {
+    /// The local port from which each [pinned](Node::pin) peer is dialed.
+    pinned: BTreeMap<PeerId, u16>,
+    /// Number of circuits through each relay.
+    carried: BTreeMap<PeerId, usize>,
+    pub(super) punches: BTreeMap<PeerId, Punching>,
+}
+
+/// How the driver must carry out an [`Action::StartDial`](super::Action::StartDial).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Route {
+    /// Connect from any port.
+    Plain,
+    /// Connect from this shared local port, or from any if that is impossible.
+    Preferably(u16),
+    /// Connect from this shared local port only.
+    Punch(u16),
+    /// Ask the relay of the address for a circuit.
+    Circuit {
+        /// The peer to reach.
+        peer: PeerId,
+        /// The narrowest scope at which the relay can be dialed.
+        scope: Scope,
+        /// Whether the user has given the address, and so trusts its relay.
+        is_manual: bool,
+    },
+}
+
+impl Node {
+    /// Declares that the driver can dial circuits, so that the circuit addresses of peers are learned.
+    pub fn enable_circuits(&mut self) {
+        self.dials_circuits = true;
+    }
+
+    /// Returns how an attempt connects. Always [`Route::Plain`] on a node without circuits, pins and punches.
+    pub fn route(&self, id: AttemptId) -> Route {
+        if let Some(port) = self.punch_port(id) {
+            return Route::Punch(port);
+        }
+        self.route_of_dial(id).unwrap_or(Route::Plain)
+    }
+
+    fn route_of_dial(&self, id: AttemptId) -> Option<Route> {
+        let target = *self.attempts.get(&id)?;
+        let (peer, dial, scope) = match target {
+            Target::Peer(peer) => (peer, &**self.peers.get(&peer)?.dial.as_ref()?, Scope::Machine),
+            Target::Addr(dial) => {
+                let running = self.addr_dials().find(|running| running.dial.id == dial)?;
+                (running.addr.peer_id()?, &running.dial, running.scope)
+            }
+        };
+        let addr = &dial.attempts().iter().find(|attempt| attempt.id == id)?.candidate.addr;
+        if !addr.is_circuit() {
+            return self.relaying.as_ref()?.pinned.get(&peer).copied().map(Route::Preferably);
+        }
+        let is_manual =
+            if let Target::Addr(_) = target { scope == Scope::Machine } else { self.book.is_manual(&peer, addr) };
+        Some(Route::Circuit { peer, scope, is_manual })
+    }
+
+    /// Exempts a peer from trimming and dials it from the local `port`; `None` undoes it. The caller bounds the pins.
+    ///
+    /// The port that a relay observes is the one at which a hole is punched.
+    pub fn pin(&mut self, now: Instant, peer: PeerId, port: Option<u16>) {
+        self.advance(now);
+        let pinned = &mut self.relaying.get_or_insert_default().pinned;
+        match port {
+            Some(port) => _ = pinned.insert(peer, port),
+            None => {
+                pinned.remove(&peer);
+                self.trim_again(peer);
+            }
+        }
+    }
+
+    /// Works like [`handle_dialed`](Self::handle_dialed), for a circuit that a relay has opened.
+    pub fn handle_dialed_circuit(
+        &mut self,
+        now: Instant,
+        id: AttemptId,
+        endpoints: Endpoints,
+        circuit: Circuit,
+    ) -> Option<Link> {
+        let link = self.handle_dialed(now, id, endpoints)?;
+        self.set_circuit(link.id?, circuit);
+        Some(link)
+    }
+
+    /// Works like [`handle_incoming`](Self::handle_incoming), for a circuit whose relay claims that it is from `source`.
+    ///
+    /// # Errors
+    /// Returns the reason for refusing the circuit. A handshake with another peer than `source` fails later.
+    pub fn handle_incoming_circuit(
+        &mut self,
+        now: Instant,
+        endpoints: Endpoints,
+        circuit: Circuit,
+        source: PeerId,
+    ) -> Result<Link, DenyReason> {
+        let link = self.accept_as(now, endpoints, |node| ConnectionId(node.new_id()))?;
+        let pending: Vec<ConnectionId> = self.pending.iter().copied().filter(|id| self.is_relayed(*id)).collect();
+        if let Some(oldest) = pending.first().filter(|_| pending.len() >= MAX_PENDING_CIRCUITS) {
+            self.evict_pending(*oldest);
+        }
+        link.id.into_iter().for_each(|id| self.set_circuit(id, circuit));
+        let expected = if mutant!("source-not-checked") { ExpectedPeer::Any } else { ExpectedPeer::Exactly(source) };
+        Ok(Link { expected, ..link })
+    }
+
+    /// Returns the path of a connection.
+    pub fn path(&self, connection: ConnectionId) -> Option<Path> {
+        self.connection(&connection).map(Entry::path)
+    }
+
+    /// Notes that no direct connection to a relayed peer is to be expected, and emits [`Event::StaysRelayed`] once.
+    pub fn stay_relayed(&mut self, now: Instant, peer: PeerId) {
+        self.advance(now);
+        let entry = self.connection_to(&peer).and_then(|id| self.connections.get_mut(&id));
+        if let Some(relayed) = entry.and_then(|entry| entry.relayed.as_deref_mut())
+            && !core::mem::replace(&mut relayed.is_final, true)
+        {
+            let circuit = relayed.circuit;
+            self.tell(Event::StaysRelayed { peer, circuit });
+        }
+    }
+
+    /// Returns the circuit to a peer if it is restricted, is the only connection, and [stays](Self::stay_relayed) so.
+    pub fn only_limited_relay(&self, peer: &PeerId) -> Option<Circuit> {
+        let relayed = self.connection(&self.connection_to(peer)?)?.relayed.as_deref()?;
+        let mut others = self.peers.get(peer)?.connections.iter().filter_map(|id| self.connection(id));
+        let has_hope = others.any(|other| other.relayed.is_none() && !other.is_leaving());
+        (relayed.circuit.is_restricted && relayed.is_final && !has_hope).then_some(relayed.circuit)
+    }
+
+    /// Returns the connection to a peer if only the restriction of its circuit keeps it from being ready.
+    pub(crate) fn restricted_connection(&self, peer: &PeerId) -> Option<ConnectionId> {
+        self.connection_to(peer).filter(|id| self.connection(id).is_some_and(Entry::is_only_restricted))
+    }
+
+    pub(super) fn is_relayed(&self, id: ConnectionId) -> bool {
+        self.connection(&id).is_some_and(|entry| entry.relayed.is_some())
+    }
+
+    /// Whether the peer is pinned or carries a circuit.
+    pub(super) fn is_pinned(&self, peer: &PeerId) -> bool {
+        self.relaying.as_ref().is_some_and(|relaying| relaying.pinned.contains_key(peer)) || self.carries_circuits(peer)
+    }
+
+    pub(super) fn carries_circuits(&self, peer: &PeerId) -> bool {
+        self.relaying.as_ref().is_some_and(|relaying| relaying.carried.contains_key(peer))
+    }
+
+    fn set_circuit(&mut self, id: ConnectionId, circuit: Circuit) {
+        let Some(entry) = self.connections.get_mut(&id) else { return };
+        entry.relayed = Some(Box::new(Relayed { circuit, is_final: false }));
+        let count = self.relaying.get_or_insert_default().carried.entry(circuit.relay).or_default();
+        *count = count.saturating_add(1);
+    }
+
+    /// Handles the end of a circuit. During a shutdown, the connection to its relay has waited for this.
+    pub(super) fn circuit_closed(&mut self, relay: PeerId) {
+        let Some(carried) = self.relaying.as_mut().map(|relaying| &mut relaying.carried) else { return };
+        match carried.remove(&relay) {
+            Some(count @ 2..) => _ = carried.insert(relay, count.saturating_sub(1)),
+            _ if self.shutting_down => {
+                for id in self.peers.get(&relay).map(|peer| peer.connections.clone()).unwrap_or_default() {
+                    self.send_close(id, codes::connection::SHUTDOWN);
+                }
+            }
+            _ => self.trim_again(relay),
+        }
+    }
+
+    /// Emits [`Event::PathChanged`] if new streams to a peer take another path than before.
+    pub(super) fn note_path(&mut self, peer: PeerId) {
+        if self.relaying.is_none() {
+            return;
+        }
+        let current = self.connection_to(&peer).and_then(|id| Some((id, self.path(id)?)));
+        let Some(known) = self.peers.get_mut(&peer) else { return };
+        let is_relayed = current.is_some_and(|(_, path)| path != Path::Direct);
+        if core::mem::replace(&mut known.is_relayed, is_relayed) == is_relayed {
+            return;
+        }
+        if !is_relayed {
+            self.end_punch(&peer);
+        }
+        if let Some((connection, path)) = current {
+            self.tell(Event::PathChanged { peer, connection, path });
+        }
+    }
+}
+
+/// The part of an [`Entry`] that only circuits have.
+#[derive(Debug)]
+pub(super) struct Relayed {
+    pub(super) circuit: Circuit,
+    /// Whether hole punching has been given up.
+    is_final: bool,
+}
+
+/// Moves circuits after the direct addresses, but the first one into the last of the `at_once` slots of a dial.
+/// Otherwise silent direct addresses would keep it waiting until they time out.
+pub(super) fn circuits_last<'a>(addrs: impl Iterator<Item = &'a Multiaddr>, at_once: usize) -> Vec<Multiaddr> {
+    let (mut circuits, mut ordered): (Vec<_>, Vec<_>) = addrs.cloned().partition(Multiaddr::is_circuit);
+    if !circuits.is_empty() {
+        ordered.insert(ordered.len().min(at_once.saturating_sub(1).max(1)), circuits.remove(0));
+    }
+    ordered.append(&mut circuits);
+    ordered
+}

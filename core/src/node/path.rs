@@ -1,0 +1,59 @@
+//! The path of a connection: direct, or through a relay.
+
+use core::{fmt, time::Duration};
+
+use super::Scope;
+use crate::PeerId;
+
+/// How a connection reaches its peer.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
+pub enum Path {
+    /// The transport connects both ends.
+    #[default]
+    Direct,
+    /// A relay forwards the encrypted bytes.
+    Relayed(Circuit),
+}
+
+/// A relay's pipe between two peers (circuit relay v2).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct Circuit {
+    /// The relay.
+    pub relay: PeerId,
+    /// When the relay cuts the circuit; `None` if it does not.
+    pub limit: Option<CircuitLimit>,
+    /// Whether the circuit carries only ping, identify and hole punching. Its peer is then
+    /// [connected](super::PeerState::Connected), but not established.
+    pub is_restricted: bool,
+    /// The narrowest scope of the addresses that the peer can make this node dial.
+    pub scope: Scope,
+}
+
+/// The limit that a relay sets on a circuit. Both parts are `None` if the relay may have one and has not named it.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct CircuitLimit {
+    /// How long the circuit lasts.
+    pub duration: Option<Duration>,
+    /// Bytes that it carries in each direction.
+    pub bytes: Option<u64>,
+}
+
+impl Path {
+    /// Returns the circuit of a relayed connection.
+    pub fn circuit(&self) -> Option<&Circuit> {
+        match self {
+            Self::Direct => None,
+            Self::Relayed(circuit) => Some(circuit),
+        }
+    }
+}
+
+/// Writes `direct` or `relayed`.
+impl fmt::Display for Path {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if *self == Self::Direct { "direct" } else { "relayed" })
+    }
+}

@@ -1,0 +1,163 @@
+//! The sockets of a hole punch: both ends connect at once, and take the roles that they have agreed on (DCUtR).
+
+use alloc::{boxed::Box, vec::Vec};
+use core::{net::SocketAddr, time::Duration};
+
+use super::{Action, AttemptId, Endpoints, Node, connections::Entry};
+use crate::{ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId, Role, connection::DenyReason, mutant};
+
+/// Maximum number of addresses of one punch; the rest is ignored. Stops a peer from aiming many packets at others.
+pub const MAX_PUNCH_ADDRS: usize = 8;
+
+/// How long a socket from an address of a punch takes the role of the punch.
+const MEMORY: Duration = Duration::from_secs(10);
+
+/// One try to connect directly to a relayed peer.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Punch {
+    /// The peer.
+    pub peer: PeerId,
+    /// Its addresses. Those that are banned or outside the [scope](super::Circuit::scope) of its circuit are ignored.
+    pub addrs: Vec<SocketAddr>,
+    /// The role of this end in the handshake, whichever end has connected the socket.
+    pub role: Role,
+    /// The local port to connect from.
+    pub port: u16,
+    /// How long the addresses are dialed. With zero, sockets from them are only expected.
+    pub window: Duration,
+}
+
+/// The last punch of a peer.
+#[derive(Debug)]
+pub(super) struct Punching {
+    punch: Punch,
+    attempts: Vec<(AttemptId, SocketAddr)>,
+    dials_until: Option<Instant>,
+    expects_until: Instant,
+    /// Accepted sockets that can still take the role. Bounds the harm of a peer that names the address of another.
+    sockets_left: usize,
+}
+
+impl Node {
+    /// Begins a punch, which replaces the peer's last one. Does nothing unless the peer is connected by a circuit only.
+    ///
+    /// It does not wait for a dial slot, because its timing matters: the caller bounds the punches. If it succeeds,
+    /// [`Event::PathChanged`](super::Event::PathChanged) follows.
+    pub fn punch(&mut self, now: Instant, punch: &Punch) {
+        self.advance(now);
+        let path = self.connection_to(&punch.peer).and_then(|id| self.path(id));
+        let Some(circuit) = path.as_ref().and_then(|path| path.circuit()) else { return };
+        let is_allowed = |addr: &SocketAddr| {
+            let addr = Multiaddr::from_socket_addr(*addr);
+            circuit.scope.allows(&addr) && (!self.is_banned_addr(&addr) || mutant!("banned-address-punched"))
+        };
+        let addrs: Vec<SocketAddr> = punch.addrs.iter().copied().filter(is_allowed).take(MAX_PUNCH_ADDRS).collect();
+        let last = self.relaying.get_or_insert_default().punches.remove(&punch.peer);
+        let mut attempts = last.map(|last| last.attempts).unwrap_or_default();
+        let dialed = if punch.window.is_zero() { &[][..] } else { &addrs };
+
+        // An attempt that still runs is kept: a new one between the same ports could not begin before it has ended.
+        let outdated = attempts.extract_if(.., |(_, addr)| !dialed.contains(addr));
+        self.actions.extend(outdated.map(|(id, _)| Action::AbortDial { id }));
+        for addr in dialed {
+            if attempts.iter().all(|(_, running)| running != addr) {
+                let id = AttemptId(self.new_id());
+                attempts.push((id, *addr));
+                self.actions.push_back(Action::StartDial { id, addr: Multiaddr::from_socket_addr(*addr) });
+            }
+        }
+        let punching = Punching {
+            dials_until: (!dialed.is_empty()).then(|| self.now.saturating_add(punch.window)),
+            punch: Punch { addrs, ..*punch },
+            attempts,
+            expects_until: self.now.saturating_add(MEMORY.max(punch.window)),
+            sockets_left: MAX_PUNCH_ADDRS,
+        };
+        self.relaying.get_or_insert_default().punches.insert(punch.peer, punching);
+    }
+
+    fn punches(&self) -> impl Iterator<Item = &Punching> {
+        self.relaying.iter().flat_map(|relaying| relaying.punches.values())
+    }
+
+    fn punches_mut(&mut self) -> impl Iterator<Item = &mut Punching> {
+        self.relaying.iter_mut().flat_map(|relaying| relaying.punches.values_mut())
+    }
+
+    /// The local port of an attempt, if it belongs to a punch.
+    pub(super) fn punch_port(&self, id: AttemptId) -> Option<u16> {
+        self.punches().find(|known| known.attempts.iter().any(|(other, _)| *other == id)).map(|known| known.punch.port)
+    }
+
+    /// Ends an attempt if it belongs to a punch, and returns the peer and this end's role.
+    pub(super) fn end_punch_attempt(&mut self, id: AttemptId) -> Option<(PeerId, Role)> {
+        self.punches_mut().find_map(|known| {
+            let index = known.attempts.iter().position(|(other, _)| *other == id)?;
+            known.attempts.remove(index);
+            Some((known.punch.peer, known.punch.role))
+        })
+    }
+
+    /// Returns the peer of the punch in which this end must be the dialer on a socket accepted from `remote`.
+    ///
+    /// If the peer's packet arrives first, the listener gets the connection, and both ends would wait for each other.
+    pub(super) fn claim_accepted(&mut self, remote: &Multiaddr) -> Option<PeerId> {
+        self.relaying.as_ref().filter(|_| !mutant!("role-of-acceptor"))?;
+        let (now, remote) = (self.now, remote.socket_addr()?);
+        let claims = |known: &Punching, is_exact: bool| {
+            // A symmetric NAT uses another port than the peer has named.
+            let is_peer = |addr: &SocketAddr| {
+                if is_exact { *addr == remote } else { known.dials_until.is_some() && addr.ip() == remote.ip() }
+            };
+            let is_open = now < known.expects_until && known.sockets_left > 0;
+            is_open && known.punch.addrs.iter().any(is_peer)
+        };
+        let is_exact = self.punches().any(|known| claims(known, true));
+        let known = self.punches_mut().find(|known| claims(known, is_exact))?;
+        known.sockets_left = known.sockets_left.saturating_sub(1);
+        (known.punch.role == Role::Dialer).then_some(known.punch.peer)
+    }
+
+    /// Admits a socket of a punch. It counts as inbound if this end has the listener's role.
+    pub(super) fn punched(
+        &mut self,
+        (peer, role): (PeerId, Role),
+        endpoints: Endpoints,
+        choose_id: impl FnOnce(&mut Self) -> ConnectionId,
+    ) -> Result<Link, DenyReason> {
+        let expected = ExpectedPeer::Exactly(peer);
+        if role == Role::Listener {
+            return self.accept_as(self.now, endpoints, choose_id).map(|link| Link { expected, ..link });
+        }
+        if self.is_banned_addr(&endpoints.remote) {
+            return Err(DenyReason::Banned);
+        }
+        if !self.has_slot_for(Some(&peer)) {
+            return Err(DenyReason::Limit);
+        }
+        let is_reserved = self.connections.len() >= self.config.max_connections;
+        let id = choose_id(self);
+        self.connections.insert(id, Box::new(Entry { is_reserved, ..Entry::new(role, Some(peer), None, endpoints) }));
+        self.peer_entry(peer).connections.push(id);
+        Ok(Link::dialer(expected, self.seeds.child("punched")).of_node(id))
+    }
+
+    pub(super) fn end_punch(&mut self, peer: &PeerId) {
+        let ended = self.relaying.as_mut().and_then(|relaying| relaying.punches.remove(peer));
+        self.actions.extend(ended.into_iter().flat_map(|ended| ended.attempts).map(|(id, _)| Action::AbortDial { id }));
+    }
+
+    pub(super) fn next_punch_deadline(&self) -> Option<Instant> {
+        self.punches().map(|known| known.dials_until.unwrap_or(known.expects_until)).min()
+    }
+
+    pub(super) fn expire_punches(&mut self) {
+        let Some(relaying) = &mut self.relaying else { return };
+        relaying.punches.retain(|_, known| {
+            if known.dials_until.take_if(|until| *until <= self.now).is_some() {
+                self.actions.extend(known.attempts.drain(..).map(|(id, _)| Action::AbortDial { id }));
+            }
+            self.now < known.expects_until
+        });
+    }
+}

@@ -1,0 +1,150 @@
+//! Starts a node's NAT traversal, and asks it.
+
+use std::{
+    ops::ControlFlow,
+    sync::{Arc, OnceLock},
+};
+
+use septa_core::{
+    Instant, Multiaddr, PeerId,
+    machine::Carrier,
+    node::{AttemptId, DialFailure, Scope},
+};
+use septa_nat::{Config, Nat, Reachability, RelayError};
+
+use super::task;
+use crate::{
+    machine::{Observer, Running},
+    node::{AcceptError, Node},
+    runtime::Runtime,
+    waiters::Woken,
+};
+
+/// The node has no reservation at any relay. It keeps trying.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{}", describe(errors))]
+#[non_exhaustive]
+pub struct NoRelay {
+    /// The relays on the node's list, with the reasons. Empty if it has none, or was shut down.
+    pub errors: Vec<(PeerId, RelayError)>,
+}
+
+fn describe(errors: &[(PeerId, RelayError)]) -> String {
+    match errors {
+        [] => "the node has no relay, or was shut down".to_owned(),
+        [(_, error)] => error.to_string(),
+        _ => errors.iter().map(|(relay, error)| format!("{relay}: {error}")).collect::<Vec<_>>().join(", "),
+    }
+}
+
+/// The node's one machine, once it has been started.
+#[derive(Default)]
+struct Slot(OnceLock<Result<Running<Nat>, AcceptError>>);
+
+impl Node {
+    /// Waits until the node knows whether other peers can dial it, and returns that with the reason.
+    ///
+    /// That takes as long as the first reservations and the running tests: up to 10 s behind a NAT. The answer is based
+    /// on the current listeners and peers. The first call starts NAT traversal on a node that has no settings for it.
+    pub async fn reachability(&self) -> Reachability {
+        let mut known = None;
+        if let Ok(nat) = self.nat(Config::default) {
+            nat.until(|nat| nat.reachability().map(|reachability| known = Some(reachability)).is_some()).await;
+        }
+        known.unwrap_or(Reachability::Unknown)
+    }
+
+    /// Waits for a reservation, and returns the addresses at which any peer reaches this node through its
+    /// [relays](crate::NodeBuilder::relays).
+    ///
+    /// # Errors
+    /// The last attempt has failed at each relay.
+    pub async fn relay_addrs(&self) -> Result<Vec<Multiaddr>, NoRelay> {
+        let mut outcome = Err(NoRelay { errors: Vec::new() });
+        let Some(nat) = self.running_nat() else { return outcome };
+        let is_known = |nat: &Nat| {
+            let (addrs, errors) = (nat.relay_addrs(), nat.relay_errors().map(|(relay, error)| (relay, error.clone())));
+            outcome = if addrs.is_empty() { Err(NoRelay { errors: errors.collect() }) } else { Ok(addrs) };
+            outcome.is_ok() || !nat.is_reserving()
+        };
+        if nat.until(is_known).await { outcome } else { Err(NoRelay { errors: Vec::new() }) }
+    }
+
+    /// Starts NAT traversal with the builder's settings, which it has checked.
+    pub(crate) fn start_nat(&self, config: Config) {
+        // Nothing else has served a protocol or shut the node down yet.
+        let _ = self.nat(|| config);
+    }
+
+    /// Returns the machine, and starts it if necessary.
+    fn nat(&self, config: impl FnOnce() -> Config) -> Result<Running<Nat>, AcceptError> {
+        let (slot, mut is_new) = (self.extension::<Slot>(), false);
+        let running = slot.0.get_or_init(|| {
+            is_new = true;
+            let runtime = self.runtime();
+            let nat = Nat::new(config(), self.peer_id(), runtime.seed(), runtime.now(), runtime.unix_time());
+            let nat = nat.map_err(|_| AcceptError::ShutDown)?;
+            let running = self.run_observed(nat, Some(Box::new(Calendar(runtime.clone()))))?;
+            self.spawn("nat", task::run(self.clone(), running.clone()));
+            Ok(running)
+        });
+        if is_new {
+            self.tell_nat_listeners();
+        }
+        running.clone()
+    }
+
+    fn running_nat(&self) -> Option<Running<Nat>> {
+        self.find_extension::<Slot>()?.0.get()?.clone().ok()
+    }
+
+    /// Passes the current listeners to the machine, if it runs.
+    pub(crate) fn tell_nat_listeners(&self) {
+        let Some(nat) = self.running_nat() else { return };
+        self.share_listening_ports();
+        // Read under the machine's lock, so that concurrent changes cannot end with an old list.
+        nat.with(|nat, now| {
+            nat.set_listeners(now, &self.listen_addrs().iter().filter_map(Multiaddr::socket_addr).collect::<Vec<_>>());
+        });
+    }
+
+    pub(crate) fn is_behind_symmetric_nat(&self) -> bool {
+        self.running_nat().is_some_and(|nat| nat.without_waking(|nat, _| nat.is_symmetric()))
+    }
+
+    /// Carries out an attempt through a relay. Dropping the future cancels it.
+    pub(crate) async fn dial_circuit(
+        &self,
+        attempt: AttemptId,
+        addr: &Multiaddr,
+        (peer, scope, is_manual): (PeerId, Scope, bool),
+    ) -> Result<(), DialFailure> {
+        let nat = self.nat(Config::default);
+        let nat = nat.map_err(|error| DialFailure::Relay { cause: format!("relays cannot be used: {error}") })?;
+        nat.with(|nat, now| nat.dial(now, attempt, addr, peer, scope, is_manual));
+        let dialing = Dialing(nat, attempt);
+        dialing.0.until(|nat| !nat.is_dialing(attempt)).await;
+        Ok(())
+    }
+}
+
+struct Dialing(Running<Nat>, AttemptId);
+
+impl Drop for Dialing {
+    fn drop(&mut self) {
+        self.0.with(|nat, now| nat.cancel(now, self.1));
+    }
+}
+
+/// Keeps the machine's calendar current, because a system corrects its clock after it has started.
+struct Calendar(Arc<dyn Runtime>);
+
+impl Observer<Nat> for Calendar {
+    fn before_turn(&mut self, nat: &mut Nat, now: Instant) {
+        nat.set_unix_time(now, self.0.unix_time());
+    }
+
+    fn after_turn(&mut self, _: &mut Carrier<Nat>, _: Instant, _: &mut Woken) -> ControlFlow<()> {
+        ControlFlow::Continue(())
+    }
+}

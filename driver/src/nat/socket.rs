@@ -1,0 +1,46 @@
+//! A circuit as a socket, over which an ordinary connection runs.
+
+use std::{
+    io,
+    sync::Arc,
+    task::{Context, Poll},
+};
+
+use septa_core::connection::{ReadError, WriteError};
+
+use crate::{
+    connection::Stream,
+    runtime::{Socket, SocketReader, SocketWriter},
+};
+
+/// Wraps a stream of the connection to a relay. The socket has the addresses of that connection.
+pub(super) fn socket(stream: Stream) -> Socket {
+    let ((local, remote), stream) = (stream.socket_addrs(), Arc::new(stream));
+    Socket { reader: Box::new(Half(stream.clone())), writer: Box::new(Half(stream)), local, remote }
+}
+
+struct Half(Arc<Stream>);
+
+impl SocketReader for Half {
+    fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
+        self.0.poll_read_slice(cx, buffer).map_err(|error| cut(matches!(error, ReadError::ConnectionLost(_))))
+    }
+}
+
+impl SocketWriter for Half {
+    fn poll_write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+        self.0.poll_write_slice(cx, data).map_err(|error| cut(matches!(error, WriteError::ConnectionLost(_))))
+    }
+
+    fn poll_shutdown(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(self.0.finish_writing().map_err(|error| cut(matches!(error, WriteError::ConnectionLost(_)))))
+    }
+}
+
+fn cut(is_relay_lost: bool) -> io::Error {
+    io::Error::other(if is_relay_lost {
+        "the connection to the relay was lost"
+    } else {
+        "the relay has cut the circuit, because its limit is reached or the peer has gone"
+    })
+}

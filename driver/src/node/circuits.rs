@@ -1,0 +1,40 @@
+//! What NAT traversal needs of a node: connections over circuits, shared ports and the announced addresses.
+
+use septa_core::{
+    PeerId,
+    node::{AttemptId, Circuit, DialFailure},
+};
+use septa_nat::Announcement;
+
+use super::Node;
+use crate::runtime::Socket;
+
+impl Node {
+    /// Sets up a connection on a circuit that an attempt has asked for, if it is still wanted.
+    pub(crate) fn circuit_dialed(&self, id: AttemptId, socket: Socket, circuit: Circuit) {
+        self.shared.adopt(socket, Some(circuit), |core, now, endpoints| {
+            core.handle_dialed_circuit(now, id, endpoints, circuit)
+        });
+    }
+
+    pub(crate) fn circuit_failed(&self, id: AttemptId, why: DialFailure) {
+        self.shared.dial_failed(id, why);
+    }
+
+    /// Sets up a connection on a circuit that a relay has offered, if it is admitted.
+    pub(crate) fn circuit_accepted(&self, source: PeerId, socket: Socket, circuit: Circuit) {
+        self.shared.adopt(socket, Some(circuit), |core, now, endpoints| {
+            core.handle_incoming_circuit(now, endpoints, circuit, source).ok()
+        });
+    }
+
+    /// Lets sockets connect from the ports of the listeners.
+    pub(crate) fn share_listening_ports(&self) {
+        self.shared.endpoint.share_listening_ports();
+    }
+
+    /// Replaces the addresses of the listeners in identify, and notifies the peers.
+    pub(crate) fn announce_addrs(&self, announcement: Announcement) {
+        self.shared.endpoint.announce(announcement);
+    }
+}

@@ -1,0 +1,31 @@
+//! The addresses that identify reports.
+
+use alloc::vec::Vec;
+use core::net::IpAddr;
+
+use septa_core::Multiaddr;
+
+use crate::public::is_public;
+
+/// The addresses that a node announces, without its own id.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub struct Announcement {
+    /// The addresses for every peer: public ones first, then circuits.
+    pub public: Vec<Multiaddr>,
+    /// The addresses for [near](Self::is_near) peers only. To others they are useless, and reveal the private network.
+    pub private: Vec<Multiaddr>,
+    /// The public IP addresses at which peers see the node.
+    pub own_ips: Vec<IpAddr>,
+}
+
+impl Announcement {
+    /// Whether the peer at `remote` may be in the node's network: its address is private, or is the node's public one.
+    pub fn is_near(&self, remote: IpAddr) -> bool {
+        !is_public(remote) || self.own_ips.contains(&remote)
+    }
+
+    /// Returns the addresses for a near peer, or for any other.
+    pub fn addrs(&self, is_near: bool) -> Vec<Multiaddr> {
+        self.private.iter().filter(|_| is_near).chain(&self.public).cloned().collect()
+    }
+}

@@ -1,0 +1,268 @@
+//! Decides which addresses the node announces. No other part does.
+//!
+//! A public address is a *candidate* if an interface has it or a peer has observed it. An observation proves nothing,
+//! because peers can lie and NATs filter: such a candidate is announced only after AutoNAT servers have reached it.
+
+mod announcement;
+mod verdict;
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
+use core::{
+    cmp::Reverse,
+    net::{IpAddr, SocketAddr},
+};
+
+pub use announcement::Announcement;
+use septa_core::{
+    Instant, Multiaddr, PeerId, Role,
+    node::{MAX_PUNCH_ADDRS, Scope},
+};
+use verdict::RETEST;
+pub(crate) use verdict::Verdict;
+
+use crate::{
+    context::{Context, Link},
+    public::{allows, is_public},
+    reachability::Reason,
+};
+
+/// Maximum number of listeners, and of interface addresses, that are considered; further ones are ignored.
+pub const MAX_LISTENERS: usize = 16;
+/// Maximum number of peers whose observations count; further ones are ignored. Bounds the work for each change.
+pub const MAX_OBSERVERS: usize = 32;
+/// Maximum number of observed addresses that are tested, those with the most observers first. Stops liars from using
+/// up the tests.
+pub const MAX_CANDIDATES: usize = 8;
+
+/// The first port of those from which a node without a listener dials relays. Linux assigns none of them by itself.
+const FIRST_SHARED_PORT: u16 = 61_440;
+
+/// How a peer that this node has dialed sees it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Observation {
+    local_port: u16,
+    addr: SocketAddr,
+}
+
+#[derive(Debug)]
+pub(crate) struct Addresses {
+    announce: Vec<Multiaddr>,
+    listeners: Vec<SocketAddr>,
+    /// The port from which relays are dialed while there is no listener.
+    spare_port: u16,
+    /// The local IPs of connections, with the time at which each is checked again.
+    interfaces: BTreeMap<IpAddr, Instant>,
+    observations: BTreeMap<PeerId, Observation>,
+    pub(crate) candidates: BTreeMap<SocketAddr, Verdict>,
+}
+
+impl Addresses {
+    pub(crate) fn new(announce: &[Multiaddr], random: u64) -> Self {
+        let [low, high, ..] = random.to_le_bytes();
+        Self {
+            announce: announce.iter().filter_map(Multiaddr::without_peer).collect(),
+            listeners: Vec::new(),
+            spare_port: FIRST_SHARED_PORT | u16::from_le_bytes([low, high]),
+            interfaces: BTreeMap::new(),
+            observations: BTreeMap::new(),
+            candidates: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn set_listeners(&mut self, listeners: &[SocketAddr]) {
+        self.listeners = listeners.iter().copied().take(MAX_LISTENERS).collect();
+        self.choose_candidates();
+    }
+
+    /// Takes the addresses of a direct connection. Only peers that this node has chosen count as observers.
+    pub(crate) fn handle_link(&mut self, now: Instant, peer: PeerId, link: &Link) {
+        let Some(local) = link.local else { return };
+        if self.interfaces.len() < MAX_LISTENERS && !self.interfaces.contains_key(&local.ip()) {
+            self.interfaces.insert(local.ip(), now.saturating_add(RETEST));
+            self.candidates.values_mut().for_each(Verdict::retest);
+        }
+        let has_room = self.observations.len() < MAX_OBSERVERS || self.observations.contains_key(&peer);
+        if let Some(addr) = link.observed().filter(|_| link.role == Role::Dialer && has_room) {
+            self.observations.insert(peer, Observation { local_port: local.port(), addr });
+        }
+        self.choose_candidates();
+    }
+
+    pub(crate) fn handle_disconnected(&mut self, peer: &PeerId) {
+        if self.observations.remove(peer).is_some() {
+            self.choose_candidates();
+        }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.candidates.values().filter_map(Verdict::poll_timeout).chain(self.interfaces.values().copied()).min()
+    }
+
+    pub(crate) fn handle_timeout(&mut self, cx: &Context) {
+        self.candidates.values_mut().for_each(|verdict| verdict.expire(cx.now));
+        // A machine that moves to another network gets other addresses.
+        self.interfaces.retain(|ip, until| {
+            if *until <= cx.now && cx.peers.values().any(|link| link.local.is_some_and(|local| local.ip() == *ip)) {
+                *until = cx.after(RETEST);
+            }
+            cx.now < *until
+        });
+        self.choose_candidates();
+    }
+
+    /// The addresses of the listeners on each interface.
+    fn own(&self) -> BTreeSet<SocketAddr> {
+        let mut own = BTreeSet::new();
+        for listener in &self.listeners {
+            let ips = self
+                .interfaces
+                .keys()
+                .filter(|ip| listener.ip().is_unspecified() && ip.is_ipv4() == listener.is_ipv4());
+            own.extend(ips.map(|ip| SocketAddr::new(*ip, listener.port())));
+            own.extend(Some(*listener).filter(|listener| !listener.ip().is_unspecified()));
+        }
+        own
+    }
+
+    /// The addresses at which an observation suggests a listener: its own port, and ports that the NAT may forward.
+    fn suggested(&self, Observation { local_port, addr }: Observation) -> BTreeSet<SocketAddr> {
+        let listeners = self.listeners.iter().filter(|own| own.is_ipv4() == addr.is_ipv4() && !own.ip().is_loopback());
+        let ports =
+            listeners.flat_map(|own| [Some(own.port()), Some(addr.port()).filter(|_| own.port() == local_port)]);
+        ports
+            .flatten()
+            .map(|port| SocketAddr::new(addr.ip(), port))
+            .filter(|addr| allows(Scope::Global, *addr))
+            .collect()
+    }
+
+    fn choose_candidates(&mut self) {
+        let mut observers: BTreeMap<SocketAddr, usize> = BTreeMap::new();
+        for addr in self.observations.values().flat_map(|observation| self.suggested(*observation)) {
+            let count = observers.entry(addr).or_default();
+            *count = count.saturating_add(1);
+        }
+        let mut observed: Vec<_> = observers.into_iter().map(|(addr, count)| (Reverse(count), addr)).collect();
+        observed.sort_unstable();
+        let own = self.own().into_iter().filter(|addr| is_public(addr.ip()));
+        let chosen: BTreeSet<SocketAddr> =
+            own.chain(observed.into_iter().take(MAX_CANDIDATES).map(|(_, addr)| addr)).collect();
+
+        // Losing the last observer, as when a relay restarts, is no evidence against an address.
+        let is_unobserved = self.observations.is_empty() && !self.listeners.is_empty();
+        self.candidates
+            .retain(|addr, verdict| chosen.contains(addr) || (is_unobserved && verdict.is_reachable() == Some(true)));
+        for addr in chosen.into_iter().filter(|_| self.announce.is_empty()) {
+            if !self.candidates.contains_key(&addr) {
+                // The NAT has changed a mapping, so earlier answers may be outdated, too.
+                self.candidates.values_mut().for_each(Verdict::retest);
+                self.candidates.insert(addr, Verdict::default());
+            }
+        }
+    }
+
+    /// The public addresses to announce, with the evidence for or against having one.
+    pub(crate) fn public(&self) -> (Vec<Multiaddr>, Reason) {
+        if !self.announce.is_empty() {
+            return (self.announce.clone(), Reason::Announced);
+        }
+        let is_reachable = |(addr, verdict): &(&SocketAddr, &Verdict)| {
+            verdict.is_reachable().unwrap_or(self.is_own_ip(addr.ip()) || mutant!("observers-believed"))
+        };
+        let addrs: Vec<_> = self.candidates.iter().filter(is_reachable).map(|(addr, _)| *addr).collect();
+        let has = |wanted| self.candidates.values().any(|verdict| verdict.is_reachable() == Some(wanted));
+        let reason = match () {
+            () if has(true) => Reason::DialedBack,
+            () if !addrs.is_empty() => Reason::PublicInterface,
+            () if has(false) => Reason::DialBackFailed,
+            () if self.listeners.is_empty() => Reason::NotListening,
+            () => Reason::PrivateAddresses,
+        };
+        (addrs.into_iter().map(Multiaddr::from_socket_addr).collect(), reason)
+    }
+
+    /// Whether peers may need a relay to reach the node.
+    ///
+    /// A confirmed address of a NAT is not enough: one that filters by IP lets in the server that the node has dialed.
+    pub(crate) fn needs_relays(&self) -> bool {
+        let is_own = |addr: &Multiaddr| addr.socket_addr().is_some_and(|addr| self.is_own_ip(addr.ip()));
+        self.announce.is_empty() && !self.public().0.iter().any(is_own)
+    }
+
+    pub(crate) fn announcement(&self, circuits: impl Iterator<Item = Multiaddr>) -> Announcement {
+        let (mut public, _) = self.public();
+        if self.needs_relays() {
+            public.extend(circuits);
+        }
+        let private = self.own().into_iter().filter(|addr| !is_public(addr.ip())).map(Multiaddr::from_socket_addr);
+        let own_ips: BTreeSet<IpAddr> = self.observations.values().map(|observation| observation.addr.ip()).collect();
+        Announcement {
+            public,
+            private: private.collect(),
+            own_ips: own_ips.into_iter().filter(|ip| is_public(*ip)).collect(),
+        }
+    }
+
+    /// Whether an interface or a listener has this IP.
+    pub(crate) fn is_own_ip(&self, ip: IpAddr) -> bool {
+        self.interfaces.contains_key(&ip) || self.listeners.iter().any(|listener| listener.ip() == ip)
+    }
+
+    pub(crate) fn is_observed(&self) -> bool {
+        !self.observations.is_empty()
+    }
+
+    /// Whether two observers see different ports for one local port.
+    pub(crate) fn is_symmetric(&self) -> bool {
+        let mut seen = BTreeMap::new();
+        let mut shared = self.observations.values().filter(|observation| self.is_shared(observation.local_port));
+        shared.any(|Observation { local_port, addr }| {
+            *seen.entry((local_port, addr.ip())).or_insert(addr.port()) != addr.port()
+        })
+    }
+
+    pub(crate) fn listens_on(&self, port: u16) -> bool {
+        self.listeners.iter().any(|listener| listener.port() == port)
+    }
+
+    /// Whether further sockets can connect from a local port.
+    fn is_shared(&self, port: u16) -> bool {
+        port == self.spare_port || self.listens_on(port)
+    }
+
+    /// The port from which relays are dialed.
+    pub(crate) fn shared_port(&self) -> u16 {
+        self.listeners
+            .iter()
+            .min_by_key(|listener| listener.ip().is_loopback())
+            .map_or(self.spare_port, SocketAddr::port)
+    }
+
+    /// The local port and the addresses for a punch with a peer of `scope` behind `relay`, the likeliest first.
+    ///
+    /// One observer suffices here, because a wrong address only makes the punch fail.
+    pub(crate) fn for_punch(&self, relay: &Link, scope: Scope) -> (u16, Vec<SocketAddr>) {
+        let shared = relay.local.map(|local| local.port()).filter(|port| self.is_shared(*port));
+        let port = shared.unwrap_or_else(|| self.shared_port());
+        let mut addrs = Vec::new();
+        if let (Some(local), Some(addr)) = (relay.local, relay.observed()) {
+            // Most NATs keep the local port if they can.
+            addrs.push(if shared.is_some() { addr } else { SocketAddr::new(addr.ip(), port) });
+            addrs.extend(self.suggested(Observation { local_port: local.port(), addr }));
+            addrs.push(SocketAddr::new(local.ip(), port));
+        }
+        addrs.extend(self.public().0.iter().filter_map(Multiaddr::socket_addr).chain(self.own()));
+        let mut named = BTreeSet::new();
+        addrs.retain(|addr| allows(scope, *addr) && named.insert(*addr));
+        addrs.truncate(MAX_PUNCH_ADDRS);
+        (port, addrs)
+    }
+
+    /// Whether `addr` leads to this node itself.
+    pub(crate) fn is_own(&self, addr: SocketAddr) -> bool {
+        self.own().contains(&addr) || self.observations.values().any(|observation| observation.addr == addr)
+    }
+}

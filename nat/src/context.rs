@@ -1,0 +1,105 @@
+//! The state that all parts share: the time, the connected peers, the streams and the output.
+
+use alloc::{
+    collections::{BTreeMap, VecDeque},
+    vec::Vec,
+};
+use core::{net::SocketAddr, time::Duration};
+
+use septa_core::{
+    Instant, Multiaddr, PeerId, Role, SeedStream,
+    machine::{Arrival, Wish},
+    node::{MAX_PUNCH_ADDRS, Path, Scope},
+    protocol::identify::RemoteInfo,
+};
+
+use crate::{autonat::DIAL_REQUEST, dcutr::DCUTR, event::Event, public::allows, relay::HOP, streams::Streams};
+
+#[derive(Debug)]
+pub(crate) struct Context {
+    pub(crate) local: PeerId,
+    pub(crate) now: Instant,
+    /// One moment on the driver's clock and as the time since 1970.
+    pub(crate) calendar: (Instant, Duration),
+    /// At most one entry for each connection of the node.
+    pub(crate) peers: BTreeMap<PeerId, Link>,
+    pub(crate) streams: Streams,
+    pub(crate) wishes: VecDeque<Wish>,
+    pub(crate) events: VecDeque<Event>,
+    /// For jitter and ports.
+    pub(crate) rng: SeedStream,
+}
+
+impl Context {
+    pub(crate) fn after(&self, time: Duration) -> Instant {
+        self.now.saturating_add(time)
+    }
+
+    pub(crate) fn unix_time(&self) -> Duration {
+        self.calendar.1.saturating_add(self.now.saturating_duration_since(self.calendar.0))
+    }
+
+    /// Draws a time from zero to `max`.
+    pub(crate) fn jitter(&mut self, max: Duration) -> Duration {
+        let [byte, ..] = self.rng.next_u64().to_le_bytes();
+        max.checked_div(255).unwrap_or_default().saturating_mul(byte.into())
+    }
+
+    /// The direct connection to a peer. Relays and AutoNAT servers are of no use through a circuit.
+    pub(crate) fn direct(&self, peer: &PeerId) -> Option<&Link> {
+        self.peers.get(peer).filter(|link| link.path == Path::Direct)
+    }
+}
+
+/// The connection to a peer.
+#[derive(Clone, Debug)]
+pub(crate) struct Link {
+    pub(crate) role: Role,
+    pub(crate) path: Path,
+    /// `None` on a circuit.
+    pub(crate) local: Option<SocketAddr>,
+    /// `None` on a circuit.
+    pub(crate) remote: Option<SocketAddr>,
+    /// `None` until the peer has identified itself.
+    pub(crate) claims: Option<Claims>,
+}
+
+/// The useful part of a peer's identify information.
+#[derive(Clone, Debug)]
+pub(crate) struct Claims {
+    /// The address at which the peer sees this node.
+    pub(crate) observed: Option<SocketAddr>,
+    /// Some of its public addresses, if it is relayed.
+    pub(crate) public: Vec<SocketAddr>,
+    pub(crate) is_relay: bool,
+    pub(crate) is_autonat_server: bool,
+    pub(crate) punches: bool,
+}
+
+impl Link {
+    pub(crate) fn new(arrival: &Arrival) -> Self {
+        let socket =
+            |addr: Option<&Multiaddr>| addr.and_then(Multiaddr::socket_addr).filter(|_| arrival.path == Path::Direct);
+        let (local, remote) = (socket(arrival.local.as_ref()), socket(Some(&arrival.remote)));
+        let mut link = Self { role: arrival.role, path: arrival.path, local, remote, claims: None };
+        arrival.info.iter().for_each(|info| link.identified(info));
+        link
+    }
+
+    pub(crate) fn identified(&mut self, remote: &RemoteInfo) {
+        let (info, is_direct) = (remote.info(), self.path == Path::Direct);
+        let addrs = remote.addrs().iter().filter_map(Multiaddr::socket_addr);
+        self.claims = Some(Claims {
+            observed: info.observed_addr.as_ref().and_then(Multiaddr::socket_addr).filter(|_| is_direct),
+            // Half of the addresses that a peer can name are left for the punch.
+            public: addrs.filter(|addr| !is_direct && allows(Scope::Global, *addr)).take(MAX_PUNCH_ADDRS / 2).collect(),
+            is_relay: info.protocols.contains(&HOP),
+            is_autonat_server: info.protocols.contains(&DIAL_REQUEST),
+            punches: info.protocols.contains(&DCUTR),
+        });
+    }
+
+    pub(crate) fn observed(&self) -> Option<SocketAddr> {
+        self.claims.as_ref()?.observed
+    }
+}

@@ -1,0 +1,102 @@
+//! The upgrades of all relayed peers, and the limit on those that run at once.
+
+use alloc::collections::BTreeMap;
+
+use septa_core::{
+    Instant, PeerId,
+    machine::{Violation, Wish},
+};
+
+use super::{MAX_PUNCHES, upgrade::Upgrade};
+use crate::{
+    addresses::Addresses,
+    context::Context,
+    streams::{End, Key},
+};
+
+#[derive(Debug)]
+pub(crate) struct Punches {
+    is_enabled: bool,
+    /// One for each relayed peer.
+    upgrades: BTreeMap<PeerId, Upgrade>,
+}
+
+impl Punches {
+    pub(crate) fn new(is_enabled: bool) -> Self {
+        Self { is_enabled, upgrades: BTreeMap::new() }
+    }
+
+    pub(crate) fn handle_connected(&mut self, cx: &mut Context, peer: PeerId) {
+        let Some((role, circuit)) = cx.peers.get(&peer).and_then(|link| Some((link.role, *link.path.circuit()?)))
+        else {
+            return;
+        };
+        if self.is_enabled {
+            self.upgrades.insert(peer, Upgrade::new(cx, peer, role, circuit));
+        } else {
+            cx.wishes.push_back(Wish::StayRelayed(peer));
+        }
+    }
+
+    /// A punch that succeeds ends here, too: the peer moves to the direct connection.
+    pub(crate) fn handle_disconnected(&mut self, cx: &mut Context, peer: &PeerId) {
+        if let Some(key) = self.upgrades.remove(peer).and_then(|upgrade| upgrade.stream()) {
+            cx.streams.reset(key);
+        }
+    }
+
+    fn running(&self) -> usize {
+        if mutant!("punches-unbounded") {
+            0
+        } else {
+            self.upgrades.values().filter(|upgrade| upgrade.is_running()).count()
+        }
+    }
+
+    pub(crate) fn handle_inbound(&mut self, cx: &mut Context, key: Key, peer: &PeerId) {
+        let running = self.running();
+        let upgrade = self.upgrades.get_mut(peer).filter(|upgrade| upgrade.is_running() || running < MAX_PUNCHES);
+        if !upgrade.is_some_and(|upgrade| upgrade.accept(cx, key)) {
+            cx.streams.reset(key);
+        }
+    }
+
+    pub(crate) fn handle_message(
+        &mut self,
+        cx: &mut Context,
+        own: &Addresses,
+        (key, peer): (Key, PeerId),
+        message: &[u8],
+    ) -> Result<(), Violation> {
+        let upgrade = self.upgrades.get_mut(&peer).filter(|upgrade| upgrade.stream() == Some(key));
+        upgrade.map_or(Ok(()), |upgrade| upgrade.handle_message(cx, own, message))
+    }
+
+    pub(crate) fn handle_ended(&mut self, cx: &mut Context, own: &Addresses, (key, peer): (Key, PeerId), end: End) {
+        if let Some(upgrade) = self.upgrades.get_mut(&peer).filter(|upgrade| upgrade.stream() == Some(key)) {
+            upgrade.handle_failure(cx, own, end.failure());
+        }
+    }
+
+    /// Begins the tries that have waited for a place or for an observation.
+    pub(crate) fn advance(&mut self, cx: &mut Context, own: &Addresses) {
+        let mut running = self.running();
+        for upgrade in self.upgrades.values_mut() {
+            if upgrade.advance(cx, own, running < MAX_PUNCHES) {
+                running = running.saturating_add(1);
+            }
+        }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.upgrades.values().map(|upgrade| upgrade.deadline).min().filter(|deadline| *deadline != Instant::NEVER)
+    }
+
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, own: &Addresses) {
+        let now = cx.now;
+        self.upgrades
+            .values_mut()
+            .filter(|upgrade| upgrade.deadline <= now)
+            .for_each(|upgrade| upgrade.handle_timeout(cx, own));
+    }
+}

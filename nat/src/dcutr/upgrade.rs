@@ -1,0 +1,265 @@
+//! The tries to replace one circuit with a direct connection.
+//!
+//! | end | states of one try |
+//! |---|---|
+//! | listener of the circuit | idle, asking, pausing, punching |
+//! | dialer of the circuit | idle, reading, answering, awaiting SYNC, punching |
+//!
+//! Every state has a deadline. A failed try returns to idle; after the last one, the upgrade is given up. The dialer
+//! of the circuit gives up when no try comes, but still takes part in a late one.
+
+use alloc::vec::Vec;
+use core::{net::SocketAddr, time::Duration};
+
+use septa_core::{
+    Instant, Multiaddr, PeerId, Role,
+    machine::{Failure, Step, Violation, Wish},
+    node::{Circuit, MAX_PUNCH_ADDRS, Punch, Scope},
+};
+
+use super::{MAX_TRIES, wire::Message};
+use crate::{
+    addresses::Addresses,
+    context::Context,
+    public::allows,
+    streams::{Key, Kind},
+};
+
+/// How long the first try can wait: for the peer, for a place, or for the relay's observation.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// Time for the messages of one try.
+const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The addresses are dialed for this many round trips of the circuit. A punch that works takes about one.
+const WINDOW_RTTS: u32 = 4;
+/// Bounds of that time. The upper one also bounds how long a peer that answers late keeps its place.
+const WINDOW: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum State {
+    Idle,
+    /// The own CONNECT was sent at this time.
+    Asking(Key, Instant),
+    Pausing,
+    Reading(Key),
+    /// The node must expect the peer's socket before the peer has the answer, so that waits for the next timeout.
+    Answering(Key),
+    /// The own CONNECT was sent at this time.
+    AwaitingSync(Key, Instant),
+    Punching,
+}
+
+#[derive(Debug)]
+pub(super) struct Upgrade {
+    peer: PeerId,
+    role: Role,
+    circuit: Circuit,
+    state: State,
+    pub(super) deadline: Instant,
+    tries: u8,
+    window: Duration,
+    /// The addresses of the current try.
+    addrs: Vec<SocketAddr>,
+    /// Every address that the peer has made this node dial on this circuit, at most [`MAX_PUNCH_ADDRS`].
+    named: Vec<SocketAddr>,
+    has_dialed_plainly: bool,
+    is_given_up: bool,
+}
+
+impl Upgrade {
+    pub(super) fn new(cx: &Context, peer: PeerId, role: Role, circuit: Circuit) -> Self {
+        Self {
+            peer,
+            role,
+            circuit,
+            state: State::Idle,
+            deadline: cx.after(PATIENCE),
+            tries: 0,
+            window: WINDOW.0,
+            addrs: Vec::new(),
+            named: Vec::new(),
+            has_dialed_plainly: false,
+            is_given_up: false,
+        }
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.state != State::Idle
+    }
+
+    pub(super) fn stream(&self) -> Option<Key> {
+        match self.state {
+            State::Asking(key, _) | State::Reading(key) | State::Answering(key) | State::AwaitingSync(key, _) => {
+                Some(key)
+            }
+            State::Idle | State::Pausing | State::Punching => None,
+        }
+    }
+
+    fn enter(&mut self, cx: &Context, state: State, time: Duration) {
+        (self.state, self.deadline) = (state, cx.after(time));
+    }
+
+    /// Does what an idle upgrade can do. True if it has begun a try.
+    pub(super) fn advance(&mut self, cx: &mut Context, own: &Addresses, has_room: bool) -> bool {
+        if self.state != State::Idle {
+            return false;
+        }
+        let punches = cx.peers.get(&self.peer).and_then(|link| Some(link.claims.as_ref()?.punches));
+        // A peer that punches takes every socket from this node for one of the punch, so the first try goes alone.
+        if punches.is_some_and(|punches| !punches || self.tries > 0 || self.is_given_up) && has_room {
+            self.dial_plainly(cx, own);
+        }
+        if self.role == Role::Dialer || self.is_given_up || self.tries >= MAX_TRIES || !has_room {
+            return false;
+        }
+        let (_, addrs) = self.own_addrs(cx, own);
+        if addrs.is_empty() {
+            return false;
+        }
+        self.tries = self.tries.saturating_add(1);
+        let key = cx.streams.ask(self.peer, Kind::Punch, EXCHANGE_TIMEOUT, Message::Connect(addrs).encode());
+        self.enter(cx, State::Asking(key, cx.now), EXCHANGE_TIMEOUT);
+        true
+    }
+
+    /// Dials the public addresses that the peer announces, once. A peer that has one needs no punch.
+    fn dial_plainly(&mut self, cx: &mut Context, own: &Addresses) {
+        let claims = cx.peers.get(&self.peer).and_then(|link| link.claims.as_ref());
+        let Some(public) = claims.map(|claims| claims.public.clone()).filter(|public| !public.is_empty()) else {
+            return;
+        };
+        if !core::mem::replace(&mut self.has_dialed_plainly, true) {
+            let addrs = self.admit(own, public).into_iter().map(Multiaddr::from_socket_addr);
+            let addrs = addrs.filter_map(|addr| addr.with_peer(self.peer).ok());
+            cx.wishes.extend(addrs.map(|addr| Wish::Dial { addr, scope: Scope::Global }));
+        }
+    }
+
+    /// Takes a stream that the peer has opened. False if it must be refused.
+    pub(super) fn accept(&mut self, cx: &Context, key: Key) -> bool {
+        // The peer's window can end before this one.
+        let is_expected = self.role == Role::Dialer && self.tries < MAX_TRIES && self.stream().is_none();
+        if is_expected {
+            self.tries = self.tries.saturating_add(1);
+            self.enter(cx, State::Reading(key), EXCHANGE_TIMEOUT);
+        }
+        is_expected
+    }
+
+    pub(super) fn handle_message(
+        &mut self,
+        cx: &mut Context,
+        own: &Addresses,
+        message: &[u8],
+    ) -> Result<(), Violation> {
+        match (self.state, Message::decode(message)?) {
+            (State::Asking(key, sent), Message::Connect(addrs)) => {
+                self.addrs = self.admit(own, addrs);
+                let rtt = self.measure(cx, sent);
+                cx.streams.answer(key, Message::Sync.encode());
+                self.enter(cx, State::Pausing, rtt.checked_div(2).unwrap_or_default());
+            }
+            (State::Reading(key), Message::Connect(addrs)) => {
+                self.addrs = self.admit(own, addrs);
+                self.wish_punch(cx, own, Duration::ZERO);
+                self.enter(cx, State::Answering(key), Duration::ZERO);
+            }
+            (State::AwaitingSync(key, sent), Message::Sync) => {
+                self.measure(cx, sent);
+                cx.streams.then(key, [Step::Close]);
+                self.punch(cx, own);
+            }
+            _ => return Err(Violation),
+        }
+        Ok(())
+    }
+
+    pub(super) fn handle_failure(&mut self, cx: &mut Context, own: &Addresses, failure: Failure) {
+        if let Failure::Unsupported | Failure::Violation | Failure::TimedOut = failure {
+            self.tries = MAX_TRIES;
+        }
+        self.end_try(cx, own);
+    }
+
+    pub(super) fn handle_timeout(&mut self, cx: &mut Context, own: &Addresses) {
+        match self.state {
+            State::Idle => self.give_up(cx),
+            State::Pausing => self.punch(cx, own),
+            State::Punching => self.end_try(cx, own),
+            State::Answering(key) => {
+                let (_, addrs) = self.own_addrs(cx, own);
+                cx.streams.then(key, [Step::Send(Message::Connect(addrs).encode()), Step::Receive]);
+                self.enter(cx, State::AwaitingSync(key, cx.now), EXCHANGE_TIMEOUT);
+            }
+            State::Asking(key, _) | State::Reading(key) | State::AwaitingSync(key, _) => {
+                cx.streams.reset(key);
+                self.handle_failure(cx, own, Failure::TimedOut);
+            }
+        }
+    }
+
+    /// Returns the round trip that began at `sent`, and sets the window by it.
+    fn measure(&mut self, cx: &Context, sent: Instant) -> Duration {
+        let rtt = cx.now.saturating_duration_since(sent);
+        self.window = rtt.saturating_mul(WINDOW_RTTS).clamp(WINDOW.0, WINDOW.1);
+        rtt
+    }
+
+    /// Returns those of the peer's addresses that can be dialed. Stops it from aiming this node's packets at others.
+    fn admit(&mut self, own: &Addresses, mut addrs: Vec<SocketAddr>) -> Vec<SocketAddr> {
+        let mut admitted = Vec::new();
+        addrs.retain(|addr| {
+            (allows(self.circuit.scope, *addr) || mutant!("private-address-punched")) && !own.is_own(*addr)
+        });
+        for addr in addrs {
+            if !self.named.contains(&addr) && (self.named.len() < MAX_PUNCH_ADDRS || mutant!("addresses-unbounded")) {
+                self.named.push(addr);
+            }
+            if self.named.contains(&addr) && !admitted.contains(&addr) {
+                admitted.push(addr);
+            }
+        }
+        admitted
+    }
+
+    fn own_addrs(&self, cx: &Context, own: &Addresses) -> (u16, Vec<SocketAddr>) {
+        let relay = cx.direct(&self.circuit.relay);
+        relay.map_or((own.shared_port(), Vec::new()), |relay| own.for_punch(relay, self.circuit.scope))
+    }
+
+    fn wish_punch(&self, cx: &mut Context, own: &Addresses, window: Duration) {
+        let (port, _) = self.own_addrs(cx, own);
+        cx.wishes.push_back(Wish::Punch(Punch {
+            peer: self.peer,
+            addrs: self.addrs.clone(),
+            role: self.role,
+            port,
+            window,
+        }));
+    }
+
+    fn punch(&mut self, cx: &mut Context, own: &Addresses) {
+        self.wish_punch(cx, own, self.window);
+        self.enter(cx, State::Punching, self.window);
+    }
+
+    fn end_try(&mut self, cx: &mut Context, own: &Addresses) {
+        // Behind a symmetric NAT, only a port that is open anyway can be reached, and timing does not matter for that.
+        let is_last = self.tries >= MAX_TRIES || (self.role == Role::Listener && own.is_symmetric());
+        self.enter(cx, State::Idle, if self.role == Role::Listener { PATIENCE } else { self.window });
+        if is_last {
+            self.tries = MAX_TRIES;
+            let claims = cx.peers.get(&self.peer).and_then(|link| link.claims.as_ref());
+            // A plain dial may still be to come, and needs its time.
+            let may_be_dialable = !self.has_dialed_plainly && claims.is_none_or(|claims| !claims.public.is_empty());
+            self.deadline = if may_be_dialable { cx.after(self.window) } else { cx.now };
+        }
+    }
+
+    fn give_up(&mut self, cx: &mut Context) {
+        self.deadline = Instant::NEVER;
+        if !core::mem::replace(&mut self.is_given_up, true) {
+            cx.wishes.push_back(Wish::StayRelayed(self.peer));
+        }
+    }
+}

@@ -1,0 +1,320 @@
+//! The reservations of a client.
+//!
+//! | state of a relay | next state | when |
+//! |---|---|---|
+//! | waiting | dialing, or asking if it is connected | its time has come, and a reservation is missing or due |
+//! | dialing | waiting | the dial has ended, or the relay has arrived |
+//! | asking | waiting | the answer has arrived, or the request has failed |
+//!
+//! A reservation stands through all of them, until it is renewed, expires or loses its connection.
+
+use alloc::{boxed::Box, vec::Vec};
+use core::time::Duration;
+
+use septa_core::{
+    Instant, Multiaddr, PeerId, Role,
+    machine::{Step, Violation, Wish},
+    node::{Backoff, CircuitLimit, DialFailure, Dialed, Scope},
+};
+
+use super::{
+    ANSWER_TIMEOUT, ARRIVAL_TIMEOUT, RESERVATIONS,
+    wire::{Answer, Hop, Status},
+};
+use crate::{
+    config::relay_at,
+    context::Context,
+    event::{Event, RelayError},
+    public::is_public,
+    streams::{End, Key, Kind},
+};
+
+/// The term of a reservation is the difference of two clocks, either of which can be wrong. The lower bound stops a
+/// relay from causing a flood of renewals; the upper one is the usual term.
+const TERM: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(3600));
+/// Short, so that a node is reachable soon after its relay is back.
+const REDIAL: Backoff =
+    Backoff { initial: Duration::from_millis(250), max: Duration::from_secs(4), reset_after: TERM.0 };
+/// For a relay that is connected, but does not grant a reservation.
+const REASK: Backoff = Backoff { initial: Duration::from_secs(1), max: TERM.0, reset_after: TERM.0 };
+/// Maximum number of connected peers that are remembered as possible relays.
+const MAX_FOUND: usize = 8;
+/// Maximum number of addresses that are announced for one reservation. Stops a relay from filling identify messages.
+const MAX_CIRCUIT_ADDRS: usize = 3;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum State {
+    Waiting { until: Instant },
+    Dialing,
+    Asking(Key),
+}
+
+#[derive(Debug)]
+struct Reservation {
+    circuits: Vec<Multiaddr>,
+    limit: Option<CircuitLimit>,
+    expires: Instant,
+}
+
+#[derive(Debug)]
+struct Relay {
+    id: PeerId,
+    /// Not empty. The first is in use; a failed dial rotates them.
+    addrs: Vec<Multiaddr>,
+    is_listed: bool,
+    state: State,
+    /// Whether the relay has been reached, and the wait is for its arrival.
+    is_arriving: bool,
+    reservation: Option<Reservation>,
+    /// When the last reservation was granted.
+    granted: Instant,
+    failures: u32,
+    /// Failed requests on the current connection.
+    refusals: u32,
+    /// Why the last attempt has failed, if it has.
+    error: Option<RelayError>,
+    /// Whether the application knows the relay as failing.
+    is_reported: bool,
+}
+
+/// The relays of the user's list in its order, then those found among the peers.
+#[derive(Debug)]
+pub(crate) struct Reservations {
+    relays: Vec<Relay>,
+    finds_relays: bool,
+}
+
+impl Reservations {
+    pub(crate) fn new(listed: Option<&[Multiaddr]>, local: PeerId) -> Self {
+        let mut relays: Vec<Relay> = Vec::new();
+        // A fleet often shares one list, which then names the relays themselves.
+        for (id, addr) in listed.unwrap_or_default().iter().filter_map(relay_at).filter(|(id, _)| *id != local) {
+            match relays.iter_mut().find(|relay| relay.id == id) {
+                Some(relay) => relay.addrs.push(addr),
+                None => relays.push(Relay::new(id, addr, true)),
+            }
+        }
+        Self { relays, finds_relays: listed.is_some() }
+    }
+
+    /// The circuit addresses of the node, without its id.
+    pub(crate) fn circuits(&self) -> impl Iterator<Item = Multiaddr> {
+        self.relays.iter().flat_map(|relay| &relay.reservation).flat_map(|reservation| reservation.circuits.clone())
+    }
+
+    /// The relays whose connections are in use.
+    pub(crate) fn in_use(&self) -> impl Iterator<Item = PeerId> {
+        self.relays.iter().filter(|relay| relay.is_active()).map(|relay| relay.id)
+    }
+
+    pub(crate) fn is_listed(&self, id: &PeerId) -> bool {
+        self.relays.iter().any(|relay| relay.id == *id && relay.is_listed)
+    }
+
+    /// The limit that a relay has named, if it can offer circuits. An offer can overtake the answer to a request.
+    pub(crate) fn limit_at(&self, id: &PeerId) -> Option<Option<CircuitLimit>> {
+        let relay = self.relays.iter().find(|relay| relay.id == *id && relay.is_active())?;
+        Some(relay.reservation.as_ref().and_then(|reservation| reservation.limit))
+    }
+
+    /// Whether a first attempt is still running.
+    pub(crate) fn is_beginning(&self) -> bool {
+        self.wanted().any(|relay| relay.reservation.is_none() && relay.error.is_none())
+    }
+
+    pub(crate) fn errors(&self) -> impl Iterator<Item = (PeerId, &RelayError)> {
+        self.relays.iter().filter(|relay| relay.is_listed).filter_map(|relay| Some((relay.id, relay.problem()?)))
+    }
+
+    /// The relays to try: each until enough of those before it, or on the list, work or are being tried first.
+    fn wanted(&self) -> impl Iterator<Item = &Relay> {
+        let is_hopeful = |relay: &&Relay| relay.problem().is_none();
+        let listed = self.relays.iter().filter(|relay| relay.is_listed && relay.reservation.is_some()).count();
+        self.relays.iter().enumerate().filter_map(move |(index, relay)| {
+            let before = self.relays.iter().take(index).filter(is_hopeful).count();
+            let is_held = relay.is_listed && relay.reservation.is_some();
+            (is_held || before.max(listed) < RESERVATIONS).then_some(relay)
+        })
+    }
+
+    /// Handles a peer that has connected or identified itself.
+    pub(crate) fn handle_link(&mut self, cx: &Context, peer: PeerId, is_new: bool, needs_relays: bool) {
+        let Some(link) = cx.direct(&peer) else { return };
+        if let Some(relay) = self.relays.iter_mut().find(|relay| relay.id == peer) {
+            if is_new && !matches!(relay.state, State::Asking(_)) {
+                (relay.state, relay.refusals) = (State::Waiting { until: cx.now }, 0);
+            }
+            return;
+        }
+        // Only an address that this node has dialed is known to work.
+        let dialed = link.remote.filter(|remote| link.role == Role::Dialer && is_public(remote.ip()));
+        let has_room = self.relays.iter().filter(|relay| !relay.is_listed).count() < MAX_FOUND;
+        if self.finds_relays && needs_relays && has_room && link.claims.as_ref().is_some_and(|claims| claims.is_relay) {
+            let addr = dialed.and_then(|remote| Multiaddr::from_socket_addr(remote).with_peer(peer).ok());
+            self.relays.extend(addr.map(|addr| Relay::new(peer, addr, false)));
+        }
+    }
+
+    pub(crate) fn handle_disconnected(&mut self, cx: &mut Context, peer: &PeerId) {
+        if let Some(relay) = self.relays.iter_mut().find(|relay| relay.id == *peer && relay.is_active()) {
+            relay.give_up(cx);
+            relay.fail(cx, RelayError::Lost);
+        } else if let Some(relay) = self.relays.iter_mut().find(|relay| relay.id == *peer) {
+            // The long pause after a refusal must not delay the return to a relay that restarts with other settings.
+            relay.state = State::Waiting { until: cx.after(REDIAL.max) };
+        }
+        self.relays.retain(|relay| relay.is_listed || relay.id != *peer);
+    }
+
+    pub(crate) fn handle_dialed(&mut self, cx: &mut Context, outcome: &Dialed) {
+        let is_dialed =
+            |relay: &&mut Relay| relay.state == State::Dialing && relay.addrs.first() == Some(&outcome.addr);
+        let Some(relay) = self.relays.iter_mut().find(is_dialed) else { return };
+        if outcome.reached.is_empty() {
+            relay.addrs.rotate_left(1);
+            relay.fail(cx, unreachable(outcome));
+        } else {
+            relay.state = State::Waiting { until: cx.after(ARRIVAL_TIMEOUT) };
+            relay.is_arriving = true;
+        }
+    }
+
+    pub(crate) fn handle_message(&mut self, cx: &mut Context, key: Key, message: &[u8]) -> Result<(), Violation> {
+        let Some(relay) = self.relays.iter_mut().find(|relay| relay.state == State::Asking(key)) else { return Ok(()) };
+        let Hop::Status(Answer { status, reservation, limit, .. }) = Hop::decode(message)? else {
+            return Err(Violation);
+        };
+        cx.streams.then(key, [Step::Close]);
+        if status != Status::OK {
+            relay.fail(cx, RelayError::Refused(status));
+            return Ok(());
+        }
+        let reservation = reservation.ok_or(Violation)?;
+        let term = Duration::from_secs(reservation.expire).saturating_sub(cx.unix_time());
+        let term = if mutant!("expire-believed") { term } else { term.clamp(TERM.0, TERM.1) };
+        let circuits = relay.circuits(&reservation.addrs);
+        if relay.reservation.replace(Reservation { circuits, limit, expires: cx.after(term) }).is_none() {
+            relay.granted = cx.now;
+        }
+        (relay.state, relay.error) =
+            (State::Waiting { until: cx.after(term.checked_div(4).unwrap_or_default().saturating_mul(3)) }, None);
+        Ok(())
+    }
+
+    pub(crate) fn handle_ended(&mut self, cx: &mut Context, key: Key, end: End) {
+        if let Some(relay) = self.relays.iter_mut().find(|relay| relay.state == State::Asking(key)) {
+            relay.fail(cx, RelayError::Failed(end.failure()));
+        }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        let due = self
+            .wanted()
+            .filter_map(|relay| if let State::Waiting { until } = relay.state { Some(until) } else { None });
+        due.chain(self.relays.iter().flat_map(|relay| &relay.reservation).map(|reservation| reservation.expires)).min()
+    }
+
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context) {
+        for relay in &mut self.relays {
+            relay.reservation.take_if(|reservation| reservation.expires <= cx.now);
+        }
+        let wanted: Vec<PeerId> = self.wanted().map(|relay| relay.id).collect();
+        for relay in self.relays.iter_mut().filter(|relay| wanted.contains(&relay.id)) {
+            if matches!(relay.state, State::Waiting { until } if until <= cx.now) {
+                relay.begin(cx);
+            }
+        }
+    }
+
+    /// Returns a change of a listed relay that the application does not know yet.
+    pub(crate) fn poll_event(&mut self) -> Option<Event> {
+        let relay =
+            self.relays.iter_mut().find(|relay| relay.is_listed && relay.is_reported != relay.problem().is_some())?;
+        relay.is_reported = relay.problem().is_some();
+        Some(
+            relay
+                .problem()
+                .cloned()
+                .map_or(Event::RelayRecovered(relay.id), |error| Event::RelayFailing(relay.id, error)),
+        )
+    }
+}
+
+impl Relay {
+    fn new(id: PeerId, addr: Multiaddr, is_listed: bool) -> Self {
+        Self {
+            id,
+            addrs: [addr].into(),
+            is_listed,
+            state: State::Waiting { until: Instant::EPOCH },
+            is_arriving: false,
+            reservation: None,
+            granted: Instant::NEVER,
+            failures: 0,
+            refusals: 0,
+            error: None,
+            is_reported: false,
+        }
+    }
+
+    /// Why there is no reservation.
+    fn problem(&self) -> Option<&RelayError> {
+        self.error.as_ref().filter(|_| self.reservation.is_none())
+    }
+
+    fn is_active(&self) -> bool {
+        self.reservation.is_some() || !matches!(self.state, State::Waiting { .. })
+    }
+
+    fn begin(&mut self, cx: &mut Context) {
+        let has_not_arrived = core::mem::take(&mut self.is_arriving);
+        if cx.direct(&self.id).is_some() {
+            if mutant!("withdrawn-before-renewal") {
+                self.reservation = None;
+            }
+            self.state = State::Asking(cx.streams.ask(self.id, Kind::Reserve, ANSWER_TIMEOUT, Hop::Reserve.encode()));
+        } else if has_not_arrived {
+            self.fail(cx, RelayError::Lost);
+        } else {
+            self.state = State::Dialing;
+            cx.wishes.extend(self.addrs.first().map(|addr| Wish::Dial { addr: addr.clone(), scope: Scope::Machine }));
+        }
+    }
+
+    fn give_up(&mut self, cx: &mut Context) {
+        if let State::Asking(key) = self.state {
+            cx.streams.reset(key);
+        }
+        if self.reservation.take().is_some() && cx.now.saturating_duration_since(self.granted) >= REDIAL.reset_after {
+            self.failures = 0;
+        }
+    }
+
+    /// Schedules the next attempt. A reservation whose renewal has failed stands until it expires.
+    fn fail(&mut self, cx: &mut Context, error: RelayError) {
+        let (backoff, count) =
+            if cx.direct(&self.id).is_some() { (REASK, &mut self.refusals) } else { (REDIAL, &mut self.failures) };
+        let delay = backoff.delay(*count, cx.rng.next_u64());
+        (self.state, *count) = (State::Waiting { until: cx.after(delay) }, count.saturating_add(1));
+        self.error = Some(error);
+    }
+
+    /// The circuits to announce: through the address in use, and through the public ones that the relay has named.
+    fn circuits(&self, named: &[Multiaddr]) -> Vec<Multiaddr> {
+        let is_private = |addr: &Multiaddr| addr.socket_addr().is_some_and(|addr| !is_public(addr.ip()));
+        let named = named.iter().filter(|addr| addr.socket_addr().is_some() && !is_private(addr));
+        let mut addrs: Vec<Multiaddr> = self.addrs.first().cloned().into_iter().collect();
+        for addr in named.filter_map(|addr| addr.with_peer(self.id).ok()) {
+            if addrs.len() < MAX_CIRCUIT_ADDRS && !addrs.contains(&addr) {
+                addrs.push(addr);
+            }
+        }
+        addrs.sort_by_key(is_private);
+        addrs.iter().filter_map(Multiaddr::to_circuit).collect()
+    }
+}
+
+/// The error for a failed dial of a relay.
+pub(super) fn unreachable(outcome: &Dialed) -> RelayError {
+    RelayError::Unreachable(Box::new(outcome.failed.first().map_or(DialFailure::Other, |failed| failed.why.clone())))
+}
