@@ -32,6 +32,11 @@ impl Acceptor for SimAcceptor {
     fn local_addr(&self) -> io::Result<SocketAddr> {
         Ok(self.local)
     }
+
+    fn share_port(&self) -> io::Result<()> {
+        self.network.share_port(self.host, self.local);
+        Ok(())
+    }
 }
 
 impl Drop for SimAcceptor {

@@ -19,23 +19,14 @@ use septa_core::Instant;
 use septa_driver::runtime::Socket;
 
 use crate::{
-    event::Event,
     ids::{HostId, NO_HOST},
     network::{Held, Network},
     plan::DialFault,
     schedule::{Alarm, AlarmId},
 };
 
-/// Dials from a host.
-pub(crate) async fn dial(network: Arc<Network>, host: HostId, remote: SocketAddr) -> io::Result<Socket> {
-    let dialed = go(&network, host, remote).await;
-    if let Err(error) = &dialed {
-        network.sink.emit(Event::DialFailed { dialer: host, remote, why: error.kind() });
-    }
-    dialed
-}
-
-async fn go(network: &Arc<Network>, host: HostId, remote: SocketAddr) -> io::Result<Socket> {
+/// Dials from a host of the plain private network.
+pub(crate) async fn dial(network: &Arc<Network>, host: HostId, remote: SocketAddr) -> io::Result<Socket> {
     let to = network.host_of(host, remote.ip()).ok_or(io::ErrorKind::HostUnreachable)?;
     Transit::new(network, host, to, false).await;
     let fault = network.dial_fault(host, to, remote);
@@ -45,15 +36,24 @@ async fn go(network: &Arc<Network>, host: HostId, remote: SocketAddr) -> io::Res
     // Decided when the request arrives. A host that stops before its answer is back does not accept the connection.
     let is_accepted = network.is_accepting(to, remote);
     Transit::new(network, host, to, true).await;
+    failure_of(fault)?;
+    if !is_accepted {
+        return Err(io::ErrorKind::ConnectionRefused.into());
+    }
+    network.connect((host, to), remote, fault == Some(DialFault::BacklogFull))
+}
+
+/// The error with which a fault answers a dial.
+pub(crate) fn failure_of(fault: Option<DialFault>) -> io::Result<()> {
     match fault {
         Some(DialFault::Unreachable) => Err(io::ErrorKind::HostUnreachable.into()),
-        _ if !is_accepted || fault == Some(DialFault::Refused) => Err(io::ErrorKind::ConnectionRefused.into()),
-        _ => network.connect((host, to), remote, fault == Some(DialFault::BacklogFull)),
+        Some(DialFault::Refused) => Err(io::ErrorKind::ConnectionRefused.into()),
+        _ => Ok(()),
     }
 }
 
 /// The request or the answer of a dial, in transit. Dials of a host to itself are never delayed.
-struct Transit<'n> {
+pub(crate) struct Transit<'n> {
     network: &'n Arc<Network>,
     dialer: HostId,
     to: HostId,
@@ -64,7 +64,7 @@ struct Transit<'n> {
 }
 
 impl<'n> Transit<'n> {
-    fn new(network: &'n Arc<Network>, dialer: HostId, to: HostId, is_back: bool) -> Self {
+    pub(crate) fn new(network: &'n Arc<Network>, dialer: HostId, to: HostId, is_back: bool) -> Self {
         let arrives = if dialer == to { network.now() } else { network.draw_arrival() };
         Self { network, dialer, to, is_back, arrives, alarm: None, held: Held::default() }
     }

@@ -23,6 +23,7 @@
 //! | run many seeds from a program, and shrink a failure | [`Campaign`], [`Failure`] |
 //! | write faults by hand, or replay them | [`plan`], [`play()`] |
 //! | inspect a run | [`play_recorded`] for a timeline, [`play_exported`] for every event |
+//! | put hosts behind NATs | [`Simulation::add_router`], [`Simulation::make_public`] |
 //! | simulate nodes without the async driver | [`direct`] |
 #![forbid(unsafe_code)]
 
@@ -42,9 +43,11 @@ mod fast_crypto;
 mod growth;
 mod host;
 mod ids;
+mod internet;
 mod invariant;
 mod link;
 mod menu;
+mod nat;
 mod network;
 mod pipe;
 pub mod plan;
@@ -82,6 +85,7 @@ pub use host::{Boot, Journal};
 pub use invariant::{Broken, Referee};
 pub use link::{Cut, LinkOptions};
 pub use menu::Menu;
+pub use nat::{Filtering, Mapping, NatOptions, Router};
 pub use play::{Outcome, plan_of, play, play_exported, play_recorded};
 pub use player::Unplayable;
 pub use scenario::{Failed, Run, Scenario};

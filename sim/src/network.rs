@@ -17,6 +17,7 @@ use crate::{
     growth,
     ids::{HostId, host_at, ip_of},
     link::LinkOptions,
+    nat::{dial::Sockets, topology::Topology},
     pipe::{Common, Pipe, StallId},
     plan::{DialFault, FaultKind},
     rng::LazyRng,
@@ -35,6 +36,8 @@ pub(crate) struct Network {
     schedule: Arc<Schedule>,
     pub(crate) sink: Arc<Sink>,
     state: Mutex<State>,
+    topology: Mutex<Topology>,
+    sockets: Mutex<Sockets>,
 }
 
 struct State {
@@ -86,6 +89,8 @@ pub(crate) struct Held {
 #[derive(Default)]
 struct Listening {
     bound: Option<IpAddr>,
+    /// Whether dials can begin at its port.
+    is_shared: bool,
     backlog: VecDeque<Socket>,
     errors: VecDeque<io::ErrorKind>,
     waker: Option<Waker>,
@@ -111,7 +116,7 @@ impl Network {
             last_held_dial: 0,
             rng,
         };
-        Self { schedule, sink, state: Mutex::new(state) }
+        Self { schedule, sink, state: Mutex::new(state), topology: Mutex::default(), sockets: Mutex::default() }
     }
 
     pub(crate) fn schedule(&self) -> &Schedule {
@@ -236,7 +241,9 @@ impl Network {
 
     pub(crate) fn listen(self: &Arc<Self>, host: HostId, addr: SocketAddr) -> io::Result<SimAcceptor> {
         let ip = addr.ip();
-        let own = ip.is_unspecified() || ip.is_loopback() || host_at(ip) == Some(host);
+        let own = ip.is_unspecified()
+            || ip.is_loopback()
+            || ip == self.topology(|topology| topology.own_ip(host, ip.is_ipv6()));
         if !own {
             return Err(io::ErrorKind::AddrNotAvailable.into());
         }
@@ -373,7 +380,7 @@ impl Network {
             }
             let local_ip = if remote.ip().is_loopback() { remote.ip() } else { ip_of(host, remote.is_ipv6()) };
             let local = SocketAddr::new(local_ip, state.free_port(host)?);
-            let (near, far) = state.pair(self, (host, local), (to, remote), is_full);
+            let (_, near, far) = state.pair(self, (host, local), (to, remote), is_full);
             let listening = state.listeners.get_mut(&port_of(to, remote)).filter(|_| !is_full);
             match listening {
                 Some(listening) => {
@@ -387,6 +394,50 @@ impl Network {
         drop(far);
         waker.into_iter().for_each(Waker::wake);
         Ok(near)
+    }
+
+    pub(crate) fn share_port(&self, host: HostId, local: SocketAddr) {
+        self.lock(|state| {
+            _ = state.listeners.entry(port_of(host, local)).and_modify(|listening| listening.is_shared = true)
+        });
+    }
+
+    /// Returns the local address of a dial from `port`, or from a free one if that is 0.
+    pub(crate) fn bind(&self, host: HostId, port: u16, remote: SocketAddr) -> io::Result<SocketAddr> {
+        let own = self.topology(|topology| topology.own_ip(host, remote.is_ipv6()));
+        let ip = if remote.ip().is_loopback() { remote.ip() } else { own };
+        self.lock(|state| match state.listeners.get(&(host, port, remote.is_ipv6())) {
+            Some(listening) if !listening.is_shared => Err(io::ErrorKind::AddrInUse.into()),
+            _ => Ok(SocketAddr::new(ip, if port == 0 { state.free_port(host)? } else { port })),
+        })
+    }
+
+    /// Creates a connection whose sockets the caller hands out.
+    pub(crate) fn pair(
+        &self,
+        from: (HostId, SocketAddr),
+        to: (HostId, SocketAddr),
+        is_reset: bool,
+    ) -> (Arc<Wire>, Socket, Socket) {
+        self.lock(|state| state.pair(self, from, to, is_reset))
+    }
+
+    /// Queues a socket at the listener of its address, which must exist.
+    pub(crate) fn offer(&self, host: HostId, socket: Socket) {
+        let waker = self.lock(|state| {
+            let listening = state.listeners.get_mut(&port_of(host, socket.local))?;
+            listening.backlog.push_back(socket);
+            listening.waker.take()
+        });
+        waker.into_iter().for_each(Waker::wake);
+    }
+
+    pub(crate) fn topology<T>(&self, f: impl FnOnce(&mut Topology) -> T) -> T {
+        f(&mut self.topology.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(crate) fn sockets<T>(&self, f: impl FnOnce(&mut Sockets) -> T) -> T {
+        f(&mut self.sockets.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn lock<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {
@@ -419,7 +470,7 @@ impl State {
         (from, local): (HostId, SocketAddr),
         (to, remote): (HostId, SocketAddr),
         is_reset: bool,
-    ) -> (Socket, Socket) {
+    ) -> (Arc<Wire>, Socket, Socket) {
         self.last_connection += 2;
         let (there, mut back) = (self.pipe(from, to), self.pipe(to, from));
         let id = self.last_connection;
@@ -436,7 +487,8 @@ impl State {
             listener: to,
             ports: [local.port(), remote.port()],
         });
-        wire.sockets(local, remote)
+        let (near, far) = wire.sockets(local, remote);
+        (wire, near, far)
     }
 
     fn pipe(&mut self, from: HostId, to: HostId) -> Pipe {

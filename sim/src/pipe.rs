@@ -325,6 +325,19 @@ impl Pipe {
         self.notify_writer(now);
     }
 
+    pub(crate) fn limit_idle(&mut self, now: Instant, max: Option<std::time::Duration>) {
+        self.faults.get_or_insert_default().max_idle = max;
+        self.last_arrival = self.last_arrival.max(now);
+    }
+
+    /// Whether it has been idle for longer than its limit.
+    pub(crate) fn has_expired(&self, now: Instant) -> bool {
+        self.faults
+            .as_ref()
+            .and_then(|faults| faults.max_idle)
+            .is_some_and(|max| now > self.last_arrival.saturating_add(max))
+    }
+
     /// Resets the connection after `bytes` more bytes, unless an earlier reset is planned.
     pub(crate) fn plan_reset(&mut self, bytes: u64) {
         let after = self.carried.saturating_add(bytes);

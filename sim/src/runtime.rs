@@ -5,7 +5,7 @@ use std::{fmt, io, net::SocketAddr, sync::Arc, time::Duration};
 use septa_core::{Instant, Seed, crypto::Provider};
 use septa_driver::runtime::{Acceptor, BoxFuture, InterfaceAddr, Runtime, Socket, Timer, UdpBind, UdpSocket};
 
-use crate::{dial::dial, host::SimHost, timer::SimTimer, udp, world::World};
+use crate::{dial::dial, event::Event, host::SimHost, nat, timer::SimTimer, udp, world::World};
 
 /// The runtime of one life of a host. After a crash, it cannot spawn, connect or listen.
 pub(crate) struct SimRuntime {
@@ -17,6 +17,22 @@ pub(crate) struct SimRuntime {
 impl SimRuntime {
     pub(crate) fn new(world: Arc<World>, host: Arc<SimHost>, life: u32) -> Self {
         Self { world, host, life }
+    }
+
+    /// Dials from `port`, or from a free one if that is 0.
+    fn dial(&self, port: u16, remote: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {
+        let (world, host, alive) = (self.world.clone(), self.host.id, self.check_alive());
+        Box::pin(async move {
+            alive?;
+            let network = &world.network;
+            let dialed = if port == 0 && !network.topology(|topology| topology.is_involved(host, remote.ip())) {
+                dial(network, host, remote).await
+            } else {
+                // Boxed, so that the many plain dials stay small.
+                Box::pin(nat::dial::dial(&world, host, port, remote)).await
+            };
+            dialed.inspect_err(|error| network.sink.emit(Event::DialFailed { dialer: host, remote, why: error.kind() }))
+        })
     }
 
     fn is_alive(&self) -> bool {
@@ -56,11 +72,11 @@ impl Runtime for SimRuntime {
     }
 
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {
-        let (network, id, alive) = (self.world.network.clone(), self.host.id, self.check_alive());
-        Box::pin(async move {
-            alive?;
-            dial(network, id, addr).await
-        })
+        self.dial(0, addr)
+    }
+
+    fn connect_from(&self, local: SocketAddr, remote: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {
+        self.dial(local.port(), remote)
     }
 
     fn listen(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Acceptor>>> {

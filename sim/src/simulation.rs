@@ -136,6 +136,10 @@ impl Simulation {
         NonZeroU32::MIN.saturating_add(host.id.saturating_sub(1))
     }
 
+    pub(crate) fn network(&self) -> &crate::network::Network {
+        &self.world.network
+    }
+
     /// Returns the IPv4 address of a host. Hosts are numbered from 1 to 65,535.
     pub fn ip(&self, number: u32) -> IpAddr {
         ip_of(number, false)

@@ -8,6 +8,7 @@ use std::{
         atomic::{AtomicU8, Ordering},
     },
     task::{Context, Poll},
+    time::Duration,
 };
 
 use septa_driver::runtime::{Socket, SocketReader, SocketWriter};
@@ -69,6 +70,23 @@ impl Wire {
     /// From the listener to the dialer.
     pub(crate) fn back(self: Arc<Self>) -> Direction {
         Direction { wire: self, is_back: true }
+    }
+
+    /// Makes the connection die silently when it has been idle for `max`.
+    pub(crate) fn limit_idle(&self, max: Duration) {
+        [false, true]
+            .into_iter()
+            .for_each(|is_back| self.pipe(is_back, |pipe| pipe.limit_idle(self.sink.now(), Some(max))));
+    }
+
+    /// Loses everything that is sent from now on, as when a router has lost the mapping.
+    pub(crate) fn go_silent(&self) {
+        for is_back in [false, true] {
+            self.pipe(is_back, |pipe| {
+                pipe.limit_idle(self.sink.now(), None);
+                pipe.stall(None);
+            });
+        }
     }
 
     fn pipe<T>(&self, is_back: bool, f: impl FnOnce(&mut Pipe) -> T) -> T {
@@ -151,6 +169,9 @@ impl SocketWriter for SimWriter {
     fn poll_write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
         let (half, sink, id) = (&self.0, self.0.sink(), self.0.id());
         let now = sink.now();
+        if half.output(|pipe| pipe.has_expired(now)) && half.input(|pipe| pipe.has_expired(now)) {
+            half.wire.go_silent();
+        }
         let written = match half.input(|pipe| pipe.is_write_broken(now)) {
             true => Poll::Ready(Err(io::ErrorKind::BrokenPipe.into())),
             false => half.output(|pipe| pipe.write(cx, now, data)),

@@ -1,5 +1,7 @@
 //! The faults of a pipe.
 
+use std::time::Duration;
+
 use super::tampering::Tampering;
 use crate::plan::FaultKind;
 
@@ -13,6 +15,8 @@ pub(super) struct Faults {
     pub(super) tampering: Tampering,
     /// The stream offset at which the connection is reset.
     pub(super) planned_reset: Option<u64>,
+    /// How long a router keeps the mapping of the connection without traffic.
+    pub(super) max_idle: Option<Duration>,
 }
 
 /// Identifies a fault that stalls pipes. Several of one kind may be active.

@@ -28,3 +28,7 @@ pub(super) const WRITTEN_IN_HAND_OFF: &str = "a value was written while a member
 pub(super) const SLOW_VALUE: &str = "a value was in transit for longer than the loss timeout";
 pub(super) const CATALOGUE_RESTORED: &str = "a follower restored its catalogue after a crash";
 pub(super) const PIECE_PASSED_ON: &str = "a node served a piece that it had fetched";
+pub(super) const PUNCHED: &str = "a direct connection replaced a circuit";
+pub(super) const STAYED_RELAYED: &str = "hole punching failed";
+pub(super) const ROUTER_RESTARTED: &str = "a router lost its mappings";
+pub(super) const RESERVED_AGAIN: &str = "a lost reservation was granted again";

@@ -15,6 +15,7 @@ mod label;
 mod levels;
 mod networks;
 mod packages;
+mod relays;
 mod requests;
 mod service;
 mod setup;
@@ -36,6 +37,8 @@ pub fn all() -> Vec<Box<dyn Scenario>> {
     all.push(Box::new(gossip::HostileGossip));
     all.extend(service::all());
     all.push(Box::new(packages::Packages));
+    all.push(Box::new(relays::Relays));
+    all.push(Box::new(relays::HostileRelays));
     all
 }
 

@@ -8,7 +8,7 @@ use std::{env, fs, path::Path};
 use septa_sim::{plan_of, play, suite};
 
 /// The number of golden runs.
-const LINES: usize = 27;
+const LINES: usize = 29;
 
 #[test]
 fn the_golden_runs_are_what_they_were() {

@@ -69,6 +69,8 @@ check_each! {
     cluster_rollout: "cluster-rollout", 5;
     cluster_slow_link: "cluster-slow-link", 5;
     packages: "packages", 5;
+    relays: "relays", 5;
+    relays_hostile: "relays-hostile", 3;
 }
 
 #[test]

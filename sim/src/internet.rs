@@ -1,0 +1,28 @@
+//! Places the hosts of a simulation on the Internet, or behind routers.
+
+use std::net::IpAddr;
+
+use crate::{
+    Simulation,
+    nat::{NatOptions, Router},
+};
+
+impl Simulation {
+    /// Puts a host on the Internet, and returns its public address. Call it before the host uses the network.
+    pub fn make_public(&self, host: u32) -> IpAddr {
+        self.network().topology(|topology| topology.make_public(host))
+    }
+
+    /// Puts hosts into one home behind a new router. They keep their private addresses, which only they can reach.
+    ///
+    /// # Panics
+    /// Panics if there are already 65,536 routers.
+    pub fn add_router(&self, options: NatOptions, hosts: &[u32]) -> Router {
+        self.network().topology(|topology| topology.add_router(options, hosts))
+    }
+
+    /// Restarts a router. It forgets its mappings, so the connections through it die silently.
+    pub fn restart_router(&self, router: Router) {
+        self.network().topology(|topology| topology.restart(router)).iter().for_each(|wire| wire.go_silent());
+    }
+}

@@ -1,0 +1,126 @@
+//! Simulates a TCP handshake that passes routers, or begins at a chosen port.
+//!
+//! A request that is dropped is repeated after 1 s, 2 s, 4 s and so on. One that meets a request of the other end, between
+//! the same ports, makes one connection that both have dialed (RFC 9293, simultaneous open).
+
+use std::{
+    collections::BTreeMap,
+    future::poll_fn,
+    io,
+    net::SocketAddr,
+    pin::pin,
+    sync::{Arc, Weak},
+    task::{Poll, Waker},
+    time::Duration,
+};
+
+use septa_driver::runtime::Socket;
+
+use super::topology::Inner;
+use crate::{
+    dial::{Transit, failure_of},
+    ids::HostId,
+    network::Network,
+    plan::DialFault,
+    socket::Wire,
+    world::World,
+};
+
+/// A port of a host, and the address at the other end as that host sees it.
+type Tuple = (Inner, SocketAddr);
+
+/// The dials that are running, and the connections that they have made.
+#[derive(Default)]
+pub(crate) struct Sockets {
+    dialing: BTreeMap<Tuple, Dialing>,
+    connected: BTreeMap<Tuple, Weak<Wire>>,
+}
+
+#[derive(Default)]
+struct Dialing {
+    /// The connection that the other end's request has made.
+    socket: Option<Socket>,
+    waker: Option<Waker>,
+}
+
+/// Ends a dial, however its future ends.
+struct Registration<'n>(&'n Network, Tuple);
+
+impl Drop for Registration<'_> {
+    fn drop(&mut self) {
+        drop(self.0.sockets(|sockets| sockets.dialing.remove(&self.1)));
+    }
+}
+
+/// Dials from `port`, or from a free one if that is 0.
+pub(crate) async fn dial(world: &World, host: HostId, port: u16, remote: SocketAddr) -> io::Result<Socket> {
+    let network = &world.network;
+    let local = network.bind(host, port, remote)?;
+    let tuple = ((host, local.port()), remote);
+    network.sockets(|sockets| {
+        sockets.connected.retain(|_, wire| wire.strong_count() > 0);
+        if sockets.dialing.contains_key(&tuple) || sockets.connected.contains_key(&tuple) {
+            return Err(io::Error::from(io::ErrorKind::AddrNotAvailable));
+        }
+        Ok(_ = sockets.dialing.insert(tuple, Dialing::default()))
+    })?;
+    let _registration = Registration(network, tuple);
+    let mut requests = pin!(request(world, (host, local), remote));
+    poll_fn(|cx| {
+        let crossed = network.sockets(|sockets| {
+            let dialing = sockets.dialing.get_mut(&tuple)?;
+            dialing.waker = Some(cx.waker().clone());
+            dialing.socket.take()
+        });
+        crossed.map_or_else(|| requests.as_mut().poll(cx), |socket| Poll::Ready(Ok(socket)))
+    })
+    .await
+}
+
+async fn request(world: &World, (host, local): (HostId, SocketAddr), remote: SocketAddr) -> io::Result<Socket> {
+    let (network, mut pause) = (&world.network, Duration::from_secs(1));
+    loop {
+        let source = network.topology(|topology| topology.send(network.now(), (host, local), remote));
+        world.sleep(network.draw_arrival().saturating_duration_since(network.now())).await;
+        if let Some((to, target)) = network.topology(|topology| topology.receive(network.now(), (host, source), remote))
+        {
+            let fault = network.dial_fault(host, to, target);
+            if !matches!(fault, Some(DialFault::Hanging | DialFault::Nat)) {
+                Transit::new(network, host, to, true).await;
+                failure_of(fault)?;
+                let is_full = fault == Some(DialFault::BacklogFull);
+                return connect(network, [(host, local, remote), (to, target, source)], is_full);
+            }
+        }
+        world.sleep(pause).await;
+        pause = pause.saturating_mul(2);
+    }
+}
+
+/// Connects two ends, each given as its host and the local and remote address of its socket.
+fn connect(network: &Arc<Network>, ends: [(HostId, SocketAddr, SocketAddr); 2], is_full: bool) -> io::Result<Socket> {
+    let ([(host, local, remote), (to, target, source)], now) = (ends, network.now());
+    let tuples = ends.map(|(host, local, remote)| ((host, local.port()), remote));
+    let is_crossing =
+        network.sockets(|sockets| sockets.dialing.get(&tuples[1]).is_some_and(|other| other.socket.is_none()));
+    if !is_crossing && !network.is_accepting(to, target) {
+        return Err(io::ErrorKind::ConnectionRefused.into());
+    }
+    let (wire, near, mut far) = network.pair((host, local), (to, remote), is_full && !is_crossing);
+    (far.local, far.remote) = (target, source);
+    let lifetimes =
+        tuples.map(|(inner, remote)| network.topology(|topology| topology.attach(now, inner, remote, &wire)));
+    lifetimes.into_iter().flatten().min().into_iter().for_each(|lifetime| wire.limit_idle(lifetime));
+    network.sockets(|sockets| sockets.connected.extend(tuples.map(|tuple| (tuple, Arc::downgrade(&wire)))));
+    if is_crossing {
+        let waker = network.sockets(|sockets| {
+            let other = sockets.dialing.get_mut(&tuples[1])?;
+            other.socket = Some(far);
+            other.waker.take()
+        });
+        waker.into_iter().for_each(Waker::wake);
+    } else if !is_full {
+        network.offer(to, far);
+    }
+    Ok(near)
+}

@@ -1,0 +1,198 @@
+//! Where each host is, and the tables of the routers.
+
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, SocketAddr},
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use septa_core::Instant;
+
+use super::{Filtering, Mapping, NatOptions, Router, public_ip};
+use crate::{
+    ids::{HostId, host_at, ip_of},
+    socket::Wire,
+};
+
+/// The first of the public ports that routers choose themselves.
+const FIRST_PORT: u16 = 1024;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Place {
+    Public,
+    Behind(Router),
+}
+
+/// A port of a host.
+pub(crate) type Inner = (HostId, u16);
+
+#[derive(Default)]
+pub(crate) struct Topology {
+    places: BTreeMap<HostId, Place>,
+    routers: Vec<Table>,
+}
+
+struct Table {
+    options: NatOptions,
+    first_host: Option<HostId>,
+    flows: Vec<Flow>,
+    last_port: u16,
+}
+
+/// The packets between a port of a host and one destination.
+struct Flow {
+    inner: Inner,
+    port: u16,
+    remote: SocketAddr,
+    /// When it expires if it has no connection.
+    until: Instant,
+    wire: Weak<Wire>,
+}
+
+fn host_ip(host: HostId) -> IpAddr {
+    public_ip(11, u16::try_from(host).unwrap_or(u16::MAX))
+}
+
+impl Topology {
+    pub(crate) fn make_public(&mut self, host: HostId) -> IpAddr {
+        self.places.insert(host, Place::Public);
+        host_ip(host)
+    }
+
+    pub(crate) fn add_router(&mut self, options: NatOptions, hosts: &[HostId]) -> Router {
+        let router = Router(u16::try_from(self.routers.len()).expect("a simulation has at most 65,536 routers"));
+        self.routers.push(Table {
+            options,
+            first_host: hosts.first().copied(),
+            flows: Vec::new(),
+            last_port: FIRST_PORT,
+        });
+        self.places.extend(hosts.iter().map(|host| (*host, Place::Behind(router))));
+        router
+    }
+
+    /// Returns the connections that lose their mappings.
+    pub(crate) fn restart(&mut self, router: Router) -> Vec<Arc<Wire>> {
+        let flows = self.routers.get_mut(usize::from(router.0)).map(|table| std::mem::take(&mut table.flows));
+        flows.into_iter().flatten().filter_map(|flow| flow.wire.upgrade()).collect()
+    }
+
+    /// Whether a dial leaves or enters the plain private network.
+    pub(crate) fn is_involved(&self, host: HostId, remote: IpAddr) -> bool {
+        self.places.contains_key(&host) || host_at(remote).is_some_and(|to| self.places.contains_key(&to))
+    }
+
+    /// The address of a host's interface.
+    pub(crate) fn own_ip(&self, host: HostId, is_ipv6: bool) -> IpAddr {
+        if self.places.get(&host) == Some(&Place::Public) && !is_ipv6 { host_ip(host) } else { ip_of(host, is_ipv6) }
+    }
+
+    fn table(&mut self, host: HostId, now: Instant) -> Option<(Router, &mut Table)> {
+        let Some(Place::Behind(router)) = self.places.get(&host) else { return None };
+        let table = self.routers.get_mut(usize::from(router.0))?;
+        table.flows.retain(|flow| now < flow.until || flow.wire.strong_count() > 0);
+        Some((*router, table))
+    }
+
+    /// Sends a packet out. Returns its source as the destination sees it.
+    pub(super) fn send(&mut self, now: Instant, (host, local): (HostId, SocketAddr), remote: SocketAddr) -> SocketAddr {
+        let is_private = remote.ip().is_loopback() || host_at(remote.ip()).is_some();
+        match self.table(host, now).filter(|_| !is_private) {
+            Some((router, table)) => SocketAddr::new(router.ip(), table.map(now, (host, local.port()), remote)),
+            None => local,
+        }
+    }
+
+    /// Returns the host and its own address at which a packet arrives. `None` if it is dropped.
+    pub(super) fn receive(
+        &mut self,
+        now: Instant,
+        (from, source): (HostId, SocketAddr),
+        remote: SocketAddr,
+    ) -> Option<(HostId, SocketAddr)> {
+        let place = self.places.get(&from).copied();
+        if remote.ip().is_loopback() {
+            return Some((from, remote));
+        }
+        if let Some(to) = host_at(remote.ip()) {
+            return (self.places.get(&to).copied() == place && place != Some(Place::Public)).then_some((to, remote));
+        }
+        let IpAddr::V4(ip) = remote.ip() else { return None };
+        match (ip.octets(), place?) {
+            ([11, high, low, 1], _) => {
+                let to = HostId::from(u16::from_be_bytes([high, low]));
+                (self.places.get(&to) == Some(&Place::Public)).then_some((to, remote))
+            }
+            // Like most, these routers do not turn a packet from inside around.
+            ([12, high, low, 1], place) if place != Place::Behind(Router(u16::from_be_bytes([high, low]))) => {
+                let first = self.routers.get(usize::from(u16::from_be_bytes([high, low])))?.first_host?;
+                let (to, port) = self.table(first, now)?.1.admit(now, remote.port(), source)?;
+                Some((to, SocketAddr::new(ip_of(to, false), port)))
+            }
+            _ => None,
+        }
+    }
+
+    /// Ties the flow of a host to its connection, and returns how long that can be idle.
+    pub(super) fn attach(
+        &mut self,
+        now: Instant,
+        inner: Inner,
+        remote: SocketAddr,
+        wire: &Arc<Wire>,
+    ) -> Option<Duration> {
+        let (_, table) = self.table(inner.0, now)?;
+        let flow = table.flows.iter_mut().find(|flow| (flow.inner, flow.remote) == (inner, remote))?;
+        flow.wire = Arc::downgrade(wire);
+        Some(table.options.lifetime)
+    }
+}
+
+impl Table {
+    fn map(&mut self, now: Instant, inner: Inner, remote: SocketAddr) -> u16 {
+        let is_shared = |flow: &&Flow| {
+            flow.inner == inner && (flow.remote == remote || self.options.mapping != Mapping::PerDestination)
+        };
+        let port = match self.flows.iter().find(is_shared) {
+            Some(flow) => flow.port,
+            None if self.options.mapping == Mapping::KeepPort && self.is_free(inner.1, inner) => inner.1,
+            None => loop {
+                self.last_port = self.last_port.checked_add(1).unwrap_or(FIRST_PORT);
+                if self.is_free(self.last_port, inner) {
+                    break self.last_port;
+                }
+            },
+        };
+        self.note(now, inner, port, remote);
+        port
+    }
+
+    fn is_free(&self, port: u16, inner: Inner) -> bool {
+        self.flows.iter().all(|flow| flow.port != port) && self.forwarded(port).is_none_or(|owner| owner == inner)
+    }
+
+    fn forwarded(&self, port: u16) -> Option<Inner> {
+        self.first_host.zip(self.options.forwarded.filter(|forwarded| *forwarded == port))
+    }
+
+    fn admit(&mut self, now: Instant, port: u16, source: SocketAddr) -> Option<Inner> {
+        let lets_in = |flow: &&Flow| match self.options.filtering {
+            Filtering::Open => true,
+            Filtering::Address => flow.remote.ip() == source.ip(),
+            Filtering::AddressAndPort => flow.remote == source,
+        };
+        let mapped = self.flows.iter().filter(|flow| flow.port == port).find(lets_in).map(|flow| flow.inner);
+        let inner = mapped.or(self.forwarded(port))?;
+        self.note(now, inner, port, source);
+        Some(inner)
+    }
+
+    fn note(&mut self, now: Instant, inner: Inner, port: u16, remote: SocketAddr) {
+        let until = now.saturating_add(self.options.lifetime);
+        match self.flows.iter_mut().find(|flow| (flow.inner, flow.port, flow.remote) == (inner, port, remote)) {
+            Some(flow) => flow.until = until,
+            None => self.flows.push(Flow { inner, port, remote, until, wire: Weak::new() }),
+        }
+    }
+}
