@@ -7,6 +7,7 @@ mod nick;
 mod node;
 mod packages;
 pub(crate) mod quantity;
+mod relay;
 mod transfer;
 
 use std::{num::NonZeroUsize, ops::Range, path::PathBuf, time::Duration};
@@ -21,6 +22,7 @@ pub(crate) use dht::{DhtArgs, DhtCommand, DhtTarget};
 pub(crate) use nick::nick;
 pub(crate) use node::{NodeFlags, SETTINGS, Setting};
 pub(crate) use packages::{AdmitArgs, FollowArgs, GetArgs, HomeArgs, PackageCommand, PublishArgs, YankArgs, version};
+pub(crate) use relay::{RelayArgs, Relays};
 pub(crate) use transfer::{NetworkArgs, RecvArgs, SendArgs};
 
 /// The topic of `chat` without `--topic`.
@@ -52,7 +54,7 @@ pub(crate) struct Cli {
 /// The command to run.
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {
-    /// Offer a file or folder, and print the code with which another machine on this network receives it.
+    /// Offer a file or folder, and print the code with which another machine receives it.
     Send(SendArgs),
     /// Receive the file or folder of a code. Resumes an earlier attempt, and never overwrites.
     Recv(RecvArgs),
@@ -69,6 +71,8 @@ pub(crate) enum Command {
     },
     /// Accept connections, stay connected to chosen peers, answer ping and identify, echo streams, and print events.
     Listen(ListenArgs),
+    /// Let peers behind NATs reach each other. Run it on a machine with a public address.
+    Relay(RelayArgs),
     /// Chat with everyone on a topic. Terminals on one network find each other without an address.
     ///
     /// Type /help for the commands. Anyone who can reach a participant can read and write.
@@ -225,7 +229,8 @@ pub(crate) enum KeyCommand {
 /// Arguments of `listen`.
 #[derive(Args, Debug)]
 pub(crate) struct ListenArgs {
-    /// Address to listen on; can be repeated. Default: /ip4/127.0.0.1/tcp/0, or none if --peer is given.
+    /// Address to listen on; can be repeated. Default: /ip4/127.0.0.1/tcp/0; with --relay /ip4/0.0.0.0/tcp/0; else none
+    /// if --peer is given.
     #[arg(long, value_name = "MULTIADDR", value_parser = address::to_listen)]
     pub(crate) listen: Vec<Multiaddr>,
     /// Stay connected to this peer; can be repeated. The address must end in /p2p/PEER_ID.
@@ -234,6 +239,8 @@ pub(crate) struct ListenArgs {
     /// as text on a terminal, otherwise as a line of JSON, even without --json.
     #[arg(long, value_name = "MULTIADDR", value_parser = address::of_peer)]
     pub(crate) peer: Vec<Multiaddr>,
+    #[command(flatten)]
+    pub(crate) relays: Relays,
     /// Store known peers in this file, so that later runs reconnect without --peer.
     #[arg(long, value_name = "FILE")]
     pub(crate) book: Option<PathBuf>,
@@ -270,6 +277,8 @@ pub(crate) struct ChatArgs {
     /// Address to listen on; can be repeated.
     #[arg(long, default_value = "/ip4/0.0.0.0/tcp/0", value_name = "MULTIADDR", value_parser = address::to_listen)]
     pub(crate) listen: Vec<Multiaddr>,
+    #[command(flatten)]
+    pub(crate) relays: Relays,
     /// Neither search the local network nor announce this node there.
     #[arg(long)]
     pub(crate) no_mdns: bool,

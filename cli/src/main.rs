@@ -42,8 +42,8 @@ fn main() -> ExitCode {
         command,
         Command::Id { .. } | Command::Key { .. } | Command::Control(_) | Command::Sim(_) | Command::Completions { .. }
     );
-    // The output of a listener, a chat or a node is a log. That of any other command ends with its result.
-    let has_result = !matches!(command, Command::Listen(_) | Command::Chat(_) | Command::Node(_));
+    // The output of a listener, a relay, a chat or a node is a log. That of any other command ends with its result.
+    let has_result = !matches!(command, Command::Listen(_) | Command::Relay(_) | Command::Chat(_) | Command::Node(_));
     let output = if has_node { Output::new(json) } else { Output::new(json).lossless() };
     let code = match begin(has_node, output) {
         Ok((runtime, world)) => {
@@ -94,6 +94,7 @@ async fn run(command: Command, world: &World) -> Result<(), Failure> {
         Command::Send(args) => commands::transfer::send::run(world, args).await,
         Command::Recv(args) => commands::transfer::recv::run(world, args).await,
         Command::Listen(args) => commands::listen::run(world, args).await,
+        Command::Relay(args) => commands::relay::run(world, args).await,
         Command::Chat(args) => commands::chat::run(world, args).await,
         Command::Key { command: KeyCommand::New { out } } => commands::key::new(world, &out),
         Command::Node(flags) => commands::node::run(world, flags).await,

@@ -37,12 +37,24 @@ pub(crate) fn of_seed(text: &str) -> Result<Multiaddr, String> {
     Some(of_anyone(text)?).filter(is_tcp).ok_or_else(|| "write a TCP address, such as /dns4/HOST/tcp/4001".to_owned())
 }
 
+/// Parses the address of a relay. That of a circuit through it will do, too.
+pub(super) fn of_relay(text: &str) -> Result<Multiaddr, String> {
+    let address = of_anyone(text.trim()).ok().map(|address| address.relay_addr().unwrap_or(address));
+    let expected = "copy the address that septa relay prints, such as /ip4/192.0.2.1/tcp/4001/p2p/12D3KooW...";
+    address.filter(|address| is_tcp(address) && address.peer_id().is_some()).ok_or_else(|| expected.to_owned())
+}
+
+/// Whether an address is reachable over TCP, or names a peer behind a relay that is.
+pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
+    is_tcp(address) || (address.peer_id().is_some() && address.relay_addr().is_some_and(|relay| is_tcp(&relay)))
+}
+
 /// Whether an address is reachable over TCP. A node would only report that the transport failed.
 pub(crate) fn is_tcp(address: &Multiaddr) -> bool {
     let mut protocols = address.protocols();
     let is_name = matches!(protocols.next(), Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)));
     let has_port = matches!(protocols.next(), Some(Protocol::Tcp(_)));
-    let is_all = matches!(protocols.next(), None | Some(Protocol::P2p(_)));
+    let is_all = matches!(protocols.next(), None | Some(Protocol::P2p(_))) && protocols.next().is_none();
     address.socket_addr().is_some() || (is_name && has_port && is_all)
 }
 

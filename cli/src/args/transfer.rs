@@ -6,13 +6,18 @@ use clap::Args;
 use septa_core::Multiaddr;
 use septa_driver::offer::Code;
 
-use super::{address, quantity};
+use super::{Relays, address, quantity};
 
 /// Arguments of `send`.
 #[derive(Args, Debug)]
 pub(crate) struct SendArgs {
     /// The file or folder. It must not change until it is sent.
     pub(crate) path: PathBuf,
+    #[command(flatten)]
+    pub(crate) relays: Relays,
+    /// The identity file, for a relay that serves only certain peers. Default: a new identity for this run.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) identity: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) network: NetworkArgs,
 }
@@ -66,7 +71,7 @@ impl RecvArgs {
         };
         match addresses[..] {
             [] => Ok((code, None)),
-            [text] => Ok((code, Some(address::of_anyone(text).ok().filter(address::is_tcp).ok_or(expected)?))),
+            [text] => Ok((code, Some(address::of_anyone(text).ok().filter(address::is_dialable).ok_or(expected)?))),
             _ => Err("give only one address; a path to save to goes after --out".to_owned()),
         }
     }

@@ -23,6 +23,7 @@ impl Invitation {
                 Some(ip) if ip.is_unspecified() => {
                     format!("on another machine, type this with the address of this machine instead of {ip}")
                 }
+                _ if address.is_circuit() => "on a machine anywhere, type".to_owned(),
                 _ => "on another machine, type".to_owned(),
             };
             let _ = writeln!(text, "Listening. To talk to this node, {place}:\n\n  septa ping {address}");

@@ -113,7 +113,7 @@ fn causes(attempts: &[FailedAttempt]) -> String {
 pub(super) fn named_peer(address: &Multiaddr) -> Result<PeerId, Failure> {
     let unnamed = || Failure::usage(format_args!("--peer {address} has no peer ID; append /p2p/<peer id>"));
     let peer = address.peer_id().ok_or_else(unnamed)?;
-    if super::is_tcp(address) {
+    if super::is_dialable(address) {
         Ok(peer)
     } else {
         Err(Failure::usage(format_args!(

@@ -1,6 +1,6 @@
 //! `septa listen`.
 
-use std::{collections::BTreeSet, path::Path, sync::Arc};
+use std::{collections::BTreeSet, net::Ipv4Addr, path::Path, sync::Arc};
 
 use septa_core::{ConnectionId, Multiaddr, PeerId, ProtocolId};
 use septa_driver::{
@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use super::{
     invitation::Invitation,
     kept_peers::{KeptPeers, named_peer},
+    relays,
 };
 use crate::{
     args::ListenArgs,
@@ -34,19 +35,13 @@ pub(crate) async fn run(world: &World, args: ListenArgs) -> Result<(), Failure> 
     if let Some(file) = &args.book {
         builder = builder.storage(Arc::new(open_book(file)?));
     }
-    let node = world.start_node(builder).await?;
+    let node = world.start_node(args.relays.configure(builder)).await?;
     let mut tasks = JoinSet::new();
     begin(&node, args, world.output, &mut tasks).await?;
-    let elapsed = async {
-        match timeout {
-            Some(timeout) => tokio::time::sleep(timeout).await,
-            None => std::future::pending().await,
-        }
-    };
     tokio::select! {
         biased;
         _ = signals::stop_requested() => {}
-        () = elapsed => {}
+        () = super::elapsed(timeout) => {}
     }
     let stored = node.try_shutdown(SHUTDOWN).await;
     // These tasks end with the node, after printing how each connection ended.
@@ -75,16 +70,19 @@ async fn begin(node: &Node, args: ListenArgs, output: Output, tasks: &mut JoinSe
         tasks.spawn(serve(streams, output));
     }
     let mut addresses = Vec::new();
-    for address in listen_addresses(args.listen, args.peer.is_empty())? {
+    let everywhere = Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, 0).into());
+    let has_relays = !args.relays.relay.is_empty();
+    let given = if has_relays && args.listen.is_empty() { vec![everywhere] } else { args.listen };
+    for address in listen_addresses(given, args.peer.is_empty())? {
         let address =
             node.listen(&address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
-        if !output.is_for_people() {
-            print_listening(&address, output);
-        }
         addresses.push(address);
     }
+    let relayed = args.relays.reserve(node).await?;
     if output.is_for_people() {
-        output.note(invitation.text(&addresses));
+        output.note(invitation.text(if has_relays { &relayed } else { &addresses }));
+    } else {
+        relayed.iter().chain(&addresses).for_each(|address| print_listening(address, output));
     }
     args.peer.iter().try_for_each(|address| kept.add(address))?;
     tasks.spawn(report(node.clone(), events, kept, output));
@@ -123,6 +121,9 @@ pub(super) fn listen_addresses(given: Vec<Multiaddr>, must_listen: bool) -> Resu
 async fn report(node: Node, mut events: Subscription, mut kept: KeptPeers, output: Output) {
     while let Some(event) = events.next().await {
         kept.hear(&event);
+        if let Some((text, json)) = relays::describe(&event) {
+            output.print(text, json);
+        }
         match event {
             Event::Opened { peer, connection, endpoints, .. } => {
                 let address = endpoints.remote.to_string();

@@ -17,6 +17,8 @@ pub(crate) mod node;
 pub(crate) mod packages;
 pub(crate) mod perf;
 pub(crate) mod ping;
+pub(crate) mod relay;
+mod relays;
 pub(crate) mod sim;
 pub(crate) mod transfer;
 
@@ -31,7 +33,7 @@ use septa_core::{
 use septa_driver::{ConnectError, Connection, node::ReachError};
 
 use crate::{
-    args::{DialArgs, address::is_tcp},
+    args::{DialArgs, address::is_dialable},
     failure::Failure,
     signals,
     world::World,
@@ -71,22 +73,20 @@ async fn within<T>(timeout: Duration, work: impl Future<Output = Result<T, Failu
 async fn connect(world: &World, args: &DialArgs) -> Result<Connection, Failure> {
     let address = &args.address;
     let names_peer = address.peer_id().is_some();
-    if !names_peer && !args.any_peer {
+    if !names_peer && (!args.any_peer || address.is_circuit()) {
         return Err(Failure::usage(format_args!(
             "{address} has no peer ID; append /p2p/<peer id>, or pass --any-peer to accept any peer"
         )));
     }
     let (identity, keylog) = (world.identity(args.identity.as_deref())?, args.keylog.as_deref());
-    if !is_tcp(address) {
+    if !is_dialable(address) {
         return Err(Failure::new(ConnectError::Unsupported { addr: address.clone() }, hints::OTHERWISE));
     }
     if names_peer {
         let node = world.build_node(world.node(identity, keylog)?)?;
         node.connect_to(address).await.map_err(|error| match &error {
-            ReachError::Failed { attempts, .. } => attempts
-                .iter()
-                .find_map(|attempt| wrong_peer_failure(attempt, address))
-                .unwrap_or_else(|| Failure::new(&error, hints::of_attempts(attempts))),
+            ReachError::Failed { attempts, .. } => dial_failure(&error, attempts, address),
+            ReachError::OnlyLimitedRelay { peer, .. } => relays::limited(*peer),
             ReachError::Lost { reason, .. } => Failure::new(&error, hints::of_close(reason)),
             _ => Failure::new(&error, hints::OTHERWISE),
         })
@@ -100,6 +100,19 @@ async fn connect(world: &World, args: &DialArgs) -> Result<Connection, Failure> 
             };
             Failure::new(&error, hint)
         })
+    }
+}
+
+fn dial_failure(error: &ReachError, attempts: &[FailedAttempt], address: &Multiaddr) -> Failure {
+    let wrong_peer = attempts.iter().find_map(|attempt| wrong_peer_failure(attempt, address));
+    wrong_peer.unwrap_or_else(|| Failure::new(error, hints::of_attempts(attempts)))
+}
+
+/// Waits for `timeout`, or forever without one.
+async fn elapsed(timeout: Option<Duration>) {
+    match timeout {
+        Some(timeout) => tokio::time::sleep(timeout).await,
+        None => std::future::pending().await,
     }
 }
 

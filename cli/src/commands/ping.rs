@@ -2,10 +2,16 @@
 
 use std::{cell::RefCell, time::Duration};
 
+use futures_util::future::try_join;
 use septa_core::connection::codes;
-use septa_driver::Connection;
+use septa_driver::{
+    Connection,
+    nat::Path,
+    node::{Event, ReachError},
+};
 use serde_json::json;
 
+use super::relays;
 use crate::{args::DialArgs, failure::Failure, output::Output, statistics::Spread, world::World};
 
 /// Sends `count` pings, `interval` apart, and prints each round-trip time and their statistics, even if the run ends
@@ -13,8 +19,11 @@ use crate::{args::DialArgs, failure::Failure, output::Output, statistics::Spread
 pub(crate) async fn run(world: &World, args: DialArgs, count: u64, interval: Duration) -> Result<(), Failure> {
     let times = RefCell::new(Vec::new());
     let pinging = async {
+        if args.address.is_circuit() && args.address.peer_id().is_some() {
+            return ping_relayed(world, &args, (count, interval), &times).await;
+        }
         let connection = super::within(args.timeout(), super::connect(world, &args)).await?;
-        let pinged = ping(&connection, count, interval, args.timeout(), world.output, &times).await;
+        let pinged = ping(|| connection.clone(), (count, interval), args.timeout(), world.output, &times).await;
         connection.close(codes::connection::NO_ERROR);
         pinged
     };
@@ -28,21 +37,55 @@ fn overall_timeout(args: &DialArgs) -> Duration {
     args.timeout.unwrap_or(Duration::MAX)
 }
 
+/// Pings through a relay at once, and directly as soon as that is possible. Ends when the path is settled.
+async fn ping_relayed(
+    world: &World,
+    args: &DialArgs,
+    pace: (u64, Duration),
+    times: &RefCell<Vec<Duration>>,
+) -> Result<(), Failure> {
+    let node = world.build_node(world.node(world.identity(args.identity.as_deref())?, args.keylog.as_deref())?)?;
+    let mut events = relays::path_events(&node);
+    let dialed =
+        super::within(args.timeout(), async { node.dial_addr(&args.address).await.map_err(Failure::bug) }).await?;
+    let Some(first) = dialed.reached.first().and_then(|peer| node.connection(peer)) else {
+        let peer = args.address.peer_id().unwrap_or(node.peer_id());
+        let error = ReachError::Failed { peer, attempts: dialed.failed.clone(), retry_in: None };
+        return Err(super::dial_failure(&error, &dialed.failed, &args.address));
+    };
+    let report = async {
+        while let Some(event) = events.next().await {
+            relays::describe(&event).into_iter().for_each(|(text, json)| world.output.print(text, json));
+            if !matches!(event, Event::PathChanged { path: Path::Relayed(_), .. }) {
+                break;
+            }
+        }
+    };
+    let report = async {
+        tokio::select! {
+            biased;
+            () = report => Ok(()),
+            _ = first.closed() => Ok(()),
+        }
+    };
+    let current = || node.connection(&first.peer_id()).unwrap_or_else(|| first.clone());
+    try_join(report, ping(current, pace, args.timeout(), world.output, times)).await.map(drop)
+}
+
 async fn ping(
-    connection: &Connection,
-    count: u64,
-    interval: Duration,
+    connection: impl Fn() -> Connection,
+    (count, interval): (u64, Duration),
     timeout: Duration,
     output: Output,
     times: &RefCell<Vec<Duration>>,
 ) -> Result<(), Failure> {
-    let peer = connection.peer_id();
+    let peer = connection().peer_id();
     for sequence in 1..=count {
         if sequence > 1 {
             tokio::time::sleep(interval).await;
         }
         let rtt = super::within(timeout, async {
-            connection.ping().await.map_err(|error| {
+            connection().ping().await.map_err(|error| {
                 Failure::new(
                     format_args!("ping {sequence} failed: {error}"),
                     "check that the peer is alive and serves ping",

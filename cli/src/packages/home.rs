@@ -14,6 +14,11 @@ use crate::{failure::Failure, identity_file, key_file, output::warn, whole_file}
 pub(crate) struct Home(pub(crate) PathBuf);
 
 impl Home {
+    /// The folder in the user's home, if the user has one.
+    pub(crate) fn usual() -> Option<Self> {
+        Some(Self(std::env::home_dir()?.join(".septa")))
+    }
+
     /// Creates the folder, for this user only.
     pub(crate) fn create(&self) -> Result<(), Failure> {
         let mut builder = DirBuilder::new();

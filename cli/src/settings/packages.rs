@@ -1,7 +1,5 @@
 //! The settings of a node with a home folder.
 
-use std::env;
-
 use septa_driver::dht;
 
 use super::{Layers, listen, size};
@@ -22,7 +20,7 @@ pub(super) fn are_served(layers: &Layers) -> bool {
 
 pub(super) fn home(layers: &mut Layers) -> Option<Home> {
     let given = layers.path("home", |path| Ok(path.to_owned()));
-    given.or_else(|| Some(env::home_dir()?.join(".septa"))).map(Home)
+    given.map(Home).or_else(Home::usual)
 }
 
 pub(super) fn options(layers: &mut Layers, is_temporary: bool) -> Options {

@@ -21,6 +21,7 @@ use septa_driver::{
 use serde_json::json;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
+use super::relays;
 use crate::{
     args::{self, ChatArgs},
     failure::Failure,
@@ -47,21 +48,28 @@ const HELP: [&str; 5] = [
 
 /// Publishes the lines of standard input and prints those of others, until the input ends.
 pub(crate) async fn run(world: &World, args: ChatArgs) -> Result<(), Failure> {
-    let is_dialable = |address: &Multiaddr| super::is_tcp(address) || address.to_string().starts_with("/dnsaddr/");
+    let is_dialable = |address: &Multiaddr| super::is_dialable(address) || address.to_string().starts_with("/dnsaddr/");
     if let Some(address) = args.address.iter().find(|address| !is_dialable(address)) {
-        return Err(Failure::usage(format_args!("{address} is neither a plain TCP address nor /dnsaddr")));
+        return Err(Failure::usage(format_args!(
+            "{address} is neither a plain TCP address, a relayed one nor /dnsaddr"
+        )));
     }
-    let node = world.build_node(world.node(world.identity(args.identity.as_deref())?, args.keylog.as_deref())?)?;
-    let mut events = node.events();
+    let builder = world.node(world.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
+    let node = world.build_node(args.relays.configure(builder))?;
+    let (mut events, mut paths) = (node.events(), relays::path_events(&node));
     for address in &args.listen {
         let address =
             node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
         world.output.json_only(|| json!({ "event": "listening", "address": address.to_string() }));
     }
+    let relayed = args.relays.reserve(&node).await?;
+    for address in &relayed {
+        world.output.json_only(|| json!({ "event": "listening", "address": address.to_string() }));
+    }
     let has_addresses = !args.address.is_empty();
     let mesh = Mesh::builder(&node).mdns(!args.no_mdns).bootstrap(args.address).build();
     let mesh = mesh.map_err(|error| Failure::new(error, "report this as a bug in septa"))?;
-    let invitations = invitations(&node, &args.topic).await;
+    let invitations = invitations(&node, &args.topic, relayed).await;
     let nick = args.nick.unwrap_or_else(login_name);
     let room = Room::join(&node, &mesh, &args.topic, nick, invitations, Screen::new(world.output))?;
 
@@ -85,6 +93,11 @@ pub(crate) async fn run(world: &World, args: ChatArgs) -> Result<(), Failure> {
             room.screen.notice(notice);
         }
     };
+    let report_relays = async {
+        loop {
+            room.screen.notice(relays::next_limited(&node, &mut paths).await);
+        }
+    };
     let tick = async {
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -97,7 +110,7 @@ pub(crate) async fn run(world: &World, args: ChatArgs) -> Result<(), Failure> {
         _ = signals::stop_requested() => Ok(()),
         outcome = converse(&room, args.timeout) => outcome,
         () = room.listen() => Err(Failure::new("the chat has stopped", "report this as a bug in septa")),
-        (never, (), ()) = futures_util::future::join3(tick, report_node, report_mesh) => never,
+        (never, (), (), ()) = futures_util::future::join4(tick, report_node, report_mesh, report_relays) => never,
     };
     let _ = timeout(FAREWELL, room.leave()).await;
     mesh.shutdown().await;
@@ -152,10 +165,11 @@ fn login_name() -> String {
     name.unwrap_or_else(|| "guest".to_owned())
 }
 
-/// Returns the commands with which others can join, one for each address of this machine.
-async fn invitations(node: &Node, topic: &str) -> Vec<String> {
+/// Returns the commands with which others can join, one for each relay and each address of this machine.
+async fn invitations(node: &Node, topic: &str, relayed: Vec<Multiaddr>) -> Vec<String> {
     let topic =
         if topic == args::CHAT_TOPIC { String::new() } else { format!(" --topic='{}'", topic.replace('\'', r"'\''")) };
     let command = |socket| format!("septa chat{topic} {}/p2p/{}", Multiaddr::from_socket_addr(socket), node.peer_id());
-    own_sockets(node).await.into_iter().map(command).collect()
+    let relayed = relayed.into_iter().map(|address| format!("septa chat{topic} {address}"));
+    relayed.chain(own_sockets(node).await.into_iter().map(command)).collect()
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use indicatif::DecimalBytes;
 use septa_driver::{
-    Node,
+    Node, NodeBuilder,
     content::{Info, Kind},
     offer::Stage,
 };
@@ -18,9 +18,8 @@ use crate::{args::NetworkArgs, failure::Failure, world::World};
 /// How often the state of a transfer is shown.
 const TICK: Duration = Duration::from_millis(50);
 
-/// Starts a node with a new identity.
-async fn start(world: &World, network: &NetworkArgs) -> Result<Node, Failure> {
-    let node = world.build_node(world.node(world.identity(None)?, None)?)?;
+async fn start(world: &World, builder: NodeBuilder, network: &NetworkArgs) -> Result<Node, Failure> {
+    let node = world.build_node(builder)?;
     for address in &network.listen {
         node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
     }

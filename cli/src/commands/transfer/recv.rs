@@ -7,9 +7,11 @@ use std::{
 };
 
 use indicatif::DecimalBytes;
+use septa_core::Multiaddr;
 use septa_driver::{
+    Node,
     content::{ContentError, Progress},
-    offer::{Config, OfferError, Receiving, SenderError, Stage},
+    offer::{Code, Config, OfferError, Receiving, SenderError, Stage},
 };
 use serde_json::json;
 
@@ -17,6 +19,7 @@ use super::{amount, failure, id, showing, start};
 use crate::{
     args::RecvArgs,
     bar::Bar,
+    commands::relays::{next_limited, path_events},
     failure::Failure,
     output::{Output, untrusted},
     signals::{self, Stop},
@@ -36,16 +39,31 @@ pub(crate) async fn run(world: &World, args: RecvArgs) -> Result<(), Failure> {
 
 async fn receive(world: &World, args: RecvArgs) -> Result<(), Failure> {
     let (code, address) = args.code_and_address().map_err(Failure::usage)?;
-    let (node, output, has_mdns) = (start(world, &args.network).await?, world.output, !args.network.no_mdns);
+    let node = start(world, world.node(world.identity(None)?, None)?, &args.network).await?;
+    let mut paths = path_events(&node);
+    tokio::select! {
+        outcome = receive_on(&node, world.output, &code, address, &args) => outcome,
+        failure = next_limited(&node, &mut paths) => Err(failure),
+    }
+}
+
+async fn receive_on(
+    node: &Node,
+    output: Output,
+    code: &Code,
+    address: Option<Multiaddr>,
+    args: &RecvArgs,
+) -> Result<(), Failure> {
+    let has_mdns = !args.network.no_mdns;
     let config = Config { search: if has_mdns { args.search } else { Duration::ZERO }, patience: args.timeout };
-    let receiving = Receiving::open(&node, &code, address, config).await.map_err(failure::of_receiver)?;
+    let receiving = Receiving::open(node, code, address, config).await.map_err(failure::of_receiver)?;
     let receiving = if has_mdns { receiving.with_mdns() } else { receiving };
     let offer = receiving.find().await.map_err(|error| match error {
-        OfferError::Sender(SenderError::NotFound) if !has_mdns => failure::not_found(&code, "mDNS is off"),
+        OfferError::Sender(SenderError::NotFound) if !has_mdns => failure::not_found(code, "mDNS is off"),
         OfferError::Sender(SenderError::NotFound) => {
             let problem = receiving.mdns_problem();
             let cause = problem.as_deref().map(failure::cause);
-            failure::not_found(&code, cause.unwrap_or("it has left, or mDNS does not reach it"))
+            failure::not_found(code, cause.unwrap_or("it has left, or mDNS does not reach it"))
         }
         _ => failure::of_receiver(error),
     })?;

@@ -7,23 +7,36 @@ use serde_json::json;
 
 use super::{amount, failure, id, showing, start};
 use crate::{
-    args::SendArgs, bar::Bar, failure::Failure, output::Output, own_sockets::own_sockets, signals, world::World,
+    args::SendArgs,
+    bar::Bar,
+    commands::relays::{next_limited, path_events},
+    failure::Failure,
+    output::{Output, warn},
+    own_sockets::own_sockets,
+    signals,
+    world::World,
 };
 
 /// Prints a code, and serves the path until a receiver has it.
-pub(crate) async fn run(world: &World, SendArgs { path, network }: SendArgs) -> Result<(), Failure> {
+pub(crate) async fn run(world: &World, SendArgs { path, relays, identity, network }: SendArgs) -> Result<(), Failure> {
     let real = path.canonicalize();
     let real = real.map_err(|error| Failure::new(format_args!("cannot read {path:?}: {error}"), "check the path"))?;
     // A link keeps its own name, and `.` gets that of the folder.
     let name = path.file_name().or(real.file_name()).unwrap_or_default().to_string_lossy();
-    let (node, code) = (start(world, &network).await?, Code::generate(world.seed()));
+    let builder = relays.configure(world.node(world.identity(identity.as_deref())?, None)?);
+    let (node, code) = (start(world, builder, &network).await?, Code::generate(world.seed()));
+    let (mut paths, relayed) = (path_events(&node), relays.reserve(&node).await?);
     let sending = Sending::open(&node, &code, &name).await.map_err(failure::of_sender)?;
     let sending = if network.no_mdns { sending } else { sending.with_mdns() };
 
     let name = sending.offer().name;
-    let addresses: Vec<_> = own_sockets(&node).await.iter().map(ToString::to_string).collect();
+    // One address through a relay works from everywhere.
+    let addresses: Vec<_> = match relayed.first() {
+        Some(address) => vec![address.to_string()],
+        None => own_sockets(&node).await.iter().map(ToString::to_string).collect(),
+    };
     let mut text = format!("To receive {name}, type on the other machine:\n\n");
-    if !network.no_mdns {
+    if !network.no_mdns && relayed.is_empty() {
         text += &format!("  septa recv {code}\n\nIf that finds no sender:\n\n");
     }
     text.extend(addresses.iter().map(|address| format!("  septa recv {code} {address}\n")));
@@ -32,7 +45,13 @@ pub(crate) async fn run(world: &World, SendArgs { path, network }: SendArgs) -> 
         .result(text, json!({ "event": "offered", "code": code.to_string(), "name": name, "addresses": addresses }));
 
     let mut screen = Screen { output: world.output, bar: Bar::new(world.output), is_ready: false, receivers: 0 };
+    let report_relays = async {
+        loop {
+            warn(format_args!("a receiver cannot be served: {}", next_limited(&node, &mut paths).await));
+        }
+    };
     let outcome = tokio::select! {
+        never = report_relays => never,
         sent = showing(sending.send(&real), || screen.update(&sending)) => Ok(sent.map_err(failure::of_sender)?),
         by = signals::stop_requested() => Err(Failure::stopped(by)),
     };

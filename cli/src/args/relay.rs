@@ -1,0 +1,46 @@
+//! The arguments of `relay`, and of the commands that use one.
+
+use std::{path::PathBuf, time::Duration};
+
+use clap::Args;
+use septa_core::{Multiaddr, PeerId};
+
+use super::{address, quantity};
+
+/// Arguments of `relay`.
+#[derive(Args, Debug)]
+pub(crate) struct RelayArgs {
+    /// Serve only these peers, without limits on time and bytes. Anyone can still reach them.
+    ///
+    /// Without it, the relay serves anyone, but only for hole punching: it cuts a circuit after 2 minutes or 128 KiB.
+    #[arg(long, value_name = "PEER_ID", num_args = 1.., value_delimiter = ',', value_parser = peer)]
+    pub(crate) allow: Vec<PeerId>,
+    /// Address to listen on; can be repeated.
+    #[arg(long, default_value = "/ip4/0.0.0.0/tcp/4001", value_name = "MULTIADDR", value_parser = address::to_listen)]
+    pub(crate) listen: Vec<Multiaddr>,
+    /// The public address as HOST:PORT or a multiaddr, if no interface of this machine has it; can be repeated.
+    #[arg(long, value_name = "ADDRESS", value_parser = address::of_seed)]
+    pub(crate) announce: Vec<Multiaddr>,
+    /// The identity file, which keeps the address the same. It is created if it is missing. Default:
+    /// ~/.septa/relay.key.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) identity: Option<PathBuf>,
+    /// Stop after this time. Default: run until Ctrl-C or SIGTERM.
+    #[arg(long, value_name = "SECONDS", value_parser = quantity::seconds)]
+    pub(crate) timeout: Option<Duration>,
+}
+
+/// The relays through which a command is reached.
+#[derive(Args, Debug)]
+pub(crate) struct Relays {
+    /// Be reachable from anywhere through this relay, whose address septa relay prints; can be repeated.
+    #[arg(long, value_name = "MULTIADDR", value_parser = address::of_relay)]
+    pub(crate) relay: Vec<Multiaddr>,
+}
+
+/// Parses a peer ID, or an address that ends in one.
+fn peer(text: &str) -> Result<PeerId, String> {
+    let text = text.trim();
+    let in_address = text.parse::<Multiaddr>().ok().and_then(|address| address.peer_id());
+    in_address.map_or_else(|| text.parse(), Ok).map_err(|error| format!("{error}; septa id show FILE prints a peer ID"))
+}

@@ -1,0 +1,75 @@
+//! `septa relay`.
+
+use std::path::PathBuf;
+
+use septa_core::Multiaddr;
+use septa_driver::{
+    nat::{RelayConfig, is_public},
+    node::Event,
+};
+
+use super::listen::print_listening;
+use crate::{
+    args::RelayArgs, failure::Failure, identity_file, output::warn, own_sockets::own_sockets, packages::Home, signals,
+    world::World,
+};
+
+/// Prints the addresses to hand out, and relays until told to stop.
+pub(crate) async fn run(world: &World, args: RelayArgs) -> Result<(), Failure> {
+    let identity = identity_file::load_or_create(&args.identity.map_or_else(default_identity, Ok)?)?;
+    let terms = match args.allow.len() {
+        0 => "It serves anyone for hole punching, and cuts a circuit after 2 minutes or 128 KiB.".to_owned(),
+        1 => "It serves 1 peer, without limits.".to_owned(),
+        peers => format!("It serves {peers} peers, without limits."),
+    };
+    let config = if args.allow.is_empty() { RelayConfig::default() } else { RelayConfig::allowing(args.allow) };
+    let node = world.build_node(world.node(identity, None)?.serve_relay(config).announce(args.announce.clone()))?;
+    let mut events = node.events();
+    for address in &args.listen {
+        node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
+    }
+
+    let mut addresses: Vec<_> = args.announce.iter().filter_map(Multiaddr::without_peer).collect();
+    if addresses.is_empty() {
+        let mut sockets = own_sockets(&node).await;
+        if sockets.iter().any(|socket| is_public(socket.ip())) {
+            sockets.retain(|socket| is_public(socket.ip()));
+        } else {
+            warn("this machine has no public address; if one is forwarded to it, name that with --announce");
+        }
+        addresses.extend(sockets.into_iter().map(Multiaddr::from_socket_addr));
+    }
+    let addresses = addresses.iter().filter_map(|address| address.with_peer(node.peer_id()).ok());
+    if world.output.is_for_people() {
+        let commands: String = addresses.map(|address| format!("  septa listen --relay {address}\n")).collect();
+        world
+            .output
+            .note(format_args!("Relaying. On a machine that others want to reach, type:\n\n{commands}\n{terms}"));
+    } else {
+        addresses.for_each(|address| print_listening(&address, world.output));
+    }
+
+    let report = async {
+        while let Some(event) = events.next().await {
+            match event {
+                Event::Failing { component, cause } => warn(format_args!("{component} does not work: {cause}")),
+                Event::Recovered { component } => warn(format_args!("{component} works again")),
+                Event::LimitReached { name } => warn(format_args!("the limit {name} is reached, so peers are refused")),
+                _ => {}
+            }
+        }
+    };
+    tokio::select! {
+        _ = signals::stop_requested() => {}
+        () = super::elapsed(args.timeout) => {}
+        () = report => {}
+    }
+    Ok(())
+}
+
+fn default_identity() -> Result<PathBuf, Failure> {
+    let home = Home::usual().ok_or_else(|| Failure::new("this user has no home folder", "pass --identity FILE"))?;
+    home.create()
+        .map_err(|_| Failure::new(format_args!("cannot create {}", home.0.display()), "pass --identity FILE"))?;
+    Ok(home.0.join("relay.key"))
+}

@@ -1,0 +1,86 @@
+//! What commands share that are reached through a relay, or dial through one.
+
+use septa_core::{Multiaddr, PeerId, Role};
+use septa_driver::{
+    Node, NodeBuilder,
+    nat::{Path, RelayError},
+    node::{Event, EventFilter, EventKind, ReachError, Subscription},
+};
+use septa_nat::relay::wire::Status;
+use serde_json::{Value, json};
+
+use crate::{args::Relays, failure::Failure};
+
+impl Relays {
+    pub(super) fn configure(&self, builder: NodeBuilder) -> NodeBuilder {
+        if self.relay.is_empty() { builder } else { builder.relays(self.relay.iter().cloned()) }
+    }
+
+    /// Waits for a reservation, and returns the node's addresses through the relays. Empty without `--relay`.
+    pub(super) async fn reserve(&self, node: &Node) -> Result<Vec<Multiaddr>, Failure> {
+        if self.relay.is_empty() {
+            return Ok(Vec::new());
+        }
+        let reserving = async {
+            node.relay_addrs().await.map_err(|error| {
+                if error.errors.iter().any(|(_, error)| *error == RelayError::Refused(Status::PERMISSION_DENIED)) {
+                    Failure::new("the relay serves only the peers on its list", allow(node.peer_id()))
+                } else {
+                    Failure::new(error, "check the address, and that septa relay runs there")
+                }
+            })
+        };
+        super::unless_stopped(reserving).await
+    }
+}
+
+/// The advice that makes a relay carry the data of `listener`, which is the end with `--relay`.
+pub(super) fn allow(listener: PeerId) -> String {
+    format!(
+        "start it with septa relay --allow {listener}; the end with --relay keeps its ID only with --identity FILE, \
+         which septa id new creates"
+    )
+}
+
+/// The failure if only a limited relay leads from or to `listener`.
+pub(super) fn limited(listener: PeerId) -> Failure {
+    Failure::new("hole punching has failed, and this relay carries no data", allow(listener))
+}
+
+pub(super) fn path_events(node: &Node) -> Subscription {
+    node.subscribe(EventFilter::new().kind(EventKind::PathChanged).kind(EventKind::StaysRelayed))
+}
+
+/// Describes an event about the path to a peer, as text and as JSON.
+pub(super) fn describe(event: &Event) -> Option<(String, Value)> {
+    let (name, text, relay) = match event {
+        Event::PathChanged { path: Path::Direct, .. } => ("direct", "direct".to_owned(), None),
+        Event::PathChanged { path: Path::Relayed(circuit), .. } => {
+            ("relayed", format!("relayed by {}", circuit.relay), Some(circuit.relay))
+        }
+        Event::StaysRelayed { circuit, .. } => {
+            let carries = if circuit.is_restricted { ", and the relay carries only pings" } else { "" };
+            ("stays relayed", format!("stays relayed: hole punching has failed{carries}"), Some(circuit.relay))
+        }
+        _ => return None,
+    };
+    let (peer, relay) = (event.peer()?.to_string(), relay.map(|relay| relay.to_string()));
+    Some((format!("{peer}: {text}"), json!({ "event": name, "peer": peer, "relay": relay })))
+}
+
+/// Waits until only a limited relay leads to a peer, and returns the failure. It can be awaited repeatedly.
+pub(super) async fn next_limited(node: &Node, events: &mut Subscription) -> Failure {
+    while let Some(event) = events.next().await {
+        let Event::StaysRelayed { peer, .. } = event else { continue };
+        let Some(connection) = node.connection(&peer) else { continue };
+        // A direct connection can still be in its handshake. After the end of the circuit, `connect` would dial.
+        tokio::select! {
+            biased;
+            _ = connection.closed() => {}
+            outcome = node.connect(peer) => if let Err(ReachError::OnlyLimitedRelay { .. }) = outcome {
+                return limited(if connection.role() == Role::Dialer { peer } else { node.peer_id() });
+            }
+        }
+    }
+    std::future::pending().await
+}
