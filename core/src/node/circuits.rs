@@ -2,7 +2,7 @@
 //!
 //! The remote address of a circuit begins with that of its relay, so limits and bans by network apply to the relay's.
 
-use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
+use alloc::{collections::BTreeMap, vec::Vec};
 
 use super::{
     AttemptId, Circuit, Endpoints, Event, Node, Path, Scope, connections::Entry, dial::Target, punching::Punching,
@@ -22,6 +22,7 @@ pub const MAX_PENDING_CIRCUITS: usize = 16;
 pub(super) struct Relaying {
     /// The local port from which each [pinned](Node::pin) peer is dialed.
     pinned: BTreeMap<PeerId, u16>,
+    circuits: BTreeMap<ConnectionId, Relayed>,
     /// Number of circuits through each relay.
     carried: BTreeMap<PeerId, usize>,
     pub(super) punches: BTreeMap<PeerId, Punching>,
@@ -131,14 +132,14 @@ impl Node {
 
     /// Returns the path of a connection.
     pub fn path(&self, connection: ConnectionId) -> Option<Path> {
-        self.connection(&connection).map(Entry::path)
+        let path = self.relayed(connection).map_or(Path::Direct, |relayed| Path::Relayed(relayed.circuit));
+        self.connections.contains_key(&connection).then_some(path)
     }
 
     /// Notes that no direct connection to a relayed peer is to be expected, and emits [`Event::StaysRelayed`] once.
     pub fn stay_relayed(&mut self, now: Instant, peer: PeerId) {
         self.advance(now);
-        let entry = self.connection_to(&peer).and_then(|id| self.connections.get_mut(&id));
-        if let Some(relayed) = entry.and_then(|entry| entry.relayed.as_deref_mut())
+        if let Some(relayed) = self.connection_to(&peer).and_then(|id| self.relaying.as_mut()?.circuits.get_mut(&id))
             && !core::mem::replace(&mut relayed.is_final, true)
         {
             let circuit = relayed.circuit;
@@ -148,9 +149,9 @@ impl Node {
 
     /// Returns the circuit to a peer if it is restricted, is the only connection, and [stays](Self::stay_relayed) so.
     pub fn only_limited_relay(&self, peer: &PeerId) -> Option<Circuit> {
-        let relayed = self.connection(&self.connection_to(peer)?)?.relayed.as_deref()?;
+        let relayed = self.relayed(self.connection_to(peer)?)?;
         let mut others = self.peers.get(peer)?.connections.iter().filter_map(|id| self.connection(id));
-        let has_hope = others.any(|other| other.relayed.is_none() && !other.is_leaving());
+        let has_hope = others.any(|other| !other.is_relayed && !other.is_leaving());
         (relayed.circuit.is_restricted && relayed.is_final && !has_hope).then_some(relayed.circuit)
     }
 
@@ -160,7 +161,11 @@ impl Node {
     }
 
     pub(super) fn is_relayed(&self, id: ConnectionId) -> bool {
-        self.connection(&id).is_some_and(|entry| entry.relayed.is_some())
+        self.relayed(id).is_some()
+    }
+
+    fn relayed(&self, id: ConnectionId) -> Option<&Relayed> {
+        self.relaying.as_ref()?.circuits.get(&id)
     }
 
     /// Whether the peer is pinned or carries a circuit.
@@ -174,14 +179,17 @@ impl Node {
 
     fn set_circuit(&mut self, id: ConnectionId, circuit: Circuit) {
         let Some(entry) = self.connections.get_mut(&id) else { return };
-        entry.relayed = Some(Box::new(Relayed { circuit, is_final: false }));
-        let count = self.relaying.get_or_insert_default().carried.entry(circuit.relay).or_default();
+        (entry.is_relayed, entry.is_restricted) = (true, circuit.is_restricted);
+        let relaying = self.relaying.get_or_insert_default();
+        relaying.circuits.insert(id, Relayed { circuit, is_final: false });
+        let count = relaying.carried.entry(circuit.relay).or_default();
         *count = count.saturating_add(1);
     }
 
-    /// Handles the end of a circuit. During a shutdown, the connection to its relay has waited for this.
-    pub(super) fn circuit_closed(&mut self, relay: PeerId) {
-        let Some(carried) = self.relaying.as_mut().map(|relaying| &mut relaying.carried) else { return };
+    /// Forgets a closed connection if it is a circuit. During a shutdown, the one to its relay has waited for this.
+    pub(super) fn circuit_closed(&mut self, id: ConnectionId) {
+        let Some(Relaying { circuits, carried, .. }) = self.relaying.as_deref_mut() else { return };
+        let Some(relay) = circuits.remove(&id).map(|relayed| relayed.circuit.relay) else { return };
         match carried.remove(&relay) {
             Some(count @ 2..) => _ = carried.insert(relay, count.saturating_sub(1)),
             _ if self.shutting_down => {
@@ -213,10 +221,9 @@ impl Node {
     }
 }
 
-/// The part of an [`Entry`] that only circuits have.
 #[derive(Debug)]
-pub(super) struct Relayed {
-    pub(super) circuit: Circuit,
+struct Relayed {
+    circuit: Circuit,
     /// Whether hole punching has been given up.
     is_final: bool,
 }

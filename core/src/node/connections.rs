@@ -3,8 +3,8 @@
 use alloc::boxed::Box;
 
 use super::{
-    Action, AttemptId, DialFailure, Endpoints, Event, Misbehaviour, Node, Path, Prefix, circuits::Relayed,
-    dial::Target, loss::Loss, transition::Input,
+    Action, AttemptId, DialFailure, Endpoints, Event, Misbehaviour, Node, Prefix, dial::Target, loss::Loss,
+    transition::Input,
 };
 use crate::{
     ConnectionId, Instant, PeerId, Role,
@@ -19,8 +19,10 @@ pub(super) struct Entry {
     pub(super) peer: Option<PeerId>,
     pub(super) role: Role,
     pub(super) endpoints: Endpoints,
-    /// Set for a circuit.
-    pub(super) relayed: Option<Box<Relayed>>,
+    /// Whether it is a circuit. The details are kept elsewhere, so that direct connections do not pay for them.
+    pub(super) is_relayed: bool,
+    /// Whether it is a [restricted](super::Circuit::is_restricted) circuit.
+    pub(super) is_restricted: bool,
     /// The dial attempt that the connection belongs to, until it is open.
     pub(super) attempt: Option<AttemptId>,
     /// The network under which an inbound connection is counted.
@@ -64,7 +66,8 @@ impl Entry {
             peer,
             role,
             endpoints,
-            relayed: None,
+            is_relayed: false,
+            is_restricted: false,
             attempt,
             prefix: None,
             is_reserved: false,
@@ -85,20 +88,12 @@ impl Entry {
     }
 
     pub(super) fn is_ready(&self) -> bool {
-        matches!(self.phase, Phase::Open { is_ready: true, .. }) && !self.is_restricted()
+        matches!(self.phase, Phase::Open { is_ready: true, .. }) && !self.is_restricted
     }
 
     /// Whether it would be ready if its circuit were not restricted.
     pub(super) fn is_only_restricted(&self) -> bool {
-        matches!(self.phase, Phase::Open { is_ready: true, .. }) && self.is_restricted()
-    }
-
-    fn is_restricted(&self) -> bool {
-        self.relayed.as_ref().is_some_and(|relayed| relayed.circuit.is_restricted)
-    }
-
-    pub(super) fn path(&self) -> Path {
-        self.relayed.as_ref().map_or(Path::Direct, |relayed| Path::Relayed(relayed.circuit))
+        matches!(self.phase, Phase::Open { is_ready: true, .. }) && self.is_restricted
     }
 
     pub(super) fn is_present(&self) -> bool {
@@ -215,7 +210,7 @@ impl Node {
         }
         self.pending_outboxes.remove(&id);
         // A relay can cut a circuit at any time, so that is no denial by the peer.
-        let loss = if entry.relayed.is_some() && loss == Loss::Denied { Loss::Failure } else { loss };
+        let loss = if entry.is_relayed && loss == Loss::Denied { Loss::Failure } else { loss };
         if let Some(last) = &entry.report {
             self.counters.count_traffic(last);
         }
@@ -241,9 +236,7 @@ impl Node {
         if let Some(known) = entry.peer.and_then(|peer| self.peers.get_mut(&peer)) {
             known.connections.retain(|other| *other != id);
         }
-        if let Some(relayed) = &entry.relayed {
-            self.circuit_closed(relayed.circuit.relay);
-        }
+        self.circuit_closed(id);
         if let Some(attempt) = entry.attempt
             && let Some(target) = self.attempts.get(&attempt).copied()
         {
@@ -285,7 +278,7 @@ impl Node {
             self.open = self.open.saturating_sub(1);
         }
         entry.phase = Phase::Leaving { since: entry.since() };
-        let relay = entry.peer.filter(|_| self.shutting_down && entry.relayed.is_none());
+        let relay = entry.peer.filter(|_| self.shutting_down && !entry.is_relayed);
         self.pending.remove(&id);
         // The last bytes of circuits still have to pass their relay.
         if !relay.is_some_and(|relay| self.carries_circuits(&relay)) {

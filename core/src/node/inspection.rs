@@ -170,7 +170,7 @@ impl Node {
             role: entry.role,
             local: entry.endpoints.local.clone(),
             remote: entry.endpoints.remote.clone(),
-            path: entry.path(),
+            path: self.path(id)?,
             phase: phase(entry),
             age: entry.since().map(|since| self.now.saturating_duration_since(since)),
             rtt: report.and_then(|report| report.rtt),

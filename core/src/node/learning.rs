@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Node, Provenance, Scope, connections::Entry};
+use super::{Node, Path, Provenance, Scope};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId,
     protocol::identify::{ClaimedRecord, Received},
@@ -21,7 +21,7 @@ impl Node {
     pub fn identified(&mut self, now: Instant, connection: ConnectionId, received: &Received) {
         self.advance(now);
         let Some(entry) = self.connection(&connection) else { return };
-        let (Some(peer), scope) = (entry.peer, scope_of(entry)) else { return };
+        let (Some(peer), Some(scope)) = (entry.peer, self.scope_of(connection)) else { return };
         if self.connection_to(&peer) != Some(connection) {
             return;
         }
@@ -42,7 +42,7 @@ impl Node {
     /// that of the connection to `source`. If `source` is not connected, only a global address is added. Addresses of
     /// this node itself, and those for which the book has no room, are dropped too.
     pub fn add_addr_from(&mut self, now: Instant, source: &PeerId, peer: PeerId, addr: &Multiaddr) {
-        let scope = self.connection_to(source).and_then(|id| self.connection(&id)).map_or(Scope::Global, scope_of);
+        let scope = self.connection_to(source).and_then(|id| self.scope_of(id)).unwrap_or(Scope::Global);
         if is_plausible(addr, scope, self.dials_circuits) && peer != self.local {
             let _ = self.add_addr(now, peer, addr, Provenance::Exchange);
         }
@@ -73,13 +73,13 @@ impl Node {
     pub fn endpoints(&self, connection: ConnectionId) -> Option<&super::Endpoints> {
         self.connection(&connection).map(|entry| &entry.endpoints)
     }
-}
 
-/// The scope of a connection's peer.
-fn scope_of(entry: &Entry) -> Scope {
-    match &entry.relayed {
-        Some(relayed) => relayed.circuit.scope,
-        None => Scope::of(&entry.endpoints.remote).unwrap_or(Scope::Machine),
+    /// The scope of a connection's peer.
+    fn scope_of(&self, connection: ConnectionId) -> Option<Scope> {
+        Some(match self.path(connection)? {
+            Path::Relayed(circuit) => circuit.scope,
+            Path::Direct => Scope::of(&self.endpoints(connection)?.remote).unwrap_or(Scope::Machine),
+        })
     }
 }
 
