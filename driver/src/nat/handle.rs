@@ -108,6 +108,10 @@ impl Node {
         });
     }
 
+    pub(crate) fn spare_port(&self) -> Option<u16> {
+        self.running_nat().map(|nat| nat.without_waking(|nat, _| nat.spare_port()))
+    }
+
     pub(crate) fn is_behind_symmetric_nat(&self) -> bool {
         self.running_nat().is_some_and(|nat| nat.without_waking(|nat, _| nat.is_symmetric()))
     }

@@ -95,34 +95,52 @@ async fn resolve(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
 }
 
 async fn dial(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
-    let route = node.look(|state| state.core.route(id));
-    if let Route::Circuit { peer, scope, is_manual } = route {
-        let dialed =
-            Node::new(node.clone(), Recollection::default()).dial_circuit(id, addr, (peer, scope, is_manual)).await;
-        return dialed.unwrap_or_else(|why| node.dial_failed(id, why));
-    }
-    let Some(Target::Addr(addr)) = Target::of(addr) else { return node.dial_failed(id, DialFailure::Unsupported) };
-    match connect(&*node.endpoint.runtime, addr, route).await {
+    let (route, handle) =
+        (node.look(|state| state.core.route(id)), || Node::new(node.clone(), Recollection::default()));
+    // Boxed, so that the many plain dials stay small.
+    let connected = match (route, Target::of(addr)) {
+        (Route::Circuit { peer, scope, is_manual }, _) => {
+            let dialed = Box::pin(handle().dial_circuit(id, addr, (peer, scope, is_manual))).await;
+            return dialed.unwrap_or_else(|why| node.dial_failed(id, why));
+        }
+        (Route::Punch(port), Some(Target::Addr(addr))) => Box::pin(punch(&*node.endpoint.runtime, port, addr)).await,
+        (Route::Preferably(port), Some(Target::Addr(addr))) => {
+            let ports = [Some(port), handle().spare_port()];
+            Box::pin(connect_preferably(&*node.endpoint.runtime, ports, addr)).await
+        }
+        (_, Some(Target::Addr(addr))) => node.endpoint.runtime.connect(addr).await,
+        _ => return node.dial_failed(id, DialFailure::Unsupported),
+    };
+    match connected {
         Ok(socket) => node.dialed(id, socket),
         Err(error) => node.dial_failed(id, connect_failure(&error)),
     }
 }
 
-async fn connect(runtime: &dyn Runtime, remote: SocketAddr, route: Route) -> io::Result<Socket> {
+async fn punch(runtime: &dyn Runtime, port: u16, remote: SocketAddr) -> io::Result<Socket> {
+    match runtime.connect_from(any_at(port, remote), remote).await {
+        // From another port, a punch still reaches a peer whose port is open.
+        Err(error) if error.kind() == io::ErrorKind::Unsupported => runtime.connect(remote).await,
+        outcome => outcome,
+    }
+}
+
+/// Connects from the first of `ports` that can be used, or else from any.
+async fn connect_preferably(runtime: &dyn Runtime, ports: [Option<u16>; 2], remote: SocketAddr) -> io::Result<Socket> {
     use io::ErrorKind::{AddrInUse, AddrNotAvailable, PermissionDenied, Unsupported};
-    if let Route::Preferably(port) | Route::Punch(port) = route {
-        let any: IpAddr = if remote.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-        match runtime.connect_from(SocketAddr::new(any, port), remote).await {
-            // From another port, a punch still reaches a peer whose port is open.
-            Err(error) if error.kind() == Unsupported => {}
-            // For a punch this means that the peer's packet has made the connection already.
-            Err(error)
-                if route != Route::Punch(port)
-                    && [AddrInUse, AddrNotAvailable, PermissionDenied].contains(&error.kind()) => {}
+    for port in ports.into_iter().flatten() {
+        match runtime.connect_from(any_at(port, remote), remote).await {
+            Err(error) if [AddrInUse, AddrNotAvailable, PermissionDenied, Unsupported].contains(&error.kind()) => {}
             outcome => return outcome,
         }
     }
     runtime.connect(remote).await
+}
+
+/// The unspecified address of the family of `remote`.
+fn any_at(port: u16, remote: SocketAddr) -> SocketAddr {
+    let ip: IpAddr = if remote.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    SocketAddr::new(ip, port)
 }
 
 fn resolve_failure(error: &io::Error) -> DialFailure {

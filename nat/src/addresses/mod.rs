@@ -51,8 +51,8 @@ struct Observation {
 pub(crate) struct Addresses {
     announce: Vec<Multiaddr>,
     listeners: Vec<SocketAddr>,
-    /// The port from which relays are dialed while there is no listener.
-    spare_port: u16,
+    /// The port from which relays are dialed if there is no listener, or its port cannot be used.
+    pub(crate) spare_port: u16,
     /// The local IPs of connections, with the time at which each is checked again.
     interfaces: BTreeMap<IpAddr, Instant>,
     observations: BTreeMap<PeerId, Observation>,

@@ -159,6 +159,13 @@ impl Nat {
         self.reservations.errors()
     }
 
+    /// The local port to dial from if that of a `Route::Preferably` cannot be used. Holes are punched from it, too.
+    ///
+    /// After a quick restart, the last connection from the listener's port to a relay can still exist.
+    pub fn spare_port(&self) -> u16 {
+        self.addresses.spare_port
+    }
+
     /// Whether two peers see different ports for one port of this node.
     pub fn is_symmetric(&self) -> bool {
         self.addresses.is_symmetric()
