@@ -62,6 +62,8 @@ pub(super) struct Upgrade {
     /// Every address that the peer has made this node dial on this circuit, at most [`MAX_PUNCH_ADDRS`].
     named: Vec<SocketAddr>,
     has_dialed_plainly: bool,
+    /// Whether the peer has refused the protocol in the first try.
+    was_unsupported: bool,
     is_given_up: bool,
 }
 
@@ -78,6 +80,7 @@ impl Upgrade {
             addrs: Vec::new(),
             named: Vec::new(),
             has_dialed_plainly: false,
+            was_unsupported: false,
             is_given_up: false,
         }
     }
@@ -105,6 +108,10 @@ impl Upgrade {
             return false;
         }
         let punches = cx.peers.get(&self.peer).and_then(|link| Some(link.claims.as_ref()?.punches));
+        // go-libp2p serves the protocol only up to 5 s after its relay has observed it, and then says so in identify.
+        if punches == Some(true) && core::mem::take(&mut self.was_unsupported) {
+            (self.tries, self.is_given_up, self.deadline) = (1, false, cx.after(PATIENCE));
+        }
         // A peer that punches takes every socket from this node for one of the punch, so the first try goes alone.
         if punches.is_some_and(|punches| !punches || self.tries > 0 || self.is_given_up) && has_room {
             self.dial_plainly(cx, own);
@@ -175,6 +182,7 @@ impl Upgrade {
     }
 
     pub(super) fn handle_failure(&mut self, cx: &mut Context, own: &Addresses, failure: Failure) {
+        self.was_unsupported = failure == Failure::Unsupported && self.tries == 1;
         if let Failure::Unsupported | Failure::Violation | Failure::TimedOut = failure {
             self.tries = MAX_TRIES;
         }
