@@ -77,6 +77,7 @@ fn encode_health(out: &mut Encoder<'_>, health: &Health) -> fmt::Result {
     out.gauges("limit_used", "Usage of each limit of which 80 % or more is used.", "limit", used)?;
     let max = health.limits_near.iter().map(|near| (near.name.option(), near.limit));
     out.gauges("limit_max", "Maximum of each limit of which 80 % or more is used.", "limit", max)?;
+    out.flag("symmetric_nat", "1 if the node is behind a NAT that makes most punches fail.", health.symmetric_nat)?;
     out.gauge("unannounced", "Protocols and addresses that do not fit into identify.", health.unannounced)
 }
 

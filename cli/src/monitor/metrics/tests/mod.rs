@@ -40,6 +40,7 @@ moves! {
     pausing: "event_loop_lag_seconds";
     panicking: "panicked_tasks_total";
     serving_many_protocols: "unannounced";
+    using_two_relays: "symmetric_nat";
     using_a_bad_disk: "storage_damaged storing_seconds storage_failing";
     changing_members: "ready cluster_problems members members_linked members_joined_total members_left_total
         members_lost_total cache_settled";
@@ -98,7 +99,7 @@ fn every_field_of_the_health_is_exported() {
     let health = serde_json::json!(of_a_member().health);
     let fields: BTreeSet<&str> = health.as_object().unwrap().keys().map(String::as_str).collect();
     let exported = "is_healthy is_running listeners event_loop_lag storage_error unread storing_for panicked_tasks
-        limits_near unannounced";
+        limits_near unannounced symmetric_nat";
     assert_eq!(fields, exported.split_whitespace().collect(), "add the new field to `encode_health`");
 }
 

@@ -14,10 +14,14 @@ use septa_core::{
     node::{self, Config, Endpoints, MAX_EVENTS, Prefix},
     noise::{KeyLog, TransportKeys},
 };
-use septa_sim::plan::{Fault, Timed};
+use septa_sim::{
+    Mapping, NatOptions,
+    plan::{Fault, Timed},
+};
 use septa_tokio::{
     CacheOptions, Cluster, ClusterOptions, ConnectionConfig, Identity, Intent, Multiaddr, Node, NodeBuilder, PeerId,
     ProtocolId, Storage,
+    nat::RelayConfig,
     storage::{Loaded, StorageError},
 };
 
@@ -153,6 +157,22 @@ pub(super) fn serving_many_protocols() -> Vec<Snapshot> {
     let serve = |number| stage.node.accept(ProtocolId::new(&format!("/{number:0100}")).unwrap());
     let _served: Vec<_> = (0..1100).map(serve).collect();
     let _peer = stage.visit();
+    stage.finish()
+}
+
+pub(super) fn using_two_relays() -> Vec<Snapshot> {
+    let stage = Stage::new(|builder| builder.relays([]));
+    stage.simulation.add_router(NatOptions { mapping: Mapping::PerDestination, ..NatOptions::default() }, &[1]);
+    let _relays = [2, 3].map(|host| {
+        let relay = stage.peer(|builder| builder.serve_relay(RelayConfig::default()));
+        let public = Multiaddr::from_socket_addr((stage.simulation.make_public(host), 4002).into());
+        let (addr, id) = (stage.run(relay.listen(&public)).unwrap(), relay.peer_id());
+        // Only a relay that is in use is dialed from the listener's port.
+        let circuit = addr.to_circuit().unwrap().with_peer(absent(9)).unwrap();
+        stage.run(stage.node.connect_to(&circuit)).unwrap_err();
+        assert!(stage.node.connection(&id).is_some());
+        relay
+    });
     stage.finish()
 }
 
