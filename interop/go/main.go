@@ -15,6 +15,7 @@ import (
 	"github.com/libp2p/go-libp2p"
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/protocol/identify"
 	"github.com/libp2p/go-libp2p/p2p/protocol/ping"
@@ -34,17 +35,21 @@ func run(args []string) error {
 		return runMdns()
 	}
 	if len(args) < 3 {
-		return errors.New("usage: peer KEY-TYPE SEED PORT [gossip OPTION... | dht MODE]")
+		return errors.New("usage: peer KEY-TYPE SEED PORT [gossip OPTION... | dht MODE | nat OPTION...]")
 	}
 	key, err := identity(args[0], args[1])
 	if err != nil {
 		return err
 	}
-	node, err := libp2p.New(
-		libp2p.Identity(key),
-		libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/"+args[2]),
+	options := []libp2p.Option{
+		libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/" + args[2]),
 		libp2p.ConnectionGater(loopbackOnly{}),
-	)
+	}
+	isInLab := len(args) > 3 && args[3] == "nat"
+	if isInLab {
+		options = natOptions(args[2], args[4:])
+	}
+	node, err := libp2p.New(append(options, libp2p.Identity(key))...)
 	if err != nil {
 		return err
 	}
@@ -64,6 +69,12 @@ func run(args []string) error {
 			return err
 		}
 		execute = router.command
+	}
+	if isInLab {
+		if err := reserve(node, args[4:]); err != nil {
+			return err
+		}
+		execute = natCommand
 	}
 	for _, addr := range node.Network().ListenAddresses() {
 		if strings.Contains(addr.String(), "/tcp/") {
@@ -108,6 +119,7 @@ func identity(keyType, seed string) (crypto.PrivKey, error) {
 func command(node host.Host, words []string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
 	defer cancel()
+	ctx = network.WithAllowLimitedConn(ctx, "the tests use circuits")
 	if len(words) == 2 && words[0] == "dial" {
 		info, err := peer.AddrInfoFromString(words[1])
 		if err != nil {

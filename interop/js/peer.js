@@ -12,7 +12,8 @@ import { createLibp2p } from 'libp2p'
 import { handlers, identified, obey } from './commands.js'
 
 const [keyType, seed, port, mode, ...options] = process.argv.slice(2)
-const layer = mode === 'gossip' ? await import('./gossip.js') : mode === 'dht' ? await import('./dht.js') : undefined
+const nat = mode === 'nat' ? await import('./nat.js') : undefined
+const layer = mode === 'gossip' ? await import('./gossip.js') : mode === 'dht' ? await import('./dht.js') : nat
 const types = /** @type {const} */ ({ rsa: 'RSA', secp256k1: 'secp256k1' })
 // An Ed25519 key comes from the seed, so that a restarted node is the same peer.
 const privateKey = keyType === 'ed25519'
@@ -25,7 +26,8 @@ const node = await createLibp2p({
   transports: [tcp()],
   connectionEncrypters: [noise()],
   streamMuxers: [yamux()],
-  services: { identify: identify(), ping: ping(), ...(layer && { layer: /** @type {any} */ (layer.service(options)) }) }
+  services: { identify: identify(), ping: ping(), ...(layer && { layer: /** @type {any} */ (layer.service(options)) }) },
+  ...nat?.settings(port, options)
 })
 
 /**
@@ -52,7 +54,7 @@ for (const [protocol, handler] of Object.entries(handlers)) {
   // The default lets a peer have 32 streams.
   await node.handle(protocol, async stream => {
     await handler(duplex(stream)).catch(error => { stream.abort(error) })
-  }, { maxInboundStreams: 64 })
+  }, { maxInboundStreams: 64, runOnLimitedConnection: true })
 }
 
 await obey({
@@ -60,6 +62,11 @@ await obey({
   dial: address => node.dial(multiaddr(address)),
   ping: peer => node.services.ping.ping(peerIdFromString(peer)),
   identify: identified(node),
-  commands: layer?.commands(node.services.layer),
-  open: async (peer, protocol) => duplex(await node.dialProtocol(peerIdFromString(peer), protocol))
+  commands: layer?.commands(node.services.layer, node),
+  open: async (peer, protocol) => {
+    // A dial does not use a circuit that exists.
+    const id = peerIdFromString(peer)
+    const connection = nat ? node.getConnections(id)[0] : await node.dial(id)
+    return duplex(await connection.newStream(protocol, { runOnLimitedConnection: true }))
+  }
 })

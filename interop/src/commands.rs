@@ -21,14 +21,16 @@ pub trait Node {
     /// Connects to the peer that the address names, unless it is connected.
     async fn dial(&self, addr: &str) -> Result<(), Failure>;
 
-    /// Waits for the answer to one ping.
-    async fn ping(&self, peer: &str) -> Result<(), Failure>;
-
-    /// Returns the peer's program and its protocols.
-    async fn identify(&self, peer: &str) -> Result<String, Failure>;
-
     /// Opens a stream for one protocol.
     async fn open(&self, peer: &str, protocol: StreamProtocol) -> Result<Self::Stream, Failure>;
+
+    /// Executes any other command, and returns its result.
+    async fn execute(&self, words: &[&str]) -> Result<String, Failure>;
+}
+
+/// The error for a command that a node does not have.
+pub fn unknown(words: &[&str]) -> Failure {
+    format!("unknown command: {}", words.join(" ")).into()
 }
 
 /// Reports that `node` is ready at `addr`, and executes commands until standard input ends.
@@ -58,8 +60,6 @@ async fn command(node: &impl Node, line: &str) -> Result<String, Failure> {
     let words: Vec<&str> = line.split_whitespace().collect();
     match words[..] {
         ["dial", addr] => node.dial(addr).await.map(|()| String::new()),
-        ["ping", peer] => node.ping(peer).await.map(|()| String::new()),
-        ["identify", peer] => node.identify(peer).await,
         ["exchange", peer, name, length, streams, rounds] => {
             let protocol = StreamProtocol::try_from_owned(format!("/septa-interop/{name}/1.0.0"))?;
             let (length, streams, rounds) = (number(length)?, number(streams)?, number(rounds)?);
@@ -73,7 +73,7 @@ async fn command(node: &impl Node, line: &str) -> Result<String, Failure> {
             }
             Ok(total.to_string())
         }
-        _ => Err(format!("unknown command: {line}").into()),
+        _ => node.execute(&words).await,
     }
 }
 

@@ -7,6 +7,7 @@ pub mod commands;
 pub mod dht;
 pub mod exchange;
 pub mod gossip;
+pub mod nat;
 mod rsa_key;
 mod rust_peer;
 mod serve;

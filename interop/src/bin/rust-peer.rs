@@ -3,8 +3,8 @@
 use libp2p::{StreamProtocol, identity::Keypair, multiaddr::Protocol};
 use septa_interop::{
     Event, RustPeer, RustPeerConfig, WAIT,
-    commands::{Failure, Node, obey},
-    dht, gossip, rsa_key,
+    commands::{Failure, Node, obey, unknown},
+    dht, gossip, nat, rsa_key,
 };
 
 struct Peer(RustPeer);
@@ -13,7 +13,7 @@ struct Peer(RustPeer);
 async fn main() -> Result<(), Failure> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [key_type, seed, port, rest @ ..] = &arguments[..] else {
-        return Err("usage: rust-peer KEY-TYPE SEED PORT [gossip OPTION... | dht MODE]".into());
+        return Err("usage: rust-peer KEY-TYPE SEED PORT [gossip OPTION... | dht MODE | nat OPTION...]".into());
     };
     let keypair = match key_type.as_str() {
         "ed25519" => Keypair::ed25519_from_bytes([seed.parse()?; 32])?,
@@ -26,6 +26,9 @@ async fn main() -> Result<(), Failure> {
     match rest {
         [layer, options @ ..] if layer == "gossip" => return gossip::rust::run(keypair, addr, options).await,
         [layer, mode] if layer == "dht" => return dht::rust::run(keypair, addr, mode == "server").await,
+        [layer, options @ ..] if layer == "nat" => {
+            return nat::rust::run(keypair, port, nat::Options::new(options)).await;
+        }
         _ => {}
     }
     // The node pings by itself, every 15 s by default.
@@ -46,6 +49,20 @@ impl Node for Peer {
         Ok(())
     }
 
+    async fn open(&self, peer: &str, protocol: StreamProtocol) -> Result<libp2p::Stream, Failure> {
+        Ok(self.0.open_stream(peer.parse()?, protocol).await?)
+    }
+
+    async fn execute(&self, words: &[&str]) -> Result<String, Failure> {
+        match words {
+            ["ping", peer] => self.ping(peer).await.map(|()| String::new()),
+            ["identify", peer] => self.identify(peer).await,
+            _ => Err(unknown(words)),
+        }
+    }
+}
+
+impl Peer {
     async fn ping(&self, peer: &str) -> Result<(), Failure> {
         let wanted = peer.parse()?;
         let answered = |event: &Event| matches!(event, Event::PingSuccess { peer, .. } if *peer == wanted);
@@ -62,9 +79,5 @@ impl Node for Peer {
         });
         let info = identified.await?;
         Ok(format!("{} {:?}", info.agent_version, info.protocols))
-    }
-
-    async fn open(&self, peer: &str, protocol: StreamProtocol) -> Result<libp2p::Stream, Failure> {
-        Ok(self.0.open_stream(peer.parse()?, protocol).await?)
     }
 }

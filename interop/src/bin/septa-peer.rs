@@ -7,7 +7,7 @@ use septa_interop::{
     commands::{Failure, Node, obey},
     dht,
     exchange::{self, ECHO, REPLY, UNREAD, WHOLE},
-    gossip,
+    gossip, nat,
 };
 
 struct Peer(Septa);
@@ -16,14 +16,20 @@ struct Peer(Septa);
 async fn main() -> Result<(), Failure> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [key_type, seed, port, rest @ ..] = &arguments[..] else {
-        return Err("usage: septa-peer ed25519 SEED PORT [gossip OPTION... | dht MODE]".into());
+        return Err("usage: septa-peer ed25519 SEED PORT [gossip OPTION... | dht MODE | nat OPTION...]".into());
     };
     if key_type != "ed25519" {
         return Err(format!("Septa has no keys of the type {key_type}").into());
     }
     let identity = Identity::generate(Seed::from_bytes([seed.parse()?; 32]));
-    let node = septa_tokio::build_node(Septa::builder(identity))?;
-    let addr = format!("/ip4/127.0.0.1/tcp/{port}").parse()?;
+    let (builder, ip) = match rest {
+        [layer, options @ ..] if layer == "nat" => {
+            (nat::septa::configure(Septa::builder(identity), &nat::Options::new(options))?, "0.0.0.0")
+        }
+        _ => (Septa::builder(identity), "127.0.0.1"),
+    };
+    let node = septa_tokio::build_node(builder)?;
+    let addr = format!("/ip4/{ip}/tcp/{port}").parse()?;
     match rest {
         [layer, options @ ..] if layer == "gossip" => return gossip::septa::run(node, &addr, options).await,
         [layer, mode] if layer == "dht" => return dht::septa::run(node, &addr, mode == "server").await,
@@ -62,14 +68,15 @@ impl Node for Peer {
         Ok(())
     }
 
-    async fn ping(&self, peer: &str) -> Result<(), Failure> {
-        self.connection(peer)?.ping().await?;
-        Ok(())
-    }
-
-    async fn identify(&self, peer: &str) -> Result<String, Failure> {
-        let info = self.connection(peer)?.identify().await?.info;
-        Ok(format!("{} {:?}", info.agent_version.unwrap_or_default(), info.protocols))
+    async fn execute(&self, words: &[&str]) -> Result<String, Failure> {
+        match words {
+            ["ping", peer] => Ok(self.connection(peer)?.ping().await.map(|_| String::new())?),
+            ["identify", peer] => {
+                let info = self.connection(peer)?.identify().await?.info;
+                Ok(format!("{} {:?}", info.agent_version.unwrap_or_default(), info.protocols))
+            }
+            _ => nat::septa::command(&self.0, words).await,
+        }
     }
 
     async fn open(&self, peer: &str, protocol: StreamProtocol) -> Result<Stream, Failure> {

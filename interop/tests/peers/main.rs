@@ -13,6 +13,7 @@ mod dht;
 mod gossip;
 mod kubo;
 mod mdns;
+mod nat;
 mod netns;
 mod peer;
 mod wait;

@@ -11,14 +11,18 @@ pub(crate) async fn isolated(case: impl Future<Output = ()>) {
 
 /// The same, with further environment variables.
 pub(crate) async fn isolated_with(variables: &[(&str, &Path)], case: impl Future<Output = ()>) {
+    rerun(Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/netns")).envs(variables.iter().copied()), case).await;
+}
+
+/// Runs the current test again as the last arguments of `command`, where it runs `case`. Passes its figures on.
+pub(crate) async fn rerun(command: &mut Command, case: impl Future<Output = ()>) {
     if env::var_os("SEPTA_ISOLATED_CASE").is_some() {
         return case.await;
     }
     let name = thread::current().name().unwrap().to_owned();
-    let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/netns"));
-    command.arg(env::current_exe().unwrap()).args(["--exact", &name]).env("SEPTA_ISOLATED_CASE", "1");
-    command.envs(variables.iter().copied());
+    command.arg(env::current_exe().unwrap()).args(["--show-output", "--exact", &name]).env("SEPTA_ISOLATED_CASE", "1");
     let output = command.current_dir(env!("CARGO_MANIFEST_DIR")).kill_on_drop(true).output().await.unwrap();
     let text = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success() && text.contains("1 passed"), "{text}");
+    text.lines().filter_map(|line| line.strip_prefix("measured: ")).for_each(|figure| println!("{name}: {figure}"));
 }

@@ -76,9 +76,18 @@ impl Program {
     }
 }
 
+/// Returns a command that runs the program of another, with its arguments, on a host of a network of namespaces.
+pub(crate) fn on(host: &str, inner: &Command) -> Command {
+    let (mut command, inner) = (Command::new("nsenter"), inner.as_std());
+    command.arg(format!("--net=/run/netns/{host}")).arg(inner.get_program()).args(inner.get_args()).kill_on_drop(true);
+    command
+}
+
 /// A running peer. It ends when it is dropped.
 pub(crate) struct Peer {
     pub(crate) program: Program,
+    /// Its host in `lab/run`.
+    host: Option<&'static str>,
     seed: u8,
     process: Child,
     /// The arguments after the port.
@@ -102,9 +111,25 @@ impl Peer {
 
     /// Starts a peer with the arguments that `README.md` describes.
     pub(crate) async fn start_on(program: Program, key_type: &str, seed: u8, port: u16, options: &str) -> Self {
-        let mut process = program
-            .command()
-            .args([key_type, &seed.to_string(), &port.to_string()])
+        Self::spawn(None, program, key_type, seed, port, options).await
+    }
+
+    /// Starts a peer on a host of `lab/run`, with the port that a router of the kind `mapped` forwards.
+    pub(crate) async fn start_in_lab(host: &'static str, program: Program, seed: u8, options: &str) -> Self {
+        Self::spawn(Some(host), program, "ed25519", seed, 4001, options).await
+    }
+
+    async fn spawn(
+        host: Option<&'static str>,
+        program: Program,
+        key: &str,
+        seed: u8,
+        port: u16,
+        options: &str,
+    ) -> Self {
+        let mut process = host
+            .map_or_else(|| program.command(), |host| on(host, &program.command()))
+            .args([key, &seed.to_string(), &port.to_string()])
             .args(options.split_whitespace())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -122,7 +147,7 @@ impl Peer {
         });
         let options = options.to_owned();
         let answers = BufReader::new(process.stdout.take().unwrap()).lines();
-        let mut peer = Self { program, seed, process, options, answers, errors, addr: String::new() };
+        let mut peer = Self { program, host, seed, process, options, answers, errors, addr: String::new() };
         let ready = peer.answer("start").await;
         peer.addr = ready.strip_prefix("ready ").unwrap_or_else(|| panic!("{peer:?} says {ready}")).to_owned();
         peer
@@ -174,7 +199,7 @@ impl Peer {
 
     /// Starts another process with the same key and options.
     pub(crate) async fn start_again(&mut self, port: u16) {
-        *self = Self::start_on(self.program, "ed25519", self.seed, port, &self.options).await;
+        *self = Self::spawn(self.host, self.program, "ed25519", self.seed, port, &self.options).await;
     }
 }
 

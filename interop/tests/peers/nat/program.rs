@@ -1,0 +1,149 @@
+//! The program `septa` in two homes, with the commands that it prints.
+
+use std::{fs, path::Path, process::Stdio};
+
+use tempfile::tempdir;
+use tokio::{
+    io::{AsyncBufRead, AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines},
+    process::{Child, ChildStderr, ChildStdout, Command},
+    time::timeout,
+};
+
+use super::RELAY_IP;
+use crate::{
+    cli::septa,
+    peer::{ANSWER, on, output},
+};
+
+const HOMES: [&str; 2] = ["restricted", "restricted"];
+const SYMMETRIC: [&str; 2] = ["symmetric", "symmetric"];
+
+/// Runs a case in the lab, where no program can be built.
+async fn in_lab(kinds: [&str; 2], case: impl AsyncFnOnce(&Path)) {
+    let program = septa().await.as_std().get_program().to_owned();
+    let mut lab = super::lab(kinds);
+    crate::netns::rerun(lab.env("SEPTA_PROGRAM", program), async { case(tempdir().unwrap().path()).await }).await;
+}
+
+/// Returns the command for a line as people type it, without its first word.
+async fn typed(host: &str, folder: &Path, line: &str) -> Command {
+    let mut command = on(host, septa().await.args(line.split_whitespace()));
+    command.current_dir(folder).env("HOME", folder).env_remove("SEPTA_HOME");
+    command
+}
+
+struct Running {
+    child: Child,
+    out: Lines<BufReader<ChildStdout>>,
+    errors: Lines<BufReader<ChildStderr>>,
+}
+
+impl Running {
+    async fn start(host: &str, folder: &Path, line: &str) -> Self {
+        let mut command = typed(host, folder, line).await;
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let (out, errors) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
+        Self { child, out: BufReader::new(out).lines(), errors: BufReader::new(errors).lines() }
+    }
+}
+
+/// Waits for a line that contains `text`, and returns the rest of that line.
+async fn after(lines: &mut Lines<impl AsyncBufRead + Unpin>, text: &str) -> String {
+    let mut seen = String::new();
+    while let Ok(Ok(Some(line))) = timeout(ANSWER, lines.next_line()).await {
+        match line.split_once(text) {
+            Some((_, rest)) => return rest.to_owned(),
+            None => seen += &format!("{line}\n"),
+        }
+    }
+    panic!("`{text}` was not printed, only:\n{seen}")
+}
+
+async fn relay(folder: &Path, options: &str) -> (Running, String) {
+    let mut relay = Running::start("relay", folder, &format!("relay {options}")).await;
+    let addr = after(&mut relay.out, "LISTENING ").await;
+    assert!(addr.starts_with(&format!("/ip4/{RELAY_IP}/tcp/4001/p2p/")), "{addr}");
+    (relay, addr)
+}
+
+/// Pings a listener in the other home, and returns the lines about the path.
+async fn paths_of_ping(folder: &Path) -> Vec<String> {
+    let (_relay, relay) = relay(folder, "").await;
+    let mut listener = Running::start("b", folder, &format!("listen --relay {relay}")).await;
+    let addr = after(&mut listener.out, "LISTENING ").await;
+    let printed = output(&mut typed("a", folder, &format!("ping {addr}")).await).await.unwrap();
+    let printed = String::from_utf8(printed).unwrap().replace(relay.rsplit('/').next().unwrap(), "RELAY");
+    assert!(printed.contains(" pings: min "), "{printed}");
+    let of_peer = printed.lines().filter_map(|line| line.strip_prefix(addr.rsplit('/').next()?)?.strip_prefix(": "));
+    of_peer.filter(|line| !line.starts_with("ping")).map(str::to_owned).collect()
+}
+
+#[tokio::test]
+async fn ping_says_relayed_and_then_direct() {
+    in_lab(HOMES, async |folder| assert_eq!(paths_of_ping(folder).await, ["relayed by RELAY", "direct"])).await;
+}
+
+#[tokio::test]
+async fn ping_says_when_the_punch_has_failed() {
+    let stays = "stays relayed: hole punching has failed, and the relay carries only pings";
+    in_lab(SYMMETRIC, async |folder| assert_eq!(paths_of_ping(folder).await, ["relayed by RELAY", stays])).await;
+}
+
+/// Sends a file that exceeds the limit of a relay to the other home. Returns the sender, and the receiver's error.
+async fn send(folder: &Path, relay: &str) -> (Running, Result<(), String>) {
+    let (content, inbox) = (septa_interop::exchange::pattern(1_000_000), tempdir().unwrap());
+    fs::write(folder.join("photo"), &content).unwrap();
+    let mut sender = Running::start("b", folder, &format!("send photo --identity me.key --relay {relay}")).await;
+    let pasted = after(&mut sender.out, "  septa ").await;
+    let outcome = output(&mut typed("a", inbox.path(), &pasted).await).await;
+    (sender, outcome.map(|_| assert!(fs::read(inbox.path().join("photo")).unwrap() == content)))
+}
+
+async fn new_identity(folder: &Path) -> String {
+    let printed = output(&mut typed("b", folder, "id new --out me.key").await).await.unwrap();
+    String::from_utf8(printed).unwrap().split_whitespace().find(|word| word.starts_with("12D3")).unwrap().to_owned()
+}
+
+#[tokio::test]
+async fn a_file_reaches_another_home() {
+    in_lab(HOMES, async |folder| {
+        let ((_relay, relay), _) = (relay(folder, "").await, new_identity(folder).await);
+        let (mut sender, outcome) = send(folder, &relay).await;
+        assert_eq!(outcome, Ok(()));
+        after(&mut sender.out, "Sent photo").await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn without_a_punch_a_file_needs_a_relay_that_allows_the_sender() {
+    in_lab(SYMMETRIC, async |folder| {
+        let ((mut open, addr), id) = (relay(folder, "").await, new_identity(folder).await);
+        let (mut sender, outcome) = send(folder, &addr).await;
+        let advice = format!("septa relay --allow {id}");
+        assert!(outcome.as_ref().is_err_and(|error| error.contains(&advice)), "{outcome:?}");
+        after(&mut sender.errors, &advice).await;
+        for program in [&mut sender, &mut open] {
+            program.child.kill().await.unwrap();
+        }
+
+        let (_allowing, addr_again) = relay(folder, &format!("--allow {id}")).await;
+        assert_eq!(addr_again, addr);
+        assert_eq!(send(folder, &addr).await.1, Ok(()));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn two_homes_chat() {
+    in_lab(HOMES, async |folder| {
+        let (_relay, relay) = relay(folder, "").await;
+        let mut first = Running::start("b", folder, &format!("chat --nick first --relay {relay}")).await;
+        let pasted = after(&mut first.errors, "septa chat").await;
+        let mut second = Running::start("a", folder, &format!("chat --nick second {pasted}")).await;
+        after(&mut second.errors, "joined").await;
+        second.child.stdin.as_mut().unwrap().write_all(b"hello\n").await.unwrap();
+        assert_eq!(after(&mut first.out, "> ").await, "hello");
+    })
+    .await;
+}
