@@ -71,15 +71,18 @@ pub(super) fn describe(event: &Event) -> Option<(String, Value)> {
 /// Waits until only a limited relay leads to a peer, and returns the failure. It can be awaited repeatedly.
 pub(super) async fn next_limited(node: &Node, events: &mut Subscription) -> Failure {
     while let Some(event) = events.next().await {
-        let Event::StaysRelayed { peer, .. } = event else { continue };
+        let Event::PathChanged { peer, path: Path::Relayed(_), .. } = event else { continue };
         let Some(connection) = node.connection(&peer) else { continue };
-        // A direct connection can still be in its handshake. After the end of the circuit, `connect` would dial.
-        tokio::select! {
+        let has_dialed = connection.role() == Role::Dialer;
+        // After the end of the circuit, `connect` would dial.
+        let is_limited = tokio::select! {
             biased;
-            _ = connection.closed() => {}
-            outcome = node.connect(peer) => if let Err(ReachError::OnlyLimitedRelay { .. }) = outcome {
-                return limited(if connection.role() == Role::Dialer { peer } else { node.peer_id() });
-            }
+            // The dialer can give up a moment before this end does.
+            _ = connection.closed() => !has_dialed && node.connection(&peer).is_none(),
+            outcome = node.connect(peer) => matches!(outcome, Err(ReachError::OnlyLimitedRelay { .. })),
+        };
+        if is_limited && connection.path().circuit().is_some_and(|circuit| circuit.is_restricted) {
+            return limited(if has_dialed { peer } else { node.peer_id() });
         }
     }
     std::future::pending().await

@@ -72,6 +72,10 @@ pub(crate) async fn run(world: &World, args: ChatArgs) -> Result<(), Failure> {
     let invitations = invitations(&node, &args.topic, relayed).await;
     let nick = args.nick.unwrap_or_else(login_name);
     let room = Room::join(&node, &mesh, &args.topic, nick, invitations, Screen::new(world.output))?;
+    // Those in other networks cannot find this chat by themselves.
+    if !args.relays.relay.is_empty() {
+        room.invite();
+    }
 
     let report_node = async {
         while let Some(event) = events.next().await {

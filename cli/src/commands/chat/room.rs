@@ -166,7 +166,7 @@ impl Room {
         }
     }
 
-    fn invite(&self) {
+    pub(super) fn invite(&self) {
         self.screen.notice("others can join by typing:");
         self.invitations.iter().for_each(|command| self.screen.notice(format_args!("  {command}")));
     }
