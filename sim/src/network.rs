@@ -17,7 +17,7 @@ use crate::{
     growth,
     ids::{HostId, host_at, ip_of},
     link::LinkOptions,
-    nat::{dial::Sockets, topology::Topology},
+    nat::{sockets::Sockets, topology::Topology},
     pipe::{Common, Pipe, StallId},
     plan::{DialFault, FaultKind},
     rng::LazyRng,

@@ -29,7 +29,7 @@ impl SimRuntime {
                 dial(network, host, remote).await
             } else {
                 // Boxed, so that the many plain dials stay small.
-                Box::pin(nat::dial::dial(&world, host, port, remote)).await
+                Box::pin(nat::dial::dial(network, |time| world.sleep(time), (host, port), remote)).await
             };
             dialed.inspect_err(|error| network.sink.emit(Event::DialFailed { dialer: host, remote, why: error.kind() }))
         })

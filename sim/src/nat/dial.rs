@@ -4,44 +4,24 @@
 //! the same ports, makes one connection that both have dialed (RFC 9293, simultaneous open).
 
 use std::{
-    collections::BTreeMap,
     future::poll_fn,
     io,
     net::SocketAddr,
     pin::pin,
-    sync::{Arc, Weak},
+    sync::Arc,
     task::{Poll, Waker},
     time::Duration,
 };
 
 use septa_driver::runtime::Socket;
 
-use super::topology::Inner;
+use super::sockets::{Dialing, Tuple};
 use crate::{
     dial::{Transit, failure_of},
     ids::HostId,
     network::Network,
     plan::DialFault,
-    socket::Wire,
-    world::World,
 };
-
-/// A port of a host, and the address at the other end as that host sees it.
-type Tuple = (Inner, SocketAddr);
-
-/// The dials that are running, and the connections that they have made.
-#[derive(Default)]
-pub(crate) struct Sockets {
-    dialing: BTreeMap<Tuple, Dialing>,
-    connected: BTreeMap<Tuple, Weak<Wire>>,
-}
-
-#[derive(Default)]
-struct Dialing {
-    /// The connection that the other end's request has made.
-    socket: Option<Socket>,
-    waker: Option<Waker>,
-}
 
 /// Ends a dial, however its future ends.
 struct Registration<'n>(&'n Network, Tuple);
@@ -52,9 +32,13 @@ impl Drop for Registration<'_> {
     }
 }
 
-/// Dials from `port`, or from a free one if that is 0.
-pub(crate) async fn dial(world: &World, host: HostId, port: u16, remote: SocketAddr) -> io::Result<Socket> {
-    let network = &world.network;
+/// Dials from `port`, or from a free one if that is 0. `sleep` waits on the simulation's own clock.
+pub(crate) async fn dial<S: Future<Output = ()>>(
+    network: &Arc<Network>,
+    sleep: impl Fn(Duration) -> S,
+    (host, port): (HostId, u16),
+    remote: SocketAddr,
+) -> io::Result<Socket> {
     let local = network.bind(host, port, remote)?;
     let tuple = ((host, local.port()), remote);
     network.sockets(|sockets| {
@@ -65,7 +49,7 @@ pub(crate) async fn dial(world: &World, host: HostId, port: u16, remote: SocketA
         Ok(_ = sockets.dialing.insert(tuple, Dialing::default()))
     })?;
     let _registration = Registration(network, tuple);
-    let mut requests = pin!(request(world, (host, local), remote));
+    let mut requests = pin!(request(network, sleep, (host, local), remote));
     poll_fn(|cx| {
         let crossed = network.sockets(|sockets| {
             let dialing = sockets.dialing.get_mut(&tuple)?;
@@ -77,11 +61,16 @@ pub(crate) async fn dial(world: &World, host: HostId, port: u16, remote: SocketA
     .await
 }
 
-async fn request(world: &World, (host, local): (HostId, SocketAddr), remote: SocketAddr) -> io::Result<Socket> {
-    let (network, mut pause) = (&world.network, Duration::from_secs(1));
+async fn request<S: Future<Output = ()>>(
+    network: &Arc<Network>,
+    sleep: impl Fn(Duration) -> S,
+    (host, local): (HostId, SocketAddr),
+    remote: SocketAddr,
+) -> io::Result<Socket> {
+    let mut pause = Duration::from_secs(1);
     loop {
         let source = network.topology(|topology| topology.send(network.now(), (host, local), remote));
-        world.sleep(network.draw_arrival().saturating_duration_since(network.now())).await;
+        sleep(network.draw_arrival().saturating_duration_since(network.now())).await;
         if let Some((to, target)) = network.topology(|topology| topology.receive(network.now(), (host, source), remote))
         {
             let fault = network.dial_fault(host, to, target);
@@ -92,7 +81,7 @@ async fn request(world: &World, (host, local): (HostId, SocketAddr), remote: Soc
                 return connect(network, [(host, local, remote), (to, target, source)], is_full);
             }
         }
-        world.sleep(pause).await;
+        sleep(pause).await;
         pause = pause.saturating_mul(2);
     }
 }

@@ -3,6 +3,7 @@
 //! Hosts that are neither share one private network, and cannot reach these.
 
 pub(crate) mod dial;
+pub(crate) mod sockets;
 pub(crate) mod topology;
 
 use std::{net::IpAddr, time::Duration};

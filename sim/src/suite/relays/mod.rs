@@ -107,10 +107,15 @@ impl Scenario for Relays {
         run.eventually("each pair has the best path that its NATs allow", Duration::from_secs(30), || {
             network.nodes().try_for_each(|(place, node)| {
                 let path = node.connection(&network.next_of(place)).map(|connection| connection.path() == Path::Direct);
-                let pair = [homes[place], homes[network.next_place(place)]];
-                (path == Some(Home::can_punch(pair)))
-                    .then_some(())
-                    .ok_or_else(|| format!("{pair:?}: direct is {path:?}"))
+                let places = [place, network.next_place(place)];
+                let pair = places.map(|place| homes[place]);
+                // After a quick restart a node punches from a spare port, at which it does not listen.
+                let worst = places.map(|place| match homes[place] {
+                    Home::Lenient if network.has_restarted(place) => Home::Usual,
+                    home => home,
+                });
+                let is_best = [pair, worst].into_iter().any(|pair| path == Some(Home::can_punch(pair)));
+                is_best.then_some(()).ok_or_else(|| format!("{pair:?}: direct is {path:?}"))
             })
         })?;
 
