@@ -22,6 +22,7 @@ pub mod pressure;
 pub mod reconnecting;
 #[cfg(feature = "mesh")]
 pub mod registry;
+pub mod relays;
 pub mod requests;
 pub mod runtime;
 pub mod shutting_down;
@@ -96,6 +97,11 @@ macro_rules! contract {
             reconnecting {
                 a_listener_that_comes_back_is_reached_again
                 a_node_dials_a_lost_peer_again
+            }
+            relays {
+                sockets_connect_from_a_shared_listening_port
+                a_stream_passes_through_a_relay
+                a_relayed_connection_becomes_direct
             }
             shutting_down {
                 a_shutdown_ends_everything
