@@ -19,6 +19,7 @@ mod identify_push;
 mod limits;
 mod machine;
 mod mdns;
+mod nat;
 mod node;
 mod perf;
 mod pings;
