@@ -10,6 +10,9 @@
 //! # Ok(()) }
 //! ```
 //!
+//! When a direct connection is ready, new streams take it. Open streams stay on the circuit until they end or the relay
+//! cuts it, however long they are idle.
+//!
 //! [`septa_nat`] makes every decision; this module moves the bytes. A node without settings for it starts NAT traversal
 //! when it first dials through a relay, and pays nothing until then.
 

@@ -14,7 +14,7 @@ use septa_driver::{
     requests::RequestOptions,
 };
 
-use super::{HOME, Host, Internet, SECOND, SYMMETRIC, unlimited};
+use super::{HOME, Host, Internet, SECOND, SYMMETRIC, assert_echoes, unlimited};
 
 const MESSAGES: u32 = 2000;
 
@@ -64,6 +64,26 @@ fn a_thousand_messages_a_second_each_arrive_once() {
             assert_eq!(alice.peer_info(&bob.peer_id()).unwrap().connections.len(), 1);
         });
     }
+}
+
+#[test]
+fn an_open_stream_keeps_the_circuit_until_it_ends() {
+    Internet::run(async |internet| {
+        let [alice, bob] = relayed_pair(internet).await;
+        bob.serve_echo();
+        let circuit = alice.connection(&bob.peer_id()).unwrap();
+        let mut stream = circuit.open_stream(&[ECHO]).await.unwrap();
+        // Far longer than a duplicate of a direct connection can stay.
+        for _ in 0..5 {
+            assert_echoes(&mut stream).await;
+            internet.sleep(60 * SECOND).await;
+            assert_eq!(alice.connection(&bob.peer_id()).unwrap().path(), Path::Direct);
+        }
+        stream.finish().unwrap();
+        assert_eq!(stream.read_chunk().await, Ok(None));
+        drop(stream);
+        internet.within(SECOND, circuit.closed()).await.expect("the circuit stays without a stream");
+    });
 }
 
 #[test]
