@@ -9,7 +9,7 @@ use std::{
 
 use septa_tokio::{Mesh, Node};
 
-use crate::support::{ClosedPort, DEADLINE, Running, command, json_lines};
+use crate::support::{ClosedPort, DEADLINE, Folder, Running, command, json_lines, relay::Relay};
 
 struct Chat {
     process: Running,
@@ -78,6 +78,20 @@ fn every_line_of_a_pipe_arrives_although_the_sender_ends_at_once() {
         assert_eq!(alice.stdout.next().split_once("> ").unwrap().1, text);
     }
     assert!(alice.stderr.find(" left").starts_with("* bob#"));
+}
+
+#[test]
+fn a_chat_with_a_relay_invites_through_it() {
+    let home = Folder::new("chat-relay");
+    let relay = Relay::start(&home, &[]);
+    let alice = Chat::start(&["--relay", &relay.address]);
+    let address = alice.address();
+    assert!(address.starts_with(&relay.circuit("")), "{address}");
+    let bob = Chat::start(&[&address]);
+    for (from, to, text) in [(&bob, &alice, "there"), (&alice, &bob, "back")] {
+        from.write(&format!("{text}\n"));
+        assert_eq!(to.stdout.next().split_once("> ").unwrap().1, text);
+    }
 }
 
 #[test]

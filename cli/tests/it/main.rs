@@ -16,6 +16,8 @@ mod node;
 mod packages;
 mod people;
 #[cfg(unix)]
+mod relay;
+#[cfg(unix)]
 mod send;
 mod sim;
 mod support;

@@ -5,3 +5,4 @@ mod ends;
 mod loopback;
 #[cfg(target_os = "linux")]
 mod multicast;
+mod relayed;

@@ -4,6 +4,7 @@
 
 #[cfg(unix)]
 pub(crate) mod node;
+pub(crate) mod relay;
 #[cfg(unix)]
 pub(crate) mod terminal;
 
