@@ -8,10 +8,14 @@ use septa_core::{
 /// The hint for an unknown cause.
 pub(super) const OTHERWISE: &str = "check the address and that the peer is running";
 
+/// The hint for a dial that has failed at its relay. The cause says which of the two is missing.
+pub(super) const RELAYED: &str = "both the relay and the peer must be running";
+
 /// The hint for the first attempt that reached something, or else the general one.
 pub(super) fn of_attempts(attempts: &[FailedAttempt]) -> &'static str {
     let reached = attempts.iter().find_map(|attempt| match &attempt.why {
         DialFailure::Closed(reason) => Some(of_close(reason)),
+        DialFailure::Relay { .. } => Some(RELAYED),
         _ => None,
     });
     reached.unwrap_or(OTHERWISE)

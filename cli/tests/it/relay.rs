@@ -116,6 +116,21 @@ fn a_relay_that_does_not_work_gets_one_line_with_the_cause() {
 }
 
 #[test]
+fn a_dial_that_fails_at_the_relay_gets_advice_about_the_relay() {
+    let (home, closed) = (Folder::new("relay-dial"), ClosedPort::reserve());
+    let relay = Relay::start(&home, &[]);
+    let down = format!("{}/p2p/{}/p2p-circuit/p2p/{ABSENT}", closed.address, relay.id());
+    let out = home.file("received");
+    let recv = [&["recv", "00000-00000", "--no-mdns", "--out", &out], &ANY_PORT[..]].concat();
+    for (address, cause) in [(down, "the relay cannot be reached"), (relay.circuit(ABSENT), "has no reservation")] {
+        for words in [&["ping"][..], &["identify"], &recv] {
+            let error = failure(&[words, &[&address]].concat());
+            assert!(error.contains(cause) && error.ends_with("both the relay and the peer must be running"), "{error}");
+        }
+    }
+}
+
+#[test]
 fn a_malformed_relay_is_a_usage_error_that_shows_the_form() {
     let with_udp = format!("/ip4/127.0.0.1/udp/1/p2p/{ABSENT}");
     for relay in ["nonsense", "127.0.0.1:1", "/ip4/127.0.0.1/tcp/1", ABSENT, &with_udp] {

@@ -2,10 +2,11 @@
 
 use septa_driver::{
     content::ContentError,
+    node::DialFailure,
     offer::{Code, OfferError, SenderError},
 };
 
-use crate::failure::Failure;
+use crate::{commands::hints, failure::Failure};
 
 pub(super) const RESUME: &str = "run the same command again to resume";
 
@@ -36,6 +37,7 @@ pub(super) fn not_found(code: &Code, why: &str) -> Failure {
 pub(super) fn of_receiver(error: OfferError) -> Failure {
     let hint = match &error {
         OfferError::WrongCode => "compare the code with the sender's screen, and type the address that it shows, too",
+        OfferError::Sender(SenderError::Unreachable(DialFailure::Relay { .. })) => hints::RELAYED,
         OfferError::Sender(SenderError::Unreachable(_)) => {
             "check that septa send still runs, and that no firewall or NAT is in the way"
         }
