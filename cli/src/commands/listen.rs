@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, net::Ipv4Addr, path::Path, sync::Arc};
 
 use septa_core::{ConnectionId, Multiaddr, PeerId, ProtocolId};
 use septa_driver::{
-    FileStorage, Node,
+    FileStorage, Node, nat,
     node::{Event, InboundStream, IncomingStreams, Recollection, Subscription},
 };
 use serde_json::json;
@@ -119,6 +119,7 @@ pub(super) fn listen_addresses(given: Vec<Multiaddr>, must_listen: bool) -> Resu
 
 /// Prints events until the node has shut down.
 async fn report(node: Node, mut events: Subscription, mut kept: KeptPeers, output: Output) {
+    let mut circuits = BTreeSet::new();
     while let Some(event) = events.next().await {
         kept.hear(&event);
         if let Some((text, json)) = relays::describe(&event) {
@@ -126,6 +127,7 @@ async fn report(node: Node, mut events: Subscription, mut kept: KeptPeers, outpu
         }
         match event {
             Event::Opened { peer, connection, endpoints, .. } => {
+                circuits.extend(endpoints.remote.is_circuit().then_some(connection));
                 let address = endpoints.remote.to_string();
                 output.print(
                     format_args!("connected {peer} from {address}"),
@@ -133,10 +135,17 @@ async fn report(node: Node, mut events: Subscription, mut kept: KeptPeers, outpu
                 );
                 tokio::spawn(identify(node.clone(), peer, connection, output));
             }
-            Event::Closed { peer: Some(peer), was_open: true, reason, .. } => output.print(
-                format_args!("disconnected {peer}: {reason}"),
-                json!({ "event": "disconnected", "peer": peer.to_string(), "reason": reason.to_string() }),
-            ),
+            Event::Closed { peer: Some(peer), connection, was_open: true, reason } => {
+                let is_direct = node.connection(&peer).is_some_and(|current| current.path() == nat::Path::Direct);
+                let text = if circuits.remove(&connection) && is_direct {
+                    format!("{peer}: the relay is no longer used")
+                } else {
+                    format!("disconnected {peer}: {reason}")
+                };
+                // Scripts pair this event with `connected`.
+                let json = json!({ "event": "disconnected", "peer": peer.to_string(), "reason": reason.to_string() });
+                output.print(text, json);
+            }
             Event::Failing { component, cause } => warn(format_args!("{component} does not work: {cause}")),
             Event::Recovered { component } => warn(format_args!("{component} works again")),
             Event::Denied { remote, reason, .. } => refused(&format!("{remote}: {reason}"), output),

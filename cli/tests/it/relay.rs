@@ -71,9 +71,9 @@ fn a_terminal_shows_the_command_to_hand_out_and_the_terms() {
 fn ping_on_the_address_of_a_listener_says_relayed_and_then_direct() {
     let home = Folder::new("relay-ping");
     let relay = Relay::start(&home, &[]);
-    let mut listener = listen(&relay, &[]);
-    let id = id_of(&listener.address).to_owned();
-    assert_eq!(listener.address, relay.circuit(&id));
+    let listener = listen(&relay, &[]);
+    let id = id_of(&listener.address);
+    assert_eq!(listener.address, relay.circuit(id));
 
     let output = septa(&["ping", &listener.address, "--count", "2", "--interval", "10ms"]);
     let text = stdout(&output);
@@ -81,7 +81,19 @@ fn ping_on_the_address_of_a_listener_says_relayed_and_then_direct() {
     let of_peer = text.lines().filter_map(|line| line.strip_prefix(&format!("{id}: ")));
     let (pings, paths): (Vec<_>, Vec<_>) = of_peer.partition(|line| line.starts_with("ping "));
     assert_eq!((pings.len(), paths), (2, vec![&*format!("relayed by {}", relay.id()), "direct"]));
-    while !listener.lines.line().ends_with(&format!(": relayed by {}", relay.id())) {}
+}
+
+#[test]
+fn the_end_of_a_replaced_circuit_is_not_shown_as_a_disconnect() {
+    let home = Folder::new("relay-replaced");
+    let relay = Relay::start(&home, &[]);
+    let mut listener = listen(&relay, &[]);
+    let dialer = Listen::start(&[&["--peer", &listener.address], &ANY_PORT[..]].concat());
+    let peer = id_of(&dialer.address);
+    assert_eq!(listener.lines.after(&format!("{peer}: relayed by ")), relay.id());
+    for expected in ["direct", "the relay is no longer used"] {
+        assert_eq!(listener.lines.after(&format!("{peer}: ")), expected);
+    }
 }
 
 #[test]
