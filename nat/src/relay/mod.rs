@@ -12,6 +12,7 @@
 
 mod budget;
 pub(crate) mod circuits;
+mod known_relay;
 pub(crate) mod reservations;
 pub(crate) mod server;
 pub mod wire;

@@ -1,24 +1,17 @@
 //! The reservations of a client.
-//!
-//! | state of a relay | next state | when |
-//! |---|---|---|
-//! | waiting | dialing, or asking if it is connected | its time has come, and a reservation is missing or due |
-//! | dialing | waiting | the dial has ended, or the relay has arrived |
-//! | asking | waiting | the answer has arrived, or the request has failed |
-//!
-//! A reservation stands through all of them, until it is renewed, expires or loses its connection.
 
 use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
 
 use septa_core::{
     Instant, Multiaddr, PeerId, Role,
-    machine::{Step, Violation, Wish},
-    node::{Backoff, CircuitLimit, DialFailure, Dialed, Scope},
+    machine::{Step, Violation},
+    node::{CircuitLimit, DialFailure, Dialed},
 };
 
 use super::{
-    ANSWER_TIMEOUT, ARRIVAL_TIMEOUT, RESERVATIONS,
+    ARRIVAL_TIMEOUT, RESERVATIONS,
+    known_relay::{REDIAL, Relay, Reservation, State, TERM},
     wire::{Answer, Hop, Status},
 };
 use crate::{
@@ -26,56 +19,11 @@ use crate::{
     context::Context,
     event::{Event, RelayError},
     public::is_public,
-    streams::{End, Key, Kind},
+    streams::{End, Key},
 };
 
-/// The term of a reservation is the difference of two clocks, either of which can be wrong. The lower bound stops a
-/// relay from causing a flood of renewals; the upper one is the usual term.
-const TERM: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(3600));
-/// Short, so that a node is reachable soon after its relay is back.
-const REDIAL: Backoff =
-    Backoff { initial: Duration::from_millis(250), max: Duration::from_secs(4), reset_after: TERM.0 };
-/// For a relay that is connected, but does not grant a reservation.
-const REASK: Backoff = Backoff { initial: Duration::from_secs(1), max: TERM.0, reset_after: TERM.0 };
 /// Maximum number of connected peers that are remembered as possible relays.
 const MAX_FOUND: usize = 8;
-/// Maximum number of addresses that are announced for one reservation. Stops a relay from filling identify messages.
-const MAX_CIRCUIT_ADDRS: usize = 3;
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum State {
-    Waiting { until: Instant },
-    Dialing,
-    Asking(Key),
-}
-
-#[derive(Debug)]
-struct Reservation {
-    circuits: Vec<Multiaddr>,
-    limit: Option<CircuitLimit>,
-    expires: Instant,
-}
-
-#[derive(Debug)]
-struct Relay {
-    id: PeerId,
-    /// Not empty. The first is in use; a failed dial rotates them.
-    addrs: Vec<Multiaddr>,
-    is_listed: bool,
-    state: State,
-    /// Whether the relay has been reached, and the wait is for its arrival.
-    is_arriving: bool,
-    reservation: Option<Reservation>,
-    /// When the last reservation was granted.
-    granted: Instant,
-    failures: u32,
-    /// Failed requests on the current connection.
-    refusals: u32,
-    /// Why the last attempt has failed, if it has.
-    error: Option<RelayError>,
-    /// Whether the application knows the relay as failing.
-    is_reported: bool,
-}
 
 /// The relays of the user's list in its order, then those found among the peers.
 #[derive(Debug)]
@@ -237,80 +185,6 @@ impl Reservations {
                 .cloned()
                 .map_or(Event::RelayRecovered(relay.id), |error| Event::RelayFailing(relay.id, error)),
         )
-    }
-}
-
-impl Relay {
-    fn new(id: PeerId, addr: Multiaddr, is_listed: bool) -> Self {
-        Self {
-            id,
-            addrs: [addr].into(),
-            is_listed,
-            state: State::Waiting { until: Instant::EPOCH },
-            is_arriving: false,
-            reservation: None,
-            granted: Instant::NEVER,
-            failures: 0,
-            refusals: 0,
-            error: None,
-            is_reported: false,
-        }
-    }
-
-    /// Why there is no reservation.
-    fn problem(&self) -> Option<&RelayError> {
-        self.error.as_ref().filter(|_| self.reservation.is_none())
-    }
-
-    fn is_active(&self) -> bool {
-        self.reservation.is_some() || !matches!(self.state, State::Waiting { .. })
-    }
-
-    fn begin(&mut self, cx: &mut Context) {
-        let has_not_arrived = core::mem::take(&mut self.is_arriving);
-        if cx.direct(&self.id).is_some() {
-            if mutant!("withdrawn-before-renewal") {
-                self.reservation = None;
-            }
-            self.state = State::Asking(cx.streams.ask(self.id, Kind::Reserve, ANSWER_TIMEOUT, Hop::Reserve.encode()));
-        } else if has_not_arrived {
-            self.fail(cx, RelayError::Lost);
-        } else {
-            self.state = State::Dialing;
-            cx.wishes.extend(self.addrs.first().map(|addr| Wish::Dial { addr: addr.clone(), scope: Scope::Machine }));
-        }
-    }
-
-    fn give_up(&mut self, cx: &mut Context) {
-        if let State::Asking(key) = self.state {
-            cx.streams.reset(key);
-        }
-        if self.reservation.take().is_some() && cx.now.saturating_duration_since(self.granted) >= REDIAL.reset_after {
-            self.failures = 0;
-        }
-    }
-
-    /// Schedules the next attempt. A reservation whose renewal has failed stands until it expires.
-    fn fail(&mut self, cx: &mut Context, error: RelayError) {
-        let (backoff, count) =
-            if cx.direct(&self.id).is_some() { (REASK, &mut self.refusals) } else { (REDIAL, &mut self.failures) };
-        let delay = backoff.delay(*count, cx.rng.next_u64());
-        (self.state, *count) = (State::Waiting { until: cx.after(delay) }, count.saturating_add(1));
-        self.error = Some(error);
-    }
-
-    /// The circuits to announce: through the address in use, and through the public ones that the relay has named.
-    fn circuits(&self, named: &[Multiaddr]) -> Vec<Multiaddr> {
-        let is_private = |addr: &Multiaddr| addr.socket_addr().is_some_and(|addr| !is_public(addr.ip()));
-        let named = named.iter().filter(|addr| addr.socket_addr().is_some() && !is_private(addr));
-        let mut addrs: Vec<Multiaddr> = self.addrs.first().cloned().into_iter().collect();
-        for addr in named.filter_map(|addr| addr.with_peer(self.id).ok()) {
-            if addrs.len() < MAX_CIRCUIT_ADDRS && !addrs.contains(&addr) {
-                addrs.push(addr);
-            }
-        }
-        addrs.sort_by_key(is_private);
-        addrs.iter().filter_map(Multiaddr::to_circuit).collect()
     }
 }
 

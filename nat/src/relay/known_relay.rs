@@ -1,0 +1,146 @@
+//! One relay that a client knows, and its reservation there.
+//!
+//! | state of a relay | next state | when |
+//! |---|---|---|
+//! | waiting | dialing, or asking if it is connected | its time has come, and a reservation is missing or due |
+//! | dialing | waiting | the dial has ended, or the relay has arrived |
+//! | asking | waiting | the answer has arrived, or the request has failed |
+//!
+//! A reservation stands through all of them, until it is renewed, expires or loses its connection.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use septa_core::{
+    Instant, Multiaddr, PeerId,
+    machine::Wish,
+    node::{Backoff, CircuitLimit, Scope},
+};
+
+use super::{ANSWER_TIMEOUT, wire::Hop};
+use crate::{
+    context::Context,
+    event::RelayError,
+    public::is_public,
+    streams::{Key, Kind},
+};
+
+/// The term of a reservation is the difference of two clocks, either of which can be wrong. The lower bound stops a
+/// relay from causing a flood of renewals; the upper one is the usual term.
+pub(super) const TERM: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(3600));
+/// Short, so that a node is reachable soon after its relay is back.
+pub(super) const REDIAL: Backoff =
+    Backoff { initial: Duration::from_millis(250), max: Duration::from_secs(4), reset_after: TERM.0 };
+/// For a relay that is connected, but does not grant a reservation.
+const REASK: Backoff = Backoff { initial: Duration::from_secs(1), max: TERM.0, reset_after: TERM.0 };
+/// Maximum number of addresses that are announced for one reservation. Stops a relay from filling identify messages.
+const MAX_CIRCUIT_ADDRS: usize = 3;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum State {
+    Waiting { until: Instant },
+    Dialing,
+    Asking(Key),
+}
+
+#[derive(Debug)]
+pub(super) struct Reservation {
+    pub(super) circuits: Vec<Multiaddr>,
+    pub(super) limit: Option<CircuitLimit>,
+    pub(super) expires: Instant,
+}
+
+#[derive(Debug)]
+pub(super) struct Relay {
+    pub(super) id: PeerId,
+    /// Not empty. The first is in use; a failed dial rotates them.
+    pub(super) addrs: Vec<Multiaddr>,
+    pub(super) is_listed: bool,
+    pub(super) state: State,
+    /// Whether the relay has been reached, and the wait is for its arrival.
+    pub(super) is_arriving: bool,
+    pub(super) reservation: Option<Reservation>,
+    /// When the last reservation was granted.
+    pub(super) granted: Instant,
+    failures: u32,
+    /// Failed requests on the current connection.
+    pub(super) refusals: u32,
+    /// Why the last attempt has failed, if it has.
+    pub(super) error: Option<RelayError>,
+    /// Whether the application knows the relay as failing.
+    pub(super) is_reported: bool,
+}
+
+impl Relay {
+    pub(super) fn new(id: PeerId, addr: Multiaddr, is_listed: bool) -> Self {
+        Self {
+            id,
+            addrs: [addr].into(),
+            is_listed,
+            state: State::Waiting { until: Instant::EPOCH },
+            is_arriving: false,
+            reservation: None,
+            granted: Instant::NEVER,
+            failures: 0,
+            refusals: 0,
+            error: None,
+            is_reported: false,
+        }
+    }
+
+    /// Why there is no reservation.
+    pub(super) fn problem(&self) -> Option<&RelayError> {
+        self.error.as_ref().filter(|_| self.reservation.is_none())
+    }
+
+    pub(super) fn is_active(&self) -> bool {
+        self.reservation.is_some() || !matches!(self.state, State::Waiting { .. })
+    }
+
+    pub(super) fn begin(&mut self, cx: &mut Context) {
+        let has_not_arrived = core::mem::take(&mut self.is_arriving);
+        if cx.direct(&self.id).is_some() {
+            if mutant!("withdrawn-before-renewal") {
+                self.reservation = None;
+            }
+            self.state = State::Asking(cx.streams.ask(self.id, Kind::Reserve, ANSWER_TIMEOUT, Hop::Reserve.encode()));
+        } else if has_not_arrived {
+            self.fail(cx, RelayError::Lost);
+        } else {
+            self.state = State::Dialing;
+            cx.wishes.extend(self.addrs.first().map(|addr| Wish::Dial { addr: addr.clone(), scope: Scope::Machine }));
+        }
+    }
+
+    pub(super) fn give_up(&mut self, cx: &mut Context) {
+        if let State::Asking(key) = self.state {
+            cx.streams.reset(key);
+        }
+        if self.reservation.take().is_some() && cx.now.saturating_duration_since(self.granted) >= REDIAL.reset_after {
+            self.failures = 0;
+        }
+    }
+
+    /// Schedules the next attempt. A reservation whose renewal has failed stands until it expires.
+    pub(super) fn fail(&mut self, cx: &mut Context, error: RelayError) {
+        let (backoff, count) =
+            if cx.direct(&self.id).is_some() { (REASK, &mut self.refusals) } else { (REDIAL, &mut self.failures) };
+        let delay = backoff.delay(*count, cx.rng.next_u64());
+        (self.state, *count) = (State::Waiting { until: cx.after(delay) }, count.saturating_add(1));
+        self.error = Some(error);
+    }
+
+    /// The circuits to announce: through the address in use, and through the public ones that the relay has named.
+    pub(super) fn circuits(&self, named: &[Multiaddr]) -> Vec<Multiaddr> {
+        let is_private = |addr: &Multiaddr| addr.socket_addr().is_some_and(|addr| !is_public(addr.ip()));
+        let named = named.iter().filter(|addr| addr.socket_addr().is_some() && !is_private(addr));
+        let mut addrs: Vec<Multiaddr> = self.addrs.first().cloned().into_iter().collect();
+        for addr in named.filter_map(|addr| addr.with_peer(self.id).ok()) {
+            if addrs.len() < MAX_CIRCUIT_ADDRS && !addrs.contains(&addr) {
+                addrs.push(addr);
+            }
+        }
+        addrs.sort_by_key(is_private);
+        addrs.iter().filter_map(Multiaddr::to_circuit).collect()
+    }
+}
