@@ -263,6 +263,8 @@ impl Addresses {
 
     /// Whether `addr` leads to this node itself.
     pub(crate) fn is_own(&self, addr: SocketAddr) -> bool {
-        self.own().contains(&addr) || self.observations.values().any(|observation| observation.addr == addr)
+        self.own().contains(&addr)
+            || self.observations.values().any(|observation| observation.addr == addr)
+            || self.announce.iter().any(|announced| announced.socket_addr() == Some(addr))
     }
 }

@@ -271,3 +271,10 @@ fn without_hole_punching_a_relayed_peer_learns_no_address() {
     node.connect(&Remote::accepted(FAR).serving(DCUTR).relayed(Scope::Global));
     assert_eq!((node.take_wishes(), node.opened), (vec![Wish::StayRelayed(peer_id(FAR))], vec![]));
 }
+
+#[test]
+fn an_address_that_the_user_announces_is_not_dialed() {
+    let mut node = behind_nat(Config { announce: vec![multi(public_addr(7))], ..Config::default() });
+    node.connect(&Remote::accepted(FAR).relayed(Scope::Global));
+    assert_eq!(try_with(&mut node, [7, 8].map(public_addr)), [public_addr(8)]);
+}
