@@ -59,9 +59,15 @@ impl Verdict {
         };
         let until = now.saturating_add(RETEST);
         self.tests.insert(network, Test::Answered { is_reachable, until });
+        self.decide(networks);
+    }
+
+    /// Decides if the answers reach the quorum, which also happens when a server leaves.
+    pub(crate) fn decide(&mut self, networks: usize) {
         let (yes, no) = (self.answers(true), self.answers(false));
         if yes.abs_diff(no) >= quorum(networks) {
-            self.decided = Some((yes > no, until.saturating_add(GRACE)));
+            let answered = self.tests.values().filter(|test| matches!(test, Test::Answered { .. }));
+            self.decided = answered.filter_map(Test::until).max().map(|until| (yes > no, until.saturating_add(GRACE)));
         }
     }
 

@@ -89,6 +89,7 @@ impl Client {
         self.begun.retain(|begun| cx.now < begun.saturating_add(HOUR));
         for (addr, verdict) in &mut own.candidates {
             let networks = self.networks(*addr);
+            verdict.decide(networks);
             for (server, network) in
                 self.servers.iter().filter(|(_, network)| network.network().is_ipv4() == addr.is_ipv4())
             {

@@ -246,3 +246,12 @@ fn the_client_pays_at_most_100_000_bytes_once_and_only_for_its_address() {
     demand(&mut node, other, 1, 1);
     assert_eq!([paid, too_much, other].map(|test| node.state(test)), [VIOLATION; 3]);
 }
+
+#[test]
+fn the_answers_of_the_remaining_servers_decide_when_one_leaves() {
+    let mut node = with_servers(3);
+    conclude(&mut node, true);
+    conclude(&mut node, true);
+    node.disconnect(3);
+    assert_eq!((reason(&node), node.announced.public), (Some(Reason::DialedBack), vec![multi(OUTSIDE)]));
+}
