@@ -113,11 +113,16 @@ impl Server {
             return Err(Status::PERMISSION_DENIED);
         }
         let network = link.and_then(|link| link.remote).map(|remote| Prefix::host(remote.ip()));
-        self.reservations.retain(|_, reservation| reservation.is_held(cx.now));
-        let others = || self.reservations.iter().filter(|(holder, _)| **holder != peer);
-        let neighbours = others().filter(|(_, other)| other.network == network).count();
-        let is_crowded = config.allow.is_none() && neighbours >= config.max_reservations_per_ip;
-        if (others().count() >= config.max_reservations || is_crowded) && !mutant!("reservations-unbounded") {
+        let is_full = |reservations: &BTreeMap<PeerId, Reservation>| {
+            let others = || reservations.iter().filter(|(holder, _)| **holder != peer);
+            let neighbours = others().filter(|(_, other)| other.network == network).count();
+            let is_crowded = config.allow.is_none() && neighbours >= config.max_reservations_per_ip;
+            others().count() >= config.max_reservations || is_crowded
+        };
+        if is_full(&self.reservations) {
+            self.reservations.retain(|_, reservation| reservation.is_held(cx.now));
+        }
+        if is_full(&self.reservations) && !mutant!("reservations-unbounded") {
             return Err(Status::RESERVATION_REFUSED);
         }
         self.reservations

@@ -145,3 +145,13 @@ fn a_message_that_is_no_request_is_answered_with_the_reason() {
     let hop = relay.ask(1, HOP, Bytes::from_static(&[0xff]));
     assert_eq!((relay.answer(hop).status, relay.state(hop)), (Status::MALFORMED_MESSAGE, State::Closed));
 }
+
+#[test]
+fn a_moving_holder_keeps_its_reservation_if_the_relay_has_room_for_a_new_one() {
+    let mut relay = with_places(2);
+    relay.reserve(1);
+    relay.disconnect(1);
+    assert_eq!(relay.reserve(2), Status::OK);
+    relay.connect(&Remote::accepted(1));
+    assert!(is_reachable(&mut relay, 1));
+}
