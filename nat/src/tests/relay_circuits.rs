@@ -87,8 +87,11 @@ fn a_relay_for_own_peers_names_no_limit_and_has_none() {
     let mut relay = relay_with(RelayConfig::allowing([peer_id(1)]));
     let (_, mut budget, deadline) = splice(&mut relay, 2, 1);
     assert_eq!(([budget.take(usize::MAX), budget.take(usize::MAX)], deadline), ([usize::MAX; 2], Instant::NEVER));
-    let hop = relay.request(1, &Hop::Reserve);
-    assert_eq!(relay.answer(hop).limit, None);
+
+    // Septa's decoder would hide an empty limit, so this compares the bytes.
+    let [hop, stop] = offer(&mut relay, 2, 1).unwrap();
+    relay.send(stop, Stop::Status(Status::OK).encode());
+    assert_eq!(hex::encode(relay.last_sent(hop)), "08022864");
 }
 
 #[test]
