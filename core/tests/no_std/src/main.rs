@@ -1,4 +1,4 @@
-//! A program without `std` that links and runs septa-core, septa-mesh and septa-cluster.
+//! A program without `std` that links and runs septa-core, septa-mesh, septa-cluster and septa-nat.
 //!
 //! It has its own panic handler, so a dependency of theirs that brings `std` in, at any depth, ends
 //! the build with "found duplicate lang item `panic_impl`" (E0152). To see that this check can fail, add
@@ -30,14 +30,16 @@ use septa_cluster::{
     cache::{Bucket, Command, Outcome},
 };
 use septa_core::{
-    Connection, ExpectedPeer, Identity, Instant, Link, PeerId, ProtocolId, PublicKey, Seed,
+    Connection, ExpectedPeer, Identity, Instant, Link, Multiaddr, PeerId, ProtocolId, PublicKey, Seed,
     connection::{Config, TRANSMIT_BUFFER},
     crypto::RustCrypto,
     identity::Error,
+    machine::{Protocol, Wish},
     multistream::{Dialer, Listener, Progress},
     noise::Credentials,
 };
 use septa_mesh::gossip::{self, Gossip};
+use septa_nat::Nat;
 
 #[link(name = "c")]
 unsafe extern "C" {
@@ -72,6 +74,7 @@ extern "C" fn main(_argc: c_int, _argv: *const *const u8) -> c_int {
     connections();
     topics();
     cluster();
+    relays();
     packages::run();
     0
 }
@@ -182,6 +185,18 @@ fn cluster() {
     assert!(instance.poll_outcome() == Some((put, Outcome::Done)));
     let get = instance.request(now, &bucket, Command::Get { key, tag }).unwrap();
     assert!(instance.poll_outcome() == Some((get, Outcome::Value("7".into()))));
+}
+
+/// A node dials the relay on its list.
+fn relays() {
+    let (now, seed) = (Instant::EPOCH, |number: u8| Seed::from_bytes(black_box([number; 32])));
+    let [local, relay] = [1, 2].map(|number| Identity::generate(seed(number)).peer_id());
+    let relay = Multiaddr::from_socket_addr(black_box(([192, 0, 2, 1], 4001).into())).with_peer(relay).unwrap();
+    let config = septa_nat::Config { relays: Some(vec![relay.clone()]), ..septa_nat::Config::default() };
+    let mut nat = Nat::new(config, local, seed(3), now, Duration::ZERO).unwrap();
+    nat.handle_timeout(now);
+    assert!(matches!(nat.poll_wish(), Some(Wish::Pin(..))));
+    assert!(matches!(nat.poll_wish(), Some(Wish::Dial { addr, .. }) if addr == relay));
 }
 
 /// Carries bytes between the two until neither has any.
