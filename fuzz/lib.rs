@@ -14,7 +14,8 @@ pub fn check(name: &str, data: &[u8]) {
     let mut targets = septa_core::testing::fuzz::TARGETS
         .iter()
         .chain(septa_mesh::testing::fuzz::TARGETS)
-        .chain(septa_cluster::testing::fuzz::TARGETS);
+        .chain(septa_cluster::testing::fuzz::TARGETS)
+        .chain(septa_nat::testing::fuzz::TARGETS);
     targets.find(|target| target.name == name).expect("a listed target").check(data, &ALLOCATOR);
 }
 

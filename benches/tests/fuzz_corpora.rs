@@ -31,7 +31,11 @@ fn names(folder: &Path) -> Vec<String> {
 }
 
 fn targets() -> impl Iterator<Item = &'static Target> {
-    TARGETS.iter().chain(septa_mesh::testing::fuzz::TARGETS).chain(septa_cluster::testing::fuzz::TARGETS)
+    TARGETS
+        .iter()
+        .chain(septa_mesh::testing::fuzz::TARGETS)
+        .chain(septa_cluster::testing::fuzz::TARGETS)
+        .chain(septa_nat::testing::fuzz::TARGETS)
 }
 
 fn target_names() -> Vec<String> {

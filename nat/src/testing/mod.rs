@@ -8,7 +8,6 @@
     reason = "a test helper reports a broken expectation by panicking"
 )]
 
-#[cfg(test)]
+pub mod fuzz;
 pub(crate) mod harness;
-#[cfg(test)]
 pub(crate) mod remote;

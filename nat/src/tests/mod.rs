@@ -5,6 +5,7 @@ mod autonat_client;
 mod autonat_server;
 mod circuits;
 mod config;
+mod properties;
 mod punches;
 mod relay_circuits;
 mod relay_reservations;
