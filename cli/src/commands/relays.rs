@@ -25,6 +25,8 @@ impl Relays {
             node.relay_addrs().await.map_err(|error| {
                 if error.errors.iter().any(|(_, error)| *error == RelayError::Refused(Status::PERMISSION_DENIED)) {
                     Failure::new("the relay serves only the peers on its list", allow(node.peer_id()))
+                } else if error.errors.iter().all(|(_, error)| matches!(error, RelayError::Refused(_))) {
+                    Failure::new("the relay has no room for this peer", "try later, or with another relay")
                 } else {
                     Failure::new(error, "check the address, and that septa relay runs there")
                 }
@@ -75,11 +77,16 @@ pub(super) async fn next_limited(node: &Node, events: &mut Subscription) -> Fail
         let Some(connection) = node.connection(&peer) else { continue };
         let has_dialed = connection.role() == Role::Dialer;
         // After the end of the circuit, `connect` would dial.
-        let is_limited = tokio::select! {
+        let outcome = tokio::select! {
             biased;
-            // The dialer can give up a moment before this end does.
-            _ = connection.closed() => !has_dialed && node.connection(&peer).is_none(),
-            outcome = node.connect(peer) => matches!(outcome, Err(ReachError::OnlyLimitedRelay { .. })),
+            _ = connection.closed() => None,
+            outcome = node.connect(peer) => Some(outcome),
+        };
+        let is_limited = match outcome {
+            Some(Ok(_) | Err(ReachError::ShutDown(_))) => false,
+            Some(Err(ReachError::OnlyLimitedRelay { .. })) => true,
+            // The dialer can give up and leave a moment before this end does.
+            _ => !has_dialed && node.connection(&peer).is_none_or(|current| current.path() != Path::Direct),
         };
         if is_limited && connection.path().circuit().is_some_and(|circuit| circuit.is_restricted) {
             return limited(if has_dialed { peer } else { node.peer_id() });
