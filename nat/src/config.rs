@@ -41,9 +41,10 @@ pub struct RelayConfig {
     /// Maximum number of reservations of one address (IPv4) or /64 network (IPv6). Stops one machine from taking all.
     /// Does not apply with `allow`. Default: 8.
     pub max_reservations_per_ip: usize,
-    /// How long a reservation lasts unless it is renewed. Clients assume at least a minute. Default: 1 h.
+    /// How long a reservation lasts unless it is renewed. Clients assume a minute to an hour, by their own clocks: with
+    /// less than an hour, one whose clock is slow renews too late. Default: 1 h.
     pub reservation_duration: Duration,
-    /// Maximum number of circuits, including those being opened. Each can hold about 1 MiB. Default: 128.
+    /// Maximum number of circuits, including those being opened. A busy one holds about 1.5 MiB. Default: 128.
     pub max_circuits: usize,
     /// Maximum number of circuits from or to one peer. Stops one peer from taking all. Default: 16.
     pub max_circuits_per_peer: usize,

@@ -130,7 +130,7 @@ impl From<RelayError> for DialFailure {
 
 fn without_answer(failure: Failure) -> &'static str {
     match failure {
-        Failure::Unsupported => "the peer is no relay (check the address)",
+        Failure::Unsupported => "the peer is no relay",
         Failure::TimedOut => "the relay did not answer in time",
         Failure::Violation => "the relay has broken the protocol",
         _ => "the relay has ended the request without an answer",

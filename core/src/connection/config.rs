@@ -103,7 +103,8 @@ pub struct Config {
     pub negotiation_timeout: Duration,
     /// How long the streams of a [retiring](super::Connection::retire) connection can carry no data before it closes.
     /// Stops an endless stream from keeping a connection that another one has replaced. Detected at most a quarter of
-    /// this time late. A lower value cuts off requests whose answer takes longer. Default: 10 s.
+    /// this time late. A lower value cuts off requests whose answer takes longer. The async driver does not apply it to
+    /// a circuit that the application can use. Default: 10 s.
     pub retire_timeout: Duration,
     /// How long [`close`](super::Connection::close) waits for written data to be sent, and then again for the peer to
     /// close. At most [`MAX_DRAIN_TIMEOUT`]. Default: 1 s.

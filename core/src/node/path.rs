@@ -24,7 +24,7 @@ pub struct Circuit {
     pub relay: PeerId,
     /// When the relay cuts the circuit; `None` if it does not.
     pub limit: Option<CircuitLimit>,
-    /// Whether the circuit carries only ping, identify and hole punching. Its peer is then
+    /// Whether this end uses the circuit only for ping, identify and hole punching. Its peer is then
     /// [connected](super::PeerState::Connected), but not established.
     pub is_restricted: bool,
     /// The narrowest scope of the addresses that the peer can make this node dial.

@@ -41,11 +41,12 @@ impl Scenario for Relays {
 
     fn menu(&self, nodes: u32) -> Menu {
         use FaultKind::{
-            CalendarJump, ClockDrift, ClockPause, Crash, DialHanging, DialRefused, Fin, LateTimers, Partition, Reset,
-            SpuriousWakes, Stall,
+            ClockDrift, ClockPause, Crash, DialHanging, DialRefused, Fin, LateTimers, Partition, Reset, SpuriousWakes,
+            Stall,
         };
         let hosts = nodes.clamp(MIN_HOSTS, MAX_HOSTS);
         let pairs = (1..hosts as usize).map(|place| (RELAY, place));
+        // No calendar jumps: reservations last only a minute here, so a peer with a slow clock would renew too late.
         let faults = [
             Stall,
             Partition,
@@ -55,7 +56,6 @@ impl Scenario for Relays {
             DialHanging,
             Crash,
             ClockPause,
-            CalendarJump,
             ClockDrift,
             LateTimers,
             SpuriousWakes,
