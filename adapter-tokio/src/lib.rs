@@ -64,6 +64,10 @@ struct Readme;
 struct Nodes;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../docs/nat.md")]
+struct Nat;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/limits.md")]
 struct LimitsPage;
 
