@@ -203,8 +203,22 @@ fn a_message_out_of_turn_ends_all_tries() {
 }
 
 #[test]
-fn a_reset_is_tried_again_but_a_missing_protocol_or_answer_is_not() {
-    for (failure, tries) in [(Failure::Reset, 1), (Failure::Unsupported, 0), (Failure::TimedOut, 0)] {
+fn a_missing_protocol_is_tried_once_more_when_the_peer_lists_it() {
+    let (mut node, peer) = (behind_nat(Config::default()), Remote::accepted(FAR).relayed(Scope::Global));
+    node.connect(&peer);
+    for _ in 0..2 {
+        let stream = only(node.take_opened());
+        node.fail(stream, Failure::Unsupported);
+        node.pass(secs(6));
+        assert_eq!(node.opened, []);
+        node.identify(&peer.clone().serving(DCUTR));
+    }
+    assert_eq!(node.opened, []);
+}
+
+#[test]
+fn a_reset_is_tried_again_but_a_missing_answer_is_not() {
+    for (failure, tries) in [(Failure::Reset, 1), (Failure::TimedOut, 0)] {
         let mut node = relayed(Role::Listener, Scope::Global);
         let stream = only(node.take_opened());
         node.fail(stream, failure);

@@ -125,6 +125,20 @@ fn a_direct_connection_that_dies_is_punched_again() {
 }
 
 #[test]
+fn a_hole_is_punched_although_the_last_connection_to_the_relay_still_exists() {
+    Internet::run(async |internet| {
+        let relay = internet.relay(RelayConfig::default()).await;
+        let bob = internet.behind(HOME, relay.as_relay()).await;
+        let alice = internet.behind(CARRIER, |node| node).await;
+        // This starts NAT traversal, which shares the listener's port.
+        alice.reachability().await;
+        let (local, remote) = (([0; 4], super::PORT).into(), relay.addr.socket_addr().unwrap());
+        let _lingering = alice.runtime().connect_from(local, remote).await.unwrap();
+        assert_eq!(alice.connect_to(&bob.circuit().await).await.unwrap().path(), Path::Direct);
+    });
+}
+
+#[test]
 fn a_stored_circuit_address_leads_to_the_peer_again() {
     let folder = tempfile::tempdir().unwrap();
     let book = || Arc::new(FileStorage::open(folder.path().join("book")).unwrap());
