@@ -28,8 +28,8 @@ impl Node {
     /// or [`remove_peer`](Self::remove_peer) is called.
     ///
     /// `addrs` can be the peer's complete list, as printed by `ipfs id`. The node tries those that it can dial, TCP to
-    /// an IP address or a name, in the given order until one has worked; those through a relay come last. It reports each of the others in an
-    /// [`Event::AddrRefused`].
+    /// an IP address or a name, in the given order until one has worked; those through a relay come last. It reports
+    /// each of the others in an [`Event::AddrRefused`].
     ///
     /// # Errors
     /// An address ends in the ID of another peer, the book is full, the peer is banned or is this node itself, or the
