@@ -105,9 +105,10 @@ impl Node {
         self.relaying.as_ref().filter(|_| !mutant!("role-of-acceptor"))?;
         let (now, remote) = (self.now, remote.socket_addr()?);
         let claims = |known: &Punching, is_exact: bool| {
-            // A symmetric NAT uses another port than the peer has named.
+            // A symmetric NAT uses another port than the peer has named, and its packet can overtake the relayed SYNC.
+            let is_running = known.dials_until.is_some() || known.punch.window.is_zero();
             let is_peer = |addr: &SocketAddr| {
-                if is_exact { *addr == remote } else { known.dials_until.is_some() && addr.ip() == remote.ip() }
+                if is_exact { *addr == remote } else { is_running && addr.ip() == remote.ip() }
             };
             let is_open = now < known.expects_until && known.sockets_left > 0;
             is_open && known.punch.addrs.iter().any(is_peer)

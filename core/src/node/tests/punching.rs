@@ -118,13 +118,21 @@ fn an_accepted_socket_takes_the_role_of_the_punch_for_ten_seconds() {
 }
 
 #[test]
-fn another_port_of_the_address_takes_the_role_only_while_it_is_dialed() {
+fn another_port_of_the_address_takes_the_role_until_the_dials_end() {
     let mut driver = relayed(Scope::Global);
     driver.punch(Role::Dialer, &[public(1)]);
     driver.wait(WINDOW - TICK);
     assert_eq!(driver.accept_from(public(2)), of_punch(Role::Dialer));
     driver.wait(TICK);
     assert_eq!(driver.accept_from(public(3)), STRANGER);
+}
+
+#[test]
+fn another_port_of_the_address_takes_the_role_before_the_dials_begin() {
+    let mut driver = relayed(Scope::Global);
+    let punch = Punch { peer: peer(5), addrs: vec![public(1)], role: Role::Dialer, port: 4001, window: Duration::ZERO };
+    driver.call(|node, now| node.punch(now, &punch));
+    assert_eq!(driver.accept_from(public(2)), of_punch(Role::Dialer));
 }
 
 #[test]
