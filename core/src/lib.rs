@@ -79,6 +79,7 @@
 //! link                       the messages between a connection and its node
 //! connection                 one secure, multiplexed connection over any ordered byte stream
 //!   multistream noise yamux  the wire protocols, each usable on its own
+//!   tls                      certificates and records of TLS 1.3; the crate septa-tls adds the handshake
 //!     buf crypto identity    block queues; the provider trait; keys and peer ids
 //!       time seed varint protobuf multiaddr multibase protocol_id
 //! signed_envelope            data signed by a peer, which other peers can pass on
@@ -125,6 +126,7 @@ pub mod signed_envelope;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod time;
+pub mod tls;
 #[doc(hidden)]
 pub mod validation;
 pub mod varint;

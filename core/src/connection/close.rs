@@ -219,7 +219,7 @@ impl Connection {
         self.reason.get_or_insert_with(|| Box::new(reason));
     }
 
-    fn linger(&mut self, reason: CloseReason) {
+    pub(super) fn linger(&mut self, reason: CloseReason) {
         self.record_reason(reason);
         let mut streams = match mem::replace(&mut self.phase, Phase::Closed(None)) {
             Phase::Open(streams) => Some(streams),
@@ -254,7 +254,7 @@ impl Connection {
         self.timers = TimerTable::default();
         self.clear_output = Default::default();
         self.sealed_output = Default::default();
-        if let Records::Attached(_) = self.records {
+        if let Records::Attached { .. } = self.records {
             self.records = Records::None;
         }
         self.events.push(Event::Closed);

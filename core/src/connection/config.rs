@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 use core::time::Duration;
 
 use super::negotiation::BASIC;
-use crate::{ProtocolId, ProtocolSet, channel::handshake, validation::Checker, yamux};
+use crate::{ProtocolId, ProtocolSet, channel::handshake, tls, validation::Checker, yamux};
 
 /// Longest drain timeout that can be configured. Stops a peer that does not read from delaying a shutdown.
 pub const MAX_DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,6 +21,22 @@ pub enum Admission {
     /// Admission waits for [`admit`](super::Connection::admit) or [`deny`](super::Connection::deny). Until then Yamux
     /// input is queued unprocessed, so bans and limits apply before a stream exists.
     Manual,
+}
+
+/// The security protocols that a dialer proposes. A listener accepts all that its credentials support.
+///
+/// With credentials that have no [TLS](crate::noise::Credentials::with_tls), every value means Noise.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub enum DialSecurity {
+    /// Only Noise. Every libp2p implementation supports it, and its handshake is the cheaper one.
+    #[default]
+    Noise,
+    /// Only TLS, which moves bulk data faster between processors with AES instructions.
+    Tls,
+    /// TLS, or Noise if the listener refuses that. The handshake waits for the answer, which costs one more round trip,
+    /// and two for Noise.
+    TlsOrNoise,
 }
 
 /// What happens once the connection is open.
@@ -88,6 +104,11 @@ impl OwnHandshake {
 pub struct Config {
     /// Who decides whether an authenticated peer is admitted. Default: [`Admission::Automatic`].
     pub admission: Admission,
+    /// The security protocols that this end proposes when it dials. Default: [`DialSecurity::Noise`].
+    pub dial_security: DialSecurity,
+    /// How many TLS records of up to 16 KiB are sent before the key is renewed. At most [`tls::MAX_RECORDS_PER_KEY`].
+    /// Default: 8388608.
+    pub tls_records_per_key: u32,
     /// Whether the applications exchange a handshake once the connection is open.
     /// Default: [`HandshakeMode::Automatic`].
     pub handshake: HandshakeMode,
@@ -121,6 +142,8 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             admission: Admission::Automatic,
+            dial_security: DialSecurity::Noise,
+            tls_records_per_key: tls::MAX_RECORDS_PER_KEY / 2,
             handshake: HandshakeMode::Automatic,
             own_handshake: None,
             protocols: ProtocolSet::default(),
@@ -159,6 +182,7 @@ impl Config {
             check.require(is_free, ConfigError::ProtocolTaken { protocol: protocol.clone() });
         }
         check.require(self.drain_timeout <= MAX_DRAIN_TIMEOUT, ConfigError::DrainTimeoutTooLong);
+        check.require((1..=tls::MAX_RECORDS_PER_KEY).contains(&self.tls_records_per_key), ConfigError::RecordsPerKey);
         check.include(self.yamux.validate().map_err(ConfigError::Yamux).err());
         check.finish(ConfigErrors)
     }
@@ -186,6 +210,9 @@ pub enum ConfigError {
     /// See [`MIN_SEND_QUOTA`].
     #[error("yamux.send_quota must be at least 1024 bytes")]
     SendQuotaTooSmall,
+    /// See [`tls::MAX_RECORDS_PER_KEY`].
+    #[error("tls_records_per_key must be between 1 and {}", tls::MAX_RECORDS_PER_KEY)]
+    RecordsPerKey,
     /// A limit of the stream multiplexer.
     #[error("yamux: {0}")]
     Yamux(yamux::ConfigErrors),

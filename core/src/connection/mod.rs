@@ -1,6 +1,6 @@
 //! One secure, multiplexed connection over any ordered byte stream.
 //!
-//! [`Connection`] runs the whole libp2p upgrade (multistream-select, Noise, multistream-select or early
+//! [`Connection`] runs the whole libp2p upgrade (multistream-select, Noise or TLS, multistream-select or early
 //! muxer negotiation, Yamux) and then carries streams, each with its own negotiated protocol.
 
 mod close;
@@ -16,6 +16,7 @@ mod phase;
 mod receive;
 mod records;
 mod reporting;
+mod security;
 mod stats;
 mod stream;
 mod streams;
@@ -28,7 +29,8 @@ use core::{fmt, time::Duration};
 
 pub use close::DENIAL_WINDOW;
 pub use config::{
-    Admission, Config, ConfigError, ConfigErrors, HandshakeMode, MAX_DRAIN_TIMEOUT, MIN_SEND_QUOTA, OwnHandshake,
+    Admission, Config, ConfigError, ConfigErrors, DialSecurity, HandshakeMode, MAX_DRAIN_TIMEOUT, MIN_SEND_QUOTA,
+    OwnHandshake,
 };
 pub use delivery::Delivery;
 pub use error::{
@@ -36,7 +38,9 @@ pub use error::{
     RefuseReason, TransmitError, WriteError,
 };
 pub use event::Event;
+pub use negotiation::YAMUX;
 pub use records::{Framed, Opened, RecordOpener, RecordSealer};
+pub use security::Security;
 pub use stats::{MAX_COUNTED_PROTOCOLS, ProtocolStats, Stats};
 pub use stream::Stream;
 pub use streams::MAX_ANSWER_DELAY;
@@ -46,23 +50,22 @@ use crate::{
     Instant, Link, PeerId, ProtocolId, ProtocolSet, PublicKey, Role,
     buf::SpareBlocks,
     multistream::FirstBytes,
-    noise::{Credentials, Handshake},
+    noise::{self, Credentials},
     time::{TimerKey, TimerTable, earlier},
     yamux,
 };
 use event::Events;
 use handshake::ApplicationHandshake;
 use negotiation::Negotiation;
-use phase::{Clear, Phase, Prepared, Secured};
+use phase::{Clear, Phase};
 use records::Records;
 use reporting::Reporting;
+use security::{Local, Prepared, Secured};
 use stats::Counters;
 use streams::{Context, Streams};
 
-/// `/noise`, the only security protocol offered (noise-libp2p).
-pub const NOISE: ProtocolId = ProtocolId::from_static("/noise");
-/// `/yamux/1.0.0`, the only stream multiplexer offered.
-pub const YAMUX: ProtocolId = ProtocolId::from_static("/yamux/1.0.0");
+/// `/noise`, the security protocol that every connection offers (noise-libp2p).
+pub const NOISE: ProtocolId = noise::PROTOCOL;
 
 /// Shortest output buffer that [`Connection::poll_transmit`] accepts, in bytes.
 pub const MIN_TRANSMIT: usize = 64;
@@ -158,19 +161,9 @@ impl Connection {
     /// Creates a connection over a transport that was established at `now`.
     pub fn new(link: Link, config: Arc<Config>, credentials: Arc<Credentials>, now: Instant) -> Self {
         let Link { role, expected, mut seed, id, is_tentative } = link;
-        let mut negotiation = Negotiation::of_connection(role, NOISE);
         let mut clear_output = Vec::new();
-        negotiation.drain_into(&mut clear_output);
-        let seed = seed.child("noise handshake");
-        let noise = match role {
-            Role::Dialer => {
-                let handshake = Handshake::initiator(credentials.clone(), expected, &[YAMUX], seed);
-                let mut handshake = handshake.taking_early_end();
-                receive::drain_handshake(&mut handshake, &mut clear_output);
-                Prepared::Initiator(Box::new(handshake))
-            }
-            Role::Listener => Prepared::Responder(seed, expected),
-        };
+        let local = Local { role, config: &config, credentials: &credentials };
+        let (negotiation, prepared) = Prepared::new(local, expected, seed.child("noise handshake"), &mut clear_output);
         let mut timers = TimerTable::default();
         timers.set(Timer::Upgrade, now.saturating_add(config.upgrade_timeout));
         let handshake = config.handshake_timeout().map(|_| Box::new(ApplicationHandshake::new(&config)));
@@ -180,7 +173,11 @@ impl Connection {
             config,
             credentials,
             now,
-            phase: Phase::Negotiating(Box::new(Clear { negotiation, handshake: noise, first: FirstBytes::default() })),
+            phase: Phase::Negotiating(Box::new(Clear {
+                negotiation,
+                handshake: prepared,
+                first: FirstBytes::default(),
+            })),
             clear_output,
             sealed_output: Vec::new(),
             records: Records::None,
@@ -369,10 +366,15 @@ impl Connection {
         secured.public_key.as_deref().cloned().or_else(|| secured.peer.public_key())
     }
 
-    /// The Noise handshake hash, equal on both ends and unique to this connection. An application signs it to bind its
-    /// own authentication to the connection.
+    /// How the connection is encrypted. Known from [`Event::Secured`] on.
+    pub fn security(&self) -> Option<Security> {
+        self.secured.as_ref().map(|secured| secured.security)
+    }
+
+    /// A value that is equal on both ends and unique to this connection: the Noise handshake hash, or TLS's
+    /// `tls-exporter` (RFC 9266). An application signs it to bind its own authentication to the connection.
     pub fn channel_binding(&self) -> Option<[u8; 32]> {
-        self.secured.as_ref().map(|secured| secured.handshake_hash)
+        self.secured.as_ref().map(|secured| secured.channel_binding)
     }
 
     /// True from [`Event::Open`] until the connection is closing.

@@ -8,6 +8,9 @@ use crate::{
     protocol::{identify, ping},
 };
 
+/// `/yamux/1.0.0`, the only stream multiplexer offered.
+pub const YAMUX: ProtocolId = ProtocolId::from_static("/yamux/1.0.0");
+
 /// Protocols that both ends can use before the handshake is done. Without them, neither end could tell a dead
 /// connection from a slow one, or learn what the other runs.
 pub(super) const BASIC: [ProtocolId; 3] = [ping::PROTOCOL, identify::PROTOCOL, identify::PUSH_PROTOCOL];
@@ -23,11 +26,14 @@ pub(super) enum Negotiation {
 }
 
 impl Negotiation {
-    /// Negotiates `protocol` for the connection itself.
-    pub(super) fn of_connection(role: Role, protocol: ProtocolId) -> Self {
-        match role {
-            Role::Dialer => Self::Dialer(Dialer::single(protocol)),
-            Role::Listener => Self::Listener(Listener::new([protocol].into_iter().collect())),
+    /// Negotiates one of `protocols` for the connection itself. A dialer proposes them in this order.
+    pub(super) fn of_connection(role: Role, protocols: &[ProtocolId]) -> Self {
+        match (role, protocols) {
+            (Role::Dialer, [only]) => Self::Dialer(Dialer::single(only.clone())),
+            // The lists are constants, and valid. Without a proposal, nothing could be agreed.
+            (Role::Dialer, several) => Dialer::new(several.iter().cloned())
+                .map_or_else(|_| Self::of_inbound_stream(ProtocolSet::default()), Self::Dialer),
+            (Role::Listener, _) => Self::Listener(Listener::new(protocols.iter().cloned().collect())),
         }
     }
 

@@ -2,17 +2,22 @@
 
 use alloc::{boxed::Box, vec::Vec};
 
-use super::{negotiation::Negotiation, streams::Streams};
-use crate::{ExpectedPeer, PeerId, PublicKey, Seed, multistream::FirstBytes, noise};
+use super::{
+    negotiation::Negotiation,
+    security::{Prepared, Securing},
+    streams::Streams,
+};
+use crate::multistream::FirstBytes;
 
 /// The phase of a connection. Phases are entered only in this order, and any of them can be skipped on the way to
 /// `Closed`.
 ///
 /// | phase | left for | when |
 /// |---|---|---|
-/// | `Negotiating` | `Handshaking` | `/noise` is agreed |
+/// | `Negotiating` | `Handshaking` | the security protocol is agreed |
 /// | | `Closed` | error, end of stream, timeout, `close` |
-/// | `Handshaking` | `Secured` | Noise is done and the peer is the expected one |
+/// | `Handshaking` | `Secured` | the handshake is done and the peer is the expected one |
+/// | | `Lingering` | the TLS handshake failed: an alert tells the peer |
 /// | | `Closed` | error, end of stream, timeout, `close` |
 /// | `Secured` | `Open` | the muxer is agreed *and* the peer is admitted |
 /// | | `Lingering` | denied or broken, and Yamux was agreed early: a GoAway tells the peer |
@@ -25,8 +30,8 @@ use crate::{ExpectedPeer, PeerId, PublicKey, Seed, multistream::FirstBytes, nois
 pub(super) enum Phase {
     /// multistream-select for the security protocol, in the clear.
     Negotiating(Box<Clear>),
-    /// The Noise handshake.
-    Handshaking(Box<noise::Handshake>),
+    /// The handshake of Noise or TLS.
+    Handshaking(Box<Securing>),
     /// The peer is authenticated. The muxer is being negotiated and admission is being decided.
     Secured(Box<Upgrade>),
     /// Streams can be used. Includes draining.
@@ -45,16 +50,6 @@ pub(super) struct Clear {
     pub(super) first: FirstBytes,
 }
 
-/// The Noise handshake that follows the negotiation.
-///
-/// The dialer makes only one proposal, so it sends its first handshake message along and saves a round trip, as
-/// rust-libp2p does. A listener that refuses the proposal takes that message for garbage and closes the connection,
-/// which is all that it could do anyway.
-pub(super) enum Prepared {
-    Initiator(Box<noise::Handshake>),
-    Responder(Seed, ExpectedPeer),
-}
-
 /// State between the handshake and the first stream.
 pub(super) struct Upgrade {
     pub(super) muxer: Muxer,
@@ -70,21 +65,8 @@ pub(super) struct Upgrade {
 pub(super) enum Muxer {
     /// multistream-select inside the secured channel.
     Negotiating(Negotiation),
-    /// Agreed inside the Noise handshake; the first plaintext must be Yamux.
+    /// Agreed inside the handshake; the first plaintext must be Yamux.
     AgreedEarly,
     /// Agreed by multistream-select.
     Agreed,
-}
-
-/// The identity that Noise has proved.
-pub(super) struct Secured {
-    pub(super) peer: PeerId,
-    /// `None` if the peer id contains the key, as it does for Ed25519: a decoded key takes much memory and is rarely
-    /// needed.
-    pub(super) public_key: Option<Box<PublicKey>>,
-    pub(super) handshake_hash: [u8; 32],
-    /// Whether the peer can handle a stream that ends before its protocol is agreed.
-    pub(super) takes_early_end: bool,
-    /// Whether the peer is another node with this end's identity.
-    pub(super) is_twin: bool,
 }

@@ -4,16 +4,17 @@ use alloc::boxed::Box;
 use core::mem;
 
 use super::{
-    Admission, CloseReason, Connection, DenyReason, Event, Layer, MAX_RECV, NoRoom, ProtocolError, YAMUX,
-    negotiation::Negotiation,
-    phase::{Muxer, Phase, Prepared, Secured, Upgrade},
-    records::{Opened, Records},
+    Admission, CloseReason, Connection, DenyReason, Event, Layer, MAX_RECV, NoRoom, ProtocolError,
+    negotiation::{Negotiation, YAMUX},
+    phase::{Muxer, Phase, Upgrade},
+    records::{End, Opened, Records},
+    security::{Established, Local},
     streams::{Ending, Streams},
 };
 use crate::{
-    Instant,
+    Instant, ProtocolId,
     multistream::{self, Progress},
-    noise::{self, Finished, Handshake},
+    tls,
     yamux::Session,
 };
 
@@ -74,7 +75,7 @@ impl Connection {
     /// Takes the output of a detached record side; replaces [`handle_recv`](Self::handle_recv) after
     /// [`detach_records`](Self::detach_records). Does nothing if the record side is not detached.
     pub fn handle_opened(&mut self, now: Instant, opened: &Opened<'_>) {
-        let Records::Detached { inside_record } = &mut self.records else { return };
+        let Records::Detached { inside_record, .. } = &mut self.records else { return };
         *inside_record = opened.inside_record;
         self.advance(now);
         self.count_received(opened.received);
@@ -114,8 +115,8 @@ impl Connection {
         clear.negotiation.drain_into(&mut self.clear_output);
         match outcome {
             Ok((consumed, Progress::Pending)) => consumed,
-            Ok((consumed, Progress::Agreed(_))) => {
-                self.start_handshake();
+            Ok((consumed, Progress::Agreed(protocol))) => {
+                self.start_handshake(&protocol);
                 consumed
             }
             Ok((consumed, Progress::Unsupported)) => {
@@ -129,53 +130,36 @@ impl Connection {
         }
     }
 
-    fn start_handshake(&mut self) {
+    fn start_handshake(&mut self, protocol: &ProtocolId) {
         let Phase::Negotiating(clear) = mem::replace(&mut self.phase, Phase::Closed(None)) else { return };
-        let handshake = match clear.handshake {
-            Prepared::Initiator(handshake) => *handshake,
-            Prepared::Responder(seed, expected) => {
-                Handshake::responder(self.credentials.clone(), expected, &[YAMUX], seed).taking_early_end()
-            }
-        };
-        self.phase = Phase::Handshaking(Box::new(handshake));
+        let local = Local { role: self.role, config: &self.config, credentials: &self.credentials };
+        self.phase = Phase::Handshaking(clear.handshake.start(local, protocol, &mut self.clear_output));
     }
 
     fn recv_handshake(&mut self, data: &[u8]) -> usize {
-        let Phase::Handshaking(handshake) = &mut self.phase else { return 0 };
-        match handshake.handle_recv(data) {
-            Ok(consumed) => {
-                drain_handshake(handshake, &mut self.clear_output);
-                if handshake.is_finished() {
-                    self.finish_handshake();
-                }
-                consumed
+        let Phase::Handshaking(securing) = &mut self.phase else { return 0 };
+        let local = Local { role: self.role, config: &self.config, credentials: &self.credentials };
+        let waiting = self.clear_output.len();
+        match securing.handle_recv(local, data, &mut self.clear_output) {
+            Ok((consumed, established)) => {
+                established.into_iter().for_each(|established| self.secure(established));
+                return consumed;
             }
-            Err(error) => {
-                self.closed(CloseReason::Protocol(error.into()));
-                0
-            }
+            // An alert tells the peer why.
+            Err(error) if self.clear_output.len() > waiting => self.linger(CloseReason::Protocol(error)),
+            Err(error) => self.closed(CloseReason::Protocol(error)),
         }
+        0
     }
 
-    fn finish_handshake(&mut self) {
-        let Phase::Handshaking(handshake) = mem::replace(&mut self.phase, Phase::Closed(None)) else { return };
-        match handshake.finish() {
-            Ok(finished) => self.secure(finished),
-            Err(unfinished) => self.phase = Phase::Handshaking(Box::new(unfinished)),
-        }
-    }
-
-    fn secure(&mut self, finished: Finished) {
-        let Finished { peer, public_key, handshake_hash, muxer, takes_early_end, sealer, opener, is_twin } = finished;
-        self.records = Records::new(sealer, opener);
-        // A peer id that contains a key contains this one. It is not decoded here, because that is slow.
-        let public_key = (!peer.is_inlined()).then(|| Box::new(public_key));
-        self.secured = Some(Box::new(Secured { peer, public_key, handshake_hash, takes_early_end, is_twin }));
+    fn secure(&mut self, Established { secured, records, has_muxer }: Established) {
+        let peer = secured.peer;
+        (self.records, self.secured) = (records, Some(Box::new(secured)));
         self.events.push(Event::Secured { peer });
-        let muxer = if muxer.is_some() {
+        let muxer = if has_muxer {
             Muxer::AgreedEarly
         } else {
-            let mut negotiation = Negotiation::of_connection(self.role, YAMUX);
+            let mut negotiation = Negotiation::of_connection(self.role, &[YAMUX]);
             negotiation.drain_into(&mut self.sealed_output);
             Muxer::Negotiating(negotiation)
         };
@@ -189,7 +173,7 @@ impl Connection {
     }
 
     fn recv_records(&mut self, data: &mut [u8]) {
-        if let Records::Attached(sides) = &mut self.records {
+        if let Records::Attached { sides, .. } = &mut self.records {
             let opened = sides.1.open(data);
             self.recv_opened(&opened);
         }
@@ -205,10 +189,28 @@ impl Connection {
                 self.recv_plaintext(plaintext);
             }
         }
-        if let Some(error) = &opened.error
-            && matches!(self.phase, Phase::Secured(_) | Phase::Open(_))
+        if opened.wants_key_update
+            && let Some(framer) = self.records.framer_mut()
         {
-            self.abort(noise::Error::clone(error).into());
+            framer.request_update();
+        }
+        if let Some(end) = &opened.end {
+            self.records_ended(end);
+        }
+    }
+
+    #[cold]
+    fn records_ended(&mut self, end: &End) {
+        // A GoAway in the last records counts first.
+        self.after_input();
+        match end {
+            _ if !matches!(self.phase, Phase::Secured(_) | Phase::Open(_)) => {}
+            End::Notified => self.handle_recv_eof(self.now),
+            // Nothing can be sent after a fatal alert (RFC 8446, section 6).
+            End::Failed(alert @ ProtocolError::Tls(tls::Error::Alert(_) | tls::Error::CertificateRefused(_))) => {
+                self.closed(CloseReason::Protocol(alert.clone()));
+            }
+            End::Failed(error) => self.broke(error.clone()),
         }
     }
 
@@ -300,17 +302,6 @@ impl Connection {
             Some(Ending::GoAway(code)) => self.remote_go_away(code),
             Some(Ending::Broke(violation)) => self.broke(violation.into()),
             None => {}
-        }
-    }
-}
-
-pub(super) fn drain_handshake(handshake: &mut Handshake, out: &mut alloc::vec::Vec<u8>) {
-    let mut step = [0; 256];
-    loop {
-        let n = handshake.poll_transmit(&mut step);
-        match step.get(..n) {
-            Some(bytes) if n > 0 => out.extend_from_slice(bytes),
-            _ => return,
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::{
     Instant,
     crypto::TAG_LEN,
     noise::{self, RECORD_HEADER_LEN, RECORD_OVERHEAD},
-    yamux,
+    tls, yamux,
 };
 
 /// Longest plaintext of a record: one full frame. Noise allows more, but smaller records let the receiver start
@@ -24,7 +24,8 @@ const MAX_RECORD_BODY: usize = 16 * 1024 + yamux::HEADER_LEN;
 const MIN_RECORD_ROOM: usize = 1024 + RECORD_OVERHEAD;
 
 const _: () = assert!(super::TRANSMIT_BUFFER == 4 * (MAX_RECORD_BODY + RECORD_OVERHEAD));
-const _: () = assert!(MIN_TRANSMIT >= RECORD_OVERHEAD + yamux::MIN_TRANSMIT_LEN);
+const _: () = assert!(super::TRANSMIT_BUFFER >= 4 * (tls::MAX_PLAINTEXT + tls::OVERHEAD));
+const _: () = assert!(MIN_TRANSMIT >= tls::OVERHEAD + yamux::MIN_TRANSMIT_LEN && tls::OVERHEAD >= RECORD_OVERHEAD);
 
 impl Connection {
     /// Whether [`poll_transmit`](Self::poll_transmit) would produce bytes. Takes constant time, but
@@ -41,6 +42,7 @@ impl Connection {
                         || streams.is_retired()
                         || (streams.draining.is_some() && streams.is_flushed())
                 }
+                Phase::Lingering(_) => self.records.framer().is_some_and(|framer| !framer.has_closed()),
                 _ => false,
             }
     }
@@ -77,7 +79,7 @@ impl Connection {
         let clear = take_front(&mut self.clear_output, out);
         let framed = out.get_mut(clear..).map_or(0, |room| self.frame(room, clear > 0));
         let mut written = clear;
-        if let (Records::Attached(sides), Some(framed)) =
+        if let (Records::Attached { sides, .. }, Some(framed)) =
             (&mut self.records, out.get_mut(clear..).and_then(|room| room.get_mut(..framed)))
         {
             match sides.0.seal(Framed(framed)) {
@@ -101,9 +103,10 @@ impl Connection {
         if !matches!(self.phase, Phase::Open(_)) || !self.clear_output.is_empty() {
             return None;
         }
-        let detached = Records::Detached { inside_record: self.records.is_inside_record() };
+        let detached =
+            Records::Detached { inside_record: self.records.is_inside_record(), framer: self.records.framer() };
         match mem::replace(&mut self.records, detached) {
-            Records::Attached(sides) => Some(*sides),
+            Records::Attached { sides, .. } => Some(*sides),
             others => {
                 self.records = others;
                 None
@@ -147,6 +150,15 @@ impl Connection {
         if matches!(self.records, Records::None) || !self.clear_output.is_empty() {
             return 0;
         }
+        let len = match self.records.framer() {
+            None => self.frame_noise(out),
+            Some(framer) => self.frame_tls(framer, out),
+        };
+        self.counters.records_sent = self.counters.records_sent.saturating_add(u64::from(len > 0));
+        len
+    }
+
+    fn frame_noise(&mut self, out: &mut [u8]) -> usize {
         let room = out.len().saturating_sub(RECORD_OVERHEAD).min(MAX_RECORD_BODY);
         let Some((header, rest)) = out.split_first_chunk_mut::<RECORD_HEADER_LEN>() else { return 0 };
         let Some(body) = rest.get_mut(..room) else { return 0 };
@@ -155,8 +167,27 @@ impl Connection {
             return 0;
         }
         *header = noise::body_len_bytes(len.saturating_add(TAG_LEN));
-        self.counters.records_sent = self.counters.records_sent.saturating_add(1);
         len.saturating_add(RECORD_OVERHEAD)
+    }
+
+    /// Lays out data, the KeyUpdate that must precede it, or `close_notify` behind the GoAway.
+    fn frame_tls(&mut self, mut framer: tls::Framer, out: &mut [u8]) -> usize {
+        let len = if matches!(self.phase, Phase::Lingering(_)) && self.sealed_output.is_empty() {
+            if framer.has_closed() { 0 } else { framer.close_notify(out) }
+        } else if framer.is_update_due() {
+            if self.wants_transmit() { framer.key_update(out, self.config.tls_records_per_key) } else { 0 }
+        } else {
+            let room = out.len().saturating_sub(tls::OVERHEAD).min(tls::MAX_PLAINTEXT);
+            let body = out.get_mut(tls::HEADER_LEN..).and_then(|rest| rest.get_mut(..room));
+            match body.map_or(0, |body| self.transmit_plaintext(body)) {
+                0 => 0,
+                len => framer.data(out, len),
+            }
+        };
+        if let Some(stored) = self.records.framer_mut() {
+            *stored = framer;
+        }
+        len
     }
 
     fn count_sent(&mut self, len: usize) {

@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 
 use aws_lc_rs::{
-    aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey},
+    aead::{AES_128_GCM, Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey},
     agreement::{self, PrivateKey, UnparsedPublicKey, X25519},
     digest,
     signature::Ed25519KeyPair,
@@ -12,7 +12,7 @@ use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 use super::{AeadKey, OpenFailed, Provider, RustCrypto, TAG_LEN, X25519Key};
 
-/// AWS-LC's ChaCha20-Poly1305, X25519, SHA-256 and Ed25519 signing. Requires the `aws-lc-rs` feature.
+/// AWS-LC's ciphers, X25519, SHA-256, Ed25519 signing and P-256 verification. Requires the `aws-lc-rs` feature.
 ///
 /// Needs `std` and a C compiler. Each key is a small allocation in the C library. If that fails, the key falls back to
 /// [`RustCrypto`], which gives the same results.
@@ -25,6 +25,19 @@ impl Provider for AwsLc {
             Ok(key) => Box::new(Cipher(LessSafeKey::new(key))),
             Err(_) => RustCrypto.chacha20_poly1305(key),
         }
+    }
+
+    fn aes_128_gcm(&self, key: &[u8; 16]) -> Box<dyn AeadKey> {
+        match UnboundKey::new(&AES_128_GCM, key) {
+            Ok(key) => Box::new(Cipher(LessSafeKey::new(key))),
+            Err(_) => RustCrypto.aes_128_gcm(key),
+        }
+    }
+
+    #[cfg(feature = "ecdsa")]
+    fn p256_verify(&self, point: &[u8; 65], message: &[u8], signature: &[u8]) -> bool {
+        use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
+        UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, point).verify(message, signature).is_ok()
     }
 
     fn x25519_key(&self, secret: &[u8; 32]) -> Box<dyn X25519Key> {
@@ -63,7 +76,7 @@ impl AeadKey for Cipher {
         let nonce = Nonce::assume_unique_for_key(*nonce);
         let tag = self.0.seal_in_place_separate_tag(nonce, Aad::from(associated), data).ok();
         tag.and_then(|tag| tag.as_ref().first_chunk().copied()).unwrap_or_else(|| {
-            // Only a message over 256 GiB fails. Wipe it so that no plaintext is sent.
+            // Only a message over 64 GiB fails. Wipe it so that no plaintext is sent.
             data.zeroize();
             [0; TAG_LEN]
         })

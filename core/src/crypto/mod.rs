@@ -18,7 +18,7 @@ pub use aws_lc::AwsLc;
 pub use rust_crypto::RustCrypto;
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 
-/// Length of a ChaCha20-Poly1305 tag, in bytes.
+/// Length of the tag of either cipher, in bytes.
 pub const TAG_LEN: usize = 16;
 
 /// A cryptography library.
@@ -39,9 +39,21 @@ pub trait Provider: Send + Sync + fmt::Debug {
 
     /// Signs `message` with the Ed25519 private key `seed` (RFC 8032).
     fn ed25519_sign(&self, seed: &[u8; 32], message: &[u8]) -> [u8; 64];
+
+    /// Creates an AES-128-GCM cipher (NIST SP 800-38D) with `key`, for TLS. By default that of [`RustCrypto`].
+    fn aes_128_gcm(&self, key: &[u8; 16]) -> Box<dyn AeadKey> {
+        rust_crypto::aes_128_gcm(key)
+    }
+
+    /// Whether `signature`, in DER, is an ECDSA signature of the SHA-256 hash of `message` by the uncompressed P-256
+    /// `point`. For TLS certificates. By default as [`RustCrypto`] decides.
+    #[cfg(feature = "ecdsa")]
+    fn p256_verify(&self, point: &[u8; 65], message: &[u8], signature: &[u8]) -> bool {
+        rust_crypto::p256_verify(point, message, signature)
+    }
 }
 
-/// One ChaCha20-Poly1305 key, wiped when dropped.
+/// One key of ChaCha20-Poly1305 or AES-128-GCM, wiped when dropped.
 pub trait AeadKey: ZeroizeOnDrop + Send + Sync {
     /// Encrypts `data` in place and returns its tag.
     fn seal_in_place(&self, nonce: &[u8; 12], associated: &[u8], data: &mut [u8]) -> [u8; TAG_LEN];

@@ -2,7 +2,11 @@
 
 use alloc::boxed::Box;
 
-use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit};
+use aes_gcm::Aes128Gcm;
+use chacha20poly1305::{
+    AeadInOut, ChaCha20Poly1305, KeyInit,
+    consts::{U12, U16},
+};
 use ed25519_dalek::{Signer, SigningKey};
 use sha2::{Digest, Sha256};
 use x25519_dalek::{PublicKey, StaticSecret};
@@ -10,7 +14,7 @@ use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 use super::{AeadKey, OpenFailed, Provider, TAG_LEN, X25519Key};
 
-/// RustCrypto's ChaCha20-Poly1305 and SHA-256, dalek's X25519 and Ed25519.
+/// RustCrypto's ciphers, SHA-256 and P-256, and dalek's X25519 and Ed25519.
 ///
 /// Used on `no_std`, on wasm and in the simulator.
 #[derive(Clone, Copy, Default, Debug)]
@@ -40,16 +44,33 @@ impl Provider for RustCrypto {
     }
 }
 
-struct Cipher(ChaCha20Poly1305);
+pub(super) fn aes_128_gcm(key: &[u8; 16]) -> Box<dyn AeadKey> {
+    Box::new(Cipher(Aes128Gcm::new(key.into())))
+}
 
-// `ChaCha20Poly1305` wipes its own key; the wrapper has nothing else to wipe.
-impl ZeroizeOnDrop for Cipher where ChaCha20Poly1305: ZeroizeOnDrop {}
+#[cfg(feature = "ecdsa")]
+pub(super) fn p256_verify(point: &[u8; 65], message: &[u8], signature: &[u8]) -> bool {
+    use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier};
+    let (Ok(key), Ok(signature)) = (VerifyingKey::from_sec1_bytes(point), Signature::from_der(signature)) else {
+        return false;
+    };
+    key.verify(message, &signature).is_ok()
+}
 
-impl AeadKey for Cipher {
+struct Cipher<A>(A);
+
+// Both ciphers wipe their own keys; the wrapper has nothing else to wipe.
+impl ZeroizeOnDrop for Cipher<ChaCha20Poly1305> where ChaCha20Poly1305: ZeroizeOnDrop {}
+impl ZeroizeOnDrop for Cipher<Aes128Gcm> where Aes128Gcm: ZeroizeOnDrop {}
+
+impl<A: AeadInOut<NonceSize = U12, TagSize = U16> + Send + Sync> AeadKey for Cipher<A>
+where
+    Self: ZeroizeOnDrop,
+{
     fn seal_in_place(&self, nonce: &[u8; 12], associated: &[u8], data: &mut [u8]) -> [u8; TAG_LEN] {
         match self.0.encrypt_inout_detached(nonce.into(), associated, (&mut *data).into()) {
             Ok(tag) => tag.into(),
-            // Only a message over 256 GiB fails. Wipe it so that no plaintext is sent.
+            // Only a message over 64 GiB fails. Wipe it so that no plaintext is sent.
             Err(_) => {
                 data.zeroize();
                 [0; TAG_LEN]

@@ -5,7 +5,7 @@
 use alloc::{collections::VecDeque, vec::Vec};
 
 use super::{AttemptId, DialFailure, DialId, FailedAttempt, alternate_families, leading_ip};
-use crate::{ConnectionId, Instant, Multiaddr, PeerId, connection::CloseReason};
+use crate::{ConnectionId, Instant, Multiaddr, PeerId};
 
 /// Queued addresses `A` and running attempts `T`. Also used by endpoints, which dial without a node.
 ///
@@ -149,7 +149,7 @@ impl Dial {
     pub(crate) fn was_denied(&self) -> bool {
         // A relay can cut a circuit at any time, so that is no denial by the peer.
         let mut direct = self.failed.iter().filter(|failed| !failed.addr.is_circuit());
-        direct.any(|failed| failed.why == DialFailure::Closed(CloseReason::DeniedByRemote))
+        direct.any(|failed| matches!(&failed.why, DialFailure::Closed(reason) if reason.is_denial()))
     }
 
     /// Whether no address is queued and none is being tried.

@@ -16,7 +16,7 @@ pub(super) enum Loss {
 impl Loss {
     pub(super) fn of(reason: &CloseReason) -> Self {
         match reason {
-            CloseReason::DeniedByRemote => Self::Denied,
+            _ if reason.is_denial() => Self::Denied,
             CloseReason::Local | CloseReason::Eof => Self::Graceful,
             CloseReason::Remote { code } if !is_complaint(*code) => Self::Graceful,
             _ => Self::Failure,

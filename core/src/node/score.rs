@@ -7,7 +7,7 @@ use crate::{
     Instant,
     channel::handshake::{self, Party},
     connection::{CloseReason, HandshakeRefusal, ProtocolError},
-    identity, multistream, noise, yamux,
+    identity, multistream, noise, tls, yamux,
 };
 
 /// The highest score. Bounds the number of half-lives until a score has decayed.
@@ -89,6 +89,7 @@ fn of_protocol_error(error: &ProtocolError) -> Option<Misbehaviour> {
         ) => None,
         ProtocolError::Multistream(_) | ProtocolError::MuxerMismatch => Some(Misbehaviour::ProtocolViolation),
         ProtocolError::Noise(error) => of_noise_error(error),
+        ProtocolError::Tls(error) => of_tls_error(error),
         ProtocolError::Yamux(
             yamux::Violation::PingFlood | yamux::Violation::RapidReset | yamux::Violation::EmptyFrameFlood,
         ) => Some(Misbehaviour::Flood),
@@ -97,7 +98,6 @@ fn of_protocol_error(error: &ProtocolError) -> Option<Misbehaviour> {
 }
 
 fn of_noise_error(error: &noise::Error) -> Option<Misbehaviour> {
-    use identity::Error as Key;
     match error {
         noise::Error::BadSignature => Some(Misbehaviour::BadSignature),
         noise::Error::MessageTooShort
@@ -108,15 +108,46 @@ fn of_noise_error(error: &noise::Error) -> Option<Misbehaviour> {
         | noise::Error::MissingIdentityKey
         | noise::Error::MissingSignature
         | noise::Error::TooManyMuxers => Some(Misbehaviour::ProtocolViolation),
-        // A key of an unsupported type is not an invalid one.
-        noise::Error::IdentityKey(Key::UnsupportedType(_) | Key::FeatureDisabled { .. }) => None,
-        noise::Error::IdentityKey(_) => Some(Misbehaviour::ProtocolViolation),
+        noise::Error::IdentityKey(error) => of_key_error(*error),
         noise::Error::Decrypt
         | noise::Error::RecordTooShort
         | noise::Error::WrongPeer { .. }
         | noise::Error::NoMuxerInCommon
         | noise::Error::NonceExhausted
         | noise::Error::RecordIncomplete => None,
+    }
+}
+
+fn of_tls_error(error: &tls::Error) -> Option<Misbehaviour> {
+    use tls::{CertificateError as Certificate, Error};
+    match error {
+        Error::Certificate(Certificate::BadSignature) => Some(Misbehaviour::BadSignature),
+        Error::Certificate(Certificate::IdentityKey(error)) => of_key_error(*error),
+        Error::Certificate(Certificate::Malformed | Certificate::Chain | Certificate::NoIdentity)
+        | Error::HandshakeTooLong
+        | Error::UnexpectedMessage => Some(Misbehaviour::ProtocolViolation),
+        Error::Flood => Some(Misbehaviour::Flood),
+        // A wrong clock, other preferences, or bytes that anybody on the path could have altered.
+        Error::Certificate(
+            Certificate::UnsupportedAlgorithm
+            | Certificate::CriticalExtension
+            | Certificate::NotValidYet
+            | Certificate::Expired,
+        )
+        | Error::WrongPeer { .. }
+        | Error::CertificateRefused(_)
+        | Error::Alert(_)
+        | Error::Handshake(_)
+        | Error::InvalidRecord
+        | Error::Decrypt => None,
+    }
+}
+
+fn of_key_error(error: identity::Error) -> Option<Misbehaviour> {
+    match error {
+        // A key of an unsupported type is not an invalid one.
+        identity::Error::UnsupportedType(_) | identity::Error::FeatureDisabled { .. } => None,
+        _ => Some(Misbehaviour::ProtocolViolation),
     }
 }
 

@@ -6,7 +6,7 @@ use core::fmt;
 use zeroize::ZeroizeOnDrop;
 
 use super::{Error, KeyLog, keys::KeyPair, payload};
-use crate::{Identity, PeerId, ProtocolId, PublicKey, Seed, crypto::Provider};
+use crate::{Identity, PeerId, ProtocolId, PublicKey, Seed, crypto::Provider, tls};
 
 /// Length of the message that an identity signs to claim a static key, in bytes.
 pub const STATIC_KEY_SIGNING_LEN: usize = 56;
@@ -43,6 +43,7 @@ pub struct Credentials {
     peer_id: PeerId,
     signature: Vec<u8>,
     key_log: Option<Arc<dyn KeyLog>>,
+    tls: Option<Arc<dyn tls::Handshaker>>,
 }
 
 impl Credentials {
@@ -60,16 +61,28 @@ impl Credentials {
     pub fn from_signature(static_key: StaticKey, public_key: PublicKey, signature: &[u8]) -> Result<Self, Error> {
         public_key.verify(&static_key.signing_input(), signature).map_err(|_| Error::BadSignature)?;
         let peer_id = public_key.peer_id();
-        Ok(Self { static_key, public_key, peer_id, signature: signature.to_vec(), key_log: None })
+        Ok(Self { static_key, public_key, peer_id, signature: signature.to_vec(), key_log: None, tls: None })
     }
 
     /// Passes the keys of every connection that uses these credentials to `log`.
     ///
     /// This is dangerous: the log is enough to decrypt all traffic of these connections, and the peer cannot tell that
     /// it exists. Use it only to debug a protocol on the wire. Without this call, no key leaves the library.
+    ///
+    /// The log holds only Noise keys. So that it covers every connection, it turns [TLS](Self::with_tls) off.
     #[must_use]
     pub fn dangerous_key_log(mut self, log: Arc<dyn KeyLog>) -> Self {
         self.key_log = Some(log);
+        self
+    }
+
+    /// Lets connections speak TLS as well. `tls` must present the same identity as these credentials.
+    ///
+    /// Listeners then accept both protocols. Dialers follow
+    /// [`Config::dial_security`](crate::connection::Config::dial_security).
+    #[must_use]
+    pub fn with_tls(mut self, tls: Arc<dyn tls::Handshaker>) -> Self {
+        self.tls = Some(tls);
         self
     }
 
@@ -91,7 +104,12 @@ impl Credentials {
     pub(super) fn sign(static_key: StaticKey, identity: &Identity) -> Self {
         let signature = identity.sign(&*static_key.provider, &static_key.signing_input()).to_vec();
         let public_key = identity.public_key().clone();
-        Self { static_key, public_key, peer_id: identity.peer_id(), signature, key_log: None }
+        Self { static_key, public_key, peer_id: identity.peer_id(), signature, key_log: None, tls: None }
+    }
+
+    /// Returns what runs TLS handshakes, if connections offer TLS.
+    pub(crate) fn tls(&self) -> Option<&dyn tls::Handshaker> {
+        self.tls.as_deref().filter(|_| self.key_log.is_none())
     }
 
     pub(super) fn key_log(&self) -> Option<&dyn KeyLog> {

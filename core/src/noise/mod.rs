@@ -78,8 +78,8 @@ pub use credentials::{Credentials, STATIC_KEY_SIGNING_LEN, StaticKey};
 pub use handshake::{Finished, Handshake};
 pub use key_log::{InvalidKeyLogLine, KeyLog, TransportKeys};
 pub use payload::{MAX_MUXERS_RECEIVED, MAX_MUXERS_SENT, MAX_PAYLOAD_LEN};
-pub(crate) use record::body_len_bytes;
 pub use record::{MAX_RECORD_LEN, MAX_RECORD_PLAINTEXT, Opener, RECORD_HEADER_LEN, RECORD_OVERHEAD, SealError, Sealer};
+pub(crate) use record::{body_len_bytes, record_len};
 
 use crate::{PeerId, ProtocolId, identity, protobuf};
 

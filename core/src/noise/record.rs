@@ -130,6 +130,12 @@ impl Opener {
 impl ZeroizeOnDrop for Sealer where CipherState: ZeroizeOnDrop {}
 impl ZeroizeOnDrop for Opener where CipherState: ZeroizeOnDrop {}
 
+/// Length of the first record of `data` including its header, if the header is complete.
+pub(crate) fn record_len(data: &[u8]) -> Option<usize> {
+    let header = data.first_chunk::<RECORD_HEADER_LEN>()?;
+    Some(usize::from(u16::from_be_bytes(*header)).saturating_add(RECORD_HEADER_LEN))
+}
+
 /// Encodes the length prefix of a record or handshake message.
 pub(crate) fn body_len_bytes(len: usize) -> [u8; RECORD_HEADER_LEN] {
     debug_assert!(len <= usize::from(u16::MAX), "a message is longer than its length can say");

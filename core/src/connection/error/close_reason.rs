@@ -6,7 +6,7 @@ use core::fmt;
 use crate::{
     channel::handshake::{self, Party},
     connection::{codes::Named, error::RefuseReason},
-    multistream, noise, yamux,
+    multistream, noise, tls, yamux,
 };
 
 /// Why a connection ended. Every handle to the connection reports the same reason.
@@ -84,6 +84,14 @@ pub enum CloseReason {
     Protocol(ProtocolError),
 }
 
+impl CloseReason {
+    /// Whether the peer turned this node away: [`DeniedByRemote`](Self::DeniedByRemote), or a refused TLS certificate.
+    /// A dialer can learn this after the connection has opened at its end.
+    pub fn is_denial(&self) -> bool {
+        matches!(self, Self::DeniedByRemote | Self::Protocol(ProtocolError::Tls(tls::Error::CertificateRefused(_))))
+    }
+}
+
 /// Why the application handshake with the peer is impossible.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -101,17 +109,17 @@ pub enum HandshakeRefusal {
 /// A layer whose protocol is chosen by multistream-select.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Layer {
-    /// The security protocol, `/noise`.
+    /// The security protocol, `/noise` or `/tls/1.0.0`.
     Security,
     /// The stream multiplexer, `/yamux/1.0.0`.
     Muxer,
 }
 
 impl Layer {
-    /// The only protocol that this node supports at the layer.
+    /// What this node supports at the layer.
     fn protocol(self) -> &'static str {
         match self {
-            Self::Security => "/noise",
+            Self::Security => "/noise, or /tls/1.0.0 if this node offers that",
             Self::Muxer => "/yamux/1.0.0",
         }
     }
@@ -136,10 +144,13 @@ pub enum ProtocolError {
     /// A rule of Noise or of noise-libp2p. Also reports an unexpected peer.
     #[error("noise: {0}")]
     Noise(#[from] noise::Error),
+    /// A rule of TLS or of libp2p-tls. Also reports an unexpected peer, and the peer's alerts.
+    #[error("tls: {0}")]
+    Tls(#[from] tls::Error),
     /// A rule of Yamux.
     #[error("yamux: {0}")]
     Yamux(#[from] yamux::Violation),
-    /// The ends disagree on whether the muxer was negotiated inside the handshake (noise-libp2p, early muxer
+    /// The ends disagree on whether the muxer was negotiated inside the handshake (libp2p, inlined muxer
     /// negotiation): one speaks multistream-select and the other Yamux.
     #[error("the peer does not agree how the stream multiplexer was chosen")]
     MuxerMismatch,
@@ -152,6 +163,10 @@ impl fmt::Display for InWords<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             ProtocolError::Noise(wrong @ noise::Error::WrongPeer { .. }) => write!(f, "another peer answered: {wrong}"),
+            ProtocolError::Tls(wrong @ tls::Error::WrongPeer { .. }) => write!(f, "another peer answered: {wrong}"),
+            ProtocolError::Tls(
+                refusal @ (tls::Error::Certificate(_) | tls::Error::CertificateRefused(_) | tls::Error::Alert(_)),
+            ) => refusal.fmt(f),
             ProtocolError::Multistream(foreign @ multistream::Error::NotLibp2p(_)) => foreign.fmt(f),
             broken => write!(f, "the peer broke the protocol: {broken}"),
         }

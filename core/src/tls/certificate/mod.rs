@@ -1,0 +1,9 @@
+//! Self-signed X.509 certificates whose key a libp2p identity has signed (libp2p-tls, peer authentication).
+
+mod der;
+mod own;
+mod peer;
+mod validity;
+
+pub use own::Certificate;
+pub use peer::{MAX_CERTIFICATE_LEN, PeerCertificate, SignatureScheme};
