@@ -110,6 +110,10 @@ impl Runtime for AsyncStdRuntime {
     fn provider(&self) -> Arc<dyn Provider> {
         Arc::new(DefaultProvider)
     }
+
+    fn has_aes_instructions(&self) -> bool {
+        septa_driver::adapter::has_aes_instructions()
+    }
 }
 
 fn accept(listener: Arc<TcpListener>) -> BoxFuture<'static, io::Result<Socket>> {

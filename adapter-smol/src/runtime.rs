@@ -104,6 +104,10 @@ impl Runtime for SmolRuntime {
     fn provider(&self) -> Arc<dyn Provider> {
         Arc::new(DefaultProvider)
     }
+
+    fn has_aes_instructions(&self) -> bool {
+        septa_driver::adapter::has_aes_instructions()
+    }
 }
 
 fn accept(listener: Arc<Async<TcpListener>>) -> BoxFuture<'static, io::Result<Socket>> {

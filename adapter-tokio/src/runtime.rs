@@ -130,6 +130,10 @@ impl Runtime for TokioRuntime {
     fn provider(&self) -> Arc<dyn Provider> {
         Arc::new(DefaultProvider)
     }
+
+    fn has_aes_instructions(&self) -> bool {
+        septa_driver::adapter::has_aes_instructions()
+    }
 }
 
 impl fmt::Debug for TokioRuntime {

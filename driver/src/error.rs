@@ -48,6 +48,9 @@ pub enum ConfigError {
     /// The list of relays is invalid.
     #[error(transparent)]
     Relays(septa_nat::InvalidRelay),
+    /// The dialer is to propose TLS, which is turned off.
+    #[error("dial_security asks for TLS, but tls(false) or a key log has turned it off; remove one of the two")]
+    TlsIsOff,
     /// The agent version is longer than the 256 bytes that peers keep.
     #[error("the agent version has {len} bytes; at most 256 are kept by peers")]
     AgentVersionTooLong {

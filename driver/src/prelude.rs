@@ -5,7 +5,7 @@
 
 pub use septa_core::{
     ExpectedPeer, Identity, InvalidPeerId, InvalidProtocolId, Multiaddr, PeerId, ProtocolId, PublicKey, Seed,
-    connection::{Config as ConnectionConfig, OwnHandshake},
+    connection::{Config as ConnectionConfig, DialSecurity, OwnHandshake, Security},
     crypto::Provider,
 };
 

@@ -22,6 +22,7 @@ pub use identity::{
 };
 pub use interfaces::interfaces;
 pub use listen::listen;
+pub use septa_tls::has_aes_instructions;
 pub use sockets::{AcceptByFuture, socket};
 pub use system::{MonotonicClock, OsSeeds, unix_time};
 pub use timer::SleepTimer;

@@ -9,7 +9,7 @@ use std::{
 
 use septa_core::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Role,
-    connection::{CloseReason, OpenError, Stats, StreamId, codes},
+    connection::{CloseReason, OpenError, Security, Stats, StreamId, codes},
     node::Path,
 };
 
@@ -46,7 +46,12 @@ impl Connection {
         self.handle.shared().task(|inner| inner.core().ok().and_then(|core| core.remote_public_key()))
     }
 
-    /// The Noise handshake hash, equal on both ends and unique to this connection.
+    /// How the connection is encrypted. `None` only if the connection has failed.
+    pub fn security(&self) -> Option<Security> {
+        self.handle.shared().task(|inner| inner.core().ok().and_then(|core| core.security()))
+    }
+
+    /// A value that is equal on both ends and unique to this connection: the Noise handshake hash, or TLS's exporter.
     ///
     /// An application signs it to bind its own authentication to the connection. `None` only if the connection has
     /// failed.

@@ -32,7 +32,8 @@ pub(super) struct Output {
     sealer: Option<RecordSealer>,
     /// The rest of the last buffer that the socket did not accept; usually empty and without memory.
     unsent: Vec<u8>,
-    sent: usize,
+    /// How much of `unsent` was written since. A buffer is far shorter than 4 GiB.
+    sent: u32,
     /// The write-stall timer is running.
     stalled: bool,
     state: State,
@@ -252,12 +253,12 @@ impl Output {
 
     fn write_unsent(&mut self, shared: &Arc<Shared>, now: Instant, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while let (Some(rest), Some(writer)) =
-            (self.unsent.get(self.sent..).filter(|rest| !rest.is_empty()), &mut self.writer)
+            (self.unsent.get(self.sent as usize..).filter(|rest| !rest.is_empty()), &mut self.writer)
         {
             match poll_write(writer, cx, rest) {
                 Poll::Ready(Ok(count)) => {
                     self.taken(shared, Some(now));
-                    self.sent += count;
+                    self.sent += count as u32;
                 }
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
                 Poll::Pending => {

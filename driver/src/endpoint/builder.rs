@@ -4,12 +4,13 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use septa_core::{
     Identity, ProtocolId,
-    connection::{Admission, Config, OwnHandshake},
+    connection::{Admission, Config, DialSecurity, OwnHandshake},
     crypto::Provider,
     noise::{Credentials, KeyLog},
     protocol::identify,
     validation::Checker,
 };
+use septa_tls::Tls;
 
 use super::{Endpoint, inner::EndpointInner, profile::Profile};
 use crate::{
@@ -52,6 +53,9 @@ pub struct EndpointBuilder {
     config: Config,
     /// Replaces that of `config`.
     own_handshake: Option<OwnHandshake>,
+    /// Replaces that of `config`.
+    dial_security: Option<DialSecurity>,
+    has_tls: bool,
     protocols: Vec<ProtocolId>,
     agent_version: String,
     max_perf_download: Option<u64>,
@@ -66,6 +70,8 @@ impl EndpointBuilder {
             provider: None,
             config: Config::default(),
             own_handshake: None,
+            dial_security: None,
+            has_tls: true,
             protocols: Vec::new(),
             agent_version: concat!("septa/", env!("CARGO_PKG_VERSION")).to_owned(),
             max_perf_download: None,
@@ -88,6 +94,22 @@ impl EndpointBuilder {
     #[must_use]
     pub(crate) fn own_handshake(mut self, handshake: OwnHandshake) -> Self {
         self.own_handshake = Some(handshake);
+        self
+    }
+
+    /// Sets the security protocols that the endpoint proposes when it dials, in place of [`Config::dial_security`].
+    ///
+    /// TLS moves bulk data faster between processors with AES instructions. Default: [`DialSecurity::Noise`].
+    #[must_use]
+    pub fn dial_security(mut self, security: DialSecurity) -> Self {
+        self.dial_security = Some(security);
+        self
+    }
+
+    /// Sets whether the endpoint speaks TLS as well as Noise. Without it, listeners accept only Noise. Default: true.
+    #[must_use]
+    pub fn tls(mut self, is_enabled: bool) -> Self {
+        self.has_tls = is_enabled;
         self
     }
 
@@ -129,7 +151,8 @@ impl EndpointBuilder {
 
     /// Passes the keys of every connection to `log`; see [`Credentials::dangerous_key_log`].
     ///
-    /// Dangerous: anyone who reads the log can decrypt all traffic of the connections. Default: none.
+    /// Dangerous: anyone who reads the log can decrypt all traffic of the connections. The endpoint then speaks only
+    /// Noise. Default: none.
     #[must_use]
     pub fn dangerous_key_log(mut self, log: Arc<dyn KeyLog>) -> Self {
         self.key_log = Some(log);
@@ -151,13 +174,20 @@ impl EndpointBuilder {
         self.config = self.effective_config();
         self.check().finish(ConfigErrors)?;
         let provider = self.provider.unwrap_or_else(|| runtime.provider());
-        let credentials = Credentials::new(&self.identity, provider, runtime.seed());
+        let (identity, mut seed) = (Arc::new(self.identity), runtime.seed());
+        let tls = Tls::new(identity.clone(), provider.clone(), seed.child("tls"));
+        let mut credentials = Credentials::new(&identity, provider, seed);
+        if self.has_tls {
+            let clock = runtime.clone();
+            let tls = tls.aes_instructions(runtime.has_aes_instructions()).clock(move || clock.unix_time());
+            credentials = credentials.with_tls(Arc::new(tls));
+        }
         let credentials = match self.key_log {
             Some(log) => credentials.dangerous_key_log(log),
             None => credentials,
         };
         let services = Services { max_perf_download: self.max_perf_download };
-        let profile = Profile::new(self.identity, self.agent_version, services.protocols());
+        let profile = Profile::new(identity, self.agent_version, services.protocols());
         profile.serve(self.protocols.into_iter().chain(self.config.protocols.iter().cloned()));
         let config = Config { admission: Admission::Automatic, protocols: profile.protocols(), ..self.config };
         let inner = EndpointInner::new(runtime, credentials, config, profile, services, self.limits);
@@ -166,7 +196,8 @@ impl EndpointBuilder {
 
     fn effective_config(&self) -> Config {
         let own_handshake = self.own_handshake.clone().or_else(|| self.config.own_handshake.clone());
-        Config { own_handshake, ..self.config.clone() }
+        let dial_security = self.dial_security.unwrap_or(self.config.dial_security);
+        Config { own_handshake, dial_security, ..self.config.clone() }
     }
 
     /// Collects the invalid values.
@@ -180,7 +211,10 @@ impl EndpointBuilder {
         let mut check = Checker::default();
         check.nonzero(counts, zero);
         check.nonzero([("connect_timeout", limits.connect_timeout)], zero);
-        check.include(self.effective_config().validate().map_err(ConfigError::Connection).err());
+        let config = self.effective_config();
+        check.include(config.validate().map_err(ConfigError::Connection).err());
+        let speaks_tls = self.has_tls && self.key_log.is_none();
+        check.require(speaks_tls || config.dial_security == DialSecurity::Noise, ConfigError::TlsIsOff);
         let len = self.agent_version.len();
         check.require(len <= identify::MAX_TEXT_LEN, ConfigError::AgentVersionTooLong { len });
         check
@@ -193,6 +227,8 @@ impl fmt::Debug for EndpointBuilder {
             .field("identity", &self.identity)
             .field("connection_config", &self.config)
             .field("own_handshake", &self.own_handshake)
+            .field("dial_security", &self.dial_security)
+            .field("tls", &self.has_tls)
             .field("serve", &self.protocols)
             .field("serve_perf", &self.max_perf_download)
             .field("agent_version", &self.agent_version)

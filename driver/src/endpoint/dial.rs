@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use septa_core::{ExpectedPeer, Instant, Link, Multiaddr, connection::CloseReason, node::Race};
+use septa_core::{ExpectedPeer, Instant, Link, Multiaddr, node::Race};
 
 use super::{
     inner::{EndpointInner, NoSlot, Slot},
@@ -146,9 +146,9 @@ async fn attempt(
         |inner| &mut inner.phase,
         |inner| match (inner.opened(), inner.reason().or_else(|| inner.over())) {
             // This end can consider itself connected before it learns that the peer refused it.
-            (_, Some(reason @ CloseReason::DeniedByRemote)) | (None, Some(reason)) => Some(Err(reason)),
+            (opened, Some(reason)) if opened.is_none() || reason.is_denial() => Some(Err(reason)),
             (Some(peer), _) => Some(Ok(peer)),
-            (None, None) => None,
+            (None, _) => None,
         },
     );
     match opened.await {

@@ -51,9 +51,9 @@ pub(crate) struct Addresses<'a> {
 }
 
 impl Profile {
-    pub(crate) fn new(identity: Identity, agent_version: String, own: Vec<ProtocolId>) -> Self {
+    pub(crate) fn new(identity: Arc<Identity>, agent_version: String, own: Vec<ProtocolId>) -> Self {
         let (protocols, interfaces, record) = Default::default();
-        Self { identity: Arc::new(identity), agent_version, own, protocols, interfaces, record }
+        Self { identity, agent_version, own, protocols, interfaces, record }
     }
 
     /// All served protocols.

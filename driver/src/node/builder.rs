@@ -4,7 +4,7 @@ use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
 use septa_core::{
     Identity, Multiaddr,
-    connection::{Config as ConnectionConfig, OwnHandshake},
+    connection::{Config as ConnectionConfig, DialSecurity, OwnHandshake},
     crypto::Provider,
     node::{Config, Node as Core, Restored},
     noise::KeyLog,
@@ -174,6 +174,21 @@ impl NodeBuilder {
     #[must_use]
     pub fn agent_version(mut self, agent_version: &str) -> Self {
         self.endpoint = self.endpoint.agent_version(agent_version);
+        self
+    }
+
+    /// Sets the security protocols that the node proposes when it dials; see [`EndpointBuilder::dial_security`].
+    /// Default: [`DialSecurity::Noise`].
+    #[must_use]
+    pub fn dial_security(mut self, security: DialSecurity) -> Self {
+        self.endpoint = self.endpoint.dial_security(security);
+        self
+    }
+
+    /// Sets whether the node speaks TLS as well as Noise; see [`EndpointBuilder::tls`]. Default: true.
+    #[must_use]
+    pub fn tls(mut self, is_enabled: bool) -> Self {
+        self.endpoint = self.endpoint.tls(is_enabled);
         self
     }
 

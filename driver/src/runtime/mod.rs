@@ -37,7 +37,7 @@ pub trait Runtime: Send + Sync + fmt::Debug + 'static {
     ///
     /// It orders signed records across restarts of a node with the same identity. It also tells how much time has
     /// passed for stored bans and the address book. It can be wrong and jump: then bans may last too long or too short,
-    /// and nothing else happens.
+    /// and a TLS certificate may count as not valid yet. Nothing else happens.
     fn unix_time(&self) -> Duration;
 
     /// Creates a timer that is not set.
@@ -104,6 +104,13 @@ pub trait Runtime: Send + Sync + fmt::Debug + 'static {
     /// The cryptography of endpoints whose builder sets none. Pure Rust by default; a runtime can override it.
     fn provider(&self) -> Arc<dyn Provider> {
         Arc::new(RustCrypto)
+    }
+
+    /// Whether the processor has AES instructions, so that TLS should prefer AES-GCM to ChaCha20-Poly1305.
+    ///
+    /// False by default. A runtime on a real machine returns [`has_aes_instructions`](crate::adapter::has_aes_instructions).
+    fn has_aes_instructions(&self) -> bool {
+        false
     }
 }
 
