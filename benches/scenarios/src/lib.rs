@@ -2,10 +2,11 @@
 //!
 //! A variant implements [`Network`], and [`node::main`] turns it into a process that serves or dials. The `race`
 //! program starts that process and communicates with it over standard input and output. The code that moves and counts
-//! bytes is the same for Septa, rust-libp2p and plain TCP.
+//! bytes is the same for all of them.
 #![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 
 mod client;
+mod framed;
 mod measure;
 mod messages;
 mod network;
@@ -14,6 +15,7 @@ mod scenario;
 mod server;
 mod statistics;
 
+pub use framed::{Framed, count_frames};
 pub use measure::{cpu_time, percentile};
 pub use messages::{Messages, StreamMessages};
 pub use network::{Failure, Network};

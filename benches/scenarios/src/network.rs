@@ -6,6 +6,7 @@ use futures_util::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
 use crate::{
     messages::Messages,
+    scenario::Scenario,
     server::{Server, read_to_end},
 };
 
@@ -29,6 +30,14 @@ pub trait Network: Send + Sync + Sized + 'static {
     /// # Errors
     /// The node cannot be created.
     fn new() -> Result<Self, Failure>;
+
+    /// Creates a node for `scenario`. Variants whose settings depend on the workload override this.
+    ///
+    /// # Errors
+    /// The node cannot be created.
+    fn for_scenario(_scenario: Scenario) -> Result<Self, Failure> {
+        Self::new()
+    }
 
     /// Listens on a free port of `127.0.0.1` and returns the address for [`dial`](Self::dial).
     ///

@@ -73,7 +73,7 @@ fn on_workers(workers: &str, node: impl Future<Output = Result<(), Failure>> + S
 
 async fn serve<N: Network>(scenario: Scenario) -> Result<(), Failure> {
     let server = Server::new(scenario);
-    let network = N::new()?;
+    let network = N::for_scenario(scenario)?;
     println!("listening {}", network.listen(server.clone()).await?);
     expect("mark").await?;
     let before = server.counts();
@@ -91,7 +91,7 @@ async fn serve<N: Network>(scenario: Scenario) -> Result<(), Failure> {
 }
 
 async fn dial<N: Network>(scenario: Scenario, address: String, length: Duration) -> Result<(), Failure> {
-    let client = Arc::new(Client { network: N::new()?, address });
+    let client = Arc::new(Client { network: N::for_scenario(scenario)?, address });
     within(length, client.warm_up(scenario, length)).await?;
     println!("ready");
     expect("go").await?;
@@ -113,7 +113,7 @@ async fn dial<N: Network>(scenario: Scenario, address: String, length: Duration)
 
 async fn both<N: Network>(scenario: Scenario, length: Duration) -> Result<(), Failure> {
     let server = Server::new(scenario);
-    let serving = N::new()?;
+    let serving = N::for_scenario(scenario)?;
     let address = serving.listen(server.clone()).await?;
     dial::<N>(scenario, address, length).await
 }

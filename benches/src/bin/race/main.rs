@@ -1,23 +1,30 @@
-//! Races Septa against rust-libp2p and plain TCP over loopback, two processes each.
+//! Races Septa against other implementations and plain TCP over loopback, two processes each.
 //!
 //! The `benches/race` script builds the required binaries and starts this program. See `benches/README.md`.
 #![allow(clippy::disallowed_methods, reason = "a benchmark runs threads and reads the clock")]
 
 mod metrics;
+mod noise_loop;
 mod process;
 mod septa;
 mod septa_node;
 mod table;
 mod tcp;
+mod variant;
 
-use std::{error::Error, path::PathBuf, process::ExitCode, time::Duration};
+use std::{error::Error, process::ExitCode, time::Duration};
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
-use septa_race_scenarios::{Scenario, node};
+use clap::{Args, Parser, Subcommand, ValueEnum as _};
+use septa_race_scenarios::Scenario;
 
-use crate::{metrics::metrics, process::Processes, septa::Septa, septa_node::SeptaNode, table::Outcome, tcp::Tcp};
+use crate::{
+    metrics::metrics,
+    process::{Processes, Programs},
+    table::Outcome,
+    variant::Variant,
+};
 
-/// Races Septa against rust-libp2p and plain TCP over loopback
+/// Races Septa against other implementations and plain TCP over loopback
 #[derive(Parser)]
 #[command(args_conflicts_with_subcommands = true)]
 struct Arguments {
@@ -40,7 +47,7 @@ struct Race {
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Variants to run
-    #[arg(long, value_delimiter = ',', default_value = "septa,rust-libp2p,tcp")]
+    #[arg(long, value_delimiter = ',', default_values_t = Variant::value_variants().to_vec())]
     variants: Vec<Variant>,
     /// Rounds per variant; variants are compared round by round
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=1000))]
@@ -54,44 +61,14 @@ struct Race {
     /// Print one JSON object per line instead of tables
     #[arg(long)]
     json: bool,
-    /// Path of the binary built from `benches/peers`
-    #[arg(long, value_name = "FILE")]
-    rust_libp2p: Option<PathBuf>,
-}
-
-/// An implementation that takes part in a race.
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Variant {
-    Septa,
-    RustLibp2p,
-    Tcp,
-}
-
-impl Variant {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Septa => "septa",
-            Self::RustLibp2p => "rust-libp2p",
-            Self::Tcp => "tcp",
-        }
-    }
-
-    fn runs(self, scenario: Scenario) -> bool {
-        self != Self::Tcp || !scenario.needs_streams()
-    }
+    #[command(flatten)]
+    programs: Programs,
 }
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     if let Some(NodeCommand::Node { variant, arguments }) = arguments.node {
-        return match variant {
-            Variant::Septa if arguments.iter().any(|argument| argument == Scenario::Channel.name()) => {
-                node::main::<SeptaNode>(&arguments)
-            }
-            Variant::Septa => node::main::<Septa>(&arguments),
-            Variant::Tcp => node::main::<Tcp>(&arguments),
-            Variant::RustLibp2p => failed("rust-libp2p is a program of its own"),
-        };
+        return variant.run_node(&arguments).unwrap_or_else(|| failed(format!("{variant} is in another program")));
     }
     match race(&arguments.race) {
         Ok(()) => ExitCode::SUCCESS,
@@ -116,7 +93,7 @@ fn race(race: &Race) -> Result<(), Box<dyn Error>> {
         let names: Vec<&str> = Scenario::ALL.into_iter().map(Scenario::name).collect();
         return Err(format!("--only takes beginnings of these: {}", names.join(", ")).into());
     }
-    let processes = Processes::new(race.rust_libp2p.clone(), race.workers, length)?;
+    let processes = Processes::new(race.programs.clone(), race.workers, length)?;
     for scenario in scenarios {
         let mut outcomes: Vec<Outcome> = race
             .variants
@@ -131,7 +108,7 @@ fn race(race: &Race) -> Result<(), Box<dyn Error>> {
             }
             for outcome in &mut outcomes {
                 let run = processes.run(outcome.variant, scenario);
-                outcome.add(&run.map_err(|error| format!("{} {scenario}: {error}", outcome.variant.name()))?);
+                outcome.add(&run.map_err(|error| format!("{} {scenario}: {error}", outcome.variant))?);
             }
         }
         outcomes.sort_by_key(|outcome| race.variants.iter().position(|variant| *variant == outcome.variant));

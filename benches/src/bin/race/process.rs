@@ -10,9 +10,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use clap::Args;
 use septa_race_scenarios::{Scenario, node::time_limit};
 
-use crate::Variant;
+use crate::variant::{Program, Variant};
 
 /// The named measurements of both ends.
 #[derive(Default)]
@@ -37,17 +38,28 @@ impl Run {
     }
 }
 
+/// The programs that other workspaces build.
+#[derive(Args, Clone)]
+pub(crate) struct Programs {
+    /// Path of the binary built from `benches/peers`
+    #[arg(long, value_name = "FILE")]
+    rust_libp2p: Option<PathBuf>,
+    /// Path of the binary built from `benches/rivals`
+    #[arg(long, value_name = "FILE")]
+    rivals: Option<PathBuf>,
+}
+
 /// The settings for starting processes.
 pub(crate) struct Processes {
     this: PathBuf,
-    rust_libp2p: Option<PathBuf>,
+    programs: Programs,
     workers: String,
     length: Duration,
 }
 
 impl Processes {
-    pub(crate) fn new(rust_libp2p: Option<PathBuf>, workers: u32, length: Duration) -> Result<Self, Box<dyn Error>> {
-        Ok(Self { this: std::env::current_exe()?, rust_libp2p, workers: workers.to_string(), length })
+    pub(crate) fn new(programs: Programs, workers: u32, length: Duration) -> Result<Self, Box<dyn Error>> {
+        Ok(Self { this: std::env::current_exe()?, programs, workers: workers.to_string(), length })
     }
 
     pub(crate) fn run(&self, variant: Variant, scenario: Scenario) -> Result<Run, Box<dyn Error>> {
@@ -88,18 +100,22 @@ impl Processes {
     }
 
     fn start(&self, name: &'static str, variant: Variant, arguments: &[&str]) -> Result<Node, Box<dyn Error>> {
-        let mut command = match variant {
-            Variant::RustLibp2p => {
-                Command::new(self.rust_libp2p.as_ref().ok_or("--rust-libp2p must say where the program is")?)
-            }
-            Variant::Septa | Variant::Tcp => {
-                let mut command = Command::new(&self.this);
-                command.args(["node", variant.name(), "--"]);
-                command
-            }
-        };
+        let mut command = self.command(variant)?;
         command.args(arguments);
         Node::start(name, command, time_limit(self.length))
+    }
+
+    fn command(&self, variant: Variant) -> Result<Command, Box<dyn Error>> {
+        let Programs { rust_libp2p, rivals } = &self.programs;
+        let name = variant.to_string();
+        let (program, arguments): (_, &[&str]) = match variant.program() {
+            Program::This => (&self.this, &["node", &name, "--"]),
+            Program::RustLibp2p => (rust_libp2p.as_ref().ok_or("--rust-libp2p must name the program")?, &[]),
+            Program::Rivals => (rivals.as_ref().ok_or("--rivals must name the program")?, &[&name]),
+        };
+        let mut command = Command::new(program);
+        command.args(arguments);
+        Ok(command)
     }
 }
 

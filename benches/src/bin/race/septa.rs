@@ -1,30 +1,51 @@
 //! Septa on tokio, with its defaults.
 
-use std::{io, sync::Arc};
+use std::{io, marker::PhantomData, sync::Arc};
 
 use septa_core::{Identity, ProtocolId};
-use septa_driver::{AcceptError, CloseReason, Connection, Endpoint, Listener, Runtime as _, Stream, expected_peer};
+use septa_driver::{
+    AcceptError, CloseReason, Connection, Endpoint, EndpointBuilder, Listener, NodeBuilder, Runtime as _, Stream,
+    expected_peer,
+};
 use septa_race_scenarios::{Failure, Network, Server, StreamMessages};
 use septa_tokio::TokioRuntime;
 
 const PROTOCOL: ProtocolId = ProtocolId::from_static("/race/1");
 
-pub(crate) struct Septa(Endpoint);
+/// The builder calls that distinguish a variant of Septa.
+pub(crate) trait Setup: Send + Sync + 'static {
+    fn endpoint(builder: EndpointBuilder) -> EndpointBuilder;
+    fn node(builder: NodeBuilder) -> NodeBuilder;
+}
 
-impl Network for Septa {
+pub(crate) struct Defaults;
+
+impl Setup for Defaults {
+    fn endpoint(builder: EndpointBuilder) -> EndpointBuilder {
+        builder
+    }
+
+    fn node(builder: NodeBuilder) -> NodeBuilder {
+        builder
+    }
+}
+
+pub(crate) struct Septa<S>(Endpoint, PhantomData<S>);
+
+impl<S: Setup> Network for Septa<S> {
     type Connection = Connection;
     type Stream = Stream;
     type Messages = StreamMessages<Self>;
 
     fn new() -> Result<Self, Failure> {
         let identity = Identity::generate(TokioRuntime::current()?.seed());
-        Ok(Self(septa_tokio::build(Endpoint::builder(identity).serve([PROTOCOL]))?))
+        Ok(Self(septa_tokio::build(S::endpoint(Endpoint::builder(identity).serve([PROTOCOL])))?, PhantomData))
     }
 
     async fn listen(&self, server: Arc<Server>) -> Result<String, Failure> {
         let listener = self.0.listen(&"/ip4/127.0.0.1/tcp/0".parse()?).await?;
         let address = listener.local_addr().with_peer(self.0.peer_id())?;
-        tokio::spawn(accept(listener, server));
+        tokio::spawn(accept::<S>(listener, server));
         Ok(address.to_string())
     }
 
@@ -54,23 +75,23 @@ impl Network for Septa {
     }
 }
 
-async fn accept(listener: Listener, server: Arc<Server>) {
+async fn accept<S: Setup>(listener: Listener, server: Arc<Server>) {
     loop {
         match listener.accept().await {
-            Ok(connection) => drop(tokio::spawn(serve(connection, server.clone()))),
+            Ok(connection) => drop(tokio::spawn(serve::<S>(connection, server.clone()))),
             Err(AcceptError::ShutDown) => return,
             Err(error) => server.failed(error),
         }
     }
 }
 
-async fn serve(connection: Connection, server: Arc<Server>) {
+async fn serve<S: Setup>(connection: Connection, server: Arc<Server>) {
     let _counted = server.connection();
     let reason = loop {
         match connection.accept_stream().await {
             Ok(stream) => {
                 let server = server.clone();
-                tokio::spawn(async move { server.serve::<Septa>(stream).await });
+                tokio::spawn(async move { server.serve::<Septa<S>>(stream).await });
             }
             Err(reason) => break reason,
         }

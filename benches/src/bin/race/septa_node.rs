@@ -1,30 +1,31 @@
 //! Messages on a channel between two nodes of Septa on tokio, with their defaults.
 
-use std::sync::Arc;
+use std::{marker::PhantomData, sync::Arc};
 
 use septa_core::{Identity, PeerId, ProtocolId};
 use septa_driver::{Channel, Connection, Node, Runtime as _, Stream, channel::Received};
 use septa_race_scenarios::{Failure, Messages, Network, Server};
 use septa_tokio::TokioRuntime;
 
-use crate::septa;
+use crate::septa::{Septa, Setup};
 
 const PROTOCOL: ProtocolId = ProtocolId::from_static("/race/1");
 
-pub(crate) struct SeptaNode {
+pub(crate) struct SeptaNode<S> {
     node: Node,
     channel: Channel,
+    setup: PhantomData<S>,
 }
 
-impl Network for SeptaNode {
+impl<S: Setup> Network for SeptaNode<S> {
     type Connection = Connection;
     type Stream = Stream;
     type Messages = ChannelMessages;
 
     fn new() -> Result<Self, Failure> {
         let identity = Identity::generate(TokioRuntime::current()?.seed());
-        let node = septa_tokio::build_node(Node::builder(identity))?;
-        Ok(Self { channel: node.channel("race")?, node })
+        let node = septa_tokio::build_node(S::node(Node::builder(identity)))?;
+        Ok(Self { channel: node.channel("race")?, node, setup: PhantomData })
     }
 
     async fn listen(&self, server: Arc<Server>) -> Result<String, Failure> {
@@ -47,7 +48,7 @@ impl Network for SeptaNode {
     }
 
     async fn close(connection: Connection) -> Result<(), Failure> {
-        septa::Septa::close(connection).await
+        Septa::<S>::close(connection).await
     }
 }
 

@@ -3,7 +3,7 @@
 use septa_race_scenarios::{Scenario, median, ratios};
 use serde_json::json;
 
-use crate::{Variant, metrics::Metric, process::Run};
+use crate::{metrics::Metric, process::Run, variant::Variant};
 
 /// All rounds of one variant in one scenario.
 pub(crate) struct Outcome {
@@ -30,7 +30,7 @@ impl Outcome {
     }
 }
 
-const NAME_WIDTH: usize = 22;
+const NAME_WIDTH: usize = 28;
 const WIDTH: usize = 28;
 
 /// Prints a table with the median, minimum and maximum over the rounds.
@@ -42,13 +42,12 @@ pub(crate) fn print(scenario: Scenario, outcomes: &[Outcome]) {
     print_row(scenario.name(), &units);
     for outcome in outcomes {
         let cells = outcome.metrics.iter().zip(&outcome.rounds).map(|(metric, rounds)| cell(rounds, metric.digits));
-        print_row(&format!("  {}", outcome.variant.name()), &cells.collect::<Vec<_>>());
+        print_row(&format!("  {}", outcome.variant), &cells.collect::<Vec<_>>());
     }
-    let septa = outcomes.iter().find(|outcome| outcome.variant == Variant::Septa);
-    for other in outcomes.iter().filter(|outcome| outcome.variant != Variant::Septa) {
-        if let Some(septa) = septa {
+    for septa in outcomes.iter().filter(|outcome| outcome.variant.is_septa()) {
+        for other in outcomes.iter().filter(|other| other.variant > septa.variant) {
             let cells = septa.ratios(other).map(|ratios| cell(&ratios, 2));
-            print_row(&format!("  septa / {}", other.variant.name()), &cells.collect::<Vec<_>>());
+            print_row(&format!("  {} / {}", septa.variant, other.variant), &cells.collect::<Vec<_>>());
         }
     }
     println!();
@@ -71,7 +70,7 @@ pub(crate) fn print_json(scenario: Scenario, outcomes: &[Outcome]) {
         for (metric, rounds) in outcome.metrics.iter().zip(&outcome.rounds) {
             let line = json!({
                 "scenario": scenario.name(),
-                "variant": outcome.variant.name(),
+                "variant": outcome.variant.to_string(),
                 "unit": metric.unit,
                 "median": median(rounds),
                 "rounds": rounds,

@@ -5,8 +5,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use futures_util::io::{AsyncReadExt, AsyncWriteExt, BufWriter};
-use septa_race_scenarios::{Failure, Messages, Network, READ_LEN, Server, read_to_end};
+use septa_race_scenarios::{Failure, Framed, Network, Server, count_frames};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
 
@@ -15,24 +14,14 @@ pub(crate) struct Tcp;
 impl Network for Tcp {
     type Connection = Mutex<Option<TcpStream>>;
     type Stream = Compat<TcpStream>;
-    type Messages = Framed;
+    type Messages = Framed<Self>;
 
     fn new() -> Result<Self, Failure> {
         Ok(Self)
     }
 
     async fn listen(&self, server: Arc<Server>) -> Result<String, Failure> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let address = listener.local_addr()?;
-        tokio::spawn(async move {
-            loop {
-                match listener.accept().await {
-                    Ok((stream, _)) => drop(tokio::spawn(serve(stream, server.clone()))),
-                    Err(error) => server.failed(error),
-                }
-            }
-        });
-        Ok(address.to_string())
+        listen::<Self>(server, |stream| stream).await
     }
 
     async fn dial(&self, address: &str) -> Result<Self::Connection, Failure> {
@@ -46,15 +35,12 @@ impl Network for Tcp {
         Ok(stream.ok_or("TCP has only one stream")?.compat())
     }
 
-    async fn messages(&self, address: &str) -> Result<Framed, Failure> {
-        let stream = Self::open(&self.dial(address).await?).await?;
-        Ok(Framed(BufWriter::with_capacity(READ_LEN, stream)))
+    async fn messages(&self, address: &str) -> Result<Framed<Self>, Failure> {
+        Framed::dial(self, address).await
     }
 
     async fn count_messages(stream: &mut Self::Stream, _: usize) -> io::Result<u64> {
-        let mut frames = Frames::default();
-        read_to_end(stream, |piece| frames.read(piece)).await?;
-        Ok(frames.count)
+        count_frames(stream).await
     }
 
     /// Does nothing: dropping the stream has already closed the connection.
@@ -63,50 +49,28 @@ impl Network for Tcp {
     }
 }
 
-async fn serve(stream: TcpStream, server: Arc<Server>) {
+/// Turns an accepted socket into the stream of a variant.
+type Wrap<N> = fn(Compat<TcpStream>) -> <N as Network>::Stream;
+
+/// Listens on a free port, and serves each socket as one stream of `N`.
+pub(crate) async fn listen<N: Network>(server: Arc<Server>, wrap: Wrap<N>) -> Result<String, Failure> {
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let address = listener.local_addr()?;
+    tokio::spawn(async move {
+        loop {
+            match listener.accept().await {
+                Ok((stream, _)) => drop(tokio::spawn(serve::<N>(stream, server.clone(), wrap))),
+                Err(error) => server.failed(error),
+            }
+        }
+    });
+    Ok(address.to_string())
+}
+
+async fn serve<N: Network>(stream: TcpStream, server: Arc<Server>, wrap: Wrap<N>) {
     let _counted = server.connection();
     match stream.set_nodelay(true) {
-        Ok(()) => server.serve::<Tcp>(stream.compat()).await,
+        Ok(()) => server.serve::<N>(wrap(stream.compat())).await,
         Err(error) => server.failed(error),
-    }
-}
-
-/// Messages with four-byte length prefixes, buffered until 64 KiB are ready.
-pub(crate) struct Framed(BufWriter<Compat<TcpStream>>);
-
-impl Messages for Framed {
-    async fn send(&mut self, message: &[u8]) -> Result<(), Failure> {
-        self.0.write_all(&u32::try_from(message.len())?.to_be_bytes()).await?;
-        Ok(self.0.write_all(message).await?)
-    }
-
-    async fn finish(mut self) -> Result<u64, Failure> {
-        self.0.close().await?;
-        let mut received = [0; 8];
-        self.0.get_mut().read_exact(&mut received).await?;
-        Ok(u64::from_be_bytes(received))
-    }
-}
-
-/// Splits received bytes into messages.
-#[derive(Default)]
-struct Frames {
-    /// An incomplete message or prefix.
-    begun: Vec<u8>,
-    count: u64,
-}
-
-impl Frames {
-    fn read(&mut self, piece: &[u8]) {
-        self.begun.extend_from_slice(piece);
-        let mut rest = &self.begun[..];
-        while let Some((prefix, behind)) = rest.split_first_chunk() {
-            let Some((message, behind)) = behind.split_at_checked(u32::from_be_bytes(*prefix) as usize) else { break };
-            std::hint::black_box(message);
-            self.count += 1;
-            rest = behind;
-        }
-        let left = rest.len();
-        self.begun.drain(..self.begun.len() - left);
     }
 }

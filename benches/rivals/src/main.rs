@@ -1,0 +1,32 @@
+//! tokio-rustls, quinn and litep2p as nodes in the races against Septa.
+//!
+//! The first argument names the variant. See `septa_race_scenarios::node` for the others.
+
+mod certificate;
+#[cfg(feature = "litep2p")]
+mod lite;
+mod quic;
+mod tls;
+
+use std::process::ExitCode;
+
+use septa_race_scenarios::node;
+
+fn main() -> ExitCode {
+    let mut arguments = std::env::args().skip(1);
+    let variant = arguments.next().unwrap_or_default();
+    let arguments: Vec<String> = arguments.collect();
+    match variant.as_str() {
+        #[cfg(feature = "litep2p")]
+        "litep2p" => node::main::<lite::Lite>(&arguments),
+        "quinn" => node::main::<quic::Quic<false>>(&arguments),
+        "quinn-jumbo" => node::main::<quic::Quic<true>>(&arguments),
+        "rustls-chacha" => node::main::<tls::Tls<certificate::ChaCha>>(&arguments),
+        "rustls-aes" => node::main::<tls::Tls<certificate::Aes>>(&arguments),
+        "rustls-mutual" => node::main::<tls::Tls<certificate::Mutual>>(&arguments),
+        _ => {
+            println!("error this program was built without a variant '{variant}'");
+            ExitCode::FAILURE
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! The implementations that take part, and the program that holds each.
+
+use std::{fmt, process::ExitCode};
+
+use clap::ValueEnum;
+use septa_race_scenarios::{Scenario, node};
+
+use crate::{
+    noise_loop::NoiseLoop,
+    septa::{Defaults, Septa, Setup},
+    septa_node::SeptaNode,
+    tcp::Tcp,
+};
+
+/// An implementation that takes part in a race. A variant of Septa is divided by each variant after it in this list.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(crate) enum Variant {
+    Septa,
+    RustLibp2p,
+    Litep2p,
+    Quinn,
+    QuinnJumbo,
+    RustlsChacha,
+    RustlsAes,
+    RustlsMutual,
+    NoiseLoop,
+    Tcp,
+}
+
+/// The program that runs the nodes of a variant.
+pub(crate) enum Program {
+    This,
+    RustLibp2p,
+    Rivals,
+}
+
+impl Variant {
+    pub(crate) fn is_septa(self) -> bool {
+        self <= Self::Septa
+    }
+
+    pub(crate) fn program(self) -> Program {
+        match self {
+            Self::RustLibp2p => Program::RustLibp2p,
+            Self::Litep2p | Self::Quinn | Self::QuinnJumbo => Program::Rivals,
+            Self::RustlsChacha | Self::RustlsAes | Self::RustlsMutual => Program::Rivals,
+            _ => Program::This,
+        }
+    }
+
+    pub(crate) fn runs(self, scenario: Scenario) -> bool {
+        match self {
+            // It keeps at most two connections to a peer.
+            Self::Litep2p => !matches!(scenario, Scenario::Connections | Scenario::Idle),
+            // Elsewhere the datagrams are small anyway.
+            Self::QuinnJumbo => matches!(scenario, Scenario::Bulk | Scenario::Channel),
+            Self::RustlsChacha | Self::RustlsAes | Self::Tcp => !scenario.needs_streams(),
+            // Only its handshake differs from that of `RustlsAes`.
+            Self::RustlsMutual => matches!(scenario, Scenario::Connections | Scenario::Idle),
+            Self::NoiseLoop => matches!(scenario, Scenario::Bulk | Scenario::RoundTrip | Scenario::RoundTripOneProcess),
+            _ => true,
+        }
+    }
+
+    /// Runs one end of a race. Returns `None` if another program holds the variant.
+    pub(crate) fn run_node(self, arguments: &[String]) -> Option<ExitCode> {
+        match self {
+            Self::Septa => Some(run_septa::<Defaults>(arguments)),
+            Self::NoiseLoop => Some(node::main::<NoiseLoop>(arguments)),
+            Self::Tcp => Some(node::main::<Tcp>(arguments)),
+            _ => None,
+        }
+    }
+}
+
+fn run_septa<S: Setup>(arguments: &[String]) -> ExitCode {
+    if arguments.iter().any(|argument| argument == Scenario::Channel.name()) {
+        node::main::<SeptaNode<S>>(arguments)
+    } else {
+        node::main::<Septa<S>>(arguments)
+    }
+}
+
+impl fmt::Display for Variant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().ok_or(fmt::Error)?.get_name())
+    }
+}
