@@ -59,6 +59,7 @@ impl<N: Network> Client<N> {
             Scenario::Streams1 => self.streams(1, length).await?,
             Scenario::Streams16 => self.streams(16, length).await?,
             Scenario::Idle => return Ok((Vec::new(), self.idle().await?)),
+            Scenario::Scale => return Err("scale-dial runs this scenario".into()),
         };
         Ok((results, Vec::new()))
     }
@@ -235,7 +236,7 @@ async fn ask<N: Network>(connection: &N::Connection) -> Result<(), Failure> {
 }
 
 /// Reads to the end of the stream, and fails unless the data equals `expected`.
-async fn expect_end(stream: &mut (impl AsyncReadExt + Unpin), expected: &[u8]) -> Result<(), Failure> {
+pub(crate) async fn expect_end(stream: &mut (impl AsyncReadExt + Unpin), expected: &[u8]) -> Result<(), Failure> {
     let mut rest = Vec::with_capacity(8);
     stream.read_to_end(&mut rest).await?;
     if rest != expected {

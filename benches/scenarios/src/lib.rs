@@ -6,6 +6,7 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 
 mod client;
+mod flows;
 mod framed;
 mod measure;
 mod messages;

@@ -21,8 +21,17 @@ pub fn cpu_time() -> Result<Duration, Failure> {
 /// It is summed page by page, because the `statm` counters may lag by a fraction of a KiB for each of a thousand
 /// connections.
 pub(crate) fn resident_kib() -> Result<f64, Failure> {
+    rollup_kib("Rss:")
+}
+
+/// Returns the resident memory without pages of code, in KiB. Those would outweigh a few connections.
+pub(crate) fn anonymous_kib() -> Result<f64, Failure> {
+    rollup_kib("Anonymous:")
+}
+
+fn rollup_kib(field: &str) -> Result<f64, Failure> {
     let text = fs::read_to_string("/proc/self/smaps_rollup")?;
-    let line = text.lines().find_map(|line| line.strip_prefix("Rss:")).ok_or("smaps_rollup has no Rss")?;
+    let line = text.lines().find_map(|line| line.strip_prefix(field)).ok_or("smaps_rollup lacks a field")?;
     Ok(line.trim().trim_end_matches(" kB").parse()?)
 }
 

@@ -1,22 +1,31 @@
 //! A process that serves or dials, and the line protocol that controls it.
 //!
-//! The arguments are `serve SCENARIO WORKERS`, `dial SCENARIO WORKERS ADDRESS SECONDS`, `both SCENARIO WORKERS SECONDS`
-//! or `once`. A node writes the following to standard output, in order. Brackets show the lines that it waits for on
-//! standard input.
+//! The arguments are `serve SCENARIO WORKERS`, `dial SCENARIO WORKERS ADDRESS SECONDS`, `both SCENARIO WORKERS SECONDS`,
+//! `once`, `scale-serve WORKERS` or `scale-dial WORKERS ADDRESS CONNECTIONS STREAMS`. A node writes the following to
+//! standard output, in order. Brackets show the lines that it waits for on standard input.
 //!
 //! * serving: `listening ADDRESS`, \[`mark`\], `marked`, \[`report`\], results, `done`, \[end of input\]
 //! * dialing, or both: `ready`, \[`go`\], results, `done`, \[end of input\]
 //! * once, for counting system calls: `listening ADDRESS`, then `echoed` after it has connected to itself and echoed
 //!   one byte
+//! * scaling: `listening ADDRESS` or `ready`, then results and `done` for each order. Both ends take \[`sample`\] at any
+//!   time, and the server the cheaper \[`count`\]. The client also takes \[`open`\], \[`push`\] and \[`finish`\], in that
+//!   order.
 //!
 //! A result is a line `result NAME NUMBER`. Measurement of a process starts at `mark` or `go`. On a fatal error, a node
 //! writes `error TEXT` and exits.
 
-use std::{io, process::ExitCode, sync::Arc, time::Duration};
+use std::{
+    io,
+    process::ExitCode,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use crate::{
     client::{Client, Results},
-    measure::{cpu_time, resident_kib},
+    flows::Flows,
+    measure::{anonymous_kib, cpu_time, resident_kib},
     network::{Failure, Network},
     scenario::Scenario,
     server::Server,
@@ -53,6 +62,10 @@ fn start<N: Network>(args: &[String]) -> Result<(), Failure> {
         }
         ["both", scenario, workers, seconds] => on_workers(workers, both::<N>(scenario.parse()?, length(seconds)?)),
         ["once"] => on_workers("1", once::<N>()),
+        ["scale-serve", workers] => on_workers(workers, scale_serve::<N>()),
+        ["scale-dial", workers, address, connections, streams] => {
+            on_workers(workers, scale_dial::<N>(address.to_owned(), connections.parse()?, streams.parse()?))
+        }
         _ => Err(format!("a node cannot be started with {args:?}").into()),
     }
 }
@@ -127,6 +140,46 @@ async fn once<N: Network>() -> Result<(), Failure> {
     println!("echoed");
     drop(held);
     Ok(())
+}
+
+async fn scale_serve<N: Network>() -> Result<(), Failure> {
+    let (server, network, started) = (Server::new(Scenario::Scale), N::for_scenario(Scenario::Scale)?, Instant::now());
+    println!("listening {}", network.listen(server.clone()).await?);
+    let counts = || server.counts().map(|(name, count)| (name, count as f64)).to_vec();
+    loop {
+        match next_line().await?.as_str() {
+            "count" => print(&counts()),
+            "sample" => print(&[counts(), sample(started)?].concat()),
+            END => return Ok(()),
+            line => return Err(format!("unexpected order '{line}'").into()),
+        }
+        println!("done");
+    }
+}
+
+async fn scale_dial<N: Network>(address: String, connections: usize, streams: usize) -> Result<(), Failure> {
+    let (network, started) = (N::for_scenario(Scenario::Scale)?, Instant::now());
+    // The first connection also allocates what later ones share.
+    Flows::open(&network, &address, 1, 1).await?.finish().await?;
+    println!("ready");
+    let mut flows = None;
+    loop {
+        match next_line().await?.as_str() {
+            "sample" => print(&sample(started)?),
+            "open" => flows = Some(Flows::open(&network, &address, connections, streams).await?),
+            "push" => flows.as_mut().ok_or("nothing is open")?.push(),
+            "finish" => println!("result bytes {}", flows.take().ok_or("nothing is open")?.finish().await?),
+            END => return Ok(()),
+            line => return Err(format!("unexpected order '{line}'").into()),
+        }
+        println!("done");
+    }
+}
+
+/// Returns the usage of the process, and the time since `started`.
+fn sample(started: Instant) -> Result<Results, Failure> {
+    let seconds = started.elapsed().as_secs_f64();
+    Ok(vec![("seconds", seconds), ("cpu_s", cpu_time()?.as_secs_f64()), ("resident_kib", anonymous_kib()?)])
 }
 
 async fn within<T>(length: Duration, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {

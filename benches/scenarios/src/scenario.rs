@@ -25,10 +25,12 @@ pub enum Scenario {
     Streams16,
     /// A thousand connections without streams.
     Idle,
+    /// A chosen number of connections and streams that all send at once. It is not part of [`Self::ALL`].
+    Scale,
 }
 
 impl Scenario {
-    /// All scenarios, in display order.
+    /// The scenarios of a race, in display order.
     pub const ALL: [Self; 9] = [
         Self::Bulk,
         Self::Messages,
@@ -53,6 +55,7 @@ impl Scenario {
             Self::Streams1 => "streams-1",
             Self::Streams16 => "streams-16",
             Self::Idle => "idle",
+            Self::Scale => "scale",
         }
     }
 

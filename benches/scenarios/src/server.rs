@@ -10,7 +10,7 @@ use std::{
 
 use futures_util::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use crate::{messages::MESSAGE_LEN, network::Network, scenario::Scenario};
+use crate::{flows::meter, messages::MESSAGE_LEN, network::Network, scenario::Scenario};
 
 /// The maximum number of bytes per read.
 pub const READ_LEN: usize = 64 * 1024;
@@ -26,6 +26,8 @@ pub struct Server {
     open: AtomicU64,
     served: AtomicU64,
     failed: AtomicU64,
+    /// Counted only in [`Scenario::Scale`].
+    bytes: AtomicU64,
 }
 
 /// A guard that counts a connection as open until it is dropped.
@@ -39,8 +41,8 @@ impl Drop for ServedConnection {
 
 impl Server {
     pub(crate) fn new(scenario: Scenario) -> Arc<Self> {
-        let [accepted, open, served, failed] = [const { AtomicU64::new(0) }; 4];
-        Arc::new(Self { scenario, accepted, open, served, failed })
+        let [accepted, open, served, failed, bytes] = [const { AtomicU64::new(0) }; 5];
+        Arc::new(Self { scenario, accepted, open, served, failed, bytes })
     }
 
     /// Counts a new connection.
@@ -63,6 +65,7 @@ impl Server {
             Scenario::Bulk | Scenario::Messages => self.sink(&mut stream).await,
             Scenario::Channel => self.count::<N>(&mut stream).await,
             Scenario::Streams1 | Scenario::Streams16 => self.answer(&mut stream).await,
+            Scenario::Scale => meter::<N>(&mut stream, &self.bytes).await,
             _ => self.echo::<N>(&mut stream).await,
         };
         if let Err(error) = outcome {
@@ -72,9 +75,15 @@ impl Server {
         let _ = stream.close().await;
     }
 
-    pub(crate) fn counts(&self) -> [(&'static str, u64); 4] {
-        [("accepted", &self.accepted), ("open", &self.open), ("served", &self.served), ("failed", &self.failed)]
-            .map(|(name, count)| (name, count.load(Relaxed)))
+    pub(crate) fn counts(&self) -> [(&'static str, u64); 5] {
+        [
+            ("accepted", &self.accepted),
+            ("open", &self.open),
+            ("served", &self.served),
+            ("failed", &self.failed),
+            ("bytes", &self.bytes),
+        ]
+        .map(|(name, count)| (name, count.load(Relaxed)))
     }
 
     async fn sink(&self, stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<()> {

@@ -5,14 +5,16 @@
 
 mod metrics;
 mod noise_loop;
+mod plot;
 mod process;
+mod scale;
 mod septa;
 mod septa_node;
 mod table;
 mod tcp;
 mod variant;
 
-use std::{error::Error, process::ExitCode, time::Duration};
+use std::{error::Error, path::PathBuf, process::ExitCode, time::Duration};
 
 use clap::{Args, Parser, Subcommand, ValueEnum as _};
 use septa_race_scenarios::Scenario;
@@ -20,7 +22,8 @@ use septa_race_scenarios::Scenario;
 use crate::{
     metrics::metrics,
     process::{Processes, Programs},
-    table::Outcome,
+    scale::{Axis, Point},
+    table::{Heat, Outcome},
     variant::Variant,
 };
 
@@ -61,6 +64,16 @@ struct Race {
     /// Print one JSON object per line instead of tables
     #[arg(long)]
     json: bool,
+    /// Measure growing numbers of `connections` and `streams` instead, for Septa and plain TCP
+    #[arg(long)]
+    scale: bool,
+    /// The numbers for --scale [default: powers of ten, up to 5,000 connections and 10,000 streams]
+    #[arg(long, value_delimiter = ',', requires = "scale")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    counts: Vec<u32>,
+    /// Also draw the results in this SVG file
+    #[arg(long, value_name = "FILE")]
+    plot: Option<PathBuf>,
     #[command(flatten)]
     programs: Programs,
 }
@@ -70,7 +83,7 @@ fn main() -> ExitCode {
     if let Some(NodeCommand::Node { variant, arguments }) = arguments.node {
         return variant.run_node(&arguments).unwrap_or_else(|| failed(format!("{variant} is in another program")));
     }
-    match race(&arguments.race) {
+    match arguments.race.run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => failed(error),
     }
@@ -81,42 +94,76 @@ fn failed(error: impl std::fmt::Display) -> ExitCode {
     ExitCode::FAILURE
 }
 
-fn race(race: &Race) -> Result<(), Box<dyn Error>> {
-    let length = Duration::try_from_secs_f64(race.seconds)?;
-    let is_name = |text: &str| Scenario::ALL.iter().any(|scenario| scenario.name() == text);
-    let chosen = |scenario: &Scenario| {
-        let name = scenario.name();
-        race.only.is_empty() || race.only.iter().any(|only| name == only || (!is_name(only) && name.starts_with(only)))
-    };
-    let scenarios: Vec<Scenario> = Scenario::ALL.into_iter().filter(chosen).collect();
-    if scenarios.is_empty() {
-        let names: Vec<&str> = Scenario::ALL.into_iter().map(Scenario::name).collect();
-        return Err(format!("--only takes beginnings of these: {}", names.join(", ")).into());
-    }
-    let processes = Processes::new(race.programs.clone(), race.workers, length)?;
-    for scenario in scenarios {
-        let mut outcomes: Vec<Outcome> = race
-            .variants
-            .iter()
-            .filter(|variant| variant.runs(scenario))
-            .map(|variant| Outcome::new(*variant, metrics(scenario)))
-            .collect();
-        for round in 0..race.rounds {
-            // Each run warms the machine up for the next, so the variants rotate through all positions.
-            if round > 0 && !outcomes.is_empty() {
-                outcomes.rotate_left(1);
-            }
-            for outcome in &mut outcomes {
-                let run = processes.run(outcome.variant, scenario);
-                outcome.add(&run.map_err(|error| format!("{} {scenario}: {error}", outcome.variant))?);
-            }
-        }
-        outcomes.sort_by_key(|outcome| race.variants.iter().position(|variant| *variant == outcome.variant));
-        if race.json {
-            table::print_json(scenario, &outcomes);
+impl Race {
+    fn run(&self) -> Result<(), Box<dyn Error>> {
+        let processes =
+            Processes::new(self.programs.clone(), self.workers, Duration::try_from_secs_f64(self.seconds)?)?;
+        let caption = format!(
+            "Medians of {} interleaved rounds; thin lines span all rounds. Two processes over loopback, on {} cores.",
+            self.rounds,
+            std::thread::available_parallelism()?
+        );
+        let picture = if self.scale {
+            plot::scale(&self.scale(&processes)?, &caption)
         } else {
-            table::print(scenario, &outcomes);
+            plot::race(&self.race(&processes)?, &caption)
+        };
+        if let Some(file) = &self.plot {
+            std::fs::write(file, picture).map_err(|error| format!("cannot write {}: {error}", file.display()))?;
         }
+        Ok(())
     }
-    Ok(())
+
+    fn race(&self, processes: &Processes) -> Result<Vec<Heat>, Box<dyn Error>> {
+        let mut heats = Vec::new();
+        for scenario in self.chosen(&Scenario::ALL, Scenario::name)? {
+            let variants = self.variants.iter().filter(|variant| variant.runs(scenario));
+            let mut outcomes: Vec<Outcome> =
+                variants.map(|variant| Outcome::new(*variant, metrics(scenario))).collect();
+            for round in 0..self.rounds {
+                // Each run warms the machine up for the next, so the variants rotate through all positions.
+                if round > 0 && !outcomes.is_empty() {
+                    outcomes.rotate_left(1);
+                }
+                for outcome in &mut outcomes {
+                    let run = processes.run(outcome.variant, scenario);
+                    outcome.add(&run.map_err(|error| format!("{} {scenario}: {error}", outcome.variant))?);
+                }
+            }
+            outcomes.sort_by_key(|outcome| self.variants.iter().position(|variant| *variant == outcome.variant));
+            self.print(scenario.name(), &outcomes);
+            heats.push((scenario, outcomes));
+        }
+        Ok(heats)
+    }
+
+    fn scale(&self, processes: &Processes) -> Result<Vec<Point>, Box<dyn Error>> {
+        let mut points = Vec::new();
+        for axis in self.chosen(&Axis::ALL, Axis::name)? {
+            let counts = if self.counts.is_empty() { &axis.counts()[..] } else { &self.counts };
+            points.extend(counts.iter().map(|count| Point::new(axis, *count, &self.variants)));
+        }
+        // A round covers all counts, so that drift in the machine's speed does not look like a slope.
+        for _ in 0..self.rounds {
+            points.iter_mut().try_for_each(|point| point.measure(processes))?;
+        }
+        points.iter().for_each(|point| self.print(&point.name(), &point.outcomes));
+        Ok(points)
+    }
+
+    /// Returns the items that `--only` selects. A whole name selects only its own item.
+    fn chosen<T: Copy>(&self, all: &[T], name: fn(T) -> &'static str) -> Result<Vec<T>, Box<dyn Error>> {
+        let names: Vec<&str> = all.iter().copied().map(name).collect();
+        let selects = |only: &str, name: &str| name == only || (!names.contains(&only) && name.starts_with(only));
+        let is_chosen = |item: &T| self.only.is_empty() || self.only.iter().any(|only| selects(only, name(*item)));
+        let chosen: Vec<T> = all.iter().copied().filter(is_chosen).collect();
+        if chosen.is_empty() {
+            return Err(format!("--only takes beginnings of these: {}", names.join(", ")).into());
+        }
+        Ok(chosen)
+    }
+
+    fn print(&self, name: &str, outcomes: &[Outcome]) {
+        if self.json { table::print_json(name, outcomes) } else { table::print(name, outcomes) }
+    }
 }

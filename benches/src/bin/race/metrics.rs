@@ -47,6 +47,14 @@ const IDLE: &[Metric] = &[
     metric("client KiB each", 2, |run| kib_each(run.client("grown_kib"), run.client("held"))),
     metric("server KiB each", 2, |run| kib_each(run.server("grown_kib"), run.server("open"))),
 ];
+/// Memory is that of both processes together.
+pub(crate) const SCALE: &[Metric] = &[
+    metric("MB/s", 0, |run| run.client("bytes_per_s") / 1e6),
+    metric("CPU s/GB", 3, |run| run.client("cores") / (run.client("bytes_per_s") / 1e9)),
+    metric("KiB each, silent", 2, |run| run.client("silent_kib")),
+    metric("KiB each, all sending", 0, |run| run.client("busy_kib")),
+    metric("CPU us to open each", 0, |run| run.client("open_cpu_s") * 1e6),
+];
 
 /// Returns the metrics of `scenario`, most important first.
 pub(crate) fn metrics(scenario: Scenario) -> &'static [Metric] {
@@ -57,5 +65,6 @@ pub(crate) fn metrics(scenario: Scenario) -> &'static [Metric] {
         Scenario::Connections => CONNECTIONS,
         Scenario::Streams1 | Scenario::Streams16 => STREAMS,
         Scenario::Idle => IDLE,
+        Scenario::Scale => SCALE,
     }
 }

@@ -53,8 +53,8 @@ pub(crate) struct Programs {
 pub(crate) struct Processes {
     this: PathBuf,
     programs: Programs,
-    workers: String,
-    length: Duration,
+    pub(crate) workers: String,
+    pub(crate) length: Duration,
 }
 
 impl Processes {
@@ -99,10 +99,19 @@ impl Processes {
         Ok(run)
     }
 
-    fn start(&self, name: &'static str, variant: Variant, arguments: &[&str]) -> Result<Node, Box<dyn Error>> {
+    pub(crate) fn start(
+        &self,
+        name: &'static str,
+        variant: Variant,
+        arguments: &[&str],
+    ) -> Result<Node, Box<dyn Error>> {
         let mut command = self.command(variant)?;
         command.args(arguments);
-        Node::start(name, command, time_limit(self.length))
+        Node::start(name, command, self.time_limit())
+    }
+
+    pub(crate) fn time_limit(&self) -> Duration {
+        time_limit(self.length)
     }
 
     fn command(&self, variant: Variant) -> Result<Command, Box<dyn Error>> {
@@ -140,7 +149,7 @@ fn check(run: &Run, scenario: Scenario) -> Result<(), Box<dyn Error>> {
 }
 
 /// A child process, killed on drop.
-struct Node {
+pub(crate) struct Node {
     name: &'static str,
     child: Child,
     stdin: Option<ChildStdin>,
@@ -161,13 +170,13 @@ impl Node {
         Ok(Self { name, child, stdin, lines, limit })
     }
 
-    fn order(&mut self, order: &str) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn order(&mut self, order: &str) -> Result<(), Box<dyn Error>> {
         let stdin = self.stdin.as_mut().ok_or("standard input was closed")?;
         writeln!(stdin, "{order}").map_err(|error| format!("the {} takes no orders: {error}", self.name).into())
     }
 
     /// Reads the next line, which must start with `word`, and returns the rest of it.
-    fn expect(&self, word: &str) -> Result<String, Box<dyn Error>> {
+    pub(crate) fn expect(&self, word: &str) -> Result<String, Box<dyn Error>> {
         let (first, rest) = self.line(word)?;
         if first != word {
             return Err(format!("the {} said '{first} {rest}' instead of '{word}'", self.name).into());
@@ -175,7 +184,7 @@ impl Node {
         Ok(rest)
     }
 
-    fn results(&self) -> Result<BTreeMap<String, f64>, Box<dyn Error>> {
+    pub(crate) fn results(&self) -> Result<BTreeMap<String, f64>, Box<dyn Error>> {
         let mut results = BTreeMap::new();
         loop {
             let (word, rest) = self.line("done")?;
@@ -205,7 +214,7 @@ impl Node {
     }
 
     /// Stops the process gracefully.
-    fn end(mut self) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn end(mut self) -> Result<(), Box<dyn Error>> {
         drop(self.stdin.take());
         let started = Instant::now();
         while started.elapsed() < self.limit {

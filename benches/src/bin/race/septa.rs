@@ -2,12 +2,12 @@
 
 use std::{io, marker::PhantomData, sync::Arc};
 
-use septa_core::{Identity, ProtocolId};
+use septa_core::{Identity, ProtocolId, connection, yamux};
 use septa_driver::{
-    AcceptError, CloseReason, Connection, Endpoint, EndpointBuilder, Listener, NodeBuilder, Runtime as _, Stream,
-    expected_peer,
+    AcceptError, CloseReason, Connection, Endpoint, EndpointBuilder, Limits, Listener, NodeBuilder, Runtime as _,
+    Stream, expected_peer,
 };
-use septa_race_scenarios::{Failure, Network, Server, StreamMessages};
+use septa_race_scenarios::{Failure, Network, Scenario, Server, StreamMessages};
 use septa_tokio::TokioRuntime;
 
 const PROTOCOL: ProtocolId = ProtocolId::from_static("/race/1");
@@ -32,14 +32,36 @@ impl Setup for Defaults {
 
 pub(crate) struct Septa<S>(Endpoint, PhantomData<S>);
 
+impl<S: Setup> Septa<S> {
+    fn build(adjust: fn(EndpointBuilder) -> EndpointBuilder) -> Result<Self, Failure> {
+        let identity = Identity::generate(TokioRuntime::current()?.seed());
+        let builder = S::endpoint(adjust(Endpoint::builder(identity).serve([PROTOCOL])));
+        Ok(Self(septa_tokio::build(builder)?, PhantomData))
+    }
+}
+
+/// Allows more connections and streams than `--scale` opens, and a full window for each.
+fn raise_limits(builder: EndpointBuilder) -> EndpointBuilder {
+    const MAX: usize = 16 * 1024;
+    let budget = 2 * MAX * yamux::INITIAL_WINDOW as usize;
+    let memory = yamux::MemoryPool::new(yamux::MemoryLimits { hard_cap: budget, ..Default::default() });
+    let yamux = Arc::new(yamux::Config { max_streams: MAX, memory_budget: budget, memory, ..Default::default() });
+    builder
+        .limits(Limits { max_connections: MAX, ..Default::default() })
+        .connection_config(connection::Config { yamux, ..Default::default() })
+}
+
 impl<S: Setup> Network for Septa<S> {
     type Connection = Connection;
     type Stream = Stream;
     type Messages = StreamMessages<Self>;
 
     fn new() -> Result<Self, Failure> {
-        let identity = Identity::generate(TokioRuntime::current()?.seed());
-        Ok(Self(septa_tokio::build(S::endpoint(Endpoint::builder(identity).serve([PROTOCOL])))?, PhantomData))
+        Self::build(|builder| builder)
+    }
+
+    fn for_scenario(scenario: Scenario) -> Result<Self, Failure> {
+        if scenario == Scenario::Scale { Self::build(raise_limits) } else { Self::new() }
     }
 
     async fn listen(&self, server: Arc<Server>) -> Result<String, Failure> {

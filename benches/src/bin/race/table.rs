@@ -5,10 +5,13 @@ use serde_json::json;
 
 use crate::{metrics::Metric, process::Run, variant::Variant};
 
+/// All variants in one scenario.
+pub(crate) type Heat = (Scenario, Vec<Outcome>);
+
 /// All rounds of one variant in one scenario.
 pub(crate) struct Outcome {
     pub(crate) variant: Variant,
-    metrics: &'static [Metric],
+    pub(crate) metrics: &'static [Metric],
     /// The values of each metric, in round order.
     rounds: Vec<Vec<f64>>,
 }
@@ -24,9 +27,27 @@ impl Outcome {
         }
     }
 
+    pub(crate) fn spread(&self, metric: usize) -> Spread {
+        Spread::of(&self.rounds[metric])
+    }
+
     /// Returns each metric's ratios to `other`, round by round.
     fn ratios(&self, other: &Self) -> impl Iterator<Item = Vec<f64>> {
         self.rounds.iter().zip(&other.rounds).map(|(rounds, others)| ratios(rounds, others))
+    }
+}
+
+/// The median and the extremes of the rounds.
+pub(crate) struct Spread {
+    pub(crate) median: f64,
+    pub(crate) least: f64,
+    pub(crate) most: f64,
+}
+
+impl Spread {
+    fn of(rounds: &[f64]) -> Self {
+        let [least, most] = [f64::min, f64::max].map(|pick| rounds.iter().copied().fold(f64::NAN, pick));
+        Self { median: median(rounds), least, most }
     }
 }
 
@@ -36,10 +57,10 @@ const WIDTH: usize = 28;
 /// Prints a table with the median, minimum and maximum over the rounds.
 ///
 /// The same statistics follow for the round-by-round ratios of Septa to each other variant.
-pub(crate) fn print(scenario: Scenario, outcomes: &[Outcome]) {
+pub(crate) fn print(scenario: &str, outcomes: &[Outcome]) {
     let Some(first) = outcomes.first() else { return };
     let units: Vec<String> = first.metrics.iter().map(|metric| metric.unit.to_owned()).collect();
-    print_row(scenario.name(), &units);
+    print_row(scenario, &units);
     for outcome in outcomes {
         let cells = outcome.metrics.iter().zip(&outcome.rounds).map(|(metric, rounds)| cell(rounds, metric.digits));
         print_row(&format!("  {}", outcome.variant), &cells.collect::<Vec<_>>());
@@ -59,17 +80,16 @@ fn print_row(name: &str, cells: &[String]) {
 }
 
 fn cell(rounds: &[f64], digits: usize) -> String {
-    let least = rounds.iter().copied().fold(f64::INFINITY, f64::min);
-    let most = rounds.iter().copied().fold(f64::NEG_INFINITY, f64::max);
-    format!("{:.digits$} ({least:.digits$}-{most:.digits$})", median(rounds))
+    let Spread { median, least, most } = Spread::of(rounds);
+    format!("{median:.digits$} ({least:.digits$}-{most:.digits$})")
 }
 
 /// Prints one JSON object per variant and metric.
-pub(crate) fn print_json(scenario: Scenario, outcomes: &[Outcome]) {
+pub(crate) fn print_json(scenario: &str, outcomes: &[Outcome]) {
     for outcome in outcomes {
         for (metric, rounds) in outcome.metrics.iter().zip(&outcome.rounds) {
             let line = json!({
-                "scenario": scenario.name(),
+                "scenario": scenario,
                 "variant": outcome.variant.to_string(),
                 "unit": metric.unit,
                 "median": median(rounds),
