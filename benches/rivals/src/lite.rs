@@ -23,6 +23,8 @@ use tokio_util::compat::{Compat, TokioAsyncReadCompatExt as _};
 
 /// Longer than any run, so that the connection of the warm-up stays open.
 const KEEP_ALIVE: Duration = Duration::from_secs(3600);
+/// Fits into one Noise record, and is faster in bulk than the default of 16 KiB.
+const FRAME_LEN: usize = 65_000;
 
 /// A node that dials at most one peer.
 pub(crate) struct Lite {
@@ -41,7 +43,8 @@ impl Network for Lite {
         let server = Arc::new(OnceLock::new());
         let protocol = Protocol { inbox, server: server.clone(), peer: None, dial: None, opening: HashMap::new() };
         let listen_addresses = vec!["/ip4/127.0.0.1/tcp/0".parse()?];
-        let tcp = tcp::config::Config { listen_addresses, reuse_port: false, nodelay: true, ..Default::default() };
+        let mut tcp = tcp::config::Config { listen_addresses, reuse_port: false, nodelay: true, ..Default::default() };
+        tcp.yamux_config.set_split_send_size(FRAME_LEN);
         let config = ConfigBuilder::new().with_tcp(tcp).with_user_protocol(Box::new(protocol));
         let mut node = Litep2p::new(config.with_keep_alive_timeout(KEEP_ALIVE).build())?;
         let address = node.listen_addresses().next().ok_or("litep2p does not listen")?.to_string();
