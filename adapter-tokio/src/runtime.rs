@@ -1,7 +1,8 @@
 //! Implements [`Runtime`] on the current tokio runtime.
 
 use std::{
-    fmt, io,
+    fmt,
+    io::{self, Read as _},
     net::SocketAddr,
     pin::Pin,
     sync::Arc,
@@ -20,6 +21,7 @@ use septa_driver::{
         Acceptor, BoxFuture, InterfaceAddr, Runtime, Socket, SocketReader, SocketWriter, Timer, UdpBind, UdpSocket,
     },
 };
+use socket2::SockRef;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     net::{
@@ -181,6 +183,11 @@ impl SocketReader for TokioReader {
         let mut buffer = ReadBuf::new(buffer);
         ready!(Pin::new(&mut self.0).poll_read(cx, &mut buffer))?;
         Poll::Ready(Ok(buffer.filled().len()))
+    }
+
+    fn read_arrived(&mut self, buffer: &mut [u8]) -> usize {
+        // tokio's `try_read` also makes no system call before the reactor has seen the input.
+        (&*SockRef::from(self.0.as_ref())).read(buffer).unwrap_or(0)
     }
 }
 

@@ -201,16 +201,24 @@ impl ConnectionTask {
             Poll::Ready(Ok(0)) => self.end(cx, run, |core, now| core.handle_recv_eof(now)),
             Poll::Ready(Ok(count)) => self.received(cx, run, buffer.get_mut(..count).unwrap_or_default()),
             Poll::Ready(Err(error)) => self.end(cx, run, |core, now| tell_failure(core, now, &error, true)),
-            Poll::Pending if run.output_failed => {
-                let error = self.shared.lock_output().and_then(|mut output| output.take_error());
-                self.end(cx, run, |core, now| match error {
-                    Some(error) => tell_failure(core, now, &error, false),
-                    None => core.handle_io_error(now),
-                });
-            }
+            Poll::Pending if run.output_failed => self.receive_after_failure(cx, run, buffer),
             Poll::Pending => return false,
         }
         true
+    }
+
+    /// Reports the failed output once no input is left. That input can tell why the peer has closed, as a TLS alert
+    /// does.
+    #[cold]
+    fn receive_after_failure(&mut self, cx: &Context<'_>, run: &mut Run<'_>, buffer: &mut [u8]) {
+        if let count @ 1.. = self.reader.read_arrived(buffer) {
+            return self.received(cx, run, buffer.get_mut(..count).unwrap_or_default());
+        }
+        let error = self.shared.lock_output().and_then(|mut output| output.take_error());
+        self.end(cx, run, |core, now| match error {
+            Some(error) => tell_failure(core, now, &error, false),
+            None => core.handle_io_error(now),
+        });
     }
 
     /// Decrypts `data` before taking the connection's lock, and passes it to the core.

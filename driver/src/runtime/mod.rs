@@ -157,6 +157,14 @@ impl Socket {
 pub trait SocketReader: Send {
     /// Reads at least one byte into `buffer`, unless that is empty; 0 is the end of the input.
     fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>>;
+
+    /// Reads input that has arrived although [`poll_read`](Self::poll_read) is pending. Returns 0 if there is none.
+    ///
+    /// The driver calls this after a write has failed, to get the peer's last message. Only a runtime that waits for
+    /// a readiness event before it tries to read needs it. The default returns 0.
+    fn read_arrived(&mut self, _buffer: &mut [u8]) -> usize {
+        0
+    }
 }
 
 /// The output half of a [`Socket`].
