@@ -35,7 +35,7 @@ func run(args []string) error {
 		return runMdns()
 	}
 	if len(args) < 3 {
-		return errors.New("usage: peer KEY-TYPE SEED PORT [gossip OPTION... | dht MODE | nat OPTION...]")
+		return errors.New("usage: peer KEY-TYPE SEED PORT [gossip OPTION... | dht MODE | nat OPTION... | tls OPTION...]")
 	}
 	key, err := identity(args[0], args[1])
 	if err != nil {
@@ -49,13 +49,21 @@ func run(args []string) error {
 	if isInLab {
 		options = natOptions(args[2], args[4:])
 	}
-	node, err := libp2p.New(append(options, libp2p.Identity(key))...)
+	security := noiseOnly
+	hasTLS := len(args) > 3 && args[3] == "tls"
+	if hasTLS {
+		security = tlsOption(args[4:])
+	}
+	node, err := libp2p.New(append(options, libp2p.Identity(key), security)...)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
 	serve(node)
 	execute := command
+	if hasTLS {
+		execute = watchConnections(node).command
+	}
 	if len(args) > 3 && args[3] == "gossip" {
 		router, err := newGossip(node, args[4:])
 		if err != nil {

@@ -20,7 +20,7 @@ func (foundPrinter) HandlePeerFound(found peer.AddrInfo) {
 
 // Runs a node with the default listeners that prints what mDNS finds, until its input ends. It dials no peer.
 func runMdns() error {
-	node, err := libp2p.New()
+	node, err := libp2p.New(noiseOnly)
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import { handlers, identified, obey } from './commands.js'
 
 const [keyType, seed, port, mode, ...options] = process.argv.slice(2)
 const nat = mode === 'nat' ? await import('./nat.js') : undefined
+const tls = mode === 'tls' ? await import('./tls.js') : undefined
 const layer = mode === 'gossip' ? await import('./gossip.js') : mode === 'dht' ? await import('./dht.js') : nat
 const types = /** @type {const} */ ({ rsa: 'RSA', secp256k1: 'secp256k1' })
 // An Ed25519 key comes from the seed, so that a restarted node is the same peer.
@@ -24,7 +25,7 @@ const node = await createLibp2p({
   privateKey,
   addresses: { listen: [`/ip4/127.0.0.1/tcp/${port}`] },
   transports: [tcp()],
-  connectionEncrypters: [noise()],
+  connectionEncrypters: [tls?.encrypter(options) ?? noise()],
   streamMuxers: [yamux()],
   services: { identify: identify(), ping: ping(), ...(layer && { layer: /** @type {any} */ (layer.service(options)) }) },
   ...nat?.settings(port, options)
@@ -62,7 +63,7 @@ await obey({
   dial: address => node.dial(multiaddr(address)),
   ping: peer => node.services.ping.ping(peerIdFromString(peer)),
   identify: identified(node),
-  commands: layer?.commands(node.services.layer, node),
+  commands: tls?.commands(node) ?? layer?.commands(node.services.layer, node),
   open: async (peer, protocol) => {
     // A dial does not use a circuit that exists.
     const id = peerIdFromString(peer)

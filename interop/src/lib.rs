@@ -11,8 +11,10 @@ pub mod nat;
 mod rsa_key;
 mod rust_peer;
 mod serve;
+mod tls;
 
 pub use exchange::ECHO;
 pub use rsa_key::rsa_key;
 pub use rust_peer::{Event, RustPeer, RustPeerConfig, RustPeerError, WAIT};
 pub use serve::{FRAMES, Frames, PERF, RESET, SINK, frames};
+pub use tls::TlsConfig;

@@ -1,4 +1,4 @@
-//! A rust-libp2p node: TCP, Noise, Yamux, with ping, identify and the protocols of [`crate::serve`].
+//! A rust-libp2p node: TCP, Noise or TLS, Yamux, with ping, identify and the protocols of [`crate::serve`].
 //!
 //! # Wire behaviour of this release
 //!
@@ -62,7 +62,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::serve;
+use crate::{TlsConfig, serve, tls};
 
 /// The time limit of every wait in this crate; far above what loopback needs on a busy machine.
 pub const WAIT: Duration = Duration::from_secs(30);
@@ -78,6 +78,8 @@ pub struct RustPeerConfig {
     pub seed: Option<[u8; 32]>,
     /// A key of any type, instead of the seed.
     pub keypair: Option<Keypair>,
+    /// Replaces Noise with TLS.
+    pub tls: Option<TlsConfig>,
 }
 
 /// An error of a [`RustPeer`].
@@ -124,6 +126,13 @@ pub enum Event {
         peer: PeerId,
         /// Whether this side dialed.
         dialed: bool,
+    },
+    /// The first plaintext of a TLS connection has arrived.
+    TlsStarted {
+        /// The remote.
+        peer: PeerId,
+        /// Whether it is the header of multistream-select.
+        with_multistream: bool,
     },
     /// A connection has closed.
     ConnectionClosed {
@@ -355,29 +364,38 @@ fn build(keypair: Keypair, config: &RustPeerConfig, events: EventLog) -> Swarm<B
     if let Some(interval) = config.ping_interval {
         ping = ping.with_interval(interval);
     }
-    SwarmBuilder::with_existing_identity(keypair)
-        .with_tokio()
-        .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)
-        .expect("a fresh key signs")
-        .with_behaviour(|key| Behaviour {
-            ping: ping::Behaviour::new(ping),
-            identify: identify::Behaviour::new(identify::Config::new_with_signed_peer_record(
-                "/septa-interop/1.0.0".into(),
-                key,
-            )),
-            streams: libp2p_stream::Behaviour::new(),
-            serve: serve::Behaviour::new(events),
-        })
-        .expect("no behaviour fails")
-        .with_swarm_config(|swarm| {
-            // With the default of 128, further streams are dropped silently.
-            let swarm = swarm.with_max_negotiating_inbound_streams(512);
-            match config.idle_timeout {
-                Some(idle) => swarm.with_idle_connection_timeout(idle),
-                None => swarm,
-            }
-        })
-        .build()
+    let behaviour = |key: &Keypair| Behaviour {
+        ping: ping::Behaviour::new(ping),
+        identify: identify::Behaviour::new(identify::Config::new_with_signed_peer_record(
+            "/septa-interop/1.0.0".into(),
+            key,
+        )),
+        streams: libp2p_stream::Behaviour::new(),
+        serve: serve::Behaviour::new(events.clone()),
+    };
+    let limits = |swarm: libp2p::swarm::Config| {
+        // With the default of 128, further streams are dropped silently.
+        let swarm = swarm.with_max_negotiating_inbound_streams(512);
+        match config.idle_timeout {
+            Some(idle) => swarm.with_idle_connection_timeout(idle),
+            None => swarm,
+        }
+    };
+    let builder = SwarmBuilder::with_existing_identity(keypair).with_tokio();
+    // The security protocol is part of the builder's type until `build`.
+    match config.tls {
+        None => {
+            let builder = builder.with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default);
+            let builder = builder.expect("a fresh key signs").with_behaviour(behaviour);
+            builder.expect("no behaviour fails").with_swarm_config(limits).build()
+        }
+        Some(settings) => {
+            let upgrade = |key: &Keypair| tls::Upgrade::new(key, settings, events.clone());
+            let builder = builder.with_tcp(tcp::Config::default(), upgrade, yamux::Config::default);
+            let builder = builder.expect("a fresh key signs").with_behaviour(behaviour);
+            builder.expect("no behaviour fails").with_swarm_config(limits).build()
+        }
+    }
 }
 
 enum Command {

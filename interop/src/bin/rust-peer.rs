@@ -2,7 +2,7 @@
 
 use libp2p::{StreamProtocol, identity::Keypair, multiaddr::Protocol};
 use septa_interop::{
-    Event, RustPeer, RustPeerConfig, WAIT,
+    Event, RustPeer, RustPeerConfig, TlsConfig, WAIT,
     commands::{Failure, Node, obey, unknown},
     dht, gossip, nat, rsa_key,
 };
@@ -13,7 +13,9 @@ struct Peer(RustPeer);
 async fn main() -> Result<(), Failure> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [key_type, seed, port, rest @ ..] = &arguments[..] else {
-        return Err("usage: rust-peer KEY-TYPE SEED PORT [gossip OPTION... | dht MODE | nat OPTION...]".into());
+        return Err(
+            "usage: rust-peer KEY-TYPE SEED PORT [gossip OPTION... | dht MODE | nat OPTION... | tls [renew]]".into()
+        );
     };
     let keypair = match key_type.as_str() {
         "ed25519" => Keypair::ed25519_from_bytes([seed.parse()?; 32])?,
@@ -23,17 +25,20 @@ async fn main() -> Result<(), Failure> {
         _ => return Err(format!("{key_type} is no type of key").into()),
     };
     let addr = format!("/ip4/127.0.0.1/tcp/{port}").parse()?;
-    match rest {
+    let tls = match rest {
         [layer, options @ ..] if layer == "gossip" => return gossip::rust::run(keypair, addr, options).await,
         [layer, mode] if layer == "dht" => return dht::rust::run(keypair, addr, mode == "server").await,
         [layer, options @ ..] if layer == "nat" => {
             return nat::rust::run(keypair, port, nat::Options::new(options)).await;
         }
-        _ => {}
-    }
+        [layer, options @ ..] if layer == "tls" => {
+            Some(TlsConfig { bytes_per_key: options.iter().any(|option| option == "renew").then_some(64 << 10) })
+        }
+        _ => None,
+    };
     // The node pings by itself, every 15 s by default.
     let ping_interval = Some(std::time::Duration::from_secs(1));
-    let peer = RustPeer::spawn(RustPeerConfig { keypair: Some(keypair), ping_interval, ..Default::default() });
+    let peer = RustPeer::spawn(RustPeerConfig { keypair: Some(keypair), ping_interval, tls, ..Default::default() });
     let addr = peer.listen_on(addr).await?;
     let addr = addr.with(Protocol::P2p(peer.peer_id()));
     obey(&Peer(peer), addr).await
@@ -57,6 +62,9 @@ impl Node for Peer {
         match words {
             ["ping", peer] => self.ping(peer).await.map(|()| String::new()),
             ["identify", peer] => self.identify(peer).await,
+            ["muxer", peer] => self.muxer(peer).await,
+            ["disconnect", peer] => Ok(self.0.disconnect(peer.parse()?).await.map(|()| String::new())?),
+            ["end", peer] => self.end(peer),
             _ => Err(unknown(words)),
         }
     }
@@ -79,5 +87,28 @@ impl Peer {
         });
         let info = identified.await?;
         Ok(format!("{} {:?}", info.agent_version, info.protocols))
+    }
+
+    async fn muxer(&self, peer: &str) -> Result<String, Failure> {
+        let wanted = peer.parse()?;
+        let started = self.0.wait_for(WAIT, |event| match event {
+            Event::TlsStarted { peer, with_multistream } if *peer == wanted => Some(*with_multistream),
+            _ => None,
+        });
+        Ok(if started.await? { "multistream-select" } else { "early" }.to_owned())
+    }
+
+    fn end(&self, peer: &str) -> Result<String, Failure> {
+        let wanted = peer.parse()?;
+        let cause = self.0.events().into_iter().find_map(|event| match event {
+            Event::ConnectionClosed { peer, cause } if peer == wanted => Some(cause),
+            _ => None,
+        });
+        Ok(match cause {
+            None => String::new(),
+            // rust-libp2p reports every close by the peer as an error. This is the text for a GoAway.
+            Some(Some(cause)) if !cause.ends_with("connection is closed") => cause,
+            Some(_) => "graceful".to_owned(),
+        })
     }
 }
