@@ -18,10 +18,21 @@ pub(crate) struct Kubo {
 }
 
 impl Kubo {
+    /// Starts a daemon that speaks only Noise. By default it dials with TLS.
     pub(crate) async fn start() -> Self {
+        Self::start_after(&["config --json Swarm.Transports.Security.TLS false"]).await
+    }
+
+    /// Starts a daemon with Kubo's default security protocols.
+    pub(crate) async fn start_with_tls() -> Self {
+        Self::start_after(&[]).await
+    }
+
+    async fn start_after(further_steps: &[&str]) -> Self {
         let home = TempDir::new().unwrap();
         // The profile `test` listens on free ports of loopback, and switches off mDNS and port mapping.
-        for step in ["init --profile test,autoconf-off,announce-off", "config --bool Swarm.RelayClient.Enabled false"] {
+        let steps = ["init --profile test,autoconf-off,announce-off", "config --bool Swarm.RelayClient.Enabled false"];
+        for step in steps.iter().chain(further_steps) {
             output(ipfs(home.path()).args(step.split(' '))).await.unwrap();
         }
         let mut daemon = ipfs(home.path()).args(["daemon", "--routing=none"]).stdout(Stdio::piped()).spawn().unwrap();

@@ -16,6 +16,7 @@ mod mdns;
 mod nat;
 mod netns;
 mod peer;
+mod tls;
 mod wait;
 
 /// Names a test for each peer, each end that dials and each case: `go::septa_dials::pings`.
