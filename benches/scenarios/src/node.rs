@@ -1,16 +1,17 @@
 //! A process that serves or dials, and the line protocol that controls it.
 //!
-//! The arguments are `serve SCENARIO WORKERS`, `dial SCENARIO WORKERS ADDRESS SECONDS`, `both SCENARIO WORKERS SECONDS`,
-//! `once`, `scale-serve WORKERS` or `scale-dial WORKERS ADDRESS CONNECTIONS STREAMS`. A node writes the following to
-//! standard output, in order. Brackets show the lines that it waits for on standard input.
+//! The arguments are `serve SCENARIO WORKERS`, `dial SCENARIO WORKERS ADDRESS SECONDS`,
+//! `both SCENARIO WORKERS SECONDS`, `once`, `scale-serve WORKERS` or `scale-dial WORKERS ADDRESS CONNECTIONS STREAMS`.
+//! A node writes the following to standard output, in order. Brackets show the lines that it waits for on standard
+//! input.
 //!
 //! * serving: `listening ADDRESS`, \[`mark`\], `marked`, \[`report`\], results, `done`, \[end of input\]
 //! * dialing, or both: `ready`, \[`go`\], results, `done`, \[end of input\]
 //! * once, for counting system calls: `listening ADDRESS`, then `echoed` after it has connected to itself and echoed
 //!   one byte
-//! * scaling: `listening ADDRESS` or `ready`, then results and `done` for each order. Both ends take \[`sample`\] at any
-//!   time, and the server the cheaper \[`count`\]. The client also takes \[`open`\], \[`push`\] and \[`finish`\], in that
-//!   order.
+//! * scaling: `listening ADDRESS` or `ready`, then results and `done` for each order. Both ends take \[`sample`\] at
+//!   any time, and the server also the cheaper \[`count`\]. The client takes \[`open`\], \[`push`\] and \[`finish`\],
+//!   in that order.
 //!
 //! A result is a line `result NAME NUMBER`. Measurement of a process starts at `mark` or `go`. On a fatal error, a node
 //! writes `error TEXT` and exits.

@@ -13,9 +13,11 @@ use crate::{
     variant::Variant,
 };
 
-/// The warm-up and the measurement each last until at least this much has arrived per stream: one window and one send
-/// quota. Streams take turns, so their buffers fill and drain in step. A shorter measurement would see only one phase.
+/// The measurement lasts until at least this much has arrived per stream: one send quota. Streams take turns, so their
+/// buffers fill and drain in step, and a shorter measurement would see only one phase.
 const CYCLE_BYTES: f64 = 256.0 * 1024.0;
+/// With thousands of streams, page faults dominate for the first two cycles, while buffers grow to their final size.
+const WARM_UP_CYCLES: f64 = 3.0;
 
 /// The quantity that grows.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -88,7 +90,7 @@ fn run(processes: &Processes, variant: Variant, axis: Axis, count: u32) -> Resul
     let silent = sample(&mut client, &mut server)?;
     ask(&mut client, "push")?;
     let cycle = CYCLE_BYTES * f64::from(count);
-    wait(&mut server, processes.length / 4, cycle, processes.time_limit())?;
+    wait(&mut server, processes.length / 4, WARM_UP_CYCLES * cycle, processes.time_limit())?;
     let before = sample(&mut client, &mut server)?;
     wait(&mut server, processes.length, before.server("bytes") + cycle, processes.time_limit())?;
     let after = sample(&mut client, &mut server)?;
@@ -116,17 +118,21 @@ fn run(processes: &Processes, variant: Variant, axis: Axis, count: u32) -> Resul
     Ok(Run { client: figures.map(|(name, value)| (name.to_owned(), value)).into(), ..Run::default() })
 }
 
-/// Waits for `length`, and then until the server has read `bytes` in total.
+/// Waits for `length`, and then until the server has read `bytes` in total. Fails after `limit` without progress.
 fn wait(server: &mut Node, length: Duration, bytes: f64, limit: Duration) -> Result<(), Box<dyn Error>> {
-    let started = Instant::now();
     std::thread::sleep(length);
-    while ask(server, "count")?.get("bytes").is_none_or(|read| *read < bytes) {
-        if started.elapsed() > limit {
-            return Err(format!("the server has not read {bytes} bytes within {limit:?}").into());
+    let (mut before, mut progressed) = (0.0, Instant::now());
+    loop {
+        let read = ask(server, "count")?.get("bytes").copied().unwrap_or_default();
+        if read >= bytes {
+            return Ok(());
+        } else if read > before {
+            (before, progressed) = (read, Instant::now());
+        } else if progressed.elapsed() > limit {
+            return Err(format!("the server has read nothing for {limit:?}").into());
         }
         std::thread::sleep(Duration::from_millis(50));
     }
-    Ok(())
 }
 
 fn sample(client: &mut Node, server: &mut Node) -> Result<Run, Box<dyn Error>> {
