@@ -157,7 +157,19 @@ impl PartialOrd for PeerId {
 }
 
 impl Ord for PeerId {
+    #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        self.as_bytes().cmp(other.as_bytes())
+        // The second byte is a length, so no id is a prefix of another and the padding cannot change the order. Whole
+        // words are compared in line, while slices need a call for each step of a lookup.
+        let word = |id: &Self, at: usize| {
+            id.bytes.get(at..).and_then(<[u8]>::first_chunk).map(|word| u64::from_be_bytes(*word))
+        };
+        for at in [0, 8, 16, 24, 32, MAX_LEN - 8] {
+            let (ours, theirs) = (word(self, at), word(other, at));
+            if ours != theirs {
+                return ours.cmp(&theirs);
+            }
+        }
+        Ordering::Equal
     }
 }
