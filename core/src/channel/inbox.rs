@@ -1,6 +1,5 @@
 //! The receiving half of a channel, on one stream.
 
-use alloc::collections::VecDeque;
 use core::mem;
 
 use bytes::Bytes;
@@ -9,6 +8,7 @@ use super::{
     Config, Epoch,
     capacity::StreamCapacity,
     message::{self, MessageReader},
+    received_queue::ReceivedQueue,
 };
 
 /// A received message.
@@ -87,15 +87,12 @@ pub struct Inbox {
     state: State,
     epoch: Epoch,
     reader: MessageReader,
-    /// Input that was not processed yet.
-    rest: Bytes,
     /// Whether the stream has ended.
     is_eof: bool,
-    messages: VecDeque<Bytes>,
-    bytes: usize,
+    queue: ReceivedQueue,
     capacity: StreamCapacity,
-    received_messages: u64,
-    received_bytes: u64,
+    taken_messages: u64,
+    taken_bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -105,9 +102,6 @@ enum State {
     Failed(message::Error),
 }
 
-/// Capacity of the queue that is kept while it is empty.
-const SPARE_ENTRIES: usize = 64;
-
 impl Inbox {
     /// Creates an inbox for a stream of the connection `epoch`. `config` should be [valid](Config::validate).
     pub fn new(config: &Config, epoch: Epoch) -> Self {
@@ -115,13 +109,11 @@ impl Inbox {
             state: State::Open,
             epoch,
             reader: MessageReader::new(config.max_message_len),
-            rest: Bytes::new(),
             is_eof: false,
-            messages: VecDeque::new(),
-            bytes: 0,
+            queue: ReceivedQueue::default(),
             capacity: StreamCapacity::new(config),
-            received_messages: 0,
-            received_bytes: 0,
+            taken_messages: 0,
+            taken_bytes: 0,
         }
     }
 
@@ -129,7 +121,7 @@ impl Inbox {
     /// window stops the peer.
     #[inline]
     pub fn wants_input(&self) -> bool {
-        matches!(self.state, State::Open) && !self.is_eof && self.rest.is_empty() && self.has_room()
+        matches!(self.state, State::Open) && !self.is_eof && !self.queue.has_input() && self.has_room()
     }
 
     /// Takes a received chunk, or leaves it if no input is [wanted](Self::wants_input).
@@ -138,7 +130,7 @@ impl Inbox {
     /// The input is not a message of an allowed length. The messages before it can still be taken.
     pub fn handle_chunk(&mut self, chunk: &mut Bytes) -> Result<(), message::Error> {
         if self.wants_input() {
-            self.rest = mem::take(chunk);
+            self.queue.set_input(mem::take(chunk));
             self.advance();
         }
         self.outcome()
@@ -158,57 +150,58 @@ impl Inbox {
     ///
     /// # Errors
     /// There is no message; see [`RecvError`].
+    #[inline]
     pub fn recv(&mut self) -> Result<Message, RecvError> {
-        let Some(body) = self.messages.pop_front() else {
+        let Some(body) = self.queue.pop() else {
             return Err(match self.state {
                 State::Open => RecvError::Blocked,
                 State::Ended => RecvError::Ended,
                 State::Failed(error) => RecvError::Failed(error),
             });
         };
-        self.bytes = self.bytes.saturating_sub(body.len());
-        if !self.rest.is_empty() {
+        self.taken_messages = self.taken_messages.saturating_add(1);
+        self.taken_bytes = self.taken_bytes.saturating_add(as_u64(body.len()));
+        if self.queue.has_input() {
             self.advance();
-        }
-        if self.messages.is_empty() {
-            self.messages.shrink_to(SPARE_ENTRIES);
         }
         Ok(Message { epoch: self.epoch, body })
     }
 
     /// Whether [`recv`](Self::recv) would return something other than `Blocked`.
     pub fn is_readable(&self) -> bool {
-        !self.messages.is_empty() || !matches!(self.state, State::Open)
+        self.queue.len() > 0 || !matches!(self.state, State::Open)
     }
 
     /// Returns the rule that the peer broke, if any. Known as soon as the input is processed, even while messages are
     /// queued, so the stream can be reset at once.
+    #[inline]
     pub fn failure(&self) -> Option<message::Error> {
         self.outcome().err()
     }
 
     /// Returns the counters of received messages.
+    #[inline]
     pub fn stats(&self) -> InboxStats {
         InboxStats {
-            messages: self.messages.len(),
-            bytes: self.bytes,
-            received_messages: self.received_messages,
-            received_bytes: self.received_bytes,
+            messages: self.queue.len(),
+            bytes: self.queue.bytes(),
+            received_messages: self.taken_messages.saturating_add(as_u64(self.queue.len())),
+            received_bytes: self.taken_bytes.saturating_add(as_u64(self.queue.bytes())),
             too_long_messages: u64::from(matches!(self.state, State::Failed(message::Error::TooLong { .. }))),
         }
     }
 
     /// Bytes of memory in use, where each message counts with its length.
     pub fn memory_used(&self) -> usize {
-        let entries = self.messages.capacity().saturating_mul(size_of::<Bytes>());
-        [self.rest.len(), self.reader.memory_used(), entries].into_iter().fold(self.bytes, usize::saturating_add)
+        self.queue.memory_used().saturating_add(self.reader.memory_used())
     }
 
     #[inline]
     fn has_room(&self) -> bool {
-        self.capacity.has_room(self.messages.len(), self.bytes)
+        self.capacity.has_room(self.queue.len(), self.queue.bytes())
     }
 
+    #[inline]
     fn outcome(&self) -> Result<(), message::Error> {
         if let State::Failed(error) = self.state { Err(error) } else { Ok(()) }
     }
@@ -218,32 +211,15 @@ impl Inbox {
         if !matches!(self.state, State::Open) {
             return;
         }
-        while self.has_room() && !self.rest.is_empty() {
-            match self.reader.handle_chunk(&mut self.rest) {
-                Ok(Some(message)) => {
-                    self.received_messages = self.received_messages.saturating_add(1);
-                    self.received_bytes = self.received_bytes.saturating_add(message.len().try_into().unwrap_or(0));
-                    self.bytes = self.bytes.saturating_add(message.len());
-                    self.messages.push_back(message);
-                }
-                Ok(None) => {}
-                Err(error) => return self.fail(error),
-            }
-        }
-        if self.rest.is_empty() {
-            // An empty slice would keep its chunk in memory.
-            self.rest = Bytes::new();
-            if self.is_eof {
-                match self.reader.handle_eof() {
-                    Ok(()) => self.state = State::Ended,
-                    Err(error) => self.fail(error),
-                }
-            }
+        if let Err(error) = self.queue.parse(&mut self.reader, &self.capacity) {
+            self.state = State::Failed(error);
+        } else if self.is_eof && !self.queue.has_input() {
+            self.state = self.reader.handle_eof().map_or_else(State::Failed, |()| State::Ended);
         }
     }
+}
 
-    fn fail(&mut self, error: message::Error) {
-        self.state = State::Failed(error);
-        self.rest = Bytes::new();
-    }
+#[inline]
+fn as_u64(count: usize) -> u64 {
+    u64::try_from(count).unwrap_or(u64::MAX)
 }

@@ -1,6 +1,7 @@
 //! Message framing on a byte stream: a varint length prefix, then the body.
 
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use bytes::{Buf, Bytes};
 
@@ -188,6 +189,12 @@ impl MessageReader {
         }
     }
 
+    /// Returns the position of the next message's body, if `data` holds all of that message and it is valid.
+    #[inline]
+    pub(super) fn whole_message(&self, data: &[u8]) -> Option<Range<usize>> {
+        if let State::Length { count: 0, .. } = self.state { find_body(data, self.max) } else { None }
+    }
+
     /// Expects a prefix again, after the caller has read the announced body itself.
     pub(crate) fn skip_body(&mut self) {
         self.state = State::START;
@@ -225,16 +232,20 @@ impl MessageReader {
     }
 }
 
-/// Splits a message off the front of `chunk`, if it is complete and valid.
-fn split_message(chunk: &mut Bytes, max: usize) -> Option<Bytes> {
-    let (len, prefix) = varint::decode(chunk, u64::try_from(max).unwrap_or(u64::MAX)).ok()??;
+/// Returns the position of the body of the message at the front of `data`, if it is complete and valid.
+#[inline]
+fn find_body(data: &[u8], max: usize) -> Option<Range<usize>> {
+    let (len, prefix) = varint::decode(data, u64::try_from(max).unwrap_or(u64::MAX)).ok()??;
     let end = usize::try_from(len).ok()?.checked_add(prefix)?;
-    let mut message = match chunk.len() {
-        have if have < end => return None,
-        have if have == end => core::mem::take(chunk),
-        _ => chunk.split_to(end),
-    };
-    message.advance(prefix);
+    (end <= data.len()).then_some(prefix..end)
+}
+
+/// Splits a message off the front of `chunk`, if it is complete and valid.
+#[inline]
+pub(super) fn split_message(chunk: &mut Bytes, max: usize) -> Option<Bytes> {
+    let body = find_body(chunk, max)?;
+    chunk.advance(body.start);
+    let message = if chunk.len() == body.len() { core::mem::take(chunk) } else { chunk.split_to(body.len()) };
     // An empty slice would keep its chunk in memory.
     Some(if message.is_empty() { Bytes::new() } else { message })
 }

@@ -19,6 +19,7 @@ pub mod inboxes;
 pub mod message;
 mod name;
 mod outbox;
+mod received_queue;
 pub mod rpc;
 #[cfg(test)]
 mod tests;

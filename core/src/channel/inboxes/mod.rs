@@ -185,20 +185,26 @@ impl<S> Inboxes<S> {
     }
 
     /// Returns the next event: losses first, then a message of the peer whose turn it is.
+    #[inline]
     pub fn recv(&mut self, readers: &mut impl Readers<S>) -> Option<Delivery> {
         if let Some((peer, epoch)) = self.lost.pop_front() {
             return Some(Delivery::Lost { peer, epoch });
         }
-        while let Some(id) = self.ready.pop_front() {
-            let Some(peer) = self.peers.get_mut(&id) else { continue };
-            peer.is_queued = false;
+        while let Some(&id) = self.ready.front() {
+            let Some(peer) = self.peers.get_mut(&id) else {
+                self.ready.pop_front();
+                continue;
+            };
             let entry = match peer.next(readers) {
                 Next::Ready(entry) => entry,
-                Next::BlockedBy(entry) => {
-                    entry.wake(readers);
+                other => {
+                    if let Next::BlockedBy(entry) = other {
+                        entry.wake(readers);
+                    }
+                    peer.is_queued = false;
+                    self.ready.pop_front();
                     continue;
                 }
-                Next::Empty => continue,
             };
             let before = entry.cost();
             let message = entry.inbox.recv();
@@ -207,9 +213,11 @@ impl<S> Inboxes<S> {
                 entry.wake(readers);
             }
             let (number, connection, is_drained) = (entry.number, entry.connection, entry.is_drained());
-            if entry.has_messages() || peer.entries.len() > 1 {
-                peer.is_queued = true;
-                self.ready.push_back(id);
+            peer.is_queued = entry.has_messages() || peer.entries.len() > 1;
+            if !peer.is_queued {
+                self.ready.pop_front();
+            } else if self.ready.len() > 1 {
+                self.ready.rotate_left(1);
             }
             if is_drained {
                 self.remove_drained(&id);
@@ -331,6 +339,7 @@ impl<S> Inboxes<S> {
     }
 
     /// Wakes the readers that the memory limit no longer stops.
+    #[inline]
     fn resume(&mut self, readers: &mut impl Readers<S>) {
         match self.capacity.resume(|id| self.peers.get(id).is_some_and(Peer::has_messages)) {
             Resume::None => {}
@@ -345,6 +354,7 @@ impl<S> Inboxes<S> {
         }
     }
 
+    #[inline(never)]
     fn wake_all(&mut self, readers: &mut impl Readers<S>) {
         self.peers.values_mut().flat_map(|peer| &mut peer.entries).for_each(|entry| entry.wake(readers));
     }

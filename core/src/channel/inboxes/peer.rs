@@ -56,6 +56,7 @@ impl<S> Peer<S> {
     ///
     /// A stream that the peer has finished is read to its end first, so that messages sent on consecutive streams stay
     /// in order.
+    #[inline]
     pub(super) fn next(&mut self, readers: &impl Readers<S>) -> Next<'_, S> {
         let mut finished = None;
         for entry in &mut self.entries {

@@ -1,0 +1,160 @@
+//! Received messages, left in the chunks in which they arrived.
+
+use alloc::collections::VecDeque;
+use core::mem;
+
+use bytes::Bytes;
+
+use super::{
+    capacity::StreamCapacity,
+    message::{self, MessageReader},
+};
+
+/// Capacity of the queue of entries that is kept while it is empty.
+const SPARE_ENTRIES: usize = 16;
+
+/// The untaken messages of one stream, followed by the input that was not parsed yet.
+///
+/// A message that lies within one chunk is only checked and counted when it arrives, and cut out when it is taken. It
+/// needs no entry of its own, and the chunk's reference count does not move between the reader's and the receiver's
+/// cores.
+#[derive(Debug, Default)]
+pub(super) struct ReceivedQueue {
+    entries: VecDeque<Entry>,
+    /// The rest of the last chunk. It comes after `entries`.
+    input: Bytes,
+    /// Bytes at the front of `input` that are whole messages, and were counted.
+    parsed: usize,
+    len: usize,
+    bytes: usize,
+}
+
+#[derive(Debug)]
+enum Entry {
+    /// One or more whole messages, each with its length prefix.
+    Framed(Bytes),
+    /// A message that was assembled from several chunks.
+    Assembled(Bytes),
+}
+
+impl ReceivedQueue {
+    /// Number of messages.
+    #[inline]
+    pub(super) fn len(&self) -> usize {
+        self.len
+    }
+
+    /// Bytes of the messages, without their length prefixes.
+    #[inline]
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Whether some input was not parsed yet.
+    #[inline]
+    pub(super) fn has_input(&self) -> bool {
+        self.parsed < self.input.len()
+    }
+
+    /// Adds a chunk, once all earlier input is parsed.
+    pub(super) fn set_input(&mut self, chunk: Bytes) {
+        debug_assert!(self.input.is_empty(), "input would be lost");
+        self.input = chunk;
+    }
+
+    /// Parses input while `capacity` has room. `reader` keeps a message that continues in the next chunk.
+    ///
+    /// # Errors
+    /// The input is invalid, and was dropped. The messages before it stay queued.
+    pub(super) fn parse(
+        &mut self,
+        reader: &mut MessageReader,
+        capacity: &StreamCapacity,
+    ) -> Result<(), message::Error> {
+        while self.has_input() {
+            if !capacity.has_room(self.len, self.bytes) {
+                return Ok(());
+            }
+            match reader.whole_message(self.input.get(self.parsed..).unwrap_or_default()) {
+                Some(body) => {
+                    self.parsed = self.parsed.saturating_add(body.end);
+                    self.count(body.len());
+                }
+                None => self.assemble(reader)?,
+            }
+        }
+        self.queue_parsed();
+        // An empty slice would keep its chunk in memory.
+        self.input = Bytes::new();
+        Ok(())
+    }
+
+    /// Takes the oldest message.
+    #[inline]
+    pub(super) fn pop(&mut self) -> Option<Bytes> {
+        let message = match self.entries.front_mut() {
+            Some(entry) => {
+                let (message, is_last) = match entry {
+                    Entry::Framed(messages) => (message::split_message(messages, usize::MAX)?, messages.is_empty()),
+                    Entry::Assembled(message) => (mem::take(message), true),
+                };
+                if is_last {
+                    self.pop_entry();
+                }
+                message
+            }
+            None if self.parsed == 0 => return None,
+            None => {
+                let before = self.input.len();
+                let message = message::split_message(&mut self.input, usize::MAX)?;
+                self.parsed = self.parsed.saturating_sub(before.saturating_sub(self.input.len()));
+                message
+            }
+        };
+        self.len = self.len.saturating_sub(1);
+        self.bytes = self.bytes.saturating_sub(message.len());
+        Some(message)
+    }
+
+    /// Bytes of memory in use, where each message counts with its length.
+    pub(super) fn memory_used(&self) -> usize {
+        let entries = self.entries.capacity().saturating_mul(size_of::<Entry>());
+        self.bytes.saturating_add(self.input.len().saturating_sub(self.parsed)).saturating_add(entries)
+    }
+
+    #[inline]
+    fn count(&mut self, len: usize) {
+        self.len = self.len.saturating_add(1);
+        self.bytes = self.bytes.saturating_add(len);
+    }
+
+    /// Passes input that is not a whole, valid message to `reader`.
+    #[inline(never)]
+    fn assemble(&mut self, reader: &mut MessageReader) -> Result<(), message::Error> {
+        self.queue_parsed();
+        if let Some(message) = reader.handle_chunk(&mut self.input).inspect_err(|_| self.input = Bytes::new())? {
+            self.count(message.len());
+            self.entries.push_back(Entry::Assembled(message));
+        }
+        Ok(())
+    }
+
+    /// Moves the parsed messages from the input to an entry.
+    fn queue_parsed(&mut self) {
+        let messages = match mem::take(&mut self.parsed) {
+            0 => return,
+            // Splitting would allocate a reference count.
+            parsed if parsed == self.input.len() => mem::take(&mut self.input),
+            parsed => self.input.split_to(parsed),
+        };
+        self.entries.push_back(Entry::Framed(messages));
+    }
+
+    #[inline(never)]
+    fn pop_entry(&mut self) {
+        self.entries.pop_front();
+        if self.entries.is_empty() {
+            self.entries.shrink_to(SPARE_ENTRIES);
+        }
+    }
+}
