@@ -32,6 +32,7 @@ pub enum Error {
 }
 
 /// Returns the number of bytes that [`encode`] uses for `value`.
+#[inline]
 pub const fn len(value: u64) -> usize {
     let mut len: usize = 1;
     let mut rest = if value > MAX_VALUE { MAX_VALUE } else { value } >> 7;
@@ -46,6 +47,7 @@ pub const fn len(value: u64) -> usize {
 ///
 /// A value above [`MAX_VALUE`] has no encoding and is written as [`MAX_VALUE`]; no length or code
 /// comes near it.
+#[inline]
 pub fn encode(value: u64, out: &mut [u8; MAX_LEN]) -> &[u8] {
     let mut rest = value.min(MAX_VALUE);
     let len = len(rest);
@@ -69,6 +71,7 @@ pub fn encode_to(value: u64, out: &mut Vec<u8>) {
 ///
 /// Returns `None` if more bytes are needed. Fails at the first byte that proves the varint invalid, so a peer cannot
 /// stall a reader with a length that could never be accepted. Bytes after the varint do not affect the result.
+#[inline]
 pub fn decode(data: &[u8], max: u64) -> Result<Option<(u64, usize)>, Error> {
     let mut value: u64 = 0;
     let mut shift: u32 = 0;
@@ -91,6 +94,7 @@ pub fn decode(data: &[u8], max: u64) -> Result<Option<(u64, usize)>, Error> {
     if data.len() >= MAX_LEN { Err(Error::TooLong) } else { Ok(None) }
 }
 
+#[inline]
 pub(crate) fn low_bits(value: u64) -> u8 {
     value.to_le_bytes().first().copied().unwrap_or(0) & 0x7f
 }

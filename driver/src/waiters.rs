@@ -85,7 +85,10 @@ impl Waiters {
         while self.wakers.len() > 1 {
             self.wakers.pop_last();
         }
-        woken.extend(std::mem::take(&mut self.wakers).into_values());
+        // Usually no future waits, and even an empty map takes time to iterate and drop.
+        if !self.wakers.is_empty() {
+            woken.extend(std::mem::take(&mut self.wakers).into_values());
+        }
     }
 }
 

@@ -18,6 +18,7 @@ enum Repr<'m> {
 
 impl MessageBody<'_> {
     /// Returns the bytes to send.
+    #[inline]
     pub fn payload(&self) -> Payload<'_> {
         match &self.0 {
             Repr::Borrowed(payload) => *payload,

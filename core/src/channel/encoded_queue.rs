@@ -26,6 +26,7 @@ pub enum Payload<'m> {
 
 impl Payload<'_> {
     /// Returns the bytes.
+    #[inline]
     pub fn as_bytes(&self) -> &[u8] {
         match self {
             Self::Copied(bytes) => bytes,
@@ -108,10 +109,12 @@ impl EncodedQueue {
     }
 
     /// Messages in the queue and their bytes. A message that was begun counts in full.
+    #[inline]
     pub(super) fn level(&self) -> Amount {
         Amount { messages: self.lengths.len(), bytes: self.bytes }
     }
 
+    #[inline]
     pub(super) fn is_empty(&self) -> bool {
         self.lengths.is_empty()
     }
@@ -134,7 +137,9 @@ impl EncodedQueue {
         let prefix = varint::encode(u64::try_from(len).unwrap_or(u64::MAX), &mut buffer);
         let encoded = prefix.len().saturating_add(len);
         self.blocks.write(prefix, usize::MAX, &mut self.spares);
-        self.blocks.write(head, usize::MAX, &mut self.spares);
+        if !head.is_empty() {
+            self.blocks.write(head, usize::MAX, &mut self.spares);
+        }
         match payload {
             Payload::Shared(bytes) if bytes.len() >= MIN_SHARED_LEN => {
                 self.blocks.write_chunk(&mut bytes.clone(), usize::MAX, &mut self.spares);

@@ -33,6 +33,7 @@ impl Gate {
     }
 
     /// Records the current level of the queue.
+    #[inline]
     pub(super) fn update(&mut self, messages: usize, bytes: usize) {
         let Watermarks { low_messages, low_bytes, .. } = self.watermarks;
         if self.is_reached(messages, bytes) {
@@ -59,6 +60,7 @@ impl Gate {
     }
 
     /// Whether a level is at or above a high mark.
+    #[inline]
     fn is_reached(&self, messages: usize, bytes: usize) -> bool {
         messages >= self.watermarks.high_messages || bytes >= self.watermarks.high_bytes
     }
@@ -99,8 +101,9 @@ impl WaitQueue {
     }
 
     /// Whether no sender waits ahead of `ticket`. `None` stands for a new sender.
+    #[inline]
     pub(super) fn is_first(&self, ticket: Option<Ticket>) -> bool {
-        self.waiting.first().is_none_or(|first| ticket == Some(*first))
+        self.waiting.is_empty() || self.waiting.first() == ticket.as_ref()
     }
 
     /// Keeps the caller's position, or appends the caller if it has none.

@@ -239,6 +239,7 @@ impl Outbox {
     }
 
     /// Whether [`peek_transmit`](Self::peek_transmit) returns any bytes.
+    #[inline]
     pub fn wants_transmit(&self) -> bool {
         self.stream.is_some() && !self.queue.is_empty()
     }
@@ -316,10 +317,12 @@ impl Outbox {
         Ok(Pushed::Queued)
     }
 
+    #[inline]
     fn admit(&self, ticket: Option<Ticket>) -> Admission {
         self.gate.admit(self.when_full, self.queue.level(), self.waiting.is_first(ticket))
     }
 
+    #[inline]
     fn update_gate(&mut self) {
         let level = self.queue.level();
         self.gate.update(level.messages, level.bytes);

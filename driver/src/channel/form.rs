@@ -34,6 +34,7 @@ pub(super) struct Malformed {
 }
 
 impl Encoded<'_> {
+    #[inline]
     pub(super) fn payload(&self) -> Payload<'_> {
         match &self.wire {
             Wire::Given(payload) => *payload,
@@ -80,6 +81,7 @@ impl Form {
 
     /// Encodes a message. One of more than `max` bytes is left as it is, since it will not be sent.
     #[cfg_attr(not(feature = "zstd"), expect(unused_variables, reason = "only compression uses the limit"))]
+    #[inline]
     pub(super) fn encode<'m>(&self, message: Payload<'m>, max: usize) -> Encoded<'m> {
         let len = message.as_bytes().len();
         let wire = match self {
@@ -94,6 +96,7 @@ impl Form {
         not(feature = "zstd"),
         expect(unused_variables, clippy::unnecessary_wraps, reason = "only decompression fails")
     )]
+    #[inline]
     pub(super) fn decode(&self, message: Bytes, max: usize) -> Result<Bytes, Malformed> {
         match self {
             Self::Plain => Ok(message),

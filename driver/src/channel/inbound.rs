@@ -36,6 +36,7 @@ impl Inbound {
         Self { inboxes, receivers: Waiters::default(), listener: None }
     }
 
+    #[inline]
     pub(super) fn with<T>(
         &mut self,
         woken: &mut Woken,

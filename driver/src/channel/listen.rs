@@ -1,4 +1,4 @@
-//! The tasks that accept and read inbound streams, and the receivers of their messages.
+//! The tasks that accept and read inbound streams.
 
 use std::{
     future::poll_fn,
@@ -9,15 +9,14 @@ use std::{
 use septa_core::{
     ConnectionId, PeerId, Role,
     channel::{
-        Epoch, Message,
-        inboxes::{AddError, Delivery, InboxKey, Inboxes, Opener, Stopped},
+        Epoch,
+        inboxes::{AddError, InboxKey, Inboxes, Opener, Stopped},
     },
     connection::{ReadError, codes},
 };
 
 use super::{
-    ChannelShared, Mode, Received,
-    form::Malformed,
+    ChannelShared, Mode,
     inbound::{Reader, Tasks},
 };
 use crate::{connection::Stream, node::InboundStream, waiters::Woken};
@@ -176,57 +175,6 @@ impl Reading<'_> {
     }
 }
 
-/// A receiver's entry in the queue for messages.
-struct Receiving<'a> {
-    channel: &'a ChannelShared,
-    key: Option<u64>,
-}
-
-impl Drop for Receiving<'_> {
-    fn drop(&mut self) {
-        if self.key.is_some() {
-            self.channel.lock_inbound().receivers.forget(self.key);
-        }
-    }
-}
-
-pub(super) async fn recv(channel: &ChannelShared) -> Option<Received> {
-    loop {
-        // Inflating takes time, so no lock is held. Nothing is awaited after the message was taken, so it cannot be
-        // lost.
-        match take(channel).await? {
-            Delivery::Lost { peer, epoch } => return Some(Received::Lost { peer, epoch }),
-            Delivery::Message { key, connection, message: Message { epoch, body } } => {
-                let peer = key.peer();
-                match channel.form.decode(body, channel.options.config.max_message_len) {
-                    Ok(body) => return Some(Received::Message { peer, epoch, body }),
-                    Err(Malformed { is_too_long }) => {
-                        channel.with_inboxes(|inboxes, tasks| inboxes.reject(&key, is_too_long, tasks));
-                        if is_too_long {
-                            channel.report_too_long(peer, connection);
-                        }
-                    }
-                }
-            }
-        }
-    }
-}
-
-async fn take(channel: &ChannelShared) -> Option<Delivery> {
-    let mut waiting = Receiving { channel, key: None };
-    poll_fn(|cx| {
-        waiting.channel.with_inboxes(|inboxes, tasks| match inboxes.recv(tasks) {
-            Some(taken) => Poll::Ready(Some(taken)),
-            None if inboxes.is_closed() => Poll::Ready(None),
-            None => {
-                tasks.receivers.wait(&mut waiting.key, cx.waker());
-                Poll::Pending
-            }
-        })
-    })
-    .await
-}
-
 impl ChannelShared {
     /// The stream to send on, where both ends share one.
     pub(super) fn preferred_stream(
@@ -288,7 +236,7 @@ impl ChannelShared {
     }
 
     /// Reports that a message of a peer exceeded the limit.
-    fn report_too_long(&self, peer: PeerId, connection: ConnectionId) {
+    pub(super) fn report_too_long(&self, peer: PeerId, connection: ConnectionId) {
         self.refusals.tell(&self.node, (peer, connection), &self.protocol, self.options.config.max_message_len);
     }
 
@@ -306,7 +254,8 @@ impl ChannelShared {
     }
 
     /// Runs `f` on the received messages, then wakes the tasks concerned.
-    fn with_inboxes<T>(&self, f: impl FnOnce(&mut Inboxes<Reader>, &mut Tasks<'_>) -> T) -> T {
+    #[inline]
+    pub(super) fn with_inboxes<T>(&self, f: impl FnOnce(&mut Inboxes<Reader>, &mut Tasks<'_>) -> T) -> T {
         let mut woken = Woken::default();
         let result = self.lock_inbound().with(&mut woken, f);
         woken.wake();

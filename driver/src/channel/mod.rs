@@ -13,12 +13,14 @@ mod inbound;
 mod listen;
 mod options;
 mod outgoing;
+mod receiving;
 mod send;
 mod sending;
 
 use std::{
     collections::BTreeMap,
     fmt,
+    future::poll_fn,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -37,7 +39,7 @@ pub use septa_core::channel::{
 };
 use septa_core::{PeerId, ProtocolId, channel::inboxes::Inboxes};
 
-use self::{form::Form, inbound::Inbound, outgoing::Outgoing};
+use self::{form::Form, inbound::Inbound, outgoing::Outgoing, receiving::Receiving};
 use crate::{
     Node,
     node::{Refusals, Served},
@@ -219,7 +221,11 @@ impl Channel {
     /// See [`SendError`]. Nothing was sent.
     pub async fn send<'m>(&self, peer: PeerId, message: impl IntoMessage<'m>) -> Result<Pushed, SendError> {
         let message = message.into_message();
-        send::send(&self.shared, peer, &self.shared.encode(message.payload())).await
+        let message = self.shared.encode(message.payload());
+        match send::push_short(&self.shared, &peer, &message) {
+            Some(pushed) => Ok(pushed),
+            None => send::send(&self.shared, peer, &message).await,
+        }
     }
 
     /// Queues a message for a peer without waiting.
@@ -228,7 +234,11 @@ impl Channel {
     /// See [`TrySendError`]. Nothing was sent.
     pub fn try_send<'m>(&self, peer: PeerId, message: impl IntoMessage<'m>) -> Result<Pushed, TrySendError> {
         let message = message.into_message();
-        send::try_send(&self.shared, peer, &self.shared.encode(message.payload()))
+        let message = self.shared.encode(message.payload());
+        match send::push_short(&self.shared, &peer, &message) {
+            Some(pushed) => Ok(pushed),
+            None => send::try_send(&self.shared, peer, &message),
+        }
     }
 
     /// Sends a message to each of `peers` once, and returns the result for each.
@@ -264,7 +274,8 @@ impl Channel {
     /// `None` means that the channel is closed or the node has shut down, and that every received message was taken.
     /// Several tasks can call this at once. Dropping the future loses nothing.
     pub async fn recv(&self) -> Option<Received> {
-        listen::recv(&self.shared).await
+        let mut receiving = Receiving::new(&self.shared);
+        poll_fn(|cx| receiving.poll(cx)).await
     }
 
     /// Counts the messages queued for a peer, and those sent or dropped since its queue was created.
@@ -388,6 +399,7 @@ impl ChannelShared {
         ends
     }
 
+    #[inline]
     fn is_closed(&self) -> bool {
         self.is_closed.load(Ordering::Acquire)
     }
@@ -405,10 +417,12 @@ impl ChannelShared {
         self.streams.stop();
     }
 
+    #[inline]
     fn lock_peers(&self) -> MutexGuard<'_, Peers> {
         self.peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    #[inline]
     fn lock_inbound(&self) -> MutexGuard<'_, Inbound> {
         self.inbound.lock().unwrap_or_else(PoisonError::into_inner)
     }

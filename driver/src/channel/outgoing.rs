@@ -9,7 +9,7 @@ use std::{
 
 use septa_core::{
     ConnectionId, Instant, PeerId,
-    channel::{Config, DropReason, Outbox, OutboxStats, Ticket},
+    channel::{Config, DropReason, Outbox, OutboxStats, Payload, Pushed, Ticket},
 };
 
 use super::{ChannelShared, sending};
@@ -89,6 +89,16 @@ impl Outgoing {
         drop(state);
         woken.wake();
         result
+    }
+
+    /// Queues a message without waiting for the lock or for room. Returns the task if the caller must wake it.
+    ///
+    /// A push makes no room, so no sender needs waking. A queue that is [gone](State::gone) refuses the message.
+    #[inline]
+    pub(super) fn push_now(&self, message: Payload<'_>) -> Option<(Pushed, Option<Waker>)> {
+        let mut state = self.state.try_lock().ok().filter(|state| state.started)?;
+        let pushed = state.outbox.push(message).ok()?;
+        Some((pushed, state.take_idle_task()))
     }
 
     /// Spawns the task that sends.
@@ -189,10 +199,17 @@ impl State {
         if self.outbox.is_ready() {
             self.ready.wake_into(woken);
         }
-        if self.is_idle && self.outbox.wants_transmit() {
-            self.is_idle = false;
-            woken.extend(self.task.take());
+        woken.extend(self.take_idle_task());
+    }
+
+    /// Returns the task if it is idle and has something to send.
+    #[inline]
+    fn take_idle_task(&mut self) -> Option<Waker> {
+        if !(self.is_idle && self.outbox.wants_transmit()) {
+            return None;
         }
+        self.is_idle = false;
+        self.task.take()
     }
 
     /// True if the channel is closed. If not, the task is woken when it is.

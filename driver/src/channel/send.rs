@@ -13,6 +13,9 @@ use super::{
     outgoing::{Gone, Outgoing},
 };
 
+/// Longest message that is copied under the lock that all peers share, in bytes.
+const MAX_SHORT_LEN: usize = 1024;
+
 /// A sender's position in the wait queue of one peer.
 struct Place {
     outgoing: Arc<Outgoing>,
@@ -38,6 +41,27 @@ enum Outcome {
     /// The peer was given up while the sender waited.
     GivenUp,
     Done(Result<Pushed, PushError>),
+}
+
+/// Queues a short message in the usual case: the peer's task is running, and its queue has room and is not locked.
+///
+/// Keeping the peers locked saves counting a reference to the queue. `None` changes nothing: [`send`] and [`try_send`]
+/// handle every case.
+#[inline]
+pub(super) fn push_short(channel: &ChannelShared, peer: &PeerId, message: &Encoded<'_>) -> Option<Pushed> {
+    if message.len > channel.options.config.max_message_len.min(MAX_SHORT_LEN) {
+        return None;
+    }
+    let peers = channel.lock_peers();
+    if channel.is_closed() {
+        return None;
+    }
+    let (pushed, task) = peers.of.get(peer)?.push_now(message.payload())?;
+    drop(peers);
+    if let Some(task) = task {
+        task.wake();
+    }
+    Some(pushed)
 }
 
 pub(super) async fn send(
@@ -140,6 +164,7 @@ impl Drop for Waiting<'_> {
 
 impl ChannelShared {
     /// Converts a message to its wire form.
+    #[inline]
     pub(super) fn encode<'m>(&self, message: Payload<'m>) -> Encoded<'m> {
         self.form.encode(message, self.options.config.max_message_len)
     }
