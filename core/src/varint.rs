@@ -63,8 +63,12 @@ pub fn encode(value: u64, out: &mut [u8; MAX_LEN]) -> &[u8] {
 }
 
 /// Appends `value` to `out`, encoded as by [`encode`].
+#[inline]
 pub fn encode_to(value: u64, out: &mut Vec<u8>) {
-    out.extend_from_slice(encode(value, &mut [0; MAX_LEN]));
+    match u8::try_from(value) {
+        Ok(byte @ ..0x80) => out.push(byte),
+        _ => out.extend_from_slice(encode(value, &mut [0; MAX_LEN])),
+    }
 }
 
 /// Decodes a varint of at most `max` from the front of `data`, and returns its value and length.
@@ -73,6 +77,14 @@ pub fn encode_to(value: u64, out: &mut Vec<u8>) {
 /// stall a reader with a length that could never be accepted. Bytes after the varint do not affect the result.
 #[inline]
 pub fn decode(data: &[u8], max: u64) -> Result<Option<(u64, usize)>, Error> {
+    match data.first() {
+        Some(&byte @ ..0x80) if u64::from(byte) <= max => Ok(Some((byte.into(), 1))),
+        _ => decode_any(data, max),
+    }
+}
+
+#[inline(never)]
+fn decode_any(data: &[u8], max: u64) -> Result<Option<(u64, usize)>, Error> {
     let mut value: u64 = 0;
     let mut shift: u32 = 0;
     for (index, byte) in data.iter().take(MAX_LEN).enumerate() {

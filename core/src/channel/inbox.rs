@@ -179,6 +179,12 @@ impl Inbox {
         self.outcome().err()
     }
 
+    /// Returns the number of untaken messages and their bytes.
+    #[inline]
+    pub(super) fn level(&self) -> (usize, usize) {
+        (self.queue.len(), self.queue.bytes())
+    }
+
     /// Returns the counters of received messages.
     #[inline]
     pub fn stats(&self) -> InboxStats {

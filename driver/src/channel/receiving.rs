@@ -19,6 +19,7 @@ impl<'a> Receiving<'a> {
     }
 
     /// Takes the next event. `None` once the channel is closed and empty.
+    #[inline]
     pub(super) fn poll(&mut self, cx: &Context<'_>) -> Poll<Option<Received>> {
         let channel = self.channel;
         loop {

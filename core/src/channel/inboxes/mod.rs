@@ -324,6 +324,7 @@ impl<S> Inboxes<S> {
         readers.wake_receivers();
     }
 
+    #[inline(never)]
     fn remove_drained(&mut self, id: &PeerId) {
         let Some(peer) = self.peers.get_mut(id) else { return };
         let drained = peer.entries.iter().filter(|entry| entry.is_drained());

@@ -58,6 +58,10 @@ impl<S> Peer<S> {
     /// in order.
     #[inline]
     pub(super) fn next(&mut self, readers: &impl Readers<S>) -> Next<'_, S> {
+        // The usual case needs no search.
+        if self.entries.front().is_some_and(Entry::has_messages) {
+            return self.entries.front_mut().map_or(Next::Empty, Next::Ready);
+        }
         let mut finished = None;
         for entry in &mut self.entries {
             if entry.has_messages() {
@@ -70,6 +74,7 @@ impl<S> Peer<S> {
         Next::Empty
     }
 
+    #[inline]
     pub(super) fn has_messages(&self) -> bool {
         self.entries.iter().any(Entry::has_messages)
     }
@@ -95,17 +100,20 @@ impl<S> Entry<S> {
         }
     }
 
+    #[inline]
     pub(super) fn has_messages(&self) -> bool {
-        self.inbox.stats().messages > 0
+        self.inbox.level().0 > 0
     }
 
     /// Whether the stream has ended and all its messages were taken.
+    #[inline]
     pub(super) fn is_drained(&self) -> bool {
         self.stream.is_none() && !self.has_messages()
     }
 
+    #[inline]
     pub(super) fn cost(&self) -> usize {
-        let InboxStats { messages, bytes, .. } = self.inbox.stats();
+        let (messages, bytes) = self.inbox.level();
         capacity::cost(messages, bytes)
     }
 
