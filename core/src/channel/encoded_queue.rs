@@ -1,6 +1,6 @@
 //! Encoded messages, stored one after the other in blocks.
 
-use alloc::collections::VecDeque;
+use alloc::{collections::VecDeque, vec::Vec};
 
 use bytes::Bytes;
 
@@ -47,8 +47,8 @@ impl<'m, const N: usize> From<&'m [u8; N]> for Payload<'m> {
     }
 }
 
-impl<'m> From<&'m alloc::vec::Vec<u8>> for Payload<'m> {
-    fn from(bytes: &'m alloc::vec::Vec<u8>) -> Self {
+impl<'m> From<&'m Vec<u8>> for Payload<'m> {
+    fn from(bytes: &'m Vec<u8>) -> Self {
         Self::Copied(bytes)
     }
 }
@@ -61,6 +61,10 @@ impl<'m> From<&'m Bytes> for Payload<'m> {
 
 /// Capacity of the table of lengths that is kept while the queue is empty.
 const SPARE_LENGTHS: usize = 64;
+/// Size of the buffer that gathers short messages, in bytes. Only a queue that holds more than this has one.
+const GATHER_LEN: usize = 2048;
+/// Longest message that is gathered, in bytes. For a longer one, the second copy costs more than it saves.
+const MAX_GATHERED_LEN: usize = 256;
 
 /// Encoded messages in order, each a length and its bytes, and the number of bytes of the first that were handed out.
 ///
@@ -72,6 +76,8 @@ pub(super) struct EncodedQueue {
     /// The rest of the first message, if messages after it were dropped. Comes before `blocks`.
     begun: SendQueue,
     blocks: SendQueue,
+    /// Short messages that are appended to `blocks` together. Comes after `blocks`, and is empty whenever that is.
+    gathered: Vec<u8>,
     /// Lengths of the encoded messages that were not completely handed out.
     lengths: VecDeque<usize>,
     /// Bytes of the first message that were handed out.
@@ -100,6 +106,7 @@ impl EncodedQueue {
         Self {
             begun: SendQueue::default(),
             blocks: SendQueue::default(),
+            gathered: Vec::new(),
             lengths: VecDeque::new(),
             front_sent: 0,
             bytes: 0,
@@ -131,11 +138,47 @@ impl EncodedQueue {
     }
 
     /// Appends the message that consists of `head` and `payload`.
+    #[inline]
     pub(super) fn push(&mut self, head: &[u8], payload: Payload<'_>) {
         let len = head.len().saturating_add(payload.as_bytes().len());
+        let encoded = if len <= MAX_GATHERED_LEN && self.blocks.len() > GATHER_LEN {
+            self.gather(len, head, payload.as_bytes())
+        } else {
+            self.append(len, head, payload)
+        };
+        self.lengths.push_back(encoded);
+        self.bytes = self.bytes.saturating_add(encoded);
+    }
+
+    /// Adds a short message of `len` bytes to `gathered`, and returns its length when encoded.
+    #[inline]
+    fn gather(&mut self, len: usize, head: &[u8], payload: &[u8]) -> usize {
+        if self.gathered.capacity().saturating_sub(self.gathered.len()) < len.saturating_add(varint::MAX_LEN) {
+            self.append_gathered();
+            self.gathered.reserve_exact(GATHER_LEN);
+        }
+        let before = self.gathered.len();
+        varint::encode_to(u64::try_from(len).unwrap_or(u64::MAX), &mut self.gathered);
+        if !head.is_empty() {
+            self.gathered.extend_from_slice(head);
+        }
+        self.gathered.extend_from_slice(payload);
+        self.gathered.len().saturating_sub(before)
+    }
+
+    fn append_gathered(&mut self) {
+        if !self.gathered.is_empty() {
+            self.blocks.write(&self.gathered, usize::MAX, &mut self.spares);
+            self.gathered.clear();
+        }
+    }
+
+    /// Adds a message of `len` bytes to `blocks`, and returns its length when encoded.
+    #[inline(never)]
+    fn append(&mut self, len: usize, head: &[u8], payload: Payload<'_>) -> usize {
+        self.append_gathered();
         let mut buffer = [0; varint::MAX_LEN];
         let prefix = varint::encode(u64::try_from(len).unwrap_or(u64::MAX), &mut buffer);
-        let encoded = prefix.len().saturating_add(len);
         self.blocks.write(prefix, usize::MAX, &mut self.spares);
         if !head.is_empty() {
             self.blocks.write(head, usize::MAX, &mut self.spares);
@@ -151,8 +194,7 @@ impl EncodedQueue {
                 self.blocks.write(bytes, usize::MAX, &mut self.spares);
             }
         }
-        self.lengths.push_back(encoded);
-        self.bytes = self.bytes.saturating_add(encoded);
+        prefix.len().saturating_add(len)
     }
 
     /// Returns the first contiguous bytes of the queue.
@@ -204,6 +246,7 @@ impl EncodedQueue {
     pub(super) fn drop_oldest(&mut self) -> bool {
         let is_begun = self.is_begun();
         let Some(length) = self.lengths.remove(usize::from(is_begun)) else { return false };
+        self.append_gathered();
         if is_begun && self.begun.is_empty() {
             self.set_begun_aside(self.begun_left());
         }
@@ -223,7 +266,8 @@ impl EncodedQueue {
     /// Bytes of memory in use.
     pub(super) fn memory_used(&self) -> usize {
         let lengths = self.lengths.capacity().saturating_mul(size_of::<usize>());
-        self.begun.capacity().saturating_add(self.blocks.capacity()).saturating_add(lengths)
+        let buffers = [self.begun.capacity(), self.blocks.capacity(), self.gathered.capacity()];
+        buffers.into_iter().fold(lengths, usize::saturating_add)
     }
 
     /// Moves the first `len` bytes out of the blocks, so that those after them can be dropped.
@@ -235,6 +279,7 @@ impl EncodedQueue {
     }
 
     fn consume(&mut self, len: usize) {
+        self.append_gathered();
         let begun = self.begun.len().min(len);
         self.begun.consume(begun, &mut self.spares);
         self.blocks.consume(len.saturating_sub(begun), &mut self.spares);
@@ -243,6 +288,7 @@ impl EncodedQueue {
     fn shrink(&mut self) {
         if self.lengths.is_empty() {
             self.lengths.shrink_to(SPARE_LENGTHS);
+            self.gathered = Vec::new();
         }
     }
 }
