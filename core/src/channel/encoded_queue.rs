@@ -1,6 +1,7 @@
 //! Encoded messages, stored one after the other in blocks.
 
 use alloc::{collections::VecDeque, vec::Vec};
+use core::mem;
 
 use bytes::Bytes;
 
@@ -65,6 +66,8 @@ const SPARE_LENGTHS: usize = 64;
 const GATHER_LEN: usize = 2048;
 /// Longest message that is gathered, in bytes. For a longer one, the second copy costs more than it saves.
 const MAX_GATHERED_LEN: usize = 256;
+/// Maximum number of drained blocks that are [kept](EncodedQueue::keep_spares).
+const MAX_SPARE_BLOCKS: usize = 8;
 
 /// Encoded messages in order, each a length and its bytes, and the number of bytes of the first that were handed out.
 ///
@@ -85,6 +88,7 @@ pub(super) struct EncodedQueue {
     /// The sum of `lengths`.
     bytes: usize,
     spares: SpareBlocks,
+    keeps_spares: bool,
 }
 
 /// A number of messages, and their total length when encoded.
@@ -112,6 +116,7 @@ impl EncodedQueue {
             bytes: 0,
             // Keeps no spare blocks: there is a queue for each peer and channel, and most are empty.
             spares: SpareBlocks::new(0),
+            keeps_spares: false,
         }
     }
 
@@ -197,6 +202,22 @@ impl EncodedQueue {
         prefix.len().saturating_add(len)
     }
 
+    /// Keeps some drained blocks for the next messages, until [`drop_spares`](Self::drop_spares).
+    ///
+    /// A queue that is filled and drained over and over would make the allocator return its pages each time.
+    pub(super) fn keep_spares(&mut self) {
+        if !mem::replace(&mut self.keeps_spares, true) {
+            self.spares = SpareBlocks::new(MAX_SPARE_BLOCKS);
+        }
+    }
+
+    /// Frees the drained blocks of full size, and keeps no more.
+    pub(super) fn drop_spares(&mut self) {
+        if mem::take(&mut self.keeps_spares) {
+            self.spares = SpareBlocks::new(0);
+        }
+    }
+
     /// Returns the first contiguous bytes of the queue.
     pub(super) fn peek(&self) -> &[u8] {
         self.first().front()
@@ -266,7 +287,8 @@ impl EncodedQueue {
     /// Bytes of memory in use.
     pub(super) fn memory_used(&self) -> usize {
         let lengths = self.lengths.capacity().saturating_mul(size_of::<usize>());
-        let buffers = [self.begun.capacity(), self.blocks.capacity(), self.gathered.capacity()];
+        let spares = if self.keeps_spares { self.spares.capacity() } else { 0 };
+        let buffers = [self.begun.capacity(), self.blocks.capacity(), self.gathered.capacity(), spares];
         buffers.into_iter().fold(lengths, usize::saturating_add)
     }
 

@@ -139,6 +139,7 @@ impl Outbox {
     ///
     /// # Errors
     /// See [`PushError`].
+    #[inline]
     pub fn push<'m>(&mut self, message: impl Into<Payload<'m>>) -> Result<Pushed, PushError> {
         self.try_push(None, message.into())
     }
@@ -158,10 +159,14 @@ impl Outbox {
     ) -> Result<Pushed, PushError> {
         let outcome = self.try_push(*ticket, message.into());
         if outcome == Err(PushError::Full) {
+            self.queue.keep_spares();
             return self.waiting.wait(ticket).map_or(Err(PushError::TooManyWaiting), |()| outcome);
         }
-        if let Some(ticket) = ticket.take() {
-            self.waiting.leave(ticket);
+        match ticket.take() {
+            // The drained blocks stay for the messages that follow this one.
+            Some(ticket) if outcome.is_ok() => self.waiting.leave(ticket),
+            Some(ticket) => self.leave(ticket),
+            None => {}
         }
         outcome
     }
@@ -169,6 +174,7 @@ impl Outbox {
     /// Removes a sender that gives up from the wait queue. The others keep their places.
     pub fn leave(&mut self, ticket: Ticket) {
         self.waiting.leave(ticket);
+        self.drop_unneeded_spares();
     }
 
     /// Returns a waiting sender that should call [`enter`](Self::enter) again.
@@ -236,6 +242,7 @@ impl Outbox {
             self.sent_bytes = self.sent_bytes.saturating_add(as_u64(whole.bytes));
             self.update_gate();
         }
+        self.drop_unneeded_spares();
     }
 
     /// Whether [`peek_transmit`](Self::peek_transmit) returns any bytes.
@@ -315,6 +322,13 @@ impl Outbox {
         self.queue.push(&[], message);
         self.update_gate();
         Ok(Pushed::Queued)
+    }
+
+    /// Only a sender that waits is sure to fill drained blocks again.
+    fn drop_unneeded_spares(&mut self) {
+        if self.waiting.len() == 0 {
+            self.queue.drop_spares();
+        }
     }
 
     #[inline]

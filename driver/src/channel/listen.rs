@@ -6,6 +6,7 @@ use std::{
     task::{Context, Poll},
 };
 
+use bytes::Bytes;
 use septa_core::{
     ConnectionId, PeerId, Role,
     channel::{
@@ -23,6 +24,9 @@ use crate::{connection::Stream, node::InboundStream, waiters::Woken};
 
 /// Chunks that a reader takes in a row, each at most 64 KiB. Then other tasks get their turn, however fast the peer is.
 const MAX_CHUNKS_AT_ONCE: usize = 16;
+
+/// Size of a full block of a stream, in bytes.
+const BLOCK_LEN: usize = 16 * 1024;
 
 /// Accepts the streams that peers open, until the channel is closed or the node shuts down.
 pub(super) async fn run(channel: Arc<ChannelShared>) {
@@ -70,7 +74,7 @@ fn accept(channel: &Arc<ChannelShared>, inbound: InboundStream) {
 
 /// Reads one stream until it ends.
 async fn read(channel: Arc<ChannelShared>, key: InboxKey, connection: ConnectionId, stream: Arc<Stream>) {
-    let end = Reading { channel: &channel, key: &key, stream: &stream }.run().await;
+    let end = Reading { channel: &channel, key: &key, stream: &stream, is_busy: false }.run().await;
     match end {
         End::Violated => stream.cut_off(codes::stream::PROTOCOL_VIOLATION),
         // Tell the peer at once that its messages are no longer accepted.
@@ -105,6 +109,8 @@ struct Reading<'a> {
     channel: &'a ChannelShared,
     key: &'a InboxKey,
     stream: &'a Stream,
+    /// The last chunk was a full block.
+    is_busy: bool,
 }
 
 /// How a stream ended for its reader.
@@ -130,7 +136,7 @@ impl From<Stopped> for End {
 }
 
 impl Reading<'_> {
-    async fn run(&self) -> End {
+    async fn run(mut self) -> End {
         poll_fn(|cx| {
             for _ in 0..MAX_CHUNKS_AT_ONCE {
                 match self.read_chunk(cx) {
@@ -146,13 +152,13 @@ impl Reading<'_> {
     }
 
     /// Reads a chunk. Returns the reason once the stream has ended.
-    fn read_chunk(&self, cx: &mut Context<'_>) -> Poll<Option<End>> {
+    fn read_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<End>> {
         match self.wants_input(cx) {
             Ok(true) => {}
             Ok(false) => return Poll::Pending,
             Err(stopped) => return Poll::Ready(Some(stopped.into())),
         }
-        let chunk = match self.stream.poll_read_chunk(cx) {
+        let chunk = match self.poll_chunk(cx) {
             Poll::Ready(Ok(chunk)) => chunk,
             Poll::Ready(Err(ReadError::Reset(_))) => return Poll::Ready(Some(End::Reset)),
             Poll::Ready(Err(_)) => return Poll::Ready(Some(End::Over)),
@@ -163,6 +169,24 @@ impl Reading<'_> {
             None => inboxes.handle_eof(self.key, tasks).map(|()| Some(End::Over)),
         });
         Poll::Ready(handled.unwrap_or_else(|stopped| Some(stopped.into())))
+    }
+
+    /// Takes the next block of the stream, or copies it if the stream is busy.
+    ///
+    /// A copied block is used again for the next input. Taking a whole window of blocks and freeing them costs more:
+    /// the allocator returns their pages to the system, and then faults them in again.
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, ReadError>> {
+        let chunk = if self.is_busy {
+            let mut chunk = vec![0; BLOCK_LEN];
+            self.stream.poll_read_slice(cx, &mut chunk).map_ok(|len| {
+                chunk.truncate(len);
+                (len > 0).then(|| chunk.into_boxed_slice().into())
+            })
+        } else {
+            self.stream.poll_read_chunk(cx)
+        };
+        self.is_busy = matches!(&chunk, Poll::Ready(Ok(Some(chunk))) if chunk.len() >= BLOCK_LEN);
+        chunk
     }
 
     fn wants_input(&self, cx: &Context<'_>) -> Result<bool, Stopped> {

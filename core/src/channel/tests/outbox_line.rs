@@ -187,3 +187,22 @@ fn places_are_given_up_in_any_order() {
     outbox.transmitted(ENCODED);
     assert_eq!(vec![outbox.next_to_wake().unwrap()], senders);
 }
+
+#[test]
+fn drained_blocks_are_kept_only_while_a_sender_waits() {
+    const BLOCK: usize = 16 * 1024;
+    for gives_up in [false, true] {
+        let mut outbox = open(100_000, 0);
+        fill(&mut outbox);
+        let ticket = wait(&mut outbox);
+        outbox.transmitted(usize::MAX);
+        assert_eq!(outbox.memory_used() / BLOCK, 8);
+        if gives_up {
+            outbox.leave(ticket);
+        } else {
+            assert_eq!(outbox.enter(&mut Some(ticket), MESSAGE), Ok(Pushed::Queued));
+            outbox.transmitted(ENCODED);
+        }
+        assert!(outbox.memory_used() < 1024, "{} bytes", outbox.memory_used());
+    }
+}
