@@ -47,8 +47,8 @@ impl Tls {
 
     /// Tells whether the processor [has AES instructions](crate::has_aes_instructions). Default: false.
     ///
-    /// With them, a dialer lists AES-128-GCM first, and a listener follows the dialer's order. Without them, both choose
-    /// ChaCha20-Poly1305 if they can.
+    /// With them, a dialer lists AES-128-GCM first, and a listener follows the dialer's order. Without them, both
+    /// choose ChaCha20-Poly1305 if they can.
     #[must_use]
     pub fn aes_instructions(mut self, are_present: bool) -> Self {
         self.has_aes_instructions = are_present;

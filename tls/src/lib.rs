@@ -10,6 +10,10 @@ mod crypto;
 mod handshake;
 mod handshaker;
 mod signer;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+#[cfg(test)]
+mod tests;
 mod verifier;
 
 pub use handshaker::Tls;

@@ -15,6 +15,7 @@ use crate::multistream::FirstBytes;
 /// | phase | left for | when |
 /// |---|---|---|
 /// | `Negotiating` | `Handshaking` | the security protocol is agreed |
+/// | | `Lingering` | the listener has refused, and the dialer's handshake followed the proposal |
 /// | | `Closed` | error, end of stream, timeout, `close` |
 /// | `Handshaking` | `Secured` | the handshake is done and the peer is the expected one |
 /// | | `Lingering` | the TLS handshake failed: an alert tells the peer |

@@ -12,7 +12,7 @@ use super::{
     streams::{Ending, Streams},
 };
 use crate::{
-    Instant, ProtocolId,
+    Instant, ProtocolId, Role,
     multistream::{self, Progress},
     tls,
     yamux::Session,
@@ -120,7 +120,9 @@ impl Connection {
                 consumed
             }
             Ok((consumed, Progress::Unsupported)) => {
-                self.closed(CloseReason::NothingInCommon(Layer::Security));
+                // A dialer that has sent its handshake along must still receive the refusal.
+                let end = if self.role == Role::Listener { Self::linger } else { Self::closed };
+                end(self, CloseReason::NothingInCommon(Layer::Security));
                 consumed
             }
             Err(error) => {

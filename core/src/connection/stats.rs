@@ -17,9 +17,9 @@ pub struct Stats {
     pub bytes_received: u64,
     /// Bytes handed to the transport, handshake and overhead included.
     pub bytes_sent: u64,
-    /// Noise records opened.
+    /// Records opened.
     pub records_received: u64,
-    /// Noise records sealed.
+    /// Records sealed.
     pub records_sent: u64,
     /// Current number of live streams, inbound and outbound.
     pub streams: usize,

@@ -34,7 +34,7 @@ impl Provider for AwsLc {
         }
     }
 
-    #[cfg(feature = "ecdsa")]
+    #[cfg(feature = "tls")]
     fn p256_verify(&self, point: &[u8; 65], message: &[u8], signature: &[u8]) -> bool {
         use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
         UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, point).verify(message, signature).is_ok()

@@ -47,7 +47,7 @@ pub trait Provider: Send + Sync + fmt::Debug {
 
     /// Whether `signature`, in DER, is an ECDSA signature of the SHA-256 hash of `message` by the uncompressed P-256
     /// `point`. For TLS certificates. By default as [`RustCrypto`] decides.
-    #[cfg(feature = "ecdsa")]
+    #[cfg(feature = "tls")]
     fn p256_verify(&self, point: &[u8; 65], message: &[u8], signature: &[u8]) -> bool {
         rust_crypto::p256_verify(point, message, signature)
     }

@@ -48,7 +48,7 @@ pub(super) fn aes_128_gcm(key: &[u8; 16]) -> Box<dyn AeadKey> {
     Box::new(Cipher(Aes128Gcm::new(key.into())))
 }
 
-#[cfg(feature = "ecdsa")]
+#[cfg(feature = "tls")]
 pub(super) fn p256_verify(point: &[u8; 65], message: &[u8], signature: &[u8]) -> bool {
     use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier};
     let (Ok(key), Ok(signature)) = (VerifyingKey::from_sec1_bytes(point), Signature::from_der(signature)) else {

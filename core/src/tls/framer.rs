@@ -1,7 +1,7 @@
 //! Lays out outgoing records, and decides when the sending key is renewed.
 
 use super::{
-    Alert,
+    Alert, MAX_RECORDS_PER_KEY,
     record::{ALERT, APPLICATION_DATA, HANDSHAKE, HEADER_LEN, KEY_UPDATE, lay_out},
 };
 
@@ -20,7 +20,7 @@ pub(crate) struct Framer {
 
 impl Framer {
     pub(crate) fn new(records_per_key: u32) -> Self {
-        Self { records_left: records_per_key.max(1), has_closed: false }
+        Self { records_left: records_per_key.clamp(1, MAX_RECORDS_PER_KEY), has_closed: false }
     }
 
     /// Handles the peer's request for a KeyUpdate. It is answered before the next data, so that many requests cost one

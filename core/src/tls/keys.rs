@@ -54,7 +54,7 @@ impl fmt::Debug for TrafficSecret {
 }
 
 /// The current key of one direction, and the number of its next record.
-pub(super) struct TrafficKey {
+pub(crate) struct TrafficKey {
     provider: Arc<dyn Provider>,
     suite: CipherSuite,
     secret: TrafficSecret,
@@ -65,12 +65,12 @@ pub(super) struct TrafficKey {
 }
 
 impl TrafficKey {
-    pub(super) fn new(provider: Arc<dyn Provider>, suite: CipherSuite, secret: TrafficSecret) -> Self {
+    pub(crate) fn new(provider: Arc<dyn Provider>, suite: CipherSuite, secret: TrafficSecret) -> Self {
         Self { provider, suite, iv: secret.expand(b"iv"), secret, expanded: None, sequence: 0 }
     }
 
     /// Replaces the key with the next one, and wipes the old secret.
-    pub(super) fn update(&mut self) {
+    pub(crate) fn update(&mut self) {
         self.secret = TrafficSecret::from_bytes(&self.secret.expand(b"traffic upd"));
         (self.iv, self.expanded, self.sequence) = (self.secret.expand(b"iv"), None, 0);
     }
@@ -81,7 +81,7 @@ impl TrafficKey {
     }
 
     /// Returns the key and the nonce for the next record (RFC 8446, section 5.3); `None` after 2^64 - 1 records.
-    pub(super) fn next(&mut self) -> Option<(&dyn AeadKey, [u8; 12])> {
+    pub(crate) fn next(&mut self) -> Option<(&dyn AeadKey, [u8; 12])> {
         let mut nonce = *self.iv;
         for (byte, of_sequence) in nonce.iter_mut().skip(4).zip(self.sequence.to_be_bytes()) {
             *byte ^= of_sequence;

@@ -5,9 +5,9 @@
 //! `septa-tls` implements it with rustls, which needs `std`. Pass one to
 //! [`Credentials::with_tls`](crate::noise::Credentials::with_tls), and connections speak TLS as well as Noise.
 //!
-//! Certificates need the feature `ecdsa`. They do not depend on the transport.
+//! Certificates need the feature `tls`. They do not depend on the transport.
 
-#[cfg(feature = "ecdsa")]
+#[cfg(feature = "tls")]
 mod certificate;
 mod error;
 mod framer;
@@ -18,12 +18,14 @@ mod record;
 #[cfg(test)]
 mod tests;
 
-#[cfg(feature = "ecdsa")]
+#[cfg(feature = "tls")]
 pub use certificate::{Certificate, MAX_CERTIFICATE_LEN, PeerCertificate, SignatureScheme};
 pub use error::{Alert, CertificateError, Error};
 pub(crate) use framer::Framer;
 pub(crate) use handshake::Exchange;
 pub use handshake::{Finished, Handshake, Handshaker, MAX_HANDSHAKE_LEN};
+#[cfg(all(feature = "testing", feature = "tls"))]
+pub(crate) use keys::TrafficKey;
 pub use keys::{CipherSuite, MAX_RECORDS_PER_KEY, TrafficSecret};
 pub use opener::MAX_RECORDS_WITHOUT_DATA;
 pub(crate) use opener::{Content, Opener};

@@ -52,7 +52,7 @@ pub enum CloseReason {
     #[error("the peer does not read")]
     WriteStall,
     /// The peer supports none of the offered security protocols or stream multiplexers.
-    #[error("no {0} in common with the peer: it must support {protocol}", protocol = .0.protocol())]
+    #[error("no {0} in common with the peer: {hint}", hint = .0.hint())]
     NothingInCommon(Layer),
     /// This end denied the authenticated peer.
     #[error("denied: {0}")]
@@ -116,11 +116,11 @@ pub enum Layer {
 }
 
 impl Layer {
-    /// What this node supports at the layer.
-    fn protocol(self) -> &'static str {
+    /// What the two ends need at the layer.
+    fn hint(self) -> &'static str {
         match self {
-            Self::Security => "/noise, or /tls/1.0.0 if this node offers that",
-            Self::Muxer => "/yamux/1.0.0",
+            Self::Security => "both must allow /noise, or both /tls/1.0.0",
+            Self::Muxer => "it must support /yamux/1.0.0",
         }
     }
 }

@@ -29,17 +29,17 @@ pub struct Opened<'d> {
     kept: Vec<u8>,
     /// Consecutive whole records, opened in place.
     in_place: &'d [u8],
-    pub(in crate::connection) received: usize,
-    pub(in crate::connection) inside_record: bool,
+    pub(crate) received: usize,
+    pub(crate) inside_record: bool,
     /// The peer asks this end to renew its sending key.
-    pub(in crate::connection) wants_key_update: bool,
+    pub(crate) wants_key_update: bool,
     /// Boxed because it is large and usually absent.
-    pub(in crate::connection) end: Option<Box<End>>,
+    pub(crate) end: Option<Box<End>>,
 }
 
 /// Why no record follows the opened ones.
 #[derive(Debug)]
-pub(in crate::connection) enum End {
+pub(crate) enum End {
     /// The peer sent TLS's `close_notify`.
     Notified,
     Failed(ProtocolError),
@@ -47,7 +47,7 @@ pub(in crate::connection) enum End {
 
 impl Opened<'_> {
     /// The plaintexts in the order in which they came, in two parts.
-    pub(in crate::connection) fn plaintexts(&self) -> [Plaintexts<'_>; 2] {
+    pub(crate) fn plaintexts(&self) -> [Plaintexts<'_>; 2] {
         [&self.kept, self.in_place].map(|records| Plaintexts { records, is_tls: self.is_tls })
     }
 
@@ -73,7 +73,7 @@ impl RecordOpener {
         Self(Opener::Noise(Assembler { opener, partial: Vec::new() }))
     }
 
-    pub(super) fn of_tls(opener: tls::Opener) -> Self {
+    pub(crate) fn of_tls(opener: tls::Opener) -> Self {
         Self(Opener::Tls(Box::new(Assembler { opener, partial: Vec::new() })))
     }
 
@@ -225,7 +225,7 @@ impl<F: Format> Assembler<F> {
 }
 
 /// Walks opened records by the lengths in their headers.
-pub(in crate::connection) struct Plaintexts<'o> {
+pub(crate) struct Plaintexts<'o> {
     records: &'o [u8],
     is_tls: bool,
 }

@@ -28,6 +28,8 @@ mod noise_record;
 mod parsers;
 pub(crate) mod scripted_node;
 mod signed_record;
+#[cfg(feature = "tls")]
+mod tls;
 mod yamux_header;
 mod yamux_session;
 
@@ -46,6 +48,8 @@ pub use noise_handshake::noise_handshake;
 pub use noise_record::noise_record;
 pub use parsers::{multiaddr, peer_id, protobuf, varint};
 pub use signed_record::signed_record;
+#[cfg(feature = "tls")]
+pub use tls::{tls_certificate, tls_record};
 pub use yamux_header::yamux_header;
 pub use yamux_session::yamux_session;
 
@@ -73,6 +77,10 @@ pub const TARGETS: &[Target] = &[
     Target { name: "multistream_listener", run: multistream_listener, max_heap: 128 * KIB },
     Target { name: "noise_handshake", run: noise_handshake, max_heap: 320 * KIB },
     Target { name: "noise_record", run: noise_record, max_heap: 512 * KIB },
+    #[cfg(feature = "tls")]
+    Target { name: "tls_certificate", run: tls_certificate, max_heap: 64 * KIB },
+    #[cfg(feature = "tls")]
+    Target { name: "tls_record", run: tls_record, max_heap: 128 * KIB },
     Target { name: "yamux_header", run: yamux_header, max_heap: 256 * KIB },
     Target { name: "yamux_session", run: yamux_session, max_heap: 16 * 1024 * KIB },
     Target { name: "connection_bytes", run: connection_bytes, max_heap: 4 * 1024 * KIB },

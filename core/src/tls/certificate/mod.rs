@@ -3,6 +3,8 @@
 mod der;
 mod own;
 mod peer;
+#[cfg(test)]
+mod tests;
 mod validity;
 
 pub use own::Certificate;

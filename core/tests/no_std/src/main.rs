@@ -114,6 +114,14 @@ fn key_types() {
     let peer: PeerId = black_box("16Uiu2HAmLhLvBoYaoZfaMUKuibM6ac163GwKY74c5kiSLg5KvLpY").parse().unwrap();
     assert!(peer.public_key().is_some() == cfg!(feature = "keys"));
     assert!(peer.public_key().is_none_or(|key| key.verify(b"message", b"signature").is_err()));
+    #[cfg(feature = "keys")]
+    {
+        use septa_core::tls::{Certificate, PeerCertificate};
+        let identity = Identity::from_ed25519_seed(black_box([1; 32]));
+        let certificate = Certificate::generate(&identity, &RustCrypto, Seed::from_bytes([2; 32]));
+        let verified = PeerCertificate::verify(certificate.as_der(), &RustCrypto, None);
+        assert!(verified.is_ok_and(|verified| verified.public_key() == identity.public_key()));
+    }
 }
 
 fn negotiation() {
