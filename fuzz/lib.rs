@@ -15,7 +15,8 @@ pub fn check(name: &str, data: &[u8]) {
         .iter()
         .chain(septa_mesh::testing::fuzz::TARGETS)
         .chain(septa_cluster::testing::fuzz::TARGETS)
-        .chain(septa_nat::testing::fuzz::TARGETS);
+        .chain(septa_nat::testing::fuzz::TARGETS)
+        .chain(septa_tls::testing::fuzz::TARGETS);
     targets.find(|target| target.name == name).expect("a listed target").check(data, &ALLOCATOR);
 }
 

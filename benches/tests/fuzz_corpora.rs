@@ -36,6 +36,7 @@ fn targets() -> impl Iterator<Item = &'static Target> {
         .chain(septa_mesh::testing::fuzz::TARGETS)
         .chain(septa_cluster::testing::fuzz::TARGETS)
         .chain(septa_nat::testing::fuzz::TARGETS)
+        .chain(septa_tls::testing::fuzz::TARGETS)
 }
 
 fn target_names() -> Vec<String> {
