@@ -152,7 +152,7 @@ impl Connection {
     /// Memory used by the buffers of the connection's streams and the tables that grow with them, in bytes.
     ///
     /// Buffers count by capacity; see [`septa_core::Connection::memory_used`]. Those borrowed from a thread count while
-    /// the connection holds them, so the figure depends on what else the thread does. Up to 64 KiB of encrypted data
+    /// the connection holds them, so the figure depends on what else the thread does. Up to 66 KiB of encrypted data
     /// that wait for the socket are not included.
     pub fn memory_used(&self) -> usize {
         self.handle.shared().quietly(|inner| inner.core().map(|core| core.memory_used()).unwrap_or_default())

@@ -9,7 +9,13 @@ use std::{
 use septa_core::{Connection as Core, Instant, Role};
 
 use super::{
-    dispatch::Effects, inner::Inner, output::Output, owner::Owner, schedule::Step, try_lock::TryLock, worker::Worker,
+    dispatch::Effects,
+    inner::Inner,
+    output::Output,
+    owner::Owner,
+    schedule::Step,
+    try_lock::TryLock,
+    worker::{FLUSH_LEN, Worker},
 };
 use crate::{
     runtime::{Runtime, SocketWriter},
@@ -144,7 +150,7 @@ impl Shared {
             return self.transfer(write);
         }
         let mut worker = Worker::take();
-        let (written, next) = output.flush_after(write, self, &mut worker.scratch);
+        let (written, next) = output.flush_after(write, self, &mut worker.scratch[..FLUSH_LEN]);
         worker.put_back();
         self.release_output(output);
         if next != Step::Sleep {

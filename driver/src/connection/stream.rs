@@ -24,6 +24,10 @@ use crate::{error::OpenStreamError, runtime::Runtime};
 /// Longest chunk that [`Stream::read_chunk`] returns, in bytes.
 const MAX_CHUNK: usize = 64 * 1024;
 
+/// Length from which a write flushes by itself. It fills a system call, so waiting for more gains nothing. Handing it
+/// to the connection's task would cost a wake-up, and often move the bytes to the cache of another core.
+const LARGE_WRITE: usize = 64 * 1024;
+
 /// A bidirectional stream of bytes for one protocol.
 ///
 /// Read and write with the traits of `futures-io`, or without copying through [`read_chunk`](Self::read_chunk) and
@@ -31,7 +35,7 @@ const MAX_CHUNK: usize = 64 * 1024;
 /// of the traits have a [`ReadError`] or [`WriteError`] as their source.
 ///
 /// The connection's task sends written data as soon as it runs. A writer that computes for a long time without awaiting
-/// delays it, unless it flushes.
+/// delays it, unless it flushes. A write of 64 KiB or more flushes by itself.
 ///
 /// Dropping a stream that is not [finished](Self::finish) resets it with code 0; written data that was not yet sent is
 /// lost. Dropping a finished stream still sends written data, and discards input until the peer finishes its half. If
@@ -344,7 +348,10 @@ impl AsyncWrite for Stream {
         if data.is_empty() {
             return Poll::Ready(Ok(0));
         }
-        self.poll_write_with(cx, |stream| stream.write(data)).map_err(write_error)
+        if data.len() >= LARGE_WRITE {
+            return self.poll_send(cx, data).map_err(|error| write_error(*error));
+        }
+        self.poll_write_slice(cx, data).map_err(write_error)
     }
 
     /// Sends the connection's pending output on the caller's thread, as far as the socket accepts it. The rest is sent

@@ -7,7 +7,11 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use septa_core::{Connection as Core, Instant, Role, buf::SpareBlocks, connection::RecordOpener};
+use septa_core::{
+    Connection as Core, Instant, Role,
+    buf::SpareBlocks,
+    connection::{RecordOpener, TRANSMIT_BUFFER},
+};
 
 use super::{
     inner::Inner,
@@ -76,7 +80,7 @@ impl ConnectionTask {
             match run.step {
                 Step::End => return Poll::Ready(()),
                 Step::Write if self.should_yield() => break,
-                Step::Write => self.transmit(cx, run, scratch),
+                Step::Write => self.transmit(cx, run, &mut scratch[..TRANSMIT_BUFFER]),
                 // The socket has the task's waker only after a pending read.
                 Step::Sleep if !had_input => {
                     if (is_decided && self.is_timer_set(cx, run.now)) || self.poll_timer(cx).is_pending() {

@@ -6,6 +6,14 @@ use std::cell::Cell;
 
 use septa_core::{buf::SpareBlocks, connection::TRANSMIT_BUFFER};
 
+/// Length of the scratch buffer, and so of a read. A receiver that has fallen behind takes two of the peer's writes at
+/// once, with half the system calls, locks and wake-ups. A longer buffer was not faster.
+const SCRATCH_LEN: usize = 2 * TRANSMIT_BUFFER;
+
+/// The part of the scratch buffer that a flush fills. A write of 64 KiB must fit with any control frames, and with the
+/// fifth record that it needs in TLS. Otherwise its last bytes would cost a system call of their own.
+pub(super) const FLUSH_LEN: usize = TRANSMIT_BUFFER + 2048;
+
 /// Maximum number of 16 KiB blocks that a thread keeps for reuse; the same as for a connection.
 ///
 /// A thread that runs connection tasks keeps up to 1 MiB and the scratch buffer until it ends. A thread that only
@@ -21,7 +29,7 @@ thread_local! {
 
 /// The buffers for one poll of a task or one flush.
 pub(crate) struct Worker {
-    /// [`TRANSMIT_BUFFER`] bytes, for input and output alike.
+    /// [`SCRATCH_LEN`] bytes, for input and output alike.
     pub(crate) scratch: Box<[u8]>,
     /// Reusable blocks for stream data, lent to the connection.
     pub(crate) spares: SpareBlocks,
@@ -42,7 +50,7 @@ impl Worker {
 
     #[cold]
     fn new() -> Self {
-        Self { scratch: vec![0; TRANSMIT_BUFFER].into(), spares: SpareBlocks::new(MAX_SPARE_BLOCKS) }
+        Self { scratch: vec![0; SCRATCH_LEN].into(), spares: SpareBlocks::new(MAX_SPARE_BLOCKS) }
     }
 }
 

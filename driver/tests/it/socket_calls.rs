@@ -13,12 +13,12 @@ use std::{
 };
 
 use futures_util::{AsyncReadExt, AsyncWriteExt};
-use septa_core::{ExpectedPeer, Identity, Instant, Multiaddr};
+use septa_core::{ExpectedPeer, Identity, Instant, Multiaddr, connection::DialSecurity};
 use septa_driver::{
     Endpoint,
     runtime::{Acceptor, BoxFuture, Runtime, Socket, SocketReader, SocketWriter, Timer},
 };
-use septa_sim::Simulation;
+use septa_sim::{LinkOptions, Simulation};
 
 use crate::{
     host::forward,
@@ -196,4 +196,31 @@ fn both_ends_need_few_socket_calls_up_to_the_first_echoed_byte() {
     println!("connects, accepts, reads, writes: {counted:?}");
     assert_eq!((connects, accepts), (1, 1));
     assert!(counted.iter().sum::<usize>() <= MOST, "{counted:?}");
+}
+
+#[test]
+fn a_write_of_64_kib_leaves_at_once_in_one_call_and_a_smaller_one_waits_for_the_task() {
+    for security in [DialSecurity::Noise, DialSecurity::Tls] {
+        let (simulation, calls) = (Simulation::new(1), Arc::new(Calls::default()));
+        simulation.set_link(LinkOptions { capacity: 1 << 20, ..LinkOptions::default() });
+        let builder = |seed| Endpoint::builder(Identity::from_ed25519_seed([seed; 32])).serve([ECHO]);
+        let counting = Counting { host: simulation.host("alice"), calls: calls.clone() };
+        let alice = builder(1).dial_security(security).build(Arc::new(counting)).unwrap();
+        let bob = builder(2).build(simulation.host("bob")).unwrap();
+        let addr = Multiaddr::from_socket_addr((simulation.ip(2), 4001).into());
+        let counts = simulation.block_on(async {
+            let _listener = bob.listen(&addr).await.unwrap();
+            let connection = alice.connect(&addr, ExpectedPeer::Any).await.unwrap();
+            let mut stream = connection.open_stream(&[ECHO]).await.unwrap();
+            stream.negotiated().await.unwrap();
+            let mut counts = Vec::new();
+            for len in [64 * 1024, 64 * 1024, 32 * 1024] {
+                let before = calls.writes.load(Relaxed);
+                stream.write_all(&vec![7; len]).await.unwrap();
+                counts.push(calls.writes.load(Relaxed) - before);
+            }
+            counts
+        });
+        assert_eq!(counts.unwrap(), [1, 1, 0], "{security:?}");
+    }
 }

@@ -66,7 +66,7 @@ fn short_streams_do_not_move_the_timer_each_time() {
 
 #[test]
 fn bulk_data_through_a_full_socket() {
-    costs_at_most([533, 320, 130, 2], async |_, stream| {
+    costs_at_most([478, 209, 131, 2], async |_, stream| {
         let (data, mut echoed) = (pattern(4 << 20), vec![0; 4 << 20]);
         let (mut reader, mut writer) = stream.split();
         try_join(writer.write_all(&data), reader.read_exact(&mut echoed)).await.unwrap();
