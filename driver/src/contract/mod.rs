@@ -60,6 +60,7 @@ macro_rules! contract {
             }
             connecting {
                 both_ends_know_each_other
+                the_dialer_chooses_between_noise_and_tls
                 a_name_leads_to_a_peer
                 a_connect_that_cannot_be_fails
                 a_peer_that_says_nothing_is_given_up

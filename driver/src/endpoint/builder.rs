@@ -97,9 +97,9 @@ impl EndpointBuilder {
         self
     }
 
-    /// Sets the security protocols that the endpoint proposes when it dials, in place of [`Config::dial_security`].
+    /// Sets an override for [`Config::dial_security`], by which the endpoint proposes Noise when it dials.
     ///
-    /// TLS moves bulk data faster between processors with AES instructions. Default: [`DialSecurity::Noise`].
+    /// TLS moves bulk data faster between processors with AES instructions. Default: none.
     #[must_use]
     pub fn dial_security(mut self, security: DialSecurity) -> Self {
         self.dial_security = Some(security);

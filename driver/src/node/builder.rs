@@ -177,8 +177,9 @@ impl NodeBuilder {
         self
     }
 
-    /// Sets the security protocols that the node proposes when it dials; see [`EndpointBuilder::dial_security`].
-    /// Default: [`DialSecurity::Noise`].
+    /// Sets an override for [`ConnectionConfig::dial_security`], by which the node proposes Noise when it dials.
+    ///
+    /// TLS moves bulk data faster between processors with AES instructions. Default: none.
     #[must_use]
     pub fn dial_security(mut self, security: DialSecurity) -> Self {
         self.endpoint = self.endpoint.dial_security(security);

@@ -108,7 +108,7 @@ pub trait Runtime: Send + Sync + fmt::Debug + 'static {
 
     /// Whether the processor has AES instructions, so that TLS should prefer AES-GCM to ChaCha20-Poly1305.
     ///
-    /// False by default. A runtime on a real machine returns [`has_aes_instructions`](crate::adapter::has_aes_instructions).
+    /// False by default. On a real machine, return the result of [`crate::adapter::has_aes_instructions`].
     fn has_aes_instructions(&self) -> bool {
         false
     }

@@ -5,7 +5,7 @@ use std::{future::poll_fn, io, sync::Arc, time::Duration};
 use futures_util::future::join;
 use septa_core::{
     ExpectedPeer, Identity, Multiaddr,
-    connection::{Config, HandshakeMode, HandshakeRefusal, Layer},
+    connection::{Config, DenyReason, DialSecurity, HandshakeMode, HandshakeRefusal, Layer},
 };
 use septa_driver::{
     AcceptError, CloseReason, ConnectError, Endpoint, ListenError, Node, OpenStreamError, ReadError, RefuseReason,
@@ -251,7 +251,7 @@ fn a_handshake_that_fails_is_told_with_the_address() {
         let addr = bob.listen(&nodes.addr(1)).await.unwrap();
         let mut events = bob.subscribe(EventFilter::new().kind(EventKind::HandshakeFailed));
         let mut socket = nodes.hosts[0].connect(addr.socket_addr().unwrap()).await.unwrap();
-        let proposal = b"\x13/multistream/1.0.0\n\x0b/tls/1.0.0\n";
+        let proposal = b"\x13/multistream/1.0.0\n\x0d/secio/1.0.0\n";
         poll_fn(|cx| socket.writer.poll_write(cx, proposal)).await.unwrap();
         nodes.sleep(Duration::from_millis(10)).await;
         let dialed_from = Multiaddr::from_socket_addr(socket.local);
@@ -260,4 +260,24 @@ fn a_handshake_that_fails_is_told_with_the_address() {
         assert_eq!((remote, reason), (dialed_from, CloseReason::NothingInCommon(Layer::Security)));
     });
     nodes.end();
+}
+
+#[test]
+fn a_dial_tells_another_node_with_the_same_identity_from_the_node_itself() {
+    for security in [DialSecurity::Noise, DialSecurity::Tls] {
+        let simulation = septa_sim::Simulation::new(1);
+        let builder = || Node::builder(Identity::from_ed25519_seed([1; 32])).dial_security(security);
+        let nodes = ["node", "twin"].map(|name| builder().build(simulation.host(name)).unwrap());
+        let failures = simulation.block_on(async {
+            let mut failures = Vec::new();
+            for (node, host) in nodes.iter().zip(1..) {
+                let addr = node.listen(&Multiaddr::from_socket_addr((simulation.ip(host), 4001).into())).await.unwrap();
+                let dialed = nodes[0].dial_addr(&addr.without_peer().unwrap()).await.unwrap();
+                failures.extend(dialed.failed.iter().map(|attempt| attempt.why.clone()));
+            }
+            failures
+        });
+        let itself = DialFailure::Denied(DenyReason::SelfDial);
+        assert_eq!(failures.unwrap(), [itself, DialFailure::SharedIdentity], "{security:?}");
+    }
 }
