@@ -22,6 +22,10 @@ impl Provider for FastCrypto {
         Box::new(Checksum { key: words(key) })
     }
 
+    fn aes_128_gcm(&self, key: &[u8; 16]) -> Box<dyn AeadKey> {
+        Box::new(Checksum { key: words(&padded(key)) })
+    }
+
     fn x25519_key(&self, secret: &[u8; 32]) -> Box<dyn X25519Key> {
         Box::new(Product::new(secret))
     }

@@ -116,6 +116,11 @@ impl Runtime for SimRuntime {
     fn provider(&self) -> Arc<dyn Provider> {
         self.world.provider()
     }
+
+    /// Every third host has none, so that TLS uses both ciphers.
+    fn has_aes_instructions(&self) -> bool {
+        !self.host.id.is_multiple_of(3)
+    }
 }
 
 impl fmt::Debug for SimRuntime {

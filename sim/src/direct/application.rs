@@ -46,7 +46,8 @@ pub struct Setup {
     /// The node's limits and delays. Default: [`node::Config::default`].
     pub node: node::Config,
     /// The limits and delays of its connections, and the protocols that it serves.
-    /// [`serving`](Self::serving) adds the protocols. Default: [`connection::Config::default`].
+    /// [`serving`](Self::serving) adds the protocols. The node accepts TLS only if it also proposes it.
+    /// Default: [`connection::Config::default`].
     pub connection: connection::Config,
     /// The addresses to listen at. A failure is reported as a violation, and the node does not start. Default: none.
     pub listen: Vec<SocketAddr>,

@@ -10,11 +10,13 @@ use std::{
 
 use septa_core::{
     ConnectionId, Host, Instant,
+    connection::DialSecurity,
     host::{Action, Event, Output},
     node::{Endpoints, InvalidValues, Node},
     noise::Credentials,
 };
 use septa_driver::runtime::{Acceptor, Runtime, Timer};
+use septa_tls::Tls;
 
 use super::{
     application::{Application, Setup},
@@ -60,7 +62,11 @@ impl EventLoop {
         let (mut seed, now) = (runtime.seed(), runtime.now());
         let Setup { identity, provider, node, connection, .. } = setup;
         let node = Node::new(node, identity.peer_id(), now, seed.child("node"))?;
-        let credentials = Credentials::new(&identity, provider, seed.child("credentials"));
+        let mut credentials = Credentials::new(&identity, provider.clone(), seed.child("credentials"));
+        if connection.dial_security != DialSecurity::Noise {
+            let tls = Tls::new(Arc::new(identity), provider, seed.child("tls"));
+            credentials = credentials.with_tls(Arc::new(tls.aes_instructions(runtime.has_aes_instructions())));
+        }
         Ok(Self {
             checks: shared.is_checked().then(|| Box::new(Checks::new(&connection))),
             host: Host::bare(node, connection, Arc::new(credentials), now),

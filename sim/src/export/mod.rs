@@ -4,6 +4,7 @@ mod plain;
 mod sealed;
 #[cfg(test)]
 mod tests;
+mod tls;
 mod wire;
 
 use std::{

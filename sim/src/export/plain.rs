@@ -1,4 +1,4 @@
-//! Decodes the plaintext that one end sends inside Noise: the optional muxer negotiation, then Yamux.
+//! Decodes the plaintext that one end sends inside Noise or TLS: the optional muxer negotiation, then Yamux.
 
 use septa_core::yamux;
 

@@ -1,4 +1,4 @@
-//! Captures the plaintext of Noise records as they are sealed.
+//! Captures the plaintext of records as they are sealed.
 
 use std::{
     collections::BTreeMap,
@@ -103,6 +103,14 @@ impl std::fmt::Debug for Watched {
 impl Provider for Watched {
     fn chacha20_poly1305(&self, key: &[u8; 32]) -> Box<dyn AeadKey> {
         Box::new(WatchedKey { key: self.provider.chacha20_poly1305(key), sealed: self.sealed.clone() })
+    }
+
+    fn aes_128_gcm(&self, key: &[u8; 16]) -> Box<dyn AeadKey> {
+        Box::new(WatchedKey { key: self.provider.aes_128_gcm(key), sealed: self.sealed.clone() })
+    }
+
+    fn p256_verify(&self, point: &[u8; 65], message: &[u8], signature: &[u8]) -> bool {
+        self.provider.p256_verify(point, message, signature)
     }
 
     fn x25519_key(&self, secret: &[u8; 32]) -> Box<dyn X25519Key> {

@@ -1,8 +1,8 @@
-//! Decodes the bytes that one end of a connection sends, down to Noise records.
+//! Decodes the bytes that one end of a connection sends, down to the records of Noise or TLS.
 
 use septa_core::{noise, varint};
 
-use super::{plain::Plain, sealed::Sealed};
+use super::{plain::Plain, sealed::Sealed, tls};
 
 /// Longest multistream-select line, in bytes. Anything longer is treated as another protocol.
 const MAX_LINE: u64 = 1024;
@@ -12,6 +12,7 @@ const MAX_LINE: u64 = 1024;
 /// | state | next state | when |
 /// |---|---|---|
 /// | `Negotiating` | `Handshake` | the line that names Noise was sent |
+/// | `Negotiating` | `Tls` | a TLS record follows a line |
 /// | `Handshake` | `Records` | this end's last handshake message was sent |
 /// | any | `Opaque` | the bytes are not recognised |
 pub(super) struct Wire {
@@ -28,6 +29,8 @@ enum State {
     /// Holds the number of handshake messages sent so far.
     Handshake(usize),
     Records(Plain),
+    /// The handshake of TLS and what follows it, all in records.
+    Tls(Plain),
     /// An unrecognised protocol.
     Opaque,
 }
@@ -79,6 +82,11 @@ impl Wire {
     /// Decodes one line, handshake message or record, and returns the remaining bytes.
     fn step<'b>(&mut self, bytes: &'b [u8], sealed: &Sealed, emit: &mut dyn FnMut(&str)) -> Result<&'b [u8], Stop> {
         match &mut self.state {
+            State::Negotiating if tls::starts_record(*bytes.first_chunk().ok_or(Stop::Incomplete)?) => {
+                self.state = State::Tls(Plain::default());
+                Ok(bytes)
+            }
+            State::Tls(plain) => tls::record(bytes, plain, sealed, emit),
             State::Negotiating => {
                 let (line, rest) = line(bytes)?;
                 emit(&format!("multistream {}", line.escape_ascii()));

@@ -12,7 +12,9 @@ use std::{
 
 use septa_core::{
     Connection, ConnectionId, Instant, Multiaddr, PeerId, ProtocolId, Role,
-    connection::{CloseReason, Event, OpenError, ProtocolError, ReadError, RefuseReason, StreamId, WriteError, codes},
+    connection::{
+        CloseReason, Config, Event, OpenError, ProtocolError, ReadError, RefuseReason, StreamId, WriteError, codes,
+    },
     crypto::Provider,
     node::Intent,
     yamux::INITIAL_WINDOW,
@@ -61,7 +63,7 @@ impl Default for Options {
 /// Data was lost or changed, or did not arrive.
 pub fn run(simulation: &Simulation, options: &Options) -> Result<Counts, Stalled> {
     let done = Done::after(2 * options.streams);
-    let pair = Pair::begin(simulation, options, &done, false);
+    let pair = Pair::begin(simulation, options, &done, None);
     simulation.block_on(done.wait())?;
     Ok(pair.direct.counts())
 }
@@ -82,16 +84,29 @@ impl Pair {
     ///
     /// Lost or changed data breaks an invariant.
     pub fn start(simulation: &Simulation, options: &Options) -> Self {
-        Self::begin(simulation, options, &Done::after(0), true)
+        Self::start_with(simulation, options, |config| config)
     }
 
-    fn begin(simulation: &Simulation, options: &Options, done: &Done, goes_on: bool) -> Self {
+    /// Like [`start`](Self::start), with a change to the configuration of both ends.
+    pub(crate) fn start_with(simulation: &Simulation, options: &Options, configure: impl Fn(Config) -> Config) -> Self {
+        Self::begin(simulation, options, &Done::after(0), Some(&configure))
+    }
+
+    /// With `endless`, which configures the connections, one round follows another.
+    fn begin(
+        simulation: &Simulation,
+        options: &Options,
+        done: &Done,
+        endless: Option<&dyn Fn(Config) -> Config>,
+    ) -> Self {
+        let goes_on = endless.is_some();
         let direct = direct(simulation, options.is_checked);
         let hosts = ["dialer", "listener"].map(|name| simulation.host(name));
         let [dialer, listener] = [1, 2].map(|number| {
             let mut setup = Setup::serving(identity(number), &[TRANSFER]);
             setup.provider = simulation.readable(options.provider.clone());
-            if goes_on {
+            if let Some(configure) = endless {
+                setup.connection = configure(setup.connection);
                 setup.node.backoff.max = Duration::from_secs(4);
                 // Small limits, so that resources that are not released are soon noticed. Twice as many streams as in a
                 // round, because the end of one round and the start of the next can arrive together, before the

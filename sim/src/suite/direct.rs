@@ -4,6 +4,7 @@ use std::{num::NonZeroU32, time::Duration};
 
 use septa_core::yamux::MemoryPool;
 
+use super::security::Security;
 use crate::{
     Crypto, Cut, Failed, LinkOptions, Menu, Run, Scenario,
     plan::FaultKind::{DialRefused, Duplicate, Fin, Flip, Insert, Partition, Reset, Stall, Truncate},
@@ -66,7 +67,7 @@ impl Scenario for Transfer {
         let in_all = options.streams as u64 * options.bytes;
         let recovery = RECOVERY + Duration::from_secs(ROUNDS * in_all / LEAST_RATE);
         run.simulation.set_max_steps(100_000_000);
-        let pair = Pair::start(&run.simulation, &options);
+        let pair = Pair::start_with(&run.simulation, &options, |config| Security::of(run).apply(config));
         run.chaos()?;
         let (before, finished) = (pair.rounds(), pair.finished());
         run.eventually("transfers complete", recovery, || {

@@ -9,7 +9,7 @@ use septa_core::{
     ConnectionId, Instant, PeerId,
     connection::{CloseReason, ProtocolError, codes::connection as codes},
     node::{Event, LimitName, PeerState},
-    noise,
+    noise, tls,
 };
 use septa_driver::node::Subscription;
 
@@ -132,11 +132,15 @@ fn note_coverage(member: &Member, event: &Event) {
 
 /// Whether an honest peer cannot have caused this error.
 ///
-/// Noise keeps tampered data from reaching Yamux. A wrong peer is normal after a restart with a new identity.
+/// Encryption keeps tampered data from reaching Yamux. A wrong peer is normal after a restart with a new identity.
 pub(super) fn is_false_accusation(error: &ProtocolError, is_tampered: bool) -> bool {
     match error {
         ProtocolError::Yamux(_) => true,
-        ProtocolError::Noise(noise::Error::WrongPeer { .. }) => false,
+        ProtocolError::Noise(noise::Error::WrongPeer { .. }) | ProtocolError::Tls(tls::Error::WrongPeer { .. }) => {
+            false
+        }
+        // What the wrong peer is told.
+        ProtocolError::Tls(tls::Error::CertificateRefused(_)) => false,
         _ => !is_tampered,
     }
 }

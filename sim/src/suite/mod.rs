@@ -17,6 +17,7 @@ mod networks;
 mod packages;
 mod relays;
 mod requests;
+mod security;
 mod service;
 mod setup;
 mod waiting;

@@ -158,6 +158,16 @@ fn whatever_goes_wrong_what_is_sent_can_be_read() {
 }
 
 #[test]
+fn the_seed_chooses_the_security_protocol_and_tls_can_be_read() {
+    let scenario = suite::find("pair").unwrap();
+    let text = |seed| export(&*scenario, &Plan::calm(seed)).0;
+    let (tls, noise) = (text(1), text(3));
+    assert_in_order(&tls, &["multistream /tls/1.0.0", "tls handshake, ", "/septa-sim/transfer\\n", "tls key update"]);
+    assert!(!tls.contains("sealed by somebody else") && !tls.contains("something else") && !tls.contains("noise"));
+    assert!(noise.contains("noise record") && !noise.contains("tls"));
+}
+
+#[test]
 fn nodes_that_are_driven_directly_can_be_read_too() {
     for crypto in [Crypto::Fast, Crypto::Real] {
         let simulation = Simulation::new(1);

@@ -21,6 +21,7 @@ use septa_driver::Node;
 
 use self::shared::Shared;
 pub(super) use self::{member::Member, options::Options};
+use super::security::Security;
 use super::setup::lock;
 use crate::{
     Run,
@@ -39,7 +40,10 @@ pub(super) struct Cluster<'r> {
 }
 
 impl<'r> Cluster<'r> {
-    pub(super) fn start(run: &'r Run<'r>, options: Options) -> Self {
+    pub(super) fn start(run: &'r Run<'r>, mut options: Options) -> Self {
+        if options.may_dial_tls {
+            options.connection = Security::of(run).apply(options.connection);
+        }
         let members = (0..run.nodes).map(|_| Mutex::default()).collect();
         let referee = run.simulation.referee();
         let has = |is_meant: &dyn Fn(&Fault) -> bool| run.plan.faults.iter().any(|timed| is_meant(&timed.fault));

@@ -28,6 +28,8 @@ pub(in crate::suite) struct Options {
     pub(in crate::suite) edges: Vec<(usize, usize)>,
     pub(in crate::suite) config: Config,
     pub(in crate::suite) connection: connection::Config,
+    /// Whether the seed can choose TLS.
+    pub(in crate::suite) may_dial_tls: bool,
     /// The interval at which each node starts an exchange with a partner.
     pub(in crate::suite) exchange_every: Duration,
     /// The maximum length of an exchange.
@@ -60,6 +62,7 @@ impl Options {
             edges,
             config: Config { backoff, ..Config::default() },
             connection: connection::Config::default(),
+            may_dial_tls: true,
             exchange_every: Duration::from_millis(500),
             exchange_bytes: 50_000,
             pause: Duration::ZERO,

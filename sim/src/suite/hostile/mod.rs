@@ -145,6 +145,8 @@ fn add_invariants(run: &Run<'_>, siege: &Arc<Siege>, pool: &MemoryPool, max_stre
 
 fn options(nodes: u32, siege: &Arc<Siege>, pool: MemoryPool) -> Options {
     let mut options = Options::new(setup::all_pairs(nodes).collect());
+    // The attackers that are dialed speak only Noise.
+    options.may_dial_tls = false;
     options.exchange_every = Duration::from_secs(1);
     // Small enough that the exchanges of all nodes together fit into the budget.
     options.exchange_bytes = 20_000;

@@ -15,6 +15,7 @@ use septa_core::{
 };
 
 use self::exchanger::{Exchanger, Shared};
+use super::security::Security;
 use super::{
     cluster::{Cluster, Member, Options},
     exchange::{self, EXCHANGE},
@@ -67,6 +68,7 @@ impl Scenario for BothLevels {
             listen: vec![addr],
             ..Setup::serving(identity, &[EXCHANGE])
         };
+        setup.connection = Security::of(run).apply(setup.connection);
         setup.node.backoff.max = Duration::from_secs(4);
         let exchanger = Exchanger {
             shared: shared.clone(),

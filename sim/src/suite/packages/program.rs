@@ -46,7 +46,8 @@ async fn live(team: &Team, place: usize, boot: Boot) -> Fallible {
     // A reset right after the handshake looks like a denial, and costs the longest backoff: by default 5 minutes.
     let backoff = Backoff { max: Duration::from_secs(4), ..Backoff::default() };
     let config = Config { backoff, ..Config::default() };
-    let node = Node::builder(team.identity(place)).config(config).build(boot.runtime.clone())?;
+    let builder = Node::builder(team.identity(place)).connection_config(team.security.config());
+    let node = builder.config(config).build(boot.runtime.clone())?;
     node.listen(&addr(place)).await?;
     let (dht, mut follower) = (Dht::join(&node, "team")?, None);
     if place != SERVER {

@@ -6,6 +6,7 @@ use septa_core::Identity;
 use tempfile::TempDir;
 
 use super::releases::RELEASES;
+use crate::suite::security::Security;
 use crate::{Coverage, Referee, Run, suite::setup::lock};
 
 /// Runs only the DHT. The other nodes know no address but this one's.
@@ -29,6 +30,7 @@ pub(super) struct Team {
     pub(super) phase: Mutex<Phase>,
     pub(super) referee: Referee,
     pub(super) coverage: Coverage,
+    pub(super) security: Security,
     /// By place.
     keys: Vec<[u8; 32]>,
     /// The thing that each node waits for; `None` once it is done.
@@ -43,6 +45,7 @@ impl Team {
             phase: Mutex::new(Phase::Publishing),
             referee: run.simulation.referee(),
             coverage: run.coverage.clone(),
+            security: Security::of(run),
             keys: (0..hosts).map(|_| rng.next_key()).collect(),
             awaited: Mutex::new(vec![Some("its start".to_owned()); hosts]),
             folder: TempDir::with_prefix("septa-sim-")?,

@@ -26,6 +26,7 @@ use super::{
     },
     stage::circuit,
 };
+use crate::suite::security::Security;
 use crate::{Boot, Coverage, Referee, Run};
 
 pub(super) const RELAY: usize = 0;
@@ -64,6 +65,7 @@ pub(super) struct Network {
     /// No fault is left, so no connection may be lost.
     pub(super) is_calm: Mutex<bool>,
     coverage: Coverage,
+    security: Security,
     referee: Referee,
 }
 
@@ -85,6 +87,7 @@ impl Network {
             restarted,
             is_calm,
             coverage: run.coverage.clone(),
+            security: Security::of(run),
             referee: run.simulation.referee(),
         }
     }
@@ -151,7 +154,7 @@ async fn try_run(network: &Arc<Network>, place: usize, boot: Boot) -> Result<(),
     } else {
         builder.relays([network.relay.clone()])
     };
-    let node = builder.build(boot.runtime.clone())?;
+    let node = builder.connection_config(network.security.config()).build(boot.runtime.clone())?;
     let mut events = node.events();
     lock(&network.restarted).extend((boot.restarts > 0).then_some(place));
     lock(&network.nodes).insert(place, node.clone());

@@ -175,6 +175,10 @@ impl Runtime for Wiretap {
     fn provider(&self) -> Arc<dyn Provider> {
         self.host.provider()
     }
+
+    fn has_aes_instructions(&self) -> bool {
+        self.host.has_aes_instructions()
+    }
 }
 
 struct Lying(Box<dyn Acceptor>, Arc<Mutex<Option<IpAddr>>>);

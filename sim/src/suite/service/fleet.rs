@@ -15,6 +15,7 @@ use septa_driver::{
     cluster::{Cache, CacheOptions, Cluster, ClusterOptions},
 };
 
+use crate::suite::security::Security;
 use crate::{
     Boot, Failed, Run,
     plan::{Fault, Restart, Timed},
@@ -54,8 +55,16 @@ pub(super) struct Pod {
 }
 
 impl Pod {
-    async fn start(place: usize, deployment: &Deployment, boot: Boot) -> Result<Self, Box<dyn Error + Send + Sync>> {
-        let node = Node::builder(boot.identity).storage(boot.storage).build(boot.runtime)?;
+    async fn start(
+        place: usize,
+        deployment: &Deployment,
+        security: Security,
+        boot: Boot,
+    ) -> Result<Self, Box<dyn Error + Send + Sync>> {
+        let node = Node::builder(boot.identity)
+            .connection_config(security.config())
+            .storage(boot.storage)
+            .build(boot.runtime)?;
         node.listen(&setup::addr(place)).await?;
         let mut config = Config::default();
         // A round trip over the slowest link takes longer than the default.
@@ -102,6 +111,7 @@ impl<'r> Fleet<'r> {
     /// Creates idle hosts.
     pub(super) fn boot(run: &'r Run<'r>, hosts: usize) -> Self {
         let fleet = Self { run, hosts, deployments: Arc::default(), pods: Arc::default() };
+        let security = Security::of(run);
         for place in 0..hosts {
             let (deployments, pods, referee) =
                 (fleet.deployments.clone(), fleet.pods.clone(), run.simulation.referee());
@@ -109,7 +119,7 @@ impl<'r> Fleet<'r> {
                 let (deployments, pods, referee) = (deployments.clone(), pods.clone(), referee.clone());
                 async move {
                     let Some(deployment) = lock(&deployments).get(&place).cloned() else { return };
-                    match Pod::start(place, &deployment, boot).await {
+                    match Pod::start(place, &deployment, security, boot).await {
                         Ok(pod) => {
                             (deployment.on_start)(&pod);
                             lock(&pods).insert(place, pod);

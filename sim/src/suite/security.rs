@@ -1,0 +1,33 @@
+//! The security protocol with which the nodes of a run dial.
+
+use septa_core::connection::{Config, DialSecurity};
+
+use crate::Run;
+
+/// Drawn from the seed of the plan: three seeds of five use Noise.
+#[derive(Clone, Copy)]
+pub(super) struct Security {
+    dial: DialSecurity,
+    records_per_key: u32,
+}
+
+impl Security {
+    pub(super) fn of(run: &Run<'_>) -> Self {
+        let dial = match run.plan.seed % 5 {
+            1 => DialSecurity::Tls,
+            2 => DialSecurity::TlsOrNoise,
+            _ => DialSecurity::Noise,
+        };
+        // So few, that faults meet key updates.
+        Self { dial, records_per_key: 2 + (run.plan.seed % 7) as u32 }
+    }
+
+    pub(super) fn apply(self, config: Config) -> Config {
+        Config { dial_security: self.dial, tls_records_per_key: self.records_per_key, ..config }
+    }
+
+    /// The default configuration with this choice.
+    pub(super) fn config(self) -> Config {
+        self.apply(Config::default())
+    }
+}
