@@ -14,6 +14,7 @@ use std::{num::NonZeroUsize, ops::Range, path::PathBuf, time::Duration};
 
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
+use septa_core::connection::DialSecurity;
 use septa_core::{Multiaddr, ProtocolId};
 
 use crate::escape;
@@ -40,7 +41,7 @@ Exit codes:
   130  ended by a second Ctrl-C, or still running 5 s after the first (node: plus its --leave-timeout)
   143  the same with SIGTERM";
 
-/// Talk to libp2p peers over TCP, Noise and Yamux.
+/// Talk to libp2p peers over TCP, with Noise or TLS, and Yamux.
 #[derive(Parser, Debug)]
 #[command(name = "septa", version, propagate_version = true, after_help = AFTER_HELP)]
 pub(crate) struct Cli {
@@ -309,10 +310,32 @@ pub(crate) struct DialArgs {
     /// everything that the connections carried.
     #[arg(long, value_name = "FILE")]
     pub(crate) keylog: Option<PathBuf>,
+    /// The security protocol to propose. TLS is faster between processors with AES instructions.
+    #[arg(long, value_enum, default_value_t, ignore_case = true, conflicts_with = "keylog")]
+    pub(crate) security: Security,
     /// Give up after this time, and print what was measured. Default: 30 s; for `ping`, 30 s for the connection and for
     /// each ping.
     #[arg(long, value_name = "SECONDS", value_parser = quantity::seconds)]
     pub(crate) timeout: Option<Duration>,
+}
+
+/// The values of `--security`.
+#[derive(Clone, Copy, Debug, Default, clap::ValueEnum)]
+pub(crate) enum Security {
+    #[default]
+    Noise,
+    Tls,
+    TlsOrNoise,
+}
+
+impl From<Security> for DialSecurity {
+    fn from(security: Security) -> Self {
+        match security {
+            Security::Noise => Self::Noise,
+            Security::Tls => Self::Tls,
+            Security::TlsOrNoise => Self::TlsOrNoise,
+        }
+    }
 }
 
 impl DialArgs {

@@ -3,7 +3,7 @@
 use std::{cell::RefCell, path::Path, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
-use septa_core::{Identity, Seed};
+use septa_core::{Identity, Seed, connection::DialSecurity};
 use septa_driver::{Endpoint, Node, NodeBuilder, node::BuildError, runtime::Runtime};
 use septa_tokio::TokioRuntime;
 
@@ -72,8 +72,13 @@ impl World {
     }
 
     /// Creates an endpoint, for connections to peers whose ID is unknown.
-    pub(crate) fn endpoint(&self, identity: Identity, keylog: Option<&Path>) -> Result<Endpoint, Failure> {
-        let mut builder = Endpoint::builder(identity).agent_version(AGENT);
+    pub(crate) fn endpoint(
+        &self,
+        identity: Identity,
+        keylog: Option<&Path>,
+        security: DialSecurity,
+    ) -> Result<Endpoint, Failure> {
+        let mut builder = Endpoint::builder(identity).agent_version(AGENT).dial_security(security);
         if let Some(file) = keylog {
             builder = builder.dangerous_key_log(KeyLogFile::open(file)?);
         }

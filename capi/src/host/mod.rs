@@ -21,6 +21,7 @@ use septa_core::{
     noise::Credentials,
     protocol::{identify, ping},
 };
+use septa_tls::Tls;
 use zeroize::Zeroizing;
 
 pub use peers::InfoField;
@@ -49,7 +50,7 @@ pub const MAX_LOOKUPS: usize = 4096;
 /// [`Unknown`](ErrorKind::Unknown) for a stale handle, and with [`Invalid`](ErrorKind::Invalid) for text that cannot be
 /// parsed.
 pub struct Host {
-    identity: Identity,
+    identity: Arc<Identity>,
     seed: Seed,
     settings: Settings,
     /// The index is the protocol's number.
@@ -90,7 +91,14 @@ impl Host {
             protocol_version: Some("ipfs/0.1.0".to_owned()),
             ..identify::Info::default()
         };
-        Ok(Self { identity, seed, settings: Settings::default(), protocols: Vec::new(), info, running: None })
+        Ok(Self {
+            identity: Arc::new(identity),
+            seed,
+            settings: Settings::default(),
+            protocols: Vec::new(),
+            info,
+            running: None,
+        })
     }
 
     /// Returns the private key, as an identity file of the `septa` program holds it.
@@ -153,7 +161,11 @@ impl Host {
         node.set_dialable(is_dialable);
         let mut config = self.settings.connection();
         config.protocols = self.protocols.iter().cloned().collect();
-        let credentials = Arc::new(Credentials::new(&self.identity, Arc::new(Crypto), self.seed.child("noise")));
+        let credentials = Credentials::new(&self.identity, Arc::new(Crypto), self.seed.child("noise"));
+        // The library reads no clock, so the dates of certificates are not checked.
+        let tls = Tls::new(self.identity.clone(), Arc::new(Crypto), self.seed.child("tls"));
+        let credentials =
+            Arc::new(credentials.with_tls(Arc::new(tls.aes_instructions(septa_tls::has_aes_instructions()))));
         let core = septa_core::Host::new(node, config, credentials, now, self.seed.child("host"))
             .map_err(|errors| ErrorKind::Invalid.because(errors))?;
         self.running = Some(Running {

@@ -1,7 +1,7 @@
 //! What to try after a failed attempt to connect.
 
 use septa_core::{
-    connection::{CloseReason, ProtocolError},
+    connection::{CloseReason, Layer, ProtocolError},
     node::{DialFailure, FailedAttempt},
 };
 
@@ -27,7 +27,9 @@ pub(super) fn of_close(reason: &CloseReason) -> &'static str {
         CloseReason::DeniedByRemote | CloseReason::Remote { .. } => {
             "the peer is running but turned the connection down; try again later"
         }
-        CloseReason::NothingInCommon(_) => "the peer is running; allow Noise and Yamux there",
+        CloseReason::NothingInCommon(Layer::Security) => "the peer is running; try --security tls-or-noise",
+        CloseReason::NothingInCommon(Layer::Muxer) => "the peer is running; allow Yamux there",
+        CloseReason::Protocol(ProtocolError::Tls(_)) => "the peer is running; try --security noise",
         CloseReason::Protocol(ProtocolError::Multistream(_)) | CloseReason::UpgradeTimeout => {
             "the host is running; check that a libp2p node listens on that port"
         }

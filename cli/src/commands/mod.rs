@@ -28,7 +28,7 @@ use septa_core::{
     ExpectedPeer, Multiaddr, PeerId,
     connection::{CloseReason, ProtocolError, codes},
     node::{DialFailure, FailedAttempt},
-    noise,
+    noise, tls,
 };
 use septa_driver::{ConnectError, Connection, node::ReachError};
 
@@ -83,7 +83,7 @@ async fn connect(world: &World, args: &DialArgs) -> Result<Connection, Failure> 
         return Err(Failure::new(ConnectError::Unsupported { addr: address.clone() }, hints::OTHERWISE));
     }
     if names_peer {
-        let node = world.build_node(world.node(identity, keylog)?)?;
+        let node = world.build_node(world.node(identity, keylog)?.dial_security(args.security.into()))?;
         node.connect_to(address).await.map_err(|error| match &error {
             ReachError::Failed { attempts, .. } => dial_failure(&error, attempts, address),
             ReachError::OnlyLimitedRelay { peer, .. } => relays::limited(*peer),
@@ -92,7 +92,7 @@ async fn connect(world: &World, args: &DialArgs) -> Result<Connection, Failure> 
         })
     } else {
         // A node identifies its peers by their IDs, and here the ID is unknown before the handshake.
-        let endpoint = world.endpoint(identity, keylog)?;
+        let endpoint = world.endpoint(identity, keylog, args.security.into())?;
         endpoint.connect(address, ExpectedPeer::Any).await.map_err(|error| {
             let hint = match &error {
                 ConnectError::Upgrade { reason, .. } => hints::of_close(reason),
@@ -129,10 +129,10 @@ fn wrong_peer_failure(attempt: &FailedAttempt, address: &Multiaddr) -> Option<Fa
 /// Returns the expected and the actual peer, if an attempt failed because they differ.
 fn wrong_peer(attempt: &FailedAttempt) -> Option<(PeerId, PeerId)> {
     match &attempt.why {
-        DialFailure::Closed(CloseReason::Protocol(ProtocolError::Noise(noise::Error::WrongPeer {
-            expected,
-            found,
-        }))) => Some((*expected, *found)),
+        DialFailure::Closed(CloseReason::Protocol(
+            ProtocolError::Noise(noise::Error::WrongPeer { expected, found })
+            | ProtocolError::Tls(tls::Error::WrongPeer { expected, found }),
+        )) => Some((*expected, *found)),
         _ => None,
     }
 }

@@ -44,7 +44,8 @@ async fn ping_relayed(
     pace: (u64, Duration),
     times: &RefCell<Vec<Duration>>,
 ) -> Result<(), Failure> {
-    let node = world.build_node(world.node(world.identity(args.identity.as_deref())?, args.keylog.as_deref())?)?;
+    let builder = world.node(world.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
+    let node = world.build_node(builder.dial_security(args.security.into()))?;
     let mut events = relays::path_events(&node);
     let dialed =
         super::within(args.timeout(), async { node.dial_addr(&args.address).await.map_err(Failure::bug) }).await?;
