@@ -35,7 +35,12 @@ impl Default for Bulk {
 impl Bulk {
     /// Opens `streams` streams on one connection. The application writes `step` bytes at a time.
     pub fn new(provider: Arc<dyn Provider>, streams: usize, step: usize) -> Self {
-        let mut ends = Ends::new(provider, BULK);
+        Self::between(|protocol| Ends::new(provider, protocol), streams, step)
+    }
+
+    /// Like [`new`](Self::new), between the ends that `connect` returns for a protocol.
+    pub fn between(connect: impl FnOnce(ProtocolId) -> Ends, streams: usize, step: usize) -> Self {
+        let mut ends = connect(BULK);
         let ids: Vec<StreamId> = (0..streams).map(|_| ends.open()).collect();
         ends.pair.settle();
         let mut bulk = Self { ends, left: vec![0; streams], ids, data: vec![7; step], buffer: vec![0; STEP] };

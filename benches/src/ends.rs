@@ -4,8 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use septa_core::{
     Connection, ExpectedPeer, Instant, Link, ProtocolId, Seed,
-    connection::{Config, StreamId, TRANSMIT_BUFFER},
+    connection::{Config, DialSecurity, StreamId, TRANSMIT_BUFFER},
     crypto::Provider,
+    noise::Credentials,
     testing::{Cuts, End, Pair, credentials_with},
 };
 
@@ -20,9 +21,13 @@ pub struct Ends {
 impl Ends {
     /// Connects two nodes that use `provider` and serve `protocol`.
     pub fn new(provider: Arc<dyn Provider>, protocol: ProtocolId) -> Self {
-        let now = Instant::EPOCH;
-        let config = Arc::new(Config { protocols: [protocol.clone()].into_iter().collect(), ..Config::default() });
-        let [near, far] = [1, 2].map(|number| credentials_with(number, provider.clone()));
+        Self::with([1, 2].map(|number| credentials_with(number, provider.clone())), DialSecurity::Noise, protocol)
+    }
+
+    /// Connects the first of two nodes to the second.
+    pub fn with([near, far]: [Arc<Credentials>; 2], dial_security: DialSecurity, protocol: ProtocolId) -> Self {
+        let (now, protocols) = (Instant::EPOCH, [protocol.clone()].into_iter().collect());
+        let config = Arc::new(Config { dial_security, protocols, ..Config::default() });
         let seed = |byte| Seed::from_bytes([byte; 32]);
         let link = Link::dialer(ExpectedPeer::Exactly(far.peer_id()), seed(1));
         let dialer = Connection::new(link, config.clone(), near, now);

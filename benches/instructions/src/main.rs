@@ -4,6 +4,7 @@
 //! that many more.
 
 mod channel;
+mod tls;
 
 #[allow(dead_code, reason = "other benchmarks use the rest")]
 #[path = "../../src/bulk.rs"]
@@ -27,6 +28,7 @@ type SetUp = fn() -> Round;
 
 const PATHS: &[(&str, SetUp)] = &[
     ("bulk", || repeat(Bulk::new(Arc::new(RustCrypto), 1, 64 * 1024), 1, |bulk| bulk.transfer(1 << 20))),
+    ("tls-bulk", || repeat(Bulk::between(tls::ends, 1, 64 * 1024), 1, |bulk| bulk.transfer(1 << 20))),
     ("messages", || repeat(Bulk::new(Arc::new(RustCrypto), 1, 100), 1, |bulk| bulk.transfer(10_000 * 100))),
     ("channel", || repeat(Channel::new(), 10, |channel| channel.transfer(1000, &[7; 100]))),
     ("streams", || repeat(Churn::new(Arc::new(RustCrypto)), 100, |churn| churn.round(1))),

@@ -8,7 +8,7 @@ use futures_util::{AsyncReadExt as _, future::try_join_all};
 use septa_core::{Identity, Multiaddr, ProtocolId};
 use septa_driver::{Connection, Node, NodeBuilder, Runtime as _, Stream, nat::RelayConfig};
 use septa_race_scenarios::{Failure, READ_LEN, cpu_time, median, ratios, summary};
-use septa_tokio::TokioRuntime;
+use septa_tokio::{DialSecurity, TokioRuntime};
 use tokio::runtime::{Builder, Runtime};
 
 const SINK: ProtocolId = ProtocolId::from_static("/sink/1");
@@ -26,6 +26,9 @@ struct Arguments {
     /// Worker threads of each node
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=64))]
     workers: u8,
+    /// Use TLS instead of Noise, on the legs and through the circuit
+    #[arg(long)]
+    tls: bool,
 }
 
 /// A node on a runtime of its own, which counts the bytes of each stream and answers with their number.
@@ -92,12 +95,13 @@ fn measure(senders: &[&(&Host, Connection)], time: Duration) -> Result<(f64, f64
 }
 
 fn main() -> Result<(), Failure> {
-    let Arguments { rounds, seconds, workers } = Arguments::parse();
+    let Arguments { rounds, seconds, workers, tls } = Arguments::parse();
+    let security = if tls { DialSecurity::Tls } else { DialSecurity::Noise };
     let time = Duration::try_from_secs_f64(seconds)?;
     let unlimited = RelayConfig { circuit_duration: None, circuit_bytes: None, ..RelayConfig::default() };
-    let relay = Host::start(workers, |node| node.serve_relay(unlimited))?;
-    let target = Host::start(workers, |node| node.relays([relay.addr.clone()]))?;
-    let source = Host::start(workers, |node| node)?;
+    let relay = Host::start(workers, |node| node.dial_security(security).serve_relay(unlimited))?;
+    let target = Host::start(workers, |node| node.dial_security(security).relays([relay.addr.clone()]))?;
+    let source = Host::start(workers, |node| node.dial_security(security))?;
     let circuit = source.connect(&target.runtime.block_on(target.node.relay_addrs())?[0])?;
     if circuit.1.path().circuit().is_none() {
         return Err("the connection is not relayed".into());

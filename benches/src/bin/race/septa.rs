@@ -8,7 +8,7 @@ use septa_driver::{
     Stream, expected_peer,
 };
 use septa_race_scenarios::{Failure, Network, Scenario, Server, StreamMessages};
-use septa_tokio::TokioRuntime;
+use septa_tokio::{DialSecurity, TokioRuntime};
 
 const PROTOCOL: ProtocolId = ProtocolId::from_static("/race/1");
 
@@ -27,6 +27,18 @@ impl Setup for Defaults {
 
     fn node(builder: NodeBuilder) -> NodeBuilder {
         builder
+    }
+}
+
+pub(crate) struct WithTls;
+
+impl Setup for WithTls {
+    fn endpoint(builder: EndpointBuilder) -> EndpointBuilder {
+        builder.dial_security(DialSecurity::Tls)
+    }
+
+    fn node(builder: NodeBuilder) -> NodeBuilder {
+        builder.dial_security(DialSecurity::Tls)
     }
 }
 

@@ -7,7 +7,7 @@ use septa_race_scenarios::{Scenario, node};
 
 use crate::{
     noise_loop::NoiseLoop,
-    septa::{Defaults, Septa, Setup},
+    septa::{Defaults, Septa, Setup, WithTls},
     septa_node::SeptaNode,
     tcp::Tcp,
 };
@@ -15,6 +15,7 @@ use crate::{
 /// An implementation that takes part in a race. A variant of Septa is divided by each variant after it in this list.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum Variant {
+    SeptaTls,
     Septa,
     RustLibp2p,
     Litep2p,
@@ -66,6 +67,7 @@ impl Variant {
     pub(crate) fn run_node(self, arguments: &[String]) -> Option<ExitCode> {
         match self {
             Self::Septa => Some(run_septa::<Defaults>(arguments)),
+            Self::SeptaTls => Some(run_septa::<WithTls>(arguments)),
             Self::NoiseLoop => Some(node::main::<NoiseLoop>(arguments)),
             Self::Tcp => Some(node::main::<Tcp>(arguments)),
             _ => None,
