@@ -68,6 +68,10 @@ struct Nodes;
 struct Nat;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../docs/tls.md")]
+struct TlsPage;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/limits.md")]
 struct LimitsPage;
 
