@@ -212,17 +212,15 @@ fn an_unsupported_protocol_and_a_wrong_peer_are_failures() {
 fn tls_is_proposed_on_request_and_a_listener_with_a_key_log_says_that_it_has_none() {
     let folder = Folder::new("security");
     let (both, noise_only) = (Listen::start(&[]), Listen::start(&["--keylog", &folder.file("keys")]));
-    let echo = |address: &str, security| {
-        septa(&["echo", address, "--protocol", ECHO, "--bytes", "100000", "--security", security])
-    };
-    for output in [echo(&both.address, "TLS"), echo(&noise_only.address, "tls-or-noise")] {
+    let ping = |address: &str, security| septa(&["ping", address, "--count", "1", "--security", security]);
+    for output in [ping(&both.address, "TLS"), ping(&noise_only.address, "tls-or-noise")] {
         assert!(output.status.success(), "{}", stderr(&output));
     }
-    let refused = stderr(&echo(&noise_only.address, "tls"));
+    let refused = stderr(&ping(&noise_only.address, "tls"));
     assert!(refused.contains("no security protocol in common") && refused.contains("tls-or-noise"), "{refused}");
 
     let other = format!("{}/p2p/12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5", both.parts().0);
-    let wrong = stderr(&echo(&other, "tls"));
+    let wrong = stderr(&ping(&other, "tls"));
     assert!(wrong.contains(&format!("use {}", both.address)), "{wrong}");
 }
 

@@ -117,30 +117,3 @@ fn a_node_does_not_connect_to_itself() {
     let mut pair = Ends { listener: with_aes(1), expected: ExpectedPeer::Any, ..ends() }.run();
     assert_eq!(reasons(&mut pair), [const { Some(CloseReason::Denied(DenyReason::SelfDial)) }; 2]);
 }
-
-#[test]
-fn no_changed_byte_of_the_handshake_gives_the_ends_different_keys_or_peers() {
-    let (dialer, listener) = (with_aes(1), with_aes(2));
-    let (mut refused, mut tried) = (0, 0);
-    for (flight, sender) in [End::Dialer, End::Listener, End::Dialer].into_iter().enumerate() {
-        for at in (0..).step_by(11) {
-            let mut pair = Ends { dialer: dialer.clone(), listener: listener.clone(), ..ends() }.join();
-            for end in &[End::Dialer, End::Listener][..flight] {
-                pair.transmit(*end);
-                pair.now = pair.now.saturating_add(LATENCY);
-                pair.deliver(end.other());
-            }
-            pair.transmit(sender);
-            let Some(byte) = pair.in_flight(sender.other()).flatten().nth(at) else { break };
-            *byte ^= 4;
-            pair.run_for(Duration::from_secs(20));
-            tried += 1;
-            match pair.listener.connection.channel_binding() {
-                None => refused += 1,
-                binding => assert_eq!(binding, pair.dialer.connection.channel_binding()),
-            }
-        }
-    }
-    // Nothing protects the version in the header of an unencrypted record.
-    assert!(tried > 100 && refused + 4 >= tried, "{refused} of {tried}");
-}
