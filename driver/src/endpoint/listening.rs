@@ -32,7 +32,44 @@ impl ListeningSocket {
 
     /// Frees the address. May wait for a task in the middle of `poll_accept`, which does not block.
     pub(crate) fn close(&self) {
-        let acceptor = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
-        drop(acceptor);
+        // Dropped under the lock: the task closes it too, and the second caller must not return before it is gone.
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        net::SocketAddr,
+        sync::{Arc, Weak, mpsc},
+    };
+
+    use super::*;
+
+    /// Reports whether a second `close` would wait while this is dropped.
+    struct Probe(Weak<ListeningSocket>, mpsc::Sender<bool>);
+
+    impl Acceptor for Probe {
+        fn poll_accept(&mut self, _: &mut Context<'_>) -> Poll<io::Result<Socket>> {
+            Poll::Pending
+        }
+
+        fn local_addr(&self) -> io::Result<SocketAddr> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
+    }
+
+    impl Drop for Probe {
+        fn drop(&mut self) {
+            self.1.send(self.0.upgrade().unwrap().0.try_lock().is_err()).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_second_close_waits_until_the_socket_is_gone() {
+        let (sender, would_wait) = mpsc::channel();
+        let socket = Arc::new_cyclic(|socket| ListeningSocket::new(Box::new(Probe(socket.clone(), sender))));
+        socket.close();
+        assert_eq!(would_wait.try_recv(), Ok(true));
     }
 }
