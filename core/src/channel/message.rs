@@ -133,9 +133,9 @@ impl MessageReader {
     /// The length prefix is invalid or exceeds the limit. The reader stays failed.
     pub fn handle_chunk(&mut self, chunk: &mut Bytes) -> Result<Option<Bytes>, Error> {
         if let State::Length { count: 0, .. } = self.state
-            && let Some(message) = split_message(chunk, self.max)
+            && let Some(body) = find_body(chunk, self.max)
         {
-            return Ok(Some(message));
+            return Ok(Some(split_body(chunk, &body)));
         }
         let waiting = self.next();
         if waiting.is_some() {
@@ -234,20 +234,25 @@ impl MessageReader {
 
 /// Returns the position of the body of the message at the front of `data`, if it is complete and valid.
 #[inline]
-fn find_body(data: &[u8], max: usize) -> Option<Range<usize>> {
+pub(super) fn find_body(data: &[u8], max: usize) -> Option<Range<usize>> {
     let (len, prefix) = varint::decode(data, u64::try_from(max).unwrap_or(u64::MAX)).ok()??;
     let end = usize::try_from(len).ok()?.checked_add(prefix)?;
     (end <= data.len()).then_some(prefix..end)
 }
 
-/// Splits a message off the front of `chunk`, if it is complete and valid.
+/// Splits a message off the front of `chunk`, and returns the body that [`find_body`] has found.
 #[inline]
-pub(super) fn split_message(chunk: &mut Bytes, max: usize) -> Option<Bytes> {
-    let body = find_body(chunk, max)?;
+pub(super) fn split_body(chunk: &mut Bytes, body: &Range<usize>) -> Bytes {
     chunk.advance(body.start);
-    let message = if chunk.len() == body.len() { core::mem::take(chunk) } else { chunk.split_to(body.len()) };
-    // An empty slice would keep its chunk in memory.
-    Some(if message.is_empty() { Bytes::new() } else { message })
+    let is_last = chunk.len() == body.len();
+    if body.is_empty() {
+        // An empty slice would keep its chunk in memory.
+        if is_last {
+            *chunk = Bytes::new();
+        }
+        return Bytes::new();
+    }
+    if is_last { core::mem::take(chunk) } else { chunk.split_to(body.len()) }
 }
 
 /// Reserves `more` bytes by doubling the buffer, but never beyond the length of the message.

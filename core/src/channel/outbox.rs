@@ -297,6 +297,7 @@ impl Outbox {
         self.queue.memory_used()
     }
 
+    #[inline]
     fn try_push(&mut self, ticket: Option<Ticket>, message: Payload<'_>) -> Result<Pushed, PushError> {
         if self.state == State::Finishing {
             return Err(PushError::Closed);

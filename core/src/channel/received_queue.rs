@@ -92,27 +92,21 @@ impl ReceivedQueue {
     /// Takes the oldest message.
     #[inline]
     pub(super) fn pop(&mut self) -> Option<Bytes> {
-        let message = match self.entries.front_mut() {
-            Some(entry) => {
-                let (message, is_last) = match entry {
-                    Entry::Framed(messages) => (message::split_message(messages, usize::MAX)?, messages.is_empty()),
-                    Entry::Assembled(message) => (mem::take(message), true),
-                };
-                if is_last {
-                    self.pop_entry();
-                }
-                message
-            }
+        let framed = match self.entries.front_mut() {
+            Some(Entry::Framed(messages)) => messages,
+            Some(Entry::Assembled(_)) => return self.pop_assembled(),
             None if self.parsed == 0 => return None,
-            None => {
-                let before = self.input.len();
-                let message = message::split_message(&mut self.input, usize::MAX)?;
-                self.parsed = self.parsed.saturating_sub(before.saturating_sub(self.input.len()));
-                message
-            }
+            None => &mut self.input,
         };
-        self.len = self.len.saturating_sub(1);
-        self.bytes = self.bytes.saturating_sub(message.len());
+        let body = message::find_body(framed, usize::MAX)?;
+        let is_last = body.end == framed.len();
+        let message = message::split_body(framed, &body);
+        if self.entries.is_empty() {
+            self.parsed = self.parsed.saturating_sub(body.end);
+        } else if is_last {
+            self.pop_entry();
+        }
+        self.discount(body.len());
         Some(message)
     }
 
@@ -126,6 +120,19 @@ impl ReceivedQueue {
     fn count(&mut self, len: usize) {
         self.len = self.len.saturating_add(1);
         self.bytes = self.bytes.saturating_add(len);
+    }
+
+    #[inline]
+    fn discount(&mut self, len: usize) {
+        self.len = self.len.saturating_sub(1);
+        self.bytes = self.bytes.saturating_sub(len);
+    }
+
+    #[inline(never)]
+    fn pop_assembled(&mut self) -> Option<Bytes> {
+        let Entry::Assembled(message) = self.pop_entry()? else { return None };
+        self.discount(message.len());
+        Some(message)
     }
 
     /// Passes input that is not a whole, valid message to `reader`.
@@ -151,10 +158,11 @@ impl ReceivedQueue {
     }
 
     #[inline(never)]
-    fn pop_entry(&mut self) {
-        self.entries.pop_front();
+    fn pop_entry(&mut self) -> Option<Entry> {
+        let entry = self.entries.pop_front();
         if self.entries.is_empty() {
             self.entries.shrink_to(SPARE_ENTRIES);
         }
+        entry
     }
 }

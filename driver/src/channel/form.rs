@@ -59,6 +59,12 @@ impl Form {
         }
     }
 
+    /// Whether messages are sent as they are.
+    #[inline]
+    pub(super) fn is_plain(&self) -> bool {
+        matches!(self, Self::Plain)
+    }
+
     /// The protocol variant of a named channel.
     pub(super) fn variant(&self) -> Variant {
         match self {

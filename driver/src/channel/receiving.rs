@@ -1,6 +1,6 @@
 //! Hands received messages to the application.
 
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use septa_core::channel::{Message, inboxes::Delivery};
 
@@ -21,22 +21,16 @@ impl<'a> Receiving<'a> {
     /// Takes the next event. `None` once the channel is closed and empty.
     #[inline]
     pub(super) fn poll(&mut self, cx: &Context<'_>) -> Poll<Option<Received>> {
+        if self.channel.form.is_plain() { self.take(cx, as_it_arrived) } else { self.poll_decoded(cx) }
+    }
+
+    #[inline(never)]
+    fn poll_decoded(&mut self, cx: &Context<'_>) -> Poll<Option<Received>> {
         let channel = self.channel;
         loop {
-            let mut is_closed = false;
-            let taken = channel.with_inboxes(|inboxes, tasks| {
-                let taken = inboxes.recv(tasks);
-                is_closed = inboxes.is_closed();
-                if taken.is_none() && !is_closed {
-                    tasks.receivers.wait(&mut self.key, cx.waker());
-                }
-                taken
-            });
-            let (key, connection, Message { epoch, body }) = match taken {
+            let (key, connection, Message { epoch, body }) = match ready!(self.take(cx, |delivery| delivery)) {
                 Some(Delivery::Message { key, connection, message }) => (key, connection, message),
-                Some(Delivery::Lost { peer, epoch }) => return Poll::Ready(Some(Received::Lost { peer, epoch })),
-                None if is_closed => return Poll::Ready(None),
-                None => return Poll::Pending,
+                other => return Poll::Ready(other.map(as_it_arrived)),
             };
             // Inflating takes time, so no lock is held.
             match channel.form.decode(body, channel.options.config.max_message_len) {
@@ -49,6 +43,29 @@ impl<'a> Receiving<'a> {
                 }
             }
         }
+    }
+
+    /// Takes the next delivery or waits for it. It is converted under the lock, which saves moving it field by field.
+    #[inline]
+    fn take<T>(&mut self, cx: &Context<'_>, convert: impl FnOnce(Delivery) -> T) -> Poll<Option<T>> {
+        self.channel.with_inboxes(|inboxes, tasks| match inboxes.recv(tasks) {
+            Some(delivery) => Poll::Ready(Some(convert(delivery))),
+            None if inboxes.is_closed() => Poll::Ready(None),
+            None => {
+                tasks.receivers.wait(&mut self.key, cx.waker());
+                Poll::Pending
+            }
+        })
+    }
+}
+
+#[inline]
+fn as_it_arrived(delivery: Delivery) -> Received {
+    match delivery {
+        Delivery::Message { key, message: Message { epoch, body }, .. } => {
+            Received::Message { peer: key.peer(), epoch, body }
+        }
+        Delivery::Lost { peer, epoch } => Received::Lost { peer, epoch },
     }
 }
 
