@@ -7,6 +7,9 @@ use bytes::{Buf, Bytes};
 use super::block::{BLOCK_LEN, Block, MIN_BLOCK_LEN, SpareBlocks};
 use crate::room;
 
+/// Outgoing bytes for which no full block is allocated. They are usually a protocol's name and one short message.
+const MAX_SHORT_LEN: usize = 1024;
+
 /// A byte queue made of blocks of at most 16 KiB.
 ///
 /// Appending copies into the last block; taking copies out ([`read`](Self::read)) or hands out a
@@ -46,7 +49,9 @@ impl ChunkQueue {
         let mut limit = limit;
         while !data.is_empty() {
             if self.tail_room() == 0 {
-                let size = if self.blocks.is_empty() { data.len().clamp(MIN_BLOCK_LEN, BLOCK_LEN) } else { BLOCK_LEN };
+                // A frame in a full TLS record is a little short of a block, and only whole blocks are reused.
+                let is_short = self.blocks.is_empty() && data.len() < BLOCK_LEN - MIN_BLOCK_LEN;
+                let size = if is_short { data.len().max(MIN_BLOCK_LEN) } else { BLOCK_LEN };
                 self.push_block(size.min(limit).max(1), spares);
             }
             let copied = self.fill_tail(data);
@@ -57,16 +62,17 @@ impl ChunkQueue {
 
     /// Appends bytes to send.
     ///
-    /// Consecutive blocks are full size so that they can be reused. The first block is sized to the data unless a spare
-    /// one is available, so a short message does not cost 16 KiB. A block after a shared chunk is always sized to the
-    /// data, so headers between chunks do not take a full block each.
+    /// Consecutive blocks are full size so that they can be reused. The first block, and a second one that ends
+    /// within [`MAX_SHORT_LEN`], are sized to the data unless a spare one is available. A block after a shared chunk
+    /// is always sized to the data, so headers between chunks do not take a full block each.
     pub(super) fn append_outgoing(&mut self, mut data: &[u8], spares: &mut SpareBlocks) {
         while !data.is_empty() {
             if self.tail_room() == 0 {
+                let is_short = self.blocks.len() == 1 && self.len.saturating_add(data.len()) <= MAX_SHORT_LEN;
                 let is_full_size = match self.blocks.back() {
-                    Some(Block::Filling(_)) => true,
+                    Some(Block::Filling(_)) if !is_short => true,
                     Some(Block::Frozen { .. }) => false,
-                    None => spares.has_full_size(),
+                    Some(Block::Filling(_)) | None => spares.has_full_size(),
                 };
                 let size = if is_full_size { BLOCK_LEN } else { data.len().clamp(MIN_BLOCK_LEN, BLOCK_LEN) };
                 self.push_block(size, spares);

@@ -23,6 +23,14 @@ fn the_first_block_is_sized_to_the_data_and_the_next_is_full_size() {
 }
 
 #[test]
+fn the_frame_of_a_full_tls_record_gets_a_block_that_is_reused() {
+    let (mut queue, mut spares) = (ChunkQueue::default(), SpareBlocks::new(MAX_SPARES));
+    queue.append_received(&[1; BLOCK_LEN - 12], 1 << 18, &mut spares);
+    queue.consume(BLOCK_LEN, &mut spares);
+    assert_eq!(spares.capacity(), BLOCK_LEN);
+}
+
+#[test]
 fn what_is_unread_occupies_at_most_256_times_its_length_and_a_block_beside_it() {
     for step in [1, 2, 3, 255, 257, 4000, 20_000] {
         let (mut queue, mut spares) = (ChunkQueue::default(), SpareBlocks::new(MAX_SPARES));
@@ -109,7 +117,18 @@ fn a_message_that_waits_alone_costs_no_full_block() {
     queue.write(b"first", usize::MAX, &mut spares);
     assert_eq!(queue.capacity(), MIN_BLOCK_LEN);
     queue.write(&[0; MIN_BLOCK_LEN], usize::MAX, &mut spares);
-    assert_eq!(queue.capacity(), MIN_BLOCK_LEN + BLOCK_LEN, "more is coming");
+    queue.write(&[0; MIN_BLOCK_LEN], usize::MAX, &mut spares);
+    assert_eq!(queue.capacity(), 2 * MIN_BLOCK_LEN + BLOCK_LEN, "more is coming");
+}
+
+#[test]
+fn a_message_behind_a_protocol_name_costs_no_full_block_up_to_1_kib() {
+    for (len, capacity) in [(984, 1024), (985, MIN_BLOCK_LEN + BLOCK_LEN)] {
+        let (mut queue, mut spares) = (SendQueue::default(), SpareBlocks::new(MAX_SPARES));
+        queue.write(&[1; 40], usize::MAX, &mut spares);
+        queue.write(&vec![2; len], usize::MAX, &mut spares);
+        assert_eq!(queue.capacity(), capacity);
+    }
 }
 
 #[test]

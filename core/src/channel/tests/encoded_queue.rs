@@ -40,7 +40,7 @@ fn small_messages_are_handed_out_side_by_side() {
         queue.transmitted(piece);
         pieces += 1;
     }
-    assert!(pieces <= 2 + 101_000 / (16 * 1024), "{pieces} pieces");
+    assert!(pieces <= 3 + 101_000 / (16 * 1024), "{pieces} pieces");
 }
 
 #[test]
