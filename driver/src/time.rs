@@ -9,7 +9,12 @@ use crate::runtime::{Runtime, Timer};
 /// Runs `future` until `deadline`; `None` if it is not done by then. The future goes first, so that a
 /// late poll of a finished one does not count as a timeout.
 pub(crate) async fn within<F: Future>(runtime: &dyn Runtime, deadline: Instant, future: F) -> Option<F::Output> {
-    Watch::new(runtime).within(deadline, future).await
+    let mut future = pin!(future);
+    match poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx))).await {
+        // No timer is created for a future that is ready at once.
+        Poll::Ready(output) => Some(output),
+        Poll::Pending => Watch::new(runtime).within(deadline, future).await,
+    }
 }
 
 /// A reusable timer for the deadlines of consecutive futures.

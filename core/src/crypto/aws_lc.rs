@@ -5,14 +5,13 @@ use alloc::boxed::Box;
 use aws_lc_rs::{
     aead::{AES_128_GCM, Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey},
     agreement::{self, PrivateKey, UnparsedPublicKey, X25519},
-    digest,
     signature::Ed25519KeyPair,
 };
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 use super::{AeadKey, OpenFailed, Provider, RustCrypto, TAG_LEN, X25519Key};
 
-/// AWS-LC's ciphers, X25519, SHA-256, Ed25519 signing and P-256 verification. Requires the `aws-lc-rs` feature.
+/// AWS-LC's ciphers, X25519, Ed25519 signing and P-256 verification. Requires the `aws-lc-rs` feature.
 ///
 /// Needs `std` and a C compiler. Each key is a small allocation in the C library. If that fails, the key falls back to
 /// [`RustCrypto`], which gives the same results.
@@ -48,13 +47,8 @@ impl Provider for AwsLc {
     }
 
     fn sha256(&self, parts: &[&[u8]]) -> [u8; 32] {
-        let mut hash = digest::Context::new(&digest::SHA256);
-        for part in parts {
-            hash.update(part);
-        }
-        let digest = hash.finish();
-        // A SHA-256 digest always has 32 bytes.
-        digest.as_ref().first_chunk().copied().unwrap_or_default()
+        // A handshake hashes a few blocks at a time, for which AWS-LC's allocation costs more than its assembly saves.
+        RustCrypto.sha256(parts)
     }
 
     fn ed25519_sign(&self, seed: &[u8; 32], message: &[u8]) -> [u8; 64] {

@@ -16,6 +16,9 @@ use super::{
 };
 use crate::{ExpectedPeer, PeerId, ProtocolId, PublicKey, Seed};
 
+/// Room for any message of a peer with an Ed25519 identity, in bytes. Saves growing a buffer field by field.
+const USUAL_MESSAGE_LEN: usize = 256;
+
 /// One end of a handshake in progress.
 ///
 /// Pass received bytes to [`handle_recv`](Self::handle_recv) and send the output of
@@ -218,6 +221,9 @@ impl Handshake {
     fn receive(&mut self, data: &[u8]) -> Result<usize, Error> {
         let mut rest = data;
         while !matches!(self.state, State::Finished(_)) && !rest.is_empty() {
+            if self.incoming.is_empty() {
+                self.incoming.reserve_exact(rest.len().min(USUAL_MESSAGE_LEN));
+            }
             rest = self.buffer(rest, RECORD_HEADER_LEN);
             let Some(header) = self.incoming.first_chunk() else { break };
             let body_len = u16::from_be_bytes(*header).into();
@@ -375,6 +381,7 @@ pub(super) fn write_framed<T>(
     write: impl FnOnce(&mut Vec<u8>) -> Result<T, Error>,
 ) -> Result<T, Error> {
     let start = out.len();
+    out.reserve(USUAL_MESSAGE_LEN);
     out.extend_from_slice(&[0; RECORD_HEADER_LEN]);
     let written = write(out)?;
     if let Some((header, body)) = out.get_mut(start..).and_then(|message| message.split_first_chunk_mut()) {

@@ -122,20 +122,26 @@ pub(super) fn encode<'m>(
     muxers: impl IntoIterator<Item = &'m ProtocolId>,
     takes_early_end: bool,
 ) -> Vec<u8> {
-    let mut extensions = Vec::new();
+    let mut extensions = Vec::with_capacity(USUAL_EXTENSIONS_LEN);
     for muxer in muxers {
         Writer::new(&mut extensions).string(STREAM_MUXERS, muxer.as_str());
     }
     if takes_early_end {
         Writer::new(&mut extensions).uint64(EARLY_END, 1);
     }
-    let mut out = Vec::new();
+    let fields = [identity_key.len(), signature.len(), extensions.len()];
+    let mut out = Vec::with_capacity(fields.into_iter().fold(FIELD_HEADERS_LEN, usize::saturating_add));
     Writer::new(&mut out).bytes(IDENTITY_KEY, identity_key).bytes(IDENTITY_SIG, signature);
     if !extensions.is_empty() {
         Writer::new(&mut out).bytes(EXTENSIONS, &extensions);
     }
     out
 }
+
+/// Room for Yamux and [`EARLY_END`], in bytes.
+const USUAL_EXTENSIONS_LEN: usize = 24;
+/// Room for the tags and lengths of the three fields, in bytes.
+const FIELD_HEADERS_LEN: usize = 9;
 
 // Fields of `NoiseHandshakePayload`.
 const IDENTITY_KEY: u32 = 1;
