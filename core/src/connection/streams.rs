@@ -1,6 +1,7 @@
 //! The streams of an open connection: the Yamux session and the negotiation on each stream.
 
 mod deadlines;
+mod direct;
 mod entry;
 mod expiry;
 mod handshake_progress;

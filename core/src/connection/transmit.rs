@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::{
-    CloseReason, Connection, MIN_TRANSMIT, TransmitError,
+    CloseReason, Connection, MIN_TRANSMIT, StreamId, TransmitError,
     phase::Phase,
     records::{Framed, RecordOpener, RecordSealer, Records},
 };
@@ -129,6 +129,32 @@ impl Connection {
         Ok(Framed(out.get_mut(..framed).unwrap_or_default()))
     }
 
+    /// Writes the front of `data` to a stream and frames it at once, which saves the copy into the stream's queue.
+    ///
+    /// Returns the number of bytes taken, and the records that [`Stream::write`](super::Stream::write) and
+    /// [`poll_frames`](Self::poll_frames) would have produced for them. It causes no event and changes no timeout.
+    ///
+    /// `None` changes nothing and means that those two calls are needed: for example, other output is due, the peer's
+    /// window is too small, or the write would fail.
+    pub fn frame_write<'o>(&mut self, id: StreamId, data: &[u8], out: &'o mut [u8]) -> Option<(usize, Framed<'o>)> {
+        let (Phase::Open(streams), Records::Detached { .. }) = (&self.phase, &self.records) else { return None };
+        if out.len() < MIN_TRANSMIT || !self.sealed_output.is_empty() || !streams.would_frame_alone(id, data.len()) {
+            return None;
+        }
+        let (mut rest, mut used) = (data, 0_usize);
+        while let Some(room) = out.get_mut(used..).filter(|room| used == 0 || room.len() >= MIN_RECORD_ROOM)
+            && !rest.is_empty()
+            && let record @ 1.. = self.frame_record(room, |connection, body| {
+                connection.any_streams().map_or(0, |streams| streams.frame_write(id, &mut rest, body))
+            })
+        {
+            used = used.saturating_add(record);
+        }
+        self.count_sent(used);
+        let framed = out.get_mut(..used).filter(|framed| !framed.is_empty())?;
+        Some((data.len().saturating_sub(rest.len()), Framed(framed)))
+    }
+
     /// Lays out consecutive records with their headers and room for their tags, and returns their length.
     fn frame(&mut self, out: &mut [u8], follows_output: bool) -> usize {
         let mut used = 0_usize;
@@ -137,7 +163,7 @@ impl Connection {
             if !is_first && (room.len() < MIN_RECORD_ROOM || !self.wants_transmit()) {
                 break;
             }
-            match self.frame_record(room) {
+            match self.frame_record(room, Self::transmit_plaintext) {
                 0 => break,
                 record => used = used.saturating_add(record),
             }
@@ -146,23 +172,25 @@ impl Connection {
     }
 
     /// Lays out one record at the front of `out`, which has room for at least the smallest one.
-    fn frame_record(&mut self, out: &mut [u8]) -> usize {
+    ///
+    /// `fill` writes the plaintext and returns its length.
+    fn frame_record(&mut self, out: &mut [u8], fill: impl FnOnce(&mut Self, &mut [u8]) -> usize) -> usize {
         if matches!(self.records, Records::None) || !self.clear_output.is_empty() {
             return 0;
         }
         let len = match self.records.framer() {
-            None => self.frame_noise(out),
-            Some(framer) => self.frame_tls(framer, out),
+            None => self.frame_noise(out, fill),
+            Some(framer) => self.frame_tls(framer, out, fill),
         };
         self.counters.records_sent = self.counters.records_sent.saturating_add(u64::from(len > 0));
         len
     }
 
-    fn frame_noise(&mut self, out: &mut [u8]) -> usize {
+    fn frame_noise(&mut self, out: &mut [u8], fill: impl FnOnce(&mut Self, &mut [u8]) -> usize) -> usize {
         let room = out.len().saturating_sub(RECORD_OVERHEAD).min(MAX_RECORD_BODY);
         let Some((header, rest)) = out.split_first_chunk_mut::<RECORD_HEADER_LEN>() else { return 0 };
         let Some(body) = rest.get_mut(..room) else { return 0 };
-        let len = self.transmit_plaintext(body);
+        let len = fill(self, body);
         if len == 0 {
             return 0;
         }
@@ -171,7 +199,12 @@ impl Connection {
     }
 
     /// Lays out data, the KeyUpdate that must precede it, or `close_notify` behind the GoAway.
-    fn frame_tls(&mut self, mut framer: tls::Framer, out: &mut [u8]) -> usize {
+    fn frame_tls(
+        &mut self,
+        mut framer: tls::Framer,
+        out: &mut [u8],
+        fill: impl FnOnce(&mut Self, &mut [u8]) -> usize,
+    ) -> usize {
         let len = if matches!(self.phase, Phase::Lingering(_)) && self.sealed_output.is_empty() {
             if framer.has_closed() { 0 } else { framer.close_notify(out) }
         } else if framer.is_update_due() {
@@ -179,7 +212,7 @@ impl Connection {
         } else {
             let room = out.len().saturating_sub(tls::OVERHEAD).min(tls::MAX_PLAINTEXT);
             let body = out.get_mut(tls::HEADER_LEN..).and_then(|rest| rest.get_mut(..room));
-            match body.map_or(0, |body| self.transmit_plaintext(body)) {
+            match body.map_or(0, |body| fill(self, body)) {
                 0 => 0,
                 len => framer.data(out, len),
             }

@@ -8,6 +8,7 @@ mod delivery;
 mod error;
 mod flood;
 mod flow;
+mod frames;
 mod header;
 mod keep_alive;
 mod lifecycle;

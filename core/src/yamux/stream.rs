@@ -228,6 +228,13 @@ impl Stream {
         !self.send.is_empty() && self.send.len() <= credit
     }
 
+    /// Whether the application can write `len` bytes that wait for nothing: no earlier data, no credit and no flag.
+    pub(super) fn can_send(&self, len: usize) -> bool {
+        let is_open = self.opening == Opening::Established && self.send_half == SendHalf::Open && !self.released;
+        let credit = usize::try_from(self.send_window.credit()).unwrap_or(usize::MAX);
+        is_open && self.send.is_empty() && !self.corked && len <= credit
+    }
+
     /// Whether written bytes or a FIN are still to be framed.
     pub(super) fn is_unflushed(&self) -> bool {
         !self.send.is_empty() || self.send_half == SendHalf::Finishing

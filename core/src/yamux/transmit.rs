@@ -2,13 +2,14 @@
 
 use super::{
     Session, StreamId,
-    header::{Flags, HEADER_LEN, Header},
+    frames::{Frames, take_opening_flags},
+    header::{HEADER_LEN, Header},
     lifecycle::{place, queue_writable},
     scheduler::Popped,
     session::OwnGoAway,
-    stream::{Opening, RecvHalf, SendHalf, Stream},
+    stream::{RecvHalf, SendHalf},
 };
-use crate::{Instant, buf::SpareBlocks};
+use crate::Instant;
 
 /// Shortest buffer with which [`Session::poll_transmit`] always makes progress, in bytes.
 pub const MIN_TRANSMIT_LEN: usize = HEADER_LEN + 1;
@@ -34,8 +35,38 @@ impl Session {
         if out.len() < MIN_TRANSMIT_LEN {
             return 0;
         }
-        let mut frames = Frames { out, used: 0, count: 0 };
+        let mut frames = Frames::new(out);
         self.fill(&mut frames);
+        self.stats.frames_sent = self.stats.frames_sent.saturating_add(frames.count);
+        frames.used
+    }
+
+    /// Whether all of a write of `len` bytes would be framed next, with nothing before or after it.
+    pub(crate) fn would_frame_alone(&self, id: StreamId, len: usize) -> bool {
+        let is_quiet = self.own_go_away == OwnGoAway::None && !self.may_frame_control() && self.ready.is_empty();
+        is_quiet && len <= self.config.send_quota && self.streams.get(&id).is_some_and(|stream| stream.can_send(len))
+    }
+
+    /// Frames the front of `data` as if it had been written, and returns the number of bytes of `out` used.
+    ///
+    /// Only for data that [would be framed alone](Self::would_frame_alone).
+    pub(crate) fn frame_write(&mut self, id: StreamId, data: &mut &[u8], out: &mut [u8]) -> usize {
+        let Some(stream) = self.streams.get_mut(&id) else { return 0 };
+        let mut frames = Frames::new(out);
+        loop {
+            let rest = *data;
+            let body = frames.fill_body(id, stream, rest.len().min(self.config.max_frame_body), |_, out| {
+                if let Some((front, back)) = rest.split_at_checked(out.len()) {
+                    out.copy_from_slice(front);
+                    *data = back;
+                }
+            });
+            if body == 0 {
+                break;
+            }
+            self.stats.bytes_sent = self.stats.bytes_sent.saturating_add(body.into());
+            self.flood.progress();
+        }
         self.stats.frames_sent = self.stats.frames_sent.saturating_add(frames.count);
         frames.used
     }
@@ -146,7 +177,8 @@ impl Session {
             let framed = if stream.has_sendable_data() {
                 // A stream that is alone does not take turns.
                 let turn = if self.ready.is_empty() { usize::MAX } else { stream.turn_room() };
-                let body = frames.fill_body(id, stream, turn.min(self.config.max_frame_body), &mut self.spares);
+                let max = stream.send.len().min(turn).min(self.config.max_frame_body);
+                let body = frames.fill_body(id, stream, max, |queue, out| _ = queue.read(out, &mut self.spares));
                 if body > 0 {
                     self.stats.bytes_sent = self.stats.bytes_sent.saturating_add(body.into());
                     self.flood.progress();
@@ -184,102 +216,3 @@ impl Session {
         }
     }
 }
-
-/// Returns the flag that the stream's next frame carries, and counts it as sent.
-fn take_opening_flags(opening: &mut Opening) -> Flags {
-    match *opening {
-        Opening::Unsent => {
-            *opening = Opening::SynSent;
-            Flags::SYN
-        }
-        Opening::AckDue => {
-            *opening = Opening::Established;
-            Flags::ACK
-        }
-        Opening::SynSent | Opening::Unaccepted | Opening::Established => Flags::NONE,
-    }
-}
-
-/// The caller's buffer, filled from the start.
-struct Frames<'a> {
-    out: &'a mut [u8],
-    used: usize,
-    count: u64,
-}
-
-impl Frames<'_> {
-    fn room(&self) -> usize {
-        self.out.len().saturating_sub(self.used)
-    }
-
-    /// Whether a header fits.
-    fn has_room(&self) -> bool {
-        self.room() >= HEADER_LEN
-    }
-
-    /// Frames at most `max` bytes of a stream that has data to send, and returns their number; 0 if there is no room.
-    fn fill_body(&mut self, id: StreamId, stream: &mut Stream, max: usize, spares: &mut SpareBlocks) -> u32 {
-        let credit = usize::try_from(stream.send_window.credit()).unwrap_or(usize::MAX);
-        let wanted = stream.send.len().min(credit).min(max);
-        let body = wanted.min(self.room().saturating_sub(HEADER_LEN));
-        if body == 0 || (self.used > 0 && body < wanted.min(MIN_TAIL_BODY)) {
-            return 0;
-        }
-        // Fits: `body` is at most the credit, which is a `u32`.
-        let length = u32::try_from(body).unwrap_or(u32::MAX);
-        // Never with FIN, though that is legal: js-libp2p ends the stream before it has looked at the body, and in
-        // go-libp2p a concurrent reader can see an early end.
-        let flags = take_opening_flags(&mut stream.opening);
-        self.push(Header::data(id, flags, length));
-        self.body(body, |out| stream.send.read(out, spares));
-        stream.send_window.spend(length);
-        stream.spend_turn(body);
-        stream.stats.frames_sent = stream.stats.frames_sent.saturating_add(1);
-        stream.stats.bytes_sent = stream.stats.bytes_sent.saturating_add(length.into());
-        length
-    }
-
-    /// Frames the FIN of a stream without data to send, if it is due. Returns false if there is no room for it.
-    #[inline(never)]
-    fn fill_fin(&mut self, id: StreamId, stream: &mut Stream) -> bool {
-        if stream.send_half != SendHalf::Finishing || !stream.send.is_empty() {
-            return true;
-        }
-        // FIN never shares a frame with ACK, which py-libp2p would ignore, nor with SYN.
-        if matches!(stream.opening, Opening::Unsent | Opening::AckDue) {
-            if !self.has_room() {
-                return false;
-            }
-            self.push(Header::window_update(id, take_opening_flags(&mut stream.opening), 0));
-        }
-        if !self.push(Header::data(id, Flags::FIN, 0)) {
-            return false;
-        }
-        stream.send_half = SendHalf::Finished;
-        stream.deficit = 0;
-        stream.stats.frames_sent = stream.stats.frames_sent.saturating_add(1);
-        true
-    }
-
-    /// Writes a header. Returns false, and writes nothing, if it does not fit.
-    fn push(&mut self, header: Header) -> bool {
-        let Some(to) = self.out.get_mut(self.used..).and_then(|rest| rest.first_chunk_mut()) else { return false };
-        *to = header.encode();
-        self.used = self.used.saturating_add(HEADER_LEN);
-        self.count = self.count.saturating_add(1);
-        true
-    }
-
-    /// Writes a body of `length` bytes with `fill`. The body must fit.
-    fn body(&mut self, length: usize, fill: impl FnOnce(&mut [u8]) -> usize) {
-        let end = self.used.saturating_add(length);
-        if let Some(to) = self.out.get_mut(self.used..end) {
-            fill(to);
-            self.used = end;
-        }
-    }
-}
-
-/// Shortest part of a longer body that is framed at the end of the buffer. Less is not worth a record of its own in
-/// the next layer.
-const MIN_TAIL_BODY: usize = 1024;

@@ -5,6 +5,7 @@ mod app;
 mod chaos;
 mod close;
 mod detached;
+mod direct;
 mod failure;
 mod handshake;
 mod hostile;
