@@ -16,7 +16,7 @@ use septa_core::crypto::AwsLc as DefaultProvider;
 use septa_core::crypto::RustCrypto as DefaultProvider;
 use septa_core::{Instant, Seed, crypto::Provider};
 use septa_driver::{
-    adapter::{OsSeeds, bind_udp, connect_from, interfaces, listen, share_port, unix_time},
+    adapter::{OsSeeds, bind_udp, connect_from, interfaces, listen, share_port, unix_time, write_last},
     runtime::{
         Acceptor, BoxFuture, InterfaceAddr, Runtime, Socket, SocketReader, SocketWriter, Timer, UdpBind, UdpSocket,
     },
@@ -203,6 +203,14 @@ impl TokioWriter {
 impl SocketWriter for TokioWriter {
     fn poll_write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
         self.half()?.poll_write(cx, data)
+    }
+
+    fn poll_write_last(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+        match write_last(&SockRef::from(self.half()?.get_mut().as_ref()), data) {
+            // tokio learns that the socket is full, and wakes the task later.
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.poll_write(cx, data),
+            written => Poll::Ready(written),
+        }
     }
 
     fn poll_shutdown(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

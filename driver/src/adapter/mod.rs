@@ -14,6 +14,7 @@ mod timer;
 #[cfg(feature = "dnsaddr")]
 mod txt;
 mod udp;
+mod write_last;
 
 pub use build::{BuildError, build, build_node, start_node};
 pub use connect::{connect_from, share_port};
@@ -29,3 +30,4 @@ pub use timer::SleepTimer;
 #[cfg(feature = "dnsaddr")]
 pub use txt::resolve_txt;
 pub use udp::{bind_udp, udp_socket};
+pub use write_last::write_last;

@@ -163,7 +163,7 @@ impl Output {
     ) -> (T, usize, Step) {
         let (written, data, (next, shut_down)) = self.fill(shared, now, scratch, write);
         let data = if self.state == State::Open { data } else { &[] };
-        match self.write(shared, now, cx, data) {
+        match self.write(shared, now, cx, data, shut_down) {
             Poll::Ready(Ok(())) if shut_down => self.half_close(shared, cx),
             Poll::Ready(Ok(())) | Poll::Pending => {}
             Poll::Ready(Err(error)) => self.fail_with(shared, error),
@@ -231,10 +231,11 @@ impl Output {
         now: Option<Instant>,
         cx: &mut Context<'_>,
         data: &[u8],
+        is_last: bool,
     ) -> Poll<io::Result<()>> {
         let mut rest = data;
         while let (false, Some(writer)) = (rest.is_empty(), &mut self.writer) {
-            match poll_write(writer, cx, rest) {
+            match poll_write(writer, cx, rest, is_last) {
                 Poll::Ready(Ok(count)) => {
                     self.taken(shared, now);
                     rest = rest.get(count..).unwrap_or_default();
@@ -255,7 +256,7 @@ impl Output {
         while let (Some(rest), Some(writer)) =
             (self.unsent.get(self.sent as usize..).filter(|rest| !rest.is_empty()), &mut self.writer)
         {
-            match poll_write(writer, cx, rest) {
+            match poll_write(writer, cx, rest, false) {
                 Poll::Ready(Ok(count)) => {
                     self.taken(shared, Some(now));
                     self.sent += count as u32;
@@ -332,8 +333,13 @@ fn report_framed(inner: &mut Inner, length: usize) -> (Step, bool) {
 }
 
 /// Writes to the socket. One that accepts nothing has failed.
-fn poll_write(writer: &mut Box<dyn SocketWriter>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
-    match writer.poll_write(cx, data) {
+fn poll_write(
+    writer: &mut Box<dyn SocketWriter>,
+    cx: &mut Context<'_>,
+    data: &[u8],
+    is_last: bool,
+) -> Poll<io::Result<usize>> {
+    match if is_last { writer.poll_write_last(cx, data) } else { writer.poll_write(cx, data) } {
         Poll::Ready(Ok(0)) => Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
         outcome => outcome,
     }

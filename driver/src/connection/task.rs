@@ -45,8 +45,16 @@ pub(crate) struct ConnectionTask {
     deadline: Option<Instant>,
     /// The waker that the timer will wake, once it was polled for that deadline.
     timer_wakes: Option<Waker>,
-    /// The dialing application got its turn after the handshake.
-    yielded: bool,
+    yields: Yields,
+}
+
+/// The writes that have waited for the application so far; see [`ConnectionTask::should_yield`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Yields {
+    None,
+    /// The first one of an open connection. A dialer also waits before its first one after input.
+    Opened,
+    All,
 }
 
 /// The variables of one poll of the task.
@@ -56,13 +64,14 @@ struct Run<'a> {
     spares: &'a mut SpareBlocks,
     /// Bulk data was moved, so the core will soon need its spare blocks again.
     is_busy: bool,
+    has_read: bool,
     output_failed: bool,
 }
 
 impl ConnectionTask {
     pub(crate) fn new(shared: Arc<Shared>, reader: Box<dyn SocketReader>) -> Self {
         let timer = shared.runtime().timer();
-        Self { shared, reader, opener: None, timer, deadline: None, timer_wakes: None, yielded: false }
+        Self { shared, reader, opener: None, timer, deadline: None, timer_wakes: None, yields: Yields::None }
     }
 
     /// Drives the connection, reading before anything else. An incoming message is then handled under one lock. A task
@@ -70,16 +79,18 @@ impl ConnectionTask {
     fn drive(&mut self, cx: &mut Context<'_>, worker: &mut Worker) -> Poll<()> {
         let Worker { scratch, spares } = worker;
         let step = if self.opener.is_none() { Step::Upgrade } else { Step::Check };
-        let run = &mut Run { now: self.shared.now(), step, spares, is_busy: false, output_failed: false };
+        let run =
+            &mut Run { now: self.shared.now(), step, spares, is_busy: false, has_read: false, output_failed: false };
         for _ in 0..ROUNDS {
             let is_decided = Schedule::is_decided(run.step);
             let had_input = self.receive(cx, run, scratch);
+            run.has_read |= had_input;
             if !had_input && !is_decided {
                 self.check(cx, run);
             }
             match run.step {
                 Step::End => return Poll::Ready(()),
-                Step::Write if self.should_yield() => break,
+                Step::Write if self.yields != Yields::All && self.should_yield(run.has_read) => break,
                 Step::Write => self.transmit(cx, run, &mut scratch[..TRANSMIT_BUFFER]),
                 // The socket has the task's waker only after a pending read.
                 Step::Sleep if !had_input => {
@@ -154,16 +165,19 @@ impl ConnectionTask {
         expired
     }
 
-    /// Whether to let the dialing application run before the last message of the handshake is sent. True once.
+    /// Whether to let the application run before the next write, so that its output leaves in the same system call.
     ///
-    /// The application was just woken, and its first data can then leave in the same system call.
+    /// The application was just woken, by the end of the handshake or by the listener's first answer. All that waits
+    /// for it is the last message of the handshake, or a pong.
     #[inline(never)]
-    fn should_yield(&mut self) -> bool {
-        if self.yielded || self.shared.role != Role::Dialer {
-            return false;
-        }
-        self.yielded = self.shared.quietly(|inner| inner.opened().is_some());
-        self.yielded
+    fn should_yield(&mut self, has_read: bool) -> bool {
+        self.yields = match self.yields {
+            Yields::None if self.shared.quietly(|inner| inner.opened().is_none()) => return false,
+            Yields::None if self.shared.role == Role::Dialer => Yields::Opened,
+            Yields::Opened if !has_read => return false,
+            Yields::None | Yields::Opened | Yields::All => Yields::All,
+        };
+        true
     }
 
     /// Releases memory that an idle connection does not need.

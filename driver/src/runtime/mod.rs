@@ -172,6 +172,13 @@ pub trait SocketWriter: Send {
     /// Writes some of `data` and returns the number of bytes.
     fn poll_write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>>;
 
+    /// Works like [`poll_write`](Self::poll_write), for data that [`poll_shutdown`](Self::poll_shutdown) follows.
+    ///
+    /// The socket may hold the data back until then, to send it in one segment with the end. By default it does not.
+    fn poll_write_last(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+        self.poll_write(cx, data)
+    }
+
     /// Shuts down the output; input can still arrive.
     fn poll_shutdown(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>>;
 }

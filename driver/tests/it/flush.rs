@@ -25,6 +25,8 @@ pub(crate) async fn counted_stream(world: &World, calls: &Arc<Calls>) -> (Connec
     let mut stream = connection.open_stream(&[ECHO]).await.unwrap();
     stream.write_all(b"hello").await.unwrap();
     stream.read_exact(&mut [0; 5]).await.unwrap();
+    // The first pong is sent only after the application has run.
+    world.simulation.sleep(Duration::from_millis(10)).await;
     (connection, stream)
 }
 

@@ -10,6 +10,7 @@ use std::{
         atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
     },
     task::{Context, Poll},
+    time::Duration,
 };
 
 use futures_util::{AsyncReadExt, AsyncWriteExt};
@@ -18,7 +19,7 @@ use septa_driver::{
     Endpoint,
     runtime::{Acceptor, BoxFuture, Runtime, Socket, SocketReader, SocketWriter, Timer},
 };
-use septa_sim::{LinkOptions, Simulation};
+use septa_sim::{LinkOptions, Order, Simulation};
 
 use crate::{
     host::forward,
@@ -33,6 +34,8 @@ pub(crate) struct Calls {
     /// Attempts to read, including those that found no input.
     pub(crate) looks: AtomicUsize,
     pub(crate) writes: AtomicUsize,
+    /// The writes that were announced as the last of their socket.
+    last_writes: AtomicUsize,
     pub(crate) timer_resets: AtomicUsize,
     /// Every write fails from now on; reads wait.
     pub(crate) broken: AtomicBool,
@@ -158,6 +161,11 @@ impl SocketWriter for CountingWriter {
         count(self.0.poll_write(cx, data), &self.1.0.writes)
     }
 
+    fn poll_write_last(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+        self.1.0.last_writes.fetch_add(1, Relaxed);
+        self.poll_write(cx, data)
+    }
+
     fn poll_shutdown(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         count(self.0.poll_shutdown(cx), &self.1.0.writes)
     }
@@ -199,6 +207,40 @@ fn both_ends_need_few_socket_calls_up_to_the_first_echoed_byte() {
 }
 
 #[test]
+fn pings_and_pongs_of_a_short_connection_cost_no_write_of_their_own() {
+    let simulation = Arc::new(Simulation::with_order(1, Order::Fifo));
+    simulation.set_link(LinkOptions { latency: Duration::from_millis(1), ..LinkOptions::default() });
+    let [(alice, of_alice), (bob, of_bob)] = [(1, "alice"), (2, "bob")].map(|(seed, name)| {
+        let calls = Arc::new(Calls::default());
+        let runtime = Counting { host: simulation.host(name), calls: calls.clone() };
+        let builder = Endpoint::builder(Identity::from_ed25519_seed([seed; 32])).serve([ECHO]);
+        (builder.build(Arc::new(runtime)).unwrap(), calls)
+    });
+    let addr = Multiaddr::from_socket_addr((simulation.ip(2), 4001).into());
+    let exchange = simulation.block_on(async {
+        let listener = bob.listen(&addr).await.unwrap();
+        simulation.spawn("bob", async move {
+            let connection = listener.accept().await.unwrap();
+            let mut stream = connection.accept_stream().await.unwrap();
+            stream.write_all(b"answer").await.unwrap();
+            stream.finish().unwrap();
+            connection.closed().await;
+        });
+        let connection = alice.connect(&addr, ExpectedPeer::Any).await.unwrap();
+        let mut stream = connection.open_stream(&[ECHO]).await.unwrap();
+        stream.write_all(b"question").await.unwrap();
+        stream.finish().unwrap();
+        stream.read_to_end(&mut Vec::new()).await.unwrap();
+        connection.close(0);
+        connection.closed().await;
+    });
+    exchange.unwrap();
+    // Alice: the first and last message of the handshake, and the GoAway. Bob: his message, and the answer. Both shut
+    // their sockets down.
+    assert_eq!([&of_alice.writes, &of_bob.writes, &of_alice.last_writes].map(|count| count.load(Relaxed)), [4, 3, 1]);
+}
+
+#[test]
 fn a_write_of_64_kib_leaves_at_once_in_one_call_and_a_smaller_one_waits_for_the_task() {
     for security in [DialSecurity::Noise, DialSecurity::Tls] {
         let (simulation, calls) = (Simulation::new(1), Arc::new(Calls::default()));
@@ -213,6 +255,8 @@ fn a_write_of_64_kib_leaves_at_once_in_one_call_and_a_smaller_one_waits_for_the_
             let connection = alice.connect(&addr, ExpectedPeer::Any).await.unwrap();
             let mut stream = connection.open_stream(&[ECHO]).await.unwrap();
             stream.negotiated().await.unwrap();
+            // The first pong waits until the application has run.
+            simulation.sleep(Duration::from_nanos(1)).await;
             let mut counts = Vec::new();
             for len in [64 * 1024, 64 * 1024, 32 * 1024] {
                 let before = calls.writes.load(Relaxed);
