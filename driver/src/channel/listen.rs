@@ -178,7 +178,7 @@ impl Reading<'_> {
     fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, ReadError>> {
         let chunk = if self.is_busy {
             let mut chunk = vec![0; BLOCK_LEN];
-            self.stream.poll_read_slice(cx, &mut chunk).map_ok(|len| {
+            self.stream.poll_read_and_flush(cx, &mut chunk).map_ok(|len| {
                 chunk.truncate(len);
                 (len > 0).then(|| chunk.into_boxed_slice().into())
             })

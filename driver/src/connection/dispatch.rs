@@ -33,6 +33,23 @@ impl Inner {
         if self.broken || self.core.may_have_event() || !self.core.takes_streams() || self.node.is_some() {
             self.dispatch_all(owner, effects);
         }
+        if self.turns.as_ref().is_some_and(|turns| turns.has_waiting()) && !self.broken {
+            self.call_writers(&mut effects.woken);
+        }
+    }
+
+    /// Wakes the streams whose turn it is, and the task if it must begin to watch that they come.
+    #[inline(never)]
+    fn call_writers(&mut self, woken: &mut Woken) {
+        let progress = self.progress();
+        let Some(turns) = &mut self.turns else { return };
+        let deadline = turns.deadline();
+        while let Some(id) = turns.next_to_call(progress) {
+            woken.extend(self.streams.get_mut(&id).and_then(|state| state.writer.take()));
+        }
+        if turns.deadline() != deadline {
+            self.schedule.wake(woken);
+        }
     }
 
     fn dispatch_all(&mut self, owner: &dyn Owner, effects: &mut Effects) {

@@ -14,6 +14,7 @@ use septa_core::{
 use super::{
     owner::Extension,
     schedule::{Demand, Schedule},
+    turns::{Progress, Turns},
 };
 use crate::waiters::{Waiters, Woken, set_waker};
 
@@ -35,6 +36,8 @@ pub(crate) struct Inner {
     pub(super) over: bool,
     killed: bool,
     pub(super) streams: BTreeMap<StreamId, StreamState>,
+    /// Created by the first large write.
+    pub(super) turns: Option<Box<Turns<StreamId>>>,
     pub(super) inbound: VecDeque<StreamId>,
     pub(crate) extension: Extension,
     /// Tasks that wait for an inbound stream.
@@ -60,6 +63,7 @@ pub(super) struct CoreView<'a> {
     /// `None` if it panicked.
     core: Option<&'a Core>,
     killed: bool,
+    turns: Option<&'a Turns<StreamId>>,
 }
 
 /// The futures that wait for one stream, and the result of its negotiation.
@@ -85,6 +89,7 @@ impl Inner {
             over: false,
             killed: false,
             streams: BTreeMap::new(),
+            turns: None,
             inbound: VecDeque::new(),
             extension: Extension::default(),
             accepting: Waiters::default(),
@@ -151,7 +156,8 @@ impl Inner {
 
     /// Reports an event to the schedule.
     pub(super) fn with_schedule<T>(&mut self, event: impl FnOnce(&mut Schedule, &CoreView<'_>) -> T) -> T {
-        event(&mut self.schedule, &CoreView { core: (!self.broken).then_some(&self.core), killed: self.killed })
+        let core = (!self.broken).then_some(&self.core);
+        event(&mut self.schedule, &CoreView { core, killed: self.killed, turns: self.turns.as_deref() })
     }
 
     /// Notes that the application has set this peer's protocols.
@@ -179,10 +185,24 @@ impl Inner {
 
     pub(crate) fn forget_stream(&mut self, id: StreamId) {
         self.streams.remove(&id);
+        self.leave_turns(id);
     }
 
-    /// Passes the time to the core if one of its timers is due.
+    pub(super) fn leave_turns(&mut self, id: StreamId) {
+        if let Some(turns) = &mut self.turns {
+            turns.leave(id);
+        }
+    }
+
+    pub(super) fn progress(&self) -> Progress {
+        Progress { framed: self.core.stats().bytes_sent, has_output: self.core.wants_transmit() }
+    }
+
+    /// Passes the time to the core and the turns, if one of their timers is due.
     pub(crate) fn expire(&mut self, now: Instant) {
+        if let Some(turns) = &mut self.turns {
+            turns.handle_timeout(now);
+        }
         if let Ok(core) = self.core()
             && core.poll_timeout().is_some_and(|deadline| deadline <= now)
         {
@@ -205,7 +225,11 @@ impl Demand for CoreView<'_> {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        self.core?.poll_timeout()
+        let deadline = self.core?.poll_timeout();
+        match self.turns.and_then(Turns::deadline) {
+            None => deadline,
+            Some(other) => Some(deadline.map_or(other, |deadline| deadline.min(other))),
+        }
     }
 }
 

@@ -14,7 +14,9 @@ mod shared;
 mod stream;
 mod task;
 mod try_lock;
+mod turns;
 mod worker;
+mod writing;
 
 pub use self::{handle::Connection, stream::Stream};
 pub(crate) use self::{

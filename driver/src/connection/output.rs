@@ -138,6 +138,21 @@ impl Output {
         (written, if next == Step::Write { self.flush_more(shared, cx, scratch) } else { next })
     }
 
+    /// Encrypts and writes records that a handle has framed by itself. False if the task must take over.
+    pub(super) fn send_framed(&mut self, shared: &Arc<Shared>, framed: Framed<'_>) -> bool {
+        let sealed = self.seal(shared, framed);
+        if let Poll::Ready(Err(error)) =
+            self.write(shared, None, &mut Context::from_waker(Waker::noop()), sealed, false)
+        {
+            self.fail_with(shared, error);
+        }
+        !self.is_blocked()
+    }
+
+    fn is_blocked(&self) -> bool {
+        self.has_failed() || !self.unsent.is_empty()
+    }
+
     #[inline(never)]
     fn flush_more(&mut self, shared: &Arc<Shared>, cx: &mut Context<'_>, scratch: &mut [u8]) -> Step {
         for _ in 1..GATHERS {
@@ -169,8 +184,7 @@ impl Output {
             Poll::Ready(Err(error)) => self.fail_with(shared, error),
         }
         // A blocked socket was reported to the schedule, which outdates its answer.
-        let is_blocked = self.has_failed() || !self.unsent.is_empty();
-        (written, data.len(), if is_blocked { Step::Check } else { next })
+        (written, data.len(), if self.is_blocked() { Step::Check } else { next })
     }
 
     /// Shuts down the output.
@@ -193,9 +207,9 @@ impl Output {
         scratch: &'s mut [u8],
         write: impl FnOnce(&mut Inner) -> T,
     ) -> (T, &'s [u8], (Step, bool)) {
-        let Some(sealer) = &mut self.sealer else {
+        if self.sealer.is_none() {
             return fill_early(shared, now, scratch, write);
-        };
+        }
         let frame = |inner: &mut Inner| {
             let written = write(inner);
             let framed = match inner.core() {
@@ -216,12 +230,15 @@ impl Output {
             let next = report_framed(inner, framed.len());
             (written, framed, next)
         });
-        let sealed = sealer.seal(framed).unwrap_or_else(|_| {
+        (written, self.seal(shared, framed), next)
+    }
+
+    fn seal<'s>(&mut self, shared: &Shared, framed: Framed<'s>) -> &'s [u8] {
+        self.sealer.as_mut().and_then(|sealer| sealer.seal(framed).ok()).unwrap_or_else(|| {
             // All nonces of the key are used: nothing more can be sent.
             self.fail(shared);
             &[]
-        });
-        (written, sealed, next)
+        })
     }
 
     /// Writes all of `data`, or keeps the rest for later.

@@ -116,13 +116,13 @@ impl Shared {
     }
 
     /// Releases the output, and wakes the task if it found the output locked.
-    fn release_output(self: &Arc<Self>, output: MutexGuard<'_, Output>) {
+    pub(super) fn release_output(self: &Arc<Self>, output: MutexGuard<'_, Output>) {
         if self.output.release(output) {
             self.wake_task();
         }
     }
 
-    fn try_output(&self) -> Option<MutexGuard<'_, Output>> {
+    pub(super) fn try_output(&self) -> Option<MutexGuard<'_, Output>> {
         self.output.try_lock(|output| self.abandon(output))
     }
 
@@ -161,7 +161,7 @@ impl Shared {
 
     /// Leaves unsent output and new work to the task.
     #[inline(never)]
-    fn leave_to_task(self: &Arc<Self>) {
+    pub(super) fn leave_to_task(self: &Arc<Self>) {
         self.with(|_| {}, |inner, woken| inner.with_schedule(|schedule, core| schedule.flushed(core, woken)));
     }
 
@@ -280,7 +280,7 @@ impl Drop for Waiting<'_> {
 }
 
 /// Wakes the task if the core panics in a handle's call, so that the task can notify the other handles.
-struct WakeOnPanic<'a>(&'a Shared);
+pub(super) struct WakeOnPanic<'a>(pub(super) &'a Shared);
 
 impl Drop for WakeOnPanic<'_> {
     fn drop(&mut self) {

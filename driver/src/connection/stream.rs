@@ -18,15 +18,11 @@ use septa_core::{
     connection::{self as core, Priority, ReadError, StreamId, WriteError},
 };
 
-use super::{handle::Handle, inner::Inner, shared::Shared};
+use super::{handle::Handle, inner::Inner, shared::Shared, writing::LARGE_WRITE};
 use crate::{error::OpenStreamError, runtime::Runtime};
 
 /// Longest chunk that [`Stream::read_chunk`] returns, in bytes.
 const MAX_CHUNK: usize = 64 * 1024;
-
-/// Length from which a write flushes by itself. It fills a system call, so waiting for more gains nothing. Handing it
-/// to the connection's task would cost a wake-up, and often move the bytes to the cache of another core.
-const LARGE_WRITE: usize = 64 * 1024;
 
 /// A bidirectional stream of bytes for one protocol.
 ///
@@ -35,7 +31,8 @@ const LARGE_WRITE: usize = 64 * 1024;
 /// of the traits have a [`ReadError`] or [`WriteError`] as their source.
 ///
 /// The connection's task sends written data as soon as it runs. A writer that computes for a long time without awaiting
-/// delays it, unless it flushes. A write of 64 KiB or more flushes by itself.
+/// delays it, unless it flushes. A write of 64 KiB or more flushes by itself. Streams that make such writes take turns,
+/// so one can wait although its own queue has room.
 ///
 /// Dropping a stream that is not [finished](Self::finish) resets it with code 0; written data that was not yet sent is
 /// lost. Dropping a finished stream still sends written data, and discards input until the peer finishes its half. If
@@ -45,17 +42,18 @@ const LARGE_WRITE: usize = 64 * 1024;
 pub struct Stream {
     shared: Arc<Shared>,
     id: StreamId,
+    priority: Priority,
     /// `None` on streams of the endpoint's own services, which do not keep a connection open.
     _keeps_open: Option<Handle>,
 }
 
 impl Stream {
     pub(crate) fn new(handle: Handle, id: StreamId) -> Self {
-        Self { shared: handle.shared().clone(), id, _keeps_open: Some(handle) }
+        Self { shared: handle.shared().clone(), id, priority: Priority::default(), _keeps_open: Some(handle) }
     }
 
     pub(crate) fn of_service(shared: &Arc<Shared>, id: StreamId) -> Self {
-        Self { shared: shared.clone(), id, _keeps_open: None }
+        Self { shared: shared.clone(), id, priority: Priority::default(), _keeps_open: None }
     }
 
     /// The stream's ID on its connection.
@@ -132,7 +130,7 @@ impl Stream {
     /// See [`WriteError`]; never `Blocked`.
     pub async fn send(&mut self, mut data: &[u8]) -> Result<(), WriteError> {
         loop {
-            let count = poll_fn(|cx| self.poll_send(cx, data)).await.map_err(|error| *error)?;
+            let count = poll_fn(|cx| self.shared.poll_send(self.id, cx, data)).await.map_err(|error| *error)?;
             data = data.get(count..).unwrap_or_default();
             if data.is_empty() {
                 return Ok(());
@@ -187,6 +185,7 @@ impl Stream {
 
     /// Sets the stream's share of the bandwidth relative to the connection's other streams. The peer is not told.
     pub fn set_priority(&mut self, priority: Priority) {
+        self.priority = priority;
         self.command(|mut stream| stream.set_priority(priority));
     }
 
@@ -197,6 +196,11 @@ impl Stream {
 
     pub(crate) fn poll_read_slice(&self, cx: &mut Context<'_>, out: &mut [u8]) -> Poll<Result<usize, ReadError>> {
         self.poll_read_with(cx, |stream| stream.read(out))
+    }
+
+    /// Reads, and sends the credit that this makes due without waking the connection's task.
+    pub(crate) fn poll_read_and_flush(&self, cx: &Context<'_>, out: &mut [u8]) -> Poll<Result<usize, ReadError>> {
+        self.shared.flush_after(|inner| self.read_or_wait(inner, cx, |stream| stream.read(out))).map_err(|error| *error)
     }
 
     pub(crate) fn poll_read_chunk(&self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, ReadError>> {
@@ -252,21 +256,27 @@ impl Stream {
         cx: &mut Context<'_>,
         read: impl FnOnce(&mut core::Stream<'_>) -> Result<T, ReadError>,
     ) -> Poll<Result<T, ReadError>> {
-        let outcome = self.shared.transfer(|inner| {
-            let outcome = match inner.core() {
-                Ok(core) => read(&mut core.stream(self.id)),
-                Err(reason) => Err(ReadError::ConnectionLost(reason)),
-            };
-            match outcome {
-                Ok(read) => Poll::Ready(Ok(read)),
-                Err(ReadError::Blocked) => {
-                    inner.stream_state(self.id).wait_to_read(cx.waker());
-                    Poll::Pending
-                }
-                Err(error) => Poll::Ready(Err(Box::new(error))),
+        self.shared.transfer(|inner| self.read_or_wait(inner, cx, read)).map_err(|error| *error)
+    }
+
+    fn read_or_wait<T>(
+        &self,
+        inner: &mut Inner,
+        cx: &Context<'_>,
+        read: impl FnOnce(&mut core::Stream<'_>) -> Result<T, ReadError>,
+    ) -> Poll<Result<T, Box<ReadError>>> {
+        let outcome = match inner.core() {
+            Ok(core) => read(&mut core.stream(self.id)),
+            Err(reason) => Err(ReadError::ConnectionLost(reason)),
+        };
+        match outcome {
+            Ok(read) => Poll::Ready(Ok(read)),
+            Err(ReadError::Blocked) => {
+                inner.stream_state(self.id).wait_to_read(cx.waker());
+                Poll::Pending
             }
-        });
-        outcome.map_err(|error| *error)
+            Err(error) => Poll::Ready(Err(Box::new(error))),
+        }
     }
 
     fn poll_write_with<T>(
@@ -274,32 +284,7 @@ impl Stream {
         cx: &mut Context<'_>,
         write: impl FnOnce(&mut core::Stream<'_>) -> Result<T, WriteError>,
     ) -> Poll<Result<T, WriteError>> {
-        self.shared.transfer(|inner| self.write_or_wait(inner, cx, write)).map_err(|error| *error)
-    }
-
-    fn poll_send(&self, cx: &mut Context<'_>, data: &[u8]) -> Poll<Result<usize, Box<WriteError>>> {
-        self.shared.flush_after(|inner| self.write_or_wait(inner, cx, |stream| stream.write(data)))
-    }
-
-    /// The error is boxed, because it is ten times as large as the usual result, and moved several times.
-    fn write_or_wait<T>(
-        &self,
-        inner: &mut Inner,
-        cx: &mut Context<'_>,
-        write: impl FnOnce(&mut core::Stream<'_>) -> Result<T, WriteError>,
-    ) -> Poll<Result<T, Box<WriteError>>> {
-        let outcome = match inner.core() {
-            Ok(core) => write(&mut core.stream(self.id)),
-            Err(reason) => Err(WriteError::ConnectionLost(reason)),
-        };
-        match outcome {
-            Ok(written) => Poll::Ready(Ok(written)),
-            Err(WriteError::Blocked) => {
-                inner.stream_state(self.id).wait_to_write(cx.waker());
-                Poll::Pending
-            }
-            Err(error) => Poll::Ready(Err(Box::new(error))),
-        }
+        self.shared.transfer(|inner| inner.write_or_wait(self.id, cx, write)).map_err(|error| *error)
     }
 
     fn command(&self, f: impl FnOnce(core::Stream<'_>)) {
@@ -348,10 +333,13 @@ impl AsyncWrite for Stream {
         if data.is_empty() {
             return Poll::Ready(Ok(0));
         }
-        if data.len() >= LARGE_WRITE {
-            return self.poll_send(cx, data).map_err(|error| write_error(*error));
-        }
-        self.poll_write_slice(cx, data).map_err(write_error)
+        let written = match self.priority {
+            _ if data.len() < LARGE_WRITE => return self.poll_write_slice(cx, data).map_err(write_error),
+            Priority::Normal => self.shared.poll_send_in_turn(self.id, cx, data),
+            // Turns are of equal length, so other shares need the scheduler of the core.
+            Priority::Low | Priority::High => self.shared.poll_send(self.id, cx, data),
+        };
+        written.map_err(|error| write_error(*error))
     }
 
     /// Sends the connection's pending output on the caller's thread, as far as the socket accepts it. The rest is sent

@@ -32,5 +32,6 @@ mod socket_calls;
 mod streams;
 mod throughput;
 mod topics;
+mod turns;
 mod wakeups;
 mod world;
