@@ -218,6 +218,10 @@ fn tls_is_proposed_on_request_and_a_listener_with_a_key_log_says_that_it_has_non
     }
     let refused = stderr(&ping(&noise_only.address, "tls"));
     assert!(refused.contains("no security protocol in common") && refused.contains("tls-or-noise"), "{refused}");
+    for address in [noise_only.address.as_str(), noise_only.parts().0] {
+        let refused = stderr(&septa(&["identify", address, "--any-peer", "--security", "tls"]));
+        assert!(refused.contains("no security protocol in common"), "{refused}");
+    }
 
     let other = format!("{}/p2p/12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5", both.parts().0);
     let wrong = stderr(&ping(&other, "tls"));

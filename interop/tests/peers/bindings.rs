@@ -123,7 +123,9 @@ async fn listens_for_septa(example: Command) {
     let listener = Listener::example(example).await;
     let (addr, length) = (&listener.addr, &LENGTH.to_string());
     assert_names_protocols(&run(septa().await.args(["identify", addr])).await);
-    run(septa().await.args(["ping", addr, "--count", "1"])).await;
+    for security in ["noise", "tls"] {
+        run(septa().await.args(["ping", addr, "--count", "1", "--security", security])).await;
+    }
     let echoed =
         run(septa().await.args(["--json", "echo", addr, "--protocol", ECHO.as_ref(), "--bytes", length])).await;
     assert!(echoed.contains(length), "{echoed}");
