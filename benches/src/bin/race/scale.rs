@@ -13,10 +13,9 @@ use crate::{
     variant::Variant,
 };
 
-/// The measurement lasts until at least this much has arrived per stream: one send quota. Streams take turns, so their
-/// buffers fill and drain in step, and a shorter measurement would see only one phase.
+/// The measurement lasts until at least this much has arrived per stream: one turn of each.
 const CYCLE_BYTES: f64 = 256.0 * 1024.0;
-/// With thousands of streams, page faults dominate for the first two cycles, while buffers grow to their final size.
+/// Page faults dominate at first, while buffers grow to their final size.
 const WARM_UP_CYCLES: f64 = 3.0;
 
 /// The quantity that grows.
