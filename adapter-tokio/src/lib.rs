@@ -60,37 +60,37 @@ pub async fn start_node(builder: NodeBuilder) -> Result<Node, BuildError> {
 struct Readme;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/nodes.md")]
+#[doc = include_str!("../../docs/guide/nodes.md")]
 struct Nodes;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/nat.md")]
+#[doc = include_str!("../../docs/guide/nat.md")]
 struct Nat;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/tls.md")]
+#[doc = include_str!("../../docs/guide/tls.md")]
 struct TlsPage;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/limits.md")]
+#[doc = include_str!("../../docs/reference/limits.md")]
 struct LimitsPage;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/topics.md")]
+#[doc = include_str!("../../docs/guide/topics.md")]
 struct Topics;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/content.md")]
+#[doc = include_str!("../../docs/guide/content.md")]
 struct ContentPage;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/discovery.md")]
+#[doc = include_str!("../../docs/guide/discovery.md")]
 struct Discovery;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/dht.md")]
+#[doc = include_str!("../../docs/guide/dht.md")]
 struct DhtPage;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/cluster.md")]
+#[doc = include_str!("../../docs/guide/cluster.md")]
 struct ClusterPage;

@@ -384,7 +384,7 @@ mod tests {
 
     #[test]
     fn the_commands_of_the_kubernetes_manifest_parse() {
-        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/kubernetes.md")).unwrap();
+        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/cli/kubernetes.md")).unwrap();
         let commands: Vec<_> = page.lines().filter_map(|line| line.trim().strip_prefix("command: ")).collect();
         assert_eq!(commands.len(), 3);
         for command in commands {

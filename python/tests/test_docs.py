@@ -7,7 +7,7 @@ from pathlib import Path
 import septa
 from nodes import EXAMPLE, output_of, server_process
 
-PAGE = (Path(__file__).parents[2] / "docs/python.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[2] / "docs/embedding/python.md").read_text(encoding="utf-8")
 FIRST, SERVER, CLIENT, WITHOUT_ASYNCIO = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
 
 

@@ -100,5 +100,5 @@ pub use trace::TraceHash;
 struct Readme;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/simulating.md")]
+#[doc = include_str!("../../docs/guide/simulating.md")]
 struct Simulating;

@@ -3,7 +3,7 @@
 //! `cargo run -p septa-core --example read_capture -- KEYLOG DIALER LISTENER`
 //!
 //! `KEYLOG` is a file that `septa --keylog` or [`Credentials::dangerous_key_log`] has written. `DIALER` and `LISTENER`
-//! hold the raw bytes that each end has sent; `docs/captures.md` describes how to extract them from a packet capture.
+//! hold the raw bytes that each end has sent; `docs/reference/captures.md` describes how to extract them from a packet capture.
 //! Without arguments, the example captures and decrypts a connection of its own.
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, reason = "a program for a person's own files")]
 

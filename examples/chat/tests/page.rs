@@ -1,8 +1,8 @@
-//! `docs/first-application.md` shows this program as it is.
+//! `docs/guide/first-application.md` shows this program as it is.
 
 #[test]
 fn the_page_shows_every_file() {
-    let page = include_str!("../../../docs/first-application.md");
+    let page = include_str!("../../../docs/guide/first-application.md");
     for file in [include_str!("../src/lib.rs"), include_str!("../src/main.rs"), include_str!("simulated.rs")] {
         let first = file.lines().next().unwrap_or_default();
         assert!(

@@ -1,5 +1,5 @@
 //! What a Septa node needs to speak with a node of Glueberry, the Go library: its handshake, its frames and its second
-//! layer of encryption. `docs/glueberry.md` explains them.
+//! layer of encryption. `docs/reference/glueberry.md` explains them.
 
 mod frame;
 mod handshake;

@@ -1,4 +1,4 @@
-//! The description of one content in a store, as `docs/files.md` defines it.
+//! The description of one content in a store, as `docs/reference/file-formats.md` defines it.
 
 use alloc::vec::Vec;
 

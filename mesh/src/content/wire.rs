@@ -1,4 +1,4 @@
-//! The messages of the content protocol, as `docs/wire.md` describes them.
+//! The messages of the content protocol, as `docs/reference/wire.md` describes them.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! The records of an index and their encoding, as `docs/wire.md` describes it.
+//! The records of an index and their encoding, as `docs/reference/wire.md` describes it.
 
 use alloc::{string::ToString, vec::Vec};
 

@@ -1,4 +1,4 @@
-//! The state that a follower keeps of one key across restarts, as `docs/files.md` describes it.
+//! The state that a follower keeps of one key across restarts, as `docs/reference/file-formats.md` describes it.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! The messages between followers, as `docs/wire.md` describes them.
+//! The messages between followers, as `docs/reference/wire.md` describes them.
 
 use alloc::vec::Vec;
 use core::ops::Range;

@@ -31,7 +31,7 @@ fn compare(shown: &str, printed: &str, values: &mut Values) {
 
 #[test]
 fn the_page_works_as_written() {
-    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/packages.md")).unwrap();
+    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/cli/packages.md")).unwrap();
     let people = BTreeMap::from(["alice", "bob", "server", "carol"].map(|name| (name, Person::new(name))));
     let (mut values, mut running, mut printed) = (Values::new(), Vec::new(), Vec::new());
     for block in page.split("```").skip(1).step_by(2) {

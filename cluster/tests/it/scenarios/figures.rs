@@ -1,4 +1,4 @@
-//! The scenarios that print the figures of docs/performance.md.
+//! The scenarios that print the figures of docs/reference/performance.md.
 
 use std::time::Duration;
 

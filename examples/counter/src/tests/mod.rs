@@ -1,4 +1,4 @@
-//! The tests that `docs/your-own-protocol.md` shows.
+//! The tests that `docs/guide/your-own-protocol.md` shows.
 
 mod fuzzed;
 mod host;
@@ -9,7 +9,7 @@ mod swarm;
 
 #[test]
 fn the_page_shows_every_file_and_the_machine_has_under_100_lines() {
-    let (page, machine) = (include_str!("../../../../docs/your-own-protocol.md"), include_str!("../lib.rs"));
+    let (page, machine) = (include_str!("../../../../docs/guide/your-own-protocol.md"), include_str!("../lib.rs"));
     assert!(machine.lines().count() < 100);
     let shown: Vec<_> = page.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     let files = [

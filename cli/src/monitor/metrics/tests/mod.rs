@@ -113,7 +113,7 @@ fn every_sample_has_a_scene() {
 
 #[test]
 fn the_manual_names_every_metric() {
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/monitoring.md")).unwrap();
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/cli/monitoring.md")).unwrap();
     for sample in MOVED.iter().flat_map(|samples| samples.split_whitespace()) {
         assert!(manual.contains(&format!("`{}`", sample.split(':').next().unwrap())), "{sample}");
     }
