@@ -1,7 +1,7 @@
 //! Runs that must stay the same, byte for byte and step for step: in debug and release builds, on every machine.
 //!
 //! A changed hash means that the content, timing or order of traffic has changed. If that is intended, regenerate the
-//! file with `SEPTA_GOLDEN=write cargo test -p septa-sim --test it golden`, and describe the change in CHANGELOG.md.
+//! file with `SEPTA_GOLDEN=write cargo test -p septa-sim --test it golden`, and say why in the commit message.
 
 use std::{env, fs, path::Path};
 
