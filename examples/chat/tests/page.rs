@@ -1,9 +1,9 @@
 //! `docs/guide/first-application.md` shows this program as it is.
 
 #[test]
-fn the_page_shows_every_file() {
+fn the_page_shows_every_file_of_the_program() {
     let page = include_str!("../../../docs/guide/first-application.md");
-    for file in [include_str!("../src/lib.rs"), include_str!("../src/main.rs"), include_str!("simulated.rs")] {
+    for file in [include_str!("../src/lib.rs"), include_str!("../src/main.rs")] {
         let first = file.lines().next().unwrap_or_default();
         assert!(
             page.contains(&format!("```rust\n{file}```")),

@@ -1,4 +1,4 @@
-//! The messages of peer exchange, as `docs/guide/discovery.md` describes them.
+//! The messages of peer exchange, as `docs/reference/wire.md` describes them.
 
 use alloc::vec::Vec;
 
