@@ -4,6 +4,7 @@ mod args;
 mod bar;
 mod commands;
 mod console;
+mod context;
 mod control;
 mod echo;
 mod escape;
@@ -25,16 +26,15 @@ mod statistics;
 mod table;
 mod terminal;
 mod whole_file;
-mod world;
 
 use std::process::ExitCode;
 
 use tokio::runtime::Runtime;
 
 use args::{Cli, Command, IdCommand, KeyCommand};
+use context::World;
 use failure::Failure;
 use output::Output;
-use world::World;
 
 fn main() -> ExitCode {
     let Cli { json, command } = args::parse();

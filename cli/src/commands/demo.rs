@@ -15,7 +15,7 @@ use septa_driver::{
 use serde_json::{Value, json};
 
 use super::ping::milliseconds;
-use crate::{echo, failure::Failure, output::untrusted, statistics::Spread, world::World};
+use crate::{context::World, echo, failure::Failure, output::untrusted, statistics::Spread};
 
 const ECHO: ProtocolId = ProtocolId::from_static("/septa/demo/echo/1.0.0");
 const BYTES: u64 = 64 << 20;

@@ -12,10 +12,10 @@ use serde_json::json;
 
 use crate::{
     args::{DhtArgs, DhtCommand, DhtTarget},
+    context::World,
     failure::Failure,
     output::{Output, untrusted, warn},
     signals,
-    world::World,
 };
 
 /// Pause after an announcement that has reached no server.

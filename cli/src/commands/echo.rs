@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 use septa_core::ProtocolId;
 use serde_json::json;
 
-use crate::{args::DialArgs, echo, failure::Failure, world::World};
+use crate::{args::DialArgs, context::World, echo, failure::Failure};
 
 /// Sends `bytes` over `streams` streams, compares the echo and prints the speed. If the run ends early, prints how many
 /// bytes were compared.

@@ -10,7 +10,7 @@ use septa_core::Identity;
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use crate::{failure::Failure, identity_file, key_import, output::Output, world::World};
+use crate::{context::World, failure::Failure, identity_file, key_import, output::Output};
 
 /// `septa id new`.
 pub(crate) fn new(world: &World, out: &Path) -> Result<(), Failure> {

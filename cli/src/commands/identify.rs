@@ -6,9 +6,9 @@ use serde_json::json;
 
 use crate::{
     args::DialArgs,
+    context::World,
     failure::Failure,
     output::{Output, untrusted},
-    world::World,
 };
 
 /// Asks the peer to identify itself and prints the answer.

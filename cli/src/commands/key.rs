@@ -5,7 +5,7 @@ use std::path::Path;
 use septa_core::group::Key;
 use serde_json::json;
 
-use crate::{failure::Failure, key_file, output::untrusted, world::World};
+use crate::{context::World, failure::Failure, key_file, output::untrusted};
 
 /// `septa key new`.
 pub(crate) fn new(world: &World, out: &Path) -> Result<(), Failure> {

@@ -17,11 +17,11 @@ use super::{
 };
 use crate::{
     args::ListenArgs,
+    context::{SHUTDOWN, World},
     echo,
     failure::Failure,
     output::{Output, untrusted, warn},
     signals,
-    world::{SHUTDOWN, World},
 };
 
 /// Accepts connections, keeps those to chosen peers, and prints events until told to stop.

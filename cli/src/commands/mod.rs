@@ -34,9 +34,9 @@ use septa_driver::{ConnectError, Connection, node::ReachError};
 
 use crate::{
     args::{DialArgs, address::is_dialable},
+    context::World,
     failure::Failure,
     signals,
-    world::World,
 };
 
 /// Connects as the arguments say and runs `work` on the connection. The timeout covers both.

@@ -19,6 +19,7 @@ use super::{
 };
 use crate::{
     args::NodeFlags,
+    context::{AGENT, SHUTDOWN, World},
     control::{Server, Socket, Target},
     failure::Failure,
     http, log, monitor,
@@ -26,7 +27,6 @@ use crate::{
     packages::{Service, cargo_index},
     settings::{self, ClusterSettings, Role, Stateless},
     signals,
-    world::{AGENT, SHUTDOWN, World},
 };
 
 /// Runs a node until told to stop, and then leaves its cluster.

@@ -8,7 +8,7 @@ use std::{
 use septa_core::protocol::perf::{Progress, Report};
 use serde_json::{Value, json};
 
-use crate::{args::DialArgs, failure::Failure, output::Output, world::World};
+use crate::{args::DialArgs, context::World, failure::Failure, output::Output};
 
 /// Interval of the progress lines of `--verbose`.
 const TICK: Duration = Duration::from_secs(1);

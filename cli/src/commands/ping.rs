@@ -12,7 +12,7 @@ use septa_driver::{
 use serde_json::json;
 
 use super::relays;
-use crate::{args::DialArgs, failure::Failure, output::Output, statistics::Spread, world::World};
+use crate::{args::DialArgs, context::World, failure::Failure, output::Output, statistics::Spread};
 
 /// Sends `count` pings, `interval` apart, and prints each round-trip time and their statistics, even if the run ends
 /// early.

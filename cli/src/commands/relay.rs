@@ -10,8 +10,8 @@ use septa_driver::{
 
 use super::listen::print_listening;
 use crate::{
-    args::RelayArgs, failure::Failure, identity_file, output::warn, own_sockets::own_sockets, packages::Home, signals,
-    world::World,
+    args::RelayArgs, context::World, failure::Failure, identity_file, output::warn, own_sockets::own_sockets,
+    packages::Home, signals,
 };
 
 /// Prints the addresses to hand out, and relays until told to stop.

@@ -3,9 +3,9 @@
 //! A connection carries one [`Request`] and its answer, each a line of JSON. The answer is what `--json` prints.
 //! Lines with [events](crate::packages::Event) can precede the answer to a call for packages.
 
-mod answer;
 #[cfg(unix)]
 mod client;
+mod handler;
 mod request;
 #[cfg(unix)]
 mod server;
@@ -14,7 +14,7 @@ mod socket;
 #[cfg(not(unix))]
 mod unsupported;
 
-pub(crate) use answer::Target;
+pub(crate) use handler::Target;
 pub(crate) use request::{MAX_REQUEST_LEN, Outcome, Request};
 #[cfg(not(unix))]
 pub(crate) use unsupported::{Server, Socket, ask, converse};

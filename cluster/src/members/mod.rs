@@ -8,9 +8,9 @@
 
 mod dialing;
 mod event;
+mod failure_detector;
 mod lifecycle;
 mod links;
-mod liveness;
 mod message;
 mod records;
 mod roster;

@@ -12,9 +12,9 @@ use septa_core::{
 };
 
 use super::{
+    bulk_writers::{Progress, Turns},
     owner::Extension,
     schedule::{Demand, Schedule},
-    turns::{Progress, Turns},
 };
 use crate::waiters::{Waiters, Woken, set_waker};
 

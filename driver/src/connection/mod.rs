@@ -3,6 +3,7 @@
 //! This is the lowest layer of the driver. It reaches the layers above only through [`Owner`].
 //! [`schedule::Schedule`] decides who moves the next bytes; the task and the output carry that out.
 
+mod bulk_writers;
 mod dispatch;
 mod handle;
 mod handshake;
@@ -14,7 +15,6 @@ mod shared;
 mod stream;
 mod task;
 mod try_lock;
-mod turns;
 mod worker;
 mod writing;
 

@@ -8,9 +8,9 @@ use std::{
 use septa_core::connection::{self as core, StreamId, WriteError};
 
 use super::{
+    bulk_writers::Turns,
     inner::Inner,
     shared::{Shared, WakeOnPanic},
-    turns::Turns,
     worker::{FLUSH_LEN, Worker},
 };
 

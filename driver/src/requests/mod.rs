@@ -39,10 +39,10 @@
 //! The state machines of [`septa_core::channel::rpc`] track pending requests and parse the streams. The tasks here move
 //! their bytes: one for each stream, and one that accepts streams.
 
-mod answering;
-mod asking;
+mod client;
 mod error;
 mod options;
+mod server;
 mod setup;
 mod transmit;
 
@@ -56,7 +56,6 @@ use std::{
     time::Duration,
 };
 
-pub use answering::Request;
 use bytes::Bytes;
 pub use error::{Refusal, RequestError, RequestsError, RespondError, Violation};
 pub use options::RequestOptions;
@@ -68,8 +67,9 @@ use septa_core::{
     PeerId, ProtocolId,
     channel::{ChannelName, Variant, rpc::answering::Mode},
 };
+pub use server::Request;
 
-use self::{answering::Answerer, asking::Asker, setup::Setup};
+use self::{client::Asker, server::Answerer, setup::Setup};
 use crate::{Node, broadcast::broadcast, node::Served};
 
 /// Requests of one protocol to and from each peer of a node. Cheap to clone.
@@ -155,7 +155,7 @@ impl Requests {
         timeout: Duration,
     ) -> Result<Bytes, RequestError> {
         let body = body.into_message();
-        asking::request(&self.shared.asker, peer, body.payload(), timeout).await
+        client::request(&self.shared.asker, peer, body.payload(), timeout).await
     }
 
     /// Sends a request to each of `peers` once, and returns the answer of each.
@@ -183,7 +183,7 @@ impl Requests {
     /// for each peer and in total ([`Config::max_answering`], [`RequestOptions::max_answering_in_all`]). A cancelled
     /// request counts until it is dropped.
     pub async fn next(&self) -> Option<Request> {
-        answering::next(&self.shared.answerer).await
+        server::next(&self.shared.answerer).await
     }
 
     /// Counts the active requests to a peer, and the past ones on the current stream. `None` if no request is active
@@ -247,7 +247,7 @@ struct Listener(Arc<RequestsShared>);
 
 impl Listener {
     async fn run(self) {
-        answering::accept(&self.0.answerer).await;
+        server::accept(&self.0.answerer).await;
     }
 }
 

@@ -11,7 +11,7 @@ use septa_core::{
     },
 };
 
-use super::{Answered, answer::Answer, refused_or};
+use super::{Answered, refused_or, shared_response::Answer};
 use crate::{
     connection::{Connection, Shared, Stream, open},
     error::{IdentifyError, OpenStreamError},

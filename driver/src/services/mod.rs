@@ -1,11 +1,11 @@
 //! Ping, identify and perf: answers peers without the application, and queries them on its behalf.
 
-mod answer;
 mod api;
 mod identify;
 mod perf;
 mod ping;
 mod pinging;
+mod shared_response;
 
 use std::{sync::Arc, time::Duration};
 

@@ -19,7 +19,7 @@ use septa_core::{
     protocol::ping::{Dialer, Error, PAYLOAD_LEN, PROTOCOL, REUSE_LIMIT, TIMEOUT},
 };
 
-use super::{GOODBYE, answer::Answer, refused_or};
+use super::{GOODBYE, refused_or, shared_response::Answer};
 use crate::{
     connection::{Connection, Inner, Shared, Stream, open},
     error::{OpenStreamError, PingError},

@@ -1,6 +1,7 @@
 //! The driver in the deterministic world: many seeds, both task orders, several cuts, no sleep.
 
 mod announcing;
+mod bulk_writes;
 mod cancel;
 mod causes;
 mod channel;
@@ -16,6 +17,7 @@ mod faulty;
 mod flush;
 mod host;
 mod identify_push;
+mod identify_requests;
 mod limits;
 mod machine;
 mod mdns;
@@ -23,7 +25,6 @@ mod nat;
 mod node;
 mod perf;
 mod pings;
-mod questions;
 mod registry;
 mod requests;
 mod scripted;
@@ -32,6 +33,5 @@ mod socket_calls;
 mod streams;
 mod throughput;
 mod topics;
-mod turns;
 mod wakeups;
 mod world;

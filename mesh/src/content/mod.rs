@@ -10,8 +10,8 @@
 //! Every peer that is asked learns the id. A peer that knows an id can fetch the content, and is told other peers that
 //! have asked for it. An [`ExchangeGate`](septa_core::group::ExchangeGate) keeps both within a group.
 
-mod census;
 mod config;
+mod copy_counter;
 mod event;
 mod fetch;
 mod fetching;
@@ -37,8 +37,8 @@ use alloc::{
 use core::mem;
 
 use bytes::Bytes;
-use census::Census;
 pub use config::{Config, Request};
+use copy_counter::Census;
 pub use event::{Event, FetchError, Progress};
 use fetch::{Fetch, Open};
 pub use job::{Action, Job, JobId, Outcome, Piece};

@@ -4,11 +4,11 @@
 //! with an address at which the sender has itself reached that peer. The protocol is Septa's own; peers that do not
 //! announce it are never asked.
 
-mod answering;
-mod asking;
+mod client;
 #[cfg(feature = "testing")]
 pub(crate) mod fixtures;
 mod neighbour;
+mod server;
 #[cfg(test)]
 mod tests;
 pub(crate) mod wire;
@@ -19,10 +19,8 @@ use alloc::{
 };
 use core::{convert::Infallible, time::Duration};
 
-use answering::Deferred;
-pub use answering::{ANSWER_GAP, MAX_DIAL_BACKS};
-pub use asking::MAX_DIALS_PER_ANSWER;
 use bytes::Bytes;
+pub use client::MAX_DIALS_PER_ANSWER;
 use neighbour::Neighbour;
 use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId, Seed, SeedStream,
@@ -30,6 +28,8 @@ use septa_core::{
     node::{Dialed, FailedAttempt, Scope},
     protocol::identify::RemoteInfo,
 };
+use server::Deferred;
+pub use server::{ANSWER_GAP, MAX_DIAL_BACKS};
 pub use wire::{MAX_ANSWER_LEN, MAX_RECORD_LEN, MAX_RECORDS};
 
 /// The protocol of peer exchange.

@@ -16,10 +16,10 @@ use septa_core::{
 
 use super::{
     Config, Contact, Error, Event, K, Key, Mode, QueryId, Target,
-    holders::Holders,
     neighbour::Neighbour,
     own_keys::OwnKeys,
     pending::{HARD_DEADLINE, Pending, Purpose},
+    providers::Holders,
     query::{Goal, Origin, Query},
     refresh::Refresh,
     table::Table,

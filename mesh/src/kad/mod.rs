@@ -3,22 +3,22 @@
 //! [`Kademlia`] is an [`Exchange`](septa_core::machine::Exchange). It joins the network through any server to which its
 //! node connects. It stores no values.
 
-mod answering;
-mod asking;
 #[cfg(feature = "adversary")]
 mod censor;
+mod client;
 mod config;
 mod contact;
 mod event;
-mod holders;
 mod key;
 mod lookup;
 mod machine;
 mod neighbour;
 mod own_keys;
 mod pending;
+mod providers;
 mod query;
 mod refresh;
+mod server;
 mod table;
 #[cfg(test)]
 mod tests;

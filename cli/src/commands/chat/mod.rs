@@ -24,10 +24,10 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use super::relays;
 use crate::{
     args::{self, ChatArgs},
+    context::World,
     failure::Failure,
     own_sockets::own_sockets,
     signals,
-    world::World,
 };
 use input::{Input, MAX_LINE};
 use room::Room;

@@ -20,7 +20,7 @@ use tokio::{
 };
 
 use super::{ECHO, works_or};
-use crate::{commands::ping::milliseconds, echo, failure::Failure, output::Output, world::World};
+use crate::{commands::ping::milliseconds, context::World, echo, failure::Failure, output::Output};
 
 /// Shorter than the default of one second, because a person is watching.
 pub(super) const BACKOFF: Backoff =

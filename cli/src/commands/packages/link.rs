@@ -12,12 +12,12 @@ use tokio::time::{Instant, sleep};
 use crate::{
     args::HomeArgs,
     bar::Bar,
+    context::World,
     control::{self, Outcome, Request, Server, Socket, Target},
     failure::Failure,
     output::warn,
     packages::{Action, Call, Event, Events, Home, Options, Service},
     settings,
-    world::World,
 };
 
 /// Time between two attempts while the node changes hands.

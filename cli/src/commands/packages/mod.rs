@@ -11,9 +11,9 @@ use serde_json::Value;
 
 use crate::{
     args::{HomeArgs, PackageCommand},
+    context::World,
     failure::Failure,
     signals,
-    world::World,
 };
 use link::Link;
 pub(super) use link::take_over;

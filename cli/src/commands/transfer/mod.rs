@@ -13,7 +13,7 @@ use septa_driver::{
     offer::Stage,
 };
 
-use crate::{args::NetworkArgs, failure::Failure, world::World};
+use crate::{args::NetworkArgs, context::World, failure::Failure};
 
 /// How often the state of a transfer is shown.
 const TICK: Duration = Duration::from_millis(50);

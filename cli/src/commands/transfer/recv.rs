@@ -20,10 +20,10 @@ use crate::{
     args::RecvArgs,
     bar::Bar,
     commands::relays::{next_limited, path_events},
+    context::World,
     failure::Failure,
     output::{Output, untrusted},
     signals::{self, Stop},
-    world::World,
 };
 
 /// Finds the sender of a code, and saves its file or folder.

@@ -10,11 +10,11 @@ use crate::{
     args::SendArgs,
     bar::Bar,
     commands::relays::{next_limited, path_events},
+    context::World,
     failure::Failure,
     output::{Output, warn},
     own_sockets::own_sockets,
     signals,
-    world::World,
 };
 
 /// Prints a code, and serves the path until a receiver has it.

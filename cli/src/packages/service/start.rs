@@ -25,10 +25,10 @@ use tokio::{
 
 use super::{Book, MAX_SUBSCRIPTIONS, Service, book_failure, content_failure};
 use crate::{
+    context::{SHUTDOWN, World},
     failure::Failure,
     identity_file,
     packages::{Home, state::State},
-    world::{SHUTDOWN, World},
 };
 
 /// The name of every closed group. It keeps a proof for packages from being one for a cluster with the same key.

@@ -9,8 +9,8 @@ use core::mem;
 use bytes::Bytes;
 
 use super::{
-    answers::Answers,
     network::{Due, End, Form, Network, Packet},
+    responses::Answers,
 };
 use crate::{
     Instant, PeerId,

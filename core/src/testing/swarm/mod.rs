@@ -6,11 +6,11 @@
     reason = "a test helper reports by panicking"
 )]
 
-mod answers;
 mod dialogues;
 mod exchanges;
 mod messages;
 pub(super) mod network;
+mod responses;
 mod side;
 mod uplink;
 

@@ -1,16 +1,16 @@
 //! Requests and answers between nodes, in both modes.
 
-mod answering;
-mod asking;
 mod broadcasting;
 mod cancelling;
+mod client;
 mod dropped;
 mod ending;
 mod hostile;
 mod limits;
 mod occupying;
 mod opening;
-mod patience;
+mod server;
+mod timeouts;
 
 use std::{
     pin::Pin,

@@ -82,8 +82,8 @@ fn lists_of_peers_are_bounded() {
         assert_eq!((0..=MAX_LISTED).filter(|peer| sources.is_excluded(&peer_id(*peer))).count(), MAX_LISTED);
     }
     let (count, id) = (&mut Census::default(), file(1).id());
-    (0..=census::MAX_COUNTED).for_each(|peer| count.push(id, peer_id(peer)));
-    assert_eq!(iter::from_fn(|| count.ask(Instant::EPOCH)).count(), census::MAX_COUNTED);
-    (0..=census::MAX_COUNTED).for_each(|peer| count.record(id, peer_id(peer), true));
-    assert_eq!(count.holders(id).count(), census::MAX_COUNTED);
+    (0..=copy_counter::MAX_COUNTED).for_each(|peer| count.push(id, peer_id(peer)));
+    assert_eq!(iter::from_fn(|| count.ask(Instant::EPOCH)).count(), copy_counter::MAX_COUNTED);
+    (0..=copy_counter::MAX_COUNTED).for_each(|peer| count.record(id, peer_id(peer), true));
+    assert_eq!(count.holders(id).count(), copy_counter::MAX_COUNTED);
 }

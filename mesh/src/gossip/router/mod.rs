@@ -1,14 +1,15 @@
 //! The gossipsub router: its state, and its side of the contract for protocols.
 
 mod audit;
+mod losses;
 mod membership;
 mod mesh;
+mod penalties;
 mod publish;
 mod queries;
 mod receive;
 mod repair;
 mod send;
-mod trouble;
 mod verdict;
 
 use alloc::{

@@ -1,8 +1,8 @@
 //! One node's part in one registry.
 
+mod announcements;
 mod machine;
 mod neighbour;
-mod news;
 mod offers;
 mod pace;
 mod transfers;
@@ -22,8 +22,8 @@ use super::{
     ledger::Ledger,
 };
 use crate::sample::shuffled;
+use announcements::News;
 use neighbour::Neighbour;
-use news::News;
 use offers::Offers;
 pub use transfers::MAX_DOWNLOADS;
 

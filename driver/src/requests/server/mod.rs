@@ -1,6 +1,6 @@
 //! The answering side: peers' requests, and the application's handles to them.
 
-mod answerer;
+mod inbound;
 mod stream;
 mod task;
 
@@ -13,7 +13,7 @@ use septa_core::{
 };
 
 use self::stream::SharedStream;
-pub(super) use self::{answerer::Answerer, task::accept};
+pub(super) use self::{inbound::Answerer, task::accept};
 use super::RespondError;
 
 /// The reason sent for requests that the application dropped.
