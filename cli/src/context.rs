@@ -16,7 +16,7 @@ pub(crate) const AGENT: &str = concat!("septa/", env!("CARGO_PKG_VERSION"));
 pub(crate) const SHUTDOWN: Duration = Duration::from_secs(3);
 
 /// The context of a command.
-pub(crate) struct World {
+pub(crate) struct Context {
     runtime: Arc<TokioRuntime>,
     pub(crate) output: Output,
     ends: RefCell<Vec<End>>,
@@ -28,7 +28,7 @@ enum End {
     Endpoint(Endpoint),
 }
 
-impl World {
+impl Context {
     /// Creates the context. Must be called within a tokio runtime.
     pub(crate) fn new(output: Output) -> Result<Self, Failure> {
         let runtime = TokioRuntime::current()

@@ -32,7 +32,7 @@ use std::process::ExitCode;
 use tokio::runtime::Runtime;
 
 use args::{Cli, Command, IdCommand, KeyCommand};
-use context::World;
+use context::Context;
 use failure::Failure;
 use output::Output;
 
@@ -46,10 +46,10 @@ fn main() -> ExitCode {
     let has_result = !matches!(command, Command::Listen(_) | Command::Relay(_) | Command::Chat(_) | Command::Node(_));
     let output = if has_node { Output::new(json) } else { Output::new(json).lossless() };
     let code = match begin(has_node, output) {
-        Ok((runtime, world)) => {
+        Ok((runtime, context)) => {
             // The outcome is printed as soon as it is known, because closing connections takes time.
-            let code = report(runtime.block_on(run(command, &world)), output);
-            runtime.block_on(world.end());
+            let code = report(runtime.block_on(run(command, &context)), output);
+            runtime.block_on(context.end());
             // A resolver or a disk can block a thread for minutes.
             runtime.shutdown_background();
             code
@@ -71,45 +71,45 @@ fn main() -> ExitCode {
     ExitCode::from(code)
 }
 
-fn begin(has_node: bool, output: Output) -> Result<(Runtime, World), Failure> {
+fn begin(has_node: bool, output: Output) -> Result<(Runtime, Context), Failure> {
     // Commands without a node have nothing to close, so a signal ends them immediately.
     if has_node {
         signals::watch()?;
     }
     let runtime = Runtime::new()
         .map_err(|error| Failure::new(format_args!("cannot start: {error}"), "check the limits of this process"))?;
-    let world = {
-        let _context = runtime.enter();
-        World::new(output)?
+    let context = {
+        let _entered = runtime.enter();
+        Context::new(output)?
     };
-    Ok((runtime, world))
+    Ok((runtime, context))
 }
 
-async fn run(command: Command, world: &World) -> Result<(), Failure> {
+async fn run(command: Command, context: &Context) -> Result<(), Failure> {
     match command {
-        Command::Demo { timeout } => commands::demo::run(world, timeout).await,
-        Command::Id { command: IdCommand::New { out } } => commands::id::new(world, &out),
-        Command::Id { command: IdCommand::Import { file, out } } => commands::id::import(world, &file, &out),
-        Command::Id { command: IdCommand::Show { file } } => commands::id::show(world, &file),
-        Command::Send(args) => commands::transfer::send::run(world, args).await,
-        Command::Recv(args) => commands::transfer::recv::run(world, args).await,
-        Command::Listen(args) => commands::listen::run(world, args).await,
-        Command::Relay(args) => commands::relay::run(world, args).await,
-        Command::Chat(args) => commands::chat::run(world, args).await,
-        Command::Key { command: KeyCommand::New { out } } => commands::key::new(world, &out),
-        Command::Node(flags) => commands::node::run(world, flags).await,
-        Command::Packages(command) => commands::packages::run(world, command).await,
-        Command::Control(command) => commands::control::run(command, world.output).await,
-        Command::Ping { dial, count, interval } => commands::ping::run(world, dial, count, interval).await,
-        Command::Dht { command } => commands::dht::run(world, command).await,
-        Command::Identify { dial } => commands::identify::run(world, dial).await,
+        Command::Demo { timeout } => commands::demo::run(context, timeout).await,
+        Command::Id { command: IdCommand::New { out } } => commands::id::new(context, &out),
+        Command::Id { command: IdCommand::Import { file, out } } => commands::id::import(context, &file, &out),
+        Command::Id { command: IdCommand::Show { file } } => commands::id::show(context, &file),
+        Command::Send(args) => commands::transfer::send::run(context, args).await,
+        Command::Recv(args) => commands::transfer::recv::run(context, args).await,
+        Command::Listen(args) => commands::listen::run(context, args).await,
+        Command::Relay(args) => commands::relay::run(context, args).await,
+        Command::Chat(args) => commands::chat::run(context, args).await,
+        Command::Key { command: KeyCommand::New { out } } => commands::key::new(context, &out),
+        Command::Node(flags) => commands::node::run(context, flags).await,
+        Command::Packages(command) => commands::packages::run(context, command).await,
+        Command::Control(command) => commands::control::run(command, context.output).await,
+        Command::Ping { dial, count, interval } => commands::ping::run(context, dial, count, interval).await,
+        Command::Dht { command } => commands::dht::run(context, command).await,
+        Command::Identify { dial } => commands::identify::run(context, dial).await,
         Command::Echo { dial, protocol, bytes, streams } => {
-            commands::echo::run(world, dial, protocol, bytes, streams).await
+            commands::echo::run(context, dial, protocol, bytes, streams).await
         }
         Command::Perf { dial, upload, download, verbose } => {
-            commands::perf::run(world, dial, upload, download, verbose).await
+            commands::perf::run(context, dial, upload, download, verbose).await
         }
-        Command::Sim(args) => commands::sim::run(&args, world.output),
+        Command::Sim(args) => commands::sim::run(&args, context.output),
         Command::Completions { shell } => {
             commands::completions::run(shell);
             Ok(())

@@ -31,7 +31,7 @@ pub(crate) fn watch() -> Result<(), Failure> {
         |error: io::Error| Failure::new(format_args!("cannot start: {error}"), "check the limits of this process");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(cannot)?;
     let signals = {
-        let _context = runtime.enter();
+        let _entered = runtime.enter();
         Signals::new().map_err(cannot)?
     };
     thread::Builder::new()

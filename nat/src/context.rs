@@ -22,7 +22,7 @@ pub(crate) struct Context {
     /// One moment on the driver's clock and as the time since 1970.
     pub(crate) calendar: (Instant, Duration),
     /// At most one entry for each connection of the node.
-    pub(crate) peers: BTreeMap<PeerId, Link>,
+    pub(crate) peers: BTreeMap<PeerId, PeerLink>,
     pub(crate) streams: Streams,
     pub(crate) wishes: VecDeque<Wish>,
     pub(crate) events: VecDeque<Event>,
@@ -46,14 +46,14 @@ impl Context {
     }
 
     /// The direct connection to a peer. Relays and AutoNAT servers are of no use through a circuit.
-    pub(crate) fn direct(&self, peer: &PeerId) -> Option<&Link> {
+    pub(crate) fn direct(&self, peer: &PeerId) -> Option<&PeerLink> {
         self.peers.get(peer).filter(|link| link.path == Path::Direct)
     }
 }
 
 /// The connection to a peer.
 #[derive(Clone, Debug)]
-pub(crate) struct Link {
+pub(crate) struct PeerLink {
     pub(crate) role: Role,
     pub(crate) path: Path,
     /// `None` on a circuit.
@@ -76,7 +76,7 @@ pub(crate) struct Claims {
     pub(crate) punches: bool,
 }
 
-impl Link {
+impl PeerLink {
     pub(crate) fn new(arrival: &Arrival) -> Self {
         let socket =
             |addr: Option<&Multiaddr>| addr.and_then(Multiaddr::socket_addr).filter(|_| arrival.path == Path::Direct);

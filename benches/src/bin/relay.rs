@@ -32,13 +32,13 @@ struct Arguments {
 }
 
 /// A node on a runtime of its own, which counts the bytes of each stream and answers with their number.
-struct Host {
+struct CountingNode {
     node: Node,
     addr: Multiaddr,
     runtime: Runtime,
 }
 
-impl Host {
+impl CountingNode {
     fn start(workers: u8, configure: impl FnOnce(NodeBuilder) -> NodeBuilder) -> Result<Self, Failure> {
         let runtime = Builder::new_multi_thread().worker_threads(workers.into()).enable_all().build()?;
         let _entered = runtime.enter();
@@ -85,7 +85,7 @@ async fn send(connection: Connection, time: Duration) -> Result<(f64, f64), Fail
 }
 
 /// Sends on all connections at once. Returns the MB/s of the slowest, and the CPU seconds for each GB of all.
-fn measure(senders: &[&(&Host, Connection)], time: Duration) -> Result<(f64, f64), Failure> {
+fn measure(senders: &[&(&CountingNode, Connection)], time: Duration) -> Result<(f64, f64), Failure> {
     let before = cpu_time()?;
     let tasks = senders.iter().map(|(host, connection)| host.runtime.spawn(send(connection.clone(), time)));
     let results = senders[0].0.runtime.block_on(try_join_all(tasks))?.into_iter().collect::<Result<Vec<_>, _>>()?;
@@ -99,9 +99,9 @@ fn main() -> Result<(), Failure> {
     let security = if tls { DialSecurity::Tls } else { DialSecurity::Noise };
     let time = Duration::try_from_secs_f64(seconds)?;
     let unlimited = RelayConfig { circuit_duration: None, circuit_bytes: None, ..RelayConfig::default() };
-    let relay = Host::start(workers, |node| node.dial_security(security).serve_relay(unlimited))?;
-    let target = Host::start(workers, |node| node.dial_security(security).relays([relay.addr.clone()]))?;
-    let source = Host::start(workers, |node| node.dial_security(security))?;
+    let relay = CountingNode::start(workers, |node| node.dial_security(security).serve_relay(unlimited))?;
+    let target = CountingNode::start(workers, |node| node.dial_security(security).relays([relay.addr.clone()]))?;
+    let source = CountingNode::start(workers, |node| node.dial_security(security))?;
     let circuit = source.connect(&target.runtime.block_on(target.node.relay_addrs())?[0])?;
     if circuit.1.path().circuit().is_none() {
         return Err("the connection is not relayed".into());

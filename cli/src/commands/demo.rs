@@ -15,7 +15,7 @@ use septa_driver::{
 use serde_json::{Value, json};
 
 use super::ping::milliseconds;
-use crate::{context::World, echo, failure::Failure, output::untrusted, statistics::Spread};
+use crate::{context::Context, echo, failure::Failure, output::untrusted, statistics::Spread};
 
 const ECHO: ProtocolId = ProtocolId::from_static("/septa/demo/echo/1.0.0");
 const BYTES: u64 = 64 << 20;
@@ -23,23 +23,23 @@ const STREAMS: u16 = 8;
 const PINGS: usize = 5;
 
 /// Runs the demonstration and prints each step.
-pub(crate) async fn run(world: &World, timeout: Duration) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, timeout: Duration) -> Result<(), Failure> {
     let config = Config { backoff: reconnect::BACKOFF, ..Config::default() };
-    let alice = world.build_node(world.node(world.identity(None)?, None)?.config(config))?;
-    let bob = world.build_node(world.node(world.identity(None)?, None)?)?;
-    super::unless_stopped(super::within(timeout, show(world, &alice, &bob))).await
+    let alice = context.build_node(context.node(context.identity(None)?, None)?.config(config))?;
+    let bob = context.build_node(context.node(context.identity(None)?, None)?)?;
+    super::unless_stopped(super::within(timeout, show(context, &alice, &bob))).await
 }
 
-async fn show(world: &World, alice: &Node, bob: &Node) -> Result<(), Failure> {
-    let output = world.output;
+async fn show(context: &Context, alice: &Node, bob: &Node) -> Result<(), Failure> {
+    let output = context.output;
     tokio::spawn(serve(bob.accept(ECHO).map_err(|error| works_or(&error))?));
     let address = bob.listen(&super::loopback()?).await.map_err(|error| works_or(&error))?;
     output.note(format_args!("Two nodes in this process, joined by loopback TCP:"));
     output.note(format_args!("  dialer    {}", alice.peer_id()));
     output.note(format_args!("  listener  {}", bob.peer_id()));
     output.note(format_args!("            {address}"));
-    let mut result = talk(world, alice, bob.peer_id(), &address).await?;
-    result["reconnect"] = reconnect::show(world, alice, bob.peer_id(), &address).await?;
+    let mut result = talk(context, alice, bob.peer_id(), &address).await?;
+    result["reconnect"] = reconnect::show(context, alice, bob.peer_id(), &address).await?;
     result["dialer"] = json!(alice.peer_id().to_string());
     result["listener"] = json!(bob.peer_id().to_string());
     result["address"] = json!(address.to_string());
@@ -56,8 +56,8 @@ async fn serve(mut streams: IncomingStreams) {
 
 /// Shows what a connection can do, and closes it.
 #[allow(clippy::disallowed_methods, reason = "the binary measures with the real clock")]
-async fn talk(world: &World, alice: &Node, bob: PeerId, address: &Multiaddr) -> Result<Value, Failure> {
-    let output = world.output;
+async fn talk(context: &Context, alice: &Node, bob: PeerId, address: &Multiaddr) -> Result<Value, Failure> {
+    let output = context.output;
     let mut gone = alice.subscribe(EventFilter::new().peer(bob).kind(EventKind::State).state(PeerState::Disconnected));
     let start = Instant::now();
     let connection = alice.connect_to(address).await.map_err(|error| works_or(&error))?;
@@ -76,7 +76,7 @@ async fn talk(world: &World, alice: &Node, bob: PeerId, address: &Multiaddr) -> 
     let rtt = median_ping(&connection).await?;
     output.note(format_args!("ping: median round trip {:.3} ms of {PINGS}", milliseconds(rtt)));
 
-    let report = echo::run(&connection, &ECHO, BYTES, STREAMS, world.seed(), &AtomicU64::new(0)).await?;
+    let report = echo::run(&connection, &ECHO, BYTES, STREAMS, context.seed(), &AtomicU64::new(0)).await?;
     let rate = report.megabytes_per_second();
     output.note(format_args!(
         "echo: {} MiB over {STREAMS} streams, every byte compared: {rate:.0} MB/s each way",

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::{
     args::{DhtArgs, DhtCommand, DhtTarget},
-    context::World,
+    context::Context,
     failure::Failure,
     output::{Output, untrusted, warn},
     signals,
@@ -21,17 +21,17 @@ use crate::{
 /// Pause after an announcement that has reached no server.
 const RETRY: Duration = Duration::from_secs(5);
 
-pub(crate) async fn run(world: &World, command: DhtCommand) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, command: DhtCommand) -> Result<(), Failure> {
     match command {
         DhtCommand::Find { target, join, count } => {
-            let work = async |dht: &Dht| find(dht, target, count, world.output).await;
-            super::unless_stopped(joined(world, join, Mode::Client, &[], work)).await
+            let work = async |dht: &Dht| find(dht, target, count, context.output).await;
+            super::unless_stopped(joined(context, join, Mode::Client, &[], work)).await
         }
         DhtCommand::Provide { key, join, listen, client } => {
             let mode = if client { Mode::Client } else { join.network.mode };
             tokio::select! {
                 _ = signals::stop_requested() => Ok(()),
-                outcome = joined(world, join, mode, &listen, async |dht| provide(dht, key, world.output).await) => outcome,
+                outcome = joined(context, join, mode, &listen, async |dht| provide(dht, key, context.output).await) => outcome,
             }
         }
     }
@@ -39,7 +39,7 @@ pub(crate) async fn run(world: &World, command: DhtCommand) -> Result<(), Failur
 
 /// Runs `work` on a node that searches for servers.
 async fn joined(
-    world: &World,
+    context: &Context,
     args: DhtArgs,
     mode: Mode,
     listen: &[Multiaddr],
@@ -50,13 +50,13 @@ async fn joined(
     if mode == Mode::Client && args.no_mdns && !has_addresses {
         return Err(Failure::usage("with --no-mdns, give the address of a server"));
     }
-    let node = world.build_node(world.node(world.identity(args.identity.as_deref())?, None)?)?;
+    let node = context.build_node(context.node(context.identity(args.identity.as_deref())?, None)?)?;
     let events = node.events();
     let dht = Dht::with_config(&node, Config { mode, ..args.network }).map_err(|error| Failure::new(error, BUG))?;
     for address in listen {
         let bound =
             node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
-        world
+        context
             .output
             .print(format_args!("listening on {bound}"), json!({ "event": "listening", "address": bound.to_string() }));
     }

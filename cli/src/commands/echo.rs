@@ -5,22 +5,22 @@ use std::sync::atomic::AtomicU64;
 use septa_core::ProtocolId;
 use serde_json::json;
 
-use crate::{args::DialArgs, context::World, echo, failure::Failure};
+use crate::{args::DialArgs, context::Context, echo, failure::Failure};
 
 /// Sends `bytes` over `streams` streams, compares the echo and prints the speed. If the run ends early, prints how many
 /// bytes were compared.
 pub(crate) async fn run(
-    world: &World,
+    context: &Context,
     args: DialArgs,
     protocol: ProtocolId,
     bytes: u64,
     streams: u16,
 ) -> Result<(), Failure> {
     let compared = AtomicU64::new(0);
-    let echoed = super::dial(world, &args, async |connection| {
-        let report = echo::run(&connection, &protocol, bytes, streams, world.seed(), &compared).await?;
+    let echoed = super::dial(context, &args, async |connection| {
+        let report = echo::run(&connection, &protocol, bytes, streams, context.seed(), &compared).await?;
         let rate = report.megabytes_per_second();
-        world.output.result(
+        context.output.result(
             format_args!("{bytes} bytes echoed over {streams} streams and compared: {rate:.1} MB/s"),
             json!({ "ok": true, "bytes": bytes, "streams": streams, "MBps": rate }),
         );
@@ -29,7 +29,7 @@ pub(crate) async fn run(
     let outcome = echoed.await;
     let compared = compared.into_inner();
     if outcome.is_err() && compared > 0 {
-        world.output.result(
+        context.output.result(
             format_args!("{compared} of {bytes} bytes came back and were compared"),
             json!({ "event": "compared so far", "bytes": compared }),
         );

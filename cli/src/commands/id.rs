@@ -10,18 +10,18 @@ use septa_core::Identity;
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use crate::{context::World, failure::Failure, identity_file, key_import, output::Output};
+use crate::{context::Context, failure::Failure, identity_file, key_import, output::Output};
 
 /// `septa id new`.
-pub(crate) fn new(world: &World, out: &Path) -> Result<(), Failure> {
-    let identity = Identity::generate(world.seed());
+pub(crate) fn new(context: &Context, out: &Path) -> Result<(), Failure> {
+    let identity = Identity::generate(context.seed());
     identity_file::save(out, &identity)?;
-    print(&identity, world.output);
+    print(&identity, context.output);
     Ok(())
 }
 
 /// `septa id import`.
-pub(crate) fn import(world: &World, file: &Path, out: &Path) -> Result<(), Failure> {
+pub(crate) fn import(context: &Context, file: &Path, out: &Path) -> Result<(), Failure> {
     let name = if file == Path::new("-") { "standard input".to_owned() } else { file.display().to_string() };
     let key = read_key(file).map_err(|error| {
         Failure::new(format_args!("cannot read {name}: {error}"), "check the path and its permissions")
@@ -29,7 +29,7 @@ pub(crate) fn import(world: &World, file: &Path, out: &Path) -> Result<(), Failu
     let identity =
         key_import::read(&key).map_err(|refusal| Failure::new(format_args!("{name} {refusal}"), refusal.hint()))?;
     identity_file::save(out, &identity)?;
-    print(&identity, world.output);
+    print(&identity, context.output);
     Ok(())
 }
 
@@ -46,8 +46,8 @@ fn read_key(file: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
 }
 
 /// `septa id show`.
-pub(crate) fn show(world: &World, file: &Path) -> Result<(), Failure> {
-    print(&identity_file::load(file)?, world.output);
+pub(crate) fn show(context: &Context, file: &Path) -> Result<(), Failure> {
+    print(&identity_file::load(file)?, context.output);
     Ok(())
 }
 

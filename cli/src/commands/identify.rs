@@ -6,14 +6,14 @@ use serde_json::json;
 
 use crate::{
     args::DialArgs,
-    context::World,
+    context::Context,
     failure::Failure,
     output::{Output, untrusted},
 };
 
 /// Asks the peer to identify itself and prints the answer.
-pub(crate) async fn run(world: &World, args: DialArgs) -> Result<(), Failure> {
-    super::dial(world, &args, async |connection| identify(connection, world.output).await).await
+pub(crate) async fn run(context: &Context, args: DialArgs) -> Result<(), Failure> {
+    super::dial(context, &args, async |connection| identify(connection, context.output).await).await
 }
 
 async fn identify(connection: Connection, output: Output) -> Result<(), Failure> {

@@ -5,13 +5,13 @@ use std::path::Path;
 use septa_core::group::Key;
 use serde_json::json;
 
-use crate::{context::World, failure::Failure, key_file, output::untrusted};
+use crate::{context::Context, failure::Failure, key_file, output::untrusted};
 
 /// `septa key new`.
-pub(crate) fn new(world: &World, out: &Path) -> Result<(), Failure> {
-    key_file::save(out, &Key::generate(world.seed()))?;
+pub(crate) fn new(context: &Context, out: &Path) -> Result<(), Failure> {
+    key_file::save(out, &Key::generate(context.seed()))?;
     let file = out.to_string_lossy();
-    world.output.result(
+    context.output.result(
         format_args!("created {}; give it to every member with --key-file", untrusted(&file)),
         json!({ "key_file": file }),
     );

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     args::ListenArgs,
-    context::{SHUTDOWN, World},
+    context::{Context, SHUTDOWN},
     echo,
     failure::Failure,
     output::{Output, untrusted, warn},
@@ -25,19 +25,19 @@ use crate::{
 };
 
 /// Accepts connections, keeps those to chosen peers, and prints events until told to stop.
-pub(crate) async fn run(world: &World, args: ListenArgs) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failure> {
     let timeout = args.timeout;
     args.peer.iter().try_for_each(|address| named_peer(address).map(drop))?;
-    let mut builder = world.node(world.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
+    let mut builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
     if args.perf {
         builder = builder.serve_perf(u64::MAX);
     }
     if let Some(file) = &args.book {
         builder = builder.storage(Arc::new(open_book(file)?));
     }
-    let node = world.start_node(args.relays.configure(builder)).await?;
+    let node = context.start_node(args.relays.configure(builder)).await?;
     let mut tasks = JoinSet::new();
-    begin(&node, args, world.output, &mut tasks).await?;
+    begin(&node, args, context.output, &mut tasks).await?;
     tokio::select! {
         biased;
         _ = signals::stop_requested() => {}

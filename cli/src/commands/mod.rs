@@ -34,19 +34,19 @@ use septa_driver::{ConnectError, Connection, node::ReachError};
 
 use crate::{
     args::{DialArgs, address::is_dialable},
-    context::World,
+    context::Context,
     failure::Failure,
     signals,
 };
 
 /// Connects as the arguments say and runs `work` on the connection. The timeout covers both.
 async fn dial<T>(
-    world: &World,
+    context: &Context,
     args: &DialArgs,
     work: impl AsyncFnOnce(Connection) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let connect_and_work = async {
-        let connection = connect(world, args).await?;
+        let connection = connect(context, args).await?;
         let outcome = work(connection.clone()).await;
         connection.close(codes::connection::NO_ERROR);
         outcome
@@ -69,8 +69,8 @@ async fn within<T>(timeout: Duration, work: impl Future<Output = Result<T, Failu
     })
 }
 
-/// Connects as the arguments say. The connection is closed when the `World` ends.
-async fn connect(world: &World, args: &DialArgs) -> Result<Connection, Failure> {
+/// Connects as the arguments say. The connection is closed when the `Context` ends.
+async fn connect(context: &Context, args: &DialArgs) -> Result<Connection, Failure> {
     let address = &args.address;
     let names_peer = address.peer_id().is_some();
     if !names_peer && (!args.any_peer || address.is_circuit()) {
@@ -78,12 +78,12 @@ async fn connect(world: &World, args: &DialArgs) -> Result<Connection, Failure> 
             "{address} has no peer ID; append /p2p/<peer id>, or pass --any-peer to accept any peer"
         )));
     }
-    let (identity, keylog) = (world.identity(args.identity.as_deref())?, args.keylog.as_deref());
+    let (identity, keylog) = (context.identity(args.identity.as_deref())?, args.keylog.as_deref());
     if !is_dialable(address) {
         return Err(Failure::new(ConnectError::Unsupported { addr: address.clone() }, hints::OTHERWISE));
     }
     if names_peer {
-        let node = world.build_node(world.node(identity, keylog)?.dial_security(args.security.into()))?;
+        let node = context.build_node(context.node(identity, keylog)?.dial_security(args.security.into()))?;
         node.connect_to(address).await.map_err(|error| match &error {
             ReachError::Failed { attempts, .. } => dial_failure(&error, attempts, address),
             ReachError::OnlyLimitedRelay { peer, .. } => relays::limited(*peer),
@@ -92,7 +92,7 @@ async fn connect(world: &World, args: &DialArgs) -> Result<Connection, Failure> 
         })
     } else {
         // A node identifies its peers by their IDs, and here the ID is unknown before the handshake.
-        let endpoint = world.endpoint(identity, keylog, args.security.into())?;
+        let endpoint = context.endpoint(identity, keylog, args.security.into())?;
         endpoint.connect(address, ExpectedPeer::Any).await.map_err(|error| {
             let hint = match &error {
                 ConnectError::Upgrade { reason, .. } => hints::of_close(reason),

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     args::NodeFlags,
-    context::{AGENT, SHUTDOWN, World},
+    context::{AGENT, Context, SHUTDOWN},
     control::{Server, Socket, Target},
     failure::Failure,
     http, log, monitor,
@@ -30,18 +30,18 @@ use crate::{
 };
 
 /// Runs a node until told to stop, and then leaves its cluster.
-pub(crate) async fn run(world: &World, flags: NodeFlags) -> Result<(), Failure> {
-    let (settings, output) = (settings::read(flags)?, world.output);
+pub(crate) async fn run(context: &Context, flags: NodeFlags) -> Result<(), Failure> {
+    let (settings, output) = (settings::read(flags)?, context.output);
     log::start(settings.log);
     let is_further = |path: &_| !matches!(&settings.role, Role::Packages(options) if options.home.socket() == *path);
     // First, so that a node that was started twice ends before it meets the cluster.
     let socket = settings.socket.filter(is_further);
     let mut sockets = Vec::from_iter(OptionFuture::from(socket.as_deref().map(Socket::bind)).await.transpose()?);
     let (target, _dht) = match settings.role {
-        Role::Stateless(settings) => start(world, *settings).await?,
+        Role::Stateless(settings) => start(context, *settings).await?,
         Role::Packages(options) => {
             sockets.push(unless_stopped(take_over(&options.home)).await?);
-            let service = Service::start(world, *options).await?;
+            let service = Service::start(context, *options).await?;
             service.node.listen_addrs().iter().for_each(|address| print_listening(address, output));
             (Target::of_packages(service), None)
         }
@@ -58,10 +58,10 @@ pub(crate) async fn run(world: &World, flags: NodeFlags) -> Result<(), Failure> 
 }
 
 /// Starts a member of a cluster or a plain node. Its DHT runs until it is dropped.
-async fn start(world: &World, settings: Stateless) -> Result<(Target, Option<Dht>), Failure> {
-    let output = world.output;
-    let identity = settings.identity.unwrap_or_else(|| Identity::generate(world.seed()));
-    let node = world.build_node(world.node(identity, None)?)?;
+async fn start(context: &Context, settings: Stateless) -> Result<(Target, Option<Dht>), Failure> {
+    let output = context.output;
+    let identity = settings.identity.unwrap_or_else(|| Identity::generate(context.seed()));
+    let node = context.build_node(context.node(identity, None)?)?;
     let dht = settings.dht.map(|config| Dht::with_config(&node, config)).transpose().map_err(Failure::bug)?;
     for address in listen_addresses(settings.listen, true)? {
         let address =

@@ -8,14 +8,14 @@ use std::{
 use septa_core::protocol::perf::{Progress, Report};
 use serde_json::{Value, json};
 
-use crate::{args::DialArgs, context::World, failure::Failure, output::Output};
+use crate::{args::DialArgs, context::Context, failure::Failure, output::Output};
 
 /// Interval of the progress lines of `--verbose`.
 const TICK: Duration = Duration::from_secs(1);
 
 /// Sends `upload` bytes, receives `download` bytes, and prints the throughput, even if the run ends early.
 pub(crate) async fn run(
-    world: &World,
+    context: &Context,
     args: DialArgs,
     upload: u64,
     download: u64,
@@ -24,8 +24,8 @@ pub(crate) async fn run(
     if upload == 0 && download == 0 {
         return Err(Failure::usage("there is nothing to measure; pass --upload or --download"));
     }
-    let (output, meter) = (world.output, Arc::new(Meter::default()));
-    let measured = super::dial(world, &args, async |connection| {
+    let (output, meter) = (context.output, Arc::new(Meter::default()));
+    let measured = super::dial(context, &args, async |connection| {
         // In a task of its own, because a run that never waits would not let a timer in the same task be polled.
         let ticker = verbose.then(|| AbortOnDrop(tokio::spawn(tick(meter.clone(), output))));
         meter.start();

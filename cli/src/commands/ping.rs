@@ -12,23 +12,23 @@ use septa_driver::{
 use serde_json::json;
 
 use super::relays;
-use crate::{args::DialArgs, context::World, failure::Failure, output::Output, statistics::Spread};
+use crate::{args::DialArgs, context::Context, failure::Failure, output::Output, statistics::Spread};
 
 /// Sends `count` pings, `interval` apart, and prints each round-trip time and their statistics, even if the run ends
 /// early.
-pub(crate) async fn run(world: &World, args: DialArgs, count: u64, interval: Duration) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, args: DialArgs, count: u64, interval: Duration) -> Result<(), Failure> {
     let times = RefCell::new(Vec::new());
     let pinging = async {
         if args.address.is_circuit() && args.address.peer_id().is_some() {
-            return ping_relayed(world, &args, (count, interval), &times).await;
+            return ping_relayed(context, &args, (count, interval), &times).await;
         }
-        let connection = super::within(args.timeout(), super::connect(world, &args)).await?;
-        let pinged = ping(|| connection.clone(), (count, interval), args.timeout(), world.output, &times).await;
+        let connection = super::within(args.timeout(), super::connect(context, &args)).await?;
+        let pinged = ping(|| connection.clone(), (count, interval), args.timeout(), context.output, &times).await;
         connection.close(codes::connection::NO_ERROR);
         pinged
     };
     let outcome = super::unless_stopped(super::within(overall_timeout(&args), pinging)).await;
-    summarise(&times.take(), outcome.is_ok(), world.output);
+    summarise(&times.take(), outcome.is_ok(), context.output);
     outcome
 }
 
@@ -39,13 +39,13 @@ fn overall_timeout(args: &DialArgs) -> Duration {
 
 /// Pings through a relay at once, and directly as soon as that is possible. Ends when the path is settled.
 async fn ping_relayed(
-    world: &World,
+    context: &Context,
     args: &DialArgs,
     pace: (u64, Duration),
     times: &RefCell<Vec<Duration>>,
 ) -> Result<(), Failure> {
-    let builder = world.node(world.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
-    let node = world.build_node(builder.dial_security(args.security.into()))?;
+    let builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
+    let node = context.build_node(builder.dial_security(args.security.into()))?;
     let mut events = relays::path_events(&node);
     let dialed =
         super::within(args.timeout(), async { node.dial_addr(&args.address).await.map_err(Failure::bug) }).await?;
@@ -56,7 +56,7 @@ async fn ping_relayed(
     };
     let report = async {
         while let Some(event) = events.next().await {
-            relays::describe(&event).into_iter().for_each(|(text, json)| world.output.print(text, json));
+            relays::describe(&event).into_iter().for_each(|(text, json)| context.output.print(text, json));
             if !matches!(event, Event::PathChanged { path: Path::Relayed(_), .. }) {
                 break;
             }
@@ -70,7 +70,7 @@ async fn ping_relayed(
         }
     };
     let current = || node.connection(&first.peer_id()).unwrap_or_else(|| first.clone());
-    try_join(report, ping(current, pace, args.timeout(), world.output, times)).await.map(drop)
+    try_join(report, ping(current, pace, args.timeout(), context.output, times)).await.map(drop)
 }
 
 async fn ping(

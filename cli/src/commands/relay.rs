@@ -10,12 +10,12 @@ use septa_driver::{
 
 use super::listen::print_listening;
 use crate::{
-    args::RelayArgs, context::World, failure::Failure, identity_file, output::warn, own_sockets::own_sockets,
+    args::RelayArgs, context::Context, failure::Failure, identity_file, output::warn, own_sockets::own_sockets,
     packages::Home, signals,
 };
 
 /// Prints the addresses to hand out, and relays until told to stop.
-pub(crate) async fn run(world: &World, args: RelayArgs) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failure> {
     let identity = identity_file::load_or_create(&args.identity.map_or_else(default_identity, Ok)?)?;
     let terms = match args.allow.len() {
         0 => "It serves anyone for hole punching, and cuts a circuit after 2 minutes or 128 KiB.".to_owned(),
@@ -23,7 +23,7 @@ pub(crate) async fn run(world: &World, args: RelayArgs) -> Result<(), Failure> {
         peers => format!("It serves {peers} peers, without limits."),
     };
     let config = if args.allow.is_empty() { RelayConfig::default() } else { RelayConfig::allowing(args.allow) };
-    let node = world.build_node(world.node(identity, None)?.serve_relay(config).announce(args.announce.clone()))?;
+    let node = context.build_node(context.node(identity, None)?.serve_relay(config).announce(args.announce.clone()))?;
     let mut events = node.events();
     for address in &args.listen {
         node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
@@ -40,13 +40,13 @@ pub(crate) async fn run(world: &World, args: RelayArgs) -> Result<(), Failure> {
         addresses.extend(sockets.into_iter().map(Multiaddr::from_socket_addr));
     }
     let addresses = addresses.iter().filter_map(|address| address.with_peer(node.peer_id()).ok());
-    if world.output.is_for_people() {
+    if context.output.is_for_people() {
         let commands: String = addresses.map(|address| format!("  septa listen --relay {address}\n")).collect();
-        world
+        context
             .output
             .note(format_args!("Relaying. On a machine that others want to reach, type:\n\n{commands}\n{terms}"));
     } else {
-        addresses.for_each(|address| print_listening(&address, world.output));
+        addresses.for_each(|address| print_listening(&address, context.output));
     }
 
     let report = async {

@@ -49,7 +49,7 @@ pub(super) enum Asking {
 
 /// The state that ends with a connection.
 #[derive(Default, Debug)]
-pub(super) struct Link {
+pub(super) struct CacheLink {
     /// The digest of the peer's view.
     pub(super) view: Option<u64>,
     pub(super) queued: VecDeque<Attempt>,
@@ -74,7 +74,7 @@ pub(super) struct Link {
     pub(super) lease_wanted: Option<u64>,
 }
 
-impl Link {
+impl CacheLink {
     pub(super) fn is_silent(&self) -> bool {
         self.unanswered_ticks >= FAILOVER_TICKS && !mutant!("no-failover")
     }
@@ -96,7 +96,7 @@ impl Link {
 #[derive(Debug)]
 struct Slot {
     id: PeerId,
-    link: Option<(Peer, Link)>,
+    link: Option<(Peer, CacheLink)>,
     /// The time of the latest lease to the member, which may not notice at once that the connection has ended.
     granted_at: Option<Instant>,
     /// The digest of the view under which that lease was granted.
@@ -129,13 +129,13 @@ impl Links {
 
     pub(super) fn open(&mut self, member: usize, peer: Peer) {
         if let Some(slot) = self.slots.get_mut(member) {
-            slot.link = Some((peer, Link::default()));
+            slot.link = Some((peer, CacheLink::default()));
             self.positions.insert(peer, member);
             self.woken.insert(peer);
         }
     }
 
-    pub(super) fn close(&mut self, member: usize) -> Option<Link> {
+    pub(super) fn close(&mut self, member: usize) -> Option<CacheLink> {
         let (peer, link) = self.slots.get_mut(member)?.link.take()?;
         self.positions.remove(&peer);
         self.woken.remove(&peer);
@@ -146,16 +146,16 @@ impl Links {
         self.positions.get(&peer).copied()
     }
 
-    pub(super) fn get(&self, member: usize) -> Option<&Link> {
+    pub(super) fn get(&self, member: usize) -> Option<&CacheLink> {
         Some(&self.slots.get(member)?.link.as_ref()?.1)
     }
 
-    pub(super) fn get_mut(&mut self, member: usize) -> Option<&mut Link> {
+    pub(super) fn get_mut(&mut self, member: usize) -> Option<&mut CacheLink> {
         Some(&mut self.slots.get_mut(member)?.link.as_mut()?.1)
     }
 
     /// Returns a link for a change after which there may be something to send.
-    pub(super) fn wake(&mut self, member: usize) -> Option<&mut Link> {
+    pub(super) fn wake(&mut self, member: usize) -> Option<&mut CacheLink> {
         let (peer, link) = self.slots.get_mut(member)?.link.as_mut()?;
         self.woken.insert(*peer);
         Some(link)
@@ -165,13 +165,13 @@ impl Links {
         self.woken.pop_first()
     }
 
-    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Link> {
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut CacheLink> {
         self.slots.iter_mut().filter_map(|slot| Some(&mut slot.link.as_mut()?.1))
     }
 
     /// Returns whether the lease from the member is valid, and asks for the next one in time.
     pub(super) fn use_lease(&mut self, now: Instant, member: usize) -> bool {
-        let Some(&Link { leased_at: Some(start), asking, .. }) = self.get(member) else { return false };
+        let Some(&CacheLink { leased_at: Some(start), asking, .. }) = self.get(member) else { return false };
         let age = now.saturating_duration_since(start);
         if age >= RENEWAL
             && asking == Asking::Answered

@@ -25,7 +25,7 @@ pub(super) enum Phase {
 }
 
 #[derive(Debug)]
-pub(super) struct Link {
+pub(super) struct MemberLink {
     pub(super) id: PeerId,
     pub(super) phase: Phase,
     /// The address at which this end has reached the peer.
@@ -46,7 +46,7 @@ pub(super) struct Link {
     pub(super) unsent: BTreeSet<PeerId>,
 }
 
-impl Link {
+impl MemberLink {
     fn set_addrs(&mut self, announced: &[Multiaddr]) {
         let others = announced.iter().filter(|addr| Some(*addr) != self.dialed.as_ref());
         let ips = self.dialed.iter().chain(others).filter(|addr| Scope::of(addr).is_some());
@@ -64,7 +64,7 @@ impl Members {
             // A node keeps one connection for each identity, and the other instance needs it.
             return self.wishes.push_back(Wish::Disconnect(arrival.id));
         }
-        let mut link = Link {
+        let mut link = MemberLink {
             id: arrival.id,
             phase: Phase::Unlinked,
             dialed: (arrival.role == Role::Dialer).then(|| arrival.remote.clone()),

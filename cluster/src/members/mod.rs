@@ -36,7 +36,7 @@ use crate::{
     view::{MAX_MEMBERS, Member, Status, View},
     wire::Writer,
 };
-use links::Link;
+use links::MemberLink;
 use message::Record;
 use roster::{Entry, Roster};
 use seeds::Seeds;
@@ -61,7 +61,7 @@ pub(crate) struct Members {
     view: View,
     seeds: Seeds,
     /// One for each peer of the carrier.
-    links: BTreeMap<Peer, Link>,
+    links: BTreeMap<Peer, MemberLink>,
     next_beat: Instant,
     join_deadline: Instant,
     status_since: Instant,

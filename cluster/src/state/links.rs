@@ -13,7 +13,7 @@ use super::{
 use crate::clock::Reading;
 
 #[derive(Default, Debug)]
-pub(super) struct Link {
+pub(super) struct StateLink {
     pub(super) backlog: Backlog,
     is_summary_due: bool,
     is_ask_due: bool,
@@ -25,7 +25,7 @@ pub(super) struct Link {
 
 #[derive(Default, Debug)]
 pub(super) struct Links {
-    links: BTreeMap<Peer, Link>,
+    links: BTreeMap<Peer, StateLink>,
     /// Peers for which there are new messages.
     ready: BTreeSet<Peer>,
     /// One peer is asked at a time, or a newcomer would get the whole map from every member.
@@ -36,12 +36,12 @@ pub(super) struct Links {
 }
 
 impl Links {
-    pub(super) fn get(&self, peer: Peer) -> Option<&Link> {
+    pub(super) fn get(&self, peer: Peer) -> Option<&StateLink> {
         self.links.get(&peer)
     }
 
     pub(super) fn insert(&mut self, peer: Peer) {
-        self.links.insert(peer, Link { is_summary_due: true, ..Link::default() });
+        self.links.insert(peer, StateLink { is_summary_due: true, ..StateLink::default() });
         self.ready.insert(peer);
     }
 
@@ -143,14 +143,14 @@ impl Links {
         }
     }
 
-    fn update(&mut self, peer: Peer, change: impl FnOnce(&mut Link)) {
+    fn update(&mut self, peer: Peer, change: impl FnOnce(&mut StateLink)) {
         if let Some(link) = self.links.get_mut(&peer) {
             change(link);
             self.ready.insert(peer);
         }
     }
 
-    fn update_all(&mut self, change: impl FnMut(&mut Link)) {
+    fn update_all(&mut self, change: impl FnMut(&mut StateLink)) {
         self.links.values_mut().for_each(change);
         self.ready.extend(self.links.keys());
     }

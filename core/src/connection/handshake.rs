@@ -34,7 +34,7 @@ pub(super) struct ApplicationHandshake {
 }
 
 /// A change that affects the connection.
-enum Step {
+enum HandshakeStep {
     Ready(Option<StreamId>),
     Over(CloseReason),
 }
@@ -77,7 +77,7 @@ impl ApplicationHandshake {
     }
 
     /// Moves messages both ways until none is left or the connection is affected.
-    fn advance(&mut self, streams: &mut Streams) -> Option<Step> {
+    fn advance(&mut self, streams: &mut Streams) -> Option<HandshakeStep> {
         if let Some(reason) = self.progress.refused.take() {
             return self.over(CloseReason::HandshakeRefused(HandshakeRefusal::Stream(reason)));
         }
@@ -90,7 +90,7 @@ impl ApplicationHandshake {
             self.transmit(streams, id);
             if self.machine.is_ready() && self.progress.stage == Stage::Pending {
                 self.progress.stage = Stage::Ready;
-                return Some(Step::Ready(Some(id)));
+                return Some(HandshakeStep::Ready(Some(id)));
             }
             if let Some(Rejection { by, code, .. }) = self.machine.rejection()
                 && !self.machine.wants_transmit()
@@ -112,9 +112,9 @@ impl ApplicationHandshake {
         }
     }
 
-    fn over(&mut self, reason: CloseReason) -> Option<Step> {
+    fn over(&mut self, reason: CloseReason) -> Option<HandshakeStep> {
         let was = mem::replace(&mut self.progress.stage, Stage::Over);
-        (was != Stage::Over).then_some(Step::Over(reason))
+        (was != Stage::Over).then_some(HandshakeStep::Over(reason))
     }
 
     fn transmit(&mut self, streams: &mut Streams, id: StreamId) {
@@ -330,8 +330,8 @@ impl Connection {
             }
             match step {
                 None => return,
-                Some(Step::Ready(id)) => self.become_ready(id),
-                Some(Step::Over(reason)) => return self.fail_handshake(reason),
+                Some(HandshakeStep::Ready(id)) => self.become_ready(id),
+                Some(HandshakeStep::Over(reason)) => return self.fail_handshake(reason),
             }
         }
     }

@@ -117,7 +117,7 @@ impl Prepared {
             Self::Waiting(seed, expected) => (seed, expected),
         };
         let mut securing = Box::new(match local.credentials.tls().filter(|_| *protocol == tls::PROTOCOL) {
-            Some(tls) => Securing::Tls(tls::Exchange::new(tls.start(local.role, expected, &ALPN, seed))),
+            Some(tls) => Securing::Tls(tls::RecordSplitter::new(tls.start(local.role, expected, &ALPN, seed))),
             None => {
                 let start = match local.role {
                     Role::Dialer => noise::Handshake::initiator,
@@ -136,7 +136,7 @@ impl Prepared {
 pub(super) enum Securing {
     /// `None` once it has returned its result.
     Noise(Option<noise::Handshake>),
-    Tls(tls::Exchange),
+    Tls(tls::RecordSplitter),
 }
 
 impl Securing {

@@ -43,7 +43,7 @@ pub struct ExchangeGate<M> {
     protocols: Vec<ProtocolId>,
     served: Vec<ProtocolId>,
     /// The connected peers. Like the following tables, it is empty without a group.
-    links: BTreeMap<PeerId, Link>,
+    links: BTreeMap<PeerId, GatedPeer>,
     /// At most `max_outbound` inner questions. Each is ready, paused, or has one question with the carrier.
     open: BTreeMap<u64, Open>,
     next_key: u64,
@@ -54,7 +54,7 @@ pub struct ExchangeGate<M> {
 }
 
 #[derive(Debug)]
-struct Link {
+struct GatedPeer {
     binding: [u8; 32],
     role: Role,
     greeting: Vec<u8>,
@@ -132,7 +132,7 @@ impl<M: Exchange> ExchangeGate<M> {
     }
 }
 
-fn greeting(link: Option<&Link>) -> &[u8] {
+fn greeting(link: Option<&GatedPeer>) -> &[u8] {
     match link {
         Some(link) => &link.greeting,
         None => &[0; GREETING_LEN],
@@ -244,7 +244,7 @@ impl<M: Exchange> Protocol for ExchangeGate<M> {
         if let Some(group) = &self.group {
             let (binding, role) = (arrival.channel_binding, arrival.role);
             let greeting = [binding.as_slice(), &group.prove(&binding, role)].concat();
-            self.links.insert(arrival.id, Link { binding, role, greeting, verdict: None });
+            self.links.insert(arrival.id, GatedPeer { binding, role, greeting, verdict: None });
         }
         self.inner.handle_connected(now, arrival);
     }

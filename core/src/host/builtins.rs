@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 
 use super::{
     Event, Host, Output, PingError,
-    services::{News, Services},
+    services::{ServiceEvent, Services},
     slots::index_of,
 };
 use crate::{
@@ -77,15 +77,15 @@ impl Host {
     #[cold]
     pub(super) fn advance_service(&mut self, index: u32, id: yamux::StreamId) {
         let now = self.now;
-        let news = self.with_services(index, |services, connection| services.advance(connection, now, id));
-        self.report_news(index, news.flatten());
+        let event = self.with_services(index, |services, connection| services.advance(connection, now, id));
+        self.report_service_event(index, event.flatten());
     }
 
     /// Ends a service's stream whose protocol the peer has refused.
     #[cold]
     pub(super) fn refuse_service(&mut self, index: u32, id: yamux::StreamId, reason: RefuseReason) {
-        let news = self.with_services(index, |services, connection| services.refused(connection, id, reason));
-        self.report_news(index, news.flatten());
+        let event = self.with_services(index, |services, connection| services.refused(connection, id, reason));
+        self.report_service_event(index, event.flatten());
     }
 
     /// Handles the services' deadlines that have passed, and sends the push that is due.
@@ -114,15 +114,15 @@ impl Host {
     }
 
     /// Reports a service's result to the application, and the peer's addresses to the node.
-    pub(super) fn report_news(&mut self, index: u32, news: Option<News>) {
-        let (Some(news), Some(entry)) = (news, self.slots.at(index)) else { return };
+    pub(super) fn report_service_event(&mut self, index: u32, event: Option<ServiceEvent>) {
+        let (Some(event), Some(entry)) = (event, self.slots.at(index)) else { return };
         let (now, connection, Some(peer)) = (self.now, entry.id, entry.connection.peer()) else { return };
-        let event = match news {
-            News::Identified(received) => {
+        let event = match event {
+            ServiceEvent::Identified(received) => {
                 self.node_mut().identified(now, connection, &received);
                 Event::Identified { peer, connection }
             }
-            News::Pinged(outcome) => Event::Pinged { peer, connection, outcome },
+            ServiceEvent::Pinged(outcome) => Event::Pinged { peer, connection, outcome },
         };
         self.push(Output::Event(event));
     }

@@ -23,10 +23,10 @@ impl Host {
         if let Some(armed) = entry.armed.take() {
             self.deadlines.remove(&(armed, index));
         }
-        let news = entry.services.as_mut().and_then(|services| services.close(&mut entry.connection));
+        let event = entry.services.as_mut().and_then(|services| services.close(&mut entry.connection));
         let action = Action::Close { id: entry.id, tag: entry.tag };
         self.push(Output::Action(action));
-        self.report_news(index, news);
+        self.report_service_event(index, event);
     }
 
     /// Reports a closed connection to the node after its last event, and keeps it only if it has streams to read.

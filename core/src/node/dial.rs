@@ -108,13 +108,13 @@ pub(crate) struct Candidate {
 pub(crate) struct Attempt {
     pub(crate) id: AttemptId,
     pub(crate) candidate: Candidate,
-    pub(crate) step: Step,
+    pub(crate) step: DialStep,
     /// When the attempt times out.
     pub(crate) deadline: Instant,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Step {
+pub(crate) enum DialStep {
     Resolving,
     Connecting,
     /// The transport is connected, and the connection runs its handshake under its own deadline.

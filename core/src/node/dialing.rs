@@ -7,7 +7,7 @@ use super::{
     Action, AttemptId, DialFailure, DialId, Endpoints, LimitName, Node, Scope,
     circuits::circuits_last,
     connections::Entry,
-    dial::{Attempt, Candidate, Dial, Step, Target},
+    dial::{Attempt, Candidate, Dial, DialStep, Target},
     stats,
 };
 use crate::{
@@ -21,7 +21,7 @@ impl Node {
     pub fn handle_resolved(&mut self, now: Instant, id: AttemptId, addrs: &[Multiaddr]) {
         self.advance(now);
         let Some(target) = self.attempts.get(&id).copied() else { return };
-        let resolved = self.dial_of(&target).filter(|dial| is_at(dial, id, Step::Resolving)).is_some();
+        let resolved = self.dial_of(&target).filter(|dial| is_at(dial, id, DialStep::Resolving)).is_some();
         if !resolved {
             return;
         }
@@ -56,7 +56,7 @@ impl Node {
             return self.punched(punch, endpoints, choose_id).ok();
         }
         let target = self.attempts.get(&id).copied()?;
-        self.dial_of(&target).filter(|dial| is_at(dial, id, Step::Connecting))?;
+        self.dial_of(&target).filter(|dial| is_at(dial, id, DialStep::Connecting))?;
         let (owner, expected) = match target {
             Target::Peer(peer) => (Some(peer), Some(peer)),
             Target::Addr(dial) => (None, self.addr_dial(dial)?.addr.peer_id()),
@@ -79,7 +79,7 @@ impl Node {
         let connection = choose_id(self);
         let attempt = self.dial_of(&target)?.attempt_mut(id)?;
         // From here on, the connection has its own deadline and reports its end.
-        (attempt.step, attempt.deadline) = (Step::Upgrading(connection), Instant::NEVER);
+        (attempt.step, attempt.deadline) = (DialStep::Upgrading(connection), Instant::NEVER);
         let seed = self.seeds.child("dialed");
         self.connections.insert(connection, Box::new(Entry { is_reserved, ..Entry::dialed(owner, id, endpoints) }));
         if let Some(peer) = owner {
@@ -97,7 +97,7 @@ impl Node {
         let Some(target) = self.attempts.get(&id).copied() else { return };
         let attempt = self.dial_of(&target).and_then(|dial| dial.attempt_mut(id));
         // Once there is a transport, the connection reports the failure.
-        if attempt.is_some_and(|attempt| !matches!(attempt.step, Step::Upgrading(_))) {
+        if attempt.is_some_and(|attempt| !matches!(attempt.step, DialStep::Upgrading(_))) {
             self.attempt_failed(target, id, why);
         }
     }
@@ -136,13 +136,15 @@ impl Node {
         for attempt in dial.attempts() {
             self.attempts.remove(&attempt.id);
             match attempt.step {
-                Step::Upgrading(connection) => {
+                DialStep::Upgrading(connection) => {
                     upgrading.push(connection);
                     if let Some(entry) = self.connections.get_mut(&connection) {
                         entry.attempt = None;
                     }
                 }
-                Step::Resolving | Step::Connecting => self.actions.push_back(Action::AbortDial { id: attempt.id }),
+                DialStep::Resolving | DialStep::Connecting => {
+                    self.actions.push_back(Action::AbortDial { id: attempt.id })
+                }
             }
         }
         upgrading
@@ -238,9 +240,9 @@ impl Node {
         let attempt = AttemptId(self.new_id());
         let addr = candidate.addr.clone();
         let (step, action) = if is_name(&addr) {
-            (Step::Resolving, Action::Resolve { id: attempt, addr })
+            (DialStep::Resolving, Action::Resolve { id: attempt, addr })
         } else {
-            (Step::Connecting, Action::StartDial { id: attempt, addr })
+            (DialStep::Connecting, Action::StartDial { id: attempt, addr })
         };
         // A circuit takes two connections, and is worth less than a direct one.
         let doubled_if = |is_circuit: bool, time: Duration| time.saturating_mul(if is_circuit { 2 } else { 1 });
@@ -307,7 +309,7 @@ impl Node {
     }
 }
 
-fn is_at(dial: &&mut Dial, id: AttemptId, step: Step) -> bool {
+fn is_at(dial: &&mut Dial, id: AttemptId, step: DialStep) -> bool {
     dial.attempts().iter().any(|attempt| attempt.id == id && attempt.step == step)
 }
 

@@ -31,7 +31,7 @@ pub const LATENCY: Duration = Duration::from_millis(10);
 pub type End = (usize, ConnectionId);
 
 #[derive(Debug)]
-enum Arrival {
+enum Delivery {
     Connected { dialer: End, listener: usize },
     Refused { dialer: End },
     Data(End, Vec<u8>),
@@ -61,7 +61,7 @@ pub struct Net {
     /// The failures of writes from now on.
     pub trouble: Trouble,
     random: SeedStream,
-    arrivals: BTreeMap<(Instant, u64), Arrival>,
+    arrivals: BTreeMap<(Instant, u64), Delivery>,
     order: u64,
     /// The other end of each open socket.
     others: BTreeMap<End, End>,
@@ -126,8 +126,8 @@ impl Net {
             }
             self.settle();
             let timers = self.hosts.iter().filter_map(Host::poll_timeout).min();
-            let arrival = self.arrivals.keys().next().map(|(at, _)| *at);
-            let Some(next) = timers.into_iter().chain(arrival).min().filter(|next| *next <= end) else {
+            let delivery = self.arrivals.keys().next().map(|(at, _)| *at);
+            let Some(next) = timers.into_iter().chain(delivery).min().filter(|next| *next <= end) else {
                 self.now = self.now.max(end);
                 return false;
             };
@@ -168,18 +168,18 @@ impl Net {
                 let dialer = (index, id);
                 self.sockets.push(dialer);
                 let listener = (0..self.hosts.len()).find(|host| self::addr(*host) == addr);
-                let arrival = match listener {
-                    Some(listener) => Arrival::Connected { dialer, listener },
-                    None => Arrival::Refused { dialer },
+                let delivery = match listener {
+                    Some(listener) => Delivery::Connected { dialer, listener },
+                    None => Delivery::Refused { dialer },
                 };
-                self.arrive(LATENCY, arrival);
+                self.arrive(LATENCY, delivery);
             }
-            Action::Shutdown { id, .. } => self.tell_other((index, id), Arrival::Eof),
+            Action::Shutdown { id, .. } => self.tell_other((index, id), Delivery::Eof),
             Action::Close { id, .. } => {
                 let end = (index, id);
                 let known = self.sockets.iter().position(|known| *known == end).expect("each is closed once");
                 self.sockets.remove(known);
-                self.tell_other(end, Arrival::Eof);
+                self.tell_other(end, Delivery::Eof);
                 self.others.remove(&end);
             }
             Action::Resolve { id, .. } => self.hosts[index].handle_resolved(self.now, id, &[]),
@@ -196,10 +196,10 @@ impl Net {
         let taken = if self.happens(self.trouble.full) { self.random.next_u64() as usize % len } else { len };
         let (sent, unsent) = data.split_at(taken);
         if !sent.is_empty() {
-            self.tell_other(end, |other| Arrival::Data(other, sent.to_vec()));
+            self.tell_other(end, |other| Delivery::Data(other, sent.to_vec()));
         }
         if !unsent.is_empty() {
-            self.arrive(LATENCY * 3, Arrival::Writable(end));
+            self.arrive(LATENCY * 3, Delivery::Writable(end));
         }
         taken
     }
@@ -214,36 +214,36 @@ impl Net {
 
     /// Resets both ends of a socket.
     pub fn cut(&mut self, end: End) {
-        self.tell_other(end, Arrival::Reset);
-        self.arrive(Duration::ZERO, Arrival::Reset(end));
+        self.tell_other(end, Delivery::Reset);
+        self.arrive(Duration::ZERO, Delivery::Reset(end));
     }
 
     fn happens(&mut self, one_in: u64) -> bool {
         one_in > 0 && self.random.next_u64().is_multiple_of(one_in)
     }
 
-    fn tell_other(&mut self, end: End, arrival: impl FnOnce(End) -> Arrival) {
+    fn tell_other(&mut self, end: End, delivery: impl FnOnce(End) -> Delivery) {
         if let Some(other) = self.others.get(&end).copied() {
-            self.arrive(LATENCY, arrival(other));
+            self.arrive(LATENCY, delivery(other));
         }
     }
 
-    fn arrive(&mut self, after: Duration, arrival: Arrival) {
+    fn arrive(&mut self, after: Duration, delivery: Delivery) {
         self.order += 1;
-        self.arrivals.insert((self.now.saturating_add(after), self.order), arrival);
+        self.arrivals.insert((self.now.saturating_add(after), self.order), delivery);
     }
 
     fn deliver(&mut self) {
         while let Some(entry) = self.arrivals.first_entry().filter(|entry| entry.key().0 <= self.now) {
             match entry.remove() {
-                Arrival::Connected { dialer, listener } => self.connect(dialer, listener),
-                Arrival::Refused { dialer: (host, id) } => {
+                Delivery::Connected { dialer, listener } => self.connect(dialer, listener),
+                Delivery::Refused { dialer: (host, id) } => {
                     self.hosts[host].handle_dial_failed(self.now, id, DialFailure::Refused);
                 }
-                Arrival::Data((host, id), mut data) => self.hosts[host].handle_recv(self.now, id, &mut data),
-                Arrival::Eof((host, id)) => self.hosts[host].handle_recv_eof(self.now, id),
-                Arrival::Reset((host, id)) => self.hosts[host].handle_reset(self.now, id),
-                Arrival::Writable(end) => self.flush(end),
+                Delivery::Data((host, id), mut data) => self.hosts[host].handle_recv(self.now, id, &mut data),
+                Delivery::Eof((host, id)) => self.hosts[host].handle_recv_eof(self.now, id),
+                Delivery::Reset((host, id)) => self.hosts[host].handle_reset(self.now, id),
+                Delivery::Writable(end) => self.flush(end),
             }
         }
     }
@@ -262,7 +262,7 @@ impl Net {
                 self.others.insert(dialer, (listener, id));
                 self.others.insert((listener, id), dialer);
             }
-            Err(_) => self.arrive(LATENCY, Arrival::Reset(dialer)),
+            Err(_) => self.arrive(LATENCY, Delivery::Reset(dialer)),
         }
         let endpoints = Endpoints { local: near, remote: addr(listener) };
         self.hosts[dialer.0].handle_connected(self.now, dialer.1, endpoints);

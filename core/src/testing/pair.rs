@@ -111,7 +111,7 @@ pub struct Side {
     pub connection: Connection,
     /// Events that the test has not taken yet, oldest first.
     pub events: VecDeque<Event>,
-    inbox: VecDeque<(Instant, Arrival)>,
+    inbox: VecDeque<(Instant, Delivery)>,
     shut_down: bool,
     detach: bool,
     records: Option<(RecordSealer, RecordOpener)>,
@@ -147,7 +147,7 @@ impl Side {
 }
 
 #[derive(Debug)]
-enum Arrival {
+enum Delivery {
     Bytes(Vec<u8>),
     Eof,
 }
@@ -276,16 +276,16 @@ impl Pair {
 
     /// Returns the bytes in flight to `end`, for a test to inspect or change.
     pub fn in_flight(&mut self, end: End) -> impl Iterator<Item = &mut Vec<u8>> {
-        self.side(end).inbox.iter_mut().filter_map(|(_, arrival)| match arrival {
-            Arrival::Bytes(bytes) => Some(bytes),
-            Arrival::Eof => None,
+        self.side(end).inbox.iter_mut().filter_map(|(_, delivery)| match delivery {
+            Delivery::Bytes(bytes) => Some(bytes),
+            Delivery::Eof => None,
         })
     }
 
     /// Moves the output of `end` into the transport, without delivering it.
     pub fn transmit(&mut self, end: End) -> bool {
         let (now, latency) = (self.now, self.latency);
-        let arrival = now.saturating_add(latency);
+        let delivery = now.saturating_add(latency);
         let cutter = &mut self.cutter;
         let side = match end {
             End::Dialer => &mut self.dialer,
@@ -297,13 +297,13 @@ impl Pair {
             let Some(buffer) = self.scratch.get_mut(..room) else { break };
             let bytes = side.poll_transmit(now, buffer);
             assert!(!bytes.is_empty(), "a connection that wants to transmit has something to transmit");
-            sent.push_back((arrival, Arrival::Bytes(bytes.to_vec())));
+            sent.push_back((delivery, Delivery::Bytes(bytes.to_vec())));
         }
         let bytes = side.poll_transmit(now, &mut self.scratch);
         assert!(bytes.is_empty(), "a connection that has something to transmit says so");
         let over = side.connection.wants_shutdown() || side.connection.is_closed();
         if over && !core::mem::replace(&mut side.shut_down, true) {
-            sent.push_back((arrival, Arrival::Eof));
+            sent.push_back((delivery, Delivery::Eof));
         }
         while let Some(event) = side.connection.poll_event() {
             side.events.push_back(event);
@@ -321,16 +321,16 @@ impl Pair {
             let piece = self.cutter.next();
             let side = self.side(end);
             let room = side.recv_room();
-            let Some((arrives, arrival)) = side.inbox.front_mut() else { break };
+            let Some((arrives, delivery)) = side.inbox.front_mut() else { break };
             if *arrives > now || (room == 0 && !side.connection.is_closed()) {
                 break;
             }
-            match arrival {
-                Arrival::Eof => {
+            match delivery {
+                Delivery::Eof => {
                     side.inbox.pop_front();
                     side.connection.handle_recv_eof(now);
                 }
-                Arrival::Bytes(bytes) => {
+                Delivery::Bytes(bytes) => {
                     let len = piece.min(room).min(bytes.len());
                     let mut head: Vec<u8> = bytes.drain(..len).collect();
                     if bytes.is_empty() {
@@ -354,8 +354,8 @@ impl Pair {
         sides
             .into_iter()
             .flat_map(|side| {
-                let arrival = side.inbox.front().map(|(arrives, _)| *arrives).filter(|arrives| *arrives > self.now);
-                [arrival, side.connection.poll_timeout()]
+                let delivery = side.inbox.front().map(|(arrives, _)| *arrives).filter(|arrives| *arrives > self.now);
+                [delivery, side.connection.poll_timeout()]
             })
             .flatten()
             .min()

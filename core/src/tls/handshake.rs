@@ -60,7 +60,7 @@ pub struct Finished {
 }
 
 /// Cuts the input of a handshake into records, so that it never takes a byte of what follows its end.
-pub(crate) struct Exchange {
+pub(crate) struct RecordSplitter {
     handshake: Box<dyn Handshake>,
     /// The partly received record.
     record: Vec<u8>,
@@ -68,7 +68,7 @@ pub(crate) struct Exchange {
     budget: usize,
 }
 
-impl Exchange {
+impl RecordSplitter {
     pub(crate) fn new(handshake: Box<dyn Handshake>) -> Self {
         Self { handshake, record: Vec::new(), budget: MAX_HANDSHAKE_LEN }
     }

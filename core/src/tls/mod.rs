@@ -22,7 +22,7 @@ mod tests;
 pub use certificate::{Certificate, MAX_CERTIFICATE_LEN, PeerCertificate, SignatureScheme};
 pub use error::{Alert, CertificateError, Error};
 pub(crate) use framer::Framer;
-pub(crate) use handshake::Exchange;
+pub(crate) use handshake::RecordSplitter;
 pub use handshake::{Finished, Handshake, Handshaker, MAX_HANDSHAKE_LEN};
 #[cfg(all(feature = "testing", feature = "tls"))]
 pub(crate) use keys::TrafficKey;

@@ -216,7 +216,7 @@ impl Handshake for Endless {
 #[test]
 fn a_handshake_can_be_as_long_as_the_limit_and_a_longer_one_is_refused_by_a_header() {
     let feed = |mut data: &[u8]| {
-        let mut exchange = Exchange::new(alloc::boxed::Box::new(Endless));
+        let mut exchange = RecordSplitter::new(alloc::boxed::Box::new(Endless));
         while !data.is_empty() {
             data = &data[exchange.handle_recv(data)?.0..];
         }

@@ -8,7 +8,7 @@ use septa_core::Instant;
 const TURN_LEN: usize = 256 * 1024;
 
 /// A stream that was called and has not written is passed over after one to two times this.
-const PATIENCE: Duration = Duration::from_millis(5);
+const CALL_TIMEOUT: Duration = Duration::from_millis(5);
 
 /// The line in which large writes wait while the connection has enough to send. `K` identifies a stream.
 ///
@@ -30,7 +30,7 @@ const PATIENCE: Duration = Duration::from_millis(5);
 ///
 /// Bounded by the number of streams.
 #[derive(Debug)]
-pub(super) struct Turns<K> {
+pub(super) struct BulkWriters<K> {
     /// The waiting streams, by their tickets.
     line: BTreeMap<u64, K>,
     /// The streams that are waiting or called, with their tickets.
@@ -60,7 +60,7 @@ pub(super) struct Progress {
     pub(super) has_output: bool,
 }
 
-impl<K: Ord + Copy> Turns<K> {
+impl<K: Ord + Copy> BulkWriters<K> {
     pub(super) fn new() -> Self {
         Self {
             line: BTreeMap::new(),
@@ -148,7 +148,7 @@ impl<K: Ord + Copy> Turns<K> {
             return;
         }
         if mem::take(&mut self.has_called) {
-            self.deadline = Some(now.saturating_add(PATIENCE));
+            self.deadline = Some(now.saturating_add(CALL_TIMEOUT));
         } else {
             self.expected = None;
             self.extra_calls = self.batch.min(self.line.len());

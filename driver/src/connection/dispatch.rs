@@ -33,7 +33,7 @@ impl Inner {
         if self.broken || self.core.may_have_event() || !self.core.takes_streams() || self.node.is_some() {
             self.dispatch_all(owner, effects);
         }
-        if self.turns.as_ref().is_some_and(|turns| turns.has_waiting()) && !self.broken {
+        if self.bulk_writers.as_ref().is_some_and(|bulk_writers| bulk_writers.has_waiting()) && !self.broken {
             self.call_writers(&mut effects.woken);
         }
     }
@@ -42,12 +42,12 @@ impl Inner {
     #[inline(never)]
     fn call_writers(&mut self, woken: &mut Woken) {
         let progress = self.progress();
-        let Some(turns) = &mut self.turns else { return };
-        let deadline = turns.deadline();
-        while let Some(id) = turns.next_to_call(progress) {
+        let Some(bulk_writers) = &mut self.bulk_writers else { return };
+        let deadline = bulk_writers.deadline();
+        while let Some(id) = bulk_writers.next_to_call(progress) {
             woken.extend(self.streams.get_mut(&id).and_then(|state| state.writer.take()));
         }
-        if turns.deadline() != deadline {
+        if bulk_writers.deadline() != deadline {
             self.schedule.wake(woken);
         }
     }

@@ -43,12 +43,12 @@ impl Connection {
 
     /// The peer's authenticated public key. `None` only if the connection has failed.
     pub fn remote_public_key(&self) -> Option<PublicKey> {
-        self.handle.shared().task(|inner| inner.core().ok().and_then(|core| core.remote_public_key()))
+        self.handle.shared().update(|inner| inner.core().ok().and_then(|core| core.remote_public_key()))
     }
 
     /// How the connection is encrypted. `None` only if the connection has failed.
     pub fn security(&self) -> Option<Security> {
-        self.handle.shared().task(|inner| inner.core().ok().and_then(|core| core.security()))
+        self.handle.shared().update(|inner| inner.core().ok().and_then(|core| core.security()))
     }
 
     /// A value that is equal on both ends and unique to this connection: the Noise handshake hash, or TLS's exporter.
@@ -56,7 +56,7 @@ impl Connection {
     /// An application signs it to bind its own authentication to the connection. `None` only if the connection has
     /// failed.
     pub fn channel_binding(&self) -> Option<[u8; 32]> {
-        self.handle.shared().task(|inner| inner.core().ok().and_then(|core| core.channel_binding()))
+        self.handle.shared().update(|inner| inner.core().ok().and_then(|core| core.channel_binding()))
     }
 
     /// Whether this end dialed or listened.
@@ -128,7 +128,7 @@ impl Connection {
 
     /// The reason why the connection is closing or has ended, if it is.
     pub fn close_reason(&self) -> Option<CloseReason> {
-        self.handle.shared().task(|inner| inner.reason())
+        self.handle.shared().update(|inner| inner.reason())
     }
 
     /// Closes the connection gracefully. Returns immediately; [`closed`](Self::closed) waits.
@@ -141,12 +141,12 @@ impl Connection {
 
     /// Smoothed round-trip time of the connection's keep-alive pings; `None` before the first answer.
     pub fn rtt(&self) -> Option<Duration> {
-        self.handle.shared().task(|inner| inner.core().ok().and_then(|core| core.rtt()))
+        self.handle.shared().update(|inner| inner.core().ok().and_then(|core| core.rtt()))
     }
 
     /// Counters since the connection was created.
     pub fn stats(&self) -> Stats {
-        self.handle.shared().task(|inner| inner.core().map(|core| core.stats()).unwrap_or_default())
+        self.handle.shared().update(|inner| inner.core().map(|core| core.stats()).unwrap_or_default())
     }
 
     /// Memory used by the buffers of the connection's streams and the tables that grow with them, in bytes.
@@ -155,23 +155,23 @@ impl Connection {
     /// the connection holds them, so the figure depends on what else the thread does. Up to 66 KiB of encrypted data
     /// that wait for the socket are not included.
     pub fn memory_used(&self) -> usize {
-        self.handle.shared().quietly(|inner| inner.core().map(|core| core.memory_used()).unwrap_or_default())
+        self.handle.shared().with_lock(|inner| inner.core().map(|core| core.memory_used()).unwrap_or_default())
     }
 
     /// Whether the connection is closing or being replaced by another, so that no new stream can be opened.
     pub(crate) fn is_giving_way(&self) -> bool {
-        self.handle.shared().quietly(|inner| !inner.core().is_ok_and(|core| core.takes_streams()))
+        self.handle.shared().with_lock(|inner| !inner.core().is_ok_and(|core| core.takes_streams()))
     }
 
     /// Opens a stream without waiting for the stream limit or the peer. `None` if the connection takes none now.
     pub(crate) fn try_open_stream(&self, now: Instant, protocols: &[ProtocolId]) -> Option<Stream> {
-        let id = self.handle.shared().command(|inner| inner.core().ok()?.open(now, protocols).ok())?;
+        let id = self.handle.shared().update_and_wake(|inner| inner.core().ok()?.open(now, protocols).ok())?;
         Some(Stream::new(self.handle.clone(), id))
     }
 
     /// When authenticated bytes last arrived from the peer.
     pub(crate) fn last_received(&self) -> Option<Instant> {
-        self.handle.shared().quietly(|inner| inner.core().ok()?.last_received())
+        self.handle.shared().with_lock(|inner| inner.core().ok()?.last_received())
     }
 
     pub(crate) fn handle(&self) -> &Handle {

@@ -65,7 +65,7 @@ impl Connection {
     pub fn prepare(&self, protocols: impl IntoIterator<Item = ProtocolId>) -> Result<(), HandshakeError> {
         let protocols: ProtocolSet = protocols.into_iter().collect();
         self.in_handshake(|core, now| core.prepare(now, protocols))?;
-        self.handle().shared().quietly(Inner::set_prepared);
+        self.handle().shared().with_lock(Inner::set_prepared);
         Ok(())
     }
 
@@ -95,7 +95,7 @@ impl Connection {
     ///
     /// It stays available as long as there is a handle to the connection.
     pub fn rejection(&self) -> Option<Rejection> {
-        self.handle().shared().task(|inner| inner.core().ok().and_then(|core| core.rejection().cloned()))
+        self.handle().shared().update(|inner| inner.core().ok().and_then(|core| core.rejection().cloned()))
     }
 
     /// Waits until both applications have accepted each other. Returns immediately if the handshake is automatic.
@@ -119,7 +119,7 @@ impl Connection {
     ) -> Result<T, HandshakeError> {
         let shared = self.handle().shared();
         let now = shared.now();
-        shared.command(|inner| match inner.core() {
+        shared.update_and_wake(|inner| match inner.core() {
             Ok(core) => command(core, now),
             Err(reason) => Err(HandshakeError::ConnectionLost(reason)),
         })

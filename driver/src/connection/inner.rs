@@ -12,7 +12,7 @@ use septa_core::{
 };
 
 use super::{
-    bulk_writers::{Progress, Turns},
+    bulk_writers::{BulkWriters, Progress},
     owner::Extension,
     schedule::{Demand, Schedule},
 };
@@ -37,7 +37,7 @@ pub(crate) struct Inner {
     killed: bool,
     pub(super) streams: BTreeMap<StreamId, StreamState>,
     /// Created by the first large write.
-    pub(super) turns: Option<Box<Turns<StreamId>>>,
+    pub(super) bulk_writers: Option<Box<BulkWriters<StreamId>>>,
     pub(super) inbound: VecDeque<StreamId>,
     pub(crate) extension: Extension,
     /// Tasks that wait for an inbound stream.
@@ -63,7 +63,7 @@ pub(super) struct CoreView<'a> {
     /// `None` if it panicked.
     core: Option<&'a Core>,
     killed: bool,
-    turns: Option<&'a Turns<StreamId>>,
+    bulk_writers: Option<&'a BulkWriters<StreamId>>,
 }
 
 /// The futures that wait for one stream, and the result of its negotiation.
@@ -89,7 +89,7 @@ impl Inner {
             over: false,
             killed: false,
             streams: BTreeMap::new(),
-            turns: None,
+            bulk_writers: None,
             inbound: VecDeque::new(),
             extension: Extension::default(),
             accepting: Waiters::default(),
@@ -157,7 +157,7 @@ impl Inner {
     /// Reports an event to the schedule.
     pub(super) fn with_schedule<T>(&mut self, event: impl FnOnce(&mut Schedule, &CoreView<'_>) -> T) -> T {
         let core = (!self.broken).then_some(&self.core);
-        event(&mut self.schedule, &CoreView { core, killed: self.killed, turns: self.turns.as_deref() })
+        event(&mut self.schedule, &CoreView { core, killed: self.killed, bulk_writers: self.bulk_writers.as_deref() })
     }
 
     /// Notes that the application has set this peer's protocols.
@@ -185,12 +185,12 @@ impl Inner {
 
     pub(crate) fn forget_stream(&mut self, id: StreamId) {
         self.streams.remove(&id);
-        self.leave_turns(id);
+        self.leave_bulk_writers(id);
     }
 
-    pub(super) fn leave_turns(&mut self, id: StreamId) {
-        if let Some(turns) = &mut self.turns {
-            turns.leave(id);
+    pub(super) fn leave_bulk_writers(&mut self, id: StreamId) {
+        if let Some(bulk_writers) = &mut self.bulk_writers {
+            bulk_writers.leave(id);
         }
     }
 
@@ -200,8 +200,8 @@ impl Inner {
 
     /// Passes the time to the core and the turns, if one of their timers is due.
     pub(crate) fn expire(&mut self, now: Instant) {
-        if let Some(turns) = &mut self.turns {
-            turns.handle_timeout(now);
+        if let Some(bulk_writers) = &mut self.bulk_writers {
+            bulk_writers.handle_timeout(now);
         }
         if let Ok(core) = self.core()
             && core.poll_timeout().is_some_and(|deadline| deadline <= now)
@@ -226,7 +226,7 @@ impl Demand for CoreView<'_> {
 
     fn deadline(&self) -> Option<Instant> {
         let deadline = self.core?.poll_timeout();
-        match self.turns.and_then(Turns::deadline) {
+        match self.bulk_writers.and_then(BulkWriters::deadline) {
             None => deadline,
             Some(other) => Some(deadline.map_or(other, |deadline| deadline.min(other))),
         }

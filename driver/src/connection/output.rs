@@ -13,7 +13,7 @@ use septa_core::{
 
 use super::{
     inner::Inner,
-    schedule::{Demand, Step},
+    schedule::{Demand, TaskStep},
     shared::Shared,
 };
 use crate::runtime::SocketWriter;
@@ -89,7 +89,7 @@ impl Output {
         if self.sealer.is_some() {
             return None;
         }
-        let (sealer, opener) = shared.task(|inner| inner.core().ok()?.detach_records())?;
+        let (sealer, opener) = shared.update(|inner| inner.core().ok()?.detach_records())?;
         self.sealer = Some(sealer);
         Some(opener)
     }
@@ -117,7 +117,7 @@ impl Output {
             if length > 0 {
                 last = length;
             }
-            if next != Step::Write {
+            if next != TaskStep::Write {
                 break;
             }
         }
@@ -131,11 +131,11 @@ impl Output {
         write: impl FnOnce(&mut Inner) -> T,
         shared: &Arc<Shared>,
         scratch: &mut [u8],
-    ) -> (T, Step) {
+    ) -> (T, TaskStep) {
         // If the socket is full, the task takes over and registers its own waker.
         let cx = &mut Context::from_waker(Waker::noop());
         let (written, _, next) = self.send_buffer(write, shared, None, cx, scratch);
-        (written, if next == Step::Write { self.flush_more(shared, cx, scratch) } else { next })
+        (written, if next == TaskStep::Write { self.flush_more(shared, cx, scratch) } else { next })
     }
 
     /// Encrypts and writes records that a handle has framed by itself. False if the task must take over.
@@ -154,14 +154,14 @@ impl Output {
     }
 
     #[inline(never)]
-    fn flush_more(&mut self, shared: &Arc<Shared>, cx: &mut Context<'_>, scratch: &mut [u8]) -> Step {
+    fn flush_more(&mut self, shared: &Arc<Shared>, cx: &mut Context<'_>, scratch: &mut [u8]) -> TaskStep {
         for _ in 1..GATHERS {
             let ((), _, next) = self.send_buffer(|_| {}, shared, None, cx, scratch);
-            if next != Step::Write {
+            if next != TaskStep::Write {
                 return next;
             }
         }
-        Step::Write
+        TaskStep::Write
     }
 
     /// Calls `write` and frames one buffer under the connection's lock, then encrypts and writes it outside the lock.
@@ -175,7 +175,7 @@ impl Output {
         now: Option<Instant>,
         cx: &mut Context<'_>,
         scratch: &mut [u8],
-    ) -> (T, usize, Step) {
+    ) -> (T, usize, TaskStep) {
         let (written, data, (next, shut_down)) = self.fill(shared, now, scratch, write);
         let data = if self.state == State::Open { data } else { &[] };
         match self.write(shared, now, cx, data, shut_down) {
@@ -184,7 +184,7 @@ impl Output {
             Poll::Ready(Err(error)) => self.fail_with(shared, error),
         }
         // A blocked socket was reported to the schedule, which outdates its answer.
-        (written, data.len(), if self.is_blocked() { Step::Check } else { next })
+        (written, data.len(), if self.is_blocked() { TaskStep::Check } else { next })
     }
 
     /// Shuts down the output.
@@ -206,7 +206,7 @@ impl Output {
         now: Option<Instant>,
         scratch: &'s mut [u8],
         write: impl FnOnce(&mut Inner) -> T,
-    ) -> (T, &'s [u8], (Step, bool)) {
+    ) -> (T, &'s [u8], (TaskStep, bool)) {
         if self.sealer.is_none() {
             return fill_early(shared, now, scratch, write);
         }
@@ -226,7 +226,7 @@ impl Output {
             };
             (written, framed)
         };
-        let (written, framed, next) = shared.task_then(frame, |inner, (written, framed)| {
+        let (written, framed, next) = shared.update_then(frame, |inner, (written, framed)| {
             let next = report_framed(inner, framed.len());
             (written, framed, next)
         });
@@ -286,14 +286,14 @@ impl Output {
             }
         }
         self.unsent = Vec::new();
-        shared.quietly(|inner| inner.schedule.drained());
+        shared.with_lock(|inner| inner.schedule.drained());
         Poll::Ready(Ok(()))
     }
 
     fn taken(&mut self, shared: &Arc<Shared>, now: Option<Instant>) {
         if std::mem::take(&mut self.stalled) {
             let now = now.unwrap_or_else(|| shared.now());
-            shared.task(|inner| inner.core().map(|core| core.handle_transmitted(now)).ok());
+            shared.update(|inner| inner.core().map(|core| core.handle_transmitted(now)).ok());
         }
     }
 
@@ -302,7 +302,7 @@ impl Output {
     fn blocked(&mut self, shared: &Arc<Shared>, now: Option<Instant>) {
         if !std::mem::replace(&mut self.stalled, true) {
             let now = now.unwrap_or_else(|| shared.now());
-            shared.task(|inner| {
+            shared.update(|inner| {
                 inner.schedule.blocked();
                 inner.core().map(|core| core.handle_transmit_blocked(now)).ok()
             });
@@ -320,7 +320,7 @@ impl Output {
     pub(super) fn fail(&mut self, shared: &Shared) {
         self.state = State::Failed;
         self.unsent = Vec::new();
-        shared.quietly(|inner| inner.schedule.blocked());
+        shared.with_lock(|inner| inner.schedule.blocked());
     }
 }
 
@@ -331,7 +331,7 @@ fn fill_early<'s, T>(
     now: Option<Instant>,
     scratch: &'s mut [u8],
     write: impl FnOnce(&mut Inner) -> T,
-) -> (T, &'s [u8], (Step, bool)) {
+) -> (T, &'s [u8], (TaskStep, bool)) {
     let now = now.unwrap_or_else(|| shared.now());
     let transmit = |inner: &mut Inner| {
         let written = write(inner);
@@ -340,12 +340,12 @@ fn fill_early<'s, T>(
         (written, length)
     };
     let (written, length, next) =
-        shared.task_then(transmit, |inner, (written, length)| (written, length, report_framed(inner, length)));
+        shared.update_then(transmit, |inner, (written, length)| (written, length, report_framed(inner, length)));
     (written, &scratch[..length], next)
 }
 
 /// Reports a framed buffer to the schedule. Returns the next step, and whether the output ends with this buffer.
-fn report_framed(inner: &mut Inner, length: usize) -> (Step, bool) {
+fn report_framed(inner: &mut Inner, length: usize) -> (TaskStep, bool) {
     inner.with_schedule(|schedule, core| (schedule.framed(core, length), core.wants_shutdown()))
 }
 

@@ -59,7 +59,7 @@ enum Writer {
 
 /// What to do next. The task tries to read before every step except `End`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Step {
+pub(super) enum TaskStep {
     /// The first step while the core still encrypts. Writes even without output, which detaches the record layer.
     Upgrade,
     /// Ask the schedule again.
@@ -113,7 +113,7 @@ impl Schedule {
         }
     }
 
-    /// A handle has stopped flushing before it reached [`Step::Sleep`].
+    /// A handle has stopped flushing before it reached [`TaskStep::Sleep`].
     pub(super) fn flushed(&mut self, core: &impl Demand, woken: &mut Woken) {
         // The socket does not have the task's waker yet.
         #[cfg(not(septa_mutant = "wake-up-lost"))]
@@ -125,14 +125,14 @@ impl Schedule {
     }
 
     /// The task or a handle has taken `length` bytes from the core. Returns its step after writing them.
-    pub(super) fn framed(&mut self, core: &impl Demand, length: usize) -> Step {
+    pub(super) fn framed(&mut self, core: &impl Demand, length: usize) -> TaskStep {
         if length >= BULK || core.has_output() {
             self.set_writer(Writer::Active);
-            return Step::Write;
+            return TaskStep::Write;
         }
         self.set_writer(Writer::Idle);
         // The first ping may be in this output, and its answer has a deadline.
-        if self.is_urgent(core) { Step::Check } else { Step::Sleep }
+        if self.is_urgent(core) { TaskStep::Check } else { TaskStep::Sleep }
     }
 
     /// The socket has not accepted all of a buffer, or has failed.
@@ -146,33 +146,33 @@ impl Schedule {
     }
 
     /// The task has stopped writing after a buffer of `length` bytes; 0 if it could write none. Needs no lock.
-    pub(super) fn wrote(length: usize) -> Step {
+    pub(super) fn wrote(length: usize) -> TaskStep {
         match length {
-            0 => Step::Wait,
-            1..BULK => Step::Check,
-            BULK.. => Step::Write,
+            0 => TaskStep::Wait,
+            1..BULK => TaskStep::Check,
+            BULK.. => TaskStep::Write,
         }
     }
 
     /// Whether the task can take `step` after a read without input, and save the lock for [`read`](Self::read).
-    pub(super) fn is_decided(step: Step) -> bool {
-        matches!(step, Step::Write | Step::Sleep)
+    pub(super) fn is_decided(step: TaskStep) -> bool {
+        matches!(step, TaskStep::Write | TaskStep::Sleep)
     }
 
     /// The task has tried to read before `step`. Returns the step to take instead.
-    pub(super) fn read(&mut self, core: &impl Demand, step: Step, input: Input) -> Step {
+    pub(super) fn read(&mut self, core: &impl Demand, step: TaskStep, input: Input) -> TaskStep {
         let must_write = match (step, input) {
-            _ if core.is_done() => return Step::End,
-            (Step::Write, _) | (Step::Upgrade, Input::None) => true,
-            (Step::Wait, Input::None) => return if self.claim(core) { Step::Write } else { Step::Sleep },
+            _ if core.is_done() => return TaskStep::End,
+            (TaskStep::Write, _) | (TaskStep::Upgrade, Input::None) => true,
+            (TaskStep::Wait, Input::None) => return if self.claim(core) { TaskStep::Write } else { TaskStep::Sleep },
             _ => self.writer == Writer::Blocked || core.has_output() || core.wants_shutdown(),
         };
         if must_write {
             self.set_writer(Writer::Active);
-            return Step::Write;
+            return TaskStep::Write;
         }
         self.set_writer(Writer::Idle);
-        if input == Input::More { Step::Check } else { Step::Sleep }
+        if input == Input::More { TaskStep::Check } else { TaskStep::Sleep }
     }
 
     /// Returns the deadline for the timer of a task that was told to sleep.

@@ -13,7 +13,7 @@ use super::{
     inner::Inner,
     output::Output,
     owner::Owner,
-    schedule::Step,
+    schedule::TaskStep,
     try_lock::TryLock,
     worker::{FLUSH_LEN, Worker},
 };
@@ -86,23 +86,25 @@ impl Shared {
         result
     }
 
-    /// Runs `f`, which can change timers or end the connection, then wakes the task if that concerns it.
-    pub(crate) fn command<T>(self: &Arc<Self>, f: impl FnOnce(&mut Inner) -> T) -> T {
+    /// Runs `f` on the state, handles the core's events, and wakes the task if a timer changed or work arose.
+    pub(crate) fn update_and_wake<T>(self: &Arc<Self>, f: impl FnOnce(&mut Inner) -> T) -> T {
         self.with(f, |inner, woken| inner.with_schedule(|schedule, core| schedule.commanded(core, woken)))
     }
 
-    /// Runs `f`, which only reads the state, or causes no events in the core.
-    pub(crate) fn quietly<T>(&self, f: impl FnOnce(&mut Inner) -> T) -> T {
+    /// Runs `f` on the state, without handling events or waking the task. `f` must cause no events in the core.
+    pub(crate) fn with_lock<T>(&self, f: impl FnOnce(&mut Inner) -> T) -> T {
         f(&mut self.lock())
     }
 
-    /// Runs `f` for the task itself, or for the holder of the output, without waking the task.
-    pub(crate) fn task<T>(self: &Arc<Self>, f: impl FnOnce(&mut Inner) -> T) -> T {
+    /// Runs `f` on the state and handles the core's events, without waking the task.
+    ///
+    /// For the task itself, and for the holder of the output.
+    pub(crate) fn update<T>(self: &Arc<Self>, f: impl FnOnce(&mut Inner) -> T) -> T {
         self.with(f, |_, _| {})
     }
 
-    /// Works like [`task`](Self::task), then calls `then` once the resulting events were handled.
-    pub(crate) fn task_then<T, U>(
+    /// Works like [`update`](Self::update), then calls `then` once the resulting events were handled.
+    pub(crate) fn update_then<T, U>(
         self: &Arc<Self>,
         f: impl FnOnce(&mut Inner) -> T,
         then: impl FnOnce(&mut Inner, T) -> U,
@@ -153,7 +155,7 @@ impl Shared {
         let (written, next) = output.flush_after(write, self, &mut worker.scratch[..FLUSH_LEN]);
         worker.put_back();
         self.release_output(output);
-        if next != Step::Sleep {
+        if next != TaskStep::Sleep {
             self.leave_to_task();
         }
         written
@@ -173,7 +175,7 @@ impl Shared {
     ) -> T {
         let mut waiting = Waiting { shared: self, list, key: None };
         std::future::poll_fn(|cx: &mut Context<'_>| {
-            self.command(|inner| match check(inner) {
+            self.update_and_wake(|inner| match check(inner) {
                 Some(result) => Poll::Ready(result),
                 None => {
                     list(inner).wait(&mut waiting.key, cx.waker());
@@ -187,7 +189,7 @@ impl Shared {
     /// Starts closing the connection gracefully.
     pub(crate) fn close(self: &Arc<Self>, code: u32) {
         let now = self.now();
-        self.command(|inner| {
+        self.update_and_wake(|inner| {
             if let Ok(core) = inner.core() {
                 core.close(now, code);
             }
@@ -196,7 +198,7 @@ impl Shared {
 
     /// Ends the connection without telling the peer.
     pub(crate) fn kill(self: &Arc<Self>) {
-        self.task(Inner::kill);
+        self.update(Inner::kill);
         self.wake_task();
     }
 
@@ -212,7 +214,7 @@ impl Shared {
         let now = self.now();
         // May wait for a handle that is flushing, which does not block.
         self.output.lock().close();
-        self.task(|inner| {
+        self.update(|inner| {
             inner.schedule.take_task();
             if let Ok(core) = inner.core() {
                 core.handle_io_error(now);

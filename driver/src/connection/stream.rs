@@ -63,7 +63,7 @@ impl Stream {
 
     /// The protocol, once negotiated. It can be missing on a stream that was opened for a single protocol.
     pub fn protocol(&self) -> Option<ProtocolId> {
-        self.shared.task(|inner| inner.core().ok().and_then(|core| core.stream(self.id).protocol().cloned()))
+        self.shared.update(|inner| inner.core().ok().and_then(|core| core.stream(self.id).protocol().cloned()))
     }
 
     /// Waits until the peer has accepted a protocol.
@@ -150,7 +150,7 @@ impl Stream {
     }
 
     pub(crate) fn finish_writing(&self) -> Result<(), WriteError> {
-        self.shared.command(|inner| match inner.core() {
+        self.shared.update_and_wake(|inner| match inner.core() {
             Ok(core) => core.stream(self.id).finish(),
             Err(reason) => Err(WriteError::ConnectionLost(reason)),
         })
@@ -165,28 +165,28 @@ impl Stream {
 
     /// Whether the peer's half is still open. Data received earlier may be unread even if not.
     pub(crate) fn is_receiving(&self) -> bool {
-        self.shared.quietly(|inner| inner.core().is_ok_and(|core| core.stream(self.id).is_receiving()))
+        self.shared.with_lock(|inner| inner.core().is_ok_and(|core| core.stream(self.id).is_receiving()))
     }
 
     /// Whether nothing more can be written, because the stream was reset or the connection lost.
     pub(crate) fn is_lost(&self) -> bool {
         self.shared
-            .quietly(|inner| inner.core().map_or(true, |core| core.stream(self.id).lost() != WriteError::Blocked))
+            .with_lock(|inner| inner.core().map_or(true, |core| core.stream(self.id).lost() != WriteError::Blocked))
     }
 
     pub(crate) fn cut_off(&self, code: u32) {
-        self.command(|mut stream| stream.reset(code));
+        self.update_and_wake(|mut stream| stream.reset(code));
     }
 
     /// Discards all further input. Once this end has finished, too, the peer is told with a reset.
     pub fn stop(&mut self, code: u32) {
-        self.command(|mut stream| stream.stop(code));
+        self.update_and_wake(|mut stream| stream.stop(code));
     }
 
     /// Sets the stream's share of the bandwidth relative to the connection's other streams. The peer is not told.
     pub fn set_priority(&mut self, priority: Priority) {
         self.priority = priority;
-        self.command(|mut stream| stream.set_priority(priority));
+        self.update_and_wake(|mut stream| stream.set_priority(priority));
     }
 
     /// The local and the remote address of its connection's socket.
@@ -227,7 +227,7 @@ impl Stream {
     }
 
     pub(crate) fn grow_window(&mut self, len: u32) {
-        self.command(|mut stream| stream.grow_window(len));
+        self.update_and_wake(|mut stream| stream.grow_window(len));
     }
 
     pub(crate) fn poll_write_slice(&self, cx: &mut Context<'_>, data: &[u8]) -> Poll<Result<usize, WriteError>> {
@@ -287,8 +287,8 @@ impl Stream {
         self.shared.transfer(|inner| inner.write_or_wait(self.id, cx, write)).map_err(|error| *error)
     }
 
-    fn command(&self, f: impl FnOnce(core::Stream<'_>)) {
-        self.shared.command(|inner| {
+    fn update_and_wake(&self, f: impl FnOnce(core::Stream<'_>)) {
+        self.shared.update_and_wake(|inner| {
             if let Ok(core) = inner.core() {
                 f(core.stream(self.id));
             }
@@ -359,7 +359,7 @@ impl AsyncWrite for Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        self.shared.command(|inner| {
+        self.shared.update_and_wake(|inner| {
             inner.forget_stream(self.id);
             if let Ok(core) = inner.core() {
                 core.stream(self.id).release();

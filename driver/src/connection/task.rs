@@ -15,7 +15,7 @@ use septa_core::{
 
 use super::{
     inner::Inner,
-    schedule::{BULK, Input, Schedule, Step},
+    schedule::{BULK, Input, Schedule, TaskStep},
     shared::Shared,
     worker::Worker,
 };
@@ -60,7 +60,7 @@ enum Yields {
 /// The variables of one poll of the task.
 struct Run<'a> {
     now: Instant,
-    step: Step,
+    step: TaskStep,
     spares: &'a mut SpareBlocks,
     /// Bulk data was moved, so the core will soon need its spare blocks again.
     is_busy: bool,
@@ -78,7 +78,7 @@ impl ConnectionTask {
     /// that was woken by a handle which has flushed since finds this out cheaply.
     fn drive(&mut self, cx: &mut Context<'_>, worker: &mut Worker) -> Poll<()> {
         let Worker { scratch, spares } = worker;
-        let step = if self.opener.is_none() { Step::Upgrade } else { Step::Check };
+        let step = if self.opener.is_none() { TaskStep::Upgrade } else { TaskStep::Check };
         let run =
             &mut Run { now: self.shared.now(), step, spares, is_busy: false, has_read: false, output_failed: false };
         for _ in 0..ROUNDS {
@@ -89,17 +89,17 @@ impl ConnectionTask {
                 self.check(cx, run);
             }
             match run.step {
-                Step::End => return Poll::Ready(()),
-                Step::Write if self.yields != Yields::All && self.should_yield(run.has_read) => break,
-                Step::Write => self.transmit(cx, run, &mut scratch[..TRANSMIT_BUFFER]),
+                TaskStep::End => return Poll::Ready(()),
+                TaskStep::Write if self.yields != Yields::All && self.should_yield(run.has_read) => break,
+                TaskStep::Write => self.transmit(cx, run, &mut scratch[..TRANSMIT_BUFFER]),
                 // The socket has the task's waker only after a pending read.
-                Step::Sleep if !had_input => {
+                TaskStep::Sleep if !had_input => {
                     if (is_decided && self.is_timer_set(cx, run.now)) || self.poll_timer(cx).is_pending() {
                         return Poll::Pending;
                     }
-                    (run.now, run.step) = (self.shared.now(), Step::Check);
+                    (run.now, run.step) = (self.shared.now(), TaskStep::Check);
                 }
-                Step::Upgrade | Step::Check | Step::Wait | Step::Sleep => {}
+                TaskStep::Upgrade | TaskStep::Check | TaskStep::Wait | TaskStep::Sleep => {}
             }
         }
         cx.waker().wake_by_ref();
@@ -124,10 +124,10 @@ impl ConnectionTask {
             update(inner, run);
             run
         };
-        let sleep = self.shared.task_then(update, |inner, run| {
+        let sleep = self.shared.update_then(update, |inner, run| {
             inner.schedule.set_task(cx.waker());
             run.step = inner.with_schedule(|schedule, core| schedule.read(core, run.step, input));
-            if run.step != Step::Sleep {
+            if run.step != TaskStep::Sleep {
                 return None;
             }
             if !run.is_busy
@@ -172,7 +172,7 @@ impl ConnectionTask {
     #[inline(never)]
     fn should_yield(&mut self, has_read: bool) -> bool {
         self.yields = match self.yields {
-            Yields::None if self.shared.quietly(|inner| inner.opened().is_none()) => return false,
+            Yields::None if self.shared.with_lock(|inner| inner.opened().is_none()) => return false,
             Yields::None if self.shared.role == Role::Dialer => Yields::Opened,
             Yields::Opened if !has_read => return false,
             Yields::None | Yields::Opened | Yields::All => Yields::All,
@@ -210,7 +210,7 @@ impl ConnectionTask {
     fn receive(&mut self, cx: &mut Context<'_>, run: &mut Run<'_>, scratch: &mut [u8]) -> bool {
         let room = match &self.opener {
             Some(_) => scratch.len(),
-            None => self.shared.quietly(|inner| inner.core().map_or(0, |core| core.recv_room())).min(scratch.len()),
+            None => self.shared.with_lock(|inner| inner.core().map_or(0, |core| core.recv_room())).min(scratch.len()),
         };
         let Some(buffer) = scratch.get_mut(..room).filter(|buffer| !buffer.is_empty()) else {
             return false;

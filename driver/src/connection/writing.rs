@@ -8,7 +8,7 @@ use std::{
 use septa_core::connection::{self as core, StreamId, WriteError};
 
 use super::{
-    bulk_writers::Turns,
+    bulk_writers::BulkWriters,
     inner::Inner,
     shared::{Shared, WakeOnPanic},
     worker::{FLUSH_LEN, Worker},
@@ -40,7 +40,7 @@ impl Shared {
         let mut worker = Worker::take();
         let scratch = &mut worker.scratch[..FLUSH_LEN];
         let framed = if output.can_flush() {
-            self.quietly(|inner| inner.core().ok()?.frame_write(id, data, scratch))
+            self.with_lock(|inner| inner.core().ok()?.frame_write(id, data, scratch))
         } else {
             None
         };
@@ -58,12 +58,12 @@ impl Shared {
         self.flush_after(|inner| inner.write_or_wait(id, cx, |stream| stream.write(data)))
     }
 
-    /// Writes and flushes at least [`LARGE_WRITE`] bytes, once it is the stream's [turn](Turns).
+    /// Writes and flushes at least [`LARGE_WRITE`] bytes, once it is the stream's [turn](BulkWriters).
     pub(super) fn poll_send_in_turn(self: &Arc<Self>, id: StreamId, cx: &Context<'_>, data: &[u8]) -> Written<usize> {
-        let allowed = ready!(self.task(|inner| inner.poll_turn(id, cx)))?;
+        let allowed = ready!(self.update(|inner| inner.poll_turn(id, cx)))?;
         let written = self.poll_send(id, cx, data.get(..allowed.max(LARGE_WRITE)).unwrap_or(data));
         let len = if let Poll::Ready(Ok(len)) = written { len } else { 0 };
-        self.task(|inner| inner.turns.iter_mut().for_each(|turns| turns.wrote(id, len)));
+        self.update(|inner| inner.bulk_writers.iter_mut().for_each(|bulk_writers| bulk_writers.wrote(id, len)));
         written
     }
 }
@@ -94,12 +94,12 @@ impl Inner {
     fn poll_turn(&mut self, id: StreamId, cx: &Context<'_>) -> Written<usize> {
         self.core().map_err(WriteError::ConnectionLost)?;
         let progress = self.progress();
-        if let Some(allowed) = self.turns.get_or_insert_with(|| Box::new(Turns::new())).ask(id, progress) {
+        if let Some(allowed) = self.bulk_writers.get_or_insert_with(|| Box::new(BulkWriters::new())).ask(id, progress) {
             return Poll::Ready(Ok(allowed));
         }
         let lost = self.write_or_wait(id, cx, |stream| Err(stream.lost()));
         if lost.is_ready() {
-            self.leave_turns(id);
+            self.leave_bulk_writers(id);
         }
         lost
     }

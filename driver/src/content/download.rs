@@ -42,13 +42,13 @@ struct Status {
     has_piece: Vec<bool>,
     in_memory: BTreeMap<u32, Bytes>,
     progress: Progress,
-    news: News,
+    updates: Updates,
     caller: Option<Waker>,
 }
 
 /// Changes that the caller has not seen yet.
 #[derive(Default)]
-pub(super) struct News {
+pub(super) struct Updates {
     pub(super) progress: Option<Progress>,
     pub(super) wants_holders: bool,
     pub(super) end: Option<Result<HashList>>,
@@ -115,7 +115,7 @@ impl Download {
             status.progress.total = piece.layout.size();
             status.progress.done += bytes.len() as u64;
             status.progress.resumed += if is_local { bytes.len() as u64 } else { 0 };
-            status.news.progress = Some(status.progress);
+            status.updates.progress = Some(status.progress);
         }
         if matches!(self.sink, Sink::Memory) {
             status.in_memory.insert(piece.number, bytes);
@@ -153,22 +153,22 @@ impl Download {
     }
 
     /// Changes the news, and wakes the caller.
-    pub(super) fn tell(&self, woken: &mut Woken, change: impl FnOnce(&mut News)) {
+    pub(super) fn update(&self, woken: &mut Woken, change: impl FnOnce(&mut Updates)) {
         let mut status = self.status();
-        change(&mut status.news);
+        change(&mut status.updates);
         woken.extend(status.caller.take());
     }
 
     /// Reports the end. The first cause counts.
     pub(super) fn end(&self, woken: &mut Woken, result: Result<HashList>) {
-        self.tell(woken, |news| _ = news.end.get_or_insert(result));
+        self.update(woken, |updates| _ = updates.end.get_or_insert(result));
     }
 
     /// Takes the news, and registers `caller` for the next.
-    pub(super) fn take_news(&self, caller: &Waker) -> News {
+    pub(super) fn take_updates(&self, caller: &Waker) -> Updates {
         let mut status = self.status();
         set_waker(&mut status.caller, caller);
-        mem::take(&mut status.news)
+        mem::take(&mut status.updates)
     }
 
     fn kind(&self) -> Result<Kind> {

@@ -185,13 +185,13 @@ impl Fetching<'_> {
     async fn wait(&self, mut reporter: Reporter<'_>) -> Result<HashList, ContentError> {
         let mut lookup = None;
         poll_fn(|cx| {
-            let news = self.writing.download.take_news(cx.waker());
-            news.progress.into_iter().for_each(&mut reporter.0);
-            if news.wants_holders {
+            let updates = self.writing.download.take_updates(cx.waker());
+            updates.progress.into_iter().for_each(&mut reporter.0);
+            if updates.wants_holders {
                 lookup.get_or_insert_with(|| Box::pin(self.look_up()));
             }
             lookup.take_if(|lookup| lookup.as_mut().poll(cx).is_ready());
-            news.end.map_or(Poll::Pending, Poll::Ready)
+            updates.end.map_or(Poll::Pending, Poll::Ready)
         })
         .await
     }

@@ -44,7 +44,7 @@ fn run_batch(shared: &Shared) -> Result<()> {
             wakes |= !machine.has_jobs();
             match (&subject, &result) {
                 (Subject::Fetching(writing), Err(error)) => writing.download.end(&mut state.woken, Err(error.clone())),
-                (Subject::Fetching(writing), Ok(_)) if wakes => writing.download.tell(&mut state.woken, |_| ()),
+                (Subject::Fetching(writing), Ok(_)) if wakes => writing.download.update(&mut state.woken, |_| ()),
                 _ => {}
             }
             machine.handle_disk(now, id, result.unwrap_or(Outcome::Failed));

@@ -156,7 +156,7 @@ impl EndpointInner {
     ///
     /// The list is read under the connection's lock, so that concurrent changes cannot end with an old list.
     fn serve_on(&self, connection: &Arc<Shared>) {
-        connection.command(|inner| inner.serve(|| self.profile.protocols()));
+        connection.update_and_wake(|inner| inner.serve(|| self.profile.protocols()));
     }
 
     /// Sends this node's current identify information to all peers.

@@ -54,20 +54,20 @@ impl Abort {
 
 /// What to do with an address.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum AttemptStep {
     Resolve,
     Dial,
 }
 
 /// Spawns a task for the attempt, which ends early if `abort` is triggered.
-pub(super) fn start(node: &Arc<NodeShared>, id: AttemptId, addr: Multiaddr, step: Step, abort: Arc<Abort>) {
+pub(super) fn start(node: &Arc<NodeShared>, id: AttemptId, addr: Multiaddr, step: AttemptStep, abort: Arc<Abort>) {
     let attempt = {
         let node = node.clone();
         async move {
             let work = async {
                 match step {
-                    Step::Resolve => resolve(&node, id, &addr).await,
-                    Step::Dial => dial(&node, id, &addr).await,
+                    AttemptStep::Resolve => resolve(&node, id, &addr).await,
+                    AttemptStep::Dial => dial(&node, id, &addr).await,
                 }
             };
             let mut work = pin!(work);
@@ -77,7 +77,7 @@ pub(super) fn start(node: &Arc<NodeShared>, id: AttemptId, addr: Multiaddr, step
             })
             .await;
             // The end of this attempt may be all that the node's shutdown waits for.
-            node.tell(|state, _| state.attempts.remove(&id));
+            node.update_and_wake(|state, _| state.attempts.remove(&id));
         }
     };
     node.endpoint.tasks.spawn("dial", attempt);
@@ -88,7 +88,7 @@ async fn resolve(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
     match target.resolve(&*node.endpoint.runtime).await {
         Ok(addrs) => {
             let addrs: Vec<Multiaddr> = addrs.into_iter().map(Multiaddr::from_socket_addr).collect();
-            node.tell(|state, now| state.core.handle_resolved(now, id, &addrs));
+            node.update_and_wake(|state, now| state.core.handle_resolved(now, id, &addrs));
         }
         Err(error) => node.dial_failed(id, resolve_failure(&error)),
     }
@@ -96,7 +96,7 @@ async fn resolve(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
 
 async fn dial(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
     let (route, handle) =
-        (node.look(|state| state.core.route(id)), || Node::new(node.clone(), Recollection::default()));
+        (node.with_lock(|state| state.core.route(id)), || Node::new(node.clone(), Recollection::default()));
     // Boxed, so that the many plain dials stay small.
     let connected = match (route, Target::of(addr)) {
         (Route::Circuit { peer, scope, is_manual }, _) => {

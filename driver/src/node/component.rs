@@ -32,12 +32,12 @@ impl NodeShared {
 
     /// Removes `component` from the node, as intended.
     pub(crate) fn component_ended(&self, component: &Component) {
-        self.look(|state| _ = state.failing.remove(component));
+        self.with_lock(|state| _ = state.failing.remove(component));
     }
 
     fn change_component(&self, change: impl FnOnce(&mut State) -> Option<Event>) {
         let mut woken = Woken::default();
-        let event = self.look(|state| {
+        let event = self.with_lock(|state| {
             let event = change(state)?;
             // The filter for known peers affects events about peers only.
             state.subscribers.publish(&event, &|_| false, &mut woken);

@@ -67,7 +67,7 @@ impl Node {
         let unread = self.recollection.set_aside.as_ref().map(|(_, why)| why.clone());
         let late_now = self.shared.late_since().map(|since| now.saturating_duration_since(since));
         let symmetric_nat = self.is_behind_symmetric_nat();
-        self.shared.look(|state| {
+        self.shared.with_lock(|state| {
             let listeners: Vec<ListenerHealth> = state.listeners.iter().map(ListenerHealth::of).collect();
             let storage_error = state.storage.error.as_ref().map(ToString::to_string);
             let storing_for = state.storage.storing_since.map(|since| now.saturating_duration_since(since));
@@ -97,7 +97,7 @@ impl Node {
 
     /// Returns the current sizes and the counters since the node was created. Cheap to call.
     pub fn stats(&self) -> NodeStats {
-        self.shared.look(|state| state.core.stats())
+        self.shared.with_lock(|state| state.core.stats())
     }
 
     /// Number of running tasks of the node.
@@ -112,7 +112,7 @@ impl Node {
     /// Returns the state of a peer, with the current counters of its connections. `None` if nothing is known about the
     /// peer.
     pub fn peer_info(&self, peer: &PeerId) -> Option<PeerInfo> {
-        let mut info = self.shared.look(|state| state.core.peer_info(peer))?;
+        let mut info = self.shared.with_lock(|state| state.core.peer_info(peer))?;
         info.connections.iter_mut().for_each(|connection| self.refresh(connection));
         Some(info)
     }
@@ -121,7 +121,7 @@ impl Node {
     ///
     /// Takes time linear in the number of peers and connections.
     pub fn debug_snapshot(&self) -> DebugSnapshot {
-        let mut snapshot = self.shared.look(|state| state.core.debug_snapshot());
+        let mut snapshot = self.shared.with_lock(|state| state.core.debug_snapshot());
         let peers = snapshot.peers.iter_mut().flat_map(|peer| &mut peer.connections);
         peers.chain(&mut snapshot.others).for_each(|connection| self.refresh(connection));
         snapshot
@@ -129,9 +129,9 @@ impl Node {
 
     /// Reads the counters from the connection itself, which reports to the core only now and then.
     fn refresh(&self, info: &mut ConnectionInfo) {
-        let handle = self.shared.look(|state| state.connections.get(&info.id).cloned());
+        let handle = self.shared.with_lock(|state| state.connections.get(&info.id).cloned());
         if let Some(handle) = handle {
-            handle.shared().task(|inner| {
+            handle.shared().update(|inner| {
                 if let Ok(core) = inner.core() {
                     (info.rtt, info.stats, info.protocols) = (core.rtt(), core.stats(), core.protocol_stats());
                 }

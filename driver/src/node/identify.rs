@@ -12,7 +12,7 @@ pub(super) fn start(node: &Arc<NodeShared>, connection: Connection) {
         async move {
             if let Ok(received) = services::identify_in_task(&connection).await {
                 // Fails if the node was shut down, which is harmless here.
-                let _ = node.command(|state, now| {
+                let _ = node.try_update_and_wake(|state, now| {
                     if let Some(id) = connection.id() {
                         state.core.identified(now, id, &received);
                     }

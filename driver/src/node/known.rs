@@ -14,7 +14,7 @@ impl Node {
     /// [connected](PeerState::Connected), but not [established](PeerState::Established).
     pub fn connected_peers(&self) -> Vec<PeerId> {
         let is_connected = |state| matches!(state, PeerState::Connected | PeerState::Established);
-        self.shared.look(|state| {
+        self.shared.with_lock(|state| {
             state.core.tracked().filter(|(_, state)| is_connected(*state)).map(|(peer, _)| peer).collect()
         })
     }
@@ -26,6 +26,6 @@ impl Node {
     /// about the peer.
     pub fn known_peer(&self, peer: &PeerId) -> Option<KnownPeer> {
         let (now, wall) = (self.shared.now(), wall_time(&self.shared));
-        self.shared.look(|state| state.core.book().get(peer, now, wall))
+        self.shared.with_lock(|state| state.core.book().get(peer, now, wall))
     }
 }

@@ -111,7 +111,7 @@ impl Node {
         let local = listener.local_addr();
         // If the node was shut down, the listener is dropped here, without a lock. So are those whose task has ended.
         let mut listener = Some(listener);
-        let ended = self.shared.command(|state, _| {
+        let ended = self.shared.try_update_and_wake(|state, _| {
             let ended: Vec<_> = state.listeners.extract_if(.., |listener| !listener.is_listening()).collect();
             state.listeners.extend(listener.take());
             ended
@@ -126,7 +126,7 @@ impl Node {
     /// When this returns, the address is free for another listener. Connections stay open. False if the node did not
     /// listen on it.
     pub fn stop_listening(&self, addr: &Multiaddr) -> bool {
-        let stopped = self.shared.look(|state| {
+        let stopped = self.shared.with_lock(|state| {
             let index = state.listeners.iter().position(|listener| self.with_peer(listener.local_addr()) == *addr)?;
             Some(state.listeners.remove(index))
         });
@@ -143,7 +143,7 @@ impl Node {
     /// The addresses that the node listens on.
     pub fn listen_addrs(&self) -> Vec<Multiaddr> {
         let addrs: Vec<Multiaddr> =
-            self.shared.look(|state| state.listeners.iter().map(|listener| listener.local_addr()).collect());
+            self.shared.with_lock(|state| state.listeners.iter().map(|listener| listener.local_addr()).collect());
         addrs.into_iter().map(|addr| self.with_peer(addr)).collect()
     }
 
@@ -156,7 +156,7 @@ impl Node {
     ///
     /// The connection belongs to the node: dropping the returned handle does not close it.
     pub fn connection(&self, peer: &PeerId) -> Option<Connection> {
-        let handle = self.shared.look(|state| {
+        let handle = self.shared.with_lock(|state| {
             let id = state.core.connection_to(peer)?;
             state.connections.get(&id).cloned()
         });
@@ -181,7 +181,7 @@ impl Node {
             let _ = self.awaited(peer).await;
         }
         for _ in 0..OPEN_TRIES {
-            if self.shared.look(|state| state.shut_down) {
+            if self.shared.with_lock(|state| state.shut_down) {
                 return Err(ShutDown.into());
             }
             let Some(connection) = self.connection(&peer) else { break };
@@ -225,7 +225,7 @@ impl Node {
     pub async fn next_handshake(&self) -> Result<Connection, ShutDown> {
         let mut waiting = Handshaking { shared: &self.shared, key: None };
         poll_fn(|cx| {
-            waiting.shared.look(|state| {
+            waiting.shared.with_lock(|state| {
                 if state.shut_down {
                     return Poll::Ready(Err(ShutDown));
                 }
@@ -247,7 +247,7 @@ impl Node {
 
     /// Returns the node's one value of type `T`, through which higher layers share state. It must not hold the node.
     pub(crate) fn extension<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
-        self.shared.look(|state| {
+        self.shared.with_lock(|state| {
             state.extension().unwrap_or_else(|| {
                 let new = Arc::<T>::default();
                 state.extensions.push(new.clone());
@@ -258,14 +258,14 @@ impl Node {
 
     /// Returns the [extension](Self::extension) of type `T` if it exists.
     pub(crate) fn find_extension<T: Send + Sync + 'static>(&self) -> Option<Arc<T>> {
-        self.shared.look(|state| state.extension())
+        self.shared.with_lock(|state| state.extension())
     }
 
     /// Calls `hook` before a shutdown closes the connections, unless the result has been dropped.
     #[cfg(feature = "mesh")]
     pub(crate) fn before_shutdown(&self, hook: impl Fn() + Send + Sync + 'static) -> Arc<dyn Fn() + Send + Sync> {
         let hook: Arc<dyn Fn() + Send + Sync> = Arc::new(hook);
-        self.shared.look(|state| {
+        self.shared.with_lock(|state| {
             state.before_shutdown.retain(|hook| hook.strong_count() > 0);
             state.before_shutdown.push(Arc::downgrade(&hook));
         });
@@ -274,12 +274,12 @@ impl Node {
 
     /// Reads the core's state.
     pub(crate) fn with_core<T>(&self, read: impl FnOnce(&Core) -> T) -> T {
-        self.shared.look(|state| read(&state.core))
+        self.shared.with_lock(|state| read(&state.core))
     }
 
     /// Gives the core a command, unless the node was shut down.
     pub(crate) fn command_core<T>(&self, command: impl FnOnce(&mut Core, Instant) -> T) -> Result<T, ShutDown> {
-        self.shared.command(|state, now| command(&mut state.core, now))
+        self.shared.try_update_and_wake(|state, now| command(&mut state.core, now))
     }
 
     /// Spawns a task that ends before the node does.
@@ -311,16 +311,16 @@ impl Node {
     /// shutdown. Every other method fails from now on.
     pub async fn shutdown(&self, deadline: Duration) {
         self.begin_shutdown();
-        let cut = || self.shared.tell(|state, _| state.is_cut = true);
+        let cut = || self.shared.update_and_wake(|state, _| state.is_cut = true);
         self.shared.endpoint.idle_or_cut(deadline, cut).await;
     }
 
     /// Stops listening and dialing, and starts closing every connection.
     fn begin_shutdown(&self) {
-        let hooks = self.shared.look(|state| std::mem::take(&mut state.before_shutdown));
+        let hooks = self.shared.with_lock(|state| std::mem::take(&mut state.before_shutdown));
         hooks.iter().filter_map(|hook| hook.upgrade()).for_each(|hook| hook());
         let mut woken = Woken::default();
-        let listeners = self.shared.tell(|state, now| {
+        let listeners = self.shared.update_and_wake(|state, now| {
             state.shut_down = true;
             state.handshaking.wake_into(&mut woken);
             if !state.broken {
@@ -343,7 +343,7 @@ impl Node {
     /// down anyway.
     pub async fn try_shutdown(&self, deadline: Duration) -> Result<(), StorageError> {
         self.shutdown(deadline).await;
-        self.shared.look(|state| state.storage.outcome(state.core.revision()))
+        self.shared.with_lock(|state| state.storage.outcome(state.core.revision()))
     }
 }
 
@@ -361,6 +361,6 @@ struct Handshaking<'a> {
 
 impl Drop for Handshaking<'_> {
     fn drop(&mut self) {
-        self.shared.look(|state| state.handshaking.forget(self.key));
+        self.shared.with_lock(|state| state.handshaking.forget(self.key));
     }
 }

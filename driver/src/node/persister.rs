@@ -112,7 +112,7 @@ impl Persister {
     /// Advances the state. True if it changed.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>, node: &Arc<NodeShared>, now: Instant, ends: bool) -> bool {
         let Some(storage) = self.storage.clone() else { return false };
-        let (revision, bans) = node.look(|state| (state.core.revision(), state.core.stats().bans));
+        let (revision, bans) = node.with_lock(|state| (state.core.revision(), state.core.stats().bans));
         self.ages = bans > 0;
         match &self.state {
             State::Clean if revision != self.revision => {
@@ -128,7 +128,7 @@ impl Persister {
             State::Dirty { .. } => {
                 (self.revision, self.stored, self.is_last) = (revision, now, ends);
                 let wall = wall_time(node);
-                let changes = node.look(|state| state.core.changes(now, wall));
+                let changes = node.with_lock(|state| state.core.changes(now, wall));
                 let (node_left, changes) = (Arc::downgrade(node), changes.filter(|_| !self.needs_snapshot));
                 let work = move || store(&node_left, &*storage, changes.as_ref());
                 self.state = State::Storing(Blocking::new(&*node.endpoint.runtime, work));
@@ -142,7 +142,7 @@ impl Persister {
                     Some(error) => node.component_fails(&Component::Storage, error.to_string()),
                     None => {
                         self.needs_snapshot = false;
-                        node.look(|state| state.core.changes_stored());
+                        node.with_lock(|state| state.core.changes_stored());
                         node.component_works(&Component::Storage);
                     }
                 }
@@ -158,7 +158,7 @@ impl Persister {
 
     fn tell_health(&self, node: &NodeShared) {
         let health = self.health();
-        node.look(|state| state.storage = health);
+        node.with_lock(|state| state.storage = health);
     }
 
     /// When to poll again without another event.
@@ -190,7 +190,7 @@ fn store(node: &Weak<NodeShared>, storage: &dyn Storage, changes: Option<&Change
     }
     let node = node.upgrade().ok_or(StorageError::Interrupted)?;
     let (now, wall) = (node.now(), wall_time(&node));
-    let snapshot = node.look(|state| {
+    let snapshot = node.with_lock(|state| {
         // The snapshot includes all changes up to here.
         let _ = state.core.changes(now, wall);
         state.core.snapshot(now, wall)

@@ -35,7 +35,7 @@ impl Node {
     /// An address ends in the ID of another peer, the book is full, the peer is banned or is this node itself, or the
     /// node was shut down. Nothing changes.
     pub fn add_peer(&self, peer: PeerId, addrs: &[Multiaddr], intent: Intent) -> Result<(), DialError> {
-        let added = self.shared.command(|state, now| state.core.add_peer(now, peer, addrs, intent));
+        let added = self.shared.try_update_and_wake(|state, now| state.core.add_peer(now, peer, addrs, intent));
         added.unwrap_or(Err(DialError::ShuttingDown))
     }
 
@@ -46,7 +46,7 @@ impl Node {
     /// # Errors
     /// See [`PeerError`]. Nothing changes.
     pub fn add_addr(&self, peer: PeerId, addr: &Multiaddr, provenance: Provenance) -> Result<(), PeerError> {
-        Ok(self.shared.command(|state, now| state.core.add_addr(now, peer, addr, provenance))??)
+        Ok(self.shared.try_update_and_wake(|state, now| state.core.add_addr(now, peer, addr, provenance))??)
     }
 
     /// Protects a peer, or stops protecting it.
@@ -57,7 +57,7 @@ impl Node {
     /// # Errors
     /// See [`PeerError`]. Nothing changes.
     pub fn protect(&self, peer: PeerId, protected: bool) -> Result<(), PeerError> {
-        Ok(self.shared.command(|state, now| state.core.protect(now, peer, protected))??)
+        Ok(self.shared.try_update_and_wake(|state, now| state.core.protect(now, peer, protected))??)
     }
 
     /// Stores metadata about a peer; an empty `value` removes it.
@@ -65,12 +65,12 @@ impl Node {
     /// # Errors
     /// See [`PeerError`]. Nothing changes.
     pub fn set_metadata(&self, peer: PeerId, key: &str, value: &[u8]) -> Result<(), PeerError> {
-        Ok(self.shared.command(|state, now| state.core.set_metadata(now, peer, key, value))??)
+        Ok(self.shared.try_update_and_wake(|state, now| state.core.set_metadata(now, peer, key, value))??)
     }
 
     /// Returns the metadata of a peer stored under `key`.
     pub fn metadata(&self, peer: &PeerId, key: &str) -> Option<Vec<u8>> {
-        self.shared.look(|state| state.core.book().metadata(peer, key).map(<[u8]>::to_vec))
+        self.shared.with_lock(|state| state.core.book().metadata(peer, key).map(<[u8]>::to_vec))
     }
 
     /// Sets the delays between attempts to reach a peer; `None` restores those of the configuration.
@@ -80,7 +80,7 @@ impl Node {
     /// # Errors
     /// See [`PeerError`]. Nothing changes.
     pub fn set_backoff(&self, peer: PeerId, backoff: Option<Backoff>) -> Result<(), PeerError> {
-        Ok(self.shared.command(|state, now| state.core.set_backoff(now, peer, backoff))??)
+        Ok(self.shared.try_update_and_wake(|state, now| state.core.set_backoff(now, peer, backoff))??)
     }
 
     /// Connects to a peer and waits until it is [established](PeerState::Established).
@@ -116,7 +116,7 @@ impl Node {
         let mut waiting = Reaching::watch(&self.shared, peer);
         poll_fn(|cx| {
             let Reaching { shared, key, .. } = &mut waiting;
-            shared.look(|state| {
+            shared.with_lock(|state| {
                 if state.shut_down {
                     return Poll::Ready(None);
                 }
@@ -145,7 +145,7 @@ impl Node {
         if !is_dialable(addr) {
             return Err(ReachError::Unsupported { addr: addr.clone() });
         }
-        let added = self.shared.command(|state, now| {
+        let added = self.shared.try_update_and_wake(|state, now| {
             if state.core.book().intent(&peer).is_none() {
                 return state.core.add_peer(now, peer, std::slice::from_ref(addr), Intent::Dormant);
             }
@@ -191,7 +191,7 @@ impl Node {
     /// # Errors
     /// The node was shut down.
     pub fn cancel_reconnect(&self, peer: PeerId) -> Result<(), ShutDown> {
-        self.shared.command(|state, now| state.core.cancel_reconnect(now, peer))
+        self.shared.try_update_and_wake(|state, now| state.core.cancel_reconnect(now, peer))
     }
 
     /// Closes the connections to a peer gracefully and stops dialing it: the peer becomes dormant. Returns immediately.
@@ -199,7 +199,7 @@ impl Node {
     /// # Errors
     /// The node was shut down.
     pub fn disconnect(&self, peer: PeerId) -> Result<(), ShutDown> {
-        self.shared.command(|state, now| state.core.disconnect(now, peer))
+        self.shared.try_update_and_wake(|state, now| state.core.disconnect(now, peer))
     }
 
     /// Closes the connections to a peer and removes all its data except a ban. Returns immediately.
@@ -207,7 +207,7 @@ impl Node {
     /// # Errors
     /// The node was shut down.
     pub fn remove_peer(&self, peer: PeerId) -> Result<(), ShutDown> {
-        self.shared.command(|state, now| state.core.remove_peer(now, peer))
+        self.shared.try_update_and_wake(|state, now| state.core.remove_peer(now, peer))
     }
 
     /// Bans a peer or a network for `length`, or permanently if `None`.
@@ -218,7 +218,7 @@ impl Node {
     /// See [`BanError`]. Nothing changes.
     pub fn ban(&self, subject: impl Into<BanSubject>, length: Option<Duration>) -> Result<(), BanError> {
         let subject = subject.into();
-        Ok(self.shared.command(|state, now| state.core.ban(now, subject, length))??)
+        Ok(self.shared.try_update_and_wake(|state, now| state.core.ban(now, subject, length))??)
     }
 
     /// Lifts a ban and clears the offences that led to it. False if there was none.
@@ -227,22 +227,22 @@ impl Node {
     /// The node was shut down.
     pub fn unban(&self, subject: impl Into<BanSubject>) -> Result<bool, ShutDown> {
         let subject = subject.into();
-        self.shared.command(|state, now| state.core.unban(now, subject))
+        self.shared.try_update_and_wake(|state, now| state.core.unban(now, subject))
     }
 
     /// The bans that are in force.
     pub fn bans(&self) -> Vec<Ban> {
-        self.shared.look(|state| state.core.bans().collect())
+        self.shared.with_lock(|state| state.core.bans().collect())
     }
 
     /// The current state of a peer.
     pub fn state(&self, peer: &PeerId) -> PeerState {
-        self.shared.look(|state| state.core.state(peer))
+        self.shared.with_lock(|state| state.core.state(peer))
     }
 
     /// The peers in the address book, in the order of their IDs.
     pub fn known_peers(&self) -> Vec<PeerId> {
-        self.shared.look(|state| state.core.book().peers().copied().collect())
+        self.shared.with_lock(|state| state.core.book().peers().copied().collect())
     }
 }
 
@@ -256,12 +256,12 @@ struct Reaching<'a> {
 
 impl<'a> Reaching<'a> {
     fn watch(shared: &'a Arc<NodeShared>, peer: PeerId) -> Self {
-        shared.look(|state| state.connecting.join(peer));
+        shared.with_lock(|state| state.connecting.join(peer));
         Self { shared, peer, dial: None, key: None }
     }
 
     fn join(shared: &'a Arc<NodeShared>, peer: PeerId) -> Result<Self, ReachError> {
-        let dial = shared.command(|state, now| {
+        let dial = shared.try_update_and_wake(|state, now| {
             // Join first, because the dial may fail at once.
             state.connecting.join(peer);
             let outcome = match state.core.connect(now, peer) {
@@ -281,7 +281,7 @@ impl<'a> Reaching<'a> {
         let (peer, dial) = (self.peer, self.dial);
         let now = self.shared.now();
         let (shared, key) = (self.shared, &mut self.key);
-        shared.look(|state: &mut State| {
+        shared.with_lock(|state: &mut State| {
             if state.shut_down {
                 return Poll::Ready(Err(ShutDown.into()));
             }
@@ -306,6 +306,6 @@ impl<'a> Reaching<'a> {
 
 impl Drop for Reaching<'_> {
     fn drop(&mut self) {
-        self.shared.look(|state| state.connecting.leave(self.peer, self.key));
+        self.shared.with_lock(|state| state.connecting.leave(self.peer, self.key));
     }
 }

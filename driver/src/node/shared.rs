@@ -120,23 +120,23 @@ impl NodeShared {
         self.endpoint.runtime.now()
     }
 
-    /// Runs `f` on the state, publishes the core's events and wakes the task.
+    /// Works like [`update_and_wake`](Self::update_and_wake), unless the node was shut down.
     ///
     /// # Errors
     /// The node was shut down. `f` was not called.
-    pub(super) fn command<T>(&self, f: impl FnOnce(&mut State, Instant) -> T) -> Result<T, ShutDown> {
-        self.tell(|state, now| if state.shut_down { Err(ShutDown) } else { Ok(f(state, now)) })
+    pub(super) fn try_update_and_wake<T>(&self, f: impl FnOnce(&mut State, Instant) -> T) -> Result<T, ShutDown> {
+        self.update_and_wake(|state, now| if state.shut_down { Err(ShutDown) } else { Ok(f(state, now)) })
     }
 
-    /// Works like [`command`](Self::command), but also after the node was shut down.
-    pub(super) fn tell<T>(&self, f: impl FnOnce(&mut State, Instant) -> T) -> T {
-        let result = self.quietly(f);
+    /// Runs `f` on the state, publishes the core's events and wakes the task. Also works after a shutdown.
+    pub(super) fn update_and_wake<T>(&self, f: impl FnOnce(&mut State, Instant) -> T) -> T {
+        let result = self.update(f);
         self.call_task();
         result
     }
 
-    /// Works like [`tell`](Self::tell), for the task itself, which need not be woken.
-    pub(super) fn quietly<T>(&self, f: impl FnOnce(&mut State, Instant) -> T) -> T {
+    /// Runs `f` on the state and publishes the core's events. For the task itself, which need not be woken.
+    pub(super) fn update<T>(&self, f: impl FnOnce(&mut State, Instant) -> T) -> T {
         let now = self.now();
         let mut woken = Woken::default();
         let _on_panic = CallOnPanic(self);
@@ -148,8 +148,8 @@ impl NodeShared {
         result
     }
 
-    /// Accesses the state without publishing events or waking the task.
-    pub(super) fn look<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {
+    /// Runs `f` on the state, without publishing events or waking the task.
+    pub(super) fn with_lock<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {
         f(&mut self.lock())
     }
 
@@ -159,7 +159,7 @@ impl NodeShared {
     }
 
     pub(super) fn dial_failed(&self, id: AttemptId, why: DialFailure) {
-        self.tell(|state, now| state.core.handle_dial_failed(now, id, why));
+        self.update_and_wake(|state, now| state.core.handle_dial_failed(now, id, why));
     }
 
     /// Sets up a connection on a socket with the link that `link` returns. Drops the socket if it returns none.
@@ -172,7 +172,7 @@ impl NodeShared {
         let Ok(slot) = self.endpoint.reserve() else { return };
         let remote = remote_addr(socket.remote, circuit.map_or(Path::Direct, Path::Relayed));
         let endpoints = Endpoints { local: Multiaddr::from_socket_addr(socket.local), remote };
-        let link = self.tell(|state, now| link(&mut state.core, now, endpoints));
+        let link = self.update_and_wake(|state, now| link(&mut state.core, now, endpoints));
         if let Some((id, link)) = link.and_then(|link| link.id().map(|id| (id, link))) {
             let origin = match circuit {
                 Some(circuit) => Origin::Circuit(Box::new((self.clone(), id, circuit))),
@@ -185,26 +185,26 @@ impl NodeShared {
     /// Adds a connection whose task has not started yet, and passes it the messages that are already queued.
     fn register(&self, id: ConnectionId, shared: &Arc<Shared>) {
         // Inserted first, so that the task of the node finds the connection when it calls.
-        let early = self.look(|state| {
+        let early = self.with_lock(|state| {
             state.connections.insert(id, Handle::new(shared));
             state.early.remove(&id)
         });
         let now = self.now();
         let early = early.into_iter().flat_map(|mut early| std::iter::from_fn(move || early.take()));
-        early.for_each(|message| shared.command(|inner| inner.handle_node(now, message)));
+        early.for_each(|message| shared.update_and_wake(|inner| inner.handle_node(now, message)));
     }
 
     /// Publishes an event that does not come from the core.
     pub(super) fn announce(&self, event: &Event) {
         let mut woken = Woken::default();
-        self.look(|state| state.announce(event, &mut woken));
+        self.with_lock(|state| state.announce(event, &mut woken));
         woken.wake();
     }
 
     pub(super) fn begin_handshake(&self, connection: &Arc<Shared>) {
-        let Some(peer) = connection.quietly(|inner| inner.opened()) else { return };
+        let Some(peer) = connection.with_lock(|inner| inner.opened()) else { return };
         let mut woken = Woken::default();
-        let oldest = self.look(|state| {
+        let oldest = self.with_lock(|state| {
             let is_full = state.handshakes.len() >= state.max_handshakes;
             let oldest = if is_full { state.handshakes.pop_front() } else { None };
             state.handshakes.push_back((Handle::new(connection), peer));
@@ -252,8 +252,8 @@ impl NodeShared {
 
     /// Fetches a connection's messages for the core. True if these are the last.
     pub(super) fn fetch(&self, id: ConnectionId, messages: &mut Vec<ToNode>) -> bool {
-        let connection = self.look(|state| state.connections.get(&id).map(|handle| handle.shared().clone()));
-        connection.is_some_and(|connection| connection.task(|inner| inner.fetch(messages)))
+        let connection = self.with_lock(|state| state.connections.get(&id).map(|handle| handle.shared().clone()));
+        connection.is_some_and(|connection| connection.update(|inner| inner.fetch(messages)))
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

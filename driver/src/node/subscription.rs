@@ -92,7 +92,7 @@ pub struct Subscription {
 
 impl Subscription {
     pub(super) fn new(node: &Arc<NodeShared>, filter: EventFilter) -> Self {
-        let key = node.look(|state| {
+        let key = node.with_lock(|state| {
             let shown = state.core.tracked().filter(|(_, state)| *state != PeerState::Disconnected);
             state.subscribers.add(filter, shown.map(|(peer, _)| peer).collect())
         });
@@ -104,7 +104,7 @@ impl Subscription {
     /// Returns `None` once the node has shut down and the queue is empty. Dropping the future loses nothing.
     pub async fn next(&mut self) -> Option<Event> {
         poll_fn(|cx| {
-            self.node.look(|state| match state.subscribers.take(self.key) {
+            self.node.with_lock(|state| match state.subscribers.take(self.key) {
                 Some(event) => Poll::Ready(Some(event)),
                 None if state.subscribers.wait(self.key, cx.waker()) => Poll::Pending,
                 None => Poll::Ready(None),
@@ -115,20 +115,20 @@ impl Subscription {
 
     /// Returns the next event if one is queued.
     pub fn try_next(&mut self) -> Option<Event> {
-        self.node.look(|state| state.subscribers.take(self.key))
+        self.node.with_lock(|state| state.subscribers.take(self.key))
     }
 
     /// Returns the number of events displaced from the full queue.
     ///
     /// This includes state changes that were delivered later.
     pub fn lost_events(&self) -> u64 {
-        self.node.look(|state| state.subscribers.lost(self.key))
+        self.node.with_lock(|state| state.subscribers.lost(self.key))
     }
 }
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        let subscriber = self.node.look(|state| state.subscribers.remove(self.key));
+        let subscriber = self.node.with_lock(|state| state.subscribers.remove(self.key));
         drop(subscriber);
     }
 }

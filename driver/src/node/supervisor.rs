@@ -33,7 +33,7 @@ impl Supervisor for NodeShared {
         if report.needs_handshake {
             self.begin_handshake(connection);
         }
-        let peer = (!report.streams.is_empty()).then(|| connection.quietly(|inner| inner.opened())).flatten();
+        let peer = (!report.streams.is_empty()).then(|| connection.with_lock(|inner| inner.opened())).flatten();
         for (stream, protocol) in report.streams {
             let stream = Stream::new(Handle::new(connection), stream);
             if let Some(peer) = peer {

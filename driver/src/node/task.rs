@@ -14,7 +14,7 @@ use septa_core::{
 };
 
 use super::{
-    attempt::{self, Abort, Step},
+    attempt::{self, Abort, AttemptStep},
     identify,
     persister::Persister,
     shared::{NodeShared, State},
@@ -48,7 +48,7 @@ enum Todo {
     Send(Arc<Shared>, ToConnection),
     /// The core has removed the connection.
     Forget(Handle),
-    Attempt(AttemptId, Multiaddr, Step, Arc<Abort>),
+    Attempt(AttemptId, Multiaddr, AttemptStep, Arc<Abort>),
     Abort(Arc<Abort>),
     /// Asks the peer to identify itself.
     Identify(Connection),
@@ -69,7 +69,8 @@ impl NodeTask {
             calls.into_iter().for_each(|id| self.handle_messages(id));
             is_busy |= self.expire();
             is_busy |= self.act();
-            let (ends, is_broken) = self.node.look(|state| (state.shut_down && state.core.is_idle(), state.broken));
+            let (ends, is_broken) =
+                self.node.with_lock(|state| (state.shut_down && state.core.is_idle(), state.broken));
             is_busy |= self.persister.poll(cx, &self.node, now, ends);
             if is_broken || (ends && !is_busy && self.is_done()) {
                 return Poll::Ready(());
@@ -86,7 +87,7 @@ impl NodeTask {
     fn handle_messages(&mut self, id: ConnectionId) {
         let is_last = self.node.fetch(id, &mut self.messages);
         let messages = &mut self.messages;
-        self.node.quietly(|state, now| {
+        self.node.update(|state, now| {
             messages.drain(..).for_each(|message| state.core.handle_connection(now, id, message));
             if is_last {
                 state.core.handle_connection_lost(now, id);
@@ -94,12 +95,12 @@ impl NodeTask {
         });
         // Removed only after the events were published, because they need the connection's address.
         let forgotten =
-            is_last.then(|| self.node.look(|state| (state.take_handshake(id), state.connections.remove(&id))));
+            is_last.then(|| self.node.with_lock(|state| (state.take_handshake(id), state.connections.remove(&id))));
         drop(forgotten);
     }
 
     fn expire(&self) -> bool {
-        self.node.quietly(|state, now| {
+        self.node.update(|state, now| {
             let is_due = state.core.poll_timeout().is_some_and(|deadline| deadline <= now);
             if is_due {
                 state.core.handle_timeout(now);
@@ -110,13 +111,13 @@ impl NodeTask {
 
     /// Executes the core's actions. True if there were any.
     fn act(&self) -> bool {
-        let todo = self.node.quietly(|state, _| state.next_todo());
+        let todo = self.node.update(|state, _| state.next_todo());
         let is_busy = !todo.is_empty();
         for todo in todo {
             match todo {
                 Todo::Send(connection, message) => {
                     let now = self.node.now();
-                    connection.command(|inner| inner.handle_node(now, message));
+                    connection.update_and_wake(|inner| inner.handle_node(now, message));
                     // This message may be all that the connection's task waits for.
                     connection.wake_task();
                 }
@@ -131,7 +132,7 @@ impl NodeTask {
 
     /// Ready if the timer has expired.
     fn sleep(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let core = self.node.look(|state| state.core.poll_timeout());
+        let core = self.node.with_lock(|state| state.core.poll_timeout());
         let deadline = core.into_iter().chain(self.persister.poll_timeout()).min();
         if deadline != self.deadline {
             self.timer.reset(deadline);
@@ -143,7 +144,7 @@ impl NodeTask {
     fn note_lag(&mut self, now: Instant, since: Option<Instant>) {
         let late = self.deadline.filter(|deadline| *deadline <= now);
         if let Some(due) = since.into_iter().chain(late).min() {
-            self.node.look(|state| state.lag.note(now, now.saturating_duration_since(due)));
+            self.node.with_lock(|state| state.lag.note(now, now.saturating_duration_since(due)));
         }
         if late.is_some() {
             // The deadline is being handled now, however long it takes until the timer is set again.
@@ -154,7 +155,7 @@ impl NodeTask {
 
     fn is_done(&self) -> bool {
         let (revision, attempts, is_cut) =
-            self.node.look(|state| (state.core.revision(), state.attempts.len(), state.is_cut));
+            self.node.with_lock(|state| (state.core.revision(), state.attempts.len(), state.is_cut));
         // A storage that hangs must not delay the end.
         attempts == 0 && (is_cut || self.persister.is_clean(revision))
     }
@@ -179,8 +180,8 @@ impl State {
                         None
                     }
                 },
-                Action::Resolve { id, addr } => Some(self.attempt(id, addr, Step::Resolve)),
-                Action::StartDial { id, addr } => Some(self.attempt(id, addr, Step::Dial)),
+                Action::Resolve { id, addr } => Some(self.attempt(id, addr, AttemptStep::Resolve)),
+                Action::StartDial { id, addr } => Some(self.attempt(id, addr, AttemptStep::Dial)),
                 Action::AbortDial { id } => self.attempts.remove(&id).map(Todo::Abort),
                 _ => None,
             };
@@ -198,7 +199,7 @@ impl State {
     }
 
     /// Registers an attempt, so that it can be aborted even before it has started.
-    fn attempt(&mut self, id: AttemptId, addr: Multiaddr, step: Step) -> Todo {
+    fn attempt(&mut self, id: AttemptId, addr: Multiaddr, step: AttemptStep) -> Todo {
         let abort = Arc::new(Abort::default());
         self.attempts.insert(id, abort.clone());
         Todo::Attempt(id, addr, step, abort)
@@ -218,7 +219,7 @@ impl Drop for NodeTask {
         let (listeners, _) = self.node.endpoint.begin_shutdown();
         listeners.iter().for_each(|listener| listener.close());
         let mut woken = Woken::default();
-        let (connections, attempts, handshakes, listeners) = self.node.look(|state| {
+        let (connections, attempts, handshakes, listeners) = self.node.with_lock(|state| {
             state.close(&mut woken);
             let handshakes = std::mem::take(&mut state.handshakes);
             let listeners = std::mem::take(&mut state.listeners);

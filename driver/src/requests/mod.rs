@@ -69,7 +69,7 @@ use septa_core::{
 };
 pub use server::Request;
 
-use self::{client::Asker, server::Answerer, setup::Setup};
+use self::{client::OutboundRequests, server::InboundRequests, setup::Setup};
 use crate::{Node, broadcast::broadcast, node::Served};
 
 /// Requests of one protocol to and from each peer of a node. Cheap to clone.
@@ -90,8 +90,8 @@ pub struct Requests {
 /// under the locks of peers and streams can wake the task of a connection and notify the node, so a waker must not call
 /// back into requests immediately.
 struct RequestsShared {
-    asker: Arc<Asker>,
-    answerer: Arc<Answerer>,
+    outbound: Arc<OutboundRequests>,
+    inbound: Arc<InboundRequests>,
     handles: AtomicUsize,
 }
 
@@ -125,8 +125,8 @@ impl Requests {
         let streams = node.accept(protocol.clone())?;
         let setup = Setup { node: node.clone(), protocol, mode, options };
         let shared = Arc::new(RequestsShared {
-            asker: Arc::new(Asker::new(setup.clone())),
-            answerer: Arc::new(Answerer::new(setup, Served::new(streams))),
+            outbound: Arc::new(OutboundRequests::new(setup.clone())),
+            inbound: Arc::new(InboundRequests::new(setup, Served::new(streams))),
             handles: AtomicUsize::new(1),
         });
         node.spawn("requests", Listener(shared.clone()).run());
@@ -135,7 +135,7 @@ impl Requests {
 
     /// The protocol ID of the streams.
     pub fn protocol(&self) -> &ProtocolId {
-        &self.shared.asker.setup.protocol
+        &self.shared.outbound.setup.protocol
     }
 
     /// Sends a request to a peer and waits for the answer.
@@ -155,7 +155,7 @@ impl Requests {
         timeout: Duration,
     ) -> Result<Bytes, RequestError> {
         let body = body.into_message();
-        client::request(&self.shared.asker, peer, body.payload(), timeout).await
+        client::request(&self.shared.outbound, peer, body.payload(), timeout).await
     }
 
     /// Sends a request to each of `peers` once, and returns the answer of each.
@@ -183,13 +183,13 @@ impl Requests {
     /// for each peer and in total ([`Config::max_answering`], [`RequestOptions::max_answering_in_all`]). A cancelled
     /// request counts until it is dropped.
     pub async fn next(&self) -> Option<Request> {
-        server::next(&self.shared.answerer).await
+        server::next(&self.shared.inbound).await
     }
 
     /// Counts the active requests to a peer, and the past ones on the current stream. `None` if no request is active
     /// and no stream is open.
     pub fn stats(&self, peer: &PeerId) -> Option<ClientStats> {
-        self.shared.asker.stats(peer)
+        self.shared.outbound.stats(peer)
     }
 
     /// Counts the requests of a peer on its current streams. `None` if it has no stream.
@@ -197,12 +197,12 @@ impl Requests {
     /// Requests that the application has taken count as being answered; others as waiting. With
     /// [`exchanges`](Node::exchanges) only these two are counted.
     pub fn answering_stats(&self, peer: &PeerId) -> Option<ServerStats> {
-        self.shared.answerer.stats(peer)
+        self.shared.inbound.stats(peer)
     }
 
     /// Number of requests that the application has taken and not answered.
     pub fn answering(&self) -> usize {
-        self.shared.answerer.answering()
+        self.shared.inbound.answering()
     }
 
     /// Closes all handles. When this returns, the protocol can be served again.
@@ -237,8 +237,8 @@ impl fmt::Debug for Requests {
 
 impl RequestsShared {
     fn close(&self) {
-        self.asker.close();
-        self.answerer.close();
+        self.outbound.close();
+        self.inbound.close();
     }
 }
 
@@ -247,7 +247,7 @@ struct Listener(Arc<RequestsShared>);
 
 impl Listener {
     async fn run(self) {
-        server::accept(&self.0.answerer).await;
+        server::accept(&self.0.inbound).await;
     }
 }
 

@@ -44,7 +44,7 @@ impl Connection {
     ///
     /// This includes answers to [`identify`](Self::identify) and the changes that the peer has pushed.
     pub fn remote_identify(&self) -> Option<identify::RemoteInfo> {
-        self.handle().shared().task(|inner| inner.services().remote_identify().cloned())
+        self.handle().shared().update(|inner| inner.services().remote_identify().cloned())
     }
 
     /// Waits for a newer report of the peer about itself than `revision`.

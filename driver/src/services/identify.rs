@@ -11,7 +11,7 @@ use septa_core::{
     },
 };
 
-use super::{Answered, refused_or, shared_response::Answer};
+use super::{Answered, refused_or, shared_response::SharedResponse};
 use crate::{
     connection::{Connection, Shared, Stream, open},
     error::{IdentifyError, OpenStreamError},
@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// An active identify query on a connection.
-pub(super) type Question = Answer<Result<Received, IdentifyError>>;
+pub(super) type Question = SharedResponse<Result<Received, IdentifyError>>;
 
 /// Asks the peer to identify itself, or waits for the answer to the active query.
 ///
@@ -46,7 +46,7 @@ pub(crate) async fn identify_in_task(connection: &Connection) -> Result<Received
 
 /// Returns the active query, or a new one with the task that makes it.
 fn join(shared: &Arc<Shared>) -> Result<(Arc<Question>, Option<Asking>), IdentifyError> {
-    shared.quietly(|inner| {
+    shared.with_lock(|inner| {
         // No task may start on a connection that has ended.
         if let Some(reason) = inner.over() {
             return Err(OpenStreamError::ConnectionLost(reason).into());
@@ -74,7 +74,7 @@ impl Asking {
 
     /// Ends the query. Later callers make a new one.
     fn end(&self, outcome: impl FnOnce() -> Result<Received, IdentifyError>) {
-        let is_current = self.shared.quietly(|inner| {
+        let is_current = self.shared.with_lock(|inner| {
             let slot = &mut inner.services().question;
             slot.take_if(|question| Arc::ptr_eq(question, &self.question)).is_some()
         });
@@ -88,7 +88,7 @@ impl Asking {
 impl Drop for Asking {
     fn drop(&mut self) {
         self.end(|| {
-            let reason = self.shared.quietly(|inner| inner.reason());
+            let reason = self.shared.with_lock(|inner| inner.reason());
             Err(OpenStreamError::ConnectionLost(reason.unwrap_or(CloseReason::Io)).into())
         });
     }
@@ -101,7 +101,7 @@ async fn ask(shared: &Arc<Shared>) -> Result<Received, IdentifyError> {
     stream.negotiated().await?;
     // Nothing is sent. If the stream cannot be finished, reading it returns the error.
     let _ = stream.finish();
-    let key = shared.task(|inner| match inner.core() {
+    let key = shared.update(|inner| match inner.core() {
         Ok(core) => core.remote_public_key().ok_or(CloseReason::Io),
         Err(reason) => Err(reason),
     });
@@ -128,13 +128,13 @@ pub(super) async fn answer(answered: &Answered, mut stream: Stream) {
 
 /// Returns the position of a stream that starts now, to order it among others.
 pub(super) fn ticket(shared: &Arc<Shared>) -> Ticket {
-    shared.task(|inner| inner.services().remote.get_or_insert_default().ticket())
+    shared.update(|inner| inner.services().remote.get_or_insert_default().ticket())
 }
 
 /// Reads a push with the peer's changes.
 pub(super) async fn answer_push(answered: &Answered, ticket: Ticket, mut stream: Stream) {
     let shared = &answered.shared;
-    let key = shared.task(|inner| inner.core().ok().and_then(|core| core.remote_public_key()));
+    let key = shared.update(|inner| inner.core().ok().and_then(|core| core.remote_public_key()));
     let Some(authenticated) = key else { return };
     match read(shared, authenticated, &mut stream).await {
         Ok(received) => {
@@ -149,7 +149,7 @@ pub(super) async fn answer_push(answered: &Answered, ticket: Ticket, mut stream:
 ///
 /// False if there will be no push.
 pub(crate) fn identify_changed(shared: &Arc<Shared>) -> bool {
-    let (possible, idle) = shared.task(|inner| {
+    let (possible, idle) = shared.update(|inner| {
         // A peer that has not been told anything yet gets the new state when it asks.
         if inner.opened().is_none() || inner.reason().is_some() {
             return (false, false);
@@ -167,14 +167,14 @@ pub(crate) fn identify_changed(shared: &Arc<Shared>) -> bool {
 /// Pushes until nothing has changed since the last push, or the connection ends.
 async fn push_changes(shared: Arc<Shared>) {
     let runtime = shared.runtime();
-    while let Some(due) = shared.task(|inner| inner.services().push.poll_due()) {
+    while let Some(due) = shared.update(|inner| inner.services().push.poll_due()) {
         let ending = shared.wait(|inner| &mut inner.phase, |inner| inner.reason());
         if due > runtime.now() && within(runtime, due, ending).await.is_some() {
             return;
         }
         // The timer decides whether it is time, not the clock. If a second task was spawned between the end of one push
         // and this check, only one of them starts the next push.
-        if !shared.task(|inner| inner.services().push.start(runtime.now().max(due))) {
+        if !shared.update(|inner| inner.services().push.start(runtime.now().max(due))) {
             continue;
         }
         let outcome = match push(&shared).await {
@@ -182,7 +182,7 @@ async fn push_changes(shared: Arc<Shared>) {
             Err(OpenStreamError::Refused(RefuseReason::Unsupported)) => PushOutcome::Unsupported,
             Err(_) => PushOutcome::Failed,
         };
-        shared.task(|inner| inner.services().push.finished(outcome));
+        shared.update(|inner| inner.services().push.finished(outcome));
     }
 }
 
@@ -232,7 +232,7 @@ async fn read(shared: &Shared, authenticated: PublicKey, stream: &mut Stream) ->
 /// Records information about the peer and wakes the tasks that wait for it.
 fn learn(shared: &Arc<Shared>, change: impl FnOnce(&mut RemoteInfo)) {
     let mut woken = Woken::default();
-    shared.task(|inner| {
+    shared.update(|inner| {
         let remote = inner.services().remote.get_or_insert_default();
         let before = remote.revision();
         change(remote);

@@ -155,6 +155,6 @@ struct Answered {
 
 impl Drop for Answered {
     fn drop(&mut self) {
-        self.shared.task(|inner| *inner.services().counts.entry(self.service).0 -= 1);
+        self.shared.update(|inner| *inner.services().counts.entry(self.service).0 -= 1);
     }
 }

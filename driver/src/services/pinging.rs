@@ -19,7 +19,7 @@ use septa_core::{
     protocol::ping::{Dialer, Error, PAYLOAD_LEN, PROTOCOL, REUSE_LIMIT, TIMEOUT},
 };
 
-use super::{GOODBYE, refused_or, shared_response::Answer};
+use super::{GOODBYE, refused_or, shared_response::SharedResponse};
 use crate::{
     connection::{Connection, Inner, Shared, Stream, open},
     error::{OpenStreamError, PingError},
@@ -44,7 +44,7 @@ pub(super) struct Pings {
 #[derive(Debug)]
 struct Ping {
     asked_at: Instant,
-    round_trip: Answer<Result<Duration, PingError>>,
+    round_trip: SharedResponse<Result<Duration, PingError>>,
 }
 
 impl Pings {
@@ -79,9 +79,9 @@ fn is_wanted(ping: &Arc<Ping>) -> bool {
 /// Measures one round trip.
 pub(crate) async fn ping(connection: &Connection) -> Result<Duration, PingError> {
     let shared = connection.handle().shared();
-    let ping = Arc::new(Ping { asked_at: shared.now(), round_trip: Answer::default() });
+    let ping = Arc::new(Ping { asked_at: shared.now(), round_trip: SharedResponse::default() });
     let mut idle = None;
-    let must_start = shared.quietly(|inner| {
+    let must_start = shared.with_lock(|inner| {
         // No task may start on a connection that has ended.
         if let Some(reason) = inner.over() {
             return Err(OpenStreamError::ConnectionLost(reason).into());
@@ -133,7 +133,7 @@ impl PingStream {
                 None => {
                     let now = runtime.now().max(deadline);
                     let later = |inner: &mut Inner| inner.core().ok()?.later_deadline(now, &mut question, TIMEOUT);
-                    match shared.command(later) {
+                    match shared.update_and_wake(later) {
                         Some(later) => deadline = later,
                         None => dialer.handle_timeout(now)?,
                     }
@@ -208,7 +208,7 @@ impl Task {
     /// Fails the pings that were queued before `started`, because the peer has not answered since then. Otherwise each
     /// would wait for its own timeout.
     fn expire(&self, started: Instant) {
-        let expired: VecDeque<Arc<Ping>> = self.shared.quietly(|inner| {
+        let expired: VecDeque<Arc<Ping>> = self.shared.with_lock(|inner| {
             let Some(pings) = &mut inner.services().pings else { return VecDeque::new() };
             let expired;
             (expired, pings.waiting) =
@@ -227,7 +227,7 @@ impl Task {
     fn poll_next(&mut self, cx: &mut Context<'_>, timer: &mut Option<Box<dyn Timer>>) -> Poll<bool> {
         loop {
             let is_closed = matches!(self.line, Line::Closed);
-            let (ping, has_ended) = self.shared.quietly(|inner| {
+            let (ping, has_ended) = self.shared.with_lock(|inner| {
                 let slot = &mut inner.services().pings;
                 let pings = slot.get_or_insert_default();
                 let ping = pings.pop();
@@ -296,7 +296,7 @@ impl Drop for Task {
         if self.has_ended {
             return;
         }
-        let (waiting, reason) = self.shared.quietly(|inner| {
+        let (waiting, reason) = self.shared.with_lock(|inner| {
             let reason = inner.reason().unwrap_or(CloseReason::Io);
             (inner.services().pings.take(), reason)
         });

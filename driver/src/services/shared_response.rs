@@ -12,7 +12,7 @@ use crate::waiters::{Waiters, Woken};
 ///
 /// The query belongs to the task. A caller that gives up does not affect the other callers, nor the stream.
 #[derive(Debug)]
-pub(super) struct Answer<T>(Mutex<State<T>>);
+pub(super) struct SharedResponse<T>(Mutex<State<T>>);
 
 #[derive(Debug)]
 struct State<T> {
@@ -20,13 +20,13 @@ struct State<T> {
     callers: Waiters,
 }
 
-impl<T> Default for Answer<T> {
+impl<T> Default for SharedResponse<T> {
     fn default() -> Self {
         Self(Mutex::new(State { answer: None, callers: Waiters::default() }))
     }
 }
 
-impl<T: Clone> Answer<T> {
+impl<T: Clone> SharedResponse<T> {
     /// Sets the answer and wakes the callers. Only the first call counts.
     pub(super) fn set(&self, answer: T) {
         let mut woken = Woken::default();
@@ -55,7 +55,7 @@ impl<T: Clone> Answer<T> {
     }
 }
 
-impl<T> Answer<T> {
+impl<T> SharedResponse<T> {
     fn lock(&self) -> MutexGuard<'_, State<T>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -63,7 +63,7 @@ impl<T> Answer<T> {
 
 /// A caller's entry among those that wait for an answer.
 struct Caller<'a, T> {
-    answer: &'a Answer<T>,
+    answer: &'a SharedResponse<T>,
     key: Option<u64>,
 }
 

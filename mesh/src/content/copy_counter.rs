@@ -16,7 +16,7 @@ pub(super) const MAX_COUNTED: usize = 4096;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Default, Debug)]
-pub(super) struct Census {
+pub(super) struct CopyCounter {
     unasked: VecDeque<(ContentId, PeerId)>,
     /// The waiting and the open questions.
     pending: BTreeSet<(ContentId, PeerId)>,
@@ -24,7 +24,7 @@ pub(super) struct Census {
     copies: VecDeque<(ContentId, PeerId)>,
 }
 
-impl Census {
+impl CopyCounter {
     pub(super) fn push(&mut self, id: ContentId, peer: PeerId) {
         if self.pending.len() < MAX_COUNTED && self.pending.insert((id, peer)) {
             self.unasked.push_back((id, peer));

@@ -38,7 +38,7 @@ use core::mem;
 
 use bytes::Bytes;
 pub use config::{Config, Request};
-use copy_counter::Census;
+use copy_counter::CopyCounter;
 pub use event::{Event, FetchError, Progress};
 use fetch::{Fetch, Open};
 pub use job::{Action, Job, JobId, Outcome, Piece};
@@ -70,7 +70,7 @@ pub struct Transfers {
     in_flight: usize,
     neighbours: Neighbours,
     uploads: Uploads,
-    census: Census,
+    copy_counter: CopyCounter,
     /// The number of the latest question or job.
     serial: u64,
     open: BTreeMap<u64, (Asker, Open)>,
@@ -95,7 +95,7 @@ struct Entry {
 #[derive(Debug)]
 enum Asker {
     Fetch,
-    Census,
+    CopyCounter,
 }
 
 #[derive(Debug)]
@@ -118,7 +118,7 @@ impl Transfers {
             in_flight: 0,
             neighbours: Neighbours::default(),
             uploads: Uploads::default(),
-            census: Census::default(),
+            copy_counter: CopyCounter::default(),
             serial: 0,
             open: BTreeMap::new(),
             running: BTreeMap::new(),
@@ -197,17 +197,17 @@ impl Transfers {
 
     /// Asks each neighbour once whether it has all of the content. The answers update [`copies`](Self::copies).
     pub fn ask_copies(&mut self, id: &ContentId) {
-        self.neighbours.peers().for_each(|peer| self.census.push(*id, peer));
+        self.neighbours.peers().for_each(|peer| self.copy_counter.push(*id, peer));
     }
 
     /// Number of connected peers that have stated to have all of the content. Their statements are not verified.
     pub fn copies(&self, id: &ContentId) -> usize {
-        self.census.holders(*id).filter(|peer| self.neighbours.contains(peer)).count()
+        self.copy_counter.holders(*id).filter(|peer| self.neighbours.contains(peer)).count()
     }
 
     /// Whether `peer` had all of the content when it was last [asked](Self::ask_copies).
     pub fn has_copy(&self, id: &ContentId, peer: &PeerId) -> bool {
-        self.census.holders(*id).any(|holder| holder == *peer)
+        self.copy_counter.holders(*id).any(|holder| holder == *peer)
     }
 
     /// Whether [`poll_disk`](Self::poll_disk) has a job.

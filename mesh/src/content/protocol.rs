@@ -79,7 +79,7 @@ impl Exchange for Transfers {
     fn poll_question(&mut self, now: Instant) -> Option<Question> {
         let (asker, open) = match self.ask(now) {
             Some(open) => (Asker::Fetch, open),
-            None => (Asker::Census, self.census.ask(now)?),
+            None => (Asker::CopyCounter, self.copy_counter.ask(now)?),
         };
         let id = self.next_serial();
         self.open.insert(id, (asker, open));
@@ -97,9 +97,9 @@ impl Exchange for Transfers {
         match asker {
             Asker::Fetch if self.is_current(&open.query.content, id) => self.take_answer(now, &open, answer),
             Asker::Fetch => {}
-            Asker::Census => {
+            Asker::CopyCounter => {
                 let has_copy = answer.is_ok_and(|(header, _)| header.layout.is_some() && header.map.is_none());
-                self.census.record(open.query.content, open.peer, has_copy);
+                self.copy_counter.record(open.query.content, open.peer, has_copy);
             }
         }
         verdict

@@ -48,7 +48,7 @@ pub enum Problem {
 
 /// The state of one socket.
 #[derive(Debug)]
-pub(super) struct Link {
+pub(super) struct LinkState {
     pub(super) network: Network,
     pub(super) announced: Vec<SocketAddr>,
     name: u128,
@@ -61,7 +61,7 @@ pub(super) struct Link {
     unheard_queries: u8,
 }
 
-impl Link {
+impl LinkState {
     pub(super) fn new(now: Instant, network: Network) -> Self {
         Self {
             network,

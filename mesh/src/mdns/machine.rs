@@ -8,7 +8,7 @@ use septa_core::{Instant, Multiaddr, PeerId, Seed, SeedStream};
 use super::{
     config::Config,
     interface::{Interface, Network},
-    link::{Link, Problem},
+    link::{LinkState, Problem},
     packet::{self, Claim},
     peers::{Event, Peers},
 };
@@ -23,7 +23,7 @@ use super::{
 pub struct Mdns {
     local: PeerId,
     rng: SeedStream,
-    links: BTreeMap<Interface, Link>,
+    links: BTreeMap<Interface, LinkState>,
     peers: Peers,
     problem: Option<Problem>,
 }
@@ -46,7 +46,7 @@ impl Mdns {
                     link.network = network;
                     link
                 }
-                None => Link::new(now, network),
+                None => LinkState::new(now, network),
             };
             link.set_listeners(now, listeners, &mut self.rng);
             self.links.insert(link.network.source, link);
@@ -102,7 +102,7 @@ impl Mdns {
 
     /// Returns when to poll again.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let deadline = self.links.values().map(Link::deadline).fold(self.peers.deadline(), Instant::min);
+        let deadline = self.links.values().map(LinkState::deadline).fold(self.peers.deadline(), Instant::min);
         (deadline != Instant::NEVER).then_some(deadline)
     }
 
@@ -129,10 +129,10 @@ impl Mdns {
     }
 
     fn update_problem(&mut self) {
-        if self.links.values().any(Link::works) {
+        if self.links.values().any(LinkState::works) {
             self.problem = None;
         } else if self.links.values().all(|link| link.problem().is_some()) {
-            self.problem = self.links.values().find_map(Link::problem).or(Some(Problem::NoInterface));
+            self.problem = self.links.values().find_map(LinkState::problem).or(Some(Problem::NoInterface));
         }
     }
 }

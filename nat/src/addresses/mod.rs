@@ -24,7 +24,7 @@ use verdict::RETEST;
 pub(crate) use verdict::Verdict;
 
 use crate::{
-    context::{Context, Link},
+    context::{Context, PeerLink},
     public::{allows, is_public},
     reachability::Reason,
 };
@@ -78,7 +78,7 @@ impl Addresses {
     }
 
     /// Takes the addresses of a direct connection. Only peers that this node has chosen count as observers.
-    pub(crate) fn handle_link(&mut self, now: Instant, peer: PeerId, link: &Link) {
+    pub(crate) fn handle_link(&mut self, now: Instant, peer: PeerId, link: &PeerLink) {
         let Some(local) = link.local else { return };
         if self.interfaces.len() < MAX_LISTENERS && !self.interfaces.contains_key(&local.ip()) {
             self.interfaces.insert(local.ip(), now.saturating_add(RETEST));
@@ -244,7 +244,7 @@ impl Addresses {
     /// The local port and the addresses for a punch with a peer of `scope` behind `relay`, the likeliest first.
     ///
     /// One observer suffices here, because a wrong address only makes the punch fail.
-    pub(crate) fn for_punch(&self, relay: &Link, scope: Scope) -> (u16, Vec<SocketAddr>) {
+    pub(crate) fn for_punch(&self, relay: &PeerLink, scope: Scope) -> (u16, Vec<SocketAddr>) {
         let shared = relay.local.map(|local| local.port()).filter(|port| self.is_shared(*port));
         let port = shared.unwrap_or_else(|| self.shared_port());
         let mut addrs = Vec::new();

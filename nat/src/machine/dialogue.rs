@@ -13,7 +13,7 @@ use septa_core::{
 use super::Nat;
 use crate::{
     autonat::{self, DIAL_BACK, DIAL_REQUEST},
-    context::Link,
+    context::PeerLink,
     dcutr::DCUTR,
     event::Event,
     relay::{self, HOP, STOP},
@@ -149,7 +149,7 @@ impl Protocol for Nat {
         if (arrival.role, arrival.path) == (Role::Dialer, Path::Direct) && !self.addresses.is_observed() {
             self.observation_due.get_or_insert(self.cx.after(IDENTIFY_TIMEOUT));
         }
-        self.cx.peers.insert(peer, Link::new(arrival));
+        self.cx.peers.insert(peer, PeerLink::new(arrival));
         self.handle_link(peer, true);
         self.circuits.handle_connected(&peer);
         self.punches.handle_connected(&mut self.cx, peer);

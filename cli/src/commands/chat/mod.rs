@@ -24,7 +24,7 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use super::relays;
 use crate::{
     args::{self, ChatArgs},
-    context::World,
+    context::Context,
     failure::Failure,
     own_sockets::own_sockets,
     signals,
@@ -47,31 +47,31 @@ const HELP: [&str; 5] = [
 ];
 
 /// Publishes the lines of standard input and prints those of others, until the input ends.
-pub(crate) async fn run(world: &World, args: ChatArgs) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, args: ChatArgs) -> Result<(), Failure> {
     let is_dialable = |address: &Multiaddr| super::is_dialable(address) || address.to_string().starts_with("/dnsaddr/");
     if let Some(address) = args.address.iter().find(|address| !is_dialable(address)) {
         return Err(Failure::usage(format_args!(
             "{address} is neither a plain TCP address, a relayed one nor /dnsaddr"
         )));
     }
-    let builder = world.node(world.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
-    let node = world.build_node(args.relays.configure(builder))?;
+    let builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
+    let node = context.build_node(args.relays.configure(builder))?;
     let (mut events, mut paths) = (node.events(), relays::path_events(&node));
     for address in &args.listen {
         let address =
             node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
-        world.output.json_only(|| json!({ "event": "listening", "address": address.to_string() }));
+        context.output.json_only(|| json!({ "event": "listening", "address": address.to_string() }));
     }
     let relayed = args.relays.reserve(&node).await?;
     for address in &relayed {
-        world.output.json_only(|| json!({ "event": "listening", "address": address.to_string() }));
+        context.output.json_only(|| json!({ "event": "listening", "address": address.to_string() }));
     }
     let has_addresses = !args.address.is_empty();
     let mesh = Mesh::builder(&node).mdns(!args.no_mdns).bootstrap(args.address).build();
     let mesh = mesh.map_err(|error| Failure::new(error, "report this as a bug in septa"))?;
     let invitations = invitations(&node, &args.topic, relayed).await;
     let nick = args.nick.unwrap_or_else(login_name);
-    let room = Room::join(&node, &mesh, &args.topic, nick, invitations, Screen::new(world.output))?;
+    let room = Room::join(&node, &mesh, &args.topic, nick, invitations, Screen::new(context.output))?;
     // Those in other networks cannot find this chat by themselves.
     if !args.relays.relay.is_empty() {
         room.invite();

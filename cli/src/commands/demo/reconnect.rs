@@ -20,7 +20,7 @@ use tokio::{
 };
 
 use super::{ECHO, works_or};
-use crate::{commands::ping::milliseconds, context::World, echo, failure::Failure, output::Output};
+use crate::{commands::ping::milliseconds, context::Context, echo, failure::Failure, output::Output};
 
 /// Shorter than the default of one second, because a person is watching.
 pub(super) const BACKOFF: Backoff =
@@ -32,8 +32,8 @@ const COMPLETE: [&str; 8] =
     ["connecting", "opened", "established", "closed", "backoff", "connecting", "opened", "established"];
 
 /// Lets `alice` keep the peer at `address`, cuts the connection between them, and waits until they have reconnected.
-pub(super) async fn show(world: &World, alice: &Node, bob: PeerId, address: &Multiaddr) -> Result<Value, Failure> {
-    let output = world.output;
+pub(super) async fn show(context: &Context, alice: &Node, bob: PeerId, address: &Multiaddr) -> Result<Value, Failure> {
+    let output = context.output;
     let target = address.socket_addr().ok_or_else(|| lost("the address has no port"))?;
     let proxy = Proxy::start(target).await.map_err(|error| works_or(&error))?;
     let events = alice.subscribe(EventFilter::new().peer(bob));
@@ -43,14 +43,14 @@ pub(super) async fn show(world: &World, alice: &Node, bob: PeerId, address: &Mul
         Watch { events, node: alice.clone(), output, start: None, told: Vec::new(), backoff: Duration::ZERO };
     alice.add_peer(bob, &[proxy.address()], Intent::Persistent).map_err(|error| works_or(&error))?;
     watch.until(PeerState::Established).await?;
-    exchange(world, alice, bob).await?;
+    exchange(context, alice, bob).await?;
 
     output.note("the TCP connection between them is cut:");
     watch.cut(&proxy);
     watch.until(PeerState::Backoff).await?;
     let back = watch.until(PeerState::Established).await?;
 
-    exchange(world, alice, bob).await?;
+    exchange(context, alice, bob).await?;
     let lost_events = watch.check()?;
     output.note(format_args!(
         "{} events, {lost_events} lost; {} MiB echoed over the new connection and compared",
@@ -71,9 +71,9 @@ pub(super) async fn show(world: &World, alice: &Node, bob: PeerId, address: &Mul
 }
 
 /// Sends bytes to the peer and compares what comes back.
-async fn exchange(world: &World, alice: &Node, bob: PeerId) -> Result<(), Failure> {
+async fn exchange(context: &Context, alice: &Node, bob: PeerId) -> Result<(), Failure> {
     let connection = alice.connection(&bob).ok_or_else(|| lost("the connection has closed"))?;
-    echo::run(&connection, &ECHO, BYTES, 1, world.seed(), &AtomicU64::new(0)).await.map(drop)
+    echo::run(&connection, &ECHO, BYTES, 1, context.seed(), &AtomicU64::new(0)).await.map(drop)
 }
 
 /// Observes the events that the dialer's node reports about its peer.

@@ -7,7 +7,7 @@ use septa_core::PeerId;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{Link, read};
+use super::{ServiceClient, read};
 use crate::{
     args::FollowArgs,
     failure::Failure,
@@ -33,7 +33,7 @@ struct Publisher {
     key: String,
 }
 
-pub(super) async fn follow(link: &mut Link<'_>, args: FollowArgs, output: Output) -> Result<(), Failure> {
+pub(super) async fn follow(link: &mut ServiceClient<'_>, args: FollowArgs, output: Output) -> Result<(), Failure> {
     let Some(key) = args.key else { return list(link, output).await };
     let answer = link.call(Action::Follow(key, args.address)).await?;
     let Followed { registry, key, name, packages, .. } = read(&answer)?;
@@ -47,7 +47,7 @@ pub(super) async fn follow(link: &mut Link<'_>, args: FollowArgs, output: Output
     Ok(())
 }
 
-async fn list(link: &mut Link<'_>, output: Output) -> Result<(), Failure> {
+async fn list(link: &mut ServiceClient<'_>, output: Output) -> Result<(), Failure> {
     let answer = link.call(Action::List).await?;
     let mut text = format!("your key: {}", read::<PeerId>(&answer["key"])?);
     for Followed { follow, publishers, conflicts, .. } in read::<Vec<_>>(&answer["registries"])? {
@@ -59,12 +59,12 @@ async fn list(link: &mut Link<'_>, output: Output) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(super) async fn unfollow(link: &mut Link<'_>, key: PeerId, output: Output) -> Result<(), Failure> {
+pub(super) async fn unfollow(link: &mut ServiceClient<'_>, key: PeerId, output: Output) -> Result<(), Failure> {
     output.result(format!("not following {key}"), link.call(Action::Unfollow(key)).await?);
     Ok(())
 }
 
-pub(super) async fn search(link: &mut Link<'_>, query: String, output: Output) -> Result<(), Failure> {
+pub(super) async fn search(link: &mut ServiceClient<'_>, query: String, output: Output) -> Result<(), Failure> {
     let answer = link.call(Action::Search(query)).await?;
     let hits: Vec<Listed> = read(&answer["packages"])?;
     let row = |Listed { entry, description, .. }| {
@@ -78,7 +78,7 @@ pub(super) async fn search(link: &mut Link<'_>, query: String, output: Output) -
     Ok(())
 }
 
-pub(super) async fn subscribe(link: &mut Link<'_>, output: Output) -> Result<(), Failure> {
+pub(super) async fn subscribe(link: &mut ServiceClient<'_>, output: Output) -> Result<(), Failure> {
     let (mut seen, mut has_begun) = (BTreeSet::new(), false);
     let print = |event| match event {
         Event::Release(release) if seen.insert((release.entry.registry, release.entry.to_string())) && has_begun => {

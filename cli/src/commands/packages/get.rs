@@ -5,7 +5,7 @@ use std::{fs::File, mem, path, time::Duration};
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::{Link, read};
+use super::{ServiceClient, read};
 use crate::{
     args::GetArgs,
     failure::Failure,
@@ -18,7 +18,7 @@ use crate::{
 const RETRY: Duration = Duration::from_millis(50);
 
 /// Fetches all releases of the project. The lock file changes only after they have arrived.
-pub(super) async fn run(link: &mut Link<'_>, args: GetArgs, output: Output) -> Result<(), Failure> {
+pub(super) async fn run(link: &mut ServiceClient<'_>, args: GetArgs, output: Output) -> Result<(), Failure> {
     let _project = lock_project().await;
     let (old, has_names) = (LockFile::read()?, !args.packages.is_empty());
     let lock = if has_names {

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use crate::{
     args::HomeArgs,
     bar::Bar,
-    context::World,
+    context::Context,
     control::{self, Outcome, Request, Server, Socket, Target},
     failure::Failure,
     output::warn,
@@ -27,18 +27,18 @@ const LEAD: Duration = Duration::from_millis(200);
 /// The least time that another process has to start, stop or show a sign of life.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-pub(super) struct Link<'a> {
-    world: &'a World,
+pub(super) struct ServiceClient<'a> {
+    context: &'a Context,
     options: Options,
     registry: Option<PeerId>,
     timeout: Duration,
     own: Option<(Arc<Service>, Server)>,
 }
 
-impl<'a> Link<'a> {
+impl<'a> ServiceClient<'a> {
     /// Reads the settings. The first call finds or starts the node.
-    pub(super) fn new(world: &'a World, args: &HomeArgs, registry: Option<PeerId>) -> Result<Self, Failure> {
-        Ok(Self { world, options: settings::of_command(args.flags())?, registry, timeout: args.timeout, own: None })
+    pub(super) fn new(context: &'a Context, args: &HomeArgs, registry: Option<PeerId>) -> Result<Self, Failure> {
+        Ok(Self { context, options: settings::of_command(args.flags())?, registry, timeout: args.timeout, own: None })
     }
 
     /// Makes a call, and shows its warnings and progress.
@@ -49,7 +49,7 @@ impl<'a> Link<'a> {
     /// Works like [`call`](Self::call), and hands the other events to `hear`.
     pub(super) async fn watch(&mut self, action: Action, mut hear: impl FnMut(Event)) -> Result<Value, Failure> {
         let call = Call { action, registry: self.registry, group: self.options.group(), timeout: self.timeout };
-        let (bar, mut heard_at) = (Bar::new(self.world.output), Instant::now());
+        let (bar, mut heard_at) = (Bar::new(self.context.output), Instant::now());
         loop {
             let show = |event| {
                 heard_at = Instant::now();
@@ -74,7 +74,7 @@ impl<'a> Link<'a> {
         if self.own.is_none()
             && let Some(socket) = claim(&self.options.home).await?
         {
-            let service = Service::start(self.world, self.options.clone()).await?;
+            let service = Service::start(self.context, self.options.clone()).await?;
             self.own = Some((service.clone(), Server::start(socket, Target::of_packages(service))));
         }
         if let Some((service, _)) = &self.own {

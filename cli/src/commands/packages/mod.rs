@@ -11,17 +11,17 @@ use serde_json::Value;
 
 use crate::{
     args::{HomeArgs, PackageCommand},
-    context::World,
+    context::Context,
     failure::Failure,
     signals,
 };
-use link::Link;
+use link::ServiceClient;
 pub(super) use link::take_over;
 
 /// Runs a command against the node of its home folder.
-pub(crate) async fn run(world: &World, command: PackageCommand) -> Result<(), Failure> {
-    let ((node, registry), output) = (scope(&command), world.output);
-    let link = &mut Link::new(world, node, registry)?;
+pub(crate) async fn run(context: &Context, command: PackageCommand) -> Result<(), Failure> {
+    let ((node, registry), output) = (scope(&command), context.output);
+    let link = &mut ServiceClient::new(context, node, registry)?;
     let is_endless = matches!(command, PackageCommand::Subscribe(_));
     let work = async {
         match command {

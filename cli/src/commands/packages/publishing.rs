@@ -6,7 +6,7 @@ use indicatif::DecimalBytes;
 use septa_core::PeerId;
 use septa_driver::registry::Name;
 
-use super::{Link, read};
+use super::{ServiceClient, read};
 use crate::{
     args::{AdmitArgs, PublishArgs, YankArgs},
     failure::Failure,
@@ -14,7 +14,7 @@ use crate::{
     packages::{Action, Crate, Listed, Manifest, Publication, Text},
 };
 
-pub(super) async fn publish(link: &mut Link<'_>, args: PublishArgs, output: Output) -> Result<(), Failure> {
+pub(super) async fn publish(link: &mut ServiceClient<'_>, args: PublishArgs, output: Output) -> Result<(), Failure> {
     let answer = link.call(Action::Publish(publication(args)?)).await?;
     let (Listed { entry, .. }, follow) = (read(&answer["release"])?, read::<String>(&answer["follow"])?);
     let copied = if answer["copies"] == 0 { "" } else { ", and another node has a copy" };
@@ -76,14 +76,14 @@ fn login_name() -> Option<Name> {
     name.or_else(|| name_of(&env::home_dir()?).ok())
 }
 
-pub(super) async fn yank(link: &mut Link<'_>, args: YankArgs, output: Output) -> Result<(), Failure> {
+pub(super) async fn yank(link: &mut ServiceClient<'_>, args: YankArgs, output: Output) -> Result<(), Failure> {
     let (package, version) = args.release;
     output.result(format!("yanked {package}@{version}"), link.call(Action::Yank(Text(package), Text(version))).await?);
     Ok(())
 }
 
 pub(super) async fn admit(
-    link: &mut Link<'_>,
+    link: &mut ServiceClient<'_>,
     AdmitArgs { name, key }: AdmitArgs,
     output: Output,
 ) -> Result<(), Failure> {
@@ -91,7 +91,7 @@ pub(super) async fn admit(
     Ok(())
 }
 
-pub(super) async fn remove(link: &mut Link<'_>, key: PeerId, output: Output) -> Result<(), Failure> {
+pub(super) async fn remove(link: &mut ServiceClient<'_>, key: PeerId, output: Output) -> Result<(), Failure> {
     output.result(format!("removed {key}"), link.call(Action::Remove(key)).await?);
     Ok(())
 }

@@ -13,13 +13,13 @@ use septa_driver::{
     offer::Stage,
 };
 
-use crate::{args::NetworkArgs, context::World, failure::Failure};
+use crate::{args::NetworkArgs, context::Context, failure::Failure};
 
 /// How often the state of a transfer is shown.
 const TICK: Duration = Duration::from_millis(50);
 
-async fn start(world: &World, builder: NodeBuilder, network: &NetworkArgs) -> Result<Node, Failure> {
-    let node = world.build_node(builder)?;
+async fn start(context: &Context, builder: NodeBuilder, network: &NetworkArgs) -> Result<Node, Failure> {
+    let node = context.build_node(builder)?;
     for address in &network.listen {
         node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
     }

@@ -20,16 +20,16 @@ use crate::{
     args::RecvArgs,
     bar::Bar,
     commands::relays::{next_limited, path_events},
-    context::World,
+    context::Context,
     failure::Failure,
     output::{Output, untrusted},
     signals::{self, Stop},
 };
 
 /// Finds the sender of a code, and saves its file or folder.
-pub(crate) async fn run(world: &World, args: RecvArgs) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, args: RecvArgs) -> Result<(), Failure> {
     tokio::select! {
-        outcome = receive(world, args) => outcome,
+        outcome = receive(context, args) => outcome,
         // A closed output is a failure, too: exit code 0 would claim that the files have arrived.
         by = signals::stop_requested() => {
             Err(Failure::new(if by == Stop::Signal { "interrupted" } else { "the output was closed" }, failure::RESUME))
@@ -37,12 +37,12 @@ pub(crate) async fn run(world: &World, args: RecvArgs) -> Result<(), Failure> {
     }
 }
 
-async fn receive(world: &World, args: RecvArgs) -> Result<(), Failure> {
+async fn receive(context: &Context, args: RecvArgs) -> Result<(), Failure> {
     let (code, address) = args.code_and_address().map_err(Failure::usage)?;
-    let node = start(world, world.node(world.identity(None)?, None)?, &args.network).await?;
+    let node = start(context, context.node(context.identity(None)?, None)?, &args.network).await?;
     let mut paths = path_events(&node);
     tokio::select! {
-        outcome = receive_on(&node, world.output, &code, address, &args) => outcome,
+        outcome = receive_on(&node, context.output, &code, address, &args) => outcome,
         failure = next_limited(&node, &mut paths) => Err(failure),
     }
 }

@@ -10,7 +10,7 @@ use crate::{
     args::SendArgs,
     bar::Bar,
     commands::relays::{next_limited, path_events},
-    context::World,
+    context::Context,
     failure::Failure,
     output::{Output, warn},
     own_sockets::own_sockets,
@@ -18,13 +18,16 @@ use crate::{
 };
 
 /// Prints a code, and serves the path until a receiver has it.
-pub(crate) async fn run(world: &World, SendArgs { path, relays, identity, network }: SendArgs) -> Result<(), Failure> {
+pub(crate) async fn run(
+    context: &Context,
+    SendArgs { path, relays, identity, network }: SendArgs,
+) -> Result<(), Failure> {
     let real = path.canonicalize();
     let real = real.map_err(|error| Failure::new(format_args!("cannot read {path:?}: {error}"), "check the path"))?;
     // A link keeps its own name, and `.` gets that of the folder.
     let name = path.file_name().or(real.file_name()).unwrap_or_default().to_string_lossy();
-    let builder = relays.configure(world.node(world.identity(identity.as_deref())?, None)?);
-    let (node, code) = (start(world, builder, &network).await?, Code::generate(world.seed()));
+    let builder = relays.configure(context.node(context.identity(identity.as_deref())?, None)?);
+    let (node, code) = (start(context, builder, &network).await?, Code::generate(context.seed()));
     let (mut paths, relayed) = (path_events(&node), relays.reserve(&node).await?);
     let sending = Sending::open(&node, &code, &name).await.map_err(failure::of_sender)?;
     let sending = if network.no_mdns { sending } else { sending.with_mdns() };
@@ -40,11 +43,11 @@ pub(crate) async fn run(world: &World, SendArgs { path, relays, identity, networ
         text += &format!("  septa recv {code}\n\nIf that finds no sender:\n\n");
     }
     text.extend(addresses.iter().map(|address| format!("  septa recv {code} {address}\n")));
-    world
+    context
         .output
         .result(text, json!({ "event": "offered", "code": code.to_string(), "name": name, "addresses": addresses }));
 
-    let mut screen = Screen { output: world.output, bar: Bar::new(world.output), is_ready: false, receivers: 0 };
+    let mut screen = Screen { output: context.output, bar: Bar::new(context.output), is_ready: false, receivers: 0 };
     let report_relays = async {
         loop {
             warn(format_args!("a receiver cannot be served: {}", next_limited(&node, &mut paths).await));
@@ -61,7 +64,7 @@ pub(crate) async fn run(world: &World, SendArgs { path, relays, identity, networ
     }
     let (info, id) = (outcome?, id(sending.offer().stage));
     let json = json!({ "ok": true, "event": "sent", "name": name, "id": id, "bytes": info.size, "files": info.files });
-    world.output.result(format_args!("Sent {name} ({}).", amount(info)), json);
+    context.output.result(format_args!("Sent {name} ({}).", amount(info)), json);
     Ok(())
 }
 

@@ -25,7 +25,7 @@ use tokio::{
 
 use super::{Book, MAX_SUBSCRIPTIONS, Service, book_failure, content_failure};
 use crate::{
-    context::{SHUTDOWN, World},
+    context::{Context, SHUTDOWN},
     failure::Failure,
     identity_file,
     packages::{Home, state::State},
@@ -63,13 +63,13 @@ impl Options {
 
 impl Service {
     /// Starts the node of a home folder. The caller holds the folder's socket.
-    pub(crate) async fn start(world: &World, mut options: Options) -> Result<Arc<Self>, Failure> {
+    pub(crate) async fn start(context: &Context, mut options: Options) -> Result<Arc<Self>, Failure> {
         let home = &options.home;
         let book = Arc::new(Book::open(home.book()).map_err(book_failure)?);
         let mut state = State::read(home)?;
         options.key = home.group_key(options.key.as_ref())?;
         let identity = options.identity.as_deref().map_or_else(|| home.identity(), identity_file::load)?;
-        let node = world.start_node(world.node(identity, None)?.storage(book.clone())).await?;
+        let node = context.start_node(context.node(identity, None)?.storage(book.clone())).await?;
         let port = listen(&node, &options.listen, state.port).await?;
         state.change(home, |state| (state.port, state.keep) = (port, options.keep.or(state.keep)))?;
 

@@ -37,7 +37,7 @@ pub(super) struct Services {
 
 /// A result that a service reports to the host.
 #[derive(Debug)]
-pub(super) enum News {
+pub(super) enum ServiceEvent {
     /// The peer has sent new identify information.
     Identified(Box<Received>),
     Pinged(Result<Duration, PingError>),
@@ -127,7 +127,12 @@ impl Services {
     }
 
     /// The peer has not agreed on the protocol of a service's stream.
-    pub(super) fn refused(&mut self, connection: &mut Connection, id: StreamId, reason: RefuseReason) -> Option<News> {
+    pub(super) fn refused(
+        &mut self,
+        connection: &mut Connection,
+        id: StreamId,
+        reason: RefuseReason,
+    ) -> Option<ServiceEvent> {
         connection.stream(id).release();
         let is_unsupported = reason == RefuseReason::Unsupported;
         let done = self.tasks.get(&id)?.refused(reason);
@@ -136,12 +141,12 @@ impl Services {
                 self.push.finished(PushOutcome::Unsupported);
                 None
             }
-            news => news,
+            event => event,
         }
     }
 
     /// Continues a stream that became ready, or whose deadline has passed.
-    pub(super) fn advance(&mut self, connection: &mut Connection, now: Instant, id: StreamId) -> Option<News> {
+    pub(super) fn advance(&mut self, connection: &mut Connection, now: Instant, id: StreamId) -> Option<ServiceEvent> {
         let done = self.tasks.get_mut(&id)?.advance(connection, now, id)?;
         self.end(id, done)
     }
@@ -153,14 +158,14 @@ impl Services {
     }
 
     /// Ends everything, since the connection has. Returns the result of an unfinished ping.
-    pub(super) fn close(&mut self, connection: &mut Connection) -> Option<News> {
+    pub(super) fn close(&mut self, connection: &mut Connection) -> Option<ServiceEvent> {
         let was_pinging = self.tasks.values().any(Task::is_ping);
         self.tasks.keys().for_each(|id| connection.stream(*id).release());
         (self.tasks, self.push) = Default::default();
-        was_pinging.then_some(News::Pinged(Err(PingError::Closed)))
+        was_pinging.then_some(ServiceEvent::Pinged(Err(PingError::Closed)))
     }
 
-    fn end(&mut self, id: StreamId, done: Done) -> Option<News> {
+    fn end(&mut self, id: StreamId, done: Done) -> Option<ServiceEvent> {
         let task = self.tasks.remove(&id)?;
         self.tasks.give_back_if_empty();
         if task.is_inbound() {
@@ -172,7 +177,7 @@ impl Services {
                 self.push.finished(outcome);
                 None
             }
-            Done::Pinged(outcome) => Some(News::Pinged(outcome)),
+            Done::Pinged(outcome) => Some(ServiceEvent::Pinged(outcome)),
             Done::Heard { ticket, received, is_push } => {
                 let remote = self.remote.get_or_insert_default();
                 let before = remote.revision();
@@ -181,7 +186,7 @@ impl Services {
                 } else {
                     remote.identified(ticket, &received)
                 }
-                (remote.revision() != before).then_some(News::Identified(received))
+                (remote.revision() != before).then_some(ServiceEvent::Identified(received))
             }
         }
     }

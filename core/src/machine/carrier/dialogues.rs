@@ -10,7 +10,7 @@ use super::{
     conversation::{Conversation, Turn},
     form::{Context, Form, Input, OPEN_RETRY},
     inbound::Inbound,
-    schedule::{Deadlines, Turns},
+    schedule::{Deadlines, UniqueQueue},
 };
 use crate::{
     Instant, PeerId, Role,
@@ -32,9 +32,9 @@ pub(super) struct Dialogues {
     by_stream: BTreeMap<StreamId, DialogueId>,
     deadlines: Deadlines<DialogueId>,
     retries: Deadlines<DialogueId>,
-    ready: Turns<DialogueId>,
+    ready: UniqueQueue<DialogueId>,
     /// Dialogues that wait for the application to take events.
-    stalled: Turns<DialogueId>,
+    stalled: UniqueQueue<DialogueId>,
 }
 
 impl<M: Dialogue> Form<M> for Dialogues {

@@ -16,7 +16,7 @@ use super::{
     form::{Context, Form, Input, OPEN_RETRY},
     inbound::Inbound,
     lane::{Lane, Outbound},
-    schedule::{Deadlines, Turns},
+    schedule::{Deadlines, UniqueQueue},
 };
 use crate::{
     ConnectionId, Instant, PeerId,
@@ -45,8 +45,8 @@ pub(super) struct Lanes {
     parked_until: Deadlines<ConnectionId>,
     reopen_at: Deadlines<Peer>,
     /// Lanes that may have input for the machine. They keep their order while the application has no room.
-    readers: Turns<Peer>,
-    writers: Turns<Peer>,
+    readers: UniqueQueue<Peer>,
+    writers: UniqueQueue<Peer>,
     out: Out,
 }
 

@@ -5,18 +5,18 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use crate::Instant;
 
 /// A first-in, first-out queue without duplicates.
-pub(super) struct Turns<K> {
+pub(super) struct UniqueQueue<K> {
     order: VecDeque<K>,
     queued: BTreeSet<K>,
 }
 
-impl<K> Default for Turns<K> {
+impl<K> Default for UniqueQueue<K> {
     fn default() -> Self {
         Self { order: VecDeque::new(), queued: BTreeSet::new() }
     }
 }
 
-impl<K: Copy + Ord> Turns<K> {
+impl<K: Copy + Ord> UniqueQueue<K> {
     pub(super) fn push(&mut self, key: K) {
         if self.queued.insert(key) {
             self.order.push_back(key);

@@ -24,7 +24,7 @@ use crate::{
     machine::{Arrival, Dialogue, Exchange, Machine, Peer, Protocol, Wish},
     node::{DialFailure, Dialed},
 };
-use network::{Due, Form, Link, Network};
+use network::{Due, Form, Network, SwarmLink};
 use uplink::Uplink;
 
 /// Time between dials of a kept peer.
@@ -181,7 +181,7 @@ impl<M: Protocol> Swarm<M> {
         for (end, other, role) in [(near, far, Role::Dialer), (far, near, Role::Listener)] {
             let arrival = Arrival { id: net.ids[other.0], ..arrival(other.0, role, *links_made) };
             let (node, latency) = (&mut net.nodes[end.0], (net.latency)(end.0, other.0));
-            node.links[end.1.index()] = Some(Link { other, number: *links_made, latency, last_heard: net.now });
+            node.links[end.1.index()] = Some(SwarmLink { other, number: *links_made, latency, last_heard: net.now });
             node.peers.insert(arrival.id, end.1);
             node.dialing.remove(&arrival.id);
             machines[end.0].handle_connected(net.now, &arrival);

@@ -44,7 +44,7 @@ pub fn arrival(node: usize, role: Role, link: u64) -> Arrival {
 /// One end of a link: a node, and its name for the other end.
 pub(super) type End = (usize, Peer);
 
-pub(super) struct Link {
+pub(super) struct SwarmLink {
     pub(super) other: End,
     /// Tells this link from earlier ones in its place.
     pub(super) number: u64,
@@ -54,7 +54,7 @@ pub(super) struct Link {
 
 #[derive(Default)]
 pub(super) struct Node {
-    pub(super) links: Vec<Option<Link>>,
+    pub(super) links: Vec<Option<SwarmLink>>,
     pub(super) free: Vec<Peer>,
     pub(super) peers: BTreeMap<PeerId, Peer>,
     /// Running dials, and whether the machine waits for the outcome.
@@ -134,7 +134,7 @@ impl Network {
         self.numbers.get(peer).copied()
     }
 
-    pub(super) fn link(&mut self, (node, peer): End) -> Option<&mut Link> {
+    pub(super) fn link(&mut self, (node, peer): End) -> Option<&mut SwarmLink> {
         self.nodes[node].links.get_mut(peer.index())?.as_mut()
     }
 
@@ -171,7 +171,7 @@ impl Network {
     }
 
     pub(super) fn send_after(&mut self, wait: Duration, from: End, packet: Packet) {
-        let Some(&mut Link { other, number, latency, .. }) = self.link(from) else { return };
+        let Some(&mut SwarmLink { other, number, latency, .. }) = self.link(from) else { return };
         self.schedule(wait + latency, Due::Packet { to: other, link: number, packet });
     }
 

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use super::{Step::*, *};
+use super::{TaskStep::*, *};
 
 /// The size of the buffer that output is framed into.
 const BUFFER: usize = 4 * BULK;
@@ -60,7 +60,7 @@ impl Scenario {
     }
 
     /// Writes and frames under one lock, like `Stream::send`.
-    fn handle_sends(&mut self, length: usize) -> Step {
+    fn handle_sends(&mut self, length: usize) -> TaskStep {
         self.core.output += length;
         self.frames()
     }
@@ -74,13 +74,13 @@ impl Scenario {
         self.wakes(Schedule::commanded)
     }
 
-    fn frames(&mut self) -> Step {
+    fn frames(&mut self) -> TaskStep {
         let length = self.core.output.min(BUFFER);
         self.core.output -= length;
         self.schedule.framed(&self.core, length)
     }
 
-    fn task_reads(&mut self, step: Step, input: Input) -> Step {
+    fn task_reads(&mut self, step: TaskStep, input: Input) -> TaskStep {
         self.schedule.read(&self.core, step, input)
     }
 

@@ -9,26 +9,26 @@ use std::{
 use bytes::Bytes;
 use septa_core::{Instant, PeerId, channel::Payload};
 
-use super::{super::RequestError, Asker, Asking, Gone, State, link::LinkTask, links::CallId};
+use super::{super::RequestError, Asking, Gone, OutboundRequests, State, link::LinkTask, links::CallId};
 use crate::time::Watch;
 
 /// A caller that waits for room, and then for its answer.
 struct Call<'a> {
-    asker: &'a Arc<Asker>,
+    outbound: &'a Arc<OutboundRequests>,
     asking: Arc<Asking>,
     place: Option<u64>,
     asked: Option<CallId>,
 }
 
 pub(super) async fn request(
-    asker: &Arc<Asker>,
+    outbound: &Arc<OutboundRequests>,
     peer: PeerId,
     body: Payload<'_>,
     deadline: Instant,
 ) -> Result<Bytes, RequestError> {
-    let mut watch = Watch::new(&**asker.setup.node.runtime());
+    let mut watch = Watch::new(&**outbound.setup.node.runtime());
     loop {
-        let mut call = Call { asker, asking: asker.asking(peer)?, place: None, asked: None };
+        let mut call = Call { outbound, asking: outbound.asking(peer)?, place: None, asked: None };
         match watch.within(deadline, poll_fn(|cx| call.poll(cx, body, deadline))).await {
             Some(Ok(result)) => return result,
             Some(Err(Gone)) => {}
@@ -44,7 +44,7 @@ impl Call<'_> {
         body: Payload<'_>,
         deadline: Instant,
     ) -> Poll<Result<Result<Bytes, RequestError>, Gone>> {
-        let now = self.asker.setup.now();
+        let now = self.outbound.setup.now();
         let asking = self.asking.clone();
         let (outcome, begun) = asking.with(now, |state| {
             let outcome = match self.asked {
@@ -54,7 +54,7 @@ impl Call<'_> {
             (outcome, state.links.take_begun())
         });
         if let Some(begun) = begun {
-            self.asker.setup.node.spawn("requests to a peer", LinkTask::new(self.asker, &asking, &begun).run());
+            self.outbound.setup.node.spawn("requests to a peer", LinkTask::new(self.outbound, &asking, &begun).run());
         }
         outcome
     }
@@ -72,7 +72,7 @@ impl Call<'_> {
             return Poll::Ready(Err(Gone));
         }
         if state.closed {
-            return Poll::Ready(Ok(Err(self.asker.closed_error())));
+            return Poll::Ready(Ok(Err(self.outbound.closed_error())));
         }
         state.links.prepare();
         if state.waiting.is_first(self.place) {
@@ -91,15 +91,15 @@ impl Call<'_> {
     fn poll_answer(&mut self, state: &mut State, id: CallId, cx: &Context<'_>) -> Poll<Result<Bytes, RequestError>> {
         state.links.poll_answer(id, cx).map(|answer| {
             self.asked = None;
-            answer.unwrap_or_else(|| Err(self.asker.closed_error()))
+            answer.unwrap_or_else(|| Err(self.outbound.closed_error()))
         })
     }
 
     /// Returns the result once the deadline has passed.
     fn expire(&mut self) -> Result<Bytes, RequestError> {
         let peer = self.asking.peer;
-        let now = self.asker.setup.now();
-        let is_connected = self.asker.setup.node.connection(&peer).is_some();
+        let now = self.outbound.setup.now();
+        let is_connected = self.outbound.setup.node.connection(&peer).is_some();
         // Settling first makes a request in flight count as timed out, not as cancelled.
         self.asking.with(now, |_| {});
         self.asking.with(now, |state| match self.asked.take() {
@@ -112,7 +112,7 @@ impl Call<'_> {
 
 impl Drop for Call<'_> {
     fn drop(&mut self) {
-        let is_over = self.asking.with(self.asker.setup.now(), |state| {
+        let is_over = self.asking.with(self.outbound.setup.now(), |state| {
             state.waiting.leave(&mut self.place);
             if let Some(id) = self.asked.take() {
                 state.links.take_answer(id);
@@ -120,7 +120,7 @@ impl Drop for Call<'_> {
             state.is_over()
         });
         if is_over {
-            self.asker.retire(&self.asking);
+            self.outbound.retire(&self.asking);
         }
     }
 }

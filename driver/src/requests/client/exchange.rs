@@ -24,7 +24,7 @@ use super::{
         setup::ROUNDS,
         transmit::write,
     },
-    Asker, Asking, Gone,
+    Asking, Gone, OutboundRequests,
 };
 use crate::{
     connection::Stream,
@@ -62,7 +62,7 @@ impl Exchanges {
 
 /// A caller: first in the queue, then active.
 struct Turn<'a> {
-    asker: &'a Arc<Asker>,
+    outbound: &'a Arc<OutboundRequests>,
     asking: Arc<Asking>,
     place: Option<u64>,
     is_under_way: bool,
@@ -70,23 +70,23 @@ struct Turn<'a> {
 }
 
 pub(super) async fn request(
-    asker: &Arc<Asker>,
+    outbound: &Arc<OutboundRequests>,
     peer: PeerId,
     body: Payload<'_>,
     deadline: Instant,
 ) -> Result<Bytes, RequestError> {
-    let mut watch = Watch::new(&**asker.setup.node.runtime());
+    let mut watch = Watch::new(&**outbound.setup.node.runtime());
     let mut is_connected = false;
     loop {
-        let mut turn = Turn { asker, asking: asker.asking(peer)?, place: None, is_under_way: false, key: None };
+        let mut turn = Turn { outbound, asking: outbound.asking(peer)?, place: None, is_under_way: false, key: None };
         let asked = async {
-            let exchange = pin!(exchange(asker, peer, body, deadline, &mut is_connected));
+            let exchange = pin!(exchange(outbound, peer, body, deadline, &mut is_connected));
             turn.run(exchange).await
         };
         match watch.within(deadline, asked).await {
             Some(Ok(result)) => return result,
             Some(Err(Gone)) => {}
-            None if is_connected || asker.setup.node.connection(&peer).is_some() => {
+            None if is_connected || outbound.setup.node.connection(&peer).is_some() => {
                 return Err(RequestError::TimedOut { peer });
             }
             None => return Err(RequestError::NotConnected { peer }),
@@ -111,13 +111,13 @@ impl Turn<'_> {
 
     /// Ready once the request may start, or with the reason why it cannot.
     fn poll_turn(&mut self, cx: &Context<'_>) -> Poll<Result<Result<(), RequestError>, Gone>> {
-        let Self { asker, asking, place, is_under_way, key } = self;
-        asking.with(asker.setup.now(), |state| {
+        let Self { outbound, asking, place, is_under_way, key } = self;
+        asking.with(outbound.setup.now(), |state| {
             if state.gone {
                 return Poll::Ready(Err(Gone));
             }
             if state.closed {
-                return Poll::Ready(Ok(Err(asker.closed_error())));
+                return Poll::Ready(Ok(Err(outbound.closed_error())));
             }
             if !*is_under_way && state.exchanges.has_room() && state.waiting.is_first(*place) {
                 state.waiting.leave(place);
@@ -138,20 +138,20 @@ impl Turn<'_> {
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
-        let is_over = self.asking.with(self.asker.setup.now(), |state| {
+        let is_over = self.asking.with(self.outbound.setup.now(), |state| {
             state.waiting.leave(&mut self.place);
             state.exchanges.waiters.forget(self.key);
             state.exchanges.under_way -= usize::from(self.is_under_way);
             state.is_over()
         });
         if is_over {
-            self.asker.retire(&self.asking);
+            self.outbound.retire(&self.asking);
         }
     }
 }
 
 async fn exchange(
-    asker: &Arc<Asker>,
+    outbound: &Arc<OutboundRequests>,
     peer: PeerId,
     body: Payload<'_>,
     deadline: Instant,
@@ -159,18 +159,18 @@ async fn exchange(
 ) -> Result<Bytes, RequestError> {
     let mut except = None;
     let mut stream = loop {
-        let established = asker.setup.node.established(peer, except).await;
-        let connection = established.ok_or_else(|| asker.closed_error())?;
+        let established = outbound.setup.node.established(peer, except).await;
+        let connection = established.ok_or_else(|| outbound.closed_error())?;
         *is_connected = true;
-        match connection.open_stream(std::slice::from_ref(&asker.setup.protocol)).await {
+        match connection.open_stream(std::slice::from_ref(&outbound.setup.protocol)).await {
             Ok(stream) => break stream,
             Err(_) => (except, *is_connected) = (connection.id(), false),
         }
     };
-    stream.set_priority(asker.setup.options.priority);
-    let now = asker.setup.now();
+    stream.set_priority(outbound.setup.options.priority);
+    let now = outbound.setup.now();
     let left = deadline.saturating_duration_since(now);
-    let mut requester = Requester::new(&asker.setup.options.config, now, body, left)
+    let mut requester = Requester::new(&outbound.setup.options.config, now, body, left)
         .map_err(|error| RequestError::TooLong { peer, error })?;
     let (mut is_finished, mut has_begun) = (false, false);
     let unanswered = Unanswered(&stream);

@@ -14,7 +14,7 @@ use septa_core::{
 
 use super::{
     super::setup::{LINGER, ROUNDS},
-    Asker, Asking,
+    Asking, OutboundRequests,
     links::{Begun, LinkEnd},
 };
 use crate::{
@@ -26,7 +26,7 @@ use crate::{
 ///
 /// Dropping it, even before it has run, fails the stream's requests as lost.
 pub(super) struct LinkTask {
-    asker: Arc<Asker>,
+    outbound: Arc<OutboundRequests>,
     asking: Arc<Asking>,
     key: u64,
     except: Option<ConnectionId>,
@@ -39,8 +39,8 @@ impl Drop for LinkTask {
 }
 
 impl LinkTask {
-    pub(super) fn new(asker: &Arc<Asker>, asking: &Arc<Asking>, begun: &Begun) -> Self {
-        Self { asker: asker.clone(), asking: asking.clone(), key: begun.key, except: begun.except }
+    pub(super) fn new(outbound: &Arc<OutboundRequests>, asking: &Arc<Asking>, begun: &Begun) -> Self {
+        Self { outbound: outbound.clone(), asking: asking.clone(), key: begun.key, except: begun.except }
     }
 
     pub(super) async fn run(self) {
@@ -50,7 +50,7 @@ impl LinkTask {
         match end {
             LinkEnd::Done => {
                 let _ = stream.finish();
-                let runtime = &**self.asker.setup.node.runtime();
+                let runtime = &**self.outbound.setup.node.runtime();
                 linger(&stream, runtime, after(runtime, LINGER), true).await;
             }
             LinkEnd::Violation => stream.reset(codes::stream::PROTOCOL_VIOLATION),
@@ -61,19 +61,20 @@ impl LinkTask {
 
     /// Opens the stream. `None` if no caller needs it any more.
     async fn open(&self) -> Option<(Connection, Stream)> {
-        let Self { asker, asking, key, except } = self;
+        let Self { outbound, asking, key, except } = self;
         let mut except = *except;
         loop {
-            let Some(connection) = self.while_wanted(asker.setup.node.established(asking.peer, except)).await? else {
+            let Some(connection) = self.while_wanted(outbound.setup.node.established(asking.peer, except)).await?
+            else {
                 // The node has shut down. The task that accepts streams closes the answering side.
-                asker.close();
+                outbound.close();
                 return None;
             };
             except = connection.id();
-            let protocols = std::slice::from_ref(&asker.setup.protocol);
+            let protocols = std::slice::from_ref(&outbound.setup.protocol);
             if let Ok(mut stream) = self.while_wanted(connection.open_stream(protocols)).await? {
-                stream.set_priority(asker.setup.options.priority);
-                asking.with(asker.setup.now(), |state| state.links.opened(*key, connection.clone()));
+                stream.set_priority(outbound.setup.options.priority);
+                asking.with(outbound.setup.now(), |state| state.links.opened(*key, connection.clone()));
                 return Some((connection, stream));
             }
         }
@@ -82,7 +83,7 @@ impl LinkTask {
     async fn while_wanted<F: Future>(&self, future: F) -> Option<F::Output> {
         let mut future = pin!(future);
         poll_fn(|cx| {
-            let is_wanted = self.asking.with(self.asker.setup.now(), |state| {
+            let is_wanted = self.asking.with(self.outbound.setup.now(), |state| {
                 state.links.wait(self.key, cx);
                 !state.closed && state.waiting.len() > 0
             });
@@ -97,7 +98,7 @@ impl LinkTask {
         let mut is_over = false;
         poll_fn(|cx| {
             is_over = is_over || over.as_mut().poll(cx).is_ready();
-            let transmitted = self.asking.with(self.asker.setup.now(), |state| {
+            let transmitted = self.asking.with(self.outbound.setup.now(), |state| {
                 (!state.closed).then(|| state.links.transmit(self.key, cx, stream))
             });
             let Some(transmitted) = transmitted else { return Poll::Ready(LinkEnd::Lost) };
@@ -116,7 +117,7 @@ impl LinkTask {
         for _ in 0..ROUNDS {
             match stream.poll_read_chunk(cx) {
                 Poll::Ready(Ok(Some(chunk))) => {
-                    self.asking.with(self.asker.setup.now(), |state| state.links.received(self.key, chunk));
+                    self.asking.with(self.outbound.setup.now(), |state| state.links.received(self.key, chunk));
                 }
                 Poll::Ready(Err(ReadError::Refused(RefuseReason::Unsupported))) => {
                     return Poll::Ready(LinkEnd::Unsupported);
@@ -131,7 +132,7 @@ impl LinkTask {
 
     /// Ends the stream. The first call decides how.
     fn end(&self, end: LinkEnd) {
-        self.asking.with(self.asker.setup.now(), |state| state.links.end(self.key, end));
-        self.asker.retire(&self.asking);
+        self.asking.with(self.outbound.setup.now(), |state| state.links.end(self.key, end));
+        self.outbound.retire(&self.asking);
     }
 }

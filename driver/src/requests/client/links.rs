@@ -30,7 +30,7 @@ pub(super) type CallId = (u64, RequestId);
 /// One stream takes new requests. The others, whose connections are being replaced, only await answers.
 pub(super) struct Links {
     config: Config,
-    links: BTreeMap<u64, Link>,
+    links: BTreeMap<u64, MultiplexedStream>,
     last_key: u64,
     /// The stream that takes new requests.
     current: Option<u64>,
@@ -47,7 +47,7 @@ pub(super) struct Begun {
 }
 
 /// One stream and its task. It takes no requests until the stream is open.
-struct Link {
+struct MultiplexedStream {
     client: Client,
     /// Once the stream is open.
     connection: Option<Connection>,
@@ -96,7 +96,7 @@ impl Links {
         self.current().map(|link| link.client.stats()).unwrap_or_default()
     }
 
-    fn current(&self) -> Option<&Link> {
+    fn current(&self) -> Option<&MultiplexedStream> {
         self.links.get(&self.current?)
     }
 
@@ -108,7 +108,13 @@ impl Links {
         }
         let except = current.and_then(|link| link.connection.as_ref()?.id());
         self.last_key += 1;
-        let link = Link { client: Client::new(&self.config), connection: None, task: None, is_idle: false, end: None };
+        let link = MultiplexedStream {
+            client: Client::new(&self.config),
+            connection: None,
+            task: None,
+            is_idle: false,
+            end: None,
+        };
         self.links.insert(self.last_key, link);
         self.current = Some(self.last_key);
         self.begun = Some(Begun { key: self.last_key, except });
@@ -197,7 +203,7 @@ impl Links {
 
     /// Writes as much as the stream accepts. Ready, with the reason, once writing has ended for good.
     pub(super) fn transmit(&mut self, key: u64, cx: &mut Context<'_>, stream: &Stream) -> Poll<LinkEnd> {
-        if self.current == Some(key) && self.current().is_some_and(Link::is_giving_way) {
+        if self.current == Some(key) && self.current().is_some_and(MultiplexedStream::is_giving_way) {
             self.current = None;
         }
         let is_current = self.current == Some(key);
@@ -245,7 +251,7 @@ impl Caller {
     }
 }
 
-impl Link {
+impl MultiplexedStream {
     fn is_giving_way(&self) -> bool {
         self.connection.as_ref().is_some_and(Connection::is_giving_way)
     }

@@ -30,7 +30,7 @@ use super::{RequestError, RequestOptions, setup::Setup};
 use crate::{time::after, waiters::Woken};
 
 /// The requesting side of one protocol, shared by its handles and its tasks.
-pub(super) struct Asker {
+pub(super) struct OutboundRequests {
     pub(super) setup: Setup,
     is_closed: AtomicBool,
     peers: Mutex<BTreeMap<PeerId, Arc<Asking>>>,
@@ -59,19 +59,19 @@ struct State {
 struct Gone;
 
 pub(super) async fn request(
-    asker: &Arc<Asker>,
+    outbound: &Arc<OutboundRequests>,
     peer: PeerId,
     body: Payload<'_>,
     timeout: Duration,
 ) -> Result<Bytes, RequestError> {
-    let (len, max) = (body.as_bytes().len(), asker.setup.options.config.max_message_len);
+    let (len, max) = (body.as_bytes().len(), outbound.setup.options.config.max_message_len);
     if len > max {
         return Err(RequestError::TooLong { peer, error: TooLong { len, max } });
     }
-    let deadline = after(&**asker.setup.node.runtime(), timeout);
-    match asker.setup.mode {
-        Mode::Multiplexed => call::request(asker, peer, body, deadline).await,
-        Mode::Exchange => exchange::request(asker, peer, body, deadline).await,
+    let deadline = after(&**outbound.setup.node.runtime(), timeout);
+    match outbound.setup.mode {
+        Mode::Multiplexed => call::request(outbound, peer, body, deadline).await,
+        Mode::Exchange => exchange::request(outbound, peer, body, deadline).await,
     }
 }
 
@@ -145,7 +145,7 @@ impl State {
     }
 }
 
-impl Asker {
+impl OutboundRequests {
     pub(super) fn new(setup: Setup) -> Self {
         Self { setup, is_closed: AtomicBool::new(false), peers: Mutex::default() }
     }

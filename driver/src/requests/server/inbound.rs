@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// The answering side of one protocol, shared by its handles and its tasks.
-pub(in super::super) struct Answerer {
+pub(in super::super) struct InboundRequests {
     pub(super) setup: Setup,
     pub(super) refusals: Refusals,
     streams: Served,
@@ -42,7 +42,7 @@ struct State {
     listener: Option<Waker>,
 }
 
-impl Answerer {
+impl InboundRequests {
     pub(in super::super) fn new(setup: Setup, streams: Served) -> Self {
         let scheduler = Scheduler::new(setup.mode, &setup.options.config, setup.options.limits());
         Self {

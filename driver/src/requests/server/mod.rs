@@ -13,7 +13,7 @@ use septa_core::{
 };
 
 use self::stream::SharedStream;
-pub(super) use self::{inbound::Answerer, task::accept};
+pub(super) use self::{inbound::InboundRequests, task::accept};
 use super::RespondError;
 
 /// The reason sent for requests that the application dropped.
@@ -21,7 +21,7 @@ const DROPPED: &str = "the request was dropped";
 
 /// A request from a peer. Dropping it without an answer refuses it.
 pub struct Request {
-    answerer: Arc<Answerer>,
+    inbound: Arc<InboundRequests>,
     stream: Arc<SharedStream>,
     id: RequestId,
     body: Bytes,
@@ -44,7 +44,7 @@ impl Request {
     /// See [`RespondError`].
     pub fn respond<'m>(self, body: impl IntoMessage<'m>) -> Result<(), RespondError> {
         let body = body.into_message();
-        self.stream.answer(&self.answerer, self.id, |requests, _| requests.respond(self.id, body.payload()))
+        self.stream.answer(&self.inbound, self.id, |requests, _| requests.respond(self.id, body.payload()))
     }
 
     /// Refuses the request with a reason.
@@ -71,7 +71,7 @@ impl Request {
     }
 
     fn send_refusal(&self, reason: &str) -> Result<(), RespondError> {
-        self.stream.answer(&self.answerer, self.id, |requests, wake| requests.refuse(self.id, reason, wake))
+        self.stream.answer(&self.inbound, self.id, |requests, wake| requests.refuse(self.id, reason, wake))
     }
 }
 
@@ -79,7 +79,7 @@ impl Drop for Request {
     fn drop(&mut self) {
         // Fails harmlessly if the request was answered or cancelled.
         let _ = self.send_refusal(DROPPED);
-        self.answerer.release(&self.peer());
+        self.inbound.release(&self.peer());
     }
 }
 
@@ -103,29 +103,29 @@ impl Drop for Waiting<'_> {
 
 /// A caller's entry among those that wait for a request.
 struct Taking<'a> {
-    answerer: &'a Answerer,
+    inbound: &'a InboundRequests,
     key: Option<u64>,
 }
 
 impl Drop for Taking<'_> {
     fn drop(&mut self) {
-        self.answerer.forget(self.key);
+        self.inbound.forget(self.key);
     }
 }
 
-pub(super) async fn next(answerer: &Arc<Answerer>) -> Option<Request> {
-    let mut taking = Taking { answerer, key: None };
+pub(super) async fn next(inbound: &Arc<InboundRequests>) -> Option<Request> {
+    let mut taking = Taking { inbound, key: None };
     poll_fn(|cx| {
         loop {
-            let stream = match taking.answerer.poll_turn(&mut taking.key, cx) {
+            let stream = match taking.inbound.poll_turn(&mut taking.key, cx) {
                 Poll::Ready(Some(stream)) => stream,
                 Poll::Ready(None) => return Poll::Ready(None),
                 Poll::Pending => return Poll::Pending,
             };
-            if let Some((id, body)) = stream.with(answerer, |state| state.requests.take_request()) {
-                return Poll::Ready(Some(Request { answerer: answerer.clone(), stream, id, body }));
+            if let Some((id, body)) = stream.with(inbound, |state| state.requests.take_request()) {
+                return Poll::Ready(Some(Request { inbound: inbound.clone(), stream, id, body }));
             }
-            taking.answerer.release(&stream.key.peer());
+            taking.inbound.release(&stream.key.peer());
         }
     })
     .await

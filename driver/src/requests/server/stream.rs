@@ -13,7 +13,7 @@ use septa_core::channel::rpc::{
 
 use super::{
     super::{RespondError, transmit::write},
-    Answerer,
+    InboundRequests,
 };
 use crate::{
     connection::Stream,
@@ -55,20 +55,20 @@ impl SharedStream {
     }
 
     /// Runs `f` on the state, wakes the tasks concerned, and resumes the streams for which that made room.
-    pub(super) fn with<T>(&self, answerer: &Answerer, f: impl FnOnce(&mut State) -> T) -> T {
-        let result = self.settle(answerer, f);
-        answerer.resume_stalled();
+    pub(super) fn with<T>(&self, inbound: &InboundRequests, f: impl FnOnce(&mut State) -> T) -> T {
+        let result = self.settle(inbound, f);
+        inbound.resume_stalled();
         result
     }
 
     /// Runs `f` on the state, then wakes the tasks concerned.
-    pub(super) fn settle<T>(&self, answerer: &Answerer, f: impl FnOnce(&mut State) -> T) -> T {
+    pub(super) fn settle<T>(&self, inbound: &InboundRequests, f: impl FnOnce(&mut State) -> T) -> T {
         let mut woken = Woken::default();
         let (result, changes) = {
             let state = &mut *self.lock();
             (f(state), state.requests.settle(&mut state.wakers.collect(&mut woken)))
         };
-        answerer.apply(&self.key, changes, &mut woken);
+        inbound.apply(&self.key, changes, &mut woken);
         woken.wake();
         result
     }
@@ -76,12 +76,12 @@ impl SharedStream {
     /// Runs `f`, which answers or refuses the request `id`.
     pub(super) fn answer(
         &self,
-        answerer: &Answerer,
+        inbound: &InboundRequests,
         id: RequestId,
         f: impl FnOnce(&mut RequestStream, &mut dyn FnMut(Wake)) -> Result<(), AnswerError>,
     ) -> Result<(), RespondError> {
         let mut woken = Woken::default();
-        let result = self.with(answerer, |state| {
+        let result = self.with(inbound, |state| {
             f(&mut state.requests, &mut state.wakers.collect(&mut woken))?;
             state.wakers.cancelled.remove(&id);
             Ok(())
@@ -114,9 +114,9 @@ impl SharedStream {
     }
 
     /// Stops reading and answering on this stream. The first call decides how it ends.
-    pub(super) fn end(&self, answerer: &Answerer, ending: Ending) {
+    pub(super) fn end(&self, inbound: &InboundRequests, ending: Ending) {
         let mut woken = Woken::default();
-        self.with(answerer, |state| state.requests.end(ending, &mut state.wakers.collect(&mut woken)));
+        self.with(inbound, |state| state.requests.end(ending, &mut state.wakers.collect(&mut woken)));
         woken.wake();
     }
 

@@ -10,7 +10,7 @@ use septa_core::{
 
 use super::{
     super::setup::{LINGER, ROUNDS},
-    Answerer,
+    InboundRequests,
     stream::SharedStream,
 };
 use crate::{
@@ -20,48 +20,48 @@ use crate::{
 };
 
 /// Accepts the streams that peers open, until this end is closed or the node shuts down.
-pub(in super::super) async fn accept(answerer: &Arc<Answerer>) {
-    while let Some(offer) = poll_fn(|cx| answerer.poll_offer(cx)).await {
+pub(in super::super) async fn accept(inbound: &Arc<InboundRequests>) {
+    while let Some(offer) = poll_fn(|cx| inbound.poll_offer(cx)).await {
         match offer {
-            Offer::Granted(permit, inbound) => start(answerer, permit, inbound),
+            Offer::Granted(permit, offered) => start(inbound, permit, offered),
             Offer::Parked => {}
-            Offer::Refused(mut inbound) => inbound.stream.reset(codes::stream::RESOURCE_LIMIT),
+            Offer::Refused(mut offered) => offered.stream.reset(codes::stream::RESOURCE_LIMIT),
         }
     }
 }
 
-fn start(answerer: &Arc<Answerer>, permit: Permit, inbound: InboundStream) {
-    let InboundStream { connection, mut stream, .. } = inbound;
-    let Some(shared) = answerer.admit(permit, connection) else { return };
-    stream.set_priority(answerer.setup.options.priority);
-    let task = StreamTask { answerer: answerer.clone(), shared, connection };
-    answerer.setup.node.spawn("requests from a peer", task.run(stream));
+fn start(inbound: &Arc<InboundRequests>, permit: Permit, offered: InboundStream) {
+    let InboundStream { connection, mut stream, .. } = offered;
+    let Some(shared) = inbound.admit(permit, connection) else { return };
+    stream.set_priority(inbound.setup.options.priority);
+    let task = StreamTask { inbound: inbound.clone(), shared, connection };
+    inbound.setup.node.spawn("requests from a peer", task.run(stream));
 }
 
 /// Reads requests and writes answers until the stream ends.
 ///
 /// Dropping it, even before it has run, ends the stream for every waiting caller.
 struct StreamTask {
-    answerer: Arc<Answerer>,
+    inbound: Arc<InboundRequests>,
     shared: Arc<SharedStream>,
     connection: ConnectionId,
 }
 
 impl Drop for StreamTask {
     fn drop(&mut self) {
-        self.shared.end(&self.answerer, Ending::Lost);
-        self.answerer.remove(&self.shared.key);
+        self.shared.end(&self.inbound, Ending::Lost);
+        self.inbound.remove(&self.shared.key);
     }
 }
 
 impl StreamTask {
     async fn run(self, mut stream: Stream) {
-        let Self { answerer, shared, connection } = &self;
-        let ending = carry(answerer, shared, &stream).await;
-        shared.end(answerer, ending);
+        let Self { inbound, shared, connection } = &self;
+        let ending = carry(inbound, shared, &stream).await;
+        shared.end(inbound, ending);
         match ending {
             Ending::Finished | Ending::Closed => {
-                let runtime = &**answerer.setup.node.runtime();
+                let runtime = &**inbound.setup.node.runtime();
                 let deadline = after(runtime, LINGER);
                 let flushed = within(runtime, deadline, poll_fn(|cx| shared.flush(cx, &stream))).await;
                 if flushed == Some(true) && stream.finish().is_ok() {
@@ -72,11 +72,11 @@ impl StreamTask {
             Ending::Violation => stream.reset(codes::stream::PROTOCOL_VIOLATION),
             Ending::TooLong => {
                 stream.reset(codes::stream::PROTOCOL_VIOLATION);
-                let max_len = answerer.setup.options.config.max_message_len;
-                answerer.refusals.tell(
-                    &answerer.setup.node,
+                let max_len = inbound.setup.options.config.max_message_len;
+                inbound.refusals.tell(
+                    &inbound.setup.node,
                     (shared.key.peer(), *connection),
-                    &answerer.setup.protocol,
+                    &inbound.setup.protocol,
                     max_len,
                 );
             }
@@ -85,14 +85,14 @@ impl StreamTask {
     }
 }
 
-async fn carry(answerer: &Answerer, shared: &SharedStream, stream: &Stream) -> Ending {
-    let runtime = answerer.setup.node.runtime();
+async fn carry(inbound: &InboundRequests, shared: &SharedStream, stream: &Stream) -> Ending {
+    let runtime = inbound.setup.node.runtime();
     let mut timer = runtime.timer();
     let mut deadline = None;
     poll_fn(|cx| {
         for _ in 0..ROUNDS {
             let (step, due) =
-                shared.with(answerer, |state| (state.step(cx, stream, &**runtime), state.requests.poll_timeout()));
+                shared.with(inbound, |state| (state.step(cx, stream, &**runtime), state.requests.poll_timeout()));
             let read = match step {
                 Step::End(ending) => return Poll::Ready(ending),
                 Step::Read => stream.poll_read_chunk(cx),
@@ -101,9 +101,9 @@ async fn carry(answerer: &Answerer, shared: &SharedStream, stream: &Stream) -> E
             };
             match read {
                 Poll::Ready(Ok(Some(mut chunk))) => {
-                    shared.with(answerer, |state| state.requests.handle_chunk(&mut chunk))
+                    shared.with(inbound, |state| state.requests.handle_chunk(&mut chunk))
                 }
-                Poll::Ready(Ok(None)) => shared.with(answerer, |state| state.requests.handle_eof()),
+                Poll::Ready(Ok(None)) => shared.with(inbound, |state| state.requests.handle_eof()),
                 Poll::Ready(Err(_)) => return Poll::Ready(Ending::Lost),
                 Poll::Pending => {
                     if due != std::mem::replace(&mut deadline, due) {
@@ -112,7 +112,7 @@ async fn carry(answerer: &Answerer, shared: &SharedStream, stream: &Stream) -> E
                     if timer.poll_expired(cx).is_pending() {
                         return Poll::Pending;
                     }
-                    shared.with(answerer, |state| state.requests.handle_timeout(runtime.now()));
+                    shared.with(inbound, |state| state.requests.handle_timeout(runtime.now()));
                 }
             }
         }

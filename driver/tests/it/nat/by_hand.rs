@@ -9,11 +9,11 @@ use septa_nat::relay::{
     wire::{Answer, Hop, Status, Stop},
 };
 
-use super::{Host, Internet};
+use super::{Internet, TestNode};
 
 /// A public node without NAT traversal, which holds a reservation.
 pub(super) struct Client {
-    pub(super) host: Host,
+    pub(super) host: TestNode,
     relay: PeerId,
     offers: IncomingStreams,
 }
@@ -21,7 +21,7 @@ pub(super) struct Client {
 impl Client {
     pub(super) async fn new(
         internet: &Internet,
-        relay: &Host,
+        relay: &TestNode,
         configure: impl FnOnce(NodeBuilder) -> NodeBuilder,
     ) -> Self {
         let host = internet.public(configure).await;

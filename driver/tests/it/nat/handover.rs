@@ -14,19 +14,19 @@ use septa_driver::{
     requests::RequestOptions,
 };
 
-use super::{HOME, Host, Internet, SECOND, SYMMETRIC, assert_echoes, unlimited};
+use super::{HOME, Internet, SECOND, SYMMETRIC, TestNode, assert_echoes, unlimited};
 
 const MESSAGES: u32 = 2000;
 
 /// Returns a dialer and a listener whose circuit has just opened.
-async fn relayed_pair(internet: &Internet) -> [Host; 2] {
+async fn relayed_pair(internet: &Internet) -> [TestNode; 2] {
     let relay = internet.relay(unlimited()).await;
     let (alice, bob) = (internet.behind(HOME, |node| node).await, internet.behind(HOME, relay.as_relay()).await);
     assert_ne!(alice.connect_to(&bob.circuit().await).await.unwrap().path(), Path::Direct);
     [alice, bob]
 }
 
-async fn send(internet: &Internet, channel: &Channel, to: &Host) {
+async fn send(internet: &Internet, channel: &Channel, to: &TestNode) {
     for number in 0..MESSAGES {
         channel.try_send(to.peer_id(), &number.to_be_bytes()[..]).unwrap();
         internet.sleep(Duration::from_millis(1)).await;
@@ -34,7 +34,7 @@ async fn send(internet: &Internet, channel: &Channel, to: &Host) {
 }
 
 /// Checks that every message arrives once, some on each path.
-async fn receive(internet: &Internet, channel: &Channel, [at, from]: [&Host; 2]) {
+async fn receive(internet: &Internet, channel: &Channel, [at, from]: [&TestNode; 2]) {
     let (mut numbers, mut epochs, mut while_relayed) = (BTreeSet::new(), BTreeSet::new(), 0);
     while let Some(received) = internet.within(15 * SECOND, channel.recv()).await {
         // No connection fails here, so there is no reason for a loss either.

@@ -12,12 +12,12 @@ use septa_driver::{
 };
 use septa_sim::NatOptions;
 
-use super::{HOME, Host, Internet, SECOND, SYMMETRIC, assert_echoes, waiting};
+use super::{HOME, Internet, SECOND, SYMMETRIC, TestNode, assert_echoes, waiting};
 
 const LIMIT: CircuitLimit = CircuitLimit { duration: Some(Duration::from_secs(120)), bytes: Some(128 << 10) };
 
 /// Returns a limited relay, a dialer, and a listener that echoes.
-async fn hosts(internet: &Internet, router: NatOptions, is_allowed: bool) -> [Host; 3] {
+async fn hosts(internet: &Internet, router: NatOptions, is_allowed: bool) -> [TestNode; 3] {
     let relay = internet.relay(RelayConfig::default()).await;
     let alice = internet.behind(router, |node| node.allow_limited_relays(is_allowed)).await;
     let bob = internet.behind(router, |node| relay.as_relay()(node).allow_limited_relays(is_allowed)).await;

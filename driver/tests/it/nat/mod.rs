@@ -54,7 +54,7 @@ struct Internet {
 }
 
 /// A node that listens on [`PORT`].
-struct Host {
+struct TestNode {
     node: Node,
     /// Its public address with its id. Behind a NAT, that is the router's.
     addr: Multiaddr,
@@ -109,26 +109,26 @@ impl Internet {
         self.host(&format!("host {}", self.hosts.get()))
     }
 
-    async fn public(&self, configure: impl FnOnce(NodeBuilder) -> NodeBuilder) -> Host {
+    async fn public(&self, configure: impl FnOnce(NodeBuilder) -> NodeBuilder) -> TestNode {
         self.start(self.make_public(self.next_host()), configure).await
     }
 
-    async fn behind(&self, router: NatOptions, configure: impl FnOnce(NodeBuilder) -> NodeBuilder) -> Host {
+    async fn behind(&self, router: NatOptions, configure: impl FnOnce(NodeBuilder) -> NodeBuilder) -> TestNode {
         self.start(self.add_router(router, &[self.next_host()]).ip(), configure).await
     }
 
-    async fn relay(&self, config: RelayConfig) -> Host {
+    async fn relay(&self, config: RelayConfig) -> TestNode {
         self.public(|node| node.serve_relay(config)).await
     }
 
     /// Starts a node on the next host, which the Internet sees at `ip`.
-    async fn start(&self, ip: IpAddr, configure: impl FnOnce(NodeBuilder) -> NodeBuilder) -> Host {
+    async fn start(&self, ip: IpAddr, configure: impl FnOnce(NodeBuilder) -> NodeBuilder) -> TestNode {
         let private = tcp(self.ip(self.next_host()));
         let runtime = self.add_host();
         let node = configure(Node::builder(Identity::generate(runtime.seed()))).build(runtime).unwrap();
         self.nodes.borrow_mut().push(node.clone());
         node.listen(&tcp(Ipv4Addr::UNSPECIFIED.into())).await.unwrap();
-        Host { addr: tcp(ip).with_peer(node.peer_id()).unwrap(), private, node }
+        TestNode { addr: tcp(ip).with_peer(node.peer_id()).unwrap(), private, node }
     }
 }
 
@@ -140,7 +140,7 @@ impl Deref for Internet {
     }
 }
 
-impl Host {
+impl TestNode {
     /// Returns a setting that makes a node reserve at this relay.
     fn as_relay(&self) -> impl Fn(NodeBuilder) -> NodeBuilder {
         |node| node.relays([self.addr.clone()])
@@ -166,7 +166,7 @@ impl Host {
     }
 }
 
-impl Deref for Host {
+impl Deref for TestNode {
     type Target = Node;
 
     fn deref(&self) -> &Node {

@@ -19,7 +19,7 @@ use septa_nat::dcutr::{DCUTR, wire::Message};
 use septa_sim::NatOptions;
 
 use super::{
-    CARRIER, FORWARDED, HOME, Host, Internet, SECOND, SYMMETRIC,
+    CARRIER, FORWARDED, HOME, Internet, SECOND, SYMMETRIC, TestNode,
     by_hand::{hear, tell},
     unlimited, waiting,
 };
@@ -39,14 +39,14 @@ async fn becomes_direct(events: &mut Subscription) -> bool {
 }
 
 /// The paths of the connections from one host to another, as `peer_info` lists them.
-fn paths(from: &Host, to: &Host) -> Vec<Path> {
+fn paths(from: &TestNode, to: &TestNode) -> Vec<Path> {
     from.peer_info(&to.peer_id()).unwrap().connections.iter().map(|connection| connection.path).collect()
 }
 
 /// Connects two hosts through a relay, checks the outcome on both ends, and returns the time until it was known.
-async fn meet(internet: &Internet, [dialer, listener]: [&Host; 2], is_limited: bool, is_direct: bool) -> Duration {
+async fn meet(internet: &Internet, [dialer, listener]: [&TestNode; 2], is_limited: bool, is_direct: bool) -> Duration {
     let circuit = listener.circuit().await;
-    let ([mut near, mut far], start) = ([dialer, listener].map(Host::path_events), internet.now());
+    let ([mut near, mut far], start) = ([dialer, listener].map(TestNode::path_events), internet.now());
     let (connected, near_is_direct, far_is_direct) =
         join3(dialer.connect_to(&circuit), becomes_direct(&mut near), becomes_direct(&mut far)).await;
     let took = internet.since(start);

@@ -3,10 +3,10 @@
 use septa_core::Multiaddr;
 use septa_driver::nat::{Reachability, Reason, RelayConfig};
 
-use super::{CARRIER, FORWARDED, HOME, Host, Internet, SECOND, SYMMETRIC};
+use super::{CARRIER, FORWARDED, HOME, Internet, SECOND, SYMMETRIC, TestNode};
 
 /// The addresses that `of` announces to `to`, which must be connected. The signed record must have the same.
-async fn announced(of: &Host, to: &Host) -> Vec<Multiaddr> {
+async fn announced(of: &TestNode, to: &TestNode) -> Vec<Multiaddr> {
     let received = to.connection(&of.peer_id()).unwrap().identify().await.unwrap();
     assert_eq!(received.addrs(), received.info.listen_addrs);
     received.info.listen_addrs

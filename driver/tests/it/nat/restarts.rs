@@ -15,7 +15,7 @@ use septa_driver::{
 };
 use septa_sim::plan::{Fault, Restart, Timed};
 
-use super::{CARRIER, HOME, Host, Internet, SECOND, tcp, waiting};
+use super::{CARRIER, HOME, Internet, SECOND, TestNode, tcp, waiting};
 
 const DOWNTIMES: [Duration; 3] = [SECOND, Duration::from_secs(30), Duration::from_secs(600)];
 
@@ -29,7 +29,7 @@ async fn start_relay(runtime: Arc<dyn Runtime>, latest: Arc<Mutex<Option<Node>>>
     *latest.lock().unwrap() = Some(node);
 }
 
-fn health_events(host: &Host) -> Subscription {
+fn health_events(host: &TestNode) -> Subscription {
     host.subscribe(EventFilter::new().kind(EventKind::Failing).kind(EventKind::Recovered))
 }
 

@@ -81,7 +81,7 @@ fn lists_of_peers_are_bounded() {
         (0..=MAX_LISTED).for_each(|peer| sources.exclude(peer_id(peer)));
         assert_eq!((0..=MAX_LISTED).filter(|peer| sources.is_excluded(&peer_id(*peer))).count(), MAX_LISTED);
     }
-    let (count, id) = (&mut Census::default(), file(1).id());
+    let (count, id) = (&mut CopyCounter::default(), file(1).id());
     (0..=copy_counter::MAX_COUNTED).for_each(|peer| count.push(id, peer_id(peer)));
     assert_eq!(iter::from_fn(|| count.ask(Instant::EPOCH)).count(), copy_counter::MAX_COUNTED);
     (0..=copy_counter::MAX_COUNTED).for_each(|peer| count.record(id, peer_id(peer), true));

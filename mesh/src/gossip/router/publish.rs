@@ -12,7 +12,7 @@ use crate::gossip::{
         keys::TopicKey,
         peer_set::{PeerSet, Slot},
         queue::{Purpose, Queue, Queued},
-        seen::{Outcome, Sighting},
+        seen::{FirstCopy, Outcome},
     },
     wire::{self, Origin, RpcBuilder},
 };
@@ -104,8 +104,8 @@ impl Gossip {
         let (own, mut serial) = (self.keys.hash(author.as_bytes()), None);
         if self.seen.has_room(&self.config, own, self.peers.slots().len()) {
             serial = self.cache.insert(self.now, &self.config, topic, envelope.clone(), PeerSet::default());
-            let sighting = Sighting { fingerprint: self.keys.hash(&encoded), outcome: Outcome::Accepted(serial) };
-            self.seen.insert(self.after(self.config.seen_time), key, own, sighting);
+            let copy = FirstCopy { fingerprint: self.keys.hash(&encoded), outcome: Outcome::Accepted(serial) };
+            self.seen.insert(self.after(self.config.seen_time), key, own, copy);
         }
         Some(Queued { envelope, serial, purpose: Purpose::Publish, since: self.now })
     }

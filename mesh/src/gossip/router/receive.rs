@@ -16,7 +16,7 @@ use crate::gossip::{
         peer_set::{PeerSet, Slot},
         penalty,
         pending::Verified,
-        seen::{Outcome, Sighting},
+        seen::{FirstCopy, Outcome},
     },
     wire::{self, Control, Flaw, MessageId, Origin, Rpc, RpcBuilder, Validity, field_len},
 };
@@ -127,7 +127,7 @@ impl Gossip {
 
         let expiry = self.after(self.config.seen_time);
         if cfg!(septa_mutant = "seen-before-verified") && self.verify(slot, message).is_err() {
-            self.seen.insert(expiry, key, forwarder, Sighting { fingerprint, outcome: Outcome::Accepted(None) });
+            self.seen.insert(expiry, key, forwarder, FirstCopy { fingerprint, outcome: Outcome::Accepted(None) });
             return Err(Loss::Invalid);
         }
         if cfg!(septa_mutant = "idontwant-too-early") {
@@ -151,10 +151,10 @@ impl Gossip {
         let message = Message { topic: name, author, seqno, via, data };
         let verified = Verified { envelope, message, fingerprint, senders: PeerSet::from_iter([slot]) };
         let outcome = if validate { self.request_verdict(slot, verified) } else { self.accept(verified) };
-        self.seen.insert(expiry, key, forwarder, Sighting { fingerprint, outcome });
+        self.seen.insert(expiry, key, forwarder, FirstCopy { fingerprint, outcome });
         // If an earlier copy was not accepted, this one takes its place.
         if let (Some(_), Outcome::Accepted(_)) = (first, outcome) {
-            self.revise(key, Sighting { fingerprint, outcome });
+            self.revise(key, FirstCopy { fingerprint, outcome });
         }
         Ok(())
     }
@@ -165,7 +165,7 @@ impl Gossip {
         topic: TopicKey,
         slot: Slot,
         key: IdKey,
-        first: Sighting,
+        first: FirstCopy,
         fingerprint: u64,
     ) -> bool {
         count(&mut self.stats.duplicates, 1);

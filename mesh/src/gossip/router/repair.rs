@@ -60,8 +60,8 @@ impl Gossip {
         count(&mut self.stats.offers_received, 1);
         let read = self.read_id(slot, id);
         let is_wanted = match read.map(|(key, origin)| (self.seen.get(key), origin)) {
-            Some((Some(sighting), _)) => {
-                if let Outcome::Accepted(serial) = sighting.outcome
+            Some((Some(copy), _)) => {
+                if let Outcome::Accepted(serial) = copy.outcome
                     && let Some(cached) = self.cache.get(serial)
                 {
                     cached.holders.insert(slot);
@@ -101,7 +101,7 @@ impl Gossip {
                 self.keys.origin(&origin)
             }
         };
-        let Some(Outcome::Accepted(serial)) = self.seen.get(key).map(|sighting| sighting.outcome) else { return };
+        let Some(Outcome::Accepted(serial)) = self.seen.get(key).map(|copy| copy.outcome) else { return };
         let Some(cached) = self.cache.get(serial) else { return };
         if cached.count_answer(slot, self.config.max_answers_per_id) {
             let answer =

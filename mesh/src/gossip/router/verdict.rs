@@ -13,7 +13,7 @@ use crate::gossip::{
         penalty,
         pending::Verified,
         queue::{Purpose, Queued},
-        seen::{Outcome, Sighting},
+        seen::{FirstCopy, Outcome},
     },
 };
 
@@ -27,7 +27,7 @@ impl Gossip {
         let Some(verified) = self.end_ticket(ticket) else { return false };
         let (key, fingerprint) = (verified.envelope.key, verified.fingerprint);
         // Another copy with the same id can have had its verdict first.
-        let is_delivered = matches!(self.seen.get(key), Some(Sighting { outcome: Outcome::Accepted(_), .. }));
+        let is_delivered = matches!(self.seen.get(key), Some(FirstCopy { outcome: Outcome::Accepted(_), .. }));
         if verdict != Verdict::Accept {
             self.refuse(&verified, Loss::Refused);
         }
@@ -43,13 +43,13 @@ impl Gossip {
             Verdict::Reject if !is_delivered => Outcome::Rejected,
             _ => return true,
         };
-        self.revise(key, Sighting { fingerprint, outcome });
+        self.revise(key, FirstCopy { fingerprint, outcome });
         true
     }
 
-    pub(super) fn revise(&mut self, key: IdKey, sighting: Sighting) {
+    pub(super) fn revise(&mut self, key: IdKey, copy: FirstCopy) {
         if let Some(known) = self.seen.get_mut(key) {
-            *known = sighting;
+            *known = copy;
         }
     }
 

@@ -12,7 +12,7 @@ const MIN_SHARES: usize = 16;
 
 /// The first valid copy under an id.
 #[derive(Clone, Copy)]
-pub(crate) struct Sighting {
+pub(crate) struct FirstCopy {
     /// The hash of its bytes.
     pub(crate) fingerprint: u64,
     pub(crate) outcome: Outcome,
@@ -30,7 +30,7 @@ pub(crate) enum Outcome {
 /// Never forgets an id early: a flood would otherwise let old messages go round again.
 #[derive(Default)]
 pub(crate) struct Seen {
-    ids: BTreeMap<IdKey, Sighting>,
+    ids: BTreeMap<IdKey, FirstCopy>,
     /// When each id expires, and the hash of the peer that brought it.
     expiries: VecDeque<(Instant, IdKey, u64)>,
     /// The number of ids that each peer has brought.
@@ -42,11 +42,11 @@ impl Seen {
         self.ids.len()
     }
 
-    pub(crate) fn get(&self, id: IdKey) -> Option<Sighting> {
+    pub(crate) fn get(&self, id: IdKey) -> Option<FirstCopy> {
         self.ids.get(&id).copied()
     }
 
-    pub(crate) fn get_mut(&mut self, id: IdKey) -> Option<&mut Sighting> {
+    pub(crate) fn get_mut(&mut self, id: IdKey) -> Option<&mut FirstCopy> {
         self.ids.get_mut(&id)
     }
 
@@ -58,9 +58,9 @@ impl Seen {
     }
 
     /// Adds an id until `expiry`, unless it is known.
-    pub(crate) fn insert(&mut self, expiry: Instant, id: IdKey, forwarder: u64, sighting: Sighting) {
+    pub(crate) fn insert(&mut self, expiry: Instant, id: IdKey, forwarder: u64, copy: FirstCopy) {
         let Entry::Vacant(entry) = self.ids.entry(id) else { return };
-        entry.insert(sighting);
+        entry.insert(copy);
         self.expiries.push_back((expiry, id, forwarder));
         let used = self.shares.entry(forwarder).or_default();
         *used = used.saturating_add(1);

@@ -12,7 +12,7 @@ use super::{Follower, pace::Pace};
 use crate::{gossip::Verdict, registry::Head};
 
 #[derive(Default, Debug)]
-pub(super) struct News {
+pub(super) struct Announcements {
     /// For each key, the highest head that this node has published or forwarded on the topic.
     gossiped: BTreeMap<PeerId, Gossiped>,
     /// When to check that each of them has had its effect.
@@ -27,7 +27,7 @@ struct Gossiped {
     pace: Pace,
 }
 
-impl News {
+impl Announcements {
     pub(super) fn timeout(&self) -> Option<Instant> {
         self.checks.first().map(|(at, _)| *at)
     }
@@ -37,38 +37,38 @@ impl Follower {
     /// Judges a message on the [topic](Self::topic), and asks `forwarder` to offer the index once it has it.
     pub fn handle_gossip(&mut self, now: Instant, forwarder: &PeerId, message: &[u8]) -> Verdict {
         let Some(head) = Head::decode(message) else { return Verdict::Reject };
-        let (key, last) = (head.key, self.news.gossiped.get(&head.key));
-        let is_news = self.catalogue().follows(&key)
+        let (key, last) = (head.key, self.announcements.gossiped.get(&head.key));
+        let is_new = self.catalogue().follows(&key)
             && self.head(&key) < Some(&head)
             && last.is_none_or(|last| last.head < head && last.pace.opens(&self.config) <= now);
-        if is_news && !head.is_signed_for(&self.catalogue().owner()) {
+        if is_new && !head.is_signed_for(&self.catalogue().owner()) {
             return Verdict::Reject;
         }
         // Also for a head that is not forwarded: it can be over the rate, or have overtaken the admission of its key.
         if self.head(&key) != Some(&head) {
             let is_follower = self.followers().any(|id| id == *forwarder);
-            self.watch(key, |id| id == forwarder || (is_news && !is_follower));
+            self.watch(key, |id| id == forwarder || (is_new && !is_follower));
         }
-        if is_news {
+        if is_new {
             self.note_gossiped(now, head);
         }
-        if is_news { Verdict::Accept } else { Verdict::Ignore }
+        if is_new { Verdict::Accept } else { Verdict::Ignore }
     }
 
     /// Spreads a head that this node has just signed.
     pub(super) fn publish_own(&mut self, now: Instant) {
-        self.news.is_own_unpublished = true;
+        self.announcements.is_own_unpublished = true;
         self.head(&self.key()).cloned().into_iter().for_each(|head| self.note_gossiped(now, head));
         self.offer(now, self.key());
     }
 
     pub(super) fn poll_publication(&mut self) -> Option<Vec<u8>> {
-        mem::take(&mut self.news.is_own_unpublished).then(|| self.head(&self.key()))?.map(Head::encode)
+        mem::take(&mut self.announcements.is_own_unpublished).then(|| self.head(&self.key()))?.map(Head::encode)
     }
 
     /// Offers a new index to the neighbours that wait for it, and to those that gossip may not have told.
     pub(super) fn offer(&mut self, now: Instant, key: PeerId) {
-        let gossiped = self.news.gossiped.get(&key).filter(|gossiped| Some(&gossiped.head) == self.head(&key));
+        let gossiped = self.announcements.gossiped.get(&key).filter(|gossiped| Some(&gossiped.head) == self.head(&key));
         for (peer, neighbour) in &mut self.neighbours {
             // A peer that has just connected may have compared too early, and joined the topic too late.
             let settled = neighbour.since.saturating_add(self.config.patience);
@@ -83,11 +83,11 @@ impl Follower {
     }
 
     /// Turns to all neighbours if a forwarder withholds an index, or if no neighbour has taken this node's own.
-    pub(super) fn check_news(&mut self, now: Instant) {
-        while self.news.timeout().is_some_and(|at| at <= now)
-            && let Some((_, key)) = self.news.checks.pop_first()
+    pub(super) fn check_announcements(&mut self, now: Instant) {
+        while self.announcements.timeout().is_some_and(|at| at <= now)
+            && let Some((_, key)) = self.announcements.checks.pop_first()
         {
-            if self.head(&key) < self.news.gossiped.get(&key).map(|gossiped| &gossiped.head) {
+            if self.head(&key) < self.announcements.gossiped.get(&key).map(|gossiped| &gossiped.head) {
                 self.watch(key, |_| !septa_core::mutant!("forwarder-trusted"));
             } else if key == self.key() && !self.is_announced() {
                 self.neighbours.values_mut().for_each(|neighbour| _ = neighbour.unsent.insert(key));
@@ -105,12 +105,12 @@ impl Follower {
 
     fn note_gossiped(&mut self, now: Instant, head: Head) {
         let (key, check, mut pace) = (head.key, now.saturating_add(self.config.patience), Pace::default());
-        if let Some(last) = self.news.gossiped.get(&key) {
-            self.news.checks.remove(&(last.at.saturating_add(self.config.patience), key));
+        if let Some(last) = self.announcements.gossiped.get(&key) {
+            self.announcements.checks.remove(&(last.at.saturating_add(self.config.patience), key));
             pace = last.pace;
         }
         pace.spend(now, &self.config);
-        self.news.checks.insert((check, key));
-        self.news.gossiped.insert(key, Gossiped { head, at: now, pace });
+        self.announcements.checks.insert((check, key));
+        self.announcements.gossiped.insert(key, Gossiped { head, at: now, pace });
     }
 }

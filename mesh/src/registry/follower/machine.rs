@@ -117,7 +117,7 @@ impl Protocol for Follower {
     fn poll_timeout(&self) -> Option<Instant> {
         let neighbours = self.neighbours.values().map(|neighbour| neighbour.timeout(&self.config));
         neighbours
-            .chain([self.offers.timeout(), self.news.timeout(), self.next_comparison, self.next_search()])
+            .chain([self.offers.timeout(), self.announcements.timeout(), self.next_comparison, self.next_search()])
             .flatten()
             .min()
     }
@@ -143,7 +143,7 @@ impl Protocol for Follower {
             (self.search.is_unreported, self.search.next) = (true, now.saturating_add(self.search.interval));
             self.search.interval = self.search.interval.saturating_mul(2).min(self.config.compare_interval);
         }
-        self.check_news(now);
+        self.check_announcements(now);
         self.fetch_due(now);
     }
 }

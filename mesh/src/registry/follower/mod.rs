@@ -22,7 +22,7 @@ use super::{
     ledger::Ledger,
 };
 use crate::sample::shuffled;
-use announcements::News;
+use announcements::Announcements;
 use neighbour::Neighbour;
 use offers::Offers;
 pub use transfers::MAX_DOWNLOADS;
@@ -59,7 +59,7 @@ pub struct Follower {
     protocol: [ProtocolId; 1],
     ledger: Ledger,
     neighbours: BTreeMap<Peer, Neighbour>,
-    news: News,
+    announcements: Announcements,
     offers: Offers,
     /// The neighbours that may be owed a message.
     ready: BTreeSet<Peer>,
@@ -112,7 +112,7 @@ impl Follower {
             reported: Reported { releases, conflicts, exhausted: ledger.exhausted.len() },
             ledger,
             neighbours: BTreeMap::new(),
-            news: News::default(),
+            announcements: Announcements::default(),
             offers: Offers::default(),
             ready: BTreeSet::new(),
             rng: seed.public_stream(),

@@ -5,7 +5,7 @@ mod model;
 use alloc::vec::Vec;
 use core::{array, time::Duration};
 
-use model::{Link, Model, Note, Pending, TOPICS};
+use model::{Model, ModelLink, Note, Pending, TOPICS};
 use septa_core::{
     Identity, Role,
     crypto::RustCrypto,
@@ -89,7 +89,7 @@ impl Run<'_> {
                 let id = *free.cycle().nth(value.into()).unwrap();
                 let role = if flag { Role::Dialer } else { Role::Listener };
                 script.connect_as(peer, id, role, &if value < 200 { MESHSUB_1_2 } else { MESHSUB_1_1 });
-                model.links.insert(peer, Link::new(id, IdForm::ALL[usize::from(value / 8) % IdForm::ALL.len()]));
+                model.links.insert(peer, ModelLink::new(id, IdForm::ALL[usize::from(value / 8) % IdForm::ALL.len()]));
             }
         }
     }

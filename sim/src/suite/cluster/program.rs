@@ -172,7 +172,7 @@ async fn begin_exchanges(member: Member) {
         let Some(peer) = member.peer_at(partners[turn]) else { continue };
         // Smaller than the keys of other kinds.
         let (key, length) = (rng.next_u64() >> 2, draw_length(&mut rng, shared.options.exchange_bytes));
-        let exchange = Exchange { to: partners[turn], peer, key, length, is_stable: member.is_stable() };
+        let exchange = PlannedExchange { to: partners[turn], peer, key, length, is_stable: member.is_stable() };
         let (sender, places) = (member.clone(), (InFlight::new(&shared.in_flight), InFlight::new(&in_flight)));
         member.spawn("sender", async move {
             exchange.run(&sender).await;
@@ -181,7 +181,7 @@ async fn begin_exchanges(member: Member) {
     }
 }
 
-struct Exchange {
+struct PlannedExchange {
     to: usize,
     peer: PeerId,
     key: u64,
@@ -190,7 +190,7 @@ struct Exchange {
     is_stable: bool,
 }
 
-impl Exchange {
+impl PlannedExchange {
     async fn run(&self, member: &Member) {
         let Self { to, peer, key, length, is_stable } = *self;
         let (node, shared) = (&member.node, &member.shared);

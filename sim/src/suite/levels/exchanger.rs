@@ -78,7 +78,7 @@ pub(super) enum Half {
 }
 
 /// The progress of a stream.
-enum Step {
+enum StreamStep {
     Blocked,
     /// The exchange succeeded.
     Done,
@@ -94,25 +94,25 @@ impl Half {
         Self::Sending { bytes, sent: 0, length, answer: Vec::new() }
     }
 
-    fn go_on(&mut self, connection: &mut Connection, id: StreamId, referee: &Referee) -> Step {
+    fn go_on(&mut self, connection: &mut Connection, id: StreamId, referee: &Referee) -> StreamStep {
         let mut buffer = [0; 16 * 1024];
         if let Self::Sending { bytes, sent, .. } = self {
             while *sent < bytes.len() {
                 match connection.stream(id).write(&bytes[*sent..]) {
                     Ok(count) => *sent += count,
-                    Err(WriteError::Blocked) => return Step::Blocked,
-                    Err(_) => return Step::Lost,
+                    Err(WriteError::Blocked) => return StreamStep::Blocked,
+                    Err(_) => return StreamStep::Lost,
                 }
                 if *sent == bytes.len() && connection.stream(id).finish().is_err() {
-                    return Step::Lost;
+                    return StreamStep::Lost;
                 }
             }
         }
         loop {
             let count = match connection.stream(id).read(&mut buffer) {
                 Ok(count) => count,
-                Err(ReadError::Blocked) => return Step::Blocked,
-                Err(_) => return Step::Lost,
+                Err(ReadError::Blocked) => return StreamStep::Blocked,
+                Err(_) => return StreamStep::Lost,
             };
             match self {
                 Self::Sending { answer, .. } if count > 0 => answer.extend_from_slice(&buffer[..count]),
@@ -130,19 +130,19 @@ impl Half {
     }
 
     /// Handles the peer's FIN.
-    fn end(&self, connection: &mut Connection, id: StreamId, referee: &Referee) -> Step {
+    fn end(&self, connection: &mut Connection, id: StreamId, referee: &Referee) -> StreamStep {
         let blame = |what: String| {
             referee.blame(exchange::WHOLE, what);
-            Step::Lost
+            StreamStep::Lost
         };
         match self {
-            Self::Sending { length, answer, .. } if *answer == length.to_be_bytes() => Step::Done,
+            Self::Sending { length, answer, .. } if *answer == length.to_be_bytes() => StreamStep::Done,
             Self::Sending { length, answer, .. } => blame(format!("sent {length} bytes, but the answer is {answer:?}")),
             Self::Receiving { head, received } => match exchange::read_head(head) {
                 Some((_, length)) if length == *received => {
                     let mut stream = connection.stream(id);
                     let answered = stream.write(&length.to_be_bytes()).is_ok_and(|count| count == 8);
-                    if answered && stream.finish().is_ok() { Step::Done } else { Step::Lost }
+                    if answered && stream.finish().is_ok() { StreamStep::Done } else { StreamStep::Lost }
                 }
                 head => blame(format!("received {received} bytes of the exchange {head:?}")),
             },
@@ -154,9 +154,9 @@ impl Exchanger {
     fn go_on(&mut self, id: ConnectionId, connection: &mut Connection, stream: StreamId) {
         let Some(half) = self.streams.get_mut(&(id, stream)) else { return };
         match half.go_on(connection, stream, &self.referee) {
-            Step::Blocked => return,
-            Step::Lost => {}
-            Step::Done => {
+            StreamStep::Blocked => return,
+            StreamStep::Lost => {}
+            StreamStep::Done => {
                 let way = usize::from(matches!(half, Half::Receiving { .. }));
                 let peer = connection.peer();
                 let place = self.known.iter().find(|(_, known)| Some(**known) == peer).map(|(place, _)| *place);

@@ -20,12 +20,12 @@ use crate::{
 #[derive(Debug)]
 pub(super) enum Wire {
     Multiplexed(Server),
-    Exchange(Exchange),
+    Exchange(SingleRequest),
 }
 
 /// One request and its answer.
 #[derive(Debug)]
-pub(super) struct Exchange {
+pub(super) struct SingleRequest {
     responder: Responder,
     /// The request has arrived. Further data is discarded.
     has_request: bool,
@@ -61,7 +61,7 @@ impl Wire {
     pub(super) fn new(mode: Mode, config: &Config, now: Instant, timeout: Duration) -> Self {
         match mode {
             Mode::Multiplexed => Self::Multiplexed(Server::new(config)),
-            Mode::Exchange => Self::Exchange(Exchange {
+            Mode::Exchange => Self::Exchange(SingleRequest {
                 responder: Responder::new(config, now, timeout),
                 has_request: false,
                 is_eof: false,

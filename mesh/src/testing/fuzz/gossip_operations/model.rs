@@ -58,7 +58,7 @@ fn known_topic(name: impl AsRef<[u8]>) -> Topic {
 }
 
 /// What a connected peer has said and heard.
-pub(super) struct Link {
+pub(super) struct ModelLink {
     pub(super) id: PeerId,
     pub(super) form: IdForm,
     /// The topics that it has joined.
@@ -77,7 +77,7 @@ pub(super) struct Link {
     pub(super) allowed: Vec<Note>,
 }
 
-impl Link {
+impl ModelLink {
     pub(super) fn new(id: PeerId, form: IdForm) -> Self {
         let (topics, told, mesh, grafted, offered, declined, requests, allowed) = Default::default();
         Self { id, form, topics, told, mesh, grafted, offered, declined, requests, allowed }
@@ -100,7 +100,7 @@ pub(super) struct Model {
     own_id: Option<PeerId>,
     /// True for a topic with a validator.
     pub(super) joined: BTreeMap<Topic, bool>,
-    pub(super) links: BTreeMap<u8, Link>,
+    pub(super) links: BTreeMap<u8, ModelLink>,
     pub(super) backoffs: BTreeMap<(PeerId, Topic), Instant>,
     pub(super) seen: BTreeSet<Note>,
     /// The seen messages by their id, in go's form.
@@ -218,7 +218,7 @@ impl Model {
         assert!(memory.backoffs <= self.config.max_backoffs);
     }
 
-    fn peers(&self, matches: impl Fn(&Link) -> bool) -> BTreeSet<PeerId> {
+    fn peers(&self, matches: impl Fn(&ModelLink) -> bool) -> BTreeSet<PeerId> {
         self.links.values().filter(|link| matches(link)).map(|link| link.id).collect()
     }
 
