@@ -32,7 +32,7 @@ const ENCODED_LEN: usize = MESSAGE_LEN + 2;
 /// Questions and answers on another channel to the stuck peer.
 const QUESTIONS: usize = 200;
 /// Far more than it takes, so that only a hang fails.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// What a connection that was busy keeps for a while.
 const BLOCK: usize = 16 * 1024;
@@ -73,7 +73,7 @@ fn node(seed: u8, runtime: &Arc<TokioRuntime>) -> Node {
 
 fn run(case: impl Future<Output = ()>) {
     let tokio = Builder::new_current_thread().enable_all().build().unwrap();
-    tokio.block_on(async { tokio::time::timeout(PATIENCE, case).await.expect("something hangs") });
+    tokio.block_on(async { tokio::time::timeout(TIMEOUT, case).await.expect("something hangs") });
 }
 
 /// How the receivers are told to go on.
@@ -111,7 +111,7 @@ async fn receive(addrs: mpsc::Sender<Vec<(PeerId, Multiaddr)>>, cues: Cues) {
     };
     join(others, join(answer, stuck)).await;
     for node in &nodes {
-        node.shutdown(PATIENCE).await;
+        node.shutdown(TIMEOUT).await;
         assert_eq!(node.health().panicked_tasks, 0);
     }
 }
@@ -179,8 +179,8 @@ fn a_peer_that_never_reads_costs_the_watermark_and_nothing_to_forty_nine_others(
         drained(&news, &peers).await;
         let without = CountingAllocator::live_bytes() - before;
         let held = with_stuck - without;
-        // What waits and what the stream took; and of the whole 1/16 for the lengths of messages and for what is left over
-        // in the blocks that hold them.
+        // What waits and what the stream took; and of the whole 1/16 for the lengths of messages and for what is left
+        // over in the blocks that hold them.
         let most = (HIGH_BYTES + ENCODED_LEN + quota) / 16 * 17;
         println!(
             "for the stuck peer {next} messages of {MESSAGE_LEN} bytes were taken; {} were sent ({} bytes), {} waited ({} \
@@ -189,11 +189,11 @@ fn a_peer_that_never_reads_costs_the_watermark_and_nothing_to_forty_nine_others(
         );
         assert!(held > stats.bytes as isize && held <= most as isize, "{held}");
         println!("for all {PEERS} peers, when nothing waits: {without} bytes");
-        // The empty blocks that connections keep until their next keep-alive: one of each, and as many of the one that was
-        // stuck as its stream had.
+        // The empty blocks that connections keep until their next keep-alive: one of each, and as many of the one that
+        // was stuck as its stream had.
         assert!(without <= (PEERS * BLOCK + quota + 64 * 1024) as isize, "{without}");
         end.send(()).unwrap();
-        sender.shutdown(PATIENCE).await;
+        sender.shutdown(TIMEOUT).await;
         assert_eq!(sender.health().panicked_tasks, 0);
     });
     receivers.join().unwrap();

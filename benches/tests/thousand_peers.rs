@@ -24,7 +24,7 @@ const PEERS: usize = 1000;
 /// Heap that may stay behind: what the runtime and the standard library keep for themselves.
 const KEPT: isize = 512 * 1024;
 /// Far more than it takes, so that only a hang fails.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Tokio, with a note of when each dial began.
 #[derive(Debug)]
@@ -95,15 +95,15 @@ struct Usage {
 }
 
 impl Usage {
-    /// Waits until just so many tasks are left: those that ask a new peer who it is end soon, and a task counts until its
-    /// thread has put it away.
+    /// Waits until just so many tasks are left: those that ask a new peer who it is end soon, and a task counts until
+    /// its thread has put it away.
     async fn with_tasks(tasks: usize) -> Self {
         let wait = async {
             while tokio::runtime::Handle::current().metrics().num_alive_tasks() != tasks {
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(PATIENCE, wait).await.expect("the tasks that are expected, and no other");
+        tokio::time::timeout(TIMEOUT, wait).await.expect("the tasks that are expected, and no other");
         Self::now()
     }
 
@@ -146,7 +146,7 @@ async fn all_established(states: &mut Subscription) -> BTreeMap<PeerId, PeerStat
             latest.insert(peer, state);
         }
     };
-    tokio::time::timeout(PATIENCE, wait).await.expect("all peers come back");
+    tokio::time::timeout(TIMEOUT, wait).await.expect("all peers come back");
     latest
 }
 

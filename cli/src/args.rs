@@ -103,7 +103,7 @@ pub(crate) enum Command {
         #[arg(long, default_value = "1", value_name = "SECONDS", value_parser = quantity::seconds)]
         interval: Duration,
     },
-    /// Find peers and the holders of keys in a Kademlia network.
+    /// Find peers and the providers of keys in a Kademlia network.
     Dht {
         #[command(subcommand)]
         command: DhtCommand,

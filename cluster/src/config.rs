@@ -13,7 +13,7 @@ pub const MAX_SEEDS: usize = 64;
 pub const MAX_LABEL_LEN: usize = 128;
 /// Maximum number of entries in a member's metadata. Bounds the memory that each member costs all others.
 pub const MAX_META_ENTRIES: usize = 32;
-/// Maximum length of all keys and values of a member's metadata, in bytes. Keeps a change from delaying the beats.
+/// Maximum length of all keys and values of a member's metadata, in bytes. Keeps a change from delaying the heartbeats.
 pub const MAX_META_LEN: usize = 2048;
 
 /// The settings of an [`Instance`](crate::Instance).
@@ -29,10 +29,13 @@ pub struct Config {
     pub version: String,
     /// Labels for the other members to read. Default: none.
     pub meta: BTreeMap<String, String>,
-    /// Time between two beats to each member. Must be equal on all members. Lowering it costs traffic. Default: 1 s.
+    /// Time between two heartbeats to each member. Must be equal on all members. Lowering it costs traffic.
+    /// Default: 1 s.
+    #[doc(alias("heartbeat", "heartbeat_interval"))]
     pub beat_interval: Duration,
-    /// Silence after which a member is lost; at least 5 beats. Must be equal on all members. Lowering it turns
-    /// shorter pauses into losses. Default: 10 s.
+    /// Silence after which the failure detector reports a member as lost; at least 5 heartbeats. Must be equal on all
+    /// members. Lowering it turns shorter pauses into losses. Default: 10 s.
+    #[doc(alias("failure detector", "failure_timeout"))]
     pub loss_timeout: Duration,
     /// Time for which a new instance waits for seeds that do not answer. Lowering it starts the first instance
     /// sooner, but a later one may report ready before it has found the others. Default: 10 s.
@@ -92,7 +95,7 @@ impl Config {
         check.finish(InvalidConfig)
     }
 
-    /// Silence after which a member no longer counts as heard: two missed beats.
+    /// Silence after which a member no longer counts as heard: two missed heartbeats.
     pub(crate) fn suspect_timeout(&self) -> Duration {
         self.beat_interval.saturating_mul(5).checked_div(2).unwrap_or_default()
     }

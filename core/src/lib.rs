@@ -14,7 +14,7 @@
 //!
 //! # In your own event loop
 //!
-//! A [`Host`] is a whole node: it dials, accepts, reconnects and encrypts. Your loop only moves the bytes:
+//! A [`Host`] dials, accepts, reconnects, encrypts and carries streams. Your loop only moves the bytes:
 //!
 //! ```rust
 //! # use septa_core::{ConnectionId, Host, Instant, connection::{DenyReason, TRANSMIT_BUFFER}};

@@ -29,6 +29,7 @@ impl ConnectionId {
 /// The dialer proposes protocols, is the Noise initiator and the Yamux client (odd stream ids).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
+#[doc(alias("Side", "Direction"))]
 pub enum Role {
     /// The end that initiated the connection.
     Dialer,
@@ -48,7 +49,7 @@ pub enum ExpectedPeer {
 
 /// The parameters of one connection: its role, the expected peer and the seed of its randomness.
 ///
-/// They are independent of the transport, and would apply to TLS, QUIC or a relay as they do to TCP.
+/// They are the same for Noise and TLS, and for a TCP socket and a circuit through a relay.
 #[derive(Debug)]
 pub struct Link {
     pub(crate) role: Role,

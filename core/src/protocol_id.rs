@@ -12,6 +12,7 @@ pub const MAX_PROTOCOL_ID_LEN: usize = 255;
 /// which have another meaning there. Names start with `/` by convention. go-libp2p and js-libp2p accept others, too;
 /// rust-libp2p ends a stream on which one is proposed.
 #[derive(Clone)]
+#[doc(alias = "StreamProtocol")]
 pub struct ProtocolId(Repr);
 
 #[derive(Clone)]

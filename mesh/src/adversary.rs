@@ -1,7 +1,7 @@
 //! Hostile gossipsub peers for tests and simulations. Requires the feature `adversary`.
 //!
-//! Their connections, streams and RPCs are valid, so only gossip itself can defend against them. Their own memory has no
-//! limits: run them only against nodes of the same test.
+//! Their connections, streams and RPCs are valid, so only gossip itself can defend against them. Their own memory has
+//! no limits: run them only against nodes of the same test.
 
 use alloc::{
     boxed::Box,
@@ -138,10 +138,13 @@ impl Protocol for Adversary {
 }
 
 impl Machine for Adversary {
-    fn handle_peer(&mut self, _: Instant, peer: Peer, _: &ProtocolId, arrival: &Arrival) {
+    fn handle_peer(&mut self, _: Instant, peer: Peer, _: &ProtocolId, connection_info: &Arrival) {
         self.outbox.queues.insert(peer, VecDeque::new());
         // A peer sends IHAVE and IDONTWANT only once it knows the form of ids.
-        self.outbox.send(peer, RpcBuilder::new().idontwant([self.tactic.id(&Origin { author: arrival.id, seqno: 0 })]));
+        self.outbox.send(
+            peer,
+            RpcBuilder::new().idontwant([self.tactic.id(&Origin { author: connection_info.id, seqno: 0 })]),
+        );
     }
 
     fn handle_reopened(&mut self, _: Instant, _: Peer) {}

@@ -24,7 +24,7 @@ pub(crate) struct Context {
     /// At most one entry for each connection of the node.
     pub(crate) peers: BTreeMap<PeerId, PeerLink>,
     pub(crate) streams: Streams,
-    pub(crate) wishes: VecDeque<Wish>,
+    pub(crate) commands: VecDeque<Wish>,
     pub(crate) events: VecDeque<Event>,
     /// For jitter and ports.
     pub(crate) rng: SeedStream,
@@ -77,12 +77,13 @@ pub(crate) struct Claims {
 }
 
 impl PeerLink {
-    pub(crate) fn new(arrival: &Arrival) -> Self {
-        let socket =
-            |addr: Option<&Multiaddr>| addr.and_then(Multiaddr::socket_addr).filter(|_| arrival.path == Path::Direct);
-        let (local, remote) = (socket(arrival.local.as_ref()), socket(Some(&arrival.remote)));
-        let mut link = Self { role: arrival.role, path: arrival.path, local, remote, claims: None };
-        arrival.info.iter().for_each(|info| link.identified(info));
+    pub(crate) fn new(connection_info: &Arrival) -> Self {
+        let socket = |addr: Option<&Multiaddr>| {
+            addr.and_then(Multiaddr::socket_addr).filter(|_| connection_info.path == Path::Direct)
+        };
+        let (local, remote) = (socket(connection_info.local.as_ref()), socket(Some(&connection_info.remote)));
+        let mut link = Self { role: connection_info.role, path: connection_info.path, local, remote, claims: None };
+        connection_info.info.iter().for_each(|info| link.identified(info));
         link
     }
 

@@ -7,6 +7,7 @@ use septa_core::Multiaddr;
 
 /// Whether other peers can dial this node, and where. Addresses end in the node's id.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[doc(alias = "NatStatus")]
 pub enum Reachability {
     /// Any peer on the Internet can dial the node.
     Public {

@@ -79,6 +79,7 @@ pub enum Failed {
     Stalled(#[from] Stalled),
     /// Something that must recover did not do so in time.
     #[error("not met: {wish}: {why}")]
+    #[doc(alias = "expectation")]
     Unmet {
         /// The expected state.
         wish: String,

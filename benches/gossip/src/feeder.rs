@@ -9,7 +9,7 @@ use septa_tokio::TokioRuntime;
 use tokio::time::timeout;
 
 use crate::{
-    implementation::{LOOPBACK, PATIENCE},
+    implementation::{LOOPBACK, TIMEOUT},
     process::Process,
 };
 
@@ -26,7 +26,7 @@ impl Feeder {
         let endpoint = septa_tokio::build(Endpoint::builder(identity).serve([MESHSUB_1_2]))?;
         let listener = endpoint.listen(&LOOPBACK.parse()?).await?;
         let address = listener.local_addr().with_peer(endpoint.peer_id())?;
-        let accepted = tokio::spawn(timeout(PATIENCE, async move { listener.accept().await }));
+        let accepted = tokio::spawn(timeout(TIMEOUT, async move { listener.accept().await }));
         process.tell(&format!("dial {address}"))?;
         let connection = accepted.await???;
         tokio::spawn(discard(connection.clone()));

@@ -8,7 +8,7 @@ use septa_race_scenarios::Failure;
 pub(crate) const MESSAGE_LEN: usize = 100;
 pub(crate) const LOOPBACK: &str = "/ip4/127.0.0.1/tcp/0";
 /// Far more than any step takes, so that only a hang fails.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(crate) fn topic(number: usize) -> String {
     format!("race/topic/{number:03}")

@@ -14,7 +14,7 @@ use libp2p::{
 use septa_race_scenarios::Failure;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::implementation::{Census, Implementation, LOOPBACK, PATIENCE, topic};
+use crate::implementation::{Census, Implementation, LOOPBACK, TIMEOUT, topic};
 
 type Swarm = libp2p::Swarm<Toggle<Behaviour>>;
 type Command = Box<dyn FnOnce(&mut Swarm) + Send>;
@@ -50,7 +50,7 @@ impl Implementation for RustLibp2p {
             .with_tokio()
             .with_tcp(tcp::Config::default().nodelay(true), noise::Config::new, yamux::Config::default)?
             .with_behaviour(|_| Toggle::from(gossip))?
-            .with_swarm_config(|swarm| swarm.with_idle_connection_timeout(PATIENCE))
+            .with_swarm_config(|swarm| swarm.with_idle_connection_timeout(TIMEOUT))
             .build();
         swarm.listen_on(LOOPBACK.parse()?)?;
         let address = match swarm.select_next_some().await {

@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     feeder::{Feeder, frame},
-    implementation::{MESSAGE_LEN, PATIENCE, topic},
+    implementation::{MESSAGE_LEN, TIMEOUT, topic},
     process::Process,
 };
 
@@ -104,7 +104,7 @@ async fn receive(implementation: &str, copies: usize, authors: usize, count: usi
         let scripts: Vec<_> = (numbers.end..).take(copies).map(|last| [&common[..], &message(last)].concat()).collect();
         let [before] = process.ask("cpu")?;
         let writes = feeders.iter_mut().zip(&scripts).map(|((stream, _), script)| stream.send(script));
-        timeout(PATIENCE, try_join_all(writes)).await??;
+        timeout(TIMEOUT, try_join_all(writes)).await??;
         process.tell(&format!("receive {}", numbers.len() + copies))?;
         let [after] = process.ask("cpu")?;
         Ok((after - before) / numbers.len() as f64)

@@ -6,7 +6,7 @@ use septa_race_scenarios::{Failure, cpu_time};
 use tokio::{sync::Semaphore, time::timeout};
 
 use crate::{
-    implementation::{Implementation, PATIENCE},
+    implementation::{Implementation, TIMEOUT},
     latency,
 };
 
@@ -20,7 +20,7 @@ struct Subject<I> {
 pub(crate) async fn serve<I: Implementation>(heap: Option<fn() -> usize>) -> Result<(), Failure> {
     let mut subject = Subject::<I> { node: None, delivered: Arc::new(Semaphore::new(0)), heap };
     for line in io::stdin().lines() {
-        let numbers = timeout(PATIENCE, subject.answer(&line?)).await??;
+        let numbers = timeout(TIMEOUT, subject.answer(&line?)).await??;
         println!("{}", numbers.iter().map(f64::to_string).collect::<Vec<_>>().join(" "));
     }
     Ok(())

@@ -20,7 +20,7 @@ pub(crate) enum DhtCommand {
         target: DhtTarget,
         #[command(flatten)]
         join: DhtArgs,
-        /// Stop at this number of holders.
+        /// Stop at this number of providers.
         #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u8).range(1..=100))]
         count: u8,
     },
@@ -61,12 +61,12 @@ pub(crate) struct DhtArgs {
 #[derive(Clone, Debug)]
 pub(crate) enum DhtTarget {
     Peer(PeerId),
-    Holders(Key),
+    Providers(Key),
 }
 
 fn target(text: &str) -> Result<DhtTarget, String> {
     let peer = |_| text.trim().trim_start_matches("/p2p/").parse().map(DhtTarget::Peer);
-    key(text).map(DhtTarget::Holders).or_else(peer).map_err(|_| format!("write a peer ID, {KEY_FORMS}"))
+    key(text).map(DhtTarget::Providers).or_else(peer).map_err(|_| format!("write a peer ID, {KEY_FORMS}"))
 }
 
 /// A name needs its prefix, so that a mistyped ID is an error and not a search that finds nothing.

@@ -16,7 +16,7 @@ use crate::{
 /// Time between two attempts of `ready --wait`.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Sends a command to the node and prints the answer.
+/// Sends a command to the node and prints the response.
 pub(crate) async fn run(command: ControlCommand, output: Output) -> Result<(), Failure> {
     let retries = matches!(command, ControlCommand::Ready { wait: true, .. });
     let (args, request) = match command {
@@ -26,8 +26,8 @@ pub(crate) async fn run(command: ControlCommand, output: Output) -> Result<(), F
         ControlCommand::Ready { control, .. } => (control, Request::Ready),
         ControlCommand::Leave(control) => (control, Request::Leave),
     };
-    let answer = ask(&args, &request, retries).await?;
-    print(&request, answer, output)
+    let response = ask(&args, &request, retries).await?;
+    print(&request, response, output)
 }
 
 fn state_request(command: StateCommand) -> Result<Request, Failure> {
@@ -77,8 +77,8 @@ async fn ask(args: &ControlArgs, request: &Request, retries: bool) -> Result<Val
     timeout(args.timeout, attempts).await.unwrap_or(Err(last))
 }
 
-fn print(request: &Request, answer: Value, output: Output) -> Result<(), Failure> {
-    let is_missing = answer["value"].is_null() && answer["base64"].is_null();
+fn print(request: &Request, response: Value, output: Output) -> Result<(), Failure> {
+    let is_missing = response["value"].is_null() && response["base64"].is_null();
     match request {
         Request::StateGet { key } if is_missing => {
             return Err(Failure::missing(format_args!("the state has no text for {key}"), "see septa state list"));
@@ -87,22 +87,22 @@ fn print(request: &Request, answer: Value, output: Output) -> Result<(), Failure
             let what = format!("the cache \"{cache}\" has no text for {key}");
             return Err(Failure::missing(what, "it may have expired, or be in another --cache"));
         }
-        _ if output.is_json() => output.json_line(answer),
-        Request::StateGet { .. } | Request::CacheGet { .. } => match answer["value"].as_str() {
+        _ if output.is_json() => output.json_line(response),
+        Request::StateGet { .. } | Request::CacheGet { .. } => match response["value"].as_str() {
             Some(value) => output.verbatim(value),
             None => return Err(Failure::new("the value is not UTF-8 text", "--json prints it in base64")),
         },
         Request::Members => {
             let header = ["PEER", "STATUS", "ADDRESS", "ZONE", "VERSION", "META"];
-            output.note(table::format(header, items(&answer["members"]).map(member_row)));
-            items(&answer["problems"]).map(cell).for_each(warn);
+            output.note(table::format(header, items(&response["members"]).map(member_row)));
+            items(&response["problems"]).map(cell).for_each(warn);
         }
         Request::StateList { .. } => {
             let row = |entry: &Value| [cell(&entry["key"]), entry["value"].as_str().unwrap_or("(not text)").to_owned()];
-            output.note(table::format(["KEY", "VALUE"], items(&answer["entries"]).map(row)));
+            output.note(table::format(["KEY", "VALUE"], items(&response["entries"]).map(row)));
         }
         Request::CacheStats => {
-            let counters = fields(&answer).filter(|(name, _)| *name != "ok");
+            let counters = fields(&response).filter(|(name, _)| *name != "ok");
             output.note(table::format(["NAME", "VALUE"], counters.map(|(name, value)| [name.clone(), cell(value)])));
         }
         Request::Ready => output.note("ready"),

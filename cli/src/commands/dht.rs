@@ -92,7 +92,9 @@ async fn find(dht: &Dht, target: DhtTarget, count: u8, output: Output) -> Result
         DhtTarget::Peer(peer) => {
             (dht.find_peer(peer).await.map(Vec::from_iter), "no server knows a working address of this peer")
         }
-        DhtTarget::Holders(key) => (dht.find_holders(key, count.into()).await, "no server knows a holder of this key"),
+        DhtTarget::Providers(key) => {
+            (dht.find_holders(key, count.into()).await, "no server knows a holder of this key")
+        }
     };
     let found = found.map_err(failure)?;
     if found.is_empty() {

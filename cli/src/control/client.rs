@@ -12,22 +12,22 @@ use tokio::{
 use super::{Outcome, Request};
 use crate::{failure::Failure, packages::Event};
 
-/// Maximum length of an answer, in bytes. Holds a full state, and stops another program's socket from filling memory.
+/// Maximum length of a response, in bytes. Holds a full state, and stops another program's socket from filling memory.
 const MAX_ANSWER_LEN: u64 = 128 << 20;
 
-/// Sends a request to the node at `socket`, and returns its answer.
+/// Sends a request to the node at `socket`, and returns its response.
 pub(crate) async fn ask(socket: &Path, request: &Request) -> Result<Value, Failure> {
     match converse(socket, request, Duration::MAX, drop).await? {
-        Outcome::Answer(answer) => Ok(answer),
+        Outcome::Answer(response) => Ok(response),
         Outcome::Gone(failure) => Err(failure),
     }
 }
 
-/// Sends a request, and hands the events before its answer to `hear`. Fails if the node is silent for `patience`.
+/// Sends a request, and hands the events before its response to `hear`. Fails if the node is silent for `idle_timeout`.
 pub(crate) async fn converse(
     socket: &Path,
     request: &Request,
-    patience: Duration,
+    idle_timeout: Duration,
     mut hear: impl FnMut(Event),
 ) -> Result<Outcome, Failure> {
     let path = socket.display();
@@ -43,11 +43,11 @@ pub(crate) async fn converse(
         Ok(stream) => BufReader::new(stream),
         Err(failure) => return Ok(Outcome::Gone(failure)),
     };
-    // A node that refuses a long request stops reading, and its answer explains more than the failed write.
+    // A node that refuses a long request stops reading, and its response explains more than the failed write.
     let _ = stream.write_all(format!("{}\n", json!(request)).as_bytes()).await;
     let line = loop {
         let mut line = Vec::new();
-        if timeout(patience, (&mut stream).take(MAX_ANSWER_LEN).read_until(b'\n', &mut line)).await.is_err() {
+        if timeout(idle_timeout, (&mut stream).take(MAX_ANSWER_LEN).read_until(b'\n', &mut line)).await.is_err() {
             return Err(Failure::new(
                 format_args!("the node at {path} does not answer"),
                 "check that it is not paused",
@@ -64,12 +64,12 @@ pub(crate) async fn converse(
             Err(_) => break line,
         }
     };
-    let answer =
-        serde_json::from_slice(&line).ok().filter(|answer: &Value| answer["ok"].is_boolean()).ok_or_else(|| {
+    let response =
+        serde_json::from_slice(&line).ok().filter(|response: &Value| response["ok"].is_boolean()).ok_or_else(|| {
             Failure::new(
                 format_args!("the answer from {path} is not a node's"),
                 "check that this is the socket of septa node",
             )
         })?;
-    Failure::from_json(&answer).map_or(Ok(Outcome::Answer(answer)), Err)
+    Failure::from_json(&response).map_or(Ok(Outcome::Answer(response)), Err)
 }

@@ -42,33 +42,33 @@ impl Target {
     pub(super) async fn answer(&self, request: Request, events: &Events) -> Result<Value, Failure> {
         let state = || self.ready_cluster().map(Cluster::state);
         let open = |name: &str, options| self.ready_cluster()?.cache(name, options).map_err(Failure::from);
-        let mut answer = json!({});
+        let mut response = json!({});
         match request {
             Request::Ready if self.cluster.is_none() => {}
             Request::Ready => _ = self.ready_cluster()?,
             Request::Leave => self.leave().await?,
-            Request::Members => answer = self.members()?,
-            Request::StateGet { key } => answer = entry(&key, state()?.get(&key)),
+            Request::Members => response = self.members()?,
+            Request::StateGet { key } => response = entry(&key, state()?.get(&key)),
             Request::StateSet { key, value } => state()?.set(&key, &value)?,
             Request::StateDel { key } => state()?.remove(&key)?,
             Request::StateList { prefix } => {
                 let state = state()?;
-                answer["entries"] = state.keys(&prefix).iter().map(|key| entry(key, state.get(key))).collect();
+                response["entries"] = state.keys(&prefix).iter().map(|key| entry(key, state.get(key))).collect();
             }
             Request::CacheGet { cache, key } => {
-                answer = entry(&key, open(&cache, CacheOptions::default())?.get(&key).await?)
+                response = entry(&key, open(&cache, CacheOptions::default())?.get(&key).await?)
             }
             Request::CachePut { cache, key, value, ttl } => {
                 open(&cache, CacheOptions::ttl(ttl))?.put(key, &value).await?
             }
             Request::CacheDel { cache, key } => open(&cache, CacheOptions::default())?.remove(key).await?,
             Request::CacheClear { cache } => open(&cache, CacheOptions::default())?.clear().await?,
-            Request::CacheStats => answer = counters(self.cluster()?.stats().cache),
-            Request::Packages { call } => answer = self.packages()?.answer(&call, events).await?,
+            Request::CacheStats => response = counters(self.cluster()?.stats().cache),
+            Request::Packages { call } => response = self.packages()?.answer(&call, events).await?,
             Request::HandOver => self.packages()?.hand_over()?,
         }
-        answer["ok"] = true.into();
-        Ok(answer)
+        response["ok"] = true.into();
+        Ok(response)
     }
 
     fn packages(&self) -> Result<&Service, Failure> {

@@ -1,7 +1,7 @@
 //! The control socket, over which other commands talk to a running `septa node`.
 //!
-//! A connection carries one [`Request`] and its answer, each a line of JSON. The answer is what `--json` prints.
-//! Lines with [events](crate::packages::Event) can precede the answer to a call for packages.
+//! A connection carries one [`Request`] and its response, each a line of JSON. The response is what `--json` prints.
+//! Lines with [events](crate::packages::Event) can precede the response to a call for packages.
 
 #[cfg(unix)]
 mod client;

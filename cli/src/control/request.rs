@@ -15,7 +15,7 @@ pub(crate) const MAX_REQUEST_LEN: usize = 8 << 20;
 /// The end of a request that has not failed.
 pub(crate) enum Outcome {
     Answer(Value),
-    /// The node was not there, or has left without an answer.
+    /// The node was not there, or has left without a response.
     Gone(Failure),
 }
 

@@ -20,7 +20,7 @@ use crate::{
 
 /// Maximum number of clients served at once; others wait. Stops a script from using up the node's descriptors.
 const MAX_CLIENTS: usize = 32;
-/// Time for a client to send its request, and again to read the answer. Stops a stuck client from keeping its place.
+/// Time for a client to send its request, and again to read the response. Stops a stuck client from keeping its place.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause after a failure to accept, which would otherwise repeat at once.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -92,10 +92,10 @@ async fn serve_client(mut stream: UnixStream, target: Target) -> io::Result<()> 
     let mut stream = UnixStream::from_std(stream)?;
     let (request, (events, mut news)) = (parse(line), Events::channel());
     let is_long = matches!(request, Ok(Request::Packages { .. }));
-    let mut answer = pin!(async { target.answer(request?, &events).await });
-    let answer = loop {
+    let mut response = pin!(async { target.answer(request?, &events).await });
+    let response = loop {
         let event = tokio::select! {
-            answer = &mut answer => break answer,
+            response = &mut response => break response,
             Some(event) = news.recv() => event,
             () = sleep(HEARTBEAT), if is_long => Event::Heartbeat,
             // Ctrl-C in the client cancels its call.
@@ -106,7 +106,7 @@ async fn serve_client(mut stream: UnixStream, target: Target) -> io::Result<()> 
     while let Ok(event) = news.try_recv() {
         send(&mut stream, json!(event)).await?;
     }
-    send(&mut stream, answer.unwrap_or_else(|failure| failure.to_json())).await
+    send(&mut stream, response.unwrap_or_else(|failure| failure.to_json())).await
 }
 
 async fn send(stream: &mut UnixStream, line: Value) -> io::Result<()> {

@@ -29,8 +29,8 @@ use crate::{
 
 /// Time for a request, with its fetches.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(120);
-/// Time without a holder after which a version is left out. Cargo itself waits for 30 s.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// Time without a provider after which a version is left out. Cargo itself waits for 30 s.
+const TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of crates that are read for index pages at a time. Stops a page of many versions from filling memory.
 const MAX_READS: usize = 4;
 
@@ -135,7 +135,7 @@ impl Index {
     }
 
     async fn keep(&self, registry: &Registry, release: &Release) -> Result<(), ContentError> {
-        registry.fetch(release).patience(PATIENCE).keep().await.map(drop)
+        registry.fetch(release).patience(TIMEOUT).keep().await.map(drop)
     }
 
     /// Tells when a release begins to be left out, and when that ends.

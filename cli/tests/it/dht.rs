@@ -22,19 +22,19 @@ fn find(network: &str, args: &[&str]) -> Output {
 }
 
 #[test]
-fn a_holder_and_a_peer_are_found_through_another_node() {
+fn a_provider_and_a_peer_are_found_through_another_node() {
     let id = "aB".repeat(32);
     let (_first, _output, server) = provide(&["name:printer"]);
-    let (mut second, mut output, holder) = provide(&[&id, &server, "--client"]);
-    let peer = holder.rsplit('/').next().unwrap();
+    let (mut second, mut output, provider) = provide(&[&id, &server, "--client"]);
+    let peer = provider.rsplit('/').next().unwrap();
     // An announcement has no receipt.
     assert!((0..50).any(|_| find("test", &[&id, &server]).status.success()));
     assert_eq!(output.line(), "servers told: 1");
     let raw = format!("hex:{}", Key::content(&[0xab; 32]));
-    for (target, expected) in [("name:printer", &server), (&raw, &holder), (peer, &holder)] {
+    for (target, expected) in [("name:printer", &server), (&raw, &provider), (peer, &provider)] {
         assert_eq!(stdout(&find("test", &[target, &server])), format!("{expected}\n"), "{target}");
     }
-    let expected = json!({ "ok": true, "found": [{ "peer": peer, "addresses": [holder] }] });
+    let expected = json!({ "ok": true, "found": [{ "peer": peer, "addresses": [provider] }] });
     assert_eq!(json_lines(&stdout(&find("test", &[&id, &server, "--json"]))), [expected]);
 
     second.signal("TERM");

@@ -22,7 +22,7 @@ pub struct Config {
     pub max_requests: usize,
     /// Time after which a request fails if no owner has answered. Default: 5 s.
     pub request_timeout: Duration,
-    /// Time without an answer after which requests skip a member, until it answers again. A value below the round-trip
+    /// Time without a response after which requests skip a member, until it answers again. A value below the round-trip
     /// time causes needless copies and misses. Default: 250 ms.
     pub failover_timeout: Duration,
 }

@@ -1,4 +1,4 @@
-//! Runs this instance's requests: which holders are asked, and when their answers suffice.
+//! Runs this instance's requests: which holders are asked, and when their responses suffice.
 
 use alloc::{boxed::Box, vec::Vec};
 use core::mem;
@@ -228,8 +228,8 @@ impl Cache {
     }
 
     fn reachable(&self, members: u64) -> u64 {
-        let answers = |member: &usize| self.links.get(*member).is_some_and(|link| !link.is_silent());
-        members & self.this | bits(positions(members).filter(answers))
+        let responses = |member: &usize| self.links.get(*member).is_some_and(|link| !link.is_silent());
+        members & self.this | bits(positions(members).filter(responses))
     }
 
     /// Gives the round's message to those of `members` that have not had it.

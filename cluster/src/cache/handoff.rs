@@ -67,7 +67,7 @@ impl Cache {
         let Some(member) = self.view.index_of(&id) else { return };
         self.close(member);
         self.links.open(member, peer);
-        // An earlier instance on this node can have used the connection, and answers to it may still arrive.
+        // An earlier instance on this node can have used the connection, and responses to it may still arrive.
         self.serial = self.serial.max(now.as_nanos());
         if !mutant!("no-copy-on-link") {
             for segment in self.replica.segments().collect::<Vec<_>>() {

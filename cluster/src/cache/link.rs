@@ -22,10 +22,10 @@ pub(super) const FAILOVER_TICKS: u32 = 5;
 /// A request, and the round of it that a message belongs to.
 pub(super) type Attempt = (RequestId, u32);
 
-/// An answer that waits for room in the stream.
+/// A response that waits for room in the stream.
 #[derive(Debug)]
-pub(super) enum Answer {
-    /// The key is looked up when the answer is sent, so that no values queue up for a slow peer.
+pub(super) enum Response {
+    /// The key is looked up when the response is sent, so that no values queue up for a slow peer.
     Read {
         key: Bytes,
         tag: u64,
@@ -54,7 +54,7 @@ pub(super) struct CacheLink {
     pub(super) view: Option<u64>,
     pub(super) queued: VecDeque<Attempt>,
     pub(super) in_flight: VecDeque<(u64, Attempt)>,
-    pub(super) answers: VecDeque<(u64, Answer)>,
+    pub(super) responses: VecDeque<(u64, Response)>,
     pub(super) unanswered_ticks: u32,
 
     /// The peer is owed each of these segments' entries from this version on.

@@ -1,4 +1,4 @@
-//! The cache's messages. Each has a serial number after its kind, which the answer repeats.
+//! The cache's messages. Each has a serial number after its kind, which the response repeats.
 
 use core::{num::NonZeroU64, time::Duration};
 
@@ -89,7 +89,7 @@ pub(super) struct Write<'a> {
     pub(super) skipped: u64,
 }
 
-/// The answer to a read.
+/// The response to a read.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(super) struct Found<'a> {
     /// Whether no other holder needs to be asked.
@@ -103,7 +103,7 @@ pub(super) struct Found<'a> {
     pub(super) value: Option<&'a [u8]>,
 }
 
-/// The answer to a write or a clear.
+/// The response to a write or a clear.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Written {
     /// The holder's clock, if the write's stamp was too low.

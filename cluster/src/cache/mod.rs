@@ -6,13 +6,15 @@
 //! entry with the greatest stamp, so a message can be repeated. The instance that runs a request is its *coordinator*.
 //!
 //! * **A write** goes to all holders that answer, and names the others. If a holder knows a greater stamp, the
-//!   coordinator repeats the write once with a stamp above all answers. So a later write wins, whatever the clocks show.
+//!   coordinator repeats the write once with a stamp above all responses. So a later write wins, whatever the clocks
+//!   show.
 //! * **Copies.** An instance *owes* its entries to a holder that is new, was disconnected or was skipped by a write. It
 //!   also passes on entries from a sender with another view, and the copies and last writes of one that disconnects.
 //! * **Leases.** An instance asks each member "do you owe me anything?", and gets a lease once both have the same view
-//!   and all copies are sent. A lease lasts 200 ms, and only reads renew it. A write that skips a holder does not finish
-//!   before that holder's lease has ended. It also outlasts the leases of members that still have an earlier view.
-//! * **A read** goes to one owner. Its answer is final if it has the entry and a lease from every other holder.
+//!   and all copies are sent. A lease lasts 200 ms, and only reads renew it. A write that skips a holder does not
+//!   finish before that holder's lease has ended. It also outlasts the leases of members that still have an earlier
+//!   view.
+//! * **A read** goes to one owner. Its response is final if it has the entry and a lease from every other holder.
 //!   Otherwise the coordinator asks them all, and takes the greatest stamp.
 //! * **A load** carries the stamp of its miss. The holder that made the stamp forces later writes above it, and gets
 //!   the fill first. It refuses the fill if it holds a greater stamp, or may have evicted one.

@@ -31,7 +31,7 @@ impl Replica {
         Self { store, cleared: BTreeMap::new(), misses: BTreeMap::new(), next_purge: 0, unpurged: 0 }
     }
 
-    /// Looks a key up. `load` is the stamp that a miss gets. The answer is final if there is an entry.
+    /// Looks a key up. `load` is the stamp that a miss gets. The response is final if there is an entry.
     pub(super) fn read(
         &mut self,
         now: Instant,

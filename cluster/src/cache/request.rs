@@ -59,7 +59,7 @@ pub(super) struct Miss {
     pub(super) incarnation: u64,
 }
 
-/// The best answer to a read so far.
+/// The best response to a read so far.
 #[derive(Default, Debug)]
 pub(super) struct Reading {
     /// Until when the caller waits for another one's load; `None` for a plain get.

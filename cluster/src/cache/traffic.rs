@@ -8,7 +8,7 @@ use septa_core::{
 
 use super::{
     handoff::MAX_UNCONFIRMED,
-    link::{Answer, Asking},
+    link::{Asking, Response},
     message::{Found, Message},
     part::Cache,
 };
@@ -16,10 +16,10 @@ use crate::clock::Clock;
 
 /// Maximum number of unanswered requests on a link. Further ones wait at the coordinator.
 pub(super) const MAX_IN_FLIGHT: usize = 256;
-/// Maximum number of answers that wait for a peer. Stops a peer that asks without reading from filling memory.
+/// Maximum number of responses that wait for a peer. Stops a peer that asks without reading from filling memory.
 ///
 /// It is twice the sender's limit, because requests from before a reopened stream can still arrive.
-pub(super) const MAX_ANSWERS: usize = 2 * (MAX_IN_FLIGHT + MAX_UNCONFIRMED);
+pub(super) const MAX_RESPONSES: usize = 2 * (MAX_IN_FLIGHT + MAX_UNCONFIRMED);
 
 impl Cache {
     pub(crate) fn handle_message(
@@ -32,13 +32,13 @@ impl Cache {
         let (Some(member), Some((serial, message))) = (self.links.position(peer), Message::decode(&bytes)?) else {
             return Ok(());
         };
-        let answer = match message {
+        let response = match message {
             Message::Read { key, tag, is_load } => {
-                Answer::Read { key: bytes.slice_ref(key), tag, load: is_load.then(|| clock.tick(now)) }
+                Response::Read { key: bytes.slice_ref(key), tag, load: is_load.then(|| clock.tick(now)) }
             }
-            Message::Write(write) => Answer::Written(self.serve_write(now, clock, member, write)),
-            Message::Clear { bucket, stamp } => Answer::Written(self.serve_clear(now, clock, bucket, stamp)),
-            Message::Copies(entries) => self.serve_copies(now, clock, member, entries).map(|()| Answer::Copied)?,
+            Message::Write(write) => Response::Written(self.serve_write(now, clock, member, write)),
+            Message::Clear { bucket, stamp } => Response::Written(self.serve_clear(now, clock, bucket, stamp)),
+            Message::Copies(entries) => self.serve_copies(now, clock, member, entries).map(|()| Response::Copied)?,
             Message::Found(_) | Message::Written(_) => {
                 self.handle_answer(now, clock, member, serial, message);
                 return Ok(());
@@ -48,12 +48,12 @@ impl Cache {
                 return Ok(());
             }
         };
-        let link = self.links.wake(member).filter(|link| link.answers.len() < MAX_ANSWERS).ok_or(Violation)?;
-        link.answers.push_back((serial, answer));
+        let link = self.links.wake(member).filter(|link| link.responses.len() < MAX_RESPONSES).ok_or(Violation)?;
+        link.responses.push_back((serial, response));
         Ok(())
     }
 
-    fn handle_answer(&mut self, now: Instant, clock: &mut Clock, member: usize, serial: u64, answer: Message<'_>) {
+    fn handle_answer(&mut self, now: Instant, clock: &mut Clock, member: usize, serial: u64, response: Message<'_>) {
         let Some(link) = self.links.get_mut(member) else { return };
         let Some(&(_, (id, round))) = link.in_flight.front().filter(|(expected, _)| *expected == serial) else {
             return;
@@ -64,7 +64,7 @@ impl Cache {
             self.links.wake(member);
         }
         let Some(request) = self.requests.get_mut(&id).filter(|request| request.round.number == round) else { return };
-        match answer {
+        match response {
             Message::Found(found) => request.handle_found(&self.view, member, found),
             Message::Written(written) => request.handle_written(now, member, written),
             _ => {}
@@ -112,16 +112,16 @@ impl Cache {
             return Some(Message::Lease.encode(serial, &mut self.writer));
         }
         let link = self.links.get_mut(member)?;
-        if let Some((serial, answer)) = link.answers.pop_front() {
-            let message = match answer {
-                Answer::Read { key, tag, load } => {
+        if let Some((serial, response)) = link.responses.pop_front() {
+            let message = match response {
+                Response::Read { key, tag, load } => {
                     let segment = self.placement.segment(&key);
                     let is_current = self.is_current(now, member, segment);
                     let found = self.replica.read(now, segment, &key, tag, load);
                     Message::Found(Found { is_final: found.is_final && is_current, ..found })
                 }
-                Answer::Written(written) => Message::Written(written),
-                Answer::Copied => Message::Copied,
+                Response::Written(written) => Message::Written(written),
+                Response::Copied => Message::Copied,
             };
             return Some(message.encode(serial, &mut self.writer));
         }

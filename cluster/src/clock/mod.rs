@@ -28,6 +28,7 @@ const SLOWDOWN: u64 = 1024;
 
 /// The version of a write. Of two writes, the one with the greater stamp wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+#[doc(alias("timestamp", "hybrid logical clock"))]
 pub struct Stamp {
     time: u64,
     writer: u64,

@@ -55,18 +55,19 @@ impl Protocol for Instance {
 
     fn poll_timeout(&self) -> Option<Instant> {
         let of_cache = self.cache.poll_timeout();
-        // Rust 1.95 can miscompile `.map(|beat| beat.min(..))` here: it treats the result as `Some` in every case.
-        let Some(beat) = self.members.poll_timeout() else { return of_cache };
-        Some(beat.min(self.state.poll_timeout()).min(of_cache.unwrap_or(Instant::NEVER)))
+        // Rust 1.95 can miscompile `.map(|heartbeat| heartbeat.min(..))` here: it treats the result as `Some` in every
+        // case.
+        let Some(heartbeat) = self.members.poll_timeout() else { return of_cache };
+        Some(heartbeat.min(self.state.poll_timeout()).min(of_cache.unwrap_or(Instant::NEVER)))
     }
 
     fn handle_timeout(&mut self, now: Instant) {
         self.wake(now);
-        let has_beaten = self.members.handle_timeout(now);
+        let was_heartbeat_due = self.members.handle_timeout(now);
         self.apply_changes(now);
         self.state.handle_timeout(now);
         self.cache.handle_timeout(now, &mut self.clock);
-        if has_beaten {
+        if was_heartbeat_due {
             self.review_problems(now);
         }
         self.settle(now);
@@ -74,9 +75,9 @@ impl Protocol for Instance {
 }
 
 impl Machine for Instance {
-    fn handle_peer(&mut self, now: Instant, peer: Peer, _: &ProtocolId, arrival: &Arrival) {
+    fn handle_peer(&mut self, now: Instant, peer: Peer, _: &ProtocolId, connection_info: &Arrival) {
         self.wake(now);
-        self.members.handle_peer(now, peer, arrival);
+        self.members.handle_peer(now, peer, connection_info);
     }
 
     fn handle_reopened(&mut self, now: Instant, peer: Peer) {
@@ -110,7 +111,7 @@ impl Machine for Instance {
         self.cache.poll_peer().or_else(|| self.members.poll_peer()).or_else(|| self.state.poll_peer())
     }
 
-    /// Beats go first, so that a full pipe is no death. Copies go last, so that a hand-off delays no request.
+    /// Heartbeats go first, so that a full pipe is no death. Copies go last, so that a hand-off delays no request.
     fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out) {
         if self.members.poll_message(now, peer, out) {
             self.finish_leaving();

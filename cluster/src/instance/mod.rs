@@ -35,8 +35,12 @@ const MAX_EVENTS: usize = 1024;
 
 /// One member of a cluster, with its copy of the state and its share of the cache.
 ///
+/// It sends every other member a [heartbeat](Config::beat_interval). Its failure detector reports a member as lost once
+/// no member has heard it for the [loss timeout](Config::loss_timeout).
+///
 /// It trusts every peer that it meets, so always run it inside a [`Gate`](septa_core::group::Gate) with a key.
 #[derive(Debug)]
+#[doc(alias("membership", "heartbeat", "failure detector"))]
 pub struct Instance {
     clock: Clock,
     members: Members,

@@ -14,12 +14,12 @@ use septa_core::{
 use super::{Members, message::Record, roster::Entry};
 use crate::config::Config;
 
-/// Longest time between two dials of a lost member, in beats.
-const MAX_LOST_BEATS: u32 = 60;
-/// Longest time between two dials of a member, in beats. Short enough for denials to keep it.
-const MAX_MEMBER_BEATS: u32 = 3;
-/// Time for which the older of two members leaves the dial to the younger, in beats.
-const HEAD_START_BEATS: u32 = 2;
+/// Longest time between two dials of a lost member, in heartbeats.
+const MAX_LOST_HEARTBEATS: u32 = 60;
+/// Longest time between two dials of a member, in heartbeats. Short enough for denials to keep it.
+const MAX_MEMBER_HEARTBEATS: u32 = 3;
+/// Time for which the older of two members leaves the dial to the younger, in heartbeats.
+const HEAD_START_HEARTBEATS: u32 = 2;
 
 impl Entry {
     /// Schedules the first dial.
@@ -27,11 +27,11 @@ impl Entry {
     /// The younger member goes first. That avoids duplicate connections, and a crowd that exceeds its rate limits.
     pub(super) fn await_link(&mut self, now: Instant, local: &Record, config: &Config) {
         let rank = |record: &Record| (record.member.incarnation, record.member.peer);
-        let after = |beats| now.saturating_add(config.beat_interval.saturating_mul(beats));
+        let after = |heartbeats| now.saturating_add(config.beat_interval.saturating_mul(heartbeats));
         self.unlinked_since = now;
         // A recent dial still counts, or a link that breaks at once would cause a tight loop.
         self.next_dial =
-            if rank(local) > rank(&self.record) { self.next_dial.min(after(1)) } else { after(HEAD_START_BEATS) };
+            if rank(local) > rank(&self.record) { self.next_dial.min(after(1)) } else { after(HEAD_START_HEARTBEATS) };
     }
 }
 
@@ -41,15 +41,17 @@ impl Members {
         if self.is_out() {
             return;
         }
-        let beat = self.config.beat_interval;
+        let heartbeat = self.config.beat_interval;
         for entry in self.roster.iter_mut().filter(|entry| entry.link.is_none() && entry.next_dial <= now) {
             if entry.record.has_left || (!entry.is_member && mutant!("lost-not-dialed")) {
                 continue;
             }
-            let longest = beat.saturating_mul(if entry.is_member { MAX_MEMBER_BEATS } else { MAX_LOST_BEATS });
+            let longest =
+                heartbeat.saturating_mul(if entry.is_member { MAX_MEMBER_HEARTBEATS } else { MAX_LOST_HEARTBEATS });
             let delay = now.saturating_duration_since(entry.unlinked_since).checked_div(4).unwrap_or_default();
-            entry.next_dial = now.saturating_add(spread(delay.clamp(beat, longest), self.local.run ^ entry.record.run));
-            self.wishes.push_back(Wish::Connect(entry.id()));
+            entry.next_dial =
+                now.saturating_add(spread(delay.clamp(heartbeat, longest), self.local.run ^ entry.record.run));
+            self.commands.push_back(Wish::Connect(entry.id()));
         }
     }
 
@@ -58,7 +60,7 @@ impl Members {
         let is_searching = members == 1 && now < self.join_deadline;
         let interval =
             if is_searching { self.config.beat_interval } else { self.config.seed_interval.saturating_mul(members) };
-        self.seeds.ask(now, spread(interval, self.local.run), &self.roster, &mut self.wishes);
+        self.seeds.ask(now, spread(interval, self.local.run), &self.roster, &mut self.commands);
     }
 
     pub(crate) fn handle_dialed(&mut self, outcome: &Dialed) {

@@ -1,4 +1,6 @@
-//! Beats, and the decision that a member is lost.
+//! The failure detector: sends heartbeats, and decides that a member is lost.
+//!
+//! A heartbeat says how long ago its sender heard each member. So a member stays as long as any other hears it.
 
 use alloc::vec::Vec;
 
@@ -7,52 +9,53 @@ use septa_core::{
     machine::{Peer, Wish},
 };
 
-use super::{MemberEvent, Members, links::Phase, message::Sighting};
+use super::{MemberEvent, Members, links::Phase, message::LastHeard};
 use crate::{problem::Problem, view::MAX_MEMBERS};
 
-/// A peer that does not hear a member gets its addresses again once in this many beats. They may have changed.
-const ADDRS_BEATS: u64 = 8;
+/// A peer that does not hear a member gets its addresses again once in this many heartbeats. They may have changed.
+const ADDRS_HEARTBEATS: u64 = 8;
 
 impl Members {
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        (self.next_beat != Instant::NEVER).then_some(self.next_beat)
+        (self.next_heartbeat != Instant::NEVER).then_some(self.next_heartbeat)
     }
 
     /// Notices that this process has not run for a while. Must come before any other input at `now`.
     #[inline]
     pub(crate) fn wake(&mut self, now: Instant) {
-        if now > self.next_beat {
+        if now > self.next_heartbeat {
             self.handle_delay(now);
         }
     }
 
     fn handle_delay(&mut self, now: Instant) {
-        let silence = now.saturating_duration_since(self.next_beat).saturating_add(self.config.beat_interval);
+        let silence = now.saturating_duration_since(self.next_heartbeat).saturating_add(self.config.beat_interval);
         if silence < self.config.suspect_timeout() || self.is_out() || mutant!("pause-unnoticed") {
             return;
         }
         // The others seem silent only because this instance was not listening.
-        self.next_beat = now;
-        self.excused_until = self.excused_until.max(now.saturating_add(silence.min(self.config.loss_timeout)));
+        self.next_heartbeat = now;
+        self.detector_paused_until =
+            self.detector_paused_until.max(now.saturating_add(silence.min(self.config.loss_timeout)));
         if silence >= self.config.loss_timeout && !self.is_alone() && !mutant!("no-rejoin-after-pause") {
             self.rejoin(now, self.local.member.incarnation);
         }
     }
 
-    /// Returns whether a beat was due.
+    /// Returns whether a heartbeat was due.
     pub(crate) fn handle_timeout(&mut self, now: Instant) -> bool {
-        if now < self.next_beat {
+        if now < self.next_heartbeat {
             return false;
         }
         if self.is_out() {
-            self.next_beat = Instant::NEVER;
+            self.next_heartbeat = Instant::NEVER;
             self.incidents.clear();
             return true;
         }
-        self.next_beat = now.saturating_add(self.config.beat_interval);
+        self.next_heartbeat = now.saturating_add(self.config.beat_interval);
         self.incidents.retain(|(_, until)| *until > now);
         self.peers().into_iter().for_each(|peer| self.check_link(now, peer));
-        if now >= self.excused_until {
+        if now >= self.detector_paused_until {
             self.remove_lost(now);
         }
         self.dial(now);
@@ -68,16 +71,16 @@ impl Members {
             Some(entry) if entry.record.has_left => return,
             Some(entry) if link.phase == Phase::Linked => {
                 entry.hear(link.heard, self.config.loss_timeout);
-                link.is_beat_due = true;
+                link.is_heartbeat_due = true;
                 self.writable.insert(peer);
                 if silence > self.config.beat_interval {
-                    // A long message on a slow line can hold up the beats.
-                    self.wishes.push_back(Wish::LastHeard(link.id));
+                    // A long message on a slow line can hold up the heartbeats.
+                    self.commands.push_back(Wish::LastHeard(link.id));
                 }
             }
             _ => {}
         }
-        if now < self.excused_until {
+        if now < self.detector_paused_until {
             return;
         }
         if silence >= self.config.loss_timeout {
@@ -89,10 +92,11 @@ impl Members {
     }
 
     fn remove_lost(&mut self, now: Instant) {
-        // After a pause too short to notice, a witness's beat can be waiting unread. So an early extra beat decides.
+        // After a pause too short to notice, a heartbeat that vouches for the member can be waiting unread. So the
+        // decision is left to an early extra round.
         self.is_loss_pending = !self.is_loss_pending && self.roster.members().any(|entry| entry.expires <= now);
         if self.is_loss_pending && !mutant!("lost-before-reading") {
-            self.next_beat = now.saturating_add(self.config.beat_interval.checked_div(20).unwrap_or_default());
+            self.next_heartbeat = now.saturating_add(self.config.beat_interval.checked_div(20).unwrap_or_default());
             return;
         }
         let mut lost = Vec::new();
@@ -111,19 +115,19 @@ impl Members {
         }
     }
 
-    /// Takes the peer as a witness of the members that it hears, and finds the records that it lacks.
-    pub(super) fn handle_beat(&mut self, now: Instant, peer: Peer, mut sightings: Vec<Sighting>) {
-        if sightings.len() >= MAX_MEMBERS - 1 && sightings.iter().all(|seen| seen.run != self.local.run) {
+    /// Keeps the members alive that the peer has heard lately, and finds the records that it lacks.
+    pub(super) fn handle_heartbeat(&mut self, now: Instant, peer: Peer, mut heard_list: Vec<LastHeard>) {
+        if heard_list.len() >= MAX_MEMBERS - 1 && heard_list.iter().all(|seen| seen.run != self.local.run) {
             return self.note(now, Problem::Full);
         }
         let Some(link) = self.links.get_mut(&peer).filter(|link| link.phase == Phase::Linked) else { return };
         let (loss_timeout, recently) = (self.config.loss_timeout, self.config.suspect_timeout());
         self.was_admitted = true;
-        link.beats = link.beats.saturating_add(1);
+        link.heartbeats = link.heartbeats.saturating_add(1);
         link.unsent.clear();
         // Both lists are in the order of peer ids, so the search usually ends at the first step.
-        sightings.reverse();
-        let mut take = |run| sightings.iter().rposition(|seen| seen.run == run).map(|index| sightings.remove(index));
+        heard_list.reverse();
+        let mut take = |run| heard_list.iter().rposition(|seen| seen.run == run).map(|index| heard_list.remove(index));
         let hears_us = take(self.local.run).is_some_and(|seen| seen.silence < recently);
         for entry in self.roster.iter_mut() {
             if entry.link == Some(peer) {
@@ -138,7 +142,8 @@ impl Members {
                     if seen.silence < loss_timeout && !mutant!("no-witness") {
                         entry.keep(now, loss_timeout.saturating_sub(seen.silence));
                     }
-                    let needs_addrs = is_heard && seen.silence >= recently && link.beats.is_multiple_of(ADDRS_BEATS);
+                    let needs_addrs =
+                        is_heard && seen.silence >= recently && link.heartbeats.is_multiple_of(ADDRS_HEARTBEATS);
                     seen.revision < entry.record.revision || needs_addrs
                 }
             };
@@ -147,7 +152,7 @@ impl Members {
                 self.writable.insert(peer);
             }
         }
-        link.missing = sightings.iter().filter(|seen| seen.silence < recently).map(|seen| seen.run).collect();
+        link.missing = heard_list.iter().filter(|seen| seen.silence < recently).map(|seen| seen.run).collect();
         // A member that does not hear this instance would never confirm a join or a leave.
         link.is_suspect = !hears_us;
     }

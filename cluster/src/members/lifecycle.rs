@@ -15,7 +15,7 @@ impl Members {
         }
         let is_known = |run: &u64| self.roster.members().any(|entry| entry.record.run == *run);
         let mut responsive = self.links.values().filter(|link| link.is_responsive());
-        if !responsive.all(|link| link.beats > 0 && link.missing.iter().all(is_known)) {
+        if !responsive.all(|link| link.heartbeats > 0 && link.missing.iter().all(is_known)) {
             false
         } else if now < self.join_deadline {
             // Newcomers can find each other before any of them finds the cluster.
@@ -73,7 +73,7 @@ impl Members {
     /// Tells all peers that this instance is no longer a member.
     pub(crate) fn depart(&mut self, now: Instant) {
         self.local.has_left = true;
-        self.next_beat = now.saturating_add(self.config.beat_interval);
+        self.next_heartbeat = now.saturating_add(self.config.beat_interval);
         self.peers().into_iter().for_each(|peer| self.unlink(now, peer));
         if !mutant!("no-farewell") {
             self.announce();
@@ -85,7 +85,7 @@ impl Members {
         self.local.has_left || self.is_displaced
     }
 
-    /// Whether the instance is out, and every stream has taken the farewell or has had a beat's time for it.
+    /// Whether the instance is out, and every stream has taken the farewell or has had a heartbeat's time for it.
     pub(crate) fn is_done(&self) -> bool {
         self.is_out() && (self.poll_timeout().is_none() || self.links.values().all(|link| !link.is_update_due))
     }

@@ -35,13 +35,13 @@ pub(super) struct MemberLink {
     pub(super) heard: Instant,
     /// Whether one end has not heard the other lately.
     pub(super) is_suspect: bool,
-    /// Number of beats received.
-    pub(super) beats: u64,
-    /// The runs that the peer hears, but which were not in the view at its last beat.
+    /// Number of heartbeats received.
+    pub(super) heartbeats: u64,
+    /// The runs that the peer hears, but which were not in the view at its last heartbeat.
     pub(super) missing: Vec<u64>,
     is_hello_due: bool,
     pub(super) is_update_due: bool,
-    pub(super) is_beat_due: bool,
+    pub(super) is_heartbeat_due: bool,
     /// The entries of the roster whose records the peer needs.
     pub(super) unsent: BTreeSet<PeerId>,
 }
@@ -59,26 +59,26 @@ impl MemberLink {
 }
 
 impl Members {
-    pub(crate) fn handle_peer(&mut self, now: Instant, peer: Peer, arrival: &Arrival) {
+    pub(crate) fn handle_peer(&mut self, now: Instant, peer: Peer, connection_info: &Arrival) {
         if self.is_displaced {
             // A node keeps one connection for each identity, and the other instance needs it.
-            return self.wishes.push_back(Wish::Disconnect(arrival.id));
+            return self.commands.push_back(Wish::Disconnect(connection_info.id));
         }
         let mut link = MemberLink {
-            id: arrival.id,
+            id: connection_info.id,
             phase: Phase::Unlinked,
-            dialed: (arrival.role == Role::Dialer).then(|| arrival.remote.clone()),
+            dialed: (connection_info.role == Role::Dialer).then(|| connection_info.remote.clone()),
             addrs: Vec::new(),
             heard: now,
             is_suspect: false,
-            beats: 0,
+            heartbeats: 0,
             missing: Vec::new(),
             is_hello_due: true,
             is_update_due: false,
-            is_beat_due: false,
+            is_heartbeat_due: false,
             unsent: BTreeSet::new(),
         };
-        link.set_addrs(arrival.addrs());
+        link.set_addrs(connection_info.addrs());
         self.links.insert(peer, link);
     }
 
@@ -111,7 +111,7 @@ impl Members {
     pub(super) fn link(&mut self, now: Instant, peer: Peer) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(entry) = self.roster.get_mut(&link.id) else { return };
-        (link.phase, link.heard, link.is_suspect, link.is_beat_due) = (Phase::Linked, now, false, true);
+        (link.phase, link.heard, link.is_suspect, link.is_heartbeat_due) = (Phase::Linked, now, false, true);
         entry.link = Some(peer);
         entry.hear(now, self.config.loss_timeout);
         self.writable.insert(peer);
@@ -120,7 +120,7 @@ impl Members {
 
     pub(super) fn unlink(&mut self, now: Instant, peer: Peer) {
         let Some(link) = self.links.get_mut(&peer).filter(|link| link.phase == Phase::Linked) else { return };
-        (link.phase, link.is_beat_due) = (Phase::Unlinked, false);
+        (link.phase, link.is_heartbeat_due) = (Phase::Unlinked, false);
         if let Some(entry) = self.roster.get_mut(&link.id) {
             entry.hear(link.heard, self.config.loss_timeout);
             entry.link = None;
@@ -129,12 +129,12 @@ impl Members {
         self.changes.push_back(Change::Unlinked(peer));
     }
 
-    /// Ends the peer's connection with `wish`.
-    pub(super) fn close(&mut self, now: Instant, peer: Peer, wish: fn(PeerId) -> Wish) {
+    /// Ends the peer's connection with `command`.
+    pub(super) fn close(&mut self, now: Instant, peer: Peer, command: fn(PeerId) -> Wish) {
         self.unlink(now, peer);
         if let Some(link) = self.links.get_mut(&peer) {
             (link.phase, link.heard) = (Phase::Closing, now);
-            self.wishes.push_back(wish(link.id));
+            self.commands.push_back(command(link.id));
         }
     }
 
@@ -161,10 +161,10 @@ impl Members {
             Some(Message::Hello(self.local.clone()))
         } else if is_update_due {
             Some(Message::Update { record: self.local.clone(), silence: Duration::ZERO, addrs: Vec::new() })
-        } else if mem::take(&mut link.is_beat_due) {
-            let mut sightings = Vec::with_capacity(self.view.members().len());
-            sightings.extend(self.roster.members().map(|entry| entry.sighting(now)));
-            Some(Message::Beat(sightings))
+        } else if mem::take(&mut link.is_heartbeat_due) {
+            let mut heard_list = Vec::with_capacity(self.view.members().len());
+            heard_list.extend(self.roster.members().map(|entry| entry.last_heard(now)));
+            Some(Message::Heartbeat(heard_list))
         } else {
             let entry = core::iter::from_fn(|| link.unsent.pop_first()).find_map(|id| self.roster.get(&id))?;
             let addrs = entry.link.and_then(|peer| self.links.get(&peer)).map(|link| link.addrs.clone());

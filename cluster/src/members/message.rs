@@ -15,18 +15,18 @@ use crate::{
 pub(super) const MAX_ADDRS: usize = 8;
 /// Maximum length of an address that is passed on. Only IPs are, which are far shorter.
 const MAX_ADDR_LEN: usize = 256;
-/// Maximum number of members in a beat. Bounds its cost, and leaves room for larger clusters.
-pub(super) const MAX_SIGHTINGS: usize = 1024;
+/// Maximum number of members in a heartbeat. Bounds its cost, and leaves room for larger clusters.
+pub(super) const MAX_HEARTBEAT_ENTRIES: usize = 1024;
 
 const HELLO: u8 = 0;
 const UPDATE: u8 = 1;
-const BEAT: u8 = 2;
+const HEARTBEAT: u8 = 2;
 
 /// A member's description of itself. Others pass it on unchanged.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Record {
     pub(super) member: Member,
-    /// Random for each start. Tells two processes with one identity apart, and names the member in beats.
+    /// Random for each start. Tells two processes with one identity apart, and names the member in heartbeats.
     pub(super) run: u64,
     /// Counts the changes within the run.
     pub(super) revision: u32,
@@ -35,9 +35,9 @@ pub(super) struct Record {
     pub(super) has_left: bool,
 }
 
-/// A member in the view of a beat's sender.
+/// A member in the view of a heartbeat's sender.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Sighting {
+pub(super) struct LastHeard {
     pub(super) run: u64,
     pub(super) revision: u32,
     /// Time since the sender itself heard the member. Hearsay would let members keep a dead one alive in a circle.
@@ -51,7 +51,7 @@ pub(super) enum Message {
     /// The record of any member, with the time since the sender heard it.
     Update { record: Record, silence: Duration, addrs: Vec<Multiaddr> },
     /// All other members in the sender's view.
-    Beat(Vec<Sighting>),
+    Heartbeat(Vec<LastHeard>),
 }
 
 impl Message {
@@ -68,13 +68,13 @@ impl Message {
                 }
                 Self::Update { record, silence, addrs }
             }
-            BEAT => {
-                let count = from.count(MAX_SIGHTINGS)?;
-                let mut sightings = Vec::with_capacity(count);
+            HEARTBEAT => {
+                let count = from.count(MAX_HEARTBEAT_ENTRIES)?;
+                let mut heard_list = Vec::with_capacity(count);
                 for _ in 0..count {
-                    sightings.push(Sighting { run: from.u64()?, revision: from.u32()?, silence: read_millis(from)? });
+                    heard_list.push(LastHeard { run: from.u64()?, revision: from.u32()?, silence: read_millis(from)? });
                 }
-                Self::Beat(sightings)
+                Self::Heartbeat(heard_list)
             }
             _ => return Ok(None),
         }))
@@ -90,10 +90,10 @@ impl Message {
                     to.bytes(addr.as_bytes());
                 }
             }
-            Self::Beat(sightings) => {
-                to.begin(MEMBERS, BEAT).count(sightings.len());
-                for sighting in sightings {
-                    to.u64(sighting.run).u32(sighting.revision).u32(millis(sighting.silence));
+            Self::Heartbeat(heard_list) => {
+                to.begin(MEMBERS, HEARTBEAT).count(heard_list.len());
+                for last_heard in heard_list {
+                    to.u64(last_heard.run).u32(last_heard.revision).u32(millis(last_heard.silence));
                 }
             }
         }

@@ -1,6 +1,6 @@
 //! Finds the other members, stays linked to all of them, and notices when one is gone.
 //!
-//! Each member alone writes its record. Each beat lists the sender's view, and how long ago the sender heard each
+//! Each member alone writes its record. Each heartbeat lists the sender's view, and how long ago the sender heard each
 //! member. The receiver answers with the records that the sender lacks.
 //!
 //! No message declares another member lost. Each instance decides that for itself, so one that is slow or hears
@@ -62,12 +62,12 @@ pub(crate) struct Members {
     seeds: Seeds,
     /// One for each peer of the carrier.
     links: BTreeMap<Peer, MemberLink>,
-    next_beat: Instant,
+    next_heartbeat: Instant,
     join_deadline: Instant,
     status_since: Instant,
-    /// Until then, the silence of others can be due to a pause of this instance.
-    excused_until: Instant,
-    /// Whether the last beat found a member overdue, and left the decision to the next.
+    /// The failure detector is off until then, since the silence of others can be due to a pause of this instance.
+    detector_paused_until: Instant,
+    /// Whether the last heartbeat found a member overdue, and left the decision to the next.
     is_loss_pending: bool,
     /// Whether any peer has ever taken this run as a member.
     was_admitted: bool,
@@ -78,7 +78,7 @@ pub(crate) struct Members {
     stats: MemberStats,
     // The next three are emptied after each input.
     writable: BTreeSet<Peer>,
-    wishes: VecDeque<Wish>,
+    commands: VecDeque<Wish>,
     changes: VecDeque<Change>,
     writer: Writer,
 }
@@ -96,17 +96,17 @@ impl Members {
             roster: Roster::default(),
             seeds: Seeds::new(&config.seeds),
             links: BTreeMap::new(),
-            next_beat: now,
+            next_heartbeat: now,
             join_deadline: now.saturating_add(config.join_timeout),
             status_since: now,
-            excused_until: now,
+            detector_paused_until: now,
             is_loss_pending: false,
             was_admitted: false,
             is_displaced: false,
             incidents: Vec::new(),
             stats: MemberStats::default(),
             writable: BTreeSet::new(),
-            wishes: VecDeque::new(),
+            commands: VecDeque::new(),
             changes: VecDeque::new(),
             writer: Writer::default(),
             config,
@@ -156,13 +156,13 @@ impl Members {
 
     fn unreachable(&self, now: Instant) -> impl Iterator<Item = PeerId> {
         // A member that has crashed is lost before this.
-        let patience = self.config.loss_timeout.saturating_mul(2);
+        let timeout = self.config.loss_timeout.saturating_mul(2);
         let unlinked = self.roster.members().filter(|entry| entry.link.is_none());
-        unlinked.filter(move |entry| entry.unlinked_since.saturating_add(patience) <= now).map(Entry::id)
+        unlinked.filter(move |entry| entry.unlinked_since.saturating_add(timeout) <= now).map(Entry::id)
     }
 
     pub(crate) fn poll_wish(&mut self) -> Option<Wish> {
-        self.wishes.pop_front()
+        self.commands.pop_front()
     }
 
     pub(crate) fn poll_change(&mut self) -> Option<Change> {

@@ -31,11 +31,11 @@ impl Members {
                 self.merge(now, &record, silence);
                 let (peer, source) = (record.member.peer, Some(sender));
                 if self.roster.get(&peer).is_some_and(|entry| entry.is_member && entry.link.is_none()) {
-                    self.wishes.extend(addrs.into_iter().map(|addr| Wish::Learn { peer, addr, source }));
+                    self.commands.extend(addrs.into_iter().map(|addr| Wish::Learn { peer, addr, source }));
                     self.dial(now);
                 }
             }
-            Message::Beat(sightings) => self.handle_beat(now, peer, sightings),
+            Message::Heartbeat(heard_list) => self.handle_heartbeat(now, peer, heard_list),
         }
         Ok(())
     }
@@ -51,10 +51,10 @@ impl Members {
         }
     }
 
-    /// Sends one beat to a peer for which there is no room. It shows a full view without that peer.
+    /// Sends one heartbeat to a peer for which there is no room. It shows a full view without that peer.
     fn tell_full(&mut self, peer: Peer) {
         if let Some(link) = self.links.get_mut(&peer).filter(|_| !mutant!("full-not-told")) {
-            link.is_beat_due = true;
+            link.is_heartbeat_due = true;
             self.writable.insert(peer);
         }
     }

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use septa_core::{Instant, PeerId, machine::Peer};
 
-use super::message::{Record, Sighting};
+use super::message::{LastHeard, Record};
 use crate::view::MAX_MEMBERS;
 
 /// Number of departed members at which each newcomer replaces the one that has been silent the longest. Stops years
@@ -38,8 +38,8 @@ impl Entry {
         self.heard.map_or(Duration::MAX, |heard| now.saturating_duration_since(heard))
     }
 
-    pub(super) fn sighting(&self, now: Instant) -> Sighting {
-        Sighting { run: self.record.run, revision: self.record.revision, silence: self.silence(now) }
+    pub(super) fn last_heard(&self, now: Instant) -> LastHeard {
+        LastHeard { run: self.record.run, revision: self.record.revision, silence: self.silence(now) }
     }
 
     /// Keeps the member for at least `time` after `from`.

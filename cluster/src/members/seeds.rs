@@ -40,13 +40,13 @@ impl Seeds {
     }
 
     /// Dials the seeds that were last asked `interval` ago.
-    pub(super) fn ask(&mut self, now: Instant, interval: Duration, roster: &Roster, wishes: &mut impl Extend<Wish>) {
+    pub(super) fn ask(&mut self, now: Instant, interval: Duration, roster: &Roster, commands: &mut impl Extend<Wish>) {
         for seed in &mut self.0 {
             let is_known = seed.addr.socket_addr().is_some() && seed.is_exhausted(roster);
             let interval = interval.saturating_mul(if is_known { KNOWN_IP_SLOWDOWN } else { 1 });
             if seed.asked.is_none_or(|asked| asked.saturating_add(interval) <= now && !mutant!("seeds-asked-once")) {
                 seed.asked = Some(now);
-                wishes.extend([Wish::Dial { addr: seed.addr.clone(), scope: Scope::Machine }]);
+                commands.extend([Wish::Dial { addr: seed.addr.clone(), scope: Scope::Machine }]);
             }
         }
     }

@@ -13,7 +13,7 @@ use septa_core::{
 
 use super::{
     Members,
-    message::{MAX_ADDRS, MAX_SIGHTINGS, Message, Record, Sighting},
+    message::{LastHeard, MAX_ADDRS, MAX_HEARTBEAT_ENTRIES, Message, Record},
     roster::MAX_DEPARTED,
 };
 use crate::{
@@ -71,10 +71,10 @@ impl Script {
         self.members.handle_message(self.now, Peer::new(node), &body(message)).unwrap();
     }
 
-    /// Receives a beat that lists nodes with their seconds of silence.
-    fn beat(&mut self, node: usize, heard: &[(usize, u32)]) {
-        let sighting = |&(node, seconds)| Sighting { run: record(node).run, revision: 0, silence: SECOND * seconds };
-        self.receive(node, &Message::Beat(heard.iter().map(sighting).collect()));
+    /// Receives a heartbeat that lists nodes with their seconds of silence.
+    fn heartbeat(&mut self, node: usize, heard: &[(usize, u32)]) {
+        let last_heard = |&(node, seconds)| LastHeard { run: record(node).run, revision: 0, silence: SECOND * seconds };
+        self.receive(node, &Message::Heartbeat(heard.iter().map(last_heard).collect()));
     }
 
     fn jump(&mut self, seconds: u32) {
@@ -105,9 +105,9 @@ impl Script {
         self.sent(node).into_iter().filter_map(record).collect()
     }
 
-    /// Takes all wishes, and counts one of them.
-    fn count(&mut self, wish: &Wish) -> usize {
-        from_fn(|| self.members.poll_wish()).filter(|other| other == wish).count()
+    /// Takes all commands, and counts one of them.
+    fn count(&mut self, command: &Wish) -> usize {
+        from_fn(|| self.members.poll_wish()).filter(|other| other == command).count()
     }
 
     fn has(&self, node: usize) -> bool {
@@ -127,20 +127,20 @@ fn a_silent_member_is_suspected_then_lost_and_dialed_for_ever() {
     });
     assert_eq!(script.count(&Wish::Reconnect(peer_id(1))), 1);
     script.members.handle_gone(script.now, Peer::new(1));
-    script.run(3600, |script, _| script.members.wishes.clear());
+    script.run(3600, |script, _| script.members.commands.clear());
     script.run(600, |_, _| ());
     assert_eq!(script.count(&Wish::Connect(peer_id(1))), 10);
 }
 
 #[test]
-fn one_witness_keeps_a_member_but_hearsay_is_not_passed_on() {
+fn a_member_that_one_peer_hears_stays_but_indirect_reports_are_not_passed_on() {
     let mut script = Script::new(&[], 2);
-    script.run(40, |script, _| script.beat(1, &[(0, 0), (2, 0)]));
+    script.run(40, |script, _| script.heartbeat(1, &[(0, 0), (2, 0)]));
     assert_eq!(script.members.problems(script.now), [Problem::MemberUnreachable { peer: peer_id(2) }]);
-    let Some(Message::Beat(told)) = script.sent(1).pop() else { panic!("no beat") };
-    assert!(told.contains(&Sighting { run: record(2).run, revision: 0, silence: 40 * SECOND }));
+    let Some(Message::Heartbeat(told)) = script.sent(1).pop() else { panic!("no beat") };
+    assert!(told.contains(&LastHeard { run: record(2).run, revision: 0, silence: 40 * SECOND }));
     script.run(10, |script, second| {
-        script.beat(1, &[(0, 0), (2, second)]);
+        script.heartbeat(1, &[(0, 0), (2, second)]);
         assert_eq!(script.has(2), second < 10);
     });
 }
@@ -160,8 +160,8 @@ fn bytes_of_an_unfinished_message_are_a_sign_of_life() {
 fn a_deaf_member_is_suspected_and_removes_no_other() {
     let mut script = Script::new(&[], 2);
     script.run(30, |script, second| {
-        script.beat(1, &[(0, second), (2, second)]);
-        script.beat(2, &[(0, 0), (1, 0)]);
+        script.heartbeat(1, &[(0, second), (2, second)]);
+        script.heartbeat(2, &[(0, 0), (1, 0)]);
     });
     assert!(script.has(1) && script.members.responsive().eq([Peer::new(2)]));
 }
@@ -181,15 +181,15 @@ fn a_paused_instance_removes_no_other_and_rejoins_if_it_was_lost() {
 #[test]
 fn only_members_that_are_heard_are_introduced() {
     let mut script = Script::new(&[], 3);
-    script.run(5, |script, _| script.beat(2, &[(0, 0)]));
-    script.beat(1, &[(0, 0)]);
+    script.run(5, |script, _| script.heartbeat(2, &[(0, 0)]));
+    script.heartbeat(1, &[(0, 0)]);
     assert_eq!(script.updates(1), [record(2)]);
     for (silence, repeats) in [(0, 0), (60, 2)] {
-        let beats = (0..16).flat_map(|_| {
-            script.beat(1, &[(0, 0), (2, silence)]);
+        let heartbeats = (0..16).flat_map(|_| {
+            script.heartbeat(1, &[(0, 0), (2, silence)]);
             script.updates(1)
         });
-        assert_eq!(beats.count(), repeats);
+        assert_eq!(heartbeats.count(), repeats);
     }
 }
 
@@ -211,13 +211,13 @@ fn a_farewell_is_final_and_is_passed_on() {
     script.receive(2, &farewell(2));
     script.receive(1, &update(record(2)));
     assert!(!script.has(2));
-    script.run(30, |script, _| script.beat(1, &[(0, 0), (2, 0)]));
+    script.run(30, |script, _| script.heartbeat(1, &[(0, 0), (2, 0)]));
     assert!(script.updates(1)[0].has_left);
     assert_eq!(script.members.poll_wish(), None);
 }
 
 #[test]
-fn a_full_stream_delays_leaving_by_one_beat() {
+fn a_full_stream_delays_leaving_by_one_heartbeat() {
     let mut script = Script::new(&[], 1);
     script.members.depart(script.now);
     assert!(!script.members.is_done());
@@ -230,7 +230,7 @@ fn a_reopened_stream_begins_with_a_hello() {
     let mut script = Script::new(&[], 1);
     script.sent(1);
     script.members.handle_reopened(script.now, Peer::new(1));
-    assert!(matches!(script.sent(1)[..], [Message::Hello(_), Message::Beat(_)]));
+    assert!(matches!(script.sent(1)[..], [Message::Hello(_), Message::Heartbeat(_)]));
 }
 
 #[test]
@@ -238,13 +238,13 @@ fn a_newcomer_waits_for_the_cluster_and_for_all_of_its_members() {
     let (mut script, mut newcomer) = (Script::new(&[name()], 0), record(1));
     newcomer.member.status = Status::Joining;
     script.greet(1, newcomer);
-    script.beat(1, &[(0, 0)]);
+    script.heartbeat(1, &[(0, 0)]);
     let steps: [fn(&mut Script); 5] = [
         |script| script.greet(2, record(2)),
-        |script| script.beat(2, &[(0, 0), (3, 0)]),
+        |script| script.heartbeat(2, &[(0, 0), (3, 0)]),
         |script| script.receive(2, &update(record(3))),
         |script| script.greet(3, record(3)),
-        |script| script.beat(3, &[(0, 0)]),
+        |script| script.heartbeat(3, &[(0, 0)]),
     ];
     for step in steps {
         assert!(!script.has_found_cluster());
@@ -260,7 +260,7 @@ fn seeds_are_asked_less_often_in_a_larger_cluster_and_at_a_known_ip() {
         let mut script = Script::new(core::slice::from_ref(&addr), peers);
         let own = Dialed::failure(addr.clone(), DialFailure::Denied(DenyReason::SelfDial));
         script.members.handle_dialed(&Dialed { reached: vec![peer_id(1)], ..own });
-        script.run(400, |script, _| (1..=peers).for_each(|node| script.beat(node, &[])));
+        script.run(400, |script, _| (1..=peers).for_each(|node| script.heartbeat(node, &[])));
         assert_eq!(script.count(&Wish::Dial { addr, scope: Scope::Machine }), 1 + dials);
     }
 }
@@ -297,7 +297,10 @@ fn messages_and_settings_are_valid_up_to_their_limits() {
         }
         let others = [
             Message::Update { record: record(1), silence: SECOND, addrs: vec![name(); MAX_ADDRS + excess] },
-            Message::Beat(vec![Sighting { run: 1, revision: 2, silence: SECOND }; MAX_SIGHTINGS + excess]),
+            Message::Heartbeat(vec![
+                LastHeard { run: 1, revision: 2, silence: SECOND };
+                MAX_HEARTBEAT_ENTRIES + excess
+            ]),
         ];
         for message in members.map(|member| Message::Hello(Record { member, ..record(1) })).into_iter().chain(others) {
             let body = body(&message);

@@ -18,6 +18,7 @@ pub const SEGMENTS: usize = 4096;
 
 /// A share of all keys that has the same owners, and moves between members as a whole.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[doc(alias("shard", "partition"))]
 pub struct Segment(u16);
 
 impl Segment {
@@ -121,6 +122,7 @@ impl Placement {
     /// Returns the owners, and each joining or leaving member that would be an owner if it alone became active.
     ///
     /// This includes every member that can become an owner as joiners turn active, in any order.
+    #[doc(alias = "replicas")]
     pub fn holders(&self, segment: Segment) -> MemberSet {
         let owners = self.best_active(segment);
         MemberSet(self.moving.iter().fold(owners.bits(), |bits, other| bits | owners.with(other.rank(segment)).bits()))

@@ -83,7 +83,7 @@ impl Links {
 
     pub(super) fn handle_ask(&mut self, peer: Peer, theirs: &Sums, map: &Map) {
         self.update(peer, |link| {
-            // An answer that takes longer than a round would never end if each round added to it.
+            // A response that takes longer than a round would never end if each round added to it.
             if !link.is_end_due {
                 link.is_end_due = true;
                 let differing = map.sums().filter(|(leaf, sum)| theirs.get(leaf) != Some(sum));

@@ -27,9 +27,9 @@ pub(super) enum Message<'a> {
     Summary { clock: Reading, digest: u128, is_leaving: bool },
     /// Asks for the entries of all leaves whose sums differ from these.
     Ask(Sums),
-    /// A new write, or a part of the answer to `Ask`.
+    /// A new write, or a part of the response to `Ask`.
     Entry(Stamp, Write<'a>),
-    /// Ends the answer to `Ask`. A sender that is leaving gets a `Confirm`.
+    /// Ends the response to `Ask`. A sender that is leaving gets a `Confirm`.
     End { is_leaving: bool },
     /// Everything up to `End` has arrived.
     Confirm,

@@ -7,7 +7,7 @@
 //! 2. An end that has another digest replies with its sums for 256 fixed ranges of keys, the leaves.
 //! 3. It gets the entries of the leaves that differ.
 //!
-//! The sums cover only what an instance holds, so a lost or truncated answer leaves a difference for the next round.
+//! The sums cover only what an instance holds, so a lost or truncated response leaves a difference for the next round.
 //! A deleted key stays for ever as a hash and a stamp, so it cannot return after a partition of any length.
 
 mod backlog;

@@ -1,9 +1,9 @@
-//! Messages between applications: the application handshake, named channels, and requests with answers.
+//! Messages between applications: the application handshake, named channels, and requests with responses.
 //!
 //! These state machines do no I/O: bytes go in, bytes and messages come out.
 //!
 //! A channel sends through one [`Outbox`] for each peer. It receives through [`inboxes`], which holds one [`Inbox`] for
-//! each stream. [`rpc`] has requests and answers. In the [`handshake`], two applications accept or reject each other.
+//! each stream. [`rpc`] has requests and responses. In the [`handshake`], two applications accept or reject each other.
 
 mod body;
 mod broadcast;

@@ -28,7 +28,7 @@ pub enum Variant {
     Messages,
     /// Compressed messages in one direction: `/septa/channel/<name>/1.0.0/zstd`.
     CompressedMessages,
-    /// Requests and their answers: `/septa/rpc/<name>/1.0.0`.
+    /// Requests and their responses: `/septa/rpc/<name>/1.0.0`.
     Requests,
 }
 

@@ -16,6 +16,7 @@ use crate::{
 /// A stream has two halves: this end writes until [`finish`](Self::finish), and the peer until it finishes, too. The
 /// stream lives until [`release`](Self::release), whatever the peer does.
 #[derive(Debug)]
+#[doc(alias = "substream")]
 pub struct Stream<'c> {
     pub(super) connection: &'c mut Connection,
     pub(super) id: StreamId,

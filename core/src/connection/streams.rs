@@ -39,6 +39,7 @@ use crate::{
 ///
 /// It waits only if the dialer sent data with its proposal, and only until the application has read everything. From
 /// then on the dialer may be holding back the rest, or the end of its stream, until it has the answer.
+#[doc(alias = "MAX_RESPONSE_DELAY")]
 pub const MAX_ANSWER_DELAY: Duration = Duration::from_millis(5);
 
 /// The session, its streams, and the state of each as the application sees it.
@@ -368,8 +369,8 @@ impl Streams {
     }
 
     /// Finishes the application's half of the stream, now or as soon as the protocol is agreed. Not earlier, even if
-    /// data was sent, unless the peer has said that it can handle that: a handler of js-libp2p that starts to read after
-    /// the end of the stream never returns.
+    /// data was sent, unless the peer has said that it can handle that: a handler of js-libp2p that starts to read
+    /// after the end of the stream never returns.
     pub(super) fn finish(&mut self, id: StreamId) -> Result<(), yamux::WriteError> {
         let takes_early_end = self.takes_early_end;
         let Some((session, entry)) = self.held(id) else { return Err(yamux::WriteError::Unknown) };

@@ -21,21 +21,21 @@ use crate::{
     time::earlier,
 };
 
-/// Length of the part of a question that precedes the inner one.
+/// Length of the part of a request that precedes the inner one.
 const HEADER_LEN: usize = GREETING_LEN + 1;
-/// Length of an answer of the gate itself.
-const OWN_ANSWER_LEN: usize = 32 + GREETING_LEN;
-/// Time until a question is repeated. After simultaneous dials, the two ends briefly use different connections.
+/// Length of a response of the gate itself.
+const OWN_RESPONSE_LEN: usize = 32 + GREETING_LEN;
+/// Time until a request is repeated. After simultaneous dials, the two ends briefly use different connections.
 const RETRY: Duration = Duration::from_millis(100);
 
 /// An [`Exchange`] that asks and answers only the members of a [`Group`].
 ///
-/// To the inner machine, a stranger is a connected peer that does not speak its protocol: questions to it are not sent,
-/// and fail with [`Failure::Unsupported`]. The first questions on a connection wait a round trip for the peer's proof.
+/// To the inner machine, a stranger is a connected peer that does not speak its protocol: requests to it are not sent,
+/// and fail with [`Failure::Unsupported`]. The first requests on a connection wait a round trip for the peer's proof.
 ///
-/// A greeting is the channel binding and the proof, or zeros before the connection exists. Each question begins with
-/// one. Then comes either 0, which asks for the peer's greeting, or 1 and the inner question. The inner machine's
-/// answers pass unchanged. All other questions are answered with the asker's binding and a greeting.
+/// A greeting is the channel binding and the proof, or zeros before the connection exists. Each request begins with
+/// one. Then comes either 0, which asks for the peer's greeting, or 1 and the inner request. The inner machine's
+/// responses pass unchanged. All other requests are answered with the asker's binding and a greeting.
 #[derive(Debug)]
 pub struct ExchangeGate<M> {
     inner: M,
@@ -44,7 +44,7 @@ pub struct ExchangeGate<M> {
     served: Vec<ProtocolId>,
     /// The connected peers. Like the following tables, it is empty without a group.
     links: BTreeMap<PeerId, GatedPeer>,
-    /// At most `max_outbound` inner questions. Each is ready, paused, or has one question with the carrier.
+    /// At most `max_outbound` inner requests. Each is ready, paused, or has one request with the carrier.
     open: BTreeMap<u64, Open>,
     next_key: u64,
     ready: VecDeque<u64>,
@@ -64,9 +64,9 @@ struct GatedPeer {
 
 #[derive(Debug)]
 struct Open {
-    question: Question,
+    request: Question,
     deadline: Instant,
-    /// The binding with which the inner question has left; `None` while only a greeting was asked for.
+    /// The binding with which the inner request has left; `None` while only a greeting was asked for.
     sent_with: Option<[u8; 32]>,
 }
 
@@ -111,21 +111,21 @@ impl<M: Exchange> ExchangeGate<M> {
         Some(verdict)
     }
 
-    fn take_inner_question(&mut self, now: Instant) -> Option<u64> {
+    fn take_inner_request(&mut self, now: Instant) -> Option<u64> {
         if self.open.len() >= self.inner.limits().max_outbound {
             return None;
         }
-        let (question, key) = (self.inner.poll_question(now)?, self.next_key);
+        let (request, key) = (self.inner.poll_question(now)?, self.next_key);
         self.next_key = key.wrapping_add(1);
-        self.open.insert(key, Open { deadline: now.saturating_add(question.timeout), question, sent_with: None });
+        self.open.insert(key, Open { deadline: now.saturating_add(request.timeout), request, sent_with: None });
         Some(key)
     }
 
-    fn finish(&mut self, now: Instant, key: u64, answer: Result<Bytes, Failure>) -> Result<(), Violation> {
-        self.open.remove(&key).map_or(Ok(()), |open| self.inner.handle_answer(now, open.question.id, answer))
+    fn finish(&mut self, now: Instant, key: u64, response: Result<Bytes, Failure>) -> Result<(), Violation> {
+        self.open.remove(&key).map_or(Ok(()), |open| self.inner.handle_answer(now, open.request.id, response))
     }
 
-    /// Ends a question without an answer, so that the inner machine cannot blame the peer for one.
+    /// Ends a request without a response, so that the inner machine cannot blame the peer for one.
     fn fail(&mut self, now: Instant, key: u64, failure: Failure) -> Result<(), Violation> {
         let _ = self.finish(now, key, Err(failure));
         if failure == Failure::Violation { Err(Violation) } else { Ok(()) }
@@ -145,34 +145,38 @@ impl<M: Exchange> Exchange for ExchangeGate<M> {
         if self.group.is_none() {
             return self.inner.poll_question(now);
         }
-        let key = self.ready.pop_front().or_else(|| self.take_inner_question(now))?;
-        let Open { question, deadline, sent_with } = self.open.get_mut(&key)?;
-        let link = self.links.get(&question.to);
+        let key = self.ready.pop_front().or_else(|| self.take_inner_request(now))?;
+        let Open { request, deadline, sent_with } = self.open.get_mut(&key)?;
+        let link = self.links.get(&request.to);
         *sent_with = link.filter(|link| link.verdict == Some(Ok(()))).map(|link| link.binding);
         let body = match sent_with {
-            Some(_) => [greeting(link), &[1], &question.body].concat(),
+            Some(_) => [greeting(link), &[1], &request.body].concat(),
             None => [greeting(link), &[0]].concat(),
         };
-        Some(Question { id: key, to: question.to, body: body.into(), timeout: deadline.saturating_duration_since(now) })
+        Some(Question { id: key, to: request.to, body: body.into(), timeout: deadline.saturating_duration_since(now) })
     }
 
-    fn handle_answer(&mut self, now: Instant, key: u64, answer: Result<Bytes, Failure>) -> Result<(), Violation> {
+    fn handle_answer(&mut self, now: Instant, key: u64, response: Result<Bytes, Failure>) -> Result<(), Violation> {
         if self.group.is_none() {
-            return self.inner.handle_answer(now, key, answer);
+            return self.inner.handle_answer(now, key, response);
         }
         let Some(open) = self.open.get(&key) else { return Ok(()) };
-        let (peer, deadline, sent_with) = (open.question.to, open.deadline, open.sent_with);
-        let answer = match answer {
-            Ok(answer) => answer,
+        let (peer, deadline, sent_with) = (open.request.to, open.deadline, open.sent_with);
+        let response = match response {
+            Ok(response) => response,
             Err(failure) => return self.fail(now, key, failure),
         };
-        if answer.len() != OWN_ANSWER_LEN || sent_with.is_some_and(|binding| !answer.starts_with(&binding)) {
+        if response.len() != OWN_RESPONSE_LEN || sent_with.is_some_and(|binding| !response.starts_with(&binding)) {
             // The carrier's limit can be higher, to let proofs pass.
-            let is_valid = sent_with.is_some() && answer.len() <= self.inner.limits().max_answer_len;
-            return if is_valid { self.finish(now, key, Ok(answer)) } else { self.fail(now, key, Failure::Violation) };
+            let is_valid = sent_with.is_some() && response.len() <= self.inner.limits().max_answer_len;
+            return if is_valid {
+                self.finish(now, key, Ok(response))
+            } else {
+                self.fail(now, key, Failure::Violation)
+            };
         }
         let retry = now.saturating_add(RETRY);
-        match self.judge(&peer, answer.get(32..).unwrap_or_default()) {
+        match self.judge(&peer, response.get(32..).unwrap_or_default()) {
             Some(Err(_)) => return self.fail(now, key, Failure::Unsupported),
             Some(Ok(())) if sent_with.is_none() => self.ready.push_back(key),
             _ if retry < deadline => _ = self.paused.insert((retry, key)),
@@ -185,19 +189,19 @@ impl<M: Exchange> Exchange for ExchangeGate<M> {
         &mut self,
         now: Instant,
         from: &PeerId,
-        inquiry: Inquiry,
-        question: Bytes,
+        request_id: Inquiry,
+        request: Bytes,
     ) -> Result<Reply, Violation> {
         if self.group.is_none() {
-            return self.inner.handle_question(now, from, inquiry, question);
+            return self.inner.handle_question(now, from, request_id, request);
         }
-        let (theirs, has_inner) = match question.split_at_checked(GREETING_LEN) {
+        let (theirs, has_inner) = match request.split_at_checked(GREETING_LEN) {
             Some((theirs, [0])) => (theirs, false),
             Some((theirs, [1, ..])) => (theirs, true),
             _ => return Err(Violation),
         };
         if self.judge(from, theirs) == Some(Ok(())) && has_inner {
-            return self.inner.handle_question(now, from, inquiry, question.slice(HEADER_LEN..));
+            return self.inner.handle_question(now, from, request_id, request.slice(HEADER_LEN..));
         }
         Ok(Reply::Now([theirs.get(..32).unwrap_or_default(), greeting(self.links.get(from))].concat().into()))
     }
@@ -206,12 +210,12 @@ impl<M: Exchange> Exchange for ExchangeGate<M> {
         self.inner.poll_reply()
     }
 
-    fn handle_abandoned(&mut self, now: Instant, inquiry: Inquiry) {
-        self.inner.handle_abandoned(now, inquiry);
+    fn handle_abandoned(&mut self, now: Instant, request_id: Inquiry) {
+        self.inner.handle_abandoned(now, request_id);
     }
 
-    fn handle_sent(&mut self, now: Instant, inquiry: Inquiry) {
-        self.inner.handle_sent(now, inquiry);
+    fn handle_sent(&mut self, now: Instant, request_id: Inquiry) {
+        self.inner.handle_sent(now, request_id);
     }
 }
 
@@ -231,7 +235,7 @@ impl<M: Exchange> Protocol for ExchangeGate<M> {
         let mut limits = self.inner.limits();
         if self.group.is_some() {
             limits.max_message_len = limits.max_message_len.saturating_add(HEADER_LEN);
-            limits.max_answer_len = limits.max_answer_len.max(OWN_ANSWER_LEN);
+            limits.max_answer_len = limits.max_answer_len.max(OWN_RESPONSE_LEN);
         }
         limits
     }
@@ -240,13 +244,13 @@ impl<M: Exchange> Protocol for ExchangeGate<M> {
         self.inner.priority()
     }
 
-    fn handle_connected(&mut self, now: Instant, arrival: &Arrival) {
+    fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
         if let Some(group) = &self.group {
-            let (binding, role) = (arrival.channel_binding, arrival.role);
+            let (binding, role) = (connection_info.channel_binding, connection_info.role);
             let greeting = [binding.as_slice(), &group.prove(&binding, role)].concat();
-            self.links.insert(arrival.id, GatedPeer { binding, role, greeting, verdict: None });
+            self.links.insert(connection_info.id, GatedPeer { binding, role, greeting, verdict: None });
         }
-        self.inner.handle_connected(now, arrival);
+        self.inner.handle_connected(now, connection_info);
     }
 
     fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {

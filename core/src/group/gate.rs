@@ -71,7 +71,7 @@ pub enum Event<E> {
 
 #[derive(Debug)]
 struct Candidate {
-    arrival: Arrival,
+    connection_info: Arrival,
     /// The inner machine's name for the agreed protocol.
     protocol: ProtocolId,
     deadline: Instant,
@@ -115,7 +115,7 @@ impl<M: Machine> Gate<M> {
 
     /// Returns the connected peers that are kept out, each with the reason.
     pub fn refused(&self) -> impl Iterator<Item = (PeerId, Refusal)> {
-        self.peers.values().filter_map(|candidate| Some((candidate.arrival.id, candidate.verdict?.err()?)))
+        self.peers.values().filter_map(|candidate| Some((candidate.connection_info.id, candidate.verdict?.err()?)))
     }
 
     fn admits(&self, peer: Peer) -> bool {
@@ -128,32 +128,40 @@ impl<M: Machine> Gate<M> {
         let previous = candidate.verdict.replace(verdict);
         match (previous, verdict) {
             (None | Some(Err(_)), Ok(())) => {
-                self.inner.handle_peer(now, peer, &candidate.protocol, &candidate.arrival);
+                self.inner.handle_peer(now, peer, &candidate.protocol, &candidate.connection_info);
                 self.admitted.insert(peer);
             }
             (Some(Ok(())), Err(_)) => self.inner.handle_gone(now, peer),
             _ => {}
         }
         if matches!(previous, Some(Err(_))) != verdict.is_err() {
-            self.verdicts.push_back((candidate.arrival.id, verdict));
+            self.verdicts.push_back((candidate.connection_info.id, verdict));
         }
     }
 }
 
 #[deny(clippy::missing_trait_methods, reason = "a default would hide the inner machine's method")]
 impl<M: Machine> Machine for Gate<M> {
-    fn handle_peer(&mut self, now: Instant, peer: Peer, protocol: &ProtocolId, arrival: &Arrival) {
+    fn handle_peer(&mut self, now: Instant, peer: Peer, protocol: &ProtocolId, connection_info: &Arrival) {
         if self.group.is_none() {
-            return self.inner.handle_peer(now, peer, protocol, arrival);
+            return self.inner.handle_peer(now, peer, protocol, connection_info);
         }
         let mut names = self.protocols.iter().zip(self.inner.protocols());
         let Some(protocol) = names.find_map(|(outer, inner)| (outer == protocol).then(|| inner.clone())) else {
             return;
         };
         let deadline = now.saturating_add(PROOF_TIMEOUT);
-        self.peers
-            .insert(peer, Candidate { arrival: arrival.clone(), protocol, deadline, verdict: None, is_greeted: false });
-        self.by_id.insert(arrival.id, peer);
+        self.peers.insert(
+            peer,
+            Candidate {
+                connection_info: connection_info.clone(),
+                protocol,
+                deadline,
+                verdict: None,
+                is_greeted: false,
+            },
+        );
+        self.by_id.insert(connection_info.id, peer);
         self.deadlines.insert((deadline, peer));
     }
 
@@ -169,7 +177,7 @@ impl<M: Machine> Machine for Gate<M> {
             self.inner.handle_gone(now, peer);
         }
         if let Some(candidate) = self.peers.remove(&peer) {
-            self.by_id.remove(&candidate.arrival.id);
+            self.by_id.remove(&candidate.connection_info.id);
             self.deadlines.remove(&(candidate.deadline, peer));
             self.admitted.remove(&peer);
         }
@@ -177,10 +185,10 @@ impl<M: Machine> Machine for Gate<M> {
 
     fn handle_message(&mut self, now: Instant, peer: Peer, message: Bytes) -> Result<(), Violation> {
         let Some(group) = &self.group else { return self.inner.handle_message(now, peer, message) };
-        let Some(Candidate { arrival, verdict, .. }) = self.peers.get(&peer) else { return Ok(()) };
-        let proof = message.strip_prefix(&arrival.channel_binding).filter(|proof| proof.len() == PROOF_LEN);
+        let Some(Candidate { connection_info, verdict, .. }) = self.peers.get(&peer) else { return Ok(()) };
+        let proof = message.strip_prefix(&connection_info.channel_binding).filter(|proof| proof.len() == PROOF_LEN);
         let verdict = match (proof, verdict) {
-            (Some(proof), _) => group.verify(&arrival.channel_binding, arrival.role, proof),
+            (Some(proof), _) => group.verify(&connection_info.channel_binding, connection_info.role, proof),
             (None, None) => Err(Refusal::NoProof),
             // No violation: an honest peer still sends while our proof of a new key is in transit.
             (None, Some(Err(_))) => return Ok(()),
@@ -201,11 +209,12 @@ impl<M: Machine> Machine for Gate<M> {
     }
 
     fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out) {
-        if let (Some(group), Some(Candidate { arrival, is_greeted, .. })) = (&self.group, self.peers.get_mut(&peer))
+        if let (Some(group), Some(Candidate { connection_info, is_greeted, .. })) =
+            (&self.group, self.peers.get_mut(&peer))
             && !mem::replace(is_greeted, true)
         {
-            let proof = group.prove(&arrival.channel_binding, arrival.role);
-            out.write(&[arrival.channel_binding.as_slice(), &proof].concat());
+            let proof = group.prove(&connection_info.channel_binding, connection_info.role);
+            out.write(&[connection_info.channel_binding.as_slice(), &proof].concat());
         } else if self.admits(peer) {
             self.inner.poll_message(now, peer, out);
         }
@@ -233,13 +242,13 @@ impl<M: Machine> Protocol for Gate<M> {
         self.inner.priority()
     }
 
-    fn handle_connected(&mut self, now: Instant, arrival: &Arrival) {
-        self.inner.handle_connected(now, arrival);
+    fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
+        self.inner.handle_connected(now, connection_info);
     }
 
     fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {
         if let Some(candidate) = self.by_id.get(peer).and_then(|peer| self.peers.get_mut(peer)) {
-            candidate.arrival.info = Some(info.clone());
+            candidate.connection_info.info = Some(info.clone());
         }
         self.inner.handle_identified(now, peer, info);
     }

@@ -15,6 +15,7 @@ const TAG_LEN: usize = 32;
 
 /// The name and the keys of a group.
 #[derive(Clone, Debug)]
+#[doc(alias("private network", "psk"))]
 pub struct Group {
     name: String,
     /// A single key is held twice.
@@ -56,9 +57,9 @@ impl Group {
 
     /// Returns the proof of this end, which has `local_role` on the connection with `channel_binding`.
     ///
-    /// It is three values of HMAC-SHA-256 over `"septa group v1" ‖ role ‖ channel binding ‖ name`. The first has the role
-    /// 0 and a key of zeros, and tells another group from a wrong key. The others have the role 1 for the dialer or 2
-    /// for the listener, and one key each. The binding stops replays and relays, and the role stops reflection.
+    /// It is three values of HMAC-SHA-256 over `"septa group v1" ‖ role ‖ channel binding ‖ name`. The first has the
+    /// role 0 and a key of zeros, and tells another group from a wrong key. The others have the role 1 for the dialer
+    /// or 2 for the listener, and one key each. The binding stops replays and relays, and the role stops reflection.
     pub fn prove(&self, channel_binding: &[u8; 32], local_role: Role) -> [u8; PROOF_LEN] {
         let keyed = self.keys.iter().map(|key| self.mac(key.as_bytes(), Some(local_role), channel_binding));
         let macs = [self.name_mac(channel_binding)].into_iter().chain(keyed);

@@ -32,11 +32,12 @@ impl Host {
 
     /// Sets the information that identify sends from now on: addresses, versions and the signed record.
     ///
-    /// The host fills in the public key, the observed address and the protocols that it serves, and pushes any change to
-    /// connected peers. A [bare](Self::bare) host sends nothing. Returns the parts that peers would not read.
+    /// The host fills in the public key, the observed address and the protocols that it serves, and pushes any change
+    /// to connected peers. A [bare](Self::bare) host sends nothing. Returns the parts that peers would not read.
     ///
     /// # Errors
     /// The versions are too long. Nothing has changed.
+    #[doc(alias = "identify_push")]
     pub fn announce(&mut self, info: Info) -> Result<Omitted, EncodeError> {
         let public_key = Some(self.credentials.public_key().clone());
         let info = Info { public_key, protocols: self.config.protocols.iter().cloned().collect(), ..info };
@@ -49,6 +50,7 @@ impl Host {
     }
 
     /// Returns the identify information of a connection's peer, or `None` if it has sent none yet.
+    #[doc(alias = "identify")]
     pub fn remote_info(&self, id: ConnectionId) -> Option<&RemoteInfo> {
         self.slots.get(id)?.services.as_ref()?.remote()
     }

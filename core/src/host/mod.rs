@@ -1,8 +1,12 @@
-//! A whole node in one object: [`Node`], its connections, their deadlines and the messages between them.
+//! A [`Node`], its connections, their deadlines and the messages between them, in one object.
 //!
 //! A [`Host`] is what an event loop embeds. The loop moves bytes between sockets and the host, and does what
 //! [`Action`]s ask for. The parts stay public for programs that spread connections over threads: [`Node`] decides,
 //! [`Connection`] carries streams, and the program carries the messages between them.
+//!
+//! A host has streams, ping and identify, and a [`Carrier`](crate::machine::Carrier) runs protocols on it. It has no
+//! circuits through relays, and does not store its address book. For channels and requests, [`channel`](crate::channel)
+//! has only the parts; `septa-driver` assembles them.
 //!
 //! The [front page](crate#in-your-own-event-loop) shows the loop.
 
@@ -75,6 +79,7 @@ pub const MAX_CLOSED: usize = 256;
 ///
 /// Data that arrived before a connection closed can still be read, until its streams are released.
 #[derive(Debug)]
+#[doc(alias("Swarm", "sans-io"))]
 pub struct Host {
     node: Node,
     config: Arc<connection::Config>,
@@ -219,7 +224,8 @@ impl Host {
         self.touch(id).map(|entry| &mut entry.connection)
     }
 
-    /// Borrows a connection for queries. Unlike [`connection`](Self::connection), this needs no [`poll`](Self::poll) afterwards.
+    /// Borrows a connection for queries. Unlike [`connection`](Self::connection), this needs no [`poll`](Self::poll)
+    /// afterwards.
     pub fn connection_ref(&self, id: ConnectionId) -> Option<&Connection> {
         self.slots.get(id).map(|entry| &entry.connection)
     }

@@ -80,6 +80,7 @@ pub struct Transmit {
 /// An event for the application. Events of streams follow the arming rule of [`connection::Event`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
+#[doc(alias = "SwarmEvent")]
 pub enum Event {
     /// An event about peers and connections.
     ///

@@ -21,6 +21,7 @@ impl Host {
     #[must_use]
     // A loop has one call, which runs three times for each message. Inlined, it builds no `Output` in memory.
     #[inline(always)]
+    #[doc(alias("poll_transmit", "poll_output"))]
     pub fn poll(&mut self, now: Instant, out: &mut [u8]) -> Option<Output> {
         self.advance(now);
         loop {
@@ -87,7 +88,8 @@ impl Host {
             entry.connection.handle_transmit_blocked(self.now);
         }
         let services = entry.services.as_ref().and_then(|services| services.poll_timeout());
-        // A deadline that moves later stays in the table, which costs one idle wake-up instead of an update per message.
+        // A deadline that moves later stays in the table, which costs one idle wake-up instead of an update per
+        // message.
         let deadline = earlier(entry.connection.poll_timeout(), services);
         let deadline = deadline.filter(|deadline| entry.armed.is_none_or(|armed| *deadline < armed));
         let wants_node = entry.connection.wants_node();

@@ -60,6 +60,7 @@ impl Host {
     /// Handles received data, which is decrypted in place: the content of `data` is unspecified afterwards. Any length
     /// is accepted.
     #[inline]
+    #[doc(alias = "handle_input")]
     pub fn handle_recv(&mut self, now: Instant, id: ConnectionId, data: &mut [u8]) {
         self.advance(now);
         if self.connection(id).is_some_and(|connection| connection.handle_recv(now, data).is_err()) {

@@ -97,6 +97,7 @@ pub enum Error {
 ///
 /// Wiped when dropped; not `Clone`, and never shown by `Debug`.
 #[derive(ZeroizeOnDrop)]
+#[doc(alias("Keypair", "PrivKey"))]
 pub struct Identity {
     seed: [u8; 32],
     #[zeroize(skip)]
@@ -107,6 +108,7 @@ pub struct Identity {
 
 impl Identity {
     /// Generates an identity. The same seed gives the same identity.
+    #[doc(alias = "generate_ed25519")]
     pub fn generate(mut seed: Seed) -> Self {
         Self::from_ed25519_seed(*Zeroizing::new(seed.secret_stream().next_key()))
     }

@@ -12,6 +12,7 @@ use crate::{Instant, PeerId, ProtocolId};
 /// A dialogue begins with [`poll_open`](Self::poll_open) or [`handle_inbound`](Self::handle_inbound), follows the
 /// machine's [steps](Step), and ends with exactly one [`handle_ended`](Self::handle_ended). It stays on its connection,
 /// which can differ from that of the peer's [`Arrival`](super::Arrival) while the peer moves to another.
+#[doc(alias = "ConnectionHandler")]
 pub trait Dialogue: Protocol {
     /// Returns the next dialogue to begin, which gets the name `id`.
     ///
@@ -68,7 +69,7 @@ impl DialogueId {
 /// A request to begin a dialogue.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Opening {
-    /// The peer. Pending [wishes](super::Wish) are carried out before it is dialed, so they can supply its address.
+    /// The peer. Pending [commands](super::Wish) are carried out before it is dialed, so they can supply its address.
     pub to: PeerId,
     /// Time allowed for the dial and the whole dialogue. It does not apply to a stream that was handed over.
     pub timeout: Duration,

@@ -1,4 +1,4 @@
-//! The second form: questions and answers.
+//! The second form: request-response.
 
 use core::time::Duration;
 
@@ -7,82 +7,90 @@ use bytes::Bytes;
 use super::{Failure, Protocol, Violation};
 use crate::{Instant, PeerId};
 
-/// A protocol that asks peers and answers them.
+/// A request-response protocol: it sends requests to peers, and responds to theirs.
 ///
-/// Each question has a stream of its own, with one message in each direction. The carrier dials the peer if necessary,
+/// Each request has a stream of its own, with one message in each direction. The carrier dials the peer if necessary,
 /// enforces the timeout and closes the stream.
+#[doc(alias("request-response", "request_response"))]
 pub trait Exchange: Protocol {
-    /// Returns the next question. Called while fewer than [`max_outbound`](super::Limits::max_outbound) are open.
+    /// Returns the next request. Called while fewer than [`max_outbound`](super::Limits::max_outbound) are open.
+    #[doc(alias = "poll_request")]
     fn poll_question(&mut self, now: Instant) -> Option<Question>;
 
-    /// Handles the outcome of the question with this [`id`](Question::id). Called exactly once for each question.
+    /// Handles the outcome of the request with this [`id`](Question::id). Called exactly once for each request.
     ///
     /// # Errors
-    /// The answer breaks the protocol. Ignored if there was no answer.
-    fn handle_answer(&mut self, now: Instant, id: u64, answer: Result<Bytes, Failure>) -> Result<(), Violation>;
+    /// The response breaks the protocol. Ignored if there was no response.
+    #[doc(alias = "handle_response")]
+    fn handle_answer(&mut self, now: Instant, id: u64, response: Result<Bytes, Failure>) -> Result<(), Violation>;
 
-    /// Handles a question from a peer.
+    /// Handles a request from a peer.
     ///
     /// # Errors
-    /// The question breaks the protocol.
+    /// The request breaks the protocol.
+    #[doc(alias = "handle_request")]
     fn handle_question(
         &mut self,
         now: Instant,
         from: &PeerId,
-        inquiry: Inquiry,
-        question: Bytes,
+        request_id: Inquiry,
+        request: Bytes,
     ) -> Result<Reply, Violation>;
 
-    /// Returns the reply to a question that got [`Reply::Later`]. Ignored if the question was abandoned.
+    /// Returns the reply to a request that got [`Reply::Later`]. Ignored if the request was abandoned.
     fn poll_reply(&mut self) -> Option<(Inquiry, Reply)> {
         None
     }
 
-    /// Handles a question that got [`Reply::Later`] and can no longer be answered: the peer gave up, or time ran out.
-    fn handle_abandoned(&mut self, now: Instant, inquiry: Inquiry) {
-        let _ = (now, inquiry);
+    /// Handles a request that got [`Reply::Later`] and can no longer be answered: the peer gave up, or time ran out.
+    fn handle_abandoned(&mut self, now: Instant, request_id: Inquiry) {
+        let _ = (now, request_id);
     }
 
-    /// Handles the end of a [`Reply::Now`]: the answer was sent or lost. Lets a machine bound its answers in memory.
+    /// Handles the end of a [`Reply::Now`]: the response was sent or lost. Lets a machine bound its responses in
+    /// memory.
     ///
     /// Do not rely on it with [`reuse_inbound`](super::Limits::reuse_inbound).
-    fn handle_sent(&mut self, now: Instant, inquiry: Inquiry) {
-        let _ = (now, inquiry);
+    fn handle_sent(&mut self, now: Instant, request_id: Inquiry) {
+        let _ = (now, request_id);
     }
 }
 
-/// A question to a peer.
+/// A request to a peer.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[doc(alias("Request", "OutboundRequest"))]
 pub struct Question {
-    /// A number of the machine's choice, which comes back with the answer.
+    /// A number of the machine's choice, which comes back with the response.
     pub id: u64,
-    /// The peer. Pending [wishes](super::Wish) are carried out before it is dialed, so they can supply its address.
+    /// The peer. Pending [commands](super::Wish) are carried out before it is dialed, so they can supply its address.
     pub to: PeerId,
     /// The message.
     pub body: Bytes,
-    /// Time allowed for the dial, the question and the answer together.
+    /// Time allowed for the dial, the request and the response together.
     pub timeout: Duration,
 }
 
-/// Identifies a question from a peer. Only questions on [one stream](super::Limits::reuse_inbound) share it.
+/// Identifies a request from a peer. Only requests on [one stream](super::Limits::reuse_inbound) share it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[doc(alias("RequestId", "InboundRequestId"))]
 pub struct Inquiry(pub(crate) u64);
 
 #[cfg(any(test, feature = "testing"))]
 impl Inquiry {
-    /// Creates an inquiry, for a unit test of a machine.
+    /// Creates a request id, for a unit test of a machine.
     pub fn numbered(number: u64) -> Self {
         Self(number)
     }
 }
 
-/// A machine's response to a question.
+/// What a machine does about a request from a peer.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[doc(alias = "Response")]
 pub enum Reply {
-    /// Send this answer.
+    /// Send this response.
     Now(Bytes),
     /// Wait for [`poll_reply`](Exchange::poll_reply), until [`inbound_timeout`](super::Limits::inbound_timeout).
     Later,
-    /// Close the stream without an answer. The peer sees [`Failure::Closed`].
+    /// Close the stream without a response. The peer sees [`Failure::Closed`].
     Never,
 }

@@ -10,10 +10,12 @@ pub struct Limits {
     pub max_message_len: usize,
     /// Maximum length of a message received in an exchange or dialogue that this node began. A longer one is a
     /// violation. Each of them can hold this much memory. Default: 1 MiB.
+    #[doc(alias = "max_response_len")]
     pub max_answer_len: usize,
-    /// Whether the answers of an [`Exchange`](super::Exchange) are bulk data. Each question then grants credit for
-    /// `max_answer_len`, which saves a round trip above 256 KiB, and answers are read into reused buffers. An
-    /// answer counts as [sent](super::Exchange::handle_sent) only once it has left its stream. Default: false.
+    /// Whether the responses of an [`Exchange`](super::Exchange) are bulk data. Each request then grants credit for
+    /// `max_answer_len`, which saves a round trip above 256 KiB, and responses are read into reused buffers. A
+    /// response counts as [sent](super::Exchange::handle_sent) only once it has left its stream. Default: false.
+    #[doc(alias = "bulk_responses")]
     pub bulk_answers: bool,
     /// Messages handled from one stream before other streams take their turn; 0 counts as 1. Raising it lets a peer
     /// that floods delay the others for longer. Default: 32.
@@ -33,15 +35,15 @@ pub struct Limits {
     /// Time allowed for a whole exchange or dialogue that a peer began. Raising it lets silent peers keep their places
     /// for longer. Default: 30 s.
     pub inbound_timeout: Duration,
-    /// Whether a peer can ask one question after another on a stream, as go-libp2p's Kademlia does. The stream then
+    /// Whether a peer can ask one request after another on a stream, as go-libp2p's Kademlia does. The stream then
     /// stays open after any [`Reply`](super::Reply) until the peer finishes it, and each message restarts
     /// `inbound_timeout`. It lets a peer keep its place for as long as it asks. Default: false.
     pub reuse_inbound: bool,
     /// Time that a new peer has to identify itself. After it, the peer arrives without its addresses. Raising it delays
     /// peers that do not support identify. Default: 2 s.
     pub identify_timeout: Duration,
-    /// Whether peers arrive over [restricted](crate::node::Circuit::is_restricted) circuits, too. It suits only machines
-    /// that send little, because the relay cuts such a circuit after some kilobytes. Default: false.
+    /// Whether peers arrive over [restricted](crate::node::Circuit::is_restricted) circuits, too. It suits only
+    /// machines that send little, because the relay cuts such a circuit after some kilobytes. Default: false.
     pub restricted_circuits: bool,
     /// How often in a row the stream of a [`Machine`](super::Machine) is reopened at once after the peer has reset it.
     /// After that, the peer is gone. Stops two incompatible ends from retrying in a tight loop. Default: 3.

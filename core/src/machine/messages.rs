@@ -19,9 +19,10 @@ const MIN_SHARED_LEN: usize = 16 * 1024;
 ///   its stream has room. So the machine holds its own queues, decides their order, and can drop outdated messages.
 ///
 /// As in gossipsub, each end writes only to the stream that it has opened.
+#[doc(alias("NetworkBehaviour", "ConnectionHandler"))]
 pub trait Machine: Protocol {
     /// Handles a peer that has agreed on `protocol`. [`poll_message`](Self::poll_message) follows.
-    fn handle_peer(&mut self, now: Instant, peer: Peer, protocol: &ProtocolId, arrival: &Arrival);
+    fn handle_peer(&mut self, now: Instant, peer: Peer, protocol: &ProtocolId, connection_info: &Arrival);
 
     /// Handles a stream to the peer that was reset and is open again. [`poll_message`](Self::poll_message) follows.
     ///
@@ -30,8 +31,8 @@ pub trait Machine: Protocol {
 
     /// Handles a peer that has disconnected or stopped speaking the protocol. Messages in transit may be lost.
     ///
-    /// Messages that have arrived come first. If there is no room for them, this waits about 5 seconds at most, or until
-    /// the peer has a new connection; then they are dropped.
+    /// Messages that have arrived come first. If there is no room for them, this waits about 5 seconds at most, or
+    /// until the peer has a new connection; then they are dropped.
     fn handle_gone(&mut self, now: Instant, peer: Peer);
 
     /// Handles a message from the peer. It can be a slice of a larger buffer, so copy small parts that are kept.

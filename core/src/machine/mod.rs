@@ -5,7 +5,7 @@
 //! | form | streams | suits |
 //! |---|---|---|
 //! | [`Machine`] | one in each direction, for as long as the peer is connected | gossip, membership |
-//! | [`Exchange`] | one for each question and its answer | lookups, content |
+//! | [`Exchange`] | one for each request and its response | request-response: lookups, content |
 //! | [`Dialogue`] | one for each dialogue; it can be handed over as raw bytes | relays, hole punching |
 //!
 //! A machine sees no connections or streams, so it runs unchanged in all of these:
@@ -14,15 +14,14 @@
 //! |---|---|
 //! | an async runtime or the simulator | `Node::run` of `septa-driver` |
 //! | your own event loop | a [`Carrier`] on a [`Host`](crate::Host) |
-//! | a test with thousands of nodes | `testing::swarm::Swarm`, for the first two forms |
+//! | a test with thousands of nodes | `testing::swarm::Swarm` |
 //! | a fuzzer | `testing::fuzz::any_machine` |
 //!
 //! On the wire, each message follows its length as a varint, as in most libp2p protocols.
-//!
-//! This contract can still change, until Septa's own protocols have used it.
 
 mod buffers;
 mod carrier;
+mod command;
 mod dialogue;
 mod exchange;
 mod limits;
@@ -32,14 +31,13 @@ mod protocol;
 #[cfg(test)]
 mod tests;
 mod transport;
-mod wish;
 
 pub use buffers::Buffers;
 pub use carrier::{AsDialogue, AsExchange, AsMachine, Carrier, Runnable};
+pub use command::Wish;
 pub use dialogue::{Dialogue, DialogueId, Handover, Opening, Step};
 pub use exchange::{Exchange, Inquiry, Question, Reply};
 pub use limits::Limits;
 pub use messages::{Machine, Out, Peer};
 pub use protocol::{Arrival, Failure, Protocol, Violation};
 pub use transport::{Status, Transport};
-pub use wish::Wish;

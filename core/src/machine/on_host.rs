@@ -50,16 +50,17 @@ impl Transport for Host {
         let (Endpoints { local, remote }, path) = (self.node().endpoints(id)?.clone(), self.node().path(id)?);
         let info = self.remote_info(id).cloned();
         let connection = self.connection(id)?;
-        let arrival = Arrival::new(connection.peer()?, connection.role(), remote, connection.channel_binding()?, info);
-        Some(arrival.with_path(local, path))
+        let connection_info =
+            Arrival::new(connection.peer()?, connection.role(), remote, connection.channel_binding()?, info);
+        Some(connection_info.with_path(local, path))
     }
 
     fn last_received(&mut self, connection: ConnectionId) -> Option<Instant> {
         self.connection(connection)?.last_received()
     }
 
-    fn grant(&mut self, now: Instant, wish: &Wish) {
-        wish.apply(now, self.node_mut());
+    fn grant(&mut self, now: Instant, command: &Wish) {
+        command.apply(now, self.node_mut());
     }
 
     fn dial_addr(&mut self, now: Instant, addr: &Multiaddr, scope: Scope) -> Result<DialId, DialFailure> {

@@ -8,11 +8,12 @@ use crate::{
     protocol::identify::RemoteInfo,
 };
 
-/// The part of a machine that does not depend on its form: names, peers, time, wishes and events.
+/// The part of a machine that does not depend on its form: names, peers, time, commands and events.
 ///
 /// The same calls must have the same results. Time comes in as `now`, and randomness as a [`Seed`](crate::Seed) for the
 /// constructor. Every `poll_*` method is called again after any input, and after the application has used the machine.
 #[allow(unused_variables, reason = "the names document the methods")]
+#[doc(alias = "NetworkBehaviour")]
 pub trait Protocol {
     /// The machine's output for the application.
     type Event;
@@ -38,7 +39,7 @@ pub trait Protocol {
     }
 
     /// Handles a peer that has connected, whether or not it speaks the protocol. Comes before any message from it.
-    fn handle_connected(&mut self, now: Instant, arrival: &Arrival) {}
+    fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {}
 
     /// Handles new information that a connected peer has sent about itself.
     fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {}
@@ -56,13 +57,14 @@ pub trait Protocol {
     /// A dial can fail without any time passing, so wait before the next one.
     fn handle_dialed(&mut self, now: Instant, outcome: &Dialed) {}
 
-    /// Handles the answer to [`Wish::KnownPeers`], the most promising peer first.
+    /// Handles the response to [`Wish::KnownPeers`], the most promising peer first.
     fn handle_known_peers(&mut self, now: Instant, peers: &[PeerId]) {}
 
-    /// Handles the answer to [`Wish::LastHeard`]. `at` is `None` if the peer is not connected.
+    /// Handles the response to [`Wish::LastHeard`]. `at` is `None` if the peer is not connected.
     fn handle_last_heard(&mut self, now: Instant, peer: &PeerId, at: Option<Instant>) {}
 
     /// Returns the next request to the node.
+    #[doc(alias = "poll_command")]
     fn poll_wish(&mut self) -> Option<Wish> {
         None
     }
@@ -84,9 +86,10 @@ pub trait Protocol {
     fn handle_timeout(&mut self, now: Instant) {}
 }
 
-/// A peer that has connected.
+/// Describes the connection to a peer that has just connected.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
+#[doc(alias("ConnectionInfo", "ConnectionEstablished"))]
 pub struct Arrival {
     /// The peer.
     pub id: PeerId,

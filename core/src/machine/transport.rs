@@ -16,7 +16,8 @@ use crate::{
 /// A node with its connections, as a [`Carrier`](super::Carrier) uses it.
 ///
 /// [`Host`](crate::Host) and the async driver implement it; applications need not. After a method has returned
-/// `Pending` for a stream, the owner must call [`handle_ready`](super::Carrier::handle_ready) when that may have changed.
+/// `Pending` for a stream, the owner must call [`handle_ready`](super::Carrier::handle_ready) when that may have
+/// changed.
 pub trait Transport {
     /// Number of node events that did not reach the carrier. When it changes, the carrier checks every peer.
     fn lost_events(&mut self) -> u64;
@@ -28,13 +29,15 @@ pub trait Transport {
     fn status(&mut self, peer: &PeerId) -> Status;
 
     /// Describes the peer of a connection that [`status`](Self::status) returned. `None` if it has ended.
+    #[doc(alias = "connection_info")]
     fn arrival(&mut self, connection: ConnectionId) -> Option<Arrival>;
 
     /// When authenticated bytes last arrived on a connection.
     fn last_received(&mut self, connection: ConnectionId) -> Option<Instant>;
 
     /// Calls [`Wish::apply`].
-    fn grant(&mut self, now: Instant, wish: &Wish);
+    #[doc(alias = "run_command")]
+    fn grant(&mut self, now: Instant, command: &Wish);
 
     /// Calls [`Node::dial_addr`].
     ///

@@ -47,6 +47,7 @@ pub enum Action {
 /// An event for the application. At most [`MAX_EVENTS`](super::MAX_EVENTS) are queued.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
+#[doc(alias = "SwarmEvent")]
 pub enum Event {
     /// The state of a peer has changed.
     State {
@@ -56,6 +57,7 @@ pub enum Event {
         state: PeerState,
     },
     /// A connection to a peer has opened. Exactly one [`Closed`](Self::Closed) follows.
+    #[doc(alias = "ConnectionEstablished")]
     Opened {
         /// The peer.
         peer: PeerId,
@@ -67,6 +69,7 @@ pub enum Event {
         endpoints: Endpoints,
     },
     /// A connection has closed. Also emitted for a connection that never opened because its handshake failed.
+    #[doc(alias = "ConnectionClosed")]
     Closed {
         /// The peer, if it was known.
         peer: Option<PeerId>,
@@ -80,6 +83,7 @@ pub enum Event {
     /// A connection's handshake failed for a reason other than a [denial](Self::Denied) by this node.
     ///
     /// [`Closed`](Self::Closed) follows. Emitted by drivers, not by the core.
+    #[doc(alias = "IncomingConnectionError")]
     HandshakeFailed {
         /// The peer, if it was known.
         peer: Option<PeerId>,
@@ -112,6 +116,7 @@ pub enum Event {
         ban: Ban,
     },
     /// All addresses of a peer have failed.
+    #[doc(alias = "OutgoingConnectionError")]
     DialFailed {
         /// The peer.
         peer: PeerId,

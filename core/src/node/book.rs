@@ -33,6 +33,7 @@ use crate::{Instant, Multiaddr, PeerId};
 /// * Every operation except [`snapshot`](Book::snapshot) and [`restore`](Book::restore) takes O(log n) in the number of
 ///   peers. Adding data can evict several peers, so its bound is amortized.
 #[derive(Clone, Debug)]
+#[doc(alias("peerstore", "AddrBook", "address book"))]
 pub struct Book {
     limits: BookLimits,
     /// The latest time seen.

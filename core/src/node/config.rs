@@ -4,12 +4,13 @@ use alloc::collections::BTreeSet;
 use core::time::Duration;
 
 use super::{
-    Backoff, BanConfig, BookLimits, InvalidValue, InvalidValues, RateLimits, ScoreConfig, duplicates::MIN_PATIENCE,
+    Backoff, BanConfig, BookLimits, InvalidValue, InvalidValues, RateLimits, ScoreConfig, duplicates::MIN_PROBE_TIMEOUT,
 };
 use crate::PeerId;
 
 /// Limits and delays of a [`Node`](super::Node).
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[doc(alias = "ConnectionLimits")]
 pub struct Config {
     /// Maximum number of connections, including those being made. Stops unknown peers from filling memory.
     /// [`reserved_connections`](Self::reserved_connections) are allowed beyond it. Default: 1024.
@@ -78,6 +79,7 @@ pub struct Config {
     /// Duration of automatic bans and number of bans. Default: [`BanConfig::default`].
     pub bans: BanConfig,
     /// If set, every peer that is not on the list counts as banned. Default: none.
+    #[doc(alias("ConnectionGater", "AllowedPeers"))]
     pub allow_list: Option<BTreeSet<PeerId>>,
     /// Limits of the address book. Default: [`BookLimits::default`].
     pub book: BookLimits,
@@ -151,7 +153,7 @@ impl Config {
         errors.not_more("low_watermark", "high_watermark", self.low_watermark <= self.high_watermark);
         errors.not_more("2", "max_per_peer", self.max_per_peer >= 2);
         // Otherwise a connection would be closed while the deciding peer still waits for a sign of life.
-        errors.not_more("1 s", "settle_timeout", MIN_PATIENCE <= self.settle_timeout);
+        errors.not_more("1 s", "settle_timeout", MIN_PROBE_TIMEOUT <= self.settle_timeout);
         errors.refuse(self.transient_attempts == 0, InvalidValue::Zero { name: "transient_attempts" });
         for part in [
             self.backoff.validate(),

@@ -28,7 +28,7 @@ enum Asked {
 }
 
 /// Minimum time to wait for the answer to a liveness probe.
-pub(super) const MIN_PATIENCE: Duration = Duration::from_secs(1);
+pub(super) const MIN_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Number of round trips to wait for the answer to a liveness probe.
 const PROBE_TIMEOUT_RTTS: u32 = 4;
 
@@ -75,7 +75,7 @@ impl Node {
                     self.keep_only(id, kept);
                 }
             }
-            _ if decides => self.send_probe(id, old, MIN_PATIENCE, |probe| Asked::Alive { old, probe }),
+            _ if decides => self.send_probe(id, old, MIN_PROBE_TIMEOUT, |probe| Asked::Alive { old, probe }),
             Some(Asked::Peer) => {}
             _ => {
                 let deadline = self.now.saturating_add(self.config.settle_timeout);
@@ -105,8 +105,9 @@ impl Node {
             }
             _ => {
                 // A connection that has just opened has no round-trip time yet, and is hardly dead.
-                let patience = if present.last() == Some(&direct) { self.config.settle_timeout } else { MIN_PATIENCE };
-                self.send_probe(id, direct, patience, |probe| Asked::Direct { direct, probe });
+                let min_timeout =
+                    if present.last() == Some(&direct) { self.config.settle_timeout } else { MIN_PROBE_TIMEOUT };
+                self.send_probe(id, direct, min_timeout, |probe| Asked::Direct { direct, probe });
             }
         }
         true
@@ -138,13 +139,13 @@ impl Node {
         self.keep_only(id, kept);
     }
 
-    fn send_probe(&mut self, id: PeerId, to: ConnectionId, patience: Duration, asked: impl FnOnce(u32) -> Asked) {
+    fn send_probe(&mut self, id: PeerId, to: ConnectionId, min_timeout: Duration, asked: impl FnOnce(u32) -> Asked) {
         let probe = self.new_id() as u32;
         let Some(entry) = self.connections.get_mut(&to) else { return };
         let rtt = entry.report.as_ref().and_then(|report| report.rtt).unwrap_or_default();
         entry.outbox.put(ToConnection(ConnectionMessage::Query(Query::Probe(probe))));
         self.pending_outboxes.insert(to);
-        let timeout = rtt.saturating_mul(PROBE_TIMEOUT_RTTS).max(patience);
+        let timeout = rtt.saturating_mul(PROBE_TIMEOUT_RTTS).max(min_timeout);
         let deadline = self.now.saturating_add(timeout);
         self.set_settling(id, Settling { deadline, asked: asked(probe) });
     }

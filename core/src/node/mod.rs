@@ -121,6 +121,7 @@ pub struct AttemptId(u64);
 
 /// The addresses of a connection's two ends.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[doc(alias = "ConnectedPoint")]
 pub struct Endpoints {
     /// The address of this end.
     pub local: Multiaddr,
@@ -183,6 +184,7 @@ pub enum PeerState {
 /// A direct connection replaces a relayed one without a decision: each end retires the circuit once the direct
 /// connection is ready and has answered a ping.
 #[derive(Debug)]
+#[doc(alias("ConnManager", "connection manager"))]
 pub struct Node {
     local: PeerId,
     config: Arc<Config>,

@@ -42,6 +42,7 @@ enum Delivery {
 
 /// Random failures of sockets.
 #[derive(Clone, Copy, Default, Debug)]
+#[doc(alias = "Faults")]
 pub struct Trouble {
     /// One in this many writes is cut short, and the socket stays full for a while. Never if 0.
     pub full: u64,

@@ -28,6 +28,7 @@ use crate::{Instant, Role, buf::SpareBlocks, time::earlier};
 /// An event is emitted once after a call returned `Blocked` and the condition changed, and once initially when data is
 /// waiting. So at most two events are queued for each live stream, and three others.
 #[derive(Debug)]
+#[doc(alias("StreamMuxer", "multiplexer"))]
 pub struct Session {
     pub(super) config: Arc<Config>,
     pub(super) role: Role,

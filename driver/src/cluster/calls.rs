@@ -10,7 +10,7 @@ use crate::{
     waiters::{Woken, set_waker},
 };
 
-/// Requests that end at once before a caller yields. A loop of them would keep the thread from sending beats.
+/// Requests that end at once before a caller yields. A loop of them would keep the thread from sending heartbeats.
 const CALLS_PER_TURN: usize = 64;
 
 /// A caller's request. Dropping it cancels the request, and passes an unfinished load to the next caller.

@@ -23,6 +23,7 @@ use crate::{
 /// [`State`]s are dropped; the other members see that as a crash.
 #[derive(Clone)]
 #[must_use = "dropping the cluster stops it"]
+#[doc(alias("membership", "heartbeat", "failure detector"))]
 pub struct Cluster(Arc<Shared>);
 
 impl Cluster {

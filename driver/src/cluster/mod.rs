@@ -4,6 +4,9 @@
 //! supplies its task and the application's handles. Members trust each other: any process with the key can read and
 //! write everything.
 //!
+//! Members send each other a [heartbeat](Config::beat_interval). Each runs its own failure detector, which reports a
+//! member as lost once no member has heard it for the [loss timeout](Config::loss_timeout).
+//!
 //! ```
 //! # use septa_driver::prelude::*;
 //! # const HOUR: std::time::Duration = std::time::Duration::from_secs(3600);

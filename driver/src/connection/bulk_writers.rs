@@ -1,4 +1,4 @@
-//! Lets the streams of a connection that write much take turns.
+//! Schedules large writes: the streams of a connection that send bulk data write one at a time, in turns.
 
 use std::{collections::BTreeMap, mem, time::Duration};
 
@@ -25,8 +25,9 @@ const CALL_TIMEOUT: Duration = Duration::from_millis(5);
 /// | in turn | it has written [`TURN_LEN`] bytes, or another turn begins | outside |
 /// | any | it [`leaves`](Self::leave) | outside |
 ///
-/// A turn counts as framed when as many bytes of any stream are. While other streams are busy too, the queues of these
-/// therefore fill, and the core's scheduler divides the bandwidth as usual.
+/// A turn is *framed* once the connection has put about as many bytes into Yamux frames as the turn wrote. The frames
+/// of all streams count. So while streams outside the line are busy too, turns start before the earlier ones have left.
+/// The queues of the bulk writers then fill, and the core's scheduler divides the bandwidth as usual.
 ///
 /// Bounded by the number of streams.
 #[derive(Debug)]

@@ -70,6 +70,7 @@ impl Connection {
     }
 
     /// The address of the peer, without its peer ID. On a circuit, it is the one through the relay.
+    #[doc(alias = "remote_address")]
     pub fn remote_addr(&self) -> Multiaddr {
         remote_addr(self.handle.shared().remote, self.path())
     }
@@ -87,6 +88,7 @@ impl Connection {
     ///
     /// # Errors
     /// See [`OpenStreamError`].
+    #[doc(alias = "open_bi")]
     pub async fn open_stream(&self, protocols: &[ProtocolId]) -> Result<Stream, OpenStreamError> {
         if self.path().circuit().is_some_and(|circuit| circuit.is_restricted) {
             return Err(OpenStreamError::LimitedRelay);
@@ -109,6 +111,7 @@ impl Connection {
     ///
     /// # Errors
     /// The connection has ended. The error is the reason.
+    #[doc(alias = "accept_bi")]
     pub async fn accept_stream(&self) -> Result<Stream, CloseReason> {
         let shared = self.handle.shared();
         let next = shared.wait(

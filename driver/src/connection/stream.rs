@@ -36,9 +36,10 @@ const MAX_CHUNK: usize = 64 * 1024;
 ///
 /// Dropping a stream that is not [finished](Self::finish) resets it with code 0; written data that was not yet sent is
 /// lost. Dropping a finished stream still sends written data, and discards input until the peer finishes its half. If
-/// the peer takes longer than some seconds, the stream is reset. So to cancel a download, or a request whose answer is
-/// no longer needed, call [`reset`](Self::reset). To be sure that the peer has read everything, finish, then read until
-/// the end.
+/// the peer takes longer than some seconds, the stream is reset. So to cancel a download, or a request whose response
+/// is no longer needed, call [`reset`](Self::reset). To be sure that the peer has read everything, finish, then read
+/// until the end.
+#[doc(alias("substream", "SendStream", "RecvStream"))]
 pub struct Stream {
     shared: Arc<Shared>,
     id: StreamId,
@@ -118,7 +119,7 @@ impl Stream {
         Ok(())
     }
 
-    /// Writes all of `data` and flushes. Use it for complete messages, such as a request or an answer.
+    /// Writes all of `data` and flushes. Use it for complete messages, such as a request or a response.
     ///
     /// This equals writing and flushing as an [`AsyncWrite`], with fewer locks. It does not wake the connection's task
     /// unless another thread is sending or the socket is full.
@@ -145,6 +146,7 @@ impl Stream {
     ///
     /// # Errors
     /// This half has already ended; see [`WriteError`].
+    #[doc(alias = "CloseWrite")]
     pub fn finish(&mut self) -> Result<(), WriteError> {
         self.finish_writing()
     }
@@ -179,6 +181,7 @@ impl Stream {
     }
 
     /// Discards all further input. Once this end has finished, too, the peer is told with a reset.
+    #[doc(alias = "CloseRead")]
     pub fn stop(&mut self, code: u32) {
         self.update_and_wake(|mut stream| stream.stop(code));
     }

@@ -67,7 +67,8 @@ impl ContentBuilder {
         self
     }
 
-    /// Closes all content to peers that cannot prove the group's key. They get no answer and learn no id. Default: none.
+    /// Closes all content to peers that cannot prove the group's key. They get no response and learn no id.
+    /// Default: none.
     pub fn group(mut self, group: Group) -> Self {
         self.group = Some(group);
         self

@@ -1,4 +1,4 @@
-//! Content that is being written: its destination, the pieces it has, and news for the caller.
+//! Content that is being written: its destination, the pieces it has, and updates for the caller.
 
 use std::{
     collections::BTreeMap,
@@ -50,7 +50,7 @@ struct Status {
 #[derive(Default)]
 pub(super) struct Updates {
     pub(super) progress: Option<Progress>,
-    pub(super) wants_holders: bool,
+    pub(super) wants_providers: bool,
     pub(super) end: Option<Result<HashList>>,
 }
 
@@ -152,7 +152,7 @@ impl Download {
         Held::new(list, kind, body)
     }
 
-    /// Changes the news, and wakes the caller.
+    /// Changes the pending updates, and wakes the caller.
     pub(super) fn update(&self, woken: &mut Woken, change: impl FnOnce(&mut Updates)) {
         let mut status = self.status();
         change(&mut status.updates);
@@ -164,7 +164,7 @@ impl Download {
         self.update(woken, |updates| _ = updates.end.get_or_insert(result));
     }
 
-    /// Takes the news, and registers `caller` for the next.
+    /// Takes the pending updates, and registers `caller` for the next.
     pub(super) fn take_updates(&self, caller: &Waker) -> Updates {
         let mut status = self.status();
         set_waker(&mut status.caller, caller);

@@ -28,8 +28,8 @@ use crate::dht::Key;
 
 /// The default limit of a fetch into memory. Stops an id from a stranger from filling it.
 const MAX_IN_MEMORY: u64 = 64 << 20;
-/// Holders after which a lookup in the DHT ends. They name further ones.
-const ENOUGH_HOLDERS: usize = 8;
+/// Providers after which a lookup in the DHT ends. They name further ones.
+const ENOUGH_PROVIDERS: usize = 8;
 
 impl Content {
     /// Prepares to fetch content. [`save`](Fetch::save), [`keep`](Fetch::keep) or [`bytes`](Fetch::bytes) starts it.
@@ -72,7 +72,8 @@ impl<'a> Fetch<'a> {
         self
     }
 
-    /// Sets the time without a holder after which the fetch fails. Raising it bridges longer cuts. Default: 10 s.
+    /// Sets the time without a provider after which the fetch fails. Raising it bridges longer cuts. Default: 10 s.
+    #[doc(alias = "timeout")]
     pub fn patience(mut self, patience: Duration) -> Self {
         self.request.patience = patience;
         self
@@ -187,7 +188,7 @@ impl Fetching<'_> {
         poll_fn(|cx| {
             let updates = self.writing.download.take_updates(cx.waker());
             updates.progress.into_iter().for_each(&mut reporter.0);
-            if updates.wants_holders {
+            if updates.wants_providers {
                 lookup.get_or_insert_with(|| Box::pin(self.look_up()));
             }
             lookup.take_if(|lookup| lookup.as_mut().poll(cx).is_ready());
@@ -199,8 +200,8 @@ impl Fetching<'_> {
     /// A failed lookup is no error: a neighbour may still get the content, and the machine reports it if none does.
     async fn look_up(&self) {
         let Some(dht) = self.shared.table.with(|state| state.dht.clone()) else { return };
-        for holder in dht.find_holders(Key::content(self.id.as_bytes()), ENOUGH_HOLDERS).await.unwrap_or_default() {
-            self.shared.with(|_, machine, now| machine.add_holder(now, &self.id, holder.id, &holder.addrs));
+        for provider in dht.find_holders(Key::content(self.id.as_bytes()), ENOUGH_PROVIDERS).await.unwrap_or_default() {
+            self.shared.with(|_, machine, now| machine.add_holder(now, &self.id, provider.id, &provider.addrs));
         }
     }
 }

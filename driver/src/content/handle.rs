@@ -22,6 +22,7 @@ const COPIES_INTERVAL: Duration = Duration::from_millis(250);
 /// such as the final rename, still ends.
 #[derive(Clone)]
 #[must_use = "dropping the handle stops serving"]
+#[doc(alias = "blobs")]
 pub struct Content(Arc<Owner>);
 
 struct Owner(Arc<Shared>);
@@ -79,9 +80,10 @@ impl Content {
         self.shared().without_turn(|_, machine, _| machine.served_bytes(&id))
     }
 
-    /// Asks `dht` for holders when no neighbour has some content, and announces content that is added in place.
+    /// Asks `dht` for providers when no neighbour has some content, and announces content that is added in place.
     ///
-    /// The DHT sees a hash of each id. So a stranger who knows an id learns its holders, even those in a closed group.
+    /// The DHT sees a hash of each id. So a stranger who knows an id learns its providers, even those in a closed
+    /// group.
     pub fn use_dht(&self, dht: &Dht) {
         self.shared().table.with(|state| {
             state.dht = (!state.is_closed).then(|| dht.clone());

@@ -201,7 +201,7 @@ impl State {
         };
         match (self.fetching.get(&id), end) {
             (Some(writing), Some(end)) => writing.download.end(&mut self.woken, end),
-            (Some(writing), None) => writing.download.update(&mut self.woken, |updates| updates.wants_holders = true),
+            (Some(writing), None) => writing.download.update(&mut self.woken, |updates| updates.wants_providers = true),
             (None, _) => {}
         }
     }

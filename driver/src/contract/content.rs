@@ -61,20 +61,20 @@ async fn pair(ends: &Ends) -> (Computer, Computer, ContentId) {
 
 /// A node that has fetched content serves it after the origin has left.
 pub async fn files_and_folders_are_saved_and_passed_on(ends: &Ends) {
-    let (mut holder, mut next, folder) = pair(ends).await;
-    let file = holder.files.add(holder.at("out/build.tar")).await.unwrap();
+    let (mut provider, mut next, folder) = pair(ends).await;
+    let file = provider.files.add(provider.at("out/build.tar")).await.unwrap();
     assert_eq!(file, ContentId::of(&pattern(SIZE)));
     for seed in [3, 4] {
         for (id, path) in [(file, "build.tar"), (folder, "in")] {
-            next.files.fetch(id).from(holder.node.peer_id()).save(next.at(path)).await.unwrap();
+            next.files.fetch(id).from(provider.node.peer_id()).save(next.at(path)).await.unwrap();
         }
         next.assert_has("build.tar");
         next.assert_has("in/build.tar");
-        holder.end().await;
-        holder = next;
-        next = Computer::new(&ends.dialer, seed, Some(&holder)).await;
+        provider.end().await;
+        provider = next;
+        next = Computer::new(&ends.dialer, seed, Some(&provider)).await;
     }
-    join(holder.end(), next.end()).await;
+    join(provider.end(), next.end()).await;
 }
 
 /// Each destination is filled once, by one of the calls that name it.

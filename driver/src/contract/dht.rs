@@ -39,13 +39,16 @@ async fn end(nodes: &[Node]) {
 pub async fn clients_find_each_other_by_id_and_by_key(ends: &Ends) {
     let (first, server) = member(&ends.listener, 1, Mode::Server, None).await;
     let (second, _server) = member(&ends.listener, 2, Mode::Server, Some(&first)).await;
-    let (alice, holder) = member(&ends.dialer, 3, Mode::Client, Some(&first)).await;
+    let (alice, provider) = member(&ends.dialer, 3, Mode::Client, Some(&first)).await;
     let (bob, seeker) = member(&ends.dialer, 4, Mode::Client, Some(&second)).await;
     let (carol, _client) = member(&ends.dialer, 5, Mode::Client, Some(&first)).await;
     let key = Key::sha256(b"printer");
     server.wait_for_peers(1).await.unwrap();
     assert_eq!(seeker.find_holders(key.clone(), 1).await, Ok(Vec::new()));
-    assert_eq!(holder.provide(key.clone()).await.map(|provided| (provided.servers, provided.complete)), Ok((2, true)));
+    assert_eq!(
+        provider.provide(key.clone()).await.map(|provided| (provided.servers, provided.complete)),
+        Ok((2, true))
+    );
 
     // Neither an announcement nor identify has a receipt.
     while seeker.find_holders(key.clone(), 1).await.unwrap().is_empty() {

@@ -1,4 +1,4 @@
-//! Requests and their answers between nodes, in both modes.
+//! Requests and their responses between nodes, in both modes.
 
 use std::{collections::BTreeMap, pin::pin, time::Duration};
 
@@ -82,8 +82,8 @@ fn backwards(body: &[u8]) -> Bytes {
 /// Answers each request with its reversed body. The peer may have cancelled it.
 async fn answer(requests: &Requests) {
     while let Some(request) = requests.next().await {
-        let answer = backwards(request.body());
-        let _ = request.respond(&answer);
+        let response = backwards(request.body());
+        let _ = request.respond(&response);
     }
 }
 
@@ -153,7 +153,7 @@ pub async fn cancelled_requests(ends: &Ends) {
     }
 }
 
-/// Closing wakes the callers that wait for an answer or a request, on both ends.
+/// Closing wakes the callers that wait for a response or a request, on both ends.
 pub async fn close_wakes_who_asks_and_who_answers(ends: &Ends) {
     for world in World::both(ends).await {
         let (alice, bob) = (world.alice.peer_id(), world.bob.peer_id());

@@ -23,7 +23,7 @@ pub enum Error {
     /// The node is connected to no server of this network, and none has come within 5 s or answered within 10 s.
     #[error("no server of this DHT network has answered")]
     NoServers,
-    /// The query has used up its 30 s or its questions. Another attempt may succeed.
+    /// The query has used up its 30 s or its requests. Another attempt may succeed.
     #[error("the DHT query gave up before the closest servers answered")]
     Incomplete,
     /// [`max_own_keys`](super::Config::max_own_keys) is reached.

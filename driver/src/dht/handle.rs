@@ -15,6 +15,7 @@ use crate::{machine::Running, node::Node};
 /// 30 s. If it has found anything, it returns that instead of an [`Error`].
 #[derive(Clone, Debug)]
 #[must_use = "dropping the handle leaves the network"]
+#[doc(alias("kademlia", "kad"))]
 pub struct Dht {
     running: Running<Kademlia>,
     results: Results,
@@ -59,10 +60,11 @@ impl Dht {
 
     /// Finds other peers that have announced `key`. Stops at `enough`, which is clamped to 1 to 100.
     ///
-    /// Their addresses are then in the node's book. A holder may have left, and a server can invent one.
+    /// Their addresses are then in the node's book. A provider may have left, and a server can invent one.
     ///
     /// # Errors
     /// See [`Error`].
+    #[doc(alias("get_providers", "find_providers", "FindProviders"))]
     pub async fn find_holders(&self, key: Key, enough: usize) -> Result<Vec<Contact>, Error> {
         self.find(Target::Holders(key), enough).await
     }
@@ -71,14 +73,17 @@ impl Dht {
     ///
     /// # Errors
     /// See [`Error`].
+    #[doc(alias = "get_closest_peers")]
     pub async fn closest(&self, key: Key) -> Result<Vec<Contact>, Error> {
         self.find(Target::Closest(key), K).await
     }
 
-    /// Tells the closest servers that this node holds `key`, and keeps doing so until it is [withdrawn](Self::withdraw).
+    /// Tells the closest servers that this node holds `key`, and keeps doing so until it is
+    /// [withdrawn](Self::withdraw).
     ///
     /// # Errors
     /// No server was told. After [`Error::NoServers`] and [`Error::Incomplete`], attempts continue in the background.
+    #[doc(alias = "start_providing")]
     pub async fn provide(&self, key: Key) -> Result<Provided, Error> {
         let outcome = self.query(|machine, now| machine.provide(now, key.clone())).await?;
         Ok(Provided { servers: outcome.found.len(), complete: outcome.is_complete })
@@ -88,11 +93,13 @@ impl Dht {
     ///
     /// # Errors
     /// [`Error::Limit`].
+    #[doc(alias = "start_providing")]
     pub fn announce(&self, key: Key) -> Result<(), Error> {
         Ok(self.running.with(|machine, now| machine.announce(now, &key))?)
     }
 
     /// Stops announcing `key`. Servers name this node for up to 48 more hours.
+    #[doc(alias = "stop_providing")]
     pub fn withdraw(&self, key: &Key) {
         self.running.with(|machine, _| machine.withdraw(key));
     }

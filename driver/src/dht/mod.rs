@@ -1,4 +1,4 @@
-//! Finds peers by their ids, and the holders of keys, with Kademlia.
+//! Finds peers by their ids, and the providers of keys, with Kademlia.
 //!
 //! A [`Dht`] runs [`septa_mesh::kad`] on a [`Node`](crate::Node). It joins the network through any server that the node
 //! connects to.

@@ -188,8 +188,8 @@ impl EndpointInner {
         self.state(|state| state.shut_down)
     }
 
-    /// Encodes the identify message for a peer whose connection goes from `local` to `remote`, or through a relay. `None`
-    /// if it cannot be encoded.
+    /// Encodes the identify message for a peer whose connection goes from `local` to `remote`, or through a relay.
+    /// `None` if it cannot be encoded.
     pub(crate) fn identify_message(&self, local: SocketAddr, remote: Option<SocketAddr>) -> Option<identify::Listener> {
         let listening = self.listen_addrs();
         let addrs = Addresses { listening: &listening, local, remote };

@@ -32,6 +32,7 @@ impl Node {
     ///
     /// # Errors
     /// One of its protocols is already served, or the node was shut down. The machine is dropped.
+    #[doc(alias = "with_behaviour")]
     pub fn run<F, M>(&self, machine: M) -> Result<Running<M>, AcceptError>
     where
         M: Runnable<F, Event: Send> + Send + 'static,

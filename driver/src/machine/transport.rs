@@ -102,17 +102,18 @@ impl Transport for NodeTransport {
     fn arrival(&mut self, id: ConnectionId) -> Option<Arrival> {
         let connection = &self.connections.get(&id)?.connection;
         let (binding, info) = (connection.channel_binding()?, connection.remote_identify());
-        let arrival = Arrival::new(connection.peer_id(), connection.role(), connection.remote_addr(), binding, info);
-        Some(arrival.with_path(connection.local_addr(), connection.path()))
+        let connection_info =
+            Arrival::new(connection.peer_id(), connection.role(), connection.remote_addr(), binding, info);
+        Some(connection_info.with_path(connection.local_addr(), connection.path()))
     }
 
     fn last_received(&mut self, id: ConnectionId) -> Option<Instant> {
         self.connections.get(&id)?.connection.last_received()
     }
 
-    fn grant(&mut self, _: Instant, wish: &Wish) {
-        // A node that was shut down refuses every wish.
-        let _ = self.node.command_core(|core, now| wish.apply(now, core));
+    fn grant(&mut self, _: Instant, command: &Wish) {
+        // A node that was shut down refuses every command.
+        let _ = self.node.command_core(|core, now| command.apply(now, core));
     }
 
     fn dial_addr(&mut self, _: Instant, addr: &Multiaddr, scope: Scope) -> Result<DialId, DialFailure> {

@@ -81,6 +81,7 @@ impl MeshBuilder {
     }
 
     /// Sets whether the node asks its peers for further peers, and tells them its own. Default: true.
+    #[doc(alias("peer_exchange", "pex"))]
     pub fn exchange(mut self, enabled: bool) -> Self {
         self.discovery.exchange = enabled;
         self

@@ -33,6 +33,7 @@ const LINGER: Duration = Duration::from_secs(2);
 /// method is cancel safe.
 #[derive(Clone)]
 #[must_use = "dropping the mesh stops it"]
+#[doc(alias("gossipsub", "pubsub"))]
 pub struct Mesh(pub(super) Arc<Owner>);
 
 /// Stops the mesh when the last handle is dropped.

@@ -11,6 +11,7 @@ pub struct Message {
     /// The author, proved by its signature. With [`Unsigned`](gossip::Signing::Unsigned) messages it equals `via`.
     pub from: PeerId,
     /// The connected peer that delivered the message first.
+    #[doc(alias("propagation_source", "ReceivedFrom"))]
     pub via: PeerId,
     /// The author's sequence number; `None` if messages are unsigned.
     pub seqno: Option<u64>,

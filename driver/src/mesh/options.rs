@@ -59,6 +59,7 @@ impl TopicOptions {
     /// [`validation_timeout`](septa_mesh::gossip::Config::validation_timeout). A burst holds back the peers that send
     /// it. Once a message has waited 1 s for its turn, all but the oldest 64 are ignored, so that the other topics of
     /// those peers go on. Default: none.
+    #[doc(alias("RegisterTopicValidator", "validate_messages"))]
     pub fn validator(self, validator: impl Fn(&Message) -> Verdict + Send + Sync + 'static) -> Self {
         Self { validator: Some(Validator::Blocking(Arc::new(validator))), ..self }
     }

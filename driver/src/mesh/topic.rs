@@ -60,6 +60,7 @@ impl Mesh {
 /// is cancel safe.
 #[derive(Clone)]
 #[must_use = "dropping the topic leaves it"]
+#[doc(alias = "IdentTopic")]
 pub struct Topic(Arc<Membership>);
 
 struct Membership {
@@ -88,7 +89,8 @@ impl Topic {
 
     /// Waits for the next message. `None` after a shutdown, once the queue is empty.
     ///
-    /// Skips messages that were dropped from the [full queue](TopicOptions::capacity); [`recv`](Self::recv) reports them.
+    /// Skips messages that were dropped from the [full queue](TopicOptions::capacity); [`recv`](Self::recv) reports
+    /// them.
     pub async fn next(&self) -> Option<Message> {
         self.0.joined.messages.next().await
     }

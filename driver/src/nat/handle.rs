@@ -46,6 +46,7 @@ impl Node {
     ///
     /// That takes as long as the first reservations and the running tests: up to 10 s behind a NAT. The answer is based
     /// on the current listeners and peers. The first call starts NAT traversal on a node that has no settings for it.
+    #[doc(alias("autonat", "nat_status"))]
     pub async fn reachability(&self) -> Reachability {
         let mut known = None;
         if let Ok(nat) = self.nat(Config::default) {

@@ -56,6 +56,7 @@ impl Default for NodeLimits {
 }
 
 /// Collects the configuration of a [`Node`].
+#[doc(alias = "SwarmBuilder")]
 pub struct NodeBuilder {
     endpoint: EndpointBuilder,
     config: Config,
@@ -126,6 +127,7 @@ impl NodeBuilder {
     /// It holds a reservation at the first two that work. If fewer do, connected peers that are relays fill in. See
     /// [`nat`](crate::nat). Default: none.
     #[must_use]
+    #[doc(alias = "AutoRelay")]
     pub fn relays(mut self, relays: impl IntoIterator<Item = Multiaddr>) -> Self {
         self.nat.relays.get_or_insert_default().extend(relays);
         self
@@ -133,6 +135,7 @@ impl NodeBuilder {
 
     /// Adds public addresses to announce, in place of those that peers observe and test. Default: none.
     #[must_use]
+    #[doc(alias = "add_external_address")]
     pub fn announce(mut self, addrs: impl IntoIterator<Item = Multiaddr>) -> Self {
         self.nat.announce.extend(addrs);
         self
@@ -140,6 +143,7 @@ impl NodeBuilder {
 
     /// Makes the node a relay and an AutoNAT server for other peers. It needs a public address. Default: none.
     #[must_use]
+    #[doc(alias = "EnableRelayService")]
     pub fn serve_relay(mut self, config: RelayConfig) -> Self {
         self.nat.serve_relay = Some(config);
         self
@@ -149,6 +153,7 @@ impl NodeBuilder {
     ///
     /// Default: true.
     #[must_use]
+    #[doc(alias = "dcutr")]
     pub fn hole_punching(mut self, enabled: bool) -> Self {
         self.nat.hole_punching = enabled;
         self
@@ -195,6 +200,7 @@ impl NodeBuilder {
 
     /// Sets an override for the [runtime's cryptography provider](Runtime::provider). Default: none.
     #[must_use]
+    #[doc(alias = "CryptoProvider")]
     pub fn provider(mut self, provider: Arc<dyn Provider>) -> Self {
         self.endpoint = self.endpoint.provider(provider);
         self

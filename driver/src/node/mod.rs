@@ -64,6 +64,7 @@ const OPEN_TRIES: usize = 3;
 /// handle, use [`shutdown_on_drop`](Self::shutdown_on_drop). [`shutdown`](Self::shutdown) stops everything and waits
 /// for it; afterwards every other method fails with a typed error.
 #[derive(Clone)]
+#[doc(alias = "Swarm")]
 pub struct Node {
     shared: Arc<NodeShared>,
     recollection: Arc<Recollection>,
@@ -80,6 +81,7 @@ impl Node {
     }
 
     /// This node's peer ID.
+    #[doc(alias = "local_peer_id")]
     pub fn peer_id(&self) -> PeerId {
         self.shared.endpoint.credentials.peer_id()
     }
@@ -106,6 +108,7 @@ impl Node {
     ///
     /// # Errors
     /// The address is unsuitable or in use, or the node was shut down. No listener was started.
+    #[doc(alias = "listen_on")]
     pub async fn listen(&self, addr: &Multiaddr) -> Result<Multiaddr, ListenError> {
         let listener = listen(&self.shared.endpoint, addr, Some(self.shared.clone())).await?;
         let local = listener.local_addr();
@@ -125,6 +128,7 @@ impl Node {
     ///
     /// When this returns, the address is free for another listener. Connections stay open. False if the node did not
     /// listen on it.
+    #[doc(alias = "remove_listener")]
     pub fn stop_listening(&self, addr: &Multiaddr) -> bool {
         let stopped = self.shared.with_lock(|state| {
             let index = state.listeners.iter().position(|listener| self.with_peer(listener.local_addr()) == *addr)?;
@@ -141,6 +145,7 @@ impl Node {
     }
 
     /// The addresses that the node listens on.
+    #[doc(alias = "listeners")]
     pub fn listen_addrs(&self) -> Vec<Multiaddr> {
         let addrs: Vec<Multiaddr> =
             self.shared.with_lock(|state| state.listeners.iter().map(|listener| listener.local_addr()).collect());
@@ -170,6 +175,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`OpenError`]. The peer must be connected first.
+    #[doc(alias("NewStream", "open_bi", "open_substream"))]
     pub async fn open_stream(&self, peer: &PeerId, protocols: &[ProtocolId]) -> Result<Stream, OpenError> {
         let peer = *peer;
         let mut failed = None;
@@ -205,6 +211,7 @@ impl Node {
     ///
     /// # Errors
     /// The protocol is already served, or the node was shut down.
+    #[doc(alias("SetStreamHandler", "accept_bi"))]
     pub fn accept(&self, protocol: ProtocolId) -> Result<IncomingStreams, AcceptError> {
         if self.shared.endpoint.serves_itself(&protocol) {
             return Err(AcceptError::Taken { protocol });
@@ -293,6 +300,7 @@ impl Node {
     }
 
     /// Subscribes to all events from now on.
+    #[doc(alias("SwarmEvent", "EventBus"))]
     pub fn events(&self) -> Subscription {
         self.subscribe(EventFilter::new())
     }

@@ -45,6 +45,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`PeerError`]. Nothing changes.
+    #[doc(alias = "add_peer_address")]
     pub fn add_addr(&self, peer: PeerId, addr: &Multiaddr, provenance: Provenance) -> Result<(), PeerError> {
         Ok(self.shared.try_update_and_wake(|state, now| state.core.add_addr(now, peer, addr, provenance))??)
     }
@@ -92,6 +93,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`ReachError`].
+    #[doc(alias = "dial")]
     pub async fn connect(&self, peer: PeerId) -> Result<Connection, ReachError> {
         let mut waiting = Reaching::join(&self.shared, peer)?;
         poll_fn(|cx| waiting.poll(cx)).await?;
@@ -140,6 +142,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`ReachError`].
+    #[doc(alias = "dial")]
     pub async fn connect_to(&self, addr: &Multiaddr) -> Result<Connection, ReachError> {
         let peer = addr.peer_id().ok_or_else(|| ReachError::NoPeer { addr: addr.clone() })?;
         if !is_dialable(addr) {
@@ -198,6 +201,7 @@ impl Node {
     ///
     /// # Errors
     /// The node was shut down.
+    #[doc(alias("disconnect_peer_id", "ClosePeer"))]
     pub fn disconnect(&self, peer: PeerId) -> Result<(), ShutDown> {
         self.shared.try_update_and_wake(|state, now| state.core.disconnect(now, peer))
     }
@@ -216,6 +220,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`BanError`]. Nothing changes.
+    #[doc(alias = "block_peer")]
     pub fn ban(&self, subject: impl Into<BanSubject>, length: Option<Duration>) -> Result<(), BanError> {
         let subject = subject.into();
         Ok(self.shared.try_update_and_wake(|state, now| state.core.ban(now, subject, length))??)
@@ -225,6 +230,7 @@ impl Node {
     ///
     /// # Errors
     /// The node was shut down.
+    #[doc(alias = "unblock_peer")]
     pub fn unban(&self, subject: impl Into<BanSubject>) -> Result<bool, ShutDown> {
         let subject = subject.into();
         self.shared.try_update_and_wake(|state, now| state.core.unban(now, subject))
@@ -236,11 +242,13 @@ impl Node {
     }
 
     /// The current state of a peer.
+    #[doc(alias("is_connected", "Connectedness"))]
     pub fn state(&self, peer: &PeerId) -> PeerState {
         self.shared.with_lock(|state| state.core.state(peer))
     }
 
     /// The peers in the address book, in the order of their IDs.
+    #[doc(alias = "peerstore")]
     pub fn known_peers(&self) -> Vec<PeerId> {
         self.shared.with_lock(|state| state.core.book().peers().copied().collect())
     }

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The fetch waits this much longer than the receiver, which knows better why the sender is silent.
-const EXTRA_PATIENCE: Duration = Duration::from_secs(15);
+const EXTRA_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The search for an offer, and its download. Dropping it ends both.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ const EXTRA_PATIENCE: Duration = Duration::from_secs(15);
 pub struct Receiving {
     end: End<Receiver>,
     progress: Mutex<Progress>,
-    fetch_patience: Duration,
+    fetch_timeout: Duration,
 }
 
 impl Receiving {
@@ -44,9 +44,9 @@ impl Receiving {
         address: Option<Multiaddr>,
         config: Config,
     ) -> Result<Self, OfferError> {
-        let fetch_patience = config.patience.saturating_add(EXTRA_PATIENCE);
+        let fetch_timeout = config.patience.saturating_add(EXTRA_TIMEOUT);
         let end = End::open(node, code, |now| Receiver::new(now, config, address)).await?;
-        Ok(Self { end, progress: Mutex::default(), fetch_patience })
+        Ok(Self { end, progress: Mutex::default(), fetch_timeout })
     }
 
     /// Announces the node on the local network, and dials every peer there.
@@ -70,7 +70,7 @@ impl Receiving {
         *self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the sender has stopped answering. It is dialed again until the [patience](Config::patience) runs out.
+    /// Whether the sender has stopped answering. It is dialed again until the [timeout](Config::patience) runs out.
     pub fn is_cut(&self) -> bool {
         self.end.with(|receiver| receiver.is_cut())
     }
@@ -113,7 +113,7 @@ impl Receiving {
             self.end.with(|receiver| receiver.set_progress(progress.done, progress.resumed));
         };
         let (sender, id, size) = self.end.wait(ready).await?;
-        let fetch = self.end.content.fetch(id).from(sender).max_size(size).patience(self.fetch_patience);
+        let fetch = self.end.content.fetch(id).from(sender).max_size(size).patience(self.fetch_timeout);
         Ok(fetch.progress(report).save(path).await?)
     }
 

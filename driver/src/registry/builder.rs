@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// Time to wait for a mesh that is just starting or stopping, and between two looks at it.
-const MESH_PATIENCE: Duration = Duration::from_secs(10);
+const MESH_TIMEOUT: Duration = Duration::from_secs(10);
 const MESH_RETRY: Duration = Duration::from_millis(20);
 
 impl Registry {
@@ -126,7 +126,7 @@ impl RegistryBuilder {
 }
 
 async fn mesh_of(node: &Node, group: Option<Group>) -> Result<Mesh, RegistryError> {
-    let deadline = after(&**node.runtime(), MESH_PATIENCE);
+    let deadline = after(&**node.runtime(), MESH_TIMEOUT);
     loop {
         if let Some(mesh) = Mesh::running_on(node) {
             let is_same = match (mesh.group(), &group) {

@@ -82,7 +82,7 @@ pub(super) async fn find_followers(shared: Arc<Shared>) {
             shared.lonely.next().await;
             _ = dht.wait_for_peers(1).await;
             let found = dht.find_holders(key.clone(), ENOUGH_FOLLOWERS).await.unwrap_or_default();
-            let others = found.iter().map(|holder| holder.id).filter(|id| *id != shared.node.peer_id()).collect();
+            let others = found.iter().map(|provider| provider.id).filter(|id| *id != shared.node.peer_id()).collect();
             shared.with(|follower, _| follower.handle_found(others));
         } else {
             shared.lonely.next().await;

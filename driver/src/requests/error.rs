@@ -25,9 +25,10 @@ pub enum RequestsError {
     Accept(#[from] AcceptError),
 }
 
-/// There is no answer.
+/// There is no response.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
+#[doc(alias = "OutboundFailure")]
 pub enum RequestError {
     /// The request was not sent, and never will be.
     #[error("the request to {peer} is too long: {error}")]
@@ -63,13 +64,13 @@ pub enum RequestError {
         /// The peer.
         peer: PeerId,
     },
-    /// The answer did not arrive before the deadline. The peer may or may not have acted on the request.
+    /// The response did not arrive before the deadline. The peer may or may not have acted on the request.
     #[error("{peer} did not answer in time")]
     TimedOut {
         /// The peer.
         peer: PeerId,
     },
-    /// The connection or the stream ended before the answer. The peer may or may not have acted on the request.
+    /// The connection or the stream ended before the response. The peer may or may not have acted on the request.
     #[error("the stream to {peer} was lost before the answer")]
     Lost {
         /// The peer.
@@ -139,17 +140,17 @@ pub enum Violation {
     Exchange(#[from] rpc::exchange::Error),
 }
 
-/// The answer was not sent. The peer is told that there is none.
+/// The response was not sent. The peer is told that there is none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RespondError {
-    /// The answer or reason is too long.
+    /// The response or reason is too long.
     ///
-    /// The limit is [`Config::max_message_len`](super::Config::max_message_len) for an answer, and
+    /// The limit is [`Config::max_message_len`](super::Config::max_message_len) for a response, and
     /// [`MAX_REASON_LEN`](rpc::MAX_REASON_LEN) for a reason.
     #[error(transparent)]
     TooLong(#[from] TooLong),
-    /// The answer is no longer awaited. The peer has cancelled the request or disconnected, or this end was closed.
+    /// The response is no longer awaited. The peer has cancelled the request or disconnected, or this end was closed.
     #[error("the peer has cancelled the request or is disconnected")]
     Cancelled,
 }

@@ -1,6 +1,6 @@
-//! Requests between nodes, and their answers.
+//! The request-response pattern between nodes.
 //!
-//! There are two modes. With [`Node::requests`], all requests to a peer share one stream, on which answers arrive in
+//! There are two modes. With [`Node::requests`], all requests to a peer share one stream, on which responses arrive in
 //! any order. With [`Node::exchanges`], the mode of other libp2p protocols, each request has a stream of its own: one
 //! message and the end of the stream in each direction. Handles work the same way in both.
 //!
@@ -74,11 +74,12 @@ use crate::{Node, broadcast::broadcast, node::Served};
 
 /// Requests of one protocol to and from each peer of a node. Cheap to clone.
 ///
-/// A request waits until the peer is connected; nothing here dials. Late and duplicate answers are dropped and counted.
-/// An application that only sends requests need not call [`next`](Self::next): peers' requests then wait, within the
-/// limits, until the peers give up.
+/// A request waits until the peer is connected; nothing here dials. Late and duplicate responses are dropped and
+/// counted. An application that only sends requests need not call [`next`](Self::next): peers' requests then wait,
+/// within the limits, until the peers give up.
 ///
 /// Dropping the last clone [closes](Self::close) it.
+#[doc(alias("request-response", "request_response", "rpc"))]
 pub struct Requests {
     shared: Arc<RequestsShared>,
 }
@@ -114,6 +115,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`RequestsError`].
+    #[doc(alias("request-response", "request_response"))]
     pub fn exchanges(&self, protocol: ProtocolId, options: RequestOptions) -> Result<Requests, RequestsError> {
         Requests::new(self, protocol, Mode::Exchange, options)
     }
@@ -138,9 +140,9 @@ impl Requests {
         &self.shared.outbound.setup.protocol
     }
 
-    /// Sends a request to a peer and waits for the answer.
+    /// Sends a request to a peer and waits for the response.
     ///
-    /// `timeout` covers everything: the wait for room, for a connection, for the stream and for the answer. When the
+    /// `timeout` covers everything: the wait for room, for a connection, for the stream and for the response. When the
     /// [limits](Config) are reached, callers wait in the order in which their futures are first polled.
     ///
     /// Dropping the future cancels the request, and the peer is told if it was sent. A future that is neither polled
@@ -148,6 +150,7 @@ impl Requests {
     ///
     /// # Errors
     /// See [`RequestError`], which tells whether the peer may have acted on the request.
+    #[doc(alias = "send_request")]
     pub async fn request<'m>(
         &self,
         peer: PeerId,
@@ -158,7 +161,7 @@ impl Requests {
         client::request(&self.shared.outbound, peer, body.payload(), timeout).await
     }
 
-    /// Sends a request to each of `peers` once, and returns the answer of each.
+    /// Sends a request to each of `peers` once, and returns the response of each.
     ///
     /// Up to `max_parallel` requests, and at least one, run at a time. `timeout` is for each peer, from when its turn
     /// comes. Dropping the future cancels the active requests and sends no more.
@@ -196,18 +199,20 @@ impl Requests {
     ///
     /// Requests that the application has taken count as being answered; others as waiting. With
     /// [`exchanges`](Node::exchanges) only these two are counted.
+    #[doc(alias = "inbound_stats")]
     pub fn answering_stats(&self, peer: &PeerId) -> Option<ServerStats> {
         self.shared.inbound.stats(peer)
     }
 
     /// Number of requests that the application has taken and not answered.
+    #[doc(alias = "inbound_requests")]
     pub fn answering(&self) -> usize {
         self.shared.inbound.answering()
     }
 
     /// Closes all handles. When this returns, the protocol can be served again.
     ///
-    /// Active requests fail, and peers are told that they are cancelled. Answers already given are still sent if the
+    /// Active requests fail, and peers are told that they are cancelled. Responses already given are still sent if the
     /// peer reads them within a second; unanswered requests are refused. All waiting callers are woken.
     pub fn close(&self) {
         self.shared.close();

@@ -27,6 +27,7 @@ pub struct RequestOptions {
     /// Maximum number of requests that the application has taken and not answered, of all peers. Further ones wait, and
     /// peers take turns. Stops many peers together from occupying the application when none of them does so alone.
     /// Default: 1024.
+    #[doc(alias = "max_inbound_requests_in_all")]
     pub max_answering_in_all: usize,
     /// Maximum number of request bytes that wait for the application, for each stream. With
     /// [`exchanges`](crate::Node::exchanges), the limit is for each peer, and a request counts once its length is
@@ -44,8 +45,8 @@ pub struct RequestOptions {
     /// options never exceeds this: its callers wait instead. Default: 64.
     pub max_waiting_streams: usize,
     /// How long a request can take to arrive completely, including the wait for room. Also how long the peer can go
-    /// without reading any of its answer. Applies to [`exchanges`](crate::Node::exchanges) only. Stops a peer that
-    /// occupies slots without sending a request or reading its answer. Default: 10 s.
+    /// without reading any of its response. Applies to [`exchanges`](crate::Node::exchanges) only. Stops a peer that
+    /// occupies slots without sending a request or reading its response. Default: 10 s.
     pub read_timeout: Duration,
 }
 

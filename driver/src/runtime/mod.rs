@@ -29,6 +29,7 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 /// caller.
 ///
 /// A runtime that wraps another must also forward the methods that have a default.
+#[doc(alias = "Executor")]
 pub trait Runtime: Send + Sync + fmt::Debug + 'static {
     /// Time since an epoch of the runtime's choice. Should be monotonic.
     fn now(&self) -> Instant;
@@ -61,8 +62,8 @@ pub trait Runtime: Send + Sync + fmt::Debug + 'static {
 
     /// Works like [`connect`](Self::connect), from the address `local`, for hole punching.
     ///
-    /// Several such sockets can have one port, and so can a listener that [shares](Acceptor::share_port) it. The default
-    /// is [`Unsupported`](io::ErrorKind::Unsupported).
+    /// Several such sockets can have one port, and so can a listener that [shares](Acceptor::share_port) it. The
+    /// default is [`Unsupported`](io::ErrorKind::Unsupported).
     fn connect_from(&self, local: SocketAddr, remote: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {
         let _ = (local, remote);
         unsupported("this runtime cannot connect from a chosen port")

@@ -17,8 +17,8 @@ impl Connection {
     /// Measures the round-trip time with the ping protocol.
     ///
     /// The pings of a connection share one stream and take turns, since peers serve only one or two streams. Each has
-    /// 20 seconds for its answer, from when its turn comes. At most 256 wait. Dropping the future abandons the ping and
-    /// does not affect the next one.
+    /// 20 seconds for its response, from when its turn comes. At most 256 wait. Dropping the future abandons the ping
+    /// and does not affect the next one.
     ///
     /// # Errors
     /// See [`PingError`].
@@ -31,7 +31,7 @@ impl Connection {
     /// Only the key, and the addresses of a valid [`peer_record`](identify::Received::peer_record), which the peer has
     /// signed, are verified. Everything else is a claim.
     ///
-    /// A connection has one query at a time, since some peers answer only one. Concurrent callers share its answer.
+    /// A connection has one query at a time, since some peers answer only one. Concurrent callers share its response.
     /// Dropping the future does not cancel the query.
     ///
     /// # Errors
@@ -42,7 +42,7 @@ impl Connection {
 
     /// Returns what the peer has reported about itself so far. `None` if nothing yet.
     ///
-    /// This includes answers to [`identify`](Self::identify) and the changes that the peer has pushed.
+    /// This includes responses to [`identify`](Self::identify) and the changes that the peer has pushed.
     pub fn remote_identify(&self) -> Option<identify::RemoteInfo> {
         self.handle().shared().update(|inner| inner.services().remote_identify().cloned())
     }

@@ -20,50 +20,50 @@ use crate::{
 };
 
 /// An active identify query on a connection.
-pub(super) type Question = SharedResponse<Result<Received, IdentifyError>>;
+pub(super) type IdentifyRequest = SharedResponse<Result<Received, IdentifyError>>;
 
-/// Asks the peer to identify itself, or waits for the answer to the active query.
+/// Asks the peer to identify itself, or waits for the response to the active query.
 ///
 /// There is only one query at a time, because js-libp2p resets a second identify stream. A caller that gives up does
 /// not end the query.
 pub(crate) async fn identify(connection: &Connection) -> Result<Received, IdentifyError> {
     let shared = connection.handle().shared();
-    let (question, asking) = join(shared)?;
+    let (request, asking) = join(shared)?;
     if let Some(asking) = asking {
         shared.tasks.spawn("identify question", asking.run());
     }
-    question.wait().await
+    request.wait().await
 }
 
 /// Works like [`identify`], for a task that runs to its end. The task makes the query itself if there is none.
 pub(crate) async fn identify_in_task(connection: &Connection) -> Result<Received, IdentifyError> {
-    let (question, asking) = join(connection.handle().shared())?;
+    let (request, asking) = join(connection.handle().shared())?;
     if let Some(asking) = asking {
         asking.run().await;
     }
-    question.wait().await
+    request.wait().await
 }
 
 /// Returns the active query, or a new one with the task that makes it.
-fn join(shared: &Arc<Shared>) -> Result<(Arc<Question>, Option<Asking>), IdentifyError> {
+fn join(shared: &Arc<Shared>) -> Result<(Arc<IdentifyRequest>, Option<Asking>), IdentifyError> {
     shared.with_lock(|inner| {
         // No task may start on a connection that has ended.
         if let Some(reason) = inner.over() {
             return Err(OpenStreamError::ConnectionLost(reason).into());
         }
-        let slot = &mut inner.services().question;
-        if let Some(question) = slot {
-            return Ok((question.clone(), None));
+        let slot = &mut inner.services().request;
+        if let Some(request) = slot {
+            return Ok((request.clone(), None));
         }
-        let question = slot.insert(Arc::default()).clone();
-        Ok((question.clone(), Some(Asking { shared: shared.clone(), question })))
+        let request = slot.insert(Arc::default()).clone();
+        Ok((request.clone(), Some(Asking { shared: shared.clone(), request })))
     })
 }
 
 /// Makes one query.
 struct Asking {
     shared: Arc<Shared>,
-    question: Arc<Question>,
+    request: Arc<IdentifyRequest>,
 }
 
 impl Asking {
@@ -75,11 +75,11 @@ impl Asking {
     /// Ends the query. Later callers make a new one.
     fn end(&self, outcome: impl FnOnce() -> Result<Received, IdentifyError>) {
         let is_current = self.shared.with_lock(|inner| {
-            let slot = &mut inner.services().question;
-            slot.take_if(|question| Arc::ptr_eq(question, &self.question)).is_some()
+            let slot = &mut inner.services().request;
+            slot.take_if(|request| Arc::ptr_eq(request, &self.request)).is_some()
         });
         if is_current {
-            self.question.set(outcome());
+            self.request.set(outcome());
         }
     }
 }
@@ -95,7 +95,7 @@ impl Drop for Asking {
 }
 
 async fn ask(shared: &Arc<Shared>) -> Result<Received, IdentifyError> {
-    // Taken before the query is sent, so that pushes from here on count as newer than the answer.
+    // Taken before the query is sent, so that pushes from here on count as newer than the response.
     let ticket = ticket(shared);
     let mut stream = Stream::of_service(shared, open(shared, &[PROTOCOL]).await?);
     stream.negotiated().await?;

@@ -17,14 +17,14 @@ use septa_core::{
 };
 
 pub(crate) use self::identify::{identify_changed, identify_in_task};
-use self::{identify::Question, pinging::Pings};
+use self::{identify::IdentifyRequest, pinging::Pings};
 use crate::{
     connection::{Extension, Inner, Route, Shared, Stream},
     error::OpenStreamError,
 };
 
 /// Maximum number of inbound identify streams at the same time on one connection; further ones are reset. Stops a peer
-/// that opens many from making this node hold an answer for each.
+/// that opens many from making this node hold a response for each.
 const MAX_IDENTIFY_STREAMS: usize = 10;
 /// How long to wait for the peer to finish a stream that is no longer needed.
 const GOODBYE: Duration = Duration::from_secs(1);
@@ -103,7 +103,7 @@ struct ServiceState {
     push: PushSchedule,
     /// Queries to the peer. Boxed, because usually there are none.
     pings: Option<Box<Pings>>,
-    question: Option<Arc<Question>>,
+    request: Option<Arc<IdentifyRequest>>,
 }
 
 impl ServiceState {

@@ -1,7 +1,7 @@
 //! Sends the pings of one connection: one at a time, on one stream that is kept for the next.
 //!
 //! rust-libp2p serves one ping stream and resets it when a second one arrives; py-libp2p and js-libp2p serve two. So
-//! callers queue, and a task pings for them. If a caller gives up, the task still reads the answer, so that the next
+//! callers queue, and a task pings for them. If a caller gives up, the task still reads the response, so that the next
 //! ping cannot take it for its own.
 
 use std::{
@@ -123,7 +123,7 @@ impl PingStream {
         let runtime = shared.runtime();
         // The stream is idle: one on which a ping failed is not used again.
         let _ = dialer.start(runtime.now());
-        let mut question = Delivery::new(runtime.now());
+        let mut request = Delivery::new(runtime.now());
         let mut buffer = [0; PAYLOAD_LEN];
         let length = dialer.poll_transmit(&mut buffer);
         stream.write_all(buffer.get(..length).unwrap_or_default()).await?;
@@ -132,7 +132,7 @@ impl PingStream {
             match within(runtime, deadline, stream.read(&mut buffer)).await {
                 None => {
                     let now = runtime.now().max(deadline);
-                    let later = |inner: &mut Inner| inner.core().ok()?.later_deadline(now, &mut question, TIMEOUT);
+                    let later = |inner: &mut Inner| inner.core().ok()?.later_deadline(now, &mut request, TIMEOUT);
                     match shared.update_and_wake(later) {
                         Some(later) => deadline = later,
                         None => dialer.handle_timeout(now)?,

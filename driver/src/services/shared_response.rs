@@ -1,4 +1,4 @@
-//! Shares the answer to one query between several callers.
+//! Shares the response to one query between several callers.
 
 use std::{
     future::poll_fn,
@@ -8,7 +8,7 @@ use std::{
 
 use crate::waiters::{Waiters, Woken};
 
-/// The answer to one query: set once by a task, returned to each caller that waits for it.
+/// The response to one query: set once by a task, returned to each caller that waits for it.
 ///
 /// The query belongs to the task. A caller that gives up does not affect the other callers, nor the stream.
 #[derive(Debug)]
@@ -16,35 +16,35 @@ pub(super) struct SharedResponse<T>(Mutex<State<T>>);
 
 #[derive(Debug)]
 struct State<T> {
-    answer: Option<T>,
+    response: Option<T>,
     callers: Waiters,
 }
 
 impl<T> Default for SharedResponse<T> {
     fn default() -> Self {
-        Self(Mutex::new(State { answer: None, callers: Waiters::default() }))
+        Self(Mutex::new(State { response: None, callers: Waiters::default() }))
     }
 }
 
 impl<T: Clone> SharedResponse<T> {
-    /// Sets the answer and wakes the callers. Only the first call counts.
-    pub(super) fn set(&self, answer: T) {
+    /// Sets the response and wakes the callers. Only the first call counts.
+    pub(super) fn set(&self, response: T) {
         let mut woken = Woken::default();
         let mut state = self.lock();
-        state.answer.get_or_insert(answer);
+        state.response.get_or_insert(response);
         state.callers.wake_into(&mut woken);
         drop(state);
         woken.wake();
     }
 
-    /// Waits for the answer.
+    /// Waits for the response.
     pub(super) async fn wait(&self) -> T {
-        let mut caller = Caller { answer: self, key: None };
+        let mut caller = Caller { response: self, key: None };
         poll_fn(|cx| {
-            let Caller { answer, key } = &mut caller;
-            let mut state = answer.lock();
-            match state.answer.clone() {
-                Some(answer) => Poll::Ready(answer),
+            let Caller { response, key } = &mut caller;
+            let mut state = response.lock();
+            match state.response.clone() {
+                Some(response) => Poll::Ready(response),
                 None => {
                     state.callers.wait(key, cx.waker());
                     Poll::Pending
@@ -61,16 +61,16 @@ impl<T> SharedResponse<T> {
     }
 }
 
-/// A caller's entry among those that wait for an answer.
+/// A caller's entry among those that wait for a response.
 struct Caller<'a, T> {
-    answer: &'a SharedResponse<T>,
+    response: &'a SharedResponse<T>,
     key: Option<u64>,
 }
 
 impl<T> Drop for Caller<'_, T> {
     fn drop(&mut self) {
         if self.key.is_some() {
-            self.answer.lock().callers.forget(self.key);
+            self.response.lock().callers.forget(self.key);
         }
     }
 }

@@ -26,6 +26,7 @@ pub use self::file::{FileStorage, MAX_FILE_LEN, MAX_SET_ASIDE};
 ///
 /// All calls block, and stores wait for the disk. A driver therefore calls them outside of its event loop, and collects
 /// changes for some seconds instead of storing each one.
+#[doc(alias = "datastore")]
 pub trait Storage: Send + Sync {
     /// Reads the last stored snapshot.
     ///

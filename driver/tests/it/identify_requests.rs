@@ -1,4 +1,4 @@
-//! Identify, asked of peers that answer one question at a time.
+//! Identify, asked of peers that answer one request at a time.
 
 use std::{pin::pin, time::Duration};
 
@@ -25,12 +25,12 @@ const LATENCY: Duration = Duration::from_millis(30);
 
 /// Serves one identify stream, as js-libp2p does: a second one is reset while the first is open.
 #[derive(Default)]
-struct OneQuestion {
+struct OneRequest {
     id: Option<StreamId>,
     refused: usize,
 }
 
-impl OneQuestion {
+impl OneRequest {
     fn act(&mut self, core: &mut Core) {
         if let Some(id) = self.id {
             match core.stream(id).read(&mut [0; 8]) {
@@ -61,13 +61,13 @@ impl OneQuestion {
 }
 
 #[test]
-fn questions_at_once_share_one_stream_and_its_answer() {
+fn requests_at_once_share_one_stream_and_its_response() {
     for conditions in conditions(4) {
         let world = World::new(conditions);
         world.run(async {
             let (near, _far, _listener) = world.connected().await;
-            let answers = join_all((0..30).map(|_| near.identify())).await;
-            assert!(answers.iter().all(|answer| answer == &answers[0] && answer.is_ok()), "{conditions:?}");
+            let responses = join_all((0..30).map(|_| near.identify())).await;
+            assert!(responses.iter().all(|response| response == &responses[0] && response.is_ok()), "{conditions:?}");
             assert_eq!(near.stats().streams_opened, 1);
             // The next one asks again: the peer may have changed.
             near.identify().await.unwrap();
@@ -79,7 +79,7 @@ fn questions_at_once_share_one_stream_and_its_answer() {
 
 /// The node asks each new peer by itself.
 #[test]
-fn an_application_can_ask_a_peer_that_answers_one_question_while_its_node_does() {
+fn an_application_can_ask_a_peer_that_answers_one_request_while_its_node_does() {
     for pause in [0, 1, 29, 31, 59, 61, 89, 91, 119, 121] {
         let link = LinkOptions { latency: LATENCY, ..LinkOptions::default() };
         let nodes = Nodes::new(Conditions { link, ..calm() }, 2);
@@ -87,7 +87,7 @@ fn an_application_can_ask_a_peer_that_answers_one_question_while_its_node_does()
             let node = &nodes.nodes[0];
             let mut opened = node.subscribe(EventFilter::new().kind(EventKind::Opened));
             node.listen(&nodes.addr(0)).await.unwrap();
-            let mut served = OneQuestion::default();
+            let mut served = OneRequest::default();
             let addr = nodes.addr(0).socket_addr().unwrap();
             let peer = scripted(nodes.hosts[1].clone(), addr, [PROTOCOL], |core, _| {
                 served.act(core);
@@ -98,9 +98,9 @@ fn an_application_can_ask_a_peer_that_answers_one_question_while_its_node_does()
                 let connection = node.connection(&peer).unwrap();
                 nodes.sleep(Duration::from_millis(pause)).await;
                 for _ in 0..3 {
-                    let answer =
+                    let response =
                         connection.identify().await.unwrap_or_else(|error| panic!("after {pause} ms: {error}"));
-                    assert_eq!(answer.info.agent_version.as_deref(), Some("one/1"));
+                    assert_eq!(response.info.agent_version.as_deref(), Some("one/1"));
                 }
             };
             assert!(matches!(select(pin!(peer), pin!(test)).await, Either::Right(_)), "the connection was lost");
@@ -111,7 +111,7 @@ fn an_application_can_ask_a_peer_that_answers_one_question_while_its_node_does()
 }
 
 #[test]
-fn a_caller_that_gives_up_leaves_the_question_to_the_others() {
+fn a_caller_that_gives_up_leaves_the_request_to_the_others() {
     for polls in 1..8 {
         let link = LinkOptions { latency: LATENCY, ..LinkOptions::default() };
         let world = World::new(Conditions { link, ..calm() });
@@ -130,15 +130,15 @@ fn a_caller_that_gives_up_leaves_the_question_to_the_others() {
 }
 
 #[test]
-fn questions_end_with_their_connection() {
+fn requests_end_with_their_connection() {
     let link = LinkOptions { latency: LATENCY, ..LinkOptions::default() };
     let world = World::new(Conditions { link, ..calm() });
     world.run(async {
         let (near, _far, _listener) = world.connected().await;
-        let mut questions = Box::pin(join_all((0..3).map(|_| near.identify())));
-        assert!(questions.as_mut().now_or_never().is_none());
+        let mut requests = Box::pin(join_all((0..3).map(|_| near.identify())));
+        assert!(requests.as_mut().now_or_never().is_none());
         world.simulation.reset_connections();
-        assert!(questions.await.iter().all(Result::is_err));
+        assert!(requests.await.iter().all(Result::is_err));
         assert!(near.identify().await.is_err());
     });
     world.end();

@@ -210,8 +210,8 @@ fn an_exchange_dials_defers_and_fails() {
         world.run(async {
             let [alice, bob] = probes::<Questions, _>(&world, Limits::default()).await;
             let ask = async |to, body: &'static str, expected: Result<&'static str, Failure>| {
-                let question = Question { id: 1, to: world.peer(to), body: body.into(), timeout: 5 * SECOND };
-                alice.with(|probe, _| probe.form.unasked.push_back(question));
+                let request = Question { id: 1, to: world.peer(to), body: body.into(), timeout: 5 * SECOND };
+                alice.with(|probe, _| probe.form.unasked.push_back(request));
                 assert_eq!(alice.next().await, Some(Seen::Answer(1, expected.map(Bytes::from))), "{conditions:?}");
             };
             ask(1, "echo", Ok("echo")).await;

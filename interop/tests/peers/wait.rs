@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 use crate::peer::Peer;
 
 /// The bound of a wait. It is below the 60 s of backoff that an early GRAFT earns, so such a GRAFT fails its test.
-const PATIENCE: Duration = Duration::from_secs(45);
+const TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Repeats `question` until the words of the answer satisfy `done`.
 pub(crate) async fn until(peer: &mut Peer, question: &str, wanted: &str, done: impl Fn(&[&str]) -> bool) {
@@ -19,7 +19,7 @@ pub(crate) async fn until(peer: &mut Peer, question: &str, wanted: &str, done: i
             return;
         }
         let (waited, count) = (start.elapsed(), words.len());
-        assert!(waited < PATIENCE, "{peer:?}, `{question}`: expected {wanted:.200}, got {count} words: {answer:.500}");
+        assert!(waited < TIMEOUT, "{peer:?}, `{question}`: expected {wanted:.200}, got {count} words: {answer:.500}");
         sleep((waited / 4).min(Duration::from_millis(200))).await;
     }
 }

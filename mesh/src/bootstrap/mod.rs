@@ -101,7 +101,7 @@ pub struct Bootstrap {
     report_at: Option<Instant>,
     is_alone: bool,
     has_reported_alone: bool,
-    wishes: VecDeque<Wish>,
+    commands: VecDeque<Wish>,
 }
 
 impl Bootstrap {
@@ -123,7 +123,7 @@ impl Bootstrap {
             report_at: None,
             is_alone: false,
             has_reported_alone: false,
-            wishes: VecDeque::new(),
+            commands: VecDeque::new(),
         }
     }
 
@@ -174,11 +174,11 @@ impl Protocol for Bootstrap {
         &[]
     }
 
-    fn handle_connected(&mut self, now: Instant, arrival: &Arrival) {
-        self.neighbours.insert(arrival.id);
-        self.lost.remove(&arrival.id);
+    fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
+        self.neighbours.insert(connection_info.id);
+        self.lost.remove(&connection_info.id);
         (self.is_alone, self.report_at) = (false, None);
-        self.end_dial(&arrival.id);
+        self.end_dial(&connection_info.id);
         self.advance(now);
     }
 
@@ -200,7 +200,7 @@ impl Protocol for Bootstrap {
     fn handle_known_peers(&mut self, now: Instant, peers: &[PeerId]) {
         let chosen = if self.needs_peers() { self.choose(peers) } else { BTreeSet::new() };
         if let Some(Round { peers: peers @ None, .. }) = &mut self.round {
-            self.wishes.extend(peers.insert(chosen).iter().copied().map(Wish::Connect));
+            self.commands.extend(peers.insert(chosen).iter().copied().map(Wish::Connect));
         }
         self.advance(now);
     }
@@ -227,7 +227,7 @@ impl Protocol for Bootstrap {
     }
 
     fn poll_wish(&mut self) -> Option<Wish> {
-        self.wishes.pop_front()
+        self.commands.pop_front()
     }
 
     fn poll_event(&mut self) -> Option<Event> {
@@ -253,7 +253,7 @@ impl Protocol for Bootstrap {
         self.lost.retain(|peer, (at, left)| {
             if *at <= now {
                 (*at, *left) = (soon, left.saturating_sub(1));
-                self.wishes.push_back(Wish::Connect(*peer));
+                self.commands.push_back(Wish::Connect(*peer));
             }
             *left > 0
         });

@@ -56,7 +56,7 @@ impl Round {
 impl Bootstrap {
     pub(super) fn begin_round(&mut self, now: Instant) {
         self.round = Some(Round { deadline: Some(now.saturating_add(STAGGER)), ..Round::default() });
-        self.wishes.push_back(Wish::KnownPeers(BOOK_CANDIDATES));
+        self.commands.push_back(Wish::KnownPeers(BOOK_CANDIDATES));
     }
 
     /// Does everything that the round can do now.
@@ -103,7 +103,7 @@ impl Bootstrap {
             if peer.is_some_and(|peer| self.neighbours.contains(&peer)) {
                 round.reached = round.reached.saturating_add(1);
             } else if round.dialing.insert(addr.clone()) {
-                self.wishes.push_back(Wish::Dial { addr, scope });
+                self.commands.push_back(Wish::Dial { addr, scope });
             }
         }
     }

@@ -43,8 +43,8 @@ impl Node {
     }
 
     fn grant(&mut self) -> Option<String> {
-        let wish = self.machine.poll_wish()?;
-        match &wish {
+        let command = self.machine.poll_wish()?;
+        match &command {
             Wish::KnownPeers(_) => self.machine.handle_known_peers(self.now, &self.book),
             _ if self.is_hanging => {}
             Wish::Connect(peer) => self.machine.handle_dial_failed(self.now, peer, &[]),
@@ -53,7 +53,7 @@ impl Node {
             }
             other => panic!("{other:?}"),
         }
-        Some(if let Wish::Dial { addr, .. } = wish { addr.to_string() } else { format!("{wish:?}") })
+        Some(if let Wish::Dial { addr, .. } = command { addr.to_string() } else { format!("{command:?}") })
     }
 
     fn take_event(&mut self) -> Option<String> {

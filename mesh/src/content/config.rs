@@ -18,16 +18,20 @@ pub struct Config {
     /// Maximum number of bytes that are asked for and not yet written, in all fetches; at least one piece. Stops fast
     /// peers from filling the memory in front of a slow disk, and bounds the bytes of a round trip. Default: 16 MiB.
     pub max_bytes_in_flight: usize,
-    /// Maximum number of pieces and hash lists in memory for one peer. Its other questions wait. Stops a peer that does
+    /// Maximum number of pieces and hash lists in memory for one peer. Its other requests wait. Stops a peer that does
     /// not read from filling memory. Default: 8.
+    #[doc(alias = "max_responses_per_peer")]
     pub max_answers_per_peer: usize,
-    /// Maximum number of pieces and hash lists in memory for all peers. Stops a crowd from filling memory. Default: 256.
+    /// Maximum number of pieces and hash lists in memory for all peers. Stops a crowd from filling memory.
+    /// Default: 256.
+    #[doc(alias = "max_responses")]
     pub max_answers: usize,
-    /// Maximum number of questions from one peer that wait for their turn. Further ones are refused as busy. Stops
-    /// floods of questions. Default: 64.
+    /// Maximum number of requests from one peer that wait for their turn. Further ones are refused as busy. Stops
+    /// floods of requests. Default: 64.
     pub max_waiting_per_peer: usize,
-    /// Time allowed for one answer. A fetch that gains nothing for twice as long fails. Lowering it cuts off slow
+    /// Time allowed for one response. A fetch that gains nothing for twice as long fails. Lowering it cuts off slow
     /// links. Default: 60 s.
+    #[doc(alias = "response_timeout")]
     pub answer_timeout: Duration,
 }
 
@@ -54,8 +58,9 @@ pub struct Request {
     pub max_size: u64,
     /// Whether each piece but the last is [checked](super::Action::Check) before it is asked for. Default: false.
     pub resume: bool,
-    /// Time without a holder after which the fetch fails, rounded up to seconds. Raising it bridges longer cuts.
+    /// Time without a provider after which the fetch fails, rounded up to seconds. Raising it bridges longer cuts.
     /// Default: 10 s.
+    #[doc(alias = "timeout")]
     pub patience: Duration,
 }
 

@@ -11,14 +11,14 @@ use super::{
 };
 use crate::hash::ContentId;
 
-/// Maximum number of waiting and open questions, and of known copies. Bounds the memory of counting.
+/// Maximum number of waiting and open requests, and of known copies. Bounds the memory of counting.
 pub(super) const MAX_COUNTED: usize = 4096;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Default, Debug)]
 pub(super) struct CopyCounter {
     unasked: VecDeque<(ContentId, PeerId)>,
-    /// The waiting and the open questions.
+    /// The waiting and the open requests.
     pending: BTreeSet<(ContentId, PeerId)>,
     /// The oldest first.
     copies: VecDeque<(ContentId, PeerId)>,
@@ -33,7 +33,8 @@ impl CopyCounter {
 
     pub(super) fn ask(&mut self, now: Instant) -> Option<Open> {
         let (content, peer) = self.unasked.pop_front()?;
-        // Any page but the first, with which small content would come whole.
+        // Only the header of the response is needed, so this asks about page 1. For page 0, a peer would also send the
+        // whole content if it is small.
         let query = Query { content, part: Part::Have(1), wants_peers: false, insists: false };
         Some(Open { peer, query, layout: None, since: now, timeout: TIMEOUT, depth: 0 })
     }
@@ -47,7 +48,7 @@ impl CopyCounter {
         }
     }
 
-    pub(super) fn holders(&self, id: ContentId) -> impl Iterator<Item = PeerId> {
+    pub(super) fn providers(&self, id: ContentId) -> impl Iterator<Item = PeerId> {
         self.copies.iter().filter(move |(other, _)| *other == id).map(|(_, peer)| *peer)
     }
 }

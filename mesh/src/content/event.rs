@@ -7,7 +7,9 @@ use crate::hash::{ContentId, HashList};
 /// Something that the application has to know or do.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event {
-    /// A fetch has gained nothing for a second. Pass any that a DHT knows to [`add_holder`](super::Transfers::add_holder).
+    /// A fetch has gained nothing for a second. Pass any that a DHT knows to
+    /// [`add_holder`](super::Transfers::add_holder).
+    #[doc(alias = "ProvidersWanted")]
     HoldersWanted(ContentId),
     /// Every piece is verified and written. The content is served until it is [removed](super::Transfers::remove).
     Fetched(HashList),
@@ -28,6 +30,7 @@ pub struct Progress {
     /// The part of `done` that an earlier attempt has left.
     pub resumed: u64,
     /// Number of peers that have offered pieces and still answer.
+    #[doc(alias = "providers")]
     pub holders: usize,
 }
 
@@ -41,22 +44,23 @@ pub enum FetchError {
     /// The peers that were asked do not have the content.
     #[error("no reachable peer has the content; check the id, and that a holder is running")]
     NotFound,
-    /// A peer that was named as a holder has never answered.
+    /// A peer that was named as a provider has never answered.
     #[error("cannot ask {0} for the content: {1}")]
     Unanswered(PeerId, Failure),
-    /// The connection to the last holder has ended, and no new one could be made.
+    /// The connection to the last provider has ended, and no new one could be made.
     #[error("the only holder, {0}, has left; fetch again when it is back")]
+    #[doc(alias = "ProviderLeft")]
     HolderLeft(PeerId),
-    /// The last holder has stopped serving the content.
+    /// The last provider has stopped serving the content.
     #[error("the only holder, {0}, no longer has the content; its file was changed or removed")]
     Withdrawn(PeerId),
-    /// The last holder has sent hashes or bytes that do not fit the id.
+    /// The last provider has sent hashes or bytes that do not fit the id.
     #[error("the only holder, {0}, has sent data that does not fit the id")]
     Corrupt(PeerId),
-    /// Holders are connected, but are busy, silent or have only a part.
+    /// Providers are connected, but are busy, silent or have only a part.
     #[error("no peer delivers the missing pieces; try again later")]
     Stalled,
-    /// The holders state a size above [`Request::max_size`](super::Request::max_size).
+    /// The providers state a size above [`Request::max_size`](super::Request::max_size).
     #[error("the content is said to have {size} bytes, and at most {max} are allowed")]
     TooLarge {
         /// The stated size.

@@ -1,4 +1,4 @@
-//! One fetch: the questions that it asks, and when it gives up.
+//! One fetch: the requests that it asks, and when it gives up.
 
 use alloc::collections::BTreeMap;
 use core::{mem, time::Duration};
@@ -15,9 +15,9 @@ use super::{
 };
 use crate::hash::{ContentId, Layout};
 
-/// Patience is counted in ticks of this length, so that a machine that wakes from sleep does not give up at once.
+/// The timeout is counted in ticks of this length, so that a machine that wakes from sleep does not give up at once.
 const TICK: Duration = Duration::from_secs(1);
-/// Maximum number of open `Have` questions of a fetch. Bounds its dials, and the copies of small content in flight.
+/// Maximum number of open `Have` requests of a fetch. Bounds its dials, and the copies of small content in flight.
 pub(super) const MAX_PROBES: usize = 8;
 /// Time allowed for a `Have`. Doubles with each failure, for slow links.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -26,12 +26,12 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(4);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Room {
     None,
-    /// Only for peers with few open questions. Stops one peer that stalls from blocking all fetches.
+    /// Only for peers with few open requests. Stops one peer that stalls from blocking all fetches.
     Reserve,
     Plenty,
 }
 
-/// An open question.
+/// An open request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Open {
     pub(super) peer: PeerId,
@@ -40,7 +40,7 @@ pub(super) struct Open {
     pub(super) layout: Option<Layout>,
     pub(super) since: Instant,
     pub(super) timeout: Duration,
-    /// The open questions to the peer, including this one.
+    /// The open requests to the peer, including this one.
     pub(super) depth: usize,
 }
 
@@ -111,7 +111,7 @@ impl Fetch {
         let (peer, mut timeout) = (source.peer, config.answer_timeout);
         let layout = data.and(source.offer.as_ref()).map(|offer| offer.layout);
         if let Some(layout) = layout {
-            self.claims.get_mut(&layout)?.begin_question(now, peer, part);
+            self.claims.get_mut(&layout)?.begin_request(now, peer, part);
             source.open = source.open.saturating_add(1);
         } else {
             source.is_probed = true;
@@ -123,7 +123,7 @@ impl Fetch {
         Some(Open { peer, query, layout, since: now, timeout, depth: source.open })
     }
 
-    /// Prefers the source with the fewest open questions, which is usually the one that has just answered.
+    /// Prefers the source with the fewest open requests, which is usually the one that has just answered.
     fn choose_data(
         &mut self,
         now: Instant,
@@ -174,8 +174,8 @@ impl Fetch {
         self.next_tick = now.saturating_add(TICK);
         let has_gained = mem::replace(&mut self.done_at_tick, self.progress.done) < self.progress.done;
         let is_starved = !has_gained && !self.claims.values().any(Pieces::has_jobs);
-        let is_holder = |source: &Source| source.open > 0 || choose(&self.claims, now, source, 0).is_some();
-        let is_deserted = is_starved && !self.sources.active.iter().any(is_holder);
+        let is_provider = |source: &Source| source.open > 0 || choose(&self.claims, now, source, 0).is_some();
+        let is_deserted = is_starved && !self.sources.active.iter().any(is_provider);
         self.starved = if is_starved { self.starved.saturating_add(1) } else { 0 };
         self.deserted = if is_deserted { self.deserted.saturating_add(1) } else { 0 };
         if is_deserted && TICK.saturating_mul(self.deserted) >= self.request.patience {
@@ -185,7 +185,7 @@ impl Fetch {
             return Err(if is_deserted { self.cause } else { FetchError::Stalled });
         }
         self.sources.thin_out(is_starved);
-        // Questions may have become overdue.
+        // Requests may have become overdue.
         self.sources.reconsider();
         Ok(is_starved)
     }

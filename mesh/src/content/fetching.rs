@@ -17,11 +17,11 @@ use super::{
 };
 use crate::hash::{ContentId, PIECE_SIZE};
 
-/// Ticks between two requests for holders.
+/// Ticks between two requests for providers.
 const SEARCH_INTERVAL: u32 = 5;
 
 impl Transfers {
-    /// Returns the next question of any fetch. They take turns.
+    /// Returns the next request of any fetch. They take turns.
     pub(super) fn ask(&mut self, now: Instant) -> Option<Open> {
         let max = (self.config.max_bytes_in_flight / PIECE_SIZE).max(1);
         let room = match max.saturating_sub(self.in_flight) {
@@ -39,17 +39,17 @@ impl Transfers {
         Some(open)
     }
 
-    pub(super) fn take_answer(&mut self, now: Instant, open: &Open, answer: Result<(Header, Bytes), Failure>) {
+    pub(super) fn take_response(&mut self, now: Instant, open: &Open, response: Result<(Header, Bytes), Failure>) {
         let (id, peer) = (open.query.content, open.peer);
         let Some(fetch) = self.fetches.get_mut(&id) else { return };
-        let (mut header, data) = match answer {
-            Ok(answer) => answer,
+        let (mut header, data) = match response {
+            Ok(response) => response,
             Err(failure) => {
                 fetch.handle_answer(now, open, Err(failure));
                 return;
             }
         };
-        let (referrals, is_holder) = (mem::take(&mut header.peers), header.layout.is_some());
+        let (referrals, is_provider) = (mem::take(&mut header.peers), header.layout.is_some());
         match fetch.handle_answer(now, open, Ok((header, &data))) {
             Some(Verdict::Write(piece)) => {
                 let bytes = piece.layout.piece_len(piece.number).saturating_mul(open.depth.max(1));
@@ -59,7 +59,7 @@ impl Transfers {
             }
             Some(Verdict::Forged) => self.strike(now, peer),
             None if open.layout.is_some() => self.advance(id),
-            None if is_holder => self.join_crowd(&id, peer),
+            None if is_provider => self.join_crowd(&id, peer),
             None => {}
         }
         self.follow(&id, peer, referrals);
@@ -73,7 +73,7 @@ impl Transfers {
                 && let Some(source) = fetch.sources.get_mut(&from)
             {
                 source.referrals_left = source.referrals_left.saturating_sub(1);
-                self.wishes.push_back(Wish::Learn { peer, addr, source: Some(from) });
+                self.commands.push_back(Wish::Learn { peer, addr, source: Some(from) });
             }
         }
     }
@@ -110,7 +110,7 @@ impl Transfers {
 
     fn strike(&mut self, now: Instant, peer: PeerId) {
         if self.neighbours.strike(now, peer) {
-            self.wishes.push_back(Wish::ReportForgery(peer));
+            self.commands.push_back(Wish::ReportForgery(peer));
         }
     }
 

@@ -48,7 +48,7 @@ impl Piece {
 pub enum Action {
     /// Read the piece and verify it. The outcome is [`Outcome::Read`].
     Read {
-        /// The start of the answer. The piece is read into the same buffer after it, which saves a copy.
+        /// The start of the response. The piece is read into the same buffer after it, which saves a copy.
         header: Vec<u8>,
     },
     /// Verify these bytes from a peer, and write them if they are good.

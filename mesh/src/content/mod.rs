@@ -1,7 +1,7 @@
 //! Content by hash: fetches pieces from many peers, verifies each, and passes them on at once.
 //!
-//! [`Transfers`] is an [`Exchange`](septa_core::machine::Exchange). It never hashes, copies or stores a piece: that work
-//! leaves it as a [`Job`] and returns as an [`Outcome`].
+//! [`Transfers`] is an [`Exchange`](septa_core::machine::Exchange). It never hashes, copies or stores a piece: that
+//! work leaves it as a [`Job`] and returns as an [`Outcome`].
 //!
 //! A fetch asks the peers that the application names, all neighbours, and the peers that those name. It takes the last
 //! piece first, because only that [proves the size](crate::hash). A folder's listing follows, then the rest in random
@@ -66,18 +66,18 @@ pub struct Transfers {
     fetches: BTreeMap<ContentId, Fetch>,
     /// The fetch that has asked for data last.
     turn: ContentId,
-    /// Open questions for data, and running writes.
+    /// Open requests for data, and running writes.
     in_flight: usize,
     neighbours: Neighbours,
     uploads: Uploads,
     copy_counter: CopyCounter,
-    /// The number of the latest question or job.
+    /// The number of the latest request or job.
     serial: u64,
     open: BTreeMap<u64, (Asker, Open)>,
     running: BTreeMap<JobId, (Piece, Purpose)>,
     jobs: VecDeque<Job>,
     replies: VecDeque<(Inquiry, Bytes)>,
-    wishes: VecDeque<Wish>,
+    commands: VecDeque<Wish>,
     events: VecDeque<Event>,
 }
 
@@ -85,7 +85,7 @@ pub struct Transfers {
 struct Entry {
     /// `None` while the content is being fetched.
     list: Option<HashList>,
-    /// Questions and jobs up to this number belong to an earlier fetch or file.
+    /// Requests and jobs up to this number belong to an earlier fetch or file.
     since: u64,
     /// Peers that hold or fetch the content.
     crowd: Vec<PeerId>,
@@ -124,7 +124,7 @@ impl Transfers {
             running: BTreeMap::new(),
             jobs: VecDeque::new(),
             replies: VecDeque::new(),
-            wishes: VecDeque::new(),
+            commands: VecDeque::new(),
             events: VecDeque::new(),
         }
     }
@@ -151,7 +151,7 @@ impl Transfers {
         (dropped, self.jobs) = mem::take(&mut self.jobs).into_iter().partition(|job| job.piece.content == *id);
         for job in dropped {
             match self.running.remove(&job.id) {
-                Some((piece, Purpose::Read(inquiry))) => self.end_read(inquiry, &piece, Outcome::Failed, false),
+                Some((piece, Purpose::Read(request_id))) => self.end_read(request_id, &piece, Outcome::Failed, false),
                 Some((_, Purpose::Write(_))) => self.in_flight = self.in_flight.saturating_sub(1),
                 _ => {}
             }
@@ -179,10 +179,11 @@ impl Transfers {
     }
 
     /// Tells a running fetch of a peer that should have the content. The addresses are dialed whatever their scope.
+    #[doc(alias = "add_provider")]
     pub fn add_holder(&mut self, _now: Instant, id: &ContentId, peer: PeerId, addrs: &[Multiaddr]) {
         let Some(fetch) = self.fetches.get_mut(id).filter(|_| peer != self.local) else { return };
         fetch.sources.add_named(peer);
-        self.wishes.extend(addrs.iter().map(|addr| Wish::Learn { peer, addr: addr.clone(), source: None }));
+        self.commands.extend(addrs.iter().map(|addr| Wish::Learn { peer, addr: addr.clone(), source: None }));
     }
 
     /// The state of a running fetch.
@@ -195,19 +196,19 @@ impl Transfers {
         self.contents.get(id).map_or(0, |entry| entry.served)
     }
 
-    /// Asks each neighbour once whether it has all of the content. The answers update [`copies`](Self::copies).
+    /// Asks each neighbour once whether it has all of the content. The responses update [`copies`](Self::copies).
     pub fn ask_copies(&mut self, id: &ContentId) {
         self.neighbours.peers().for_each(|peer| self.copy_counter.push(*id, peer));
     }
 
     /// Number of connected peers that have stated to have all of the content. Their statements are not verified.
     pub fn copies(&self, id: &ContentId) -> usize {
-        self.copy_counter.holders(*id).filter(|peer| self.neighbours.contains(peer)).count()
+        self.copy_counter.providers(*id).filter(|peer| self.neighbours.contains(peer)).count()
     }
 
     /// Whether `peer` had all of the content when it was last [asked](Self::ask_copies).
     pub fn has_copy(&self, id: &ContentId, peer: &PeerId) -> bool {
-        self.copy_counter.holders(*id).any(|holder| holder == *peer)
+        self.copy_counter.providers(*id).any(|provider| provider == *peer)
     }
 
     /// Whether [`poll_disk`](Self::poll_disk) has a job.
@@ -225,7 +226,7 @@ impl Transfers {
         let Some((piece, purpose)) = self.running.remove(&job) else { return };
         let is_current = self.is_current(&piece.content, job.0);
         let from = match purpose {
-            Purpose::Read(inquiry) => return self.end_read(inquiry, &piece, outcome, is_current),
+            Purpose::Read(request_id) => return self.end_read(request_id, &piece, outcome, is_current),
             Purpose::Write(peer) => Some(peer),
             Purpose::Check => None,
         };

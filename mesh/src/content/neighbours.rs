@@ -35,11 +35,12 @@ struct Neighbour {
 }
 
 impl Neighbours {
-    pub(super) fn insert(&mut self, arrival: &Arrival) {
-        let dialed = arrival.remote.socket_addr().filter(|_| arrival.role == Role::Dialer);
+    pub(super) fn insert(&mut self, connection_info: &Arrival) {
+        let dialed = connection_info.remote.socket_addr().filter(|_| connection_info.role == Role::Dialer);
         let listens_on = dialed.map(Multiaddr::from_socket_addr);
-        self.connected.insert(arrival.id, Neighbour { remote: arrival.remote.clone(), listens_on, speed: None });
-        self.identify(&arrival.id, arrival.addrs());
+        self.connected
+            .insert(connection_info.id, Neighbour { remote: connection_info.remote.clone(), listens_on, speed: None });
+        self.identify(&connection_info.id, connection_info.addrs());
     }
 
     /// Takes only an address on the IP that the peer has connected from. With others, it could aim a crowd at a victim.

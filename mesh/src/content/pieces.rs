@@ -113,7 +113,7 @@ impl Pieces {
         list.or_else(|| piece().map(Part::Piece)).or_else(overdue)
     }
 
-    pub(super) fn begin_question(&mut self, now: Instant, peer: PeerId, part: Part) {
+    pub(super) fn begin_request(&mut self, now: Instant, peer: PeerId, part: Part) {
         let asked = self.asked.entry(part).or_insert(Asked { peers: Vec::new(), overdue_at: now });
         asked.overdue_at = now.saturating_add(OVERDUE.saturating_mul(1 << asked.peers.len().min(8)));
         asked.peers.push(peer);
@@ -122,7 +122,7 @@ impl Pieces {
         }
     }
 
-    pub(super) fn end_question(&mut self, peer: &PeerId, part: Part) {
+    pub(super) fn end_request(&mut self, peer: &PeerId, part: Part) {
         let Some(asked) = self.asked.get_mut(&part) else { return };
         asked.peers.retain(|other| other != peer);
         if asked.peers.is_empty() {
@@ -179,7 +179,8 @@ impl Pieces {
         mem::replace(&mut self.barrier, barrier) < barrier
     }
 
-    /// Moves the cursor over the pieces whose turn has come. With `resume`, it stops at each and returns it for a check.
+    /// Moves the cursor over the pieces whose turn has come. With `resume`, it stops at each and returns it for a
+    /// check.
     pub(super) fn advance(&mut self, resume: bool) -> Option<Piece> {
         while self.cursor < self.barrier
             && self.pages.contains_key(&page_of(self.cursor))

@@ -41,9 +41,9 @@ impl Protocol for Transfers {
         }
     }
 
-    fn handle_connected(&mut self, _: Instant, arrival: &Arrival) {
-        self.neighbours.insert(arrival);
-        self.fetches.values_mut().for_each(|fetch| fetch.sources.add_neighbour(arrival.id));
+    fn handle_connected(&mut self, _: Instant, connection_info: &Arrival) {
+        self.neighbours.insert(connection_info);
+        self.fetches.values_mut().for_each(|fetch| fetch.sources.add_neighbour(connection_info.id));
     }
 
     fn handle_identified(&mut self, _: Instant, peer: &PeerId, info: &RemoteInfo) {
@@ -59,7 +59,7 @@ impl Protocol for Transfers {
     }
 
     fn poll_wish(&mut self) -> Option<Wish> {
-        self.wishes.pop_front()
+        self.commands.pop_front()
     }
 
     fn poll_event(&mut self) -> Option<Event> {
@@ -86,19 +86,19 @@ impl Exchange for Transfers {
         Some(Question { id, to: open.peer, body: open.query.encode(), timeout: open.timeout })
     }
 
-    fn handle_answer(&mut self, now: Instant, id: u64, answer: Result<Bytes, Failure>) -> Result<(), Violation> {
+    fn handle_answer(&mut self, now: Instant, id: u64, response: Result<Bytes, Failure>) -> Result<(), Violation> {
         let Some((asker, open)) = self.open.remove(&id) else { return Ok(()) };
         self.in_flight = self.in_flight.saturating_sub(open.layout.is_some().into());
-        let answer = answer.and_then(|answer| {
-            let (header, data) = Header::decode(&answer).map_err(|_| Failure::Violation)?;
-            Ok((header, answer.slice_ref(data)))
+        let response = response.and_then(|response| {
+            let (header, data) = Header::decode(&response).map_err(|_| Failure::Violation)?;
+            Ok((header, response.slice_ref(data)))
         });
-        let verdict = if matches!(answer, Err(Failure::Violation)) { Err(Violation) } else { Ok(()) };
+        let verdict = if matches!(response, Err(Failure::Violation)) { Err(Violation) } else { Ok(()) };
         match asker {
-            Asker::Fetch if self.is_current(&open.query.content, id) => self.take_answer(now, &open, answer),
+            Asker::Fetch if self.is_current(&open.query.content, id) => self.take_response(now, &open, response),
             Asker::Fetch => {}
             Asker::CopyCounter => {
-                let has_copy = answer.is_ok_and(|(header, _)| header.layout.is_some() && header.map.is_none());
+                let has_copy = response.is_ok_and(|(header, _)| header.layout.is_some() && header.map.is_none());
                 self.copy_counter.record(open.query.content, open.peer, has_copy);
             }
         }
@@ -109,27 +109,27 @@ impl Exchange for Transfers {
         &mut self,
         now: Instant,
         from: &PeerId,
-        inquiry: Inquiry,
+        request_id: Inquiry,
         body: Bytes,
     ) -> Result<Reply, Violation> {
-        Ok(self.serve(now, *from, inquiry, Query::decode(&body)?))
+        Ok(self.serve(now, *from, request_id, Query::decode(&body)?))
     }
 
     fn poll_reply(&mut self) -> Option<(Inquiry, Reply)> {
         loop {
-            let (inquiry, answer) = self.replies.pop_front()?;
-            if self.uploads.awaited(inquiry).is_some() {
-                return Some((inquiry, Reply::Now(answer)));
+            let (request_id, response) = self.replies.pop_front()?;
+            if self.uploads.awaited(request_id).is_some() {
+                return Some((request_id, Reply::Now(response)));
             }
-            self.end_upload(inquiry);
+            self.end_upload(request_id);
         }
     }
 
-    fn handle_abandoned(&mut self, _: Instant, inquiry: Inquiry) {
-        self.uploads.abandon(&self.config, inquiry);
+    fn handle_abandoned(&mut self, _: Instant, request_id: Inquiry) {
+        self.uploads.abandon(&self.config, request_id);
     }
 
-    fn handle_sent(&mut self, _: Instant, inquiry: Inquiry) {
-        self.end_upload(inquiry);
+    fn handle_sent(&mut self, _: Instant, request_id: Inquiry) {
+        self.end_upload(request_id);
     }
 }

@@ -1,4 +1,4 @@
-//! Answers questions, from held content and from running fetches alike.
+//! Answers requests, from held content and from running fetches alike.
 
 use alloc::vec::Vec;
 
@@ -61,7 +61,7 @@ impl<'a> Stock<'a> {
 }
 
 impl Transfers {
-    pub(super) fn serve(&mut self, now: Instant, peer: PeerId, inquiry: Inquiry, query: Query) -> Reply {
+    pub(super) fn serve(&mut self, now: Instant, peer: PeerId, request_id: Inquiry, query: Query) -> Reply {
         if matches!(query.part, Part::Have(_)) {
             self.join_crowd(&query.content, peer);
             self.fetches.entry(query.content).and_modify(|fetch| _ = fetch.sources.add_referred(peer));
@@ -72,7 +72,7 @@ impl Transfers {
         let is_whole = self.holds(&query.content);
         let has_others = self.contents.get(&query.content).is_some_and(|entry| entry.crowd.len() > 1);
         if (has_others && self.uploads.turns_away(now, &peer, &query, is_whole))
-            || !self.uploads.push(&self.config, inquiry, peer, query)
+            || !self.uploads.push(&self.config, request_id, peer, query)
         {
             return Reply::Now(self.header(&peer, &query, Status::Busy).into());
         }
@@ -81,41 +81,41 @@ impl Transfers {
     }
 
     pub(super) fn start_uploads(&mut self) {
-        while let Some((inquiry, upload)) = self.uploads.start(&self.config) {
+        while let Some((request_id, upload)) = self.uploads.start(&self.config) {
             let status = self.data(&upload.query).map_or(Status::NoData, |_| Status::Data);
             let mut header = self.header(&upload.peer, &upload.query, status);
             match self.data(&upload.query) {
                 Some(Data::Piece(piece)) => {
-                    self.push_job(piece, Action::Read { header }, Purpose::Read(inquiry));
+                    self.push_job(piece, Action::Read { header }, Purpose::Read(request_id));
                     continue;
                 }
                 Some(Data::Hashes(hashes)) => header.extend_from_slice(hashes.as_flattened()),
                 None => {}
             }
-            self.replies.push_back((inquiry, header.into()));
+            self.replies.push_back((request_id, header.into()));
         }
     }
 
     /// `is_current` is false if the content was removed or replaced while the piece was read.
-    pub(super) fn end_read(&mut self, inquiry: Inquiry, piece: &Piece, outcome: Outcome, is_current: bool) {
+    pub(super) fn end_read(&mut self, request_id: Inquiry, piece: &Piece, outcome: Outcome, is_current: bool) {
         let id = piece.content;
         if is_current && !matches!(outcome, Outcome::Read(_)) {
             self.events.push_back(if self.holds(&id) { Event::Lost(id) } else { Event::Failed(id, FetchError::Disk) });
             self.remove(&id);
         }
-        let Some(upload) = self.uploads.awaited(inquiry) else { return self.end_upload(inquiry) };
-        let answer = match (outcome, self.contents.get_mut(&id)) {
-            (Outcome::Read(answer), Some(entry)) => {
+        let Some(upload) = self.uploads.awaited(request_id) else { return self.end_upload(request_id) };
+        let response = match (outcome, self.contents.get_mut(&id)) {
+            (Outcome::Read(response), Some(entry)) => {
                 entry.served = entry.served.saturating_add(piece.layout.piece_len(piece.number) as u64);
-                answer
+                response
             }
             _ => self.header(&upload.peer, &upload.query, Status::NoData).into(),
         };
-        self.replies.push_back((inquiry, answer));
+        self.replies.push_back((request_id, response));
     }
 
-    pub(super) fn end_upload(&mut self, inquiry: Inquiry) {
-        self.uploads.end(&self.config, inquiry);
+    pub(super) fn end_upload(&mut self, request_id: Inquiry) {
+        self.uploads.end(&self.config, request_id);
         self.start_uploads();
     }
 

@@ -11,15 +11,15 @@ use super::{
 use crate::hash::Layout;
 
 pub(super) const INITIAL_WINDOW: usize = 2;
-/// Maximum number of open questions of one fetch to one peer.
+/// Maximum number of open requests of one fetch to one peer.
 const MAX_WINDOW: usize = 64;
-/// An answer within this time widens the window by one.
+/// A response within this time widens the window by one.
 const FAST: Duration = Duration::from_secs(1);
-/// An answer after this time halves the window.
+/// A response after this time halves the window.
 const SLOW: Duration = Duration::from_secs(5);
 const MIN_PAUSE: Duration = Duration::from_millis(1);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
-/// Shortest pause after a failed question. A dial can fail without any time passing.
+/// Shortest pause after a failed request. A dial can fail without any time passing.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Maximum number of peers that one source adds to a fetch. Stops it from causing dials without end.
 pub(super) const REFERRALS_PER_SOURCE: usize = 64;
@@ -61,15 +61,15 @@ pub(super) struct Source {
     pub(super) offer: Option<Offer>,
     /// Whether the offer had nothing to ask for, and nothing has changed since.
     pub(super) is_exhausted: bool,
-    /// Open questions for hashes and pieces.
+    /// Open requests for hashes and pieces.
     pub(super) open: usize,
     pub(super) window: usize,
     /// Whether a `Have` is open.
     pub(super) is_probed: bool,
-    /// Failed questions since the last answer.
+    /// Failed requests since the last response.
     pub(super) failures: u32,
     pub(super) referrals_left: usize,
-    /// No question is asked before this.
+    /// No request is asked before this.
     pub(super) paused_until: Option<Instant>,
     pause: Duration,
 }
@@ -103,7 +103,7 @@ impl Source {
         !self.is_exhausted && self.paused_until.is_none() && self.open < self.window && self.offer.is_some()
     }
 
-    /// Whether only a newer map can lead to a question.
+    /// Whether only a newer map can lead to a request.
     pub(super) fn needs_probe(&self) -> bool {
         let is_stale = self.offer.is_none() || (self.is_exhausted && !self.is_complete());
         self.paused_until.is_none() && self.is_idle() && is_stale
@@ -118,7 +118,7 @@ impl Source {
         }
     }
 
-    /// Handles an answer that has brought nothing. The pause begins at its round trip, so it suits any network.
+    /// Handles a response that has brought nothing. The pause begins at its round trip, so it suits any network.
     pub(super) fn back_off(&mut self, now: Instant, took: Duration) {
         if self.paused_until.is_none() {
             self.pause = self.pause.saturating_mul(2).max(took).clamp(MIN_PAUSE, MAX_PAUSE);

@@ -18,7 +18,7 @@ pub(super) const MAX_LISTED: usize = 4096;
 
 #[derive(Default, Debug)]
 pub(super) struct Sources {
-    /// A source stays until its questions have ended.
+    /// A source stays until its requests have ended.
     pub(super) active: Vec<Source>,
     /// Each with whether the application has named it.
     candidates: VecDeque<(PeerId, bool)>,
@@ -97,7 +97,7 @@ impl Sources {
         if self.wants_referrals() {
             return;
         }
-        // Kept peers go last: the only holder may be about to return.
+        // Kept peers go last: the only provider may be about to return.
         for spares_kept in [true, false] {
             let mut excess = self.active.len().saturating_sub(MAX_SOURCES / 2);
             self.active.retain(|source| {

@@ -1,4 +1,4 @@
-//! The questions that get data, from their arrival until their answers have left.
+//! The requests that get data, from their arrival until their responses have left.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
@@ -14,7 +14,7 @@ use crate::hash::ContentId;
 /// Peers that get pieces at a time, unless more insist. A piece that reaches a few peers soon is passed on sooner than
 /// one that reaches all of them late.
 pub(super) const UPLOAD_SLOTS: usize = 3;
-/// For this long after a peer has found no slot, the others cannot queue questions, so that slots change hands.
+/// For this long after a peer has found no slot, the others cannot queue requests, so that slots change hands.
 const CROWDED_TIME: Duration = Duration::from_secs(1);
 /// Number of pieces that count as just sent.
 const RECENT_PIECES: usize = 32;
@@ -24,7 +24,7 @@ pub(super) struct Uploads {
     all: BTreeMap<Inquiry, Upload>,
     /// Only peers with an entry in `all`.
     peers: BTreeMap<PeerId, Load>,
-    /// Peers that wait only for the limit on all answers, in the order of their turns.
+    /// Peers that wait only for the limit on all responses, in the order of their turns.
     turns: VecDeque<PeerId>,
     in_memory: usize,
     crowded_until: Option<Instant>,
@@ -36,7 +36,7 @@ pub(super) struct Uploads {
 pub(super) struct Upload {
     pub(super) peer: PeerId,
     pub(super) query: Query,
-    /// Whether a job or an answer holds memory for it.
+    /// Whether a job or a response holds memory for it.
     is_started: bool,
     is_abandoned: bool,
 }
@@ -48,7 +48,7 @@ struct Load {
 }
 
 impl Uploads {
-    /// Whether a question for a piece is better sent to other peers.
+    /// Whether a request for a piece is better sent to other peers.
     ///
     /// A whole copy may be the only source of some pieces, and the crowd cannot finish before it has sent each once.
     /// So it does not repeat a piece that is already spreading, unless it has nothing else to do.
@@ -73,55 +73,55 @@ impl Uploads {
         false
     }
 
-    /// Queues a question. False if too many of its peer wait.
-    pub(super) fn push(&mut self, config: &Config, inquiry: Inquiry, peer: PeerId, query: Query) -> bool {
+    /// Queues a request. False if too many of its peer wait.
+    pub(super) fn push(&mut self, config: &Config, request_id: Inquiry, peer: PeerId, query: Query) -> bool {
         let load = self.peers.entry(peer).or_default();
         if load.waiting.len() >= config.max_waiting_per_peer.max(1) {
             return false;
         }
-        load.waiting.push_back(inquiry);
-        self.all.insert(inquiry, Upload { peer, query, is_started: false, is_abandoned: false });
+        load.waiting.push_back(request_id);
+        self.all.insert(request_id, Upload { peer, query, is_started: false, is_abandoned: false });
         self.update(config, peer);
         true
     }
 
-    /// Returns the next question for whose answer there is memory.
+    /// Returns the next request for whose response there is memory.
     pub(super) fn start(&mut self, config: &Config) -> Option<(Inquiry, Upload)> {
         if self.in_memory >= config.max_answers.max(1) {
             return None;
         }
         let peer = self.turns.pop_front()?;
         let load = self.peers.get_mut(&peer)?;
-        let inquiry = load.waiting.pop_front()?;
+        let request_id = load.waiting.pop_front()?;
         load.in_memory = load.in_memory.saturating_add(1);
         self.in_memory = self.in_memory.saturating_add(1);
         self.update(config, peer);
-        let upload = self.all.get_mut(&inquiry)?;
+        let upload = self.all.get_mut(&request_id)?;
         upload.is_started = true;
-        Some((inquiry, *upload))
+        Some((request_id, *upload))
     }
 
-    /// The question, unless its peer has given up.
-    pub(super) fn awaited(&self, inquiry: Inquiry) -> Option<Upload> {
-        self.all.get(&inquiry).filter(|upload| !upload.is_abandoned).copied()
+    /// The request, unless its peer has given up.
+    pub(super) fn awaited(&self, request_id: Inquiry) -> Option<Upload> {
+        self.all.get(&request_id).filter(|upload| !upload.is_abandoned).copied()
     }
 
     /// A running read keeps its place. Otherwise a peer could queue reads without end, by asking and resetting.
-    pub(super) fn abandon(&mut self, config: &Config, inquiry: Inquiry) {
-        match self.all.get_mut(&inquiry) {
+    pub(super) fn abandon(&mut self, config: &Config, request_id: Inquiry) {
+        match self.all.get_mut(&request_id) {
             Some(upload) if upload.is_started => upload.is_abandoned = true,
-            _ => self.end(config, inquiry),
+            _ => self.end(config, request_id),
         }
     }
 
-    pub(super) fn end(&mut self, config: &Config, inquiry: Inquiry) {
-        let Some(upload) = self.all.remove(&inquiry) else { return };
+    pub(super) fn end(&mut self, config: &Config, request_id: Inquiry) {
+        let Some(upload) = self.all.remove(&request_id) else { return };
         let Some(load) = self.peers.get_mut(&upload.peer) else { return };
         if upload.is_started {
             load.in_memory = load.in_memory.saturating_sub(1);
             self.in_memory = self.in_memory.saturating_sub(1);
         } else {
-            load.waiting.retain(|other| *other != inquiry);
+            load.waiting.retain(|other| *other != request_id);
         }
         self.update(config, upload.peer);
     }

@@ -1,4 +1,4 @@
-//! What a fetch concludes from answers, failures and verified pieces.
+//! What a fetch concludes from responses, failures and verified pieces.
 
 use alloc::vec::Vec;
 
@@ -14,7 +14,7 @@ use super::{
 };
 use crate::hash::Layout;
 
-/// The consequence of an answer outside its fetch.
+/// The consequence of a response outside its fetch.
 pub(super) enum Verdict {
     /// The data has to be verified and written.
     Write(Piece),
@@ -27,7 +27,7 @@ impl Fetch {
         &mut self,
         now: Instant,
         open: &Open,
-        answer: Result<(Header, &[u8]), Failure>,
+        response: Result<(Header, &[u8]), Failure>,
     ) -> Option<Verdict> {
         let source = self.sources.get_mut(&open.peer)?;
         match open.layout {
@@ -35,7 +35,7 @@ impl Fetch {
             None => source.is_probed = false,
         }
         let mut verdict = None;
-        match answer {
+        match response {
             _ if self.sources.is_excluded(&open.peer) => self.sources.remove_if_idle(&open.peer),
             Err(Failure::Violation) => self.exclude(open.peer, FetchError::Corrupt(open.peer)),
             Err(failure) => self.lose(now, open.peer, Some(failure)),
@@ -43,7 +43,7 @@ impl Fetch {
             Ok((header, data)) => verdict = self.handle_offer(now, open, header, data),
         }
         if let Some(pieces) = open.layout.and_then(|layout| self.claims.get_mut(&layout)) {
-            pieces.end_question(&open.peer, open.query.part);
+            pieces.end_request(&open.peer, open.query.part);
             if !matches!(verdict, Some(Verdict::Write(_))) {
                 self.sources.reconsider();
             }
@@ -156,7 +156,10 @@ impl Fetch {
         }
     }
 
-    /// Settles the size. A list alone cannot: the parents of its hashes fold to the same id.
+    /// Fixes the size of the content once a piece was verified, and excludes the peers that stated another size.
+    ///
+    /// A hash list alone does not prove the size. One level up in the BLAKE3 tree, the parents of its hashes give the
+    /// same id, and pass as the list of content half as long. No piece matches such a list.
     fn prove(&mut self, layout: Layout) {
         self.proven = Some(layout);
         self.claims.retain(|size, _| *size == layout);

@@ -13,13 +13,15 @@ pub use super::map::Map;
 use super::map::page_of;
 use crate::hash::{ContentId, Layout, PIECE_SIZE};
 
-/// Maximum number of peers that an answer names. Bounds the dials that one answer can cause.
+/// Maximum number of peers that a response names. Bounds the dials that one response can cause.
 pub const MAX_REFERRALS: usize = 16;
-/// Content up to this size comes whole with the first answer, which saves a round trip.
+/// Content up to this size comes whole with the first response, which saves a round trip.
 pub const MAX_WHOLE_SIZE: u64 = 64 * 1024;
-/// Maximum length of a question, in bytes, with room for future fields.
+/// Maximum length of a request, in bytes, with room for future fields.
+#[doc(alias = "MAX_REQUEST_LEN")]
 pub const MAX_QUESTION_LEN: usize = 256;
-/// Maximum length of an answer, in bytes: a piece and a header.
+/// Maximum length of a response, in bytes: a piece and a header.
+#[doc(alias = "MAX_RESPONSE_LEN")]
 pub const MAX_ANSWER_LEN: usize = PIECE_SIZE + 4096;
 
 const QUERY_CONTENT: u32 = 1;
@@ -34,7 +36,7 @@ const HEADER_PEER: u32 = 4;
 const PEER_ID: u32 = 1;
 const PEER_ADDR: u32 = 2;
 
-/// The subject of a question.
+/// The subject of a request.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Part {
     /// The size, and the pieces held of this page. For page 0, small content comes whole.
@@ -48,7 +50,7 @@ pub enum Part {
 }
 
 impl Part {
-    /// The page whose map comes with the answer.
+    /// The page whose map comes with the response.
     pub fn page(self) -> u32 {
         match self {
             Self::Top => 0,
@@ -58,21 +60,21 @@ impl Part {
     }
 }
 
-/// A question.
+/// A request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Query {
     /// The content.
     pub content: ContentId,
     /// The wanted part.
     pub part: Part,
-    /// Whether the answer should name other peers.
+    /// Whether the response should name other peers.
     pub wants_peers: bool,
     /// Whether the asker gets nothing from other peers, and would rather wait than be sent to them.
     pub insists: bool,
 }
 
 impl Query {
-    /// Encodes the question.
+    /// Encodes the request.
     pub fn encode(&self) -> Bytes {
         let (part, number) = match self.part {
             Part::Have(page) => (0, page),
@@ -90,10 +92,10 @@ impl Query {
         out.into()
     }
 
-    /// Decodes a question.
+    /// Decodes a request.
     ///
     /// # Errors
-    /// The question is malformed.
+    /// The request is malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self, Violation> {
         Self::parse(bytes).ok_or(Violation)
     }
@@ -115,7 +117,7 @@ impl Query {
     }
 }
 
-/// The kind of an answer.
+/// The kind of a response.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub enum Status {
     /// The peer neither holds nor fetches the content.
@@ -123,20 +125,20 @@ pub enum Status {
     Gone = 0,
     /// The hashes or the piece follow the header.
     Data = 1,
-    /// There is only the header: the question was [`Part::Have`], or the peer does not have the part yet.
+    /// There is only the header: the request was [`Part::Have`], or the peer does not have the part yet.
     NoData = 2,
-    /// The peer has the part, but no room for the question.
+    /// The peer has the part, but no room for the request.
     Busy = 3,
 }
 
-/// The start of an answer.
+/// The start of a response.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Header {
-    /// The kind of the answer.
+    /// The kind of the response.
     pub status: Status,
     /// The size. A peer states it only once it has verified the last piece.
     pub layout: Option<Layout>,
-    /// The pieces held of the [page](Part::page) in question. `None` if the peer has all of the content.
+    /// The pieces held of the [page](Part::page) in request. `None` if the peer has all of the content.
     pub map: Option<Map>,
     /// Peers that hold or fetch the content, each with a TCP address.
     pub peers: Vec<(PeerId, Multiaddr)>,
@@ -162,12 +164,12 @@ impl Header {
         [u16::try_from(fields.len()).unwrap_or(u16::MAX).to_be_bytes().as_slice(), &fields].concat()
     }
 
-    /// Splits an answer into its header and its data.
+    /// Splits a response into its header and its data.
     ///
     /// # Errors
     /// The header is malformed or exceeds a limit.
-    pub fn decode(answer: &[u8]) -> Result<(Self, &[u8]), Violation> {
-        let (len, rest) = answer.split_first_chunk().ok_or(Violation)?;
+    pub fn decode(response: &[u8]) -> Result<(Self, &[u8]), Violation> {
+        let (len, rest) = response.split_first_chunk().ok_or(Violation)?;
         let (fields, data) = rest.split_at_checked(u16::from_be_bytes(*len).into()).ok_or(Violation)?;
         Ok((Self::parse(fields).ok_or(Violation)?, data))
     }

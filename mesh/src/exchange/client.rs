@@ -15,12 +15,13 @@ use super::{
 };
 use crate::{ip_group::public_network, sample::shuffled};
 
-/// Maximum number of peers dialed for one answer, with one socket each. Stops one neighbour from choosing all peers of
-/// this node, and from using it to scan or flood other hosts.
+/// Maximum number of peers dialed for one response, with one socket each. Stops one neighbour from choosing all peers
+/// of this node, and from using it to scan or flood other hosts.
+#[doc(alias = "MAX_DIALS_PER_RESPONSE")]
 pub const MAX_DIALS_PER_ANSWER: usize = 2;
 /// Number of neighbours asked in one round.
 const ASKED_PER_ROUND: usize = 2;
-const QUESTION_TIMEOUT: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 impl PeerExchange {
@@ -34,9 +35,9 @@ impl PeerExchange {
         self.next_round = now.saturating_add(self.config.interval.max(MIN_INTERVAL));
         let servers = self.servers.iter().filter_map(|peer| self.neighbours.get_key_value(peer)).collect();
         for (id, (to, neighbour)) in (0..).zip(shuffled(servers, &mut self.rng).take(ASKED_PER_ROUND)) {
-            let body = wire::encode_question(self.config.protocol.as_ref());
+            let body = wire::encode_request(self.config.protocol.as_ref());
             self.asked.insert(id, (*to, neighbour.scope()));
-            self.questions.push(Question { id, to: *to, body, timeout: QUESTION_TIMEOUT });
+            self.requests.push(Question { id, to: *to, body, timeout: REQUEST_TIMEOUT });
         }
     }
 
@@ -56,8 +57,8 @@ impl PeerExchange {
         // Only these enter the book. The others would let a neighbour fill it with invented peers much faster.
         for (peer, addr) in chosen.take(missing.min(MAX_DIALS_PER_ANSWER)) {
             let dial = addr.with_peer(peer).map(|addr| Wish::Dial { addr, scope });
-            self.wishes.push_back(Wish::Learn { peer, addr, source: Some(source) });
-            self.wishes.extend(dial);
+            self.commands.push_back(Wish::Learn { peer, addr, source: Some(source) });
+            self.commands.extend(dial);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Peer exchange: nodes that know a third one find each other.
 //!
-//! A node with too few peers asks two neighbours for theirs. An answer holds signed records of connected peers, each
+//! A node with too few peers asks two neighbours for theirs. A response holds signed records of connected peers, each
 //! with an address at which the sender has itself reached that peer. The protocol is Septa's own; peers that do not
 //! announce it are never asked.
 
@@ -41,7 +41,7 @@ pub struct Config {
     /// The node asks for peers while fewer than this are connected; with 0 it only answers. More peers cost
     /// connections, and make a partition less likely. Default: 8.
     pub wanted_peers: usize,
-    /// Minimum time between two rounds of questions, at least a second. Lowering it finds peers sooner, and lets a
+    /// Minimum time between two rounds of requests, at least a second. Lowering it finds peers sooner, and lets a
     /// lying neighbour cause more dials. Default: 30 s.
     pub interval: Duration,
     /// If set, only peers that serve this protocol are asked for and counted. Default: none.
@@ -58,7 +58,7 @@ impl Default for Config {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Problem {
-    /// The last answer was empty.
+    /// The last response was empty.
     #[error("the only neighbour knows no other peer that accepts connections; peers behind one NAT meet only by mDNS")]
     NoOffers,
     /// The last dial has failed.
@@ -68,6 +68,7 @@ pub enum Problem {
 
 /// The state machine of peer exchange. It keeps one entry for each connected peer, and none for others.
 #[derive(Debug)]
+#[doc(alias = "pex")]
 pub struct PeerExchange {
     config: Config,
     local: PeerId,
@@ -78,7 +79,7 @@ pub struct PeerExchange {
     /// Neighbours that count for [`Config::wanted_peers`].
     useful: BTreeSet<PeerId>,
     next_round: Instant,
-    /// The open questions of the current round.
+    /// The open requests of the current round.
     asked: BTreeMap<u64, (PeerId, Scope)>,
     /// At most [`Config::wanted_peers`].
     dialing: BTreeSet<PeerId>,
@@ -86,9 +87,9 @@ pub struct PeerExchange {
     /// The oldest first, at most [`Limits::max_inbound`].
     deferred: VecDeque<Deferred>,
     problem: Option<Problem>,
-    questions: Vec<Question>,
+    requests: Vec<Question>,
     replies: VecDeque<(Inquiry, Reply)>,
-    wishes: VecDeque<Wish>,
+    commands: VecDeque<Wish>,
 }
 
 impl PeerExchange {
@@ -107,9 +108,9 @@ impl PeerExchange {
             dial_backs: BTreeSet::new(),
             deferred: VecDeque::new(),
             problem: None,
-            questions: Vec::new(),
+            requests: Vec::new(),
             replies: VecDeque::new(),
-            wishes: VecDeque::new(),
+            commands: VecDeque::new(),
         }
     }
 
@@ -149,11 +150,11 @@ impl Protocol for PeerExchange {
         }
     }
 
-    fn handle_connected(&mut self, now: Instant, arrival: &Arrival) {
-        let mut neighbour = Neighbour::new(now, arrival);
-        arrival.info.iter().for_each(|info| neighbour.update(info));
-        self.neighbours.insert(arrival.id, neighbour);
-        self.classify(arrival.id);
+    fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
+        let mut neighbour = Neighbour::new(now, connection_info);
+        connection_info.info.iter().for_each(|info| neighbour.update(info));
+        self.neighbours.insert(connection_info.id, neighbour);
+        self.classify(connection_info.id);
         self.problem = None;
     }
 
@@ -176,7 +177,7 @@ impl Protocol for PeerExchange {
     }
 
     fn poll_wish(&mut self) -> Option<Wish> {
-        self.wishes.pop_front()
+        self.commands.pop_front()
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
@@ -193,12 +194,12 @@ impl Protocol for PeerExchange {
 
 impl Exchange for PeerExchange {
     fn poll_question(&mut self, _: Instant) -> Option<Question> {
-        self.questions.pop()
+        self.requests.pop()
     }
 
-    fn handle_answer(&mut self, _: Instant, id: u64, answer: Result<Bytes, Failure>) -> Result<(), Violation> {
-        if let (Some((source, scope)), Ok(answer)) = (self.asked.remove(&id), answer) {
-            self.dial_some(source, scope, wire::decode_answer(&answer)?);
+    fn handle_answer(&mut self, _: Instant, id: u64, response: Result<Bytes, Failure>) -> Result<(), Violation> {
+        if let (Some((source, scope)), Ok(response)) = (self.asked.remove(&id), response) {
+            self.dial_some(source, scope, wire::decode_response(&response)?);
         }
         Ok(())
     }
@@ -207,17 +208,17 @@ impl Exchange for PeerExchange {
         &mut self,
         now: Instant,
         from: &PeerId,
-        inquiry: Inquiry,
-        question: Bytes,
+        request_id: Inquiry,
+        request: Bytes,
     ) -> Result<Reply, Violation> {
-        Ok(self.reply(now, *from, inquiry, wire::decode_question(&question)?))
+        Ok(self.reply(now, *from, request_id, wire::decode_request(&request)?))
     }
 
     fn poll_reply(&mut self) -> Option<(Inquiry, Reply)> {
         self.replies.pop_front()
     }
 
-    fn handle_abandoned(&mut self, _: Instant, inquiry: Inquiry) {
-        self.deferred.retain(|deferred| deferred.inquiry != inquiry);
+    fn handle_abandoned(&mut self, _: Instant, request_id: Inquiry) {
+        self.deferred.retain(|deferred| deferred.request_id != request_id);
     }
 }

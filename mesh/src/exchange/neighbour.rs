@@ -18,18 +18,18 @@ pub(super) struct Neighbour {
     record: Option<SignedPeerRecord>,
     /// The last address at which this node has reached the peer.
     pub(super) confirmed: Option<Multiaddr>,
-    pub(super) next_answer: Instant,
+    pub(super) next_response: Instant,
     pub(super) next_dial_back: Instant,
 }
 
 impl Neighbour {
-    pub(super) fn new(now: Instant, arrival: &Arrival) -> Self {
+    pub(super) fn new(now: Instant, connection_info: &Arrival) -> Self {
         Self {
-            remote: arrival.remote.clone(),
+            remote: connection_info.remote.clone(),
             protocols: Vec::new(),
             record: None,
-            confirmed: (arrival.role == Role::Dialer).then(|| arrival.remote.clone()),
-            next_answer: now,
+            confirmed: (connection_info.role == Role::Dialer).then(|| connection_info.remote.clone()),
+            next_response: now,
             next_dial_back: now,
         }
     }
@@ -48,7 +48,7 @@ impl Neighbour {
         protocol.is_none_or(|protocol| self.protocols.contains(protocol))
     }
 
-    /// The peer's entry in an answer to an asker of `scope`. A signature proves no address, so it needs a dial, too.
+    /// The peer's entry in a response to an asker of `scope`. A signature proves no address, so it needs a dial, too.
     pub(super) fn offer(&self, scope: Scope) -> Option<Offer<'_>> {
         let (record, addr) = (self.record.as_ref()?, self.confirmed.as_ref()?);
         (scope.allows(addr) && is_signed(record, addr))

@@ -1,4 +1,4 @@
-//! Answers questions, and confirms the address of the peer that asks.
+//! Answers requests, and confirms the address of the peer that asks.
 //!
 //! The node that all others dial has dialed none of them, so it would have nothing to pass on. It dials each asker
 //! back, and answers after that. Of two peers that ask at the same time, the later one therefore learns of the other.
@@ -16,17 +16,18 @@ use crate::sample::shuffled;
 
 /// Maximum number of running dial-backs. Stops peers behind firewalls from occupying all dial slots of the node.
 pub const MAX_DIAL_BACKS: usize = 16;
-/// Minimum time between two answers to one peer. Stops it from making this node send records in a loop.
+/// Minimum time between two responses to one peer. Stops it from making this node send records in a loop.
+#[doc(alias = "MIN_RESPONSE_INTERVAL")]
 pub const ANSWER_GAP: Duration = Duration::from_millis(500);
 /// Minimum time between two dial-backs of one connected peer.
 const DIAL_BACK_GAP: Duration = Duration::from_secs(20);
-/// Longest time that an answer waits for a dial-back.
-const DIAL_BACK_PATIENCE: Duration = Duration::from_secs(2);
+/// Longest time that a response waits for a dial-back.
+const DIAL_BACK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A question whose answer waits for a dial-back.
+/// A request whose response waits for a dial-back.
 #[derive(Debug)]
 pub(super) struct Deferred {
-    pub(super) inquiry: Inquiry,
+    pub(super) request_id: Inquiry,
     pub(super) until: Instant,
     from: PeerId,
     protocol: Option<ProtocolId>,
@@ -37,24 +38,24 @@ impl PeerExchange {
         &mut self,
         now: Instant,
         from: PeerId,
-        inquiry: Inquiry,
+        request_id: Inquiry,
         protocol: Option<ProtocolId>,
     ) -> Reply {
-        let Some(asker) = self.neighbours.get_mut(&from).filter(|asker| asker.next_answer <= now) else {
+        let Some(asker) = self.neighbours.get_mut(&from).filter(|asker| asker.next_response <= now) else {
             return Reply::Never;
         };
-        asker.next_answer = now.saturating_add(ANSWER_GAP);
+        asker.next_response = now.saturating_add(ANSWER_GAP);
         let is_due = asker.offer(Scope::Machine).is_none() && asker.next_dial_back <= now;
         let addr = shuffled(asker.dial_back_addrs(), &mut self.rng).next().filter(|_| is_due);
         let Some(addr) = addr.and_then(|addr| addr.without_peer()?.with_peer(from).ok()) else {
             return self.answer(&from, protocol.as_ref());
         };
-        // At the limit, the answer still waits, and gains from the dial-backs of others.
+        // At the limit, the response still waits, and gains from the dial-backs of others.
         if self.dial_backs.len() < MAX_DIAL_BACKS && self.dial_backs.insert(addr.clone()) {
             asker.next_dial_back = now.saturating_add(DIAL_BACK_GAP);
-            self.wishes.push_back(Wish::Dial { addr, scope: asker.scope() });
+            self.commands.push_back(Wish::Dial { addr, scope: asker.scope() });
         }
-        self.deferred.push_back(Deferred { inquiry, until: now.saturating_add(DIAL_BACK_PATIENCE), from, protocol });
+        self.deferred.push_back(Deferred { request_id, until: now.saturating_add(DIAL_BACK_TIMEOUT), from, protocol });
         Reply::Later
     }
 
@@ -70,7 +71,7 @@ impl PeerExchange {
     pub(super) fn answer_deferred(&mut self, is_ready: impl Fn(&Deferred) -> bool) {
         while let Some(ready) = self.deferred.iter().position(&is_ready).and_then(|index| self.deferred.remove(index)) {
             let reply = self.answer(&ready.from, ready.protocol.as_ref());
-            self.replies.push_back((ready.inquiry, reply));
+            self.replies.push_back((ready.request_id, reply));
         }
     }
 
@@ -78,6 +79,6 @@ impl PeerExchange {
         let Some(scope) = self.neighbours.get(to).map(|asker| asker.scope()) else { return Reply::Never };
         let others = self.neighbours.iter().filter(|(peer, other)| *peer != to && other.confirmed.is_some()).collect();
         let fitting = shuffled(others, &mut self.rng).filter(|(_, other)| other.serves(protocol));
-        Reply::Now(wire::encode_answer(fitting.filter_map(|(_, other)| other.offer(scope))))
+        Reply::Now(wire::encode_response(fitting.filter_map(|(_, other)| other.offer(scope))))
     }
 }

@@ -10,17 +10,18 @@ use septa_core::{
     signed_envelope,
 };
 
-/// Maximum number of records in an answer. Bounds the signatures that one answer can make a node verify.
+/// Maximum number of records in a response. Bounds the signatures that one response can make a node verify.
 pub const MAX_RECORDS: usize = 16;
-/// Maximum length of a signed record, in bytes. Stops one peer from filling the answers that name it.
+/// Maximum length of a signed record, in bytes. Stops one peer from filling the responses that name it.
 pub const MAX_RECORD_LEN: usize = signed_envelope::MAX_LEN;
-/// Maximum length of an answer, in bytes. Bounds the output that a short question can cause.
+/// Maximum length of a response, in bytes. Bounds the output that a short request can cause.
+#[doc(alias = "MAX_RESPONSE_LEN")]
 pub const MAX_ANSWER_LEN: usize = 64 * 1024;
-/// Maximum length of a question, in bytes: a protocol name, and room for future fields.
+/// Maximum length of a request, in bytes: a protocol name, and room for future fields.
 pub(super) const MAX_QUESTION_LEN: usize = 1024;
 
-const QUESTION_PROTOCOL: u32 = 1;
-const ANSWER_OFFER: u32 = 1;
+const REQUEST_PROTOCOL: u32 = 1;
+const RESPONSE_OFFER: u32 = 1;
 const OFFER_RECORD: u32 = 1;
 const OFFER_ADDR: u32 = 2;
 
@@ -59,18 +60,18 @@ pub(super) fn is_signed(record: &SignedPeerRecord, addr: &Multiaddr) -> bool {
     addr.socket_addr().is_some_and(|addr| record.addrs().iter().any(|signed| signed.socket_addr() == Some(addr)))
 }
 
-pub(crate) fn encode_question(protocol: Option<&ProtocolId>) -> Bytes {
-    let mut question = Vec::new();
+pub(crate) fn encode_request(protocol: Option<&ProtocolId>) -> Bytes {
+    let mut request = Vec::new();
     if let Some(protocol) = protocol {
-        Writer::new(&mut question).string(QUESTION_PROTOCOL, protocol.as_str());
+        Writer::new(&mut request).string(REQUEST_PROTOCOL, protocol.as_str());
     }
-    question.into()
+    request.into()
 }
 
-pub(crate) fn decode_question(question: &[u8]) -> Result<Option<ProtocolId>, Violation> {
+pub(crate) fn decode_request(request: &[u8]) -> Result<Option<ProtocolId>, Violation> {
     let mut protocol = None;
-    for field in Reader::new(question) {
-        if let (QUESTION_PROTOCOL, value) = field.map_err(|_| Violation)? {
+    for field in Reader::new(request) {
+        if let (REQUEST_PROTOCOL, value) = field.map_err(|_| Violation)? {
             protocol = Some(value.string().map_err(|_| Violation)?);
         }
     }
@@ -78,23 +79,23 @@ pub(crate) fn decode_question(question: &[u8]) -> Result<Option<ProtocolId>, Vio
 }
 
 /// Encodes as many of `offers` as the limits allow.
-pub(crate) fn encode_answer<'a>(offers: impl IntoIterator<Item = Offer<'a>>) -> Bytes {
-    let mut answer = Vec::new();
+pub(crate) fn encode_response<'a>(offers: impl IntoIterator<Item = Offer<'a>>) -> Bytes {
+    let mut response = Vec::new();
     for offer in offers.into_iter().take(MAX_RECORDS) {
-        let (mut encoded, before) = (Vec::new(), answer.len());
+        let (mut encoded, before) = (Vec::new(), response.len());
         Writer::new(&mut encoded).bytes(OFFER_RECORD, offer.record).bytes(OFFER_ADDR, offer.addr);
-        Writer::new(&mut answer).bytes(ANSWER_OFFER, &encoded);
-        if answer.len() > MAX_ANSWER_LEN {
-            answer.truncate(before);
+        Writer::new(&mut response).bytes(RESPONSE_OFFER, &encoded);
+        if response.len() > MAX_ANSWER_LEN {
+            response.truncate(before);
         }
     }
-    answer.into()
+    response.into()
 }
 
-pub(crate) fn decode_answer(answer: &[u8]) -> Result<Vec<Offer<'_>>, Violation> {
+pub(crate) fn decode_response(response: &[u8]) -> Result<Vec<Offer<'_>>, Violation> {
     let mut offers = Vec::new();
-    for field in Reader::new(answer) {
-        let (ANSWER_OFFER, value) = field.map_err(|_| Violation)? else { continue };
+    for field in Reader::new(response) {
+        let (RESPONSE_OFFER, value) = field.map_err(|_| Violation)? else { continue };
         let offer = value.bytes().and_then(Offer::decode).map_err(|_| Violation)?;
         if offers.len() == MAX_RECORDS || offer.record.len() > MAX_RECORD_LEN {
             return Err(Violation);

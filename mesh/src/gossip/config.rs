@@ -34,23 +34,30 @@ pub struct Config {
     pub signing: Signing,
     /// The function that names messages. All peers must agree. Without one, a signed message is named by its author and
     /// sequence number, in each peer's own form, and an unsigned one by [`IdFunction::sha256`]. Default: `None`.
+    #[doc(alias = "message_id_fn")]
     pub message_id: Option<IdFunction>,
     /// Number of peers that a topic's mesh aims for (D). Each adds a copy of every message. Default: 6.
+    #[doc(alias = "mesh_n")]
     pub mesh_size: usize,
     /// A mesh with fewer peers is filled up (D_low). Default: 5.
+    #[doc(alias = "mesh_n_low")]
     pub mesh_low: usize,
     /// A mesh with this many peers refuses peers that dialed this node, and a larger one is cut (D_high). Default: 12.
+    #[doc(alias = "mesh_n_high")]
     pub mesh_high: usize,
     /// Minimum number of peers in a mesh that this node has dialed (D_out). Stops a crowd that connects from taking
     /// over the mesh. Default: 2.
+    #[doc(alias = "mesh_outbound_min")]
     pub mesh_outbound: usize,
     /// Number of subscribers outside the mesh that are offered recent messages in a heartbeat (D_lazy), or a quarter
     /// of them if that is more. Raising it repairs losses sooner and costs traffic. Default: 6.
+    #[doc(alias = "gossip_lazy")]
     pub gossip_peers: usize,
     /// Whether an own message goes to every subscriber. Otherwise it goes to the mesh, or without mesh peers
     /// to `mesh_size` subscribers, which saves the author's bandwidth and adds a hop. Default: true.
     pub flood_publish: bool,
     /// Time between two rounds of mesh upkeep and gossip. Raising it delays repairs. Default: 1 s.
+    #[doc(alias = "heartbeat_interval")]
     pub heartbeat: Duration,
     /// Time for which a pruned peer stays out of the mesh, rounded up to seconds. Default: 1 min.
     pub prune_backoff: Duration,
@@ -69,6 +76,7 @@ pub struct Config {
     /// Maximum length of the data of a published message. A received message is forwarded if its frame is at most
     /// 1,344 bytes longer, and delivered up to 8 KiB beyond that. Raise it only if all peers read longer frames: stock
     /// rust-libp2p does not. Default: 56,000.
+    #[doc(alias = "max_transmit_size")]
     pub max_message_len: usize,
     /// Maximum number of messages queued for a peer. The oldest forwarded one is dropped first. Stops a slow peer from
     /// filling memory. Default: 512.
@@ -88,6 +96,7 @@ pub struct Config {
     /// Time after which a message without a verdict is ignored. Default: 5 s.
     pub validation_timeout: Duration,
     /// Time for which the id of a message is remembered. Lowering it lets late copies count as new. Default: 2 min.
+    #[doc(alias = "duplicate_cache_time")]
     pub seen_time: Duration,
     /// Maximum number of remembered ids, at about 120 bytes each. A full table refuses new messages, and its last
     /// quarter is shared out among the peers. Allow 160 ids for each message a second. Default: 500,000.
@@ -103,6 +112,7 @@ pub struct Config {
     /// fewer losses be repaired. Default: 16 MiB.
     pub max_cache_bytes: usize,
     /// How often a peer's IWANT for one message is answered. Stops amplification. Default: 3.
+    #[doc(alias = "gossip_retransmission")]
     pub max_answers_per_id: usize,
     /// Maximum number of ids requested from a peer in a heartbeat, and of ids read from one RPC for each of IHAVE,
     /// IWANT and IDONTWANT. Stops floods of IHAVE. Default: 5000.
@@ -200,6 +210,7 @@ impl Config {
 
 /// Whether messages name and prove their author.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[doc(alias("MessageAuthenticity", "ValidationMode"))]
 pub enum Signing {
     /// Every message has an author, a sequence number and a signature (`StrictSign`).
     Signed,

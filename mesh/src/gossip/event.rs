@@ -57,6 +57,7 @@ pub struct Message {
     /// The author's sequence number; `None` if messages are unsigned.
     pub seqno: Option<u64>,
     /// The connected peer that delivered the message first.
+    #[doc(alias("propagation_source", "ReceivedFrom"))]
     pub via: PeerId,
     /// The payload.
     pub data: Bytes,
@@ -68,6 +69,7 @@ pub struct Ticket(pub(super) u64);
 
 /// The application's judgement of a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[doc(alias("MessageAcceptance", "ValidationResult"))]
 pub enum Verdict {
     /// Deliver and forward it.
     Accept,

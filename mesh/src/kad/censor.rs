@@ -15,7 +15,7 @@ use super::{
     wire::{self, Kind},
 };
 
-/// A server that takes every announcement, but never names a holder. Requires the feature `adversary`.
+/// A server that takes every announcement, but never names a provider. Requires the feature `adversary`.
 #[derive(Debug)]
 pub struct Censor {
     /// The protocol of the network.
@@ -41,13 +41,13 @@ impl Exchange for Censor {
         Ok(())
     }
 
-    fn handle_question(&mut self, _: Instant, _: &PeerId, _: Inquiry, question: Bytes) -> Result<Reply, Violation> {
-        let kind = wire::decode(&question, Scope::Machine)?.kind;
+    fn handle_question(&mut self, _: Instant, _: &PeerId, _: Inquiry, request: Bytes) -> Result<Reply, Violation> {
+        let kind = wire::decode(&request, Scope::Machine)?.kind;
         // Protobuf messages merge when they are joined, which gets around the encoder's limit.
-        let mut answer = wire::encode_bare(kind, &[]).to_vec();
+        let mut response = wire::encode_bare(kind, &[]).to_vec();
         for part in self.accomplices.chunks(100) {
-            answer.extend_from_slice(&wire::encode(kind, &[], &Vec::from_iter(part), &[], Scope::Machine));
+            response.extend_from_slice(&wire::encode(kind, &[], &Vec::from_iter(part), &[], Scope::Machine));
         }
-        Ok(if kind == Kind::AddProvider { Reply::Never } else { Reply::Now(answer.into()) })
+        Ok(if kind == Kind::AddProvider { Reply::Never } else { Reply::Now(response.into()) })
     }
 }

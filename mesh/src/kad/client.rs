@@ -1,4 +1,4 @@
-//! The client: starts queries, asks their questions, and learns from the outcomes.
+//! The client: starts queries, asks their requests, and learns from the outcomes.
 
 use alloc::{
     collections::{BTreeSet, VecDeque},
@@ -23,9 +23,9 @@ use super::{
 };
 use crate::{ip_group::public_network, sample::shuffled};
 
-/// Maximum number of open probes. Stops strangers that connect and stay silent from using up all questions.
+/// Maximum number of open probes. Stops strangers that connect and stay silent from using up all requests.
 const MAX_PROBES: usize = 32;
-/// Maximum number of peers of one public IP group taken from an answer. Stops a liar from aiming dials at a victim.
+/// Maximum number of peers of one public IP group taken from a response. Stops a liar from aiming dials at a victim.
 const MAX_OF_GROUP: usize = 3;
 
 impl Kademlia {
@@ -39,16 +39,16 @@ impl Kademlia {
             let servers = self.neighbours.values().filter(|neighbour| neighbour.may_serve);
             servers.for_each(|neighbour| query.lookup.add(&neighbour.contact, None));
         }
-        self.holders.expire(now);
+        self.providers.expire(now);
         match goal {
             Goal::Peer(peer) if peer == self.local.id => _ = query.report(&self.local, &mut self.events),
             Goal::Peer(peer) => match self.neighbours.get(&peer) {
                 Some(neighbour) => _ = query.report(&neighbour.contact, &mut self.events),
-                None => self.holders.contact(&peer).into_iter().for_each(|holder| query.lookup.add(holder, None)),
+                None => self.providers.contact(&peer).into_iter().for_each(|provider| query.lookup.add(provider, None)),
             },
-            Goal::Holders => shuffled(self.holders.of(point).collect(), &mut self.rng)
-                .filter(|holder| query.report(holder, &mut self.events))
-                .for_each(|holder| learn(holder, None, &mut self.wishes)),
+            Goal::Providers => shuffled(self.providers.of(point).collect(), &mut self.rng)
+                .filter(|provider| query.report(provider, &mut self.events))
+                .for_each(|provider| learn(provider, None, &mut self.commands)),
             Goal::Closest | Goal::Provide => {}
         }
         self.queries.insert(id, query);
@@ -83,7 +83,7 @@ impl Kademlia {
         self.table.len() > 0 && self.running(Origin::Renewal) == 0
     }
 
-    pub(super) fn next_question(&mut self, now: Instant) -> Option<Question> {
+    pub(super) fn next_request(&mut self, now: Instant) -> Option<Question> {
         let (to, purpose, body) = self.next_of_query().or_else(|| self.next_probe())?;
         let id = self.pending.insert(now, to, purpose, !self.neighbours.contains_key(&to));
         Some(Question { id, to, body, timeout: HARD_DEADLINE })
@@ -101,9 +101,9 @@ impl Kademlia {
             let candidate = query.lookup.poll_next(&self.pending)?;
             // Only peers that are dialed enter the book, so that a liar cannot fill it.
             if !self.neighbours.contains_key(&candidate.id) {
-                self.wishes.extend(candidate.wishes(|source| self.neighbours.contains_key(source)));
+                self.commands.extend(candidate.commands(|source| self.neighbours.contains_key(source)));
             }
-            let kind = if query.goal == Goal::Holders { Kind::GetProviders } else { Kind::FindNode };
+            let kind = if query.goal == Goal::Providers { Kind::GetProviders } else { Kind::FindNode };
             Some((candidate.id, Purpose::Lookup(*id), wire::encode_bare(kind, key)))
         })
     }
@@ -126,19 +126,20 @@ impl Kademlia {
         &mut self,
         now: Instant,
         open: Open,
-        answer: Result<&[u8], Failure>,
+        response: Result<&[u8], Failure>,
     ) -> Result<(), Violation> {
         let Open { peer, purpose, .. } = open;
         if let Purpose::Announce(query) = purpose {
             // py-libp2p echoes an announcement. js-libp2p stores it and resets the stream. The others close it.
-            self.handle_announced(query, peer, matches!(answer, Ok(_) | Err(Failure::Closed | Failure::Reset)));
+            self.handle_announced(query, peer, matches!(response, Ok(_) | Err(Failure::Closed | Failure::Reset)));
             return Ok(());
         }
-        let answer = answer.and_then(|bytes| wire::decode(bytes, self.scope_of(&peer)).map_err(|_| Failure::Violation));
-        let failure = answer.as_ref().err().copied();
+        let response =
+            response.and_then(|bytes| wire::decode(bytes, self.scope_of(&peer)).map_err(|_| Failure::Violation));
+        let failure = response.as_ref().err().copied();
         self.update_table(now, peer, failure);
         if let Purpose::Lookup(query) = purpose {
-            self.update_lookup(query, peer, answer);
+            self.update_lookup(query, peer, response);
         }
         if failure == Some(Failure::Violation) { Err(Violation) } else { Ok(()) }
     }
@@ -172,21 +173,23 @@ impl Kademlia {
         }
     }
 
-    fn update_lookup(&mut self, query: QueryId, peer: PeerId, answer: Result<Message<'_>, Failure>) {
+    fn update_lookup(&mut self, query: QueryId, peer: PeerId, response: Result<Message<'_>, Failure>) {
         let Some(query) = self.queries.get_mut(&query) else { return };
         let Some(candidate) = query.lookup.get_mut(&peer) else { return };
         let is_other = |contact: &&Contact| contact.id != self.local.id;
-        candidate.state = match &answer {
-            Ok(message) => State::Answered { knows_holders: message.holders.iter().any(|holder| is_other(&holder)) },
+        candidate.state = match &response {
+            Ok(message) => {
+                State::Answered { knows_providers: message.providers.iter().any(|provider| is_other(&provider)) }
+            }
             Err(Failure::Unreachable) => State::Unreachable,
             Err(Failure::TimedOut) if !self.neighbours.contains_key(&peer) => State::Unreachable,
             Err(_) => State::Failed,
         };
-        // A client can refuse the question before it has identified itself.
-        if query.goal == Goal::Peer(peer) && answer == Err(Failure::Unsupported) {
+        // A client can refuse the request before it has identified itself.
+        if query.goal == Goal::Peer(peer) && response == Err(Failure::Unsupported) {
             query.report_candidate(&peer, &mut self.events);
         }
-        let Ok(Message { closer, holders, .. }) = answer else { return };
+        let Ok(Message { closer, providers, .. }) = response else { return };
         let mut groups = Vec::new();
         for contact in closer.iter().filter(is_other) {
             let can_dial = contact.addrs.iter().any(|addr| Scope::of(addr).is_some());
@@ -194,17 +197,17 @@ impl Kademlia {
                 query.lookup.add(contact, Some(peer));
             }
         }
-        for holder in holders.iter().filter(is_other) {
-            // A holder's own word is better than a record, which can be old or have no address.
-            let own = self.neighbours.get(&holder.id).map(|known| &known.contact).filter(|own| !own.addrs.is_empty());
-            if query.goal == Goal::Holders && query.report(own.unwrap_or(holder), &mut self.events) {
-                learn(holder, Some(peer), &mut self.wishes);
+        for provider in providers.iter().filter(is_other) {
+            // A provider's own word is better than a record, which can be old or have no address.
+            let own = self.neighbours.get(&provider.id).map(|known| &known.contact).filter(|own| !own.addrs.is_empty());
+            if query.goal == Goal::Providers && query.report(own.unwrap_or(provider), &mut self.events) {
+                learn(provider, Some(peer), &mut self.commands);
             }
         }
     }
 }
 
-/// Adds the public IP groups of a contact to those `taken` from an answer. False if one of them is full.
+/// Adds the public IP groups of a contact to those `taken` from a response. False if one of them is full.
 fn admit(contact: &Contact, taken: &mut Vec<Prefix>) -> bool {
     let groups = BTreeSet::from_iter(contact.addrs.iter().filter_map(public_network));
     let fits = groups.iter().all(|group| taken.iter().filter(|other| *other == group).count() < MAX_OF_GROUP);
@@ -212,7 +215,7 @@ fn admit(contact: &Contact, taken: &mut Vec<Prefix>) -> bool {
     fits
 }
 
-fn learn(holder: &Contact, source: Option<PeerId>, wishes: &mut VecDeque<Wish>) {
-    let addrs = holder.addrs.iter().filter(|addr| Scope::of(addr).is_some());
-    wishes.extend(addrs.map(|addr| Wish::Learn { peer: holder.id, addr: addr.clone(), source }));
+fn learn(provider: &Contact, source: Option<PeerId>, commands: &mut VecDeque<Wish>) {
+    let addrs = provider.addrs.iter().filter(|addr| Scope::of(addr).is_some());
+    commands.extend(addrs.map(|addr| Wish::Learn { peer: provider.id, addr: addr.clone(), source }));
 }

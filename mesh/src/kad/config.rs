@@ -9,20 +9,21 @@ use septa_core::ProtocolId;
 pub struct Config {
     /// The protocol. Networks that share it merge as soon as two of their nodes meet. Required.
     pub protocol: ProtocolId,
-    /// Whether the node answers questions. Default: [`Mode::Server`].
+    /// Whether the node answers requests. Default: [`Mode::Server`].
     pub mode: Mode,
     /// Maximum number of running queries of the application; 0 counts as 1. Each holds up to 512 candidates.
     /// Default: 32.
     pub max_queries: usize,
-    /// Maximum number of open questions to peers; 0 counts as 1. Each can cost a connection. Default: 256.
+    /// Maximum number of open requests to peers; 0 counts as 1. Each can cost a connection. Default: 256.
+    #[doc(alias = "max_requests")]
     pub max_questions: usize,
     /// Maximum number of keys that this node provides. Each costs a lookup every 22 hours. Default: 1000.
     pub max_own_keys: usize,
-    /// Maximum number of stored pairs of a key and a holder. Stops a crowd from filling memory. Default: 100000.
+    /// Maximum number of stored pairs of a key and a provider. Stops a crowd from filling memory. Default: 100000.
     pub max_records: usize,
-    /// Maximum number of holders stored for a key. The oldest stay, so a flood displaces none. Default: 100.
+    /// Maximum number of providers stored for a key. The oldest stay, so a flood displaces none. Default: 100.
     pub max_records_per_key: usize,
-    /// Maximum number of keys stored for a holder. Stops one peer from filling the store. Default: 1000.
+    /// Maximum number of keys stored for a provider. Stops one peer from filling the store. Default: 1000.
     pub max_records_per_peer: usize,
 }
 

@@ -7,17 +7,18 @@ use septa_core::{
     node::{Scope, leading_ip},
 };
 
-/// Maximum number of addresses of a contact. Bounds the dials that one entry of an answer can cause.
+/// Maximum number of addresses of a contact. Bounds the dials that one entry of a response can cause.
 pub(super) const MAX_ADDRS: usize = 16;
 /// Maximum length of a contact's addresses together. Stops peers from filling memory with long ones.
 const MAX_ADDRS_LEN: usize = 1024;
 
 /// A peer and its addresses. Only a dial proves an address.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[doc(alias("AddrInfo", "PeerInfo"))]
 pub struct Contact {
     /// The peer.
     pub id: PeerId,
-    /// At most 16 addresses without `/p2p`, those for TCP first. A holder can have none.
+    /// At most 16 addresses without `/p2p`, those for TCP first. A provider can have none.
     pub addrs: Vec<Multiaddr>,
 }
 

@@ -15,6 +15,7 @@ pub enum Target {
     /// This peer, be it a server or a client. It is found once it is connected, so a liar cannot end the search.
     Peer(PeerId),
     /// Up to 100 other peers that have announced the key. Their addresses go into the node's book.
+    #[doc(alias("Providers", "provider record"))]
     Holders(Key),
     /// Up to 20 servers that answer, the closest to the key first.
     Closest(Key),
@@ -34,7 +35,7 @@ pub enum Event {
     Finished {
         /// The query.
         query: QueryId,
-        /// False if no server has answered, or if time or questions ran out. An announcement also needs 15 servers,
+        /// False if no server has answered, or if time or requests ran out. An announcement also needs 15 servers,
         /// or all that have answered if those are fewer.
         complete: bool,
     },

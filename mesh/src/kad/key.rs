@@ -8,6 +8,7 @@ use sha2::{Digest, Sha256};
 
 /// The name under which peers announce that they hold something. Displayed in hex.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[doc(alias = "RecordKey")]
 pub struct Key(Arc<[u8]>);
 
 impl Key {
@@ -42,7 +43,7 @@ impl Key {
         &self.0
     }
 
-    /// The distance to a peer. The closest servers store the holders of the key.
+    /// The distance to a peer. The closest servers store the providers of the key.
     pub fn distance(&self, peer: &PeerId) -> Distance {
         self.point().distance(Point::of(peer.as_bytes()))
     }

@@ -11,22 +11,23 @@ use super::{
     pending::Pending,
 };
 
-/// Maximum number of questions of one lookup. Stops liars that always name yet closer peers.
+/// Maximum number of requests of one lookup. Stops liars that always name yet closer peers.
+#[doc(alias = "MAX_REQUESTS_PER_LOOKUP")]
 pub const MAX_QUESTIONS_PER_LOOKUP: usize = 200;
 /// Maximum number of candidates. The farthest that was not asked makes room.
 const MAX_CANDIDATES: usize = 512;
-/// Maximum number of a candidate's addresses. More than one answer can hold, so that one liar cannot hide a peer.
+/// Maximum number of a candidate's addresses. More than one response can hold, so that one liar cannot hide a peer.
 const MAX_CANDIDATE_ADDRS: usize = 2 * MAX_ADDRS;
-/// Number of questions at once, without those to slow peers.
+/// Number of requests at once, without those to slow peers.
 const ALPHA: usize = 10;
-/// Number of closest peers whose answers end a lookup.
+/// Number of closest peers whose responses end a lookup.
 pub(super) const BETA: usize = 3;
 
 #[derive(Debug)]
 pub(super) struct Lookup {
     target: Point,
     candidates: BTreeMap<Distance, Candidate>,
-    questions: usize,
+    requests: usize,
 }
 
 #[derive(Debug)]
@@ -44,9 +45,9 @@ pub(super) enum State {
     New,
     Asked,
     Answered {
-        knows_holders: bool,
+        knows_providers: bool,
     },
-    /// The dial has failed, so the peer has not seen the question.
+    /// The dial has failed, so the peer has not seen the request.
     Unreachable,
     Failed,
 }
@@ -56,8 +57,8 @@ impl Candidate {
         Contact::new(self.id, self.addrs.iter().map(|(addr, _)| addr.clone()).collect(), Scope::Machine)
     }
 
-    /// The wishes that let the node dial the peer.
-    pub(super) fn wishes(&self, is_connected: impl Fn(&PeerId) -> bool) -> impl Iterator<Item = Wish> {
+    /// The commands that let the node dial the peer.
+    pub(super) fn commands(&self, is_connected: impl Fn(&PeerId) -> bool) -> impl Iterator<Item = Wish> {
         // The scope was checked on arrival. Once the source has left, the node would drop every private address.
         self.addrs.iter().map(move |(addr, source)| Wish::Learn {
             peer: self.id,
@@ -84,7 +85,7 @@ impl Candidate {
 
 impl Lookup {
     pub(super) fn new(target: Point) -> Self {
-        Self { target, candidates: BTreeMap::new(), questions: 0 }
+        Self { target, candidates: BTreeMap::new(), requests: 0 }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -115,12 +116,12 @@ impl Lookup {
     /// Returns the next peer to ask, and counts it as asked.
     pub(super) fn poll_next(&mut self, pending: &Pending) -> Option<&Candidate> {
         let (&next, _) = self.promising(pending).take(K).find(|(_, peer)| peer.can_be_asked())?;
-        // An answer from a peer that `K` others have overtaken is no longer worth a wait.
+        // A response from a peer that `K` others have overtaken is no longer worth a wait.
         let awaited = self.promising(pending).take(K).filter(|(_, peer)| peer.state == State::Asked).count();
-        if awaited >= ALPHA || self.questions >= MAX_QUESTIONS_PER_LOOKUP {
+        if awaited >= ALPHA || self.requests >= MAX_QUESTIONS_PER_LOOKUP {
             return None;
         }
-        self.questions = self.questions.saturating_add(1);
+        self.requests = self.requests.saturating_add(1);
         let candidate = self.candidates.get_mut(&next)?;
         (candidate.state, candidate.tried) = (State::Asked, candidate.addrs.len());
         Some(candidate)
@@ -131,16 +132,15 @@ impl Lookup {
         self.candidates.values().filter(|peer| peer.has_answered())
     }
 
-    /// Whether the `width` closest peers have answered. Slow ones are awaited only below `min_answers`.
-    pub(super) fn has_converged(&self, pending: &Pending, width: usize, min_answers: usize) -> bool {
+    /// Whether the `width` closest peers have answered. Slow ones are awaited only below `min_responses`.
+    pub(super) fn has_converged(&self, pending: &Pending, width: usize, min_responses: usize) -> bool {
         self.promising(pending).take(width).all(|(_, peer)| peer.has_answered())
-            && (self.answered().count() >= min_answers || !self.candidates.values().any(Candidate::is_open))
+            && (self.answered().count() >= min_responses || !self.candidates.values().any(Candidate::is_open))
     }
 
-    /// Whether all questions are used up and no answer is awaited.
+    /// Whether all requests are used up and no response is awaited.
     pub(super) fn is_exhausted(&self, pending: &Pending) -> bool {
-        self.questions >= MAX_QUESTIONS_PER_LOOKUP
-            && self.promising(pending).all(|(_, peer)| peer.state != State::Asked)
+        self.requests >= MAX_QUESTIONS_PER_LOOKUP && self.promising(pending).all(|(_, peer)| peer.state != State::Asked)
     }
 
     /// The candidates that have neither failed nor are slow, the closest first. No other can replace the target itself.

@@ -19,11 +19,11 @@ use super::{
     neighbour::Neighbour,
     own_keys::OwnKeys,
     pending::{HARD_DEADLINE, Pending, Purpose},
-    providers::Holders,
+    providers::Providers,
     query::{Goal, Origin, Query},
     refresh::Refresh,
     table::Table,
-    wire::{MAX_HOLDERS, MAX_RECEIVED_LEN},
+    wire::{MAX_PROVIDERS, MAX_RECEIVED_LEN},
 };
 
 /// Time after which an unused stream of a peer is reset, as in go-libp2p.
@@ -31,6 +31,7 @@ const IDLE_STREAM: Duration = Duration::from_secs(60);
 
 /// The state machine of Kademlia, as a client or a server.
 #[derive(Debug)]
+#[doc(alias = "dht")]
 pub struct Kademlia {
     pub(super) config: Config,
     pub(super) local: Contact,
@@ -40,12 +41,12 @@ pub struct Kademlia {
     pub(super) unprobed: BTreeSet<PeerId>,
     pub(super) table: Table,
     pub(super) refresh: Refresh,
-    pub(super) holders: Holders,
+    pub(super) providers: Providers,
     pub(super) own_keys: OwnKeys,
     pub(super) queries: BTreeMap<QueryId, Query>,
     pub(super) last_query: u64,
     pub(super) pending: Pending,
-    pub(super) wishes: VecDeque<Wish>,
+    pub(super) commands: VecDeque<Wish>,
     pub(super) events: VecDeque<Event>,
 }
 
@@ -60,17 +61,17 @@ impl Kademlia {
             unprobed: BTreeSet::new(),
             table: Table::new(&local),
             refresh: Refresh::default(),
-            holders: Holders::default(),
+            providers: Providers::default(),
             own_keys: OwnKeys::default(),
             queries: BTreeMap::new(),
             last_query: 0,
             pending: Pending::default(),
-            wishes: VecDeque::new(),
+            commands: VecDeque::new(),
             events: VecDeque::new(),
         }
     }
 
-    /// Sets the addresses that this node announces with its keys. go-libp2p ignores a holder without any.
+    /// Sets the addresses that this node announces with its keys. go-libp2p ignores a provider without any.
     ///
     /// If one of them is new, all keys are announced again.
     pub fn set_addrs(&mut self, now: Instant, addrs: &[Multiaddr]) {
@@ -87,11 +88,12 @@ impl Kademlia {
     ///
     /// # Errors
     /// [`Error::TooManyQueries`].
+    #[doc(alias("get_providers", "get_closest_peers", "find_peer"))]
     pub fn find(&mut self, now: Instant, target: Target, enough: usize) -> Result<QueryId, Error> {
         self.can_query().then_some(()).ok_or(Error::TooManyQueries)?;
         let (goal, key, max) = match target {
             Target::Peer(peer) => (Goal::Peer(peer), peer.into(), 1),
-            Target::Holders(key) => (Goal::Holders, key, MAX_HOLDERS),
+            Target::Holders(key) => (Goal::Providers, key, MAX_PROVIDERS),
             Target::Closest(key) => (Goal::Closest, key, K),
         };
         let query = self.start(now, Origin::Application, goal, key, enough.clamp(1, max));
@@ -105,6 +107,7 @@ impl Kademlia {
     ///
     /// # Errors
     /// A limit is reached. Nothing changes.
+    #[doc(alias = "start_providing")]
     pub fn provide(&mut self, now: Instant, key: Key) -> Result<QueryId, Error> {
         self.can_query().then_some(()).ok_or(Error::TooManyQueries)?;
         self.announce(now, &key)?;
@@ -116,6 +119,7 @@ impl Kademlia {
     ///
     /// # Errors
     /// [`Error::TooManyKeys`].
+    #[doc(alias = "start_providing")]
     pub fn announce(&mut self, now: Instant, key: &Key) -> Result<(), Error> {
         if !self.own_keys.contains(key) {
             (self.own_keys.len() < self.config.max_own_keys).then_some(()).ok_or(Error::TooManyKeys)?;
@@ -125,6 +129,7 @@ impl Kademlia {
     }
 
     /// Stops announcing `key`. The protocol cannot delete a record, so servers name this node for up to 48 more hours.
+    #[doc(alias = "stop_providing")]
     pub fn withdraw(&mut self, key: &Key) {
         self.own_keys.remove(key);
         self.queries.retain(|id, query| {
@@ -153,9 +158,9 @@ impl Kademlia {
         self.table.contacts()
     }
 
-    /// Number of pairs of a key and a holder that this node stores for others.
+    /// Number of pairs of a key and a provider that this node stores for others.
     pub fn records(&self) -> usize {
-        self.holders.len()
+        self.providers.len()
     }
 
     pub(super) fn running(&self, origin: Origin) -> usize {
@@ -208,9 +213,9 @@ impl Protocol for Kademlia {
         }
     }
 
-    fn handle_connected(&mut self, now: Instant, arrival: &Arrival) {
-        self.neighbours.insert(arrival.id, Neighbour::new(arrival));
-        self.update_neighbour(now, arrival.id, arrival.info.as_ref());
+    fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
+        self.neighbours.insert(connection_info.id, Neighbour::new(connection_info));
+        self.update_neighbour(now, connection_info.id, connection_info.info.as_ref());
     }
 
     fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {
@@ -223,23 +228,23 @@ impl Protocol for Kademlia {
     }
 
     fn poll_wish(&mut self) -> Option<Wish> {
-        self.wishes.pop_front()
+        self.commands.pop_front()
     }
 
     fn poll_event(&mut self) -> Option<Event> {
-        // The application may dial a holder as soon as it hears of it, so its address has to be in the book.
-        self.wishes.is_empty().then(|| self.events.pop_front())?
+        // The application may dial a provider as soon as it hears of it, so its address has to be in the book.
+        self.commands.is_empty().then(|| self.events.pop_front())?
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
         let refresh = self.refresh.due.filter(|_| self.running(Origin::Refresh) == 0);
         let renewal = self.own_keys.next_due().filter(|_| self.can_renew());
-        let own = [refresh, renewal, self.pending.next_deadline(), self.holders.next_expiry()];
+        let own = [refresh, renewal, self.pending.next_deadline(), self.providers.next_expiry()];
         self.queries.values().map(Query::deadline).chain(own).flatten().min()
     }
 
     fn handle_timeout(&mut self, now: Instant) {
-        self.holders.expire(now);
+        self.providers.expire(now);
         while let Some(open) = self.pending.pop_overdue(now) {
             // A server need neither answer an announcement nor close its stream.
             if let Purpose::Announce(query) = open.purpose {
@@ -252,23 +257,17 @@ impl Protocol for Kademlia {
 
 impl Exchange for Kademlia {
     fn poll_question(&mut self, now: Instant) -> Option<Question> {
-        self.next_question(now)
+        self.next_request(now)
     }
 
-    fn handle_answer(&mut self, now: Instant, id: u64, answer: Result<Bytes, Failure>) -> Result<(), Violation> {
-        let Some(open) = self.pending.remove(now, id, answer.is_ok()) else { return Ok(()) };
-        let verdict = self.handle_outcome(now, open, answer.as_deref().map_err(|failure| *failure));
+    fn handle_answer(&mut self, now: Instant, id: u64, response: Result<Bytes, Failure>) -> Result<(), Violation> {
+        let Some(open) = self.pending.remove(now, id, response.is_ok()) else { return Ok(()) };
+        let verdict = self.handle_outcome(now, open, response.as_deref().map_err(|failure| *failure));
         self.advance(now);
         verdict
     }
 
-    fn handle_question(
-        &mut self,
-        now: Instant,
-        from: &PeerId,
-        _: Inquiry,
-        question: Bytes,
-    ) -> Result<Reply, Violation> {
-        self.answer(now, *from, &question)
+    fn handle_question(&mut self, now: Instant, from: &PeerId, _: Inquiry, request: Bytes) -> Result<Reply, Violation> {
+        self.answer(now, *from, &request)
     }
 }

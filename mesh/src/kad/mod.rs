@@ -1,4 +1,4 @@
-//! Kademlia, the distributed hash table of libp2p: finds a peer by its id, and the holders of a key.
+//! Kademlia, the distributed hash table of libp2p: finds a peer by its id, and the providers of a key.
 //!
 //! [`Kademlia`] is an [`Exchange`](septa_core::machine::Exchange). It joins the network through any server to which its
 //! node connects. It stores no values.

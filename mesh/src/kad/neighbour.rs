@@ -26,14 +26,14 @@ pub(super) struct Neighbour {
 }
 
 impl Neighbour {
-    pub(super) fn new(arrival: &Arrival) -> Self {
-        let scope = Scope::of(&arrival.remote).unwrap_or(Scope::Global);
-        let dialed_at = (arrival.role == Role::Dialer).then(|| arrival.remote.clone());
+    pub(super) fn new(connection_info: &Arrival) -> Self {
+        let scope = Scope::of(&connection_info.remote).unwrap_or(Scope::Global);
+        let dialed_at = (connection_info.role == Role::Dialer).then(|| connection_info.remote.clone());
         Self {
-            contact: Contact::new(arrival.id, Vec::from_iter(dialed_at.clone()), scope),
-            point: Point::of(arrival.id.as_bytes()),
+            contact: Contact::new(connection_info.id, Vec::from_iter(dialed_at.clone()), scope),
+            point: Point::of(connection_info.id.as_bytes()),
             scope,
-            group: public_network(&arrival.remote),
+            group: public_network(&connection_info.remote),
             may_serve: true,
             dialed_at,
         }

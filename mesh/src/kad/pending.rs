@@ -1,4 +1,4 @@
-//! Open questions, and their soft deadlines.
+//! Open requests, and their soft deadlines.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -10,7 +10,7 @@ use septa_core::{Instant, PeerId};
 
 use super::QueryId;
 
-/// Time after which a question fails.
+/// Time after which a request fails.
 pub(super) const HARD_DEADLINE: Duration = Duration::from_secs(10);
 const MIN_SOFT_DEADLINE: Duration = Duration::from_millis(250);
 const MAX_SOFT_DEADLINE: Duration = Duration::from_secs(1);
@@ -42,7 +42,7 @@ pub(super) struct Pending {
     soft_deadlines: BTreeSet<(Instant, u64)>,
     overdue: BTreeSet<(PeerId, u64)>,
     round_trips: Times,
-    /// Those of questions that needed a dial, which takes several round trips itself.
+    /// Those of requests that needed a dial, which takes several round trips itself.
     first_contacts: Times,
 }
 
@@ -65,12 +65,12 @@ impl Pending {
         self.open.values()
     }
 
-    /// Whether the peer owes any answer beyond its soft deadline.
+    /// Whether the peer owes any response beyond its soft deadline.
     pub(super) fn is_slow(&self, peer: PeerId) -> bool {
         self.overdue.range((peer, 0)..=(peer, u64::MAX)).next().is_some()
     }
 
-    /// Returns the id of the new question.
+    /// Returns the id of the new request.
     pub(super) fn insert(&mut self, now: Instant, peer: PeerId, purpose: Purpose, needs_dial: bool) -> u64 {
         let dial = if needs_dial { self.first_contacts.median } else { Some(Duration::ZERO) };
         let soft_deadline = now.saturating_add(match (purpose, self.round_trips.median.zip(dial)) {
@@ -101,7 +101,7 @@ impl Pending {
         self.soft_deadlines.first().map(|(at, _)| *at)
     }
 
-    /// Returns a question that has reached its soft deadline. It stays open.
+    /// Returns a request that has reached its soft deadline. It stays open.
     pub(super) fn pop_overdue(&mut self, now: Instant) -> Option<Open> {
         self.next_deadline().filter(|at| *at <= now)?;
         let (_, id) = self.soft_deadlines.pop_first()?;

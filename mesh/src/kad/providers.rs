@@ -11,13 +11,13 @@ use septa_core::{Instant, PeerId, node::Prefix};
 use super::{Config, Contact, key::Point};
 
 const LIFETIME: Duration = Duration::from_secs(48 * 3600);
-/// Maximum number of a key's holders in one public IP group. Stops one network from taking all places.
+/// Maximum number of a key's providers in one public IP group. Stops one network from taking all places.
 const MAX_OF_GROUP: usize = 3;
 
 #[derive(Default, Debug)]
-pub(super) struct Holders {
+pub(super) struct Providers {
     by_key: BTreeMap<Point, Vec<Record>>,
-    /// Each holder's latest addresses, and the number of its records.
+    /// Each provider's latest addresses, and the number of its records.
     by_peer: BTreeMap<PeerId, (Contact, usize)>,
     by_expiry: BTreeSet<(Instant, Point, PeerId)>,
 }
@@ -29,7 +29,7 @@ struct Record {
     expires: Instant,
 }
 
-impl Holders {
+impl Providers {
     pub(super) fn len(&self) -> usize {
         self.by_expiry.len()
     }
@@ -43,8 +43,15 @@ impl Holders {
     }
 
     /// Stores or renews a record, if the limits allow.
-    pub(super) fn insert(&mut self, now: Instant, config: &Config, key: Point, holder: Contact, group: Option<Prefix>) {
-        let (peer, expires) = (holder.id, now.saturating_add(LIFETIME));
+    pub(super) fn insert(
+        &mut self,
+        now: Instant,
+        config: &Config,
+        key: Point,
+        provider: Contact,
+        group: Option<Prefix>,
+    ) {
+        let (peer, expires) = (provider.id, now.saturating_add(LIFETIME));
         // First, so that a full store still renews its records.
         if !(septa_core::mutant!("full-store-renews-nothing") && self.len() >= config.max_records) {
             self.remove(key, peer);
@@ -57,7 +64,7 @@ impl Holders {
             && (group.is_none() || others.iter().filter(|other| other.group == group).count() < MAX_OF_GROUP)
         {
             self.by_key.entry(key).or_insert_with(|| Vec::with_capacity(1)).push(Record { peer, group, expires });
-            self.by_peer.insert(peer, (holder, held.saturating_add(1)));
+            self.by_peer.insert(peer, (provider, held.saturating_add(1)));
             self.by_expiry.insert((expires, key, peer));
         }
     }

@@ -23,7 +23,7 @@ const QUORUM: usize = 15;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Goal {
     Peer(PeerId),
-    Holders,
+    Providers,
     Closest,
     Provide,
 }
@@ -84,7 +84,7 @@ impl Query {
         self.found.len() >= QUORUM
     }
 
-    /// The end of the lookup. An announcement ends with its questions.
+    /// The end of the lookup. An announcement ends with its requests.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let timeout = if self.lookup.is_empty() { FIRST_PEER_TIMEOUT } else { LOOKUP_TIMEOUT };
         self.announcement.is_none().then(|| self.started.saturating_add(timeout))
@@ -111,21 +111,22 @@ impl Query {
                 return None;
             }
             Goal::Closest => closest.iter().take(self.enough).for_each(|peer| self.report_candidate(peer, events)),
-            Goal::Peer(_) | Goal::Holders => {}
+            Goal::Peer(_) | Goal::Providers => {}
         }
         Some(has_converged)
     }
 
     fn has_converged(&self, pending: &Pending) -> bool {
-        let closest_know_holders =
-            || self.lookup.answered().take(BETA).any(|peer| peer.state == State::Answered { knows_holders: true });
-        let (width, min_answers) = match self.goal {
+        let closest_know_providers =
+            || self.lookup.answered().take(BETA).any(|peer| peer.state == State::Answered { knows_providers: true });
+        let (width, min_responses) = match self.goal {
             Goal::Closest | Goal::Provide => (self.enough.max(BETA), BETA),
-            Goal::Holders if septa_core::mutant!("three-closest-believed") || closest_know_holders() => (BETA, 1),
-            Goal::Holders if !self.found.is_empty() => (K, 1),
-            // A few censors next to the key must not hide it. In a small network, a slow peer may be the only one to know.
-            Goal::Holders | Goal::Peer(_) => (K, K),
+            Goal::Providers if septa_core::mutant!("three-closest-believed") || closest_know_providers() => (BETA, 1),
+            Goal::Providers if !self.found.is_empty() => (K, 1),
+            // A few censors next to the key must not hide it. In a small network, a slow peer may be the only one to
+            // know.
+            Goal::Providers | Goal::Peer(_) => (K, K),
         };
-        !self.lookup.is_empty() && self.lookup.has_converged(pending, width, min_answers)
+        !self.lookup.is_empty() && self.lookup.has_converged(pending, width, min_responses)
     }
 }

@@ -16,36 +16,36 @@ use super::{
 use crate::sample::shuffled;
 
 impl Kademlia {
-    pub(crate) fn answer(&mut self, now: Instant, from: PeerId, question: &[u8]) -> Result<Reply, Violation> {
-        let Message { kind, key, holders, .. } = wire::decode(question, self.scope_of(&from))?;
-        self.holders.expire(now);
+    pub(crate) fn answer(&mut self, now: Instant, from: PeerId, request: &[u8]) -> Result<Reply, Violation> {
+        let Message { kind, key, providers, .. } = wire::decode(request, self.scope_of(&from))?;
+        self.providers.expire(now);
         // A server that was silent for a while gets its place back this way.
         if self.neighbours.contains_key(&from) {
             self.unprobed.insert(from);
         }
         match kind {
-            // Without the record, the answer to PUT_VALUE is a refusal.
+            // Without the record, the response to PUT_VALUE is a refusal.
             Kind::Ping | Kind::PutValue => Ok(Reply::Now(wire::encode_bare(kind, &[]))),
             _ if key.is_empty() => Err(Violation),
-            // go-libp2p would take an echo for the answer to its next question.
+            // go-libp2p would take an echo for the response to its next request.
             Kind::AddProvider => {
-                self.store(now, from, key, holders);
+                self.store(now, from, key, providers);
                 Ok(Reply::Never)
             }
             Kind::FindNode | Kind::GetValue | Kind::GetProviders => Ok(Reply::Now(self.name_peers(from, kind, key))),
         }
     }
 
-    fn store(&mut self, now: Instant, from: PeerId, key: &[u8], holders: Vec<Contact>) {
+    fn store(&mut self, now: Instant, from: PeerId, key: &[u8], providers: Vec<Contact>) {
         // Records are unsigned, so a peer can only speak for itself.
-        if let Some(holder) =
-            holders.into_iter().find(|holder| holder.id == from || septa_core::mutant!("holder-spoofed"))
+        if let Some(provider) =
+            providers.into_iter().find(|provider| provider.id == from || septa_core::mutant!("holder-spoofed"))
             && let Some(neighbour) = self.neighbours.get(&from)
             && key.len() <= Key::MAX_LEN
         {
             // rust-libp2p sends no address until one is confirmed as external.
-            let holder = if holder.addrs.is_empty() { neighbour.contact.clone() } else { holder };
-            self.holders.insert(now, &self.config, Point::of(key), holder, neighbour.group);
+            let provider = if provider.addrs.is_empty() { neighbour.contact.clone() } else { provider };
+            self.providers.insert(now, &self.config, Point::of(key), provider, neighbour.group);
         }
     }
 
@@ -54,7 +54,7 @@ impl Kademlia {
         // A client is in no table. It is found through the servers that it is connected to, or has announced a key to.
         let target = PeerId::from_bytes(key).ok().filter(|_| kind == Kind::FindNode).and_then(|peer| {
             let connected = self.neighbours.get(&peer).map(|neighbour| &neighbour.contact);
-            connected.into_iter().chain(self.holders.contact(&peer)).find(|contact| !contact.addrs.is_empty())
+            connected.into_iter().chain(self.providers.contact(&peer)).find(|contact| !contact.addrs.is_empty())
         });
         let mut closer = Vec::from_iter(self.table.closest(point, K + 1));
         if let Some(target) = target.filter(|target| closer.first().is_none_or(|first| first.id != target.id)) {
@@ -62,11 +62,11 @@ impl Kademlia {
         }
         closer.retain(|contact| contact.id != asker);
         closer.truncate(K);
-        let mut holders = Vec::new();
+        let mut providers = Vec::new();
         if kind == Kind::GetProviders {
             let own = Key::new(key).is_ok_and(|key| self.own_keys.contains(&key)).then_some(&self.local);
-            holders.extend(shuffled(self.holders.of(point).chain(own).collect(), &mut self.rng).take(K));
+            providers.extend(shuffled(self.providers.of(point).chain(own).collect(), &mut self.rng).take(K));
         }
-        wire::encode(kind, &[], &closer, &holders, self.scope_of(&asker))
+        wire::encode(kind, &[], &closer, &providers, self.scope_of(&asker))
     }
 }

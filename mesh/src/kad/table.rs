@@ -10,7 +10,8 @@ use super::{
     neighbour::Neighbour,
 };
 
-/// The size of a bucket and of an answer, and the number of servers that store a key's holders.
+/// The size of a bucket and of a response, and the number of servers that store a key's providers.
+#[doc(alias("K_VALUE", "replication_factor"))]
 pub const K: usize = 20;
 /// Maximum number of peers of one public IP group in the table. Ids are free, but networks are not.
 const MAX_OF_GROUP: usize = 3;

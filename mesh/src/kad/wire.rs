@@ -16,10 +16,10 @@ use super::{Contact, contact::reaches};
 pub(super) const MAX_RECEIVED_LEN: usize = 256 * 1024;
 /// Maximum length of a sent message. rust-libp2p reads 16 KiB.
 pub(crate) const MAX_SENT_LEN: usize = 15 * 1024;
-/// Maximum number of closer peers read from a message. Bounds the work for an answer with thousands.
+/// Maximum number of closer peers read from a message. Bounds the work for a response with thousands.
 pub(crate) const MAX_CLOSER: usize = 40;
-/// Maximum number of holders read from a message, or found by a search. Stops a liar from filling the address book.
-pub(crate) const MAX_HOLDERS: usize = 100;
+/// Maximum number of providers read from a message, or found by a search. Stops a liar from filling the address book.
+pub(crate) const MAX_PROVIDERS: usize = 100;
 /// Maximum length of a peer's entry, as in go-libp2p. A longer one is skipped.
 const MAX_PEER_LEN: usize = 8 * 1024;
 /// Upper bound for the tag and the length of a field.
@@ -28,7 +28,7 @@ const FIELD_OVERHEAD: usize = 3;
 const TYPE: u32 = 1;
 const KEY: u32 = 2;
 const CLOSER: u32 = 8;
-const HOLDER: u32 = 9;
+const PROVIDER: u32 = 9;
 const PEER_ID: u32 = 1;
 const PEER_ADDR: u32 = 2;
 
@@ -47,26 +47,26 @@ impl Kind {
         [Self::PutValue, Self::GetValue, Self::AddProvider, Self::GetProviders, Self::FindNode, Self::Ping];
 }
 
-/// A question or an answer.
+/// A request or a response.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) struct Message<'a> {
     pub(crate) kind: Kind,
     pub(crate) key: &'a [u8],
     pub(crate) closer: Vec<Contact>,
-    pub(crate) holders: Vec<Contact>,
+    pub(crate) providers: Vec<Contact>,
 }
 
 /// Decodes a message from a peer of `scope`.
 ///
 /// Invalid peers and addresses are skipped: an honest server passes on what others have told it.
 pub(crate) fn decode(bytes: &[u8], scope: Scope) -> Result<Message<'_>, Violation> {
-    let (mut kind, mut key, mut closer, mut holders) = (0, [].as_slice(), Vec::new(), Vec::new());
+    let (mut kind, mut key, mut closer, mut providers) = (0, [].as_slice(), Vec::new(), Vec::new());
     let read = Reader::new(bytes).try_for_each(|field| {
         match field? {
             (TYPE, value) => kind = value.uint64()?,
             (KEY, value) => key = value.bytes()?,
             (CLOSER, value) if closer.len() < MAX_CLOSER => closer.push(value.bytes()?),
-            (HOLDER, value) if holders.len() < MAX_HOLDERS => holders.push(value.bytes()?),
+            (PROVIDER, value) if providers.len() < MAX_PROVIDERS => providers.push(value.bytes()?),
             _ => {}
         }
         Ok(())
@@ -74,7 +74,7 @@ pub(crate) fn decode(bytes: &[u8], scope: Scope) -> Result<Message<'_>, Violatio
     read.map_err(|_: protobuf::Error| Violation)?;
     let kind = Kind::ALL.into_iter().find(|known| *known as u64 == kind).ok_or(Violation)?;
     let contacts = |entries: Vec<&[u8]>| entries.into_iter().filter_map(|entry| decode_peer(entry, scope)).collect();
-    Ok(Message { kind, key, closer: contacts(closer), holders: contacts(holders) })
+    Ok(Message { kind, key, closer: contacts(closer), providers: contacts(providers) })
 }
 
 fn decode_peer(entry: &[u8], scope: Scope) -> Option<Contact> {
@@ -100,15 +100,15 @@ pub(crate) fn encode_bare(kind: Kind, key: &[u8]) -> Bytes {
 /// Encodes a message to a peer of `scope`.
 ///
 /// Each contact gets an equal share of [`MAX_SENT_LEN`], so that one with long addresses displaces no other.
-pub(crate) fn encode(kind: Kind, key: &[u8], closer: &[&Contact], holders: &[&Contact], scope: Scope) -> Bytes {
+pub(crate) fn encode(kind: Kind, key: &[u8], closer: &[&Contact], providers: &[&Contact], scope: Scope) -> Bytes {
     let (mut message, mut entry) = (Vec::new(), Vec::new());
     Writer::new(&mut message).uint64(TYPE, kind as u64);
     if !key.is_empty() {
         Writer::new(&mut message).bytes(KEY, key);
     }
-    let share = MAX_SENT_LEN.saturating_sub(message.len()).checked_div(closer.len().saturating_add(holders.len()));
+    let share = MAX_SENT_LEN.saturating_sub(message.len()).checked_div(closer.len().saturating_add(providers.len()));
     let max_len = share.unwrap_or(0).saturating_sub(FIELD_OVERHEAD);
-    for (field, contacts) in [(CLOSER, closer), (HOLDER, holders)] {
+    for (field, contacts) in [(CLOSER, closer), (PROVIDER, providers)] {
         for contact in contacts {
             entry.clear();
             Writer::new(&mut entry).bytes(PEER_ID, contact.id.as_bytes());

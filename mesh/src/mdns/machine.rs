@@ -82,7 +82,8 @@ impl Mdns {
         self.peers.handle_dialed(now, addr);
     }
 
-    /// Returns the next packet to send to the group of an interface. Report the result to [`handle_io`](Self::handle_io).
+    /// Returns the next packet to send to the group of an interface. Report the result to
+    /// [`handle_io`](Self::handle_io).
     pub fn poll_packet(&mut self, now: Instant) -> Option<(Interface, Vec<u8>)> {
         let mut links = self.links.iter_mut();
         links.find_map(|(interface, link)| Some((*interface, link.poll_packet(now, self.local, &mut self.rng)?)))

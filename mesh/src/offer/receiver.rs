@@ -15,11 +15,11 @@ use septa_core::{
 
 use super::wire::{self, Offer, PROTOCOL, Report, Stage};
 
-/// Time between two questions to a peer.
+/// Time between two requests to a peer.
 const TICK: Duration = Duration::from_millis(200);
-/// Time between two questions to a lost sender, each of which dials it.
+/// Time between two requests to a lost sender, each of which dials it.
 const REDIAL: Duration = Duration::from_secs(1);
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Settings of a [`Receiver`].
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -27,7 +27,9 @@ pub struct Config {
     /// Time for finding the sender. A given address is awaited for longer. Raising it delays the report of a wrong
     /// code. Default: 4 s.
     pub search: Duration,
-    /// Time without an answer or a byte after which the sender has left. Raising it bridges longer cuts. Default: 30 s.
+    /// Time without a response or a byte after which the sender has left. Raising it bridges longer cuts.
+    /// Default: 30 s.
+    #[doc(alias = "timeout")]
     pub patience: Duration,
 }
 
@@ -50,7 +52,7 @@ pub enum SenderError {
     /// This peer is at the given address, and has no offer for this code.
     #[error("the peer at that address offers nothing")]
     NoOffer(PeerId),
-    /// The [patience](Config::patience) has run out.
+    /// The [timeout](Config::patience) has run out.
     #[error("the sender has left, or the network is down")]
     Lost,
     /// See [`Stage::Withdrawn`].
@@ -73,7 +75,7 @@ pub struct Receiver {
     candidates: BTreeSet<PeerId>,
     /// Candidates to ask now.
     due: BTreeSet<PeerId>,
-    /// At most one question for each peer.
+    /// At most one request for each peer.
     asked: BTreeMap<u64, (PeerId, Report)>,
     next_id: u64,
     offer: Option<(PeerId, Offer)>,
@@ -121,7 +123,7 @@ impl Receiver {
         self.offer.as_ref()
     }
 
-    /// Whether a question to the sender has failed since its last sign of life.
+    /// Whether a request to the sender has failed since its last sign of life.
     pub fn is_cut(&self) -> bool {
         self.is_cut
     }
@@ -134,7 +136,7 @@ impl Receiver {
     /// Sets the number of bytes that this end has, and how many of them an earlier attempt has left.
     pub fn set_progress(&mut self, done: u64, resumed: u64) {
         self.report = Report::Has(done);
-        // New bytes are a sign of life: on a slow link, answers wait behind them.
+        // New bytes are a sign of life: on a slow link, responses wait behind them.
         if mem::replace(&mut self.fetched, done.saturating_sub(resumed)) < self.fetched {
             (self.silence, self.is_cut) = (Duration::ZERO, false);
         }
@@ -183,15 +185,15 @@ impl Exchange for Receiver {
             if self.candidates.contains(&to) && self.asked.values().all(|(peer, _)| *peer != to) {
                 self.next_id = id.wrapping_add(1);
                 self.asked.insert(id, (to, self.report));
-                return Some(Question { id, to, body: self.report.encode(), timeout: ANSWER_TIMEOUT });
+                return Some(Question { id, to, body: self.report.encode(), timeout: RESPONSE_TIMEOUT });
             }
         }
         None
     }
 
-    fn handle_answer(&mut self, _: Instant, id: u64, answer: Result<Bytes, Failure>) -> Result<(), Violation> {
+    fn handle_answer(&mut self, _: Instant, id: u64, response: Result<Bytes, Failure>) -> Result<(), Violation> {
         let Some((peer, report)) = self.asked.remove(&id) else { return Ok(()) };
-        match answer.map(|answer| Offer::decode(&answer)) {
+        match response.map(|response| Offer::decode(&response)) {
             _ if self.outcome.is_some() || !self.candidates.contains(&peer) => {}
             _ if report == Report::Saved => self.outcome = Some(Ok(())),
             Ok(Some(offer)) => self.handle_offer(peer, offer),
@@ -234,10 +236,10 @@ impl Protocol for Receiver {
         wire::limits()
     }
 
-    fn handle_connected(&mut self, _: Instant, arrival: &Arrival) {
-        if self.offer.as_ref().is_none_or(|(sender, _)| *sender == arrival.id) {
-            self.candidates.insert(arrival.id);
-            self.due.insert(arrival.id);
+    fn handle_connected(&mut self, _: Instant, connection_info: &Arrival) {
+        if self.offer.as_ref().is_none_or(|(sender, _)| *sender == connection_info.id) {
+            self.candidates.insert(connection_info.id);
+            self.due.insert(connection_info.id);
         }
     }
 
@@ -260,9 +262,9 @@ impl Protocol for Receiver {
 
     fn poll_wish(&mut self) -> Option<Wish> {
         let Address::Given(addr) = &self.address else { return None };
-        let wish = Wish::Dial { addr: addr.clone(), scope: Scope::Machine };
+        let command = Wish::Dial { addr: addr.clone(), scope: Scope::Machine };
         self.address = Address::Dialing;
-        Some(wish)
+        Some(command)
     }
 
     fn poll_timeout(&self) -> Option<Instant> {

@@ -47,7 +47,7 @@ pub enum Outcome {
 struct Entry {
     done: u64,
     is_connected: bool,
-    /// Ticks since its last question.
+    /// Ticks since its last request.
     silence: u8,
 }
 
@@ -69,7 +69,7 @@ impl Sender {
         &self.offer
     }
 
-    /// Sets the stage, which each receiver learns with its next question.
+    /// Sets the stage, which each receiver learns with its next request.
     pub fn set_stage(&mut self, stage: Stage) {
         self.offer.stage = stage;
     }
@@ -115,8 +115,8 @@ impl Exchange for Sender {
         Ok(())
     }
 
-    fn handle_question(&mut self, _: Instant, from: &PeerId, _: Inquiry, question: Bytes) -> Result<Reply, Violation> {
-        let report = Report::decode(&question).ok_or(Violation)?;
+    fn handle_question(&mut self, _: Instant, from: &PeerId, _: Inquiry, request: Bytes) -> Result<Reply, Violation> {
+        let report = Report::decode(&request).ok_or(Violation)?;
         if self.receivers.remove(from).is_none() && (self.expiry.is_none() || self.receivers.len() >= MAX_RECEIVERS) {
             return Ok(Reply::Never);
         }
@@ -146,8 +146,8 @@ impl Protocol for Sender {
         Priority::High
     }
 
-    fn handle_connected(&mut self, _: Instant, arrival: &Arrival) {
-        self.receivers.entry(arrival.id).and_modify(|entry| entry.is_connected = true);
+    fn handle_connected(&mut self, _: Instant, connection_info: &Arrival) {
+        self.receivers.entry(connection_info.id).and_modify(|entry| entry.is_connected = true);
     }
 
     fn handle_disconnected(&mut self, _: Instant, peer: &PeerId) {

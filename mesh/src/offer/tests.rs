@@ -27,14 +27,14 @@ fn receiver(address: Option<Multiaddr>) -> Receiver {
     receiver
 }
 
-/// Lets time pass in which peer 1 gives this answer, and peer 0 is a stranger.
-fn run(receiver: &mut Receiver, seconds: u64, answer: Result<Bytes, Failure>) -> Option<Result<(), SenderError>> {
+/// Lets time pass in which peer 1 gives this response, and peer 0 is a stranger.
+fn run(receiver: &mut Receiver, seconds: u64, response: Result<Bytes, Failure>) -> Option<Result<(), SenderError>> {
     let end = receiver.poll_timeout().unwrap().saturating_add(Duration::from_secs(seconds));
     while let Some(now) = receiver.poll_timeout().filter(|now| *now < end) {
         receiver.handle_timeout(now);
-        while let Some(question) = receiver.poll_question(now) {
-            let answer = if question.to == peer_id(1) { answer.clone() } else { Err(Failure::Unsupported) };
-            let _ = receiver.handle_answer(now, question.id, answer);
+        while let Some(request) = receiver.poll_question(now) {
+            let response = if request.to == peer_id(1) { response.clone() } else { Err(Failure::Unsupported) };
+            let _ = receiver.handle_answer(now, request.id, response);
         }
     }
     receiver.outcome().cloned()
@@ -88,8 +88,8 @@ fn the_key_is_the_one_that_pythons_hashlib_derives() {
 fn a_sender_cannot_name_a_path_or_an_impossible_size() {
     let huge = offer("a", Stage::Ready { id: ContentId::of(b""), size: MAX_SIZE + 1 });
     let names = ["", "..", "../a", "/a", "a\\b", "C:a", "a\u{1b}[2J", "nul"].map(|name| offer(name, READY));
-    for answer in names.into_iter().chain([huge, Bytes::new(), offer("a", READY).slice(..40)]) {
-        assert_eq!(run(&mut receiver(None), 1, Ok(answer)), Some(Err(SenderError::Invalid)));
+    for response in names.into_iter().chain([huge, Bytes::new(), offer("a", READY).slice(..40)]) {
+        assert_eq!(run(&mut receiver(None), 1, Ok(response)), Some(Err(SenderError::Invalid)));
     }
 }
 

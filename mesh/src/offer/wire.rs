@@ -1,4 +1,4 @@
-//! The receiver's question and the sender's answer. Each begins with its kind; numbers have 8 bytes, big-endian.
+//! The receiver's request and the sender's response. Each begins with its kind; numbers have 8 bytes, big-endian.
 
 use alloc::string::String;
 
@@ -49,7 +49,7 @@ pub enum Stage {
     Changed,
 }
 
-/// The question of a receiver.
+/// The request of a receiver.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Report {
     /// It has this many bytes.

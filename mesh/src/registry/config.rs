@@ -19,6 +19,7 @@ pub struct Config {
     pub compare_interval: Duration,
     /// Time that a neighbour has for a small index before another one is asked, too. Each 64 KiB add a second.
     /// Raising it lets a silent peer delay news for longer. Default: 2 s.
+    #[doc(alias = "timeout")]
     pub patience: Duration,
     /// Maximum length of all releases and yanks remembered of one key, including those that have left its index.
     /// Further ones are refused. Stops a publisher from filling memory by replacing its index. Default: 32 MiB.

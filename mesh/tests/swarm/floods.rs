@@ -24,7 +24,7 @@ const FLOODERS: usize = 2;
 const ENTRIES: u64 = 1000;
 const KIB: usize = 1024;
 
-/// A flooder that does not read makes the victim's answers pile up.
+/// A flooder that does not read makes the victim's responses pile up.
 struct Flooder {
     reads: bool,
 }

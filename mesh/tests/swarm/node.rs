@@ -89,8 +89,8 @@ impl Protocol for Node {
         either!(self.limits())
     }
 
-    fn handle_connected(&mut self, now: Instant, arrival: &Arrival) {
-        either!(self.handle_connected(now, arrival));
+    fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
+        either!(self.handle_connected(now, connection_info));
     }
 
     fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
@@ -109,8 +109,8 @@ impl Protocol for Node {
 }
 
 impl Machine for Node {
-    fn handle_peer(&mut self, now: Instant, peer: Peer, protocol: &ProtocolId, arrival: &Arrival) {
-        either!(self.handle_peer(now, peer, protocol, arrival));
+    fn handle_peer(&mut self, now: Instant, peer: Peer, protocol: &ProtocolId, connection_info: &Arrival) {
+        either!(self.handle_peer(now, peer, protocol, connection_info));
     }
 
     fn handle_reopened(&mut self, now: Instant, peer: Peer) {

@@ -34,7 +34,7 @@ impl Punches {
         if self.is_enabled {
             self.upgrades.insert(peer, Upgrade::new(cx, peer, role, circuit));
         } else {
-            cx.wishes.push_back(Wish::StayRelayed(peer));
+            cx.commands.push_back(Wish::StayRelayed(peer));
         }
     }
 

@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// How long the first try can wait: for the peer, for a place, or for the relay's observation.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// Time for the messages of one try.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The addresses are dialed for this many round trips of the circuit. A punch that works takes about one.
@@ -74,7 +74,7 @@ impl Upgrade {
             role,
             circuit,
             state: State::Idle,
-            deadline: cx.after(PATIENCE),
+            deadline: cx.after(TIMEOUT),
             tries: 0,
             window: WINDOW.0,
             addrs: Vec::new(),
@@ -110,9 +110,10 @@ impl Upgrade {
         let punches = cx.peers.get(&self.peer).and_then(|link| Some(link.claims.as_ref()?.punches));
         // go-libp2p serves the protocol only up to 5 s after its relay has observed it, and then says so in identify.
         if punches == Some(true) && core::mem::take(&mut self.was_unsupported) {
-            (self.tries, self.is_given_up, self.deadline) = (1, false, cx.after(PATIENCE));
+            (self.tries, self.is_given_up, self.deadline) = (1, false, cx.after(TIMEOUT));
         }
-        // A peer that punches takes every socket from this node for one of the punch, so the first try goes alone.
+        // During a hole punch, the peer takes any TCP connection from this node for the punched one. So if the peer
+        // supports DCUtR, an ordinary dial of its public addresses waits until the first try is over.
         if punches.is_some_and(|punches| !punches || self.tries > 0 || self.is_given_up) && has_room {
             self.dial_plainly(cx, own);
         }
@@ -138,7 +139,7 @@ impl Upgrade {
         if !core::mem::replace(&mut self.has_dialed_plainly, true) {
             let addrs = self.admit(own, public).into_iter().map(Multiaddr::from_socket_addr);
             let addrs = addrs.filter_map(|addr| addr.with_peer(self.peer).ok());
-            cx.wishes.extend(addrs.map(|addr| Wish::Dial { addr, scope: Scope::Global }));
+            cx.commands.extend(addrs.map(|addr| Wish::Dial { addr, scope: Scope::Global }));
         }
     }
 
@@ -168,7 +169,7 @@ impl Upgrade {
             }
             (State::Reading(key), Message::Connect(addrs)) => {
                 self.addrs = self.admit(own, addrs);
-                self.wish_punch(cx, own, Duration::ZERO);
+                self.request_punch(cx, own, Duration::ZERO);
                 self.enter(cx, State::Answering(key), Duration::ZERO);
             }
             (State::AwaitingSync(key, sent), Message::Sync) => {
@@ -235,9 +236,9 @@ impl Upgrade {
         relay.map_or((own.shared_port(), Vec::new()), |relay| own.for_punch(relay, self.circuit.scope))
     }
 
-    fn wish_punch(&self, cx: &mut Context, own: &Addresses, window: Duration) {
+    fn request_punch(&self, cx: &mut Context, own: &Addresses, window: Duration) {
         let (port, _) = self.own_addrs(cx, own);
-        cx.wishes.push_back(Wish::Punch(Punch {
+        cx.commands.push_back(Wish::Punch(Punch {
             peer: self.peer,
             addrs: self.addrs.clone(),
             role: self.role,
@@ -247,14 +248,14 @@ impl Upgrade {
     }
 
     fn punch(&mut self, cx: &mut Context, own: &Addresses) {
-        self.wish_punch(cx, own, self.window);
+        self.request_punch(cx, own, self.window);
         self.enter(cx, State::Punching, self.window);
     }
 
     fn end_try(&mut self, cx: &mut Context, own: &Addresses) {
         // Behind a symmetric NAT, only a port that is open anyway can be reached, and timing does not matter for that.
         let is_last = self.tries >= MAX_TRIES || (self.role == Role::Listener && own.is_symmetric());
-        self.enter(cx, State::Idle, if self.role == Role::Listener { PATIENCE } else { self.window });
+        self.enter(cx, State::Idle, if self.role == Role::Listener { TIMEOUT } else { self.window });
         if is_last {
             self.tries = MAX_TRIES;
             let claims = cx.peers.get(&self.peer).and_then(|link| link.claims.as_ref());
@@ -267,7 +268,7 @@ impl Upgrade {
     fn give_up(&mut self, cx: &mut Context) {
         self.deadline = Instant::NEVER;
         if !core::mem::replace(&mut self.is_given_up, true) {
-            cx.wishes.push_back(Wish::StayRelayed(self.peer));
+            cx.commands.push_back(Wish::StayRelayed(self.peer));
         }
     }
 }

@@ -143,13 +143,14 @@ impl Protocol for Nat {
         }
     }
 
-    fn handle_connected(&mut self, now: Instant, arrival: &Arrival) {
+    fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
         self.advance(now);
-        let peer = arrival.id;
-        if (arrival.role, arrival.path) == (Role::Dialer, Path::Direct) && !self.addresses.is_observed() {
+        let peer = connection_info.id;
+        if (connection_info.role, connection_info.path) == (Role::Dialer, Path::Direct) && !self.addresses.is_observed()
+        {
             self.observation_due.get_or_insert(self.cx.after(IDENTIFY_TIMEOUT));
         }
-        self.cx.peers.insert(peer, PeerLink::new(arrival));
+        self.cx.peers.insert(peer, PeerLink::new(connection_info));
         self.handle_link(peer, true);
         self.circuits.handle_connected(&peer);
         self.punches.handle_connected(&mut self.cx, peer);
@@ -182,7 +183,7 @@ impl Protocol for Nat {
     }
 
     fn poll_wish(&mut self) -> Option<Wish> {
-        self.cx.wishes.pop_front()
+        self.cx.commands.pop_front()
     }
 
     fn poll_event(&mut self) -> Option<Event> {

@@ -27,6 +27,7 @@ use crate::{
 /// Run it on a [`Carrier`](septa_core::machine::Carrier), tell it the node's [listeners](Self::set_listeners), pass it
 /// the node's [dials of circuits](Self::dial), and carry out its [events](crate::Event).
 #[derive(Debug)]
+#[doc(alias("autonat", "dcutr", "circuit relay", "hole punching"))]
 pub struct Nat {
     cx: Context,
     served: Vec<ProtocolId>,
@@ -68,14 +69,14 @@ impl Nat {
     ) -> Result<Self, InvalidRelay> {
         config.validate()?;
         let mut rng = seed.public_stream();
-        let (addresses, (peers, streams, wishes, events)) =
+        let (addresses, (peers, streams, commands, events)) =
             (Addresses::new(&config.announce, rng.next_u64()), Default::default());
         let mut served = Vec::from([DIAL_BACK]);
         served.extend(config.relays.as_ref().map(|_| STOP));
         served.extend(config.hole_punching.then_some(DCUTR));
         served.extend(config.serve_relay.iter().flat_map(|_| [HOP, DIAL_REQUEST]));
         Ok(Self {
-            cx: Context { local, now, calendar: (now, unix_time), peers, streams, wishes, events, rng },
+            cx: Context { local, now, calendar: (now, unix_time), peers, streams, commands, events, rng },
             served,
             max_circuits: config.serve_relay.as_ref().map_or(0, |relay| relay.max_circuits),
             addresses,
@@ -199,17 +200,17 @@ impl Nat {
         (self.cx.now, self.is_dirty) = (self.cx.now.max(now), true);
     }
 
-    /// Queues the changes of the pins before all other wishes, because a relay must be pinned when it is dialed.
+    /// Queues the changes of the pins before all other commands, because a relay must be pinned when it is dialed.
     fn update_pins(&mut self) {
         let (port, served) =
             (self.addresses.shared_port(), self.servers.iter().flat_map(|servers| servers.relay.in_use()));
         let in_use = self.reservations.in_use().chain(self.circuits.in_use()).chain(served);
         let pins: BTreeMap<PeerId, u16> = in_use.map(|peer| (peer, port)).collect();
         for peer in self.pins.keys().filter(|peer| !pins.contains_key(peer)) {
-            self.cx.wishes.push_back(Wish::Pin(*peer, None));
+            self.cx.commands.push_back(Wish::Pin(*peer, None));
         }
         for (peer, port) in pins.iter().filter(|(peer, port)| self.pins.get(peer) != Some(port)) {
-            self.cx.wishes.push_front(Wish::Pin(*peer, Some(*port)));
+            self.cx.commands.push_front(Wish::Pin(*peer, Some(*port)));
         }
         self.pins = pins;
     }

@@ -135,7 +135,7 @@ impl Circuits {
                 }
                 State::New => {
                     request.state = State::Dialing;
-                    cx.wishes.push_back(Wish::Dial { addr: request.relay_addr.clone(), scope: request.scope });
+                    cx.commands.push_back(Wish::Dial { addr: request.relay_addr.clone(), scope: request.scope });
                 }
                 State::Arriving { until } if until <= cx.now => {
                     cx.events.push_back(Event::DialFailed { attempt: *attempt, why: RelayError::Lost });

@@ -108,7 +108,7 @@ impl Relay {
             self.fail(cx, RelayError::Lost);
         } else {
             self.state = State::Dialing;
-            cx.wishes.extend(self.addrs.first().map(|addr| Wish::Dial { addr: addr.clone(), scope: Scope::Machine }));
+            cx.commands.extend(self.addrs.first().map(|addr| Wish::Dial { addr: addr.clone(), scope: Scope::Machine }));
         }
     }
 

@@ -59,6 +59,7 @@ pub struct Reservation {
 
 /// The content of a STATUS message of the hop protocol.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[doc(alias = "Response")]
 pub struct Answer {
     /// The result.
     pub status: Status,

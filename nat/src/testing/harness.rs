@@ -62,7 +62,7 @@ pub(crate) struct Harness {
     pub(crate) opened: Vec<DialogueId>,
     /// The streams that were handed over, and that no event has named yet.
     pub(crate) unclaimed: BTreeSet<DialogueId>,
-    pub(crate) wishes: Vec<Wish>,
+    pub(crate) commands: Vec<Wish>,
     pub(crate) pins: BTreeMap<PeerId, u16>,
     /// The events other than announcements.
     pub(crate) events: Vec<Event>,
@@ -80,7 +80,7 @@ impl Harness {
             streams: BTreeMap::new(),
             opened: Vec::new(),
             unclaimed: BTreeSet::new(),
-            wishes: Vec::new(),
+            commands: Vec::new(),
             pins: BTreeMap::new(),
             events: Vec::new(),
             announced: Announcement::default(),
@@ -237,15 +237,15 @@ impl Harness {
     }
 
     fn take_output(&mut self) {
-        while let Some(wish) = self.nat.poll_wish() {
-            match wish {
+        while let Some(command) = self.nat.poll_wish() {
+            match command {
                 Wish::Pin(peer, Some(port)) => {
                     assert_ne!(self.pins.insert(peer, port), Some(port), "a pin is repeated")
                 }
                 Wish::Pin(peer, None) => assert!(self.pins.remove(&peer).is_some(), "the peer was not pinned"),
                 _ => {}
             }
-            self.wishes.push(wish);
+            self.commands.push(command);
         }
         while let Some(event) = self.nat.poll_event() {
             let named = match &event {

@@ -64,7 +64,7 @@ fn a_dial_connects_to_the_relay_asks_it_and_hands_the_stream_over() {
     let mut node = node(Config::default());
     let attempt = dial(&mut node, 1, false);
     assert!(node.nat.is_dialing(attempt) && node.pins.contains_key(&peer_id(1)));
-    assert_eq!(node.take_wishes(), [Wish::Dial { addr: relay_addr(1), scope: Scope::Global }]);
+    assert_eq!(node.take_commands(), [Wish::Dial { addr: relay_addr(1), scope: Scope::Global }]);
     node.end_dial(relay_addr(1), true);
     node.connect(&Remote::dialed(1));
     let stream = only(node.take_opened());

@@ -42,7 +42,7 @@ fn only_the_protocols_of_the_enabled_parts_are_served() {
 }
 
 #[test]
-fn a_node_without_relays_or_peers_has_no_timer_and_no_wish() {
+fn a_node_without_relays_or_peers_has_no_timer_and_no_command() {
     let idle = node(Config::default());
-    assert_eq!((idle.nat.poll_timeout(), idle.wishes, idle.events), (None, vec![], vec![]));
+    assert_eq!((idle.nat.poll_timeout(), idle.commands, idle.events), (None, vec![], vec![]));
 }

@@ -109,9 +109,9 @@ impl Harness {
         mem::take(&mut self.events)
     }
 
-    /// Takes the wishes other than pins.
-    fn take_wishes(&mut self) -> Vec<Wish> {
-        self.wishes.drain(..).filter(|wish| !matches!(wish, Wish::Pin(..))).collect()
+    /// Takes the commands other than pins.
+    fn take_commands(&mut self) -> Vec<Wish> {
+        self.commands.drain(..).filter(|command| !matches!(command, Wish::Pin(..))).collect()
     }
 
     fn state(&self, id: DialogueId) -> State {

@@ -46,7 +46,7 @@ fn relayed(role: Role, scope: Scope) -> Harness {
 fn try_with(node: &mut Harness, addrs: impl IntoIterator<Item = SocketAddr>) -> Vec<SocketAddr> {
     let stream = only(node.take_opened());
     node.send(stream, Message::Connect(addrs.into_iter().collect()).encode());
-    let Wish::Punch(punch) = only(node.take_wishes()) else { panic!("no punch") };
+    let Wish::Punch(punch) = only(node.take_commands()) else { panic!("no punch") };
     node.pass(WINDOW);
     punch.addrs
 }
@@ -69,9 +69,9 @@ fn the_listener_dials_half_a_round_trip_after_sync_and_for_four_of_them() {
         node.send(stream, Message::Connect(vec![public_addr(FAR)]).encode());
         assert_eq!((sent(&node, stream), node.state(stream)), (Message::Sync, State::Closed));
         node.pass(millis(rtt / 2) - TICK);
-        assert_eq!(node.take_wishes(), []);
+        assert_eq!(node.take_commands(), []);
         node.pass(TICK);
-        assert_eq!(node.take_wishes(), [punch(Role::Listener, millis(window))]);
+        assert_eq!(node.take_commands(), [punch(Role::Listener, millis(window))]);
         node.opened_after(millis(window));
     }
 }
@@ -83,9 +83,9 @@ fn the_dialer_expects_the_peer_from_connect_on_and_dials_at_sync() {
     let stream = node.ask(FAR, DCUTR, Message::Connect(vec![public_addr(FAR)]).encode());
     assert_eq!(sent(&node, stream), Message::Connect(vec![OUTSIDE]));
     node.pass(millis(200));
-    assert_eq!(node.take_wishes(), [punch(Role::Dialer, Duration::ZERO)]);
+    assert_eq!(node.take_commands(), [punch(Role::Dialer, Duration::ZERO)]);
     node.send(stream, Message::Sync.encode());
-    assert_eq!((node.take_wishes(), node.state(stream)), (vec![punch(Role::Dialer, millis(800))], State::Closed));
+    assert_eq!((node.take_commands(), node.state(stream)), (vec![punch(Role::Dialer, millis(800))], State::Closed));
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn the_listener_tries_three_times_and_then_stays_relayed() {
     let mut node = relayed(Role::Listener, Scope::Global);
     (0..3).for_each(|_| assert_eq!(try_with(&mut node, [public_addr(FAR)]), [public_addr(FAR)]));
     node.pass(secs(60));
-    assert_eq!((node.take_wishes(), node.opened), (vec![Wish::StayRelayed(peer_id(FAR))], vec![]));
+    assert_eq!((node.take_commands(), node.opened), (vec![Wish::StayRelayed(peer_id(FAR))], vec![]));
 }
 
 #[test]
@@ -119,7 +119,9 @@ fn a_peer_makes_the_node_dial_8_addresses_over_all_tries() {
 
     let mut node = relayed(Role::Dialer, Scope::Global);
     node.ask(FAR, DCUTR, Message::Connect((1..=9).map(public_addr).collect()).encode());
-    assert!(matches!(only(node.take_wishes()), Wish::Punch(punch) if punch.addrs == addrs(&[1, 2, 3, 4, 5, 6, 7, 8])));
+    assert!(
+        matches!(only(node.take_commands()), Wish::Punch(punch) if punch.addrs == addrs(&[1, 2, 3, 4, 5, 6, 7, 8]))
+    );
 }
 
 #[test]
@@ -198,7 +200,7 @@ fn a_message_out_of_turn_ends_all_tries() {
         let stream = node.opened.pop().unwrap_or_else(|| node.open(FAR, DCUTR));
         node.send(stream, Message::Sync.encode());
         assert_eq!(node.state(stream), VIOLATION);
-        assert_eq!((node.take_wishes(), node.opened), (vec![Wish::StayRelayed(peer_id(FAR))], vec![]));
+        assert_eq!((node.take_commands(), node.opened), (vec![Wish::StayRelayed(peer_id(FAR))], vec![]));
     }
 }
 
@@ -230,11 +232,11 @@ fn a_reset_is_tried_again_but_a_missing_answer_is_not() {
 fn the_dialer_waits_5_seconds_for_a_try_and_still_takes_a_late_one() {
     let mut node = relayed(Role::Dialer, Scope::Global);
     node.pass(secs(5) - TICK);
-    assert_eq!(node.take_wishes(), []);
+    assert_eq!(node.take_commands(), []);
     node.pass(TICK);
-    assert_eq!(node.take_wishes(), [Wish::StayRelayed(peer_id(FAR))]);
+    assert_eq!(node.take_commands(), [Wish::StayRelayed(peer_id(FAR))]);
     node.ask(FAR, DCUTR, Message::Connect(vec![public_addr(FAR)]).encode());
-    assert_eq!(node.take_wishes(), [punch(Role::Dialer, Duration::ZERO)]);
+    assert_eq!(node.take_commands(), [punch(Role::Dialer, Duration::ZERO)]);
 }
 
 #[test]
@@ -252,7 +254,7 @@ fn a_listener_behind_a_symmetric_nat_tries_once() {
     let mut node = relayed(Role::Listener, Scope::Global);
     node.connect(&Remote::dialed(3).seeing(addr("9.9.9.9:5")));
     try_with(&mut node, [public_addr(FAR)]);
-    assert_eq!((node.take_wishes(), node.opened), (vec![Wish::StayRelayed(peer_id(FAR))], vec![]));
+    assert_eq!((node.take_commands(), node.opened), (vec![Wish::StayRelayed(peer_id(FAR))], vec![]));
 }
 
 #[test]
@@ -265,9 +267,9 @@ fn four_announced_public_addresses_are_dialed_once_and_count_among_the_8() {
     try_with(&mut node, []);
     let plain =
         |peer| Wish::Dial { addr: multi(public_addr(peer)).with_peer(peer_id(FAR)).unwrap(), scope: Scope::Global };
-    assert_eq!(node.take_wishes(), [2, 3, 4, 5].map(plain));
+    assert_eq!(node.take_commands(), [2, 3, 4, 5].map(plain));
     assert_eq!(try_with(&mut node, (10..15).map(public_addr)), [10, 11, 12, 13].map(public_addr));
-    assert_eq!(node.take_wishes(), []);
+    assert_eq!(node.take_commands(), []);
 }
 
 #[test]
@@ -276,14 +278,14 @@ fn a_peer_that_does_not_punch_is_dialed_at_once() {
     let mut far = Remote::dialed(FAR).relayed(Scope::Global);
     far.info.get_or_insert_default().listen_addrs = vec![multi(public_addr(FAR))];
     node.connect(&far);
-    assert_eq!(node.take_wishes(), [Wish::Dial { addr: relay_addr(FAR), scope: Scope::Global }]);
+    assert_eq!(node.take_commands(), [Wish::Dial { addr: relay_addr(FAR), scope: Scope::Global }]);
 }
 
 #[test]
 fn without_hole_punching_a_relayed_peer_learns_no_address() {
     let mut node = behind_nat(Config { hole_punching: false, ..Config::default() });
     node.connect(&Remote::accepted(FAR).serving(DCUTR).relayed(Scope::Global));
-    assert_eq!((node.take_wishes(), node.opened), (vec![Wish::StayRelayed(peer_id(FAR))], vec![]));
+    assert_eq!((node.take_commands(), node.opened), (vec![Wish::StayRelayed(peer_id(FAR))], vec![]));
 }
 
 #[test]

@@ -64,7 +64,7 @@ fn a_target_without_a_reservation_is_neither_asked_nor_dialed() {
     for target in [1, 3, 4] {
         assert_eq!(offer(&mut relay, 2, target), Err(Status::NO_RESERVATION));
     }
-    assert_eq!(relay.take_wishes(), []);
+    assert_eq!(relay.take_commands(), []);
 }
 
 #[test]

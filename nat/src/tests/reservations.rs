@@ -31,7 +31,7 @@ fn dial(relay: usize) -> Wish {
 fn asking() -> (Harness, DialogueId) {
     let mut node = client(&[1]);
     node.connect(&Remote::dialed(1));
-    node.wishes.clear();
+    node.commands.clear();
     let request = only(node.take_opened());
     (node, request)
 }
@@ -48,7 +48,7 @@ fn grant_with(node: &mut Harness, request: DialogueId, expire: u64, addrs: Vec<M
 #[test]
 fn a_relay_is_pinned_dialed_asked_and_then_announced() {
     let mut node = client(&[1]);
-    assert_eq!(node.wishes, [Wish::Pin(peer_id(1), Some(PORT)), dial(1)]);
+    assert_eq!(node.commands, [Wish::Pin(peer_id(1), Some(PORT)), dial(1)]);
     assert!(node.nat.is_reserving() && node.nat.reachability().is_none() && node.announced.public.is_empty());
     node.join(&Remote::dialed(1), None);
     assert!(!node.nat.is_reserving());
@@ -60,12 +60,12 @@ fn a_relay_is_pinned_dialed_asked_and_then_announced() {
 fn two_relays_are_used_and_the_next_one_replaces_one_that_fails() {
     // The node itself is on the list, as in a fleet that shares one.
     let mut node = client(&[0, 1, 2, 3, 4]);
-    assert_eq!(node.take_wishes(), [dial(1), dial(2)]);
+    assert_eq!(node.take_commands(), [dial(1), dial(2)]);
     node.end_dial(relay_addr(1), false);
-    assert_eq!(node.take_wishes(), [dial(3)]);
+    assert_eq!(node.take_commands(), [dial(3)]);
     [2, 3].iter().for_each(|relay| node.join(&Remote::dialed(*relay), None));
     node.pass(secs(600));
-    assert_eq!(node.take_wishes(), []);
+    assert_eq!(node.take_commands(), []);
     assert_eq!(node.announced.public, [circuit_addr(2), circuit_addr(3)]);
 }
 
@@ -74,7 +74,7 @@ fn the_addresses_of_one_relay_are_dialed_in_turn() {
     let other = multi(addr("8.8.8.8:1")).with_peer(peer_id(1)).unwrap();
     let mut node = node(Config { relays: Some(vec![relay_addr(1), other.clone()]), ..Config::default() });
     for addr in [relay_addr(1), other, relay_addr(1)] {
-        assert_eq!(node.take_wishes(), [Wish::Dial { addr: addr.clone(), scope: Scope::Machine }]);
+        assert_eq!(node.take_commands(), [Wish::Dial { addr: addr.clone(), scope: Scope::Machine }]);
         node.end_dial(addr, false);
         node.pass(secs(4));
     }
@@ -123,9 +123,9 @@ fn a_lost_connection_withdraws_the_address_until_the_node_has_reserved_again() {
     node.disconnect(1);
     assert_eq!(node.announced.public, []);
     assert_eq!(node.take_events(), [Event::RelayFailing(peer_id(1), RelayError::Lost)]);
-    assert_eq!(node.take_wishes(), [], "the dial must wait");
+    assert_eq!(node.take_commands(), [], "the dial must wait");
     node.pass(Duration::from_millis(313));
-    assert_eq!(node.take_wishes(), [dial(1)]);
+    assert_eq!(node.take_commands(), [dial(1)]);
     node.join(&Remote::dialed(1), None);
     assert_eq!((node.announced.public, node.events), (vec![circuit_addr(1)], vec![Event::RelayRecovered(peer_id(1))]));
 }
@@ -134,7 +134,7 @@ fn a_lost_connection_withdraws_the_address_until_the_node_has_reserved_again() {
 fn an_unreachable_relay_is_dialed_at_least_every_4_seconds_and_reported_once() {
     let mut node = client(&[1]);
     for _ in 0..10 {
-        assert_eq!(node.take_wishes(), [dial(1)]);
+        assert_eq!(node.take_commands(), [dial(1)]);
         node.end_dial(relay_addr(1), false);
         node.pass(secs(4));
     }
@@ -207,7 +207,7 @@ fn a_peer_is_taken_as_a_relay_only_if_it_serves_hop_and_was_dialed_at_a_public_a
 
     node.disconnect(6);
     node.pass(secs(60));
-    assert!(!node.wishes.contains(&dial(6)) && node.events.is_empty(), "only listed relays are dialed and reported");
+    assert!(!node.commands.contains(&dial(6)) && node.events.is_empty(), "only listed relays are dialed and reported");
 }
 
 #[test]

@@ -15,7 +15,7 @@ const GIGABIT: u64 = 125_000_000;
 const ROUND_TRIP: Duration = Duration::from_millis(100);
 
 #[test]
-fn one_holder_fills_a_long_link() {
+fn one_provider_fills_a_long_link() {
     let is_full = env::var("SEPTA_SWARM").is_ok_and(|size| size == "full");
     let (size, untimed): (u64, u64) = if is_full { (1 << 30, 0) } else { (96 << 20, 48 << 20) };
     let simulation = Simulation::new(0);
@@ -24,15 +24,15 @@ fn one_holder_fills_a_long_link() {
     let latency = ROUND_TRIP / 2;
     simulation.set_link(LinkOptions { capacity, latency, bandwidth: Some(GIGABIT), ..LinkOptions::default() });
     simulation.set_provider(Arc::new(FastCrypto));
-    let [holder, fetcher] = [1, 2].map(|number| {
+    let [provider, fetcher] = [1, 2].map(|number| {
         let host = simulation.host(&format!("node {number}"));
         Node::builder(Identity::from_ed25519_seed([number; 32])).build(host).unwrap()
     });
     let measure = async {
-        let (held, bytes) = (Content::builder(&holder).open().await.unwrap(), Bytes::from(vec![7; size as usize]));
+        let (held, bytes) = (Content::builder(&provider).open().await.unwrap(), Bytes::from(vec![7; size as usize]));
         let id = held.add_bytes(bytes.clone()).await.unwrap();
         let files = Content::builder(&fetcher).open().await.unwrap();
-        let addr = holder.listen(&Multiaddr::from_socket_addr((simulation.ip(1), 4001).into())).await.unwrap();
+        let addr = provider.listen(&Multiaddr::from_socket_addr((simulation.ip(1), 4001).into())).await.unwrap();
         fetcher.connect_to(&addr).await.unwrap();
 
         let clock = fetcher.runtime();

@@ -503,12 +503,12 @@ fn a_dial_that_hangs_does_so_for_good() {
     let mut world = World::new("at 0s for 100ms dial 2 hanging");
     world.sleep(1);
     let dial = world.near.connect(world.addr);
-    let patience = world.simulation.sleep(Duration::from_secs(60));
+    let timeout = world.simulation.sleep(Duration::from_secs(60));
     world.run(async {
-        let (mut dial, mut patience) = (dial, Box::pin(patience));
+        let (mut dial, mut timeout) = (dial, Box::pin(timeout));
         poll_fn(|cx| {
             assert!(dial.as_mut().poll(cx).is_pending());
-            patience.as_mut().poll(cx)
+            timeout.as_mut().poll(cx)
         })
         .await;
     });

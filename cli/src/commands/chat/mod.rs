@@ -121,8 +121,8 @@ pub(crate) async fn run(context: &Context, args: ChatArgs) -> Result<(), Failure
     outcome
 }
 
-/// Handles standard input. A line from a pipe waits up to `patience` for a peer.
-async fn converse(room: &Room, patience: Duration) -> Result<(), Failure> {
+/// Handles standard input. A line from a pipe waits up to `peer_timeout` for a peer.
+async fn converse(room: &Room, peer_timeout: Duration) -> Result<(), Failure> {
     let unreadable =
         |error: io::Error| Failure::new(format_args!("cannot read the input: {error}"), "check its source");
     let is_person = io::stdin().is_terminal();
@@ -155,7 +155,7 @@ async fn converse(room: &Room, patience: Duration) -> Result<(), Failure> {
             }
             _ => {
                 if !is_person {
-                    room.wait_for_peer(patience).await?;
+                    room.wait_for_peer(peer_timeout).await?;
                 }
                 room.say(if line.starts_with("//") { &line[1..] } else { &line }).await?;
             }

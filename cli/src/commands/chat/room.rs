@@ -171,10 +171,10 @@ impl Room {
         self.invitations.iter().for_each(|command| self.screen.notice(format_args!("  {command}")));
     }
 
-    pub(super) async fn wait_for_peer(&self, patience: Duration) -> Result<(), Failure> {
-        tokio::time::timeout(patience, self.lines.wait_for_peers(1)).await.map(drop).map_err(|_| {
+    pub(super) async fn wait_for_peer(&self, peer_timeout: Duration) -> Result<(), Failure> {
+        tokio::time::timeout(peer_timeout, self.lines.wait_for_peers(1)).await.map(drop).map_err(|_| {
             let why = self.lines.diagnose().to_string().replace('\n', "; ");
-            let what = format!("a line was not sent within {} s ({why})", patience.as_secs_f64());
+            let what = format!("a line was not sent within {} s ({why})", peer_timeout.as_secs_f64());
             Failure::new(what, "pass the ADDRESS of a participant, or a longer --timeout")
         })
     }

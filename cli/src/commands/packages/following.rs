@@ -35,27 +35,27 @@ struct Publisher {
 
 pub(super) async fn follow(link: &mut ServiceClient<'_>, args: FollowArgs, output: Output) -> Result<(), Failure> {
     let Some(key) = args.key else { return list(link, output).await };
-    let answer = link.call(Action::Follow(key, args.address)).await?;
-    let Followed { registry, key, name, packages, .. } = read(&answer)?;
+    let response = link.call(Action::Follow(key, args.address)).await?;
+    let Followed { registry, key, name, packages, .. } = read(&response)?;
     let role = match name {
         Some(name) => format!("You publish as {name}."),
         None if key == registry => "It is your own.".to_owned(),
         None => format!("To publish, ask its owner to type:\n\n  septa admit NAME {key}"),
     };
     let plural = if packages == 1 { "" } else { "s" };
-    output.result(format_args!("following a registry with {packages} package{plural}. {role}"), answer);
+    output.result(format_args!("following a registry with {packages} package{plural}. {role}"), response);
     Ok(())
 }
 
 async fn list(link: &mut ServiceClient<'_>, output: Output) -> Result<(), Failure> {
-    let answer = link.call(Action::List).await?;
-    let mut text = format!("your key: {}", read::<PeerId>(&answer["key"])?);
-    for Followed { follow, publishers, conflicts, .. } in read::<Vec<_>>(&answer["registries"])? {
+    let response = link.call(Action::List).await?;
+    let mut text = format!("your key: {}", read::<PeerId>(&response["key"])?);
+    for Followed { follow, publishers, conflicts, .. } in read::<Vec<_>>(&response["registries"])? {
         let rows: BTreeSet<_> = publishers.into_iter().map(|Publisher { name, key }| [name, key]).collect();
         text += &format!("\n\n{follow}\n{}", table::format(["PUBLISHER", "KEY"], rows));
         conflicts.iter().for_each(warn);
     }
-    output.result(text, answer);
+    output.result(text, response);
     Ok(())
 }
 
@@ -65,8 +65,8 @@ pub(super) async fn unfollow(link: &mut ServiceClient<'_>, key: PeerId, output: 
 }
 
 pub(super) async fn search(link: &mut ServiceClient<'_>, query: String, output: Output) -> Result<(), Failure> {
-    let answer = link.call(Action::Search(query)).await?;
-    let hits: Vec<Listed> = read(&answer["packages"])?;
+    let response = link.call(Action::Search(query)).await?;
+    let hits: Vec<Listed> = read(&response["packages"])?;
     let row = |Listed { entry, description, .. }| {
         [entry.name.to_string(), entry.version.to_string(), DecimalBytes(entry.size).to_string(), description]
     };
@@ -74,7 +74,7 @@ pub(super) async fn search(link: &mut ServiceClient<'_>, query: String, output: 
         true => "no package matches".to_owned(),
         false => table::format(["PACKAGE", "VERSION", "SIZE", "DESCRIPTION"], hits.into_iter().map(row)),
     };
-    output.result(text, answer);
+    output.result(text, response);
     Ok(())
 }
 

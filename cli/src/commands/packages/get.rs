@@ -22,8 +22,8 @@ pub(super) async fn run(link: &mut ServiceClient<'_>, args: GetArgs, output: Out
     let _project = lock_project().await;
     let (old, has_names) = (LockFile::read()?, !args.packages.is_empty());
     let lock = if has_names {
-        let answer = link.call(Action::Resolve(args.packages.into_iter().map(Text).collect())).await?;
-        old.unwrap_or_default().merge(read(&answer["packages"])?)?
+        let response = link.call(Action::Resolve(args.packages.into_iter().map(Text).collect())).await?;
+        old.unwrap_or_default().merge(read(&response["packages"])?)?
     } else {
         let missing = || Failure::usage("there is no septa.lock here; name a package, as in septa get alice/tool@1");
         old.ok_or_else(missing)?.needed()?

@@ -25,7 +25,7 @@ const RETRY: Duration = Duration::from_millis(20);
 /// The lead that `septa node` gets over the command that has made way for it.
 const LEAD: Duration = Duration::from_millis(200);
 /// The least time that another process has to start, stop or show a sign of life.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct ServiceClient<'a> {
     context: &'a Context,
@@ -63,8 +63,8 @@ impl<'a> ServiceClient<'a> {
                 }
             };
             match self.attempt(&call, show).await? {
-                Outcome::Answer(answer) => return Ok(answer),
-                Outcome::Gone(failure) if heard_at.elapsed() > PATIENCE => return Err(failure),
+                Outcome::Answer(response) => return Ok(response),
+                Outcome::Gone(failure) if heard_at.elapsed() > TIMEOUT => return Err(failure),
                 Outcome::Gone(_) => sleep(RETRY).await,
             }
         }
@@ -79,14 +79,14 @@ impl<'a> ServiceClient<'a> {
         }
         if let Some((service, _)) = &self.own {
             tokio::select! {
-                answer = answer(service, call, &mut show) => return answer.map(Outcome::Answer),
+                response = answer(service, call, &mut show) => return response.map(Outcome::Answer),
                 () = service.successor() => show(Event::Heartbeat),
             }
             self.close().await;
             sleep(LEAD).await;
         }
         let request = Request::Packages { call: Box::new(call.clone()) };
-        control::converse(&self.options.home.socket(), &request, self.timeout.max(PATIENCE), show).await
+        control::converse(&self.options.home.socket(), &request, self.timeout.max(TIMEOUT), show).await
     }
 
     /// Stops the node, if this process runs it.
@@ -102,15 +102,15 @@ impl<'a> ServiceClient<'a> {
 
 async fn answer(service: &Service, call: &Call, mut show: impl FnMut(Event)) -> Result<Value, Failure> {
     let (events, mut news) = Events::channel();
-    let mut answer = pin!(service.answer(call, &events));
-    let answer = loop {
+    let mut response = pin!(service.answer(call, &events));
+    let response = loop {
         tokio::select! {
-            answer = &mut answer => break answer,
+            response = &mut response => break response,
             Some(event) = news.recv() => show(event),
         }
     };
     std::iter::from_fn(|| news.try_recv().ok()).for_each(show);
-    answer
+    response
 }
 
 async fn claim(home: &Home) -> Result<Option<Socket>, Failure> {
@@ -120,12 +120,12 @@ async fn claim(home: &Home) -> Result<Option<Socket>, Failure> {
 
 /// Gets the socket of a home folder for `septa node`. A command that holds it makes way, and becomes a client.
 pub(in crate::commands) async fn take_over(home: &Home) -> Result<Socket, Failure> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(socket) = claim(home).await? {
             return Ok(socket);
         }
-        match control::converse(&home.socket(), &Request::HandOver, PATIENCE, drop).await? {
+        match control::converse(&home.socket(), &Request::HandOver, TIMEOUT, drop).await? {
             Outcome::Gone(failure) if Instant::now() > deadline => return Err(failure),
             _ => sleep(RETRY).await,
         }

@@ -58,7 +58,7 @@ fn scope(command: &PackageCommand) -> (&HomeArgs, Option<PeerId>) {
     }
 }
 
-/// Reads a part of the node's answer.
+/// Reads a part of the node's response.
 fn read<T: DeserializeOwned>(value: &Value) -> Result<T, Failure> {
     T::deserialize(value).map_err(|error| {
         Failure::new(format_args!("the node's answer is not understood: {error}"), "use the node's version of septa")

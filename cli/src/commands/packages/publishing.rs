@@ -15,11 +15,11 @@ use crate::{
 };
 
 pub(super) async fn publish(link: &mut ServiceClient<'_>, args: PublishArgs, output: Output) -> Result<(), Failure> {
-    let answer = link.call(Action::Publish(publication(args)?)).await?;
-    let (Listed { entry, .. }, follow) = (read(&answer["release"])?, read::<String>(&answer["follow"])?);
-    let copied = if answer["copies"] == 0 { "" } else { ", and another node has a copy" };
+    let response = link.call(Action::Publish(publication(args)?)).await?;
+    let (Listed { entry, .. }, follow) = (read(&response["release"])?, read::<String>(&response["follow"])?);
+    let copied = if response["copies"] == 0 { "" } else { ", and another node has a copy" };
     let size = DecimalBytes(entry.size);
-    output.result(format_args!("published {entry} ({size}){copied}. Others can type:\n\n  {follow}"), answer);
+    output.result(format_args!("published {entry} ({size}){copied}. Others can type:\n\n  {follow}"), response);
     Ok(())
 }
 

@@ -74,7 +74,7 @@ async fn receive_on(
     let mut screen = Screen {
         output,
         bar: Bar::new(output),
-        patience: args.timeout,
+        timeout: args.timeout,
         is_cut: false,
         last: Progress::default(),
         step: "receiving",
@@ -115,7 +115,7 @@ fn destination(out: Option<&Path>, name: &str) -> Result<PathBuf, Failure> {
 struct Screen {
     output: Output,
     bar: Bar,
-    patience: Duration,
+    timeout: Duration,
     is_cut: bool,
     last: Progress,
     step: &'static str,
@@ -126,7 +126,7 @@ impl Screen {
         if mem::replace(&mut self.is_cut, receiving.is_cut()) != self.is_cut {
             self.bar.clear();
             if self.is_cut {
-                let text = format!("The sender has left, or the network is down. Waiting up to {:?}.", self.patience);
+                let text = format!("The sender has left, or the network is down. Waiting up to {:?}.", self.timeout);
                 self.output.print(text, json!({ "event": "cut" }));
             } else {
                 self.output.print("The sender is back.", json!({ "event": "reconnected" }));

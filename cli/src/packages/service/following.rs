@@ -94,11 +94,11 @@ impl Job<'_> {
             let hint = format!("{check}; the registry stays followed until septa unfollow");
             Failure::new(format_args!("no node of the registry was reached: {cause}"), hint)
         };
-        let patience = FIRST_SEARCH.min(limit);
+        let search_timeout = FIRST_SEARCH.min(limit);
         if !addresses.is_empty() && !registry.followers().is_empty() {
-            let _ = timeout(patience, service.dial(&registry)).await;
+            let _ = timeout(search_timeout, service.dial(&registry)).await;
         }
-        service.reach(&registry, Instant::now(), patience).await.map_err(|cause| unreached(&cause))?;
+        service.reach(&registry, Instant::now(), search_timeout).await.map_err(|cause| unreached(&cause))?;
         if !while_followed(&registry, limit, registry.synced()).await {
             return Err(unreached("its catalogue did not arrive"));
         }

@@ -61,7 +61,7 @@ impl Service {
             return Err(Failure::new("the running node does not use this --key-file", "restart it with the same one"));
         }
         let job = Job { service: self, call, events };
-        let mut answer = match &call.action {
+        let mut response = match &call.action {
             Action::Publish(publication) => job.publish(publication).await,
             Action::Yank(package, version) => job.yank(&package.0, &version.0).await,
             Action::Admit(name, key) => job.admit(&name.0, *key).await,
@@ -74,8 +74,8 @@ impl Service {
             Action::Install(entry, path) => job.install(entry, path.as_ref()).await,
             Action::Subscribe => job.subscribe().await,
         }?;
-        answer["ok"] = true.into();
-        Ok(answer)
+        response["ok"] = true.into();
+        Ok(response)
     }
 
     /// Asks the command that runs this node to make way for `septa node`.

@@ -15,7 +15,7 @@ use super::{
 use crate::{failure::Failure, packages::Publication};
 
 /// Time that `publish` without `--copies` waits for a mirror to take further bytes.
-const MIRROR_PATIENCE: Duration = Duration::from_secs(1);
+const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
 const MIRROR_HINT: &str = "run septa node --mirror on a follower that stays on";
 
 impl Job<'_> {
@@ -55,7 +55,7 @@ impl Job<'_> {
         }
         let is_announced = while_followed(registry, limit, registry.announced()).await;
         if wanted.is_none() {
-            if is_announced && self.is_copied(registry, release, 1, MIRROR_PATIENCE).await {
+            if is_announced && self.is_copied(registry, release, 1, MIRROR_TIMEOUT).await {
                 return Ok(1);
             }
             let when = if self.service.options.is_temporary { "septa node runs here" } else { "it is awake" };
@@ -66,15 +66,15 @@ impl Job<'_> {
         Ok(0)
     }
 
-    /// Waits for copies until no further byte was sent for the time `patience`.
-    async fn is_copied(&self, registry: &Registry, release: &Release, count: usize, patience: Duration) -> bool {
+    /// Waits for copies until no further byte was sent for the time `stall_timeout`.
+    async fn is_copied(&self, registry: &Registry, release: &Release, count: usize, stall_timeout: Duration) -> bool {
         // The cap stops a peer that fetches the same pieces forever from holding the command.
         let cap = release.size.saturating_mul(count.saturating_add(registry.followers().len()) as u64);
         let earlier = self.service.files.served_bytes(release.id);
         let sent = || self.service.files.served_bytes(release.id).saturating_sub(earlier).min(cap);
         loop {
             let before = sent();
-            match timeout(patience, registry.wait_for_copies(release, count)).await {
+            match timeout(stall_timeout, registry.wait_for_copies(release, count)).await {
                 Ok(outcome) => return outcome.is_ok(),
                 Err(_) if sent() == before => return false,
                 Err(_) => self.events.progress("copying", sent(), release.size.saturating_mul(count as u64)),

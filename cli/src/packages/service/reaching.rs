@@ -44,7 +44,10 @@ impl Service {
         Err(causes)
     }
 
-    /// The mesh only knows the addresses from before its start, and is content with peers of other registries.
+    /// Every [`REDIAL`], dials the addresses of each followed registry that has no connected follower.
+    ///
+    /// The mesh's bootstrap does not cover this. It only knows the addresses that it was built with, and it stops
+    /// dialing once enough peers are connected, even if none of them follows the registry.
     pub(super) async fn keep_dialing(service: Weak<Self>) {
         loop {
             sleep(REDIAL).await;
@@ -59,19 +62,24 @@ impl Service {
 
     /// Waits for a connected follower, for as long as one can be expected. Otherwise returns the cause.
     ///
-    /// Discovery has had its chance at `since + patience`.
-    pub(super) async fn reach(&self, registry: &Registry, since: Instant, patience: Duration) -> Result<(), String> {
+    /// Discovery has had its chance at `since + search_timeout`.
+    pub(super) async fn reach(
+        &self,
+        registry: &Registry,
+        since: Instant,
+        search_timeout: Duration,
+    ) -> Result<(), String> {
         let give_up = async {
-            let causes = match timeout(patience, self.dial(registry)).await {
+            let causes = match timeout(search_timeout, self.dial(registry)).await {
                 Ok(Ok(())) => {
-                    sleep(patience).await;
+                    sleep(search_timeout).await;
                     return "the nodes that answer do not follow it, or differ in their --key-file".to_owned();
                 }
                 Ok(Err(causes)) => causes,
                 Err(_) => return "no address answers".to_owned(),
             };
             if self.options.mdns || !self.node.connected_peers().is_empty() {
-                sleep_until(since + patience).await;
+                sleep_until(since + search_timeout).await;
             }
             if causes.is_empty() { "none was found nearby".to_owned() } else { causes.join(", ") }
         };

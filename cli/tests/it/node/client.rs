@@ -30,7 +30,7 @@ pub(super) fn assert_fails(output: Output, code: i32, words: &str) {
     assert!(output.status.code() == Some(code) && stderr(&output).contains(words), "{output:?}");
 }
 
-/// Sends one line to a control socket. An answer that reports a failure is an error.
+/// Sends one line to a control socket. A response that reports a failure is an error.
 pub(super) fn send(socket: &str, line: &str, timeout: Duration) -> io::Result<Value> {
     let mut stream = UnixStream::connect(socket)?;
     stream.set_read_timeout(Some(timeout))?;
@@ -38,6 +38,6 @@ pub(super) fn send(socket: &str, line: &str, timeout: Duration) -> io::Result<Va
     let _ = stream.write_all(format!("{line}\n").as_bytes());
     let mut line = String::new();
     BufReader::new(stream).read_line(&mut line)?;
-    let answer: Value = serde_json::from_str(&line)?;
-    if answer["ok"] == true { Ok(answer) } else { Err(io::Error::other(line)) }
+    let response: Value = serde_json::from_str(&line)?;
+    if response["ok"] == true { Ok(response) } else { Err(io::Error::other(line)) }
 }

@@ -70,8 +70,8 @@ pub(super) fn wait_for_members<'a>(nodes: impl IntoIterator<Item = &'a Node> + C
         nodes.clone().into_iter().map(|node| json!([node.peer(), "active"]).to_string()).collect();
     for node in nodes {
         eventually(&format!("{} members at {}", expected.len(), node.socket), || {
-            let answer = query(node, json!({ "command": "members" }));
-            let members = answer["members"].as_array().expect("a list").iter();
+            let response = query(node, json!({ "command": "members" }));
+            let members = response["members"].as_array().expect("a list").iter();
             let seen: BTreeSet<_> =
                 members.map(|member| json!([member["peer"], member["status"]]).to_string()).collect();
             if seen == expected { Ok(()) } else { Err(seen) }

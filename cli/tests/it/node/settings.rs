@@ -26,8 +26,8 @@ fn variables_override_the_file_and_flags_override_both() {
     let member = |variables: &[(&str, &str)], flags: &[&str]| {
         let mut command = command(&["node"]);
         let _node = Node::spawn(&folder, "a", command.env("SEPTA_CONFIG", &file).envs(variables.to_vec()).args(flags));
-        let answer = json_lines(&printed(septa(&["members", "--json", "--config", &file]))).remove(0);
-        json!([answer["members"][0]["zone"], answer["members"][0]["meta"]])
+        let response = json_lines(&printed(septa(&["members", "--json", "--config", &file]))).remove(0);
+        json!([response["members"][0]["zone"], response["members"][0]["meta"]])
     };
     let variables = [("SEPTA_ZONE", "variable\r\n"), ("SEPTA_META", "a=1, b=2,")];
     assert_eq!(member(&[("SEPTA_ZONE", "")], &[]), json!(["file", { "rack": "7" }]));

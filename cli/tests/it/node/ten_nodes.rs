@@ -47,11 +47,11 @@ struct Clients<'a> {
     doomed: Mutex<Option<usize>>,
     requests: AtomicUsize,
     steps: AtomicUsize,
-    wrong_answers: AtomicUsize,
+    wrong_responses: AtomicUsize,
 }
 
 impl Clients<'_> {
-    /// Retries a request until its answer has the `expected` value.
+    /// Retries a request until its response has the `expected` value.
     fn request(&self, request: Value, expected: Option<&str>) {
         let (line, mut timeout) = (request.to_string(), Duration::ZERO);
         let is_to_state = matches!(request["command"].as_str(), Some("state-set" | "state-del"));
@@ -68,12 +68,12 @@ impl Clients<'_> {
                     send(&self.fleet.socket(slot), &line, timeout).map_err(|error| error.to_string())
                 });
             }
-            let answer = outcome?;
-            if answer["value"].as_str() == expected {
+            let response = outcome?;
+            if response["value"].as_str() == expected {
                 return Ok(());
             }
-            self.wrong_answers.fetch_add(1, Relaxed);
-            Err(answer.to_string())
+            self.wrong_responses.fetch_add(1, Relaxed);
+            Err(response.to_string())
         });
     }
 
@@ -158,8 +158,8 @@ fn ten_nodes_lose_nothing_through_kills_pauses_and_a_rolling_update() {
     let start = |slot: usize, seeds| fleet.start(slot, seeds, &["--identity", &identities[slot]]);
     let mut nodes: Nodes = (0..10).map(|slot| (slot, start(slot, &[0]))).collect();
     wait_for_members(nodes.values());
-    let (written, doomed, requests, steps, wrong_answers) = Default::default();
-    let clients = &Clients { fleet, written, doomed, requests, steps, wrong_answers };
+    let (written, doomed, requests, steps, wrong_responses) = Default::default();
+    let clients = &Clients { fleet, written, doomed, requests, steps, wrong_responses };
     (0..OLD_KEYS).for_each(|key| clients.add(&mut clients.written.lock().unwrap(), &format!("old-{key}")));
 
     thread::scope(|scope| {
@@ -209,7 +209,7 @@ fn ten_nodes_lose_nothing_through_kills_pauses_and_a_rolling_update() {
         }
         clients.check(&nodes);
         let keys = clients.written.lock().unwrap().cache.len();
-        println!("{keys} keys, {:?} requests, {:?} misses or old values", clients.requests, clients.wrong_answers);
+        println!("{keys} keys, {:?} requests, {:?} misses or old values", clients.requests, clients.wrong_responses);
     });
 
     nodes.values().for_each(|node| node.process.signal("TERM"));

@@ -6,7 +6,7 @@ use crate::{
         MAX_BUCKET_LEN, MAX_KEY_LEN, MAX_VALUE_LEN,
         handoff::MAX_UNCONFIRMED,
         message::Message,
-        traffic::{MAX_ANSWERS, MAX_IN_FLIGHT},
+        traffic::{MAX_IN_FLIGHT, MAX_RESPONSES},
     },
     wire::{CACHE, Writer},
 };
@@ -57,13 +57,13 @@ fn unconfirmed_copies_are_bounded() {
 }
 
 #[test]
-fn truncated_messages_and_unread_answers_are_violations_but_unknown_kinds_are_not() {
+fn truncated_messages_and_unread_responses_are_violations_but_unknown_kinds_are_not() {
     let mut net = Net::new(2);
     let (cache, clock) = &mut net.nodes[0];
     let mut accepts = |bytes: &[u8]| cache.handle_message(net.now, clock, Peer::new(1), bytes.to_vec().into()).is_ok();
     let read = Message::Read { key: b"key", tag: TAG, is_load: true }.encode(1, &mut Writer::default()).to_vec();
     assert!((0..read.len()).all(|len| !accepts(&read[..len])));
     assert!(accepts(&[CACHE, 200]));
-    assert!((0..MAX_ANSWERS).all(|_| accepts(&read)));
+    assert!((0..MAX_RESPONSES).all(|_| accepts(&read)));
     assert!(!accepts(&read));
 }

@@ -174,9 +174,9 @@ impl Net {
 
     fn tick(&mut self, ms: u64) {
         self.now = self.now.saturating_add(Duration::from_millis(ms));
-        let is_beat = self.now.as_nanos() / 1_000_000 % 1000 == STEP_MS;
+        let is_heartbeat = self.now.as_nanos() / 1_000_000 % 1000 == STEP_MS;
         for (node, (cache, clock)) in self.nodes.iter_mut().enumerate() {
-            if !self.paused.contains(&node) && (is_beat || cache.poll_timeout().is_some_and(|at| at <= self.now)) {
+            if !self.paused.contains(&node) && (is_heartbeat || cache.poll_timeout().is_some_and(|at| at <= self.now)) {
                 cache.handle_timeout(self.now, clock);
             }
         }

@@ -26,7 +26,7 @@ fn a_newcomer_gets_the_map_once_and_wipes_nothing() {
 }
 
 #[test]
-fn a_truncated_and_reordered_answer_is_completed_in_the_next_round() {
+fn a_truncated_and_reordered_response_is_completed_in_the_next_round() {
     let mut net = apart(2);
     net.fill(0, 100);
     net.link(0, 1);
@@ -70,7 +70,7 @@ fn a_peer_that_never_answers_delays_the_next_until_it_is_gone_or_the_round_ends(
 }
 
 #[test]
-fn an_answer_that_takes_many_rounds_ends() {
+fn a_response_that_takes_many_rounds_ends() {
     let mut net = apart(2);
     net.fill(0, 1000);
     net.fill(1, 20_000);

@@ -75,8 +75,8 @@ impl Instances {
         let both_run = self.running.contains_key(&one) && self.running.contains_key(&other);
         if one != other && both_run && !self.pipes.contains_key(&(one, other)) {
             for (at, to, role) in [(one, other, Role::Dialer), (other, one, Role::Listener)] {
-                let arrival = Arrival::new(peer_id(to), role, addr(to), [0; 32], None);
-                self.running.get_mut(&at).unwrap().handle_peer(self.now, Peer::new(to), &PROTOCOL, &arrival);
+                let connection_info = Arrival::new(peer_id(to), role, addr(to), [0; 32], None);
+                self.running.get_mut(&at).unwrap().handle_peer(self.now, Peer::new(to), &PROTOCOL, &connection_info);
                 self.pipes.insert((at, to), Pipe::default());
             }
         }
@@ -113,7 +113,7 @@ impl Instances {
             self.violations += 1;
             self.cut(from, to);
         }
-        self.grant_wishes(to);
+        self.run_commands(to);
         true
     }
 
@@ -136,7 +136,7 @@ impl Instances {
             instance.handle_timeout(self.now);
             assert!(!is_due(instance), "a deadline stays in the past");
             while instance.poll_event().is_some() {}
-            self.grant_wishes(node);
+            self.run_commands(node);
         }
     }
 
@@ -161,10 +161,10 @@ impl Instances {
     }
 
     /// Ends connections as wished. Only the caller makes new ones.
-    fn grant_wishes(&mut self, node: usize) {
+    fn run_commands(&mut self, node: usize) {
         let instance = self.running.get_mut(&node).unwrap();
-        for wish in Vec::from_iter(iter::from_fn(|| instance.poll_wish())) {
-            if let Wish::Disconnect(id) | Wish::Reconnect(id) = wish {
+        for command in Vec::from_iter(iter::from_fn(|| instance.poll_wish())) {
+            if let Wish::Disconnect(id) | Wish::Reconnect(id) = command {
                 self.cut(node, node_of(&id).unwrap_or(node));
             }
         }

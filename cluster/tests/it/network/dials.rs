@@ -1,4 +1,4 @@
-//! Addresses, dials and the other wishes of a machine.
+//! Addresses, dials and the other commands of a machine.
 
 use std::{
     collections::BTreeSet,
@@ -50,8 +50,8 @@ pub(super) struct Dial {
 }
 
 impl Network {
-    pub(super) fn grant(&mut self, node: usize, wish: Wish) {
-        match wish {
+    pub(super) fn grant(&mut self, node: usize, command: Wish) {
+        match command {
             Wish::Connect(id) => self.dial(node, Target::Peer(id)),
             Wish::Dial { addr, .. } => self.dial(node, host_of(&addr).map_or(Target::Service, Target::Host)),
             Wish::Disconnect(id) => self.close(node, id),
@@ -64,7 +64,7 @@ impl Network {
                 let at = self.processes[node].ends.get(&id).map(|&end| self.last_heard(end));
                 self.processes[node].gate.handle_last_heard(self.now, &id, at);
             }
-            wish => panic!("the network does not model {wish:?}"),
+            command => panic!("the network does not model {command:?}"),
         }
     }
 

@@ -165,8 +165,8 @@ impl Network {
             if self.processes[node].life != Life::Running {
                 continue;
             }
-            while let Some(wish) = self.processes[node].gate.poll_wish() {
-                self.grant(node, wish);
+            while let Some(command) = self.processes[node].gate.poll_wish() {
+                self.grant(node, command);
             }
             while let Some(peer) = self.processes[node].gate.poll_peer() {
                 self.processes[node].slots[peer.index()].into_iter().for_each(|end| self.write(end));

@@ -49,7 +49,7 @@ fn no_member_that_runs_and_is_heard_is_removed() {
     let runs = with_seeds(size(2, 100), |seed| {
         let net = &mut Network::new(seed);
         net.form(NODES as u32);
-        // The last beat can precede a pause by a whole interval.
+        // The last heartbeat can precede a pause by a whole interval.
         let harmless = net.spec.config.loss_timeout - net.spec.config.beat_interval;
         let (mut pauses, mut count) = ([(Duration::ZERO, Duration::ZERO); NODES], 0);
         while net.time() < size(HOUR / 20, HOUR) {

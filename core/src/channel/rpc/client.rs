@@ -38,6 +38,7 @@ pub enum RequestError {
 
 /// The result of a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[doc(alias = "Response")]
 pub struct Answer {
     /// The request.
     pub id: RequestId,
@@ -54,9 +55,9 @@ pub enum Outcome {
     /// The peer has refused to answer. Untrusted text of at most [`MAX_REASON_LEN`](super::MAX_REASON_LEN) bytes:
     /// quote it.
     Refused(Box<str>),
-    /// The deadline passed without an answer. The peer is told that the answer is no longer wanted.
+    /// The deadline passed without a response. The peer is told that the response is no longer wanted.
     TimedOut,
-    /// The stream ended, was lost or failed before an answer. Whether the peer has processed the request is unknown.
+    /// The stream ended, was lost or failed before a response. Whether the peer has processed the request is unknown.
     Lost,
 }
 
@@ -64,7 +65,7 @@ pub enum Outcome {
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 #[non_exhaustive]
 pub struct ClientStats {
-    /// Requests without an answer so far.
+    /// Requests without a response so far.
     pub pending: usize,
     /// Callers that wait to send a request.
     pub waiting: usize,
@@ -72,36 +73,38 @@ pub struct ClientStats {
     pub queued_messages: usize,
     /// Bytes of those messages.
     pub queued_bytes: usize,
-    /// Answers received, including refusals.
+    /// Responses received, including refusals.
+    #[doc(alias = "responses")]
     pub answers: u64,
     /// Requests that timed out.
     pub timed_out: u64,
     /// Requests cancelled by the caller.
     pub cancelled: u64,
-    /// Answers dropped because their request had timed out or was cancelled.
+    /// Responses dropped because their request had timed out or was cancelled.
     pub late: u64,
-    /// Answers dropped because their request was already answered.
+    /// Responses dropped because their request was already answered.
     pub duplicate: u64,
-    /// Answers dropped because no request had their number.
+    /// Responses dropped because no request had their number.
     pub unknown: u64,
 }
 
 /// The requesting end of one stream of requests.
 ///
-/// | state | asking | answers | deadlines |
+/// | state | asking | responses | deadlines |
 /// |---|---|---|---|
 /// | open | by the limits | matched | time out |
 /// | finishing: [`finish`](Self::finish) | `Closed` | matched | time out |
 /// | ended, lost ([`handle_lost`](Self::handle_lost)) or failed | `Closed` | those received before; the rest lost | - |
 ///
 /// [`poll_answer`](Self::poll_answer) returns each accepted request exactly once, unless it was
-/// [cancelled](Self::cancel). Input is processed only there. If a peer answers faster than answers are taken, the
+/// [cancelled](Self::cancel). Input is processed only there. If a peer answers faster than responses are taken, the
 /// client therefore holds at most one chunk and one incomplete message. Callers wait in order, as with an
 /// [`Outbox`](super::super::Outbox).
 ///
 /// The output queue never exceeds the high watermarks by more than one request and the cancellations of pending
 /// requests.
 #[derive(Debug)]
+#[doc(alias = "request-response")]
 pub struct Client {
     state: State,
     max_message_len: usize,
@@ -118,7 +121,7 @@ pub struct Client {
 enum State {
     Open,
     Finishing,
-    /// No more answers will come.
+    /// No more responses will come.
     Over,
     Failed(Error),
 }
@@ -221,7 +224,7 @@ impl Client {
         self.reader.handle_eof();
     }
 
-    /// Handles the loss of the stream. Drops queued output; answers that were received before can still be taken.
+    /// Handles the loss of the stream. Drops queued output; responses that were received before can still be taken.
     pub fn handle_lost(&mut self) {
         self.reader.handle_eof();
         self.end(State::Over);
@@ -229,10 +232,11 @@ impl Client {
 
     /// Returns a request that has ended, and its outcome. `None` if there is none: more input or time is needed.
     #[must_use]
+    #[doc(alias = "poll_response")]
     pub fn poll_answer(&mut self) -> Option<Answer> {
-        let answer = self.next_answer();
-        if answer.is_some() {
-            return answer;
+        let response = self.next_response();
+        if response.is_some() {
+            return response;
         }
         if matches!(self.state, State::Over | State::Failed(_)) {
             let id = self.pending.lose_first()?;
@@ -338,8 +342,8 @@ impl Client {
         self.gate.is_open() && self.pending.has_room()
     }
 
-    /// Returns the next answer to a pending request from the input.
-    fn next_answer(&mut self) -> Option<Answer> {
+    /// Returns the next response to a pending request from the input.
+    fn next_response(&mut self) -> Option<Answer> {
         while !matches!(self.state, State::Failed(_)) {
             let frame = match self.reader.next() {
                 Ok(Some(frame)) => frame,
@@ -383,7 +387,7 @@ impl Client {
         }
     }
 
-    /// A stream that was lost inside an answer is no violation.
+    /// A stream that was lost inside a response is no violation.
     fn fail(&mut self, error: Error) {
         let state = if self.state == State::Over { State::Over } else { State::Failed(error) };
         self.end(state);

@@ -6,17 +6,18 @@ use super::super::{ConfigErrors, Watermarks};
 /// [`validate`](Self::validate).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Config {
-    /// Longest body of a request or answer in bytes, at most [`MAX_MESSAGE_LEN`](crate::channel::MAX_MESSAGE_LEN). A
+    /// Longest body of a request or response in bytes, at most [`MAX_MESSAGE_LEN`](crate::channel::MAX_MESSAGE_LEN). A
     /// longer one is refused by its length prefix. Default: 1 MiB.
     pub max_message_len: usize,
     /// The queue levels at which callers wait, and at which the server stops taking requests.
     /// Default: [`Watermarks::default`].
     pub watermarks: Watermarks,
     /// Maximum number of unanswered outbound requests, per stream. At the limit, callers wait. Stops a peer that never
-    /// answers from filling memory. Default: 1000.
+    /// responses from filling memory. Default: 1000.
     pub max_pending: usize,
     /// Maximum number of requests being answered, per stream. Further ones are held. Stops a peer that sends requests
     /// faster than the application answers them. Default: 64.
+    #[doc(alias = "max_inbound_requests")]
     pub max_answering: usize,
     /// Maximum number of requests held until others are answered, per stream. Stops a fast peer from filling memory.
     /// Further requests stay in the stream's window, as do cancellations sent after them. If this is at least the

@@ -1,4 +1,4 @@
-//! One request and its answer on a stream of their own: a message and the end of the stream in each direction.
+//! One request and its response on a stream of their own: a message and the end of the stream in each direction.
 
 use core::time::Duration;
 
@@ -177,7 +177,7 @@ pub struct Requester {
 }
 
 impl Requester {
-    /// Queues a request and allows `timeout` for the answer. Uses only [`Config::max_message_len`].
+    /// Queues a request and allows `timeout` for the response. Uses only [`Config::max_message_len`].
     ///
     /// # Errors
     /// The request is too long.
@@ -197,8 +197,9 @@ impl Requester {
         Ok(Self { incoming: Incoming::new(config, now, timeout), queue })
     }
 
-    /// Returns the answer or the error, once.
+    /// Returns the response or the error, once.
     #[must_use]
+    #[doc(alias = "poll_response")]
     pub fn poll_answer(&mut self) -> Option<Result<Bytes, Error>> {
         self.incoming.take()
     }
@@ -220,7 +221,7 @@ pub struct Responder {
     turn: Turn,
 }
 
-/// Whether an answer is due.
+/// Whether a response is due.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Turn {
     Theirs,
@@ -263,7 +264,7 @@ impl Responder {
     /// Answers the request that [`poll_request`](Self::poll_request) has returned.
     ///
     /// # Errors
-    /// The answer is too long, or none is due.
+    /// The response is too long, or none is due.
     pub fn respond<'m>(&mut self, body: impl Into<Payload<'m>>) -> Result<(), AnswerError> {
         if self.turn != Turn::Ours {
             return Err(AnswerError::NotDue);
@@ -278,7 +279,7 @@ impl Responder {
         Ok(())
     }
 
-    /// Whether the answer was handed out, or none will be given, so that this end's half of the stream can be
+    /// Whether the response was handed out, or none will be given, so that this end's half of the stream can be
     /// finished.
     pub fn is_finished(&self) -> bool {
         self.turn == Turn::Done && self.queue.is_empty()

@@ -1,7 +1,7 @@
-//! Requests and their answers, many on one stream (`/septa/rpc/<name>/1.0.0`) or each on its own.
+//! The request-response pattern: many requests on one stream (`/septa/rpc/<name>/1.0.0`) or each on its own.
 //!
 //! On a shared stream, the opener sends requests with a [`Client`], and a [`Server`] answers them in any order. An
-//! [`exchange`] is one request and its answer on a stream of their own, as in other libp2p protocols. [`answering`]
+//! [`exchange`] is one request and its response on a stream of their own, as in other libp2p protocols. [`answering`]
 //! serves the streams of many peers fairly, within common limits.
 
 pub mod answering;

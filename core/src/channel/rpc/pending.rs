@@ -1,13 +1,13 @@
-//! The requests that have no answer yet.
+//! The requests that have no response yet.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::RequestId;
 use crate::Instant;
 
-/// Unanswered requests with their deadlines, and abandoned ones whose answer may still arrive.
+/// Unanswered requests with their deadlines, and abandoned ones whose response may still arrive.
 ///
-/// | request | answer | its deadline passes, or it is cancelled |
+/// | request | response | its deadline passes, or it is cancelled |
 /// |---|---|---|
 /// | pending | taken | given up |
 /// | given up | late | - |
@@ -23,7 +23,7 @@ pub(super) struct Pending {
     max: usize,
 }
 
-/// How an answer relates to the request with its number.
+/// How a response relates to the request with its number.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Match {
     Pending,
@@ -60,7 +60,7 @@ impl Pending {
         id
     }
 
-    /// Matches a received answer to its request.
+    /// Matches a received response to its request.
     pub(super) fn answer(&mut self, id: RequestId) -> Match {
         if self.remove(id) {
             Match::Pending
@@ -98,7 +98,7 @@ impl Pending {
         (deadline <= now && deadline != Instant::NEVER && self.give_up(id)).then_some(id)
     }
 
-    /// Removes the oldest request, once no more answers can arrive.
+    /// Removes the oldest request, once no more responses can arrive.
     pub(super) fn lose_first(&mut self) -> Option<RequestId> {
         let id = *self.deadlines.first_key_value()?.0;
         self.remove(id);

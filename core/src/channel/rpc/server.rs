@@ -13,6 +13,7 @@ use super::{
 /// A request or cancellation of the peer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
+#[doc(alias = "InboundRequest")]
 pub enum Asked {
     /// A request. Answer it with [`respond`](Server::respond) or [`refuse`](Server::refuse).
     Request {
@@ -28,15 +29,16 @@ pub enum Asked {
     },
 }
 
-/// Why an answer was not sent. The state is unchanged.
+/// Why a response was not sent. The state is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
+#[doc(alias = "ResponseError")]
 pub enum AnswerError {
-    /// The answer is longer than [`Config::max_message_len`], or the reason longer than [`MAX_REASON_LEN`]. Another
-    /// answer can still be given.
+    /// The response is longer than [`Config::max_message_len`], or the reason longer than [`MAX_REASON_LEN`]. Another
+    /// response can still be given.
     #[error(transparent)]
     TooLong(#[from] TooLong),
-    /// The request needs no answer: it was answered or cancelled, or the stream was lost.
+    /// The request needs no response: it was answered or cancelled, or the stream was lost.
     #[error("the request was answered, cancelled or never made")]
     NotDue,
 }
@@ -46,10 +48,11 @@ pub enum AnswerError {
 #[non_exhaustive]
 pub struct ServerStats {
     /// Requests that the application is answering.
+    #[doc(alias = "inbound_requests")]
     pub answering: usize,
-    /// Answers that were not completely handed out.
+    /// Responses that were not completely handed out.
     pub queued_messages: usize,
-    /// Bytes of those answers.
+    /// Bytes of those responses.
     pub queued_bytes: usize,
     /// Requests that are held until others are answered.
     pub waiting: usize,
@@ -81,14 +84,15 @@ impl ServerStats {
 ///
 /// Input is processed only in [`poll_asked`](Self::poll_asked) and [`poll_cancelled`](Self::poll_cancelled).
 ///
-/// There is no room for another request while [`Config::max_answering`] are being answered or the queue of answers is
+/// There is no room for another request while [`Config::max_answering`] are being answered or the queue of responses is
 /// at its high watermark. Further requests are then held, up to [`Config::max_held`] and [`Config::max_held_bytes`],
 /// so that the peer can still cancel any of them and those before them. Beyond that no input is processed, and the
 /// stream's window stops the peer.
 ///
-/// A peer that sends requests and does not read the answers therefore costs at most the answers to the requests being
-/// answered, beyond the high watermark, and the held requests, plus one request and one chunk beyond their limit.
+/// A peer that sends requests and does not read the responses therefore costs at most the responses to the requests
+/// being answered, beyond the high watermark, and the held requests, plus one request and one chunk beyond their limit.
 #[derive(Debug)]
+#[doc(alias = "request-response")]
 pub struct Server {
     state: State,
     max_message_len: usize,
@@ -160,8 +164,9 @@ impl Server {
         self.reader.handle_eof();
     }
 
-    /// Returns the next request or cancellation. `None` if more input is needed, or an answer must be given first.
+    /// Returns the next request or cancellation. `None` if more input is needed, or a response must be given first.
     #[must_use]
+    #[doc(alias = "poll_request")]
     pub fn poll_asked(&mut self) -> Option<Asked> {
         loop {
             if self.has_room()
@@ -198,7 +203,7 @@ impl Server {
     /// Answers a request.
     ///
     /// # Errors
-    /// The answer is too long, or the request needs none.
+    /// The response is too long, or the request needs none.
     pub fn respond<'m>(&mut self, id: RequestId, body: impl Into<Payload<'m>>) -> Result<(), AnswerError> {
         self.answer(Kind::Response, id, body.into(), self.max_message_len)
     }
@@ -206,7 +211,7 @@ impl Server {
     /// Refuses to answer a request, with a reason of at most [`MAX_REASON_LEN`] bytes.
     ///
     /// # Errors
-    /// The reason is too long, or the request needs no answer.
+    /// The reason is too long, or the request needs no response.
     pub fn refuse(&mut self, id: RequestId, reason: &str) -> Result<(), AnswerError> {
         self.answer(Kind::Error, id, Payload::Copied(reason.as_bytes()), MAX_REASON_LEN)
     }
@@ -233,7 +238,7 @@ impl Server {
         !self.queue.is_empty()
     }
 
-    /// Whether all requests were answered and all answers handed out after the peer has finished, so that this end's
+    /// Whether all requests were answered and all responses handed out after the peer has finished, so that this end's
     /// half of the stream can be finished.
     pub fn is_finished(&self) -> bool {
         self.state == State::Ended && self.held.is_empty() && self.answering.is_empty() && self.queue.is_empty()

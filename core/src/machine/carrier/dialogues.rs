@@ -43,7 +43,7 @@ impl<M: Dialogue> Form<M> for Dialogues {
             Input::Connected(peer, _) | Input::Arrived(peer) => {
                 self.of_peer(peer).into_iter().for_each(|id| self.ready.push(id));
             }
-            // An answer can arrive together with the end of its connection.
+            // A response can arrive together with the end of its connection.
             Input::Disconnected(peer) => self.of_peer(peer).into_iter().for_each(|id| self.advance(cx, machine, id)),
             Input::Absent(peer) => {
                 for id in self.of_peer(peer) {

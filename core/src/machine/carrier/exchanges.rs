@@ -27,8 +27,8 @@ pub(super) struct Exchanges {
 enum State {
     Asking(u64, Bytes),
     Finishing(u64),
-    AwaitingAnswer(u64),
-    AwaitingQuestion(PeerId),
+    AwaitingResponse(u64),
+    AwaitingRequest(PeerId),
     Replying(PeerId, Reply),
     Sending,
     Done,
@@ -77,28 +77,28 @@ impl<M: Exchange> Protocol for Adapter<'_, M> {
 
 impl<M: Exchange> Dialogue for Adapter<'_, M> {
     fn poll_open(&mut self, now: Instant, id: DialogueId) -> Option<Opening> {
-        let question = self.machine.poll_question(now)?;
-        self.states.insert(id, State::Asking(question.id, question.body));
-        Some(Opening { to: question.to, timeout: question.timeout })
+        let request = self.machine.poll_question(now)?;
+        self.states.insert(id, State::Asking(request.id, request.body));
+        Some(Opening { to: request.to, timeout: request.timeout })
     }
 
     fn handle_inbound(&mut self, _: Instant, id: DialogueId, from: &PeerId, _: &ProtocolId) {
-        self.states.insert(id, State::AwaitingQuestion(*from));
+        self.states.insert(id, State::AwaitingRequest(*from));
     }
 
     fn poll_step(&mut self, _: Instant, id: DialogueId) -> Step {
         let Some(state) = self.states.get_mut(&id) else { return Step::Reset };
         let (next, step) = match state {
-            State::Asking(question, body) => (State::Finishing(*question), Step::Send(mem::take(body))),
-            State::Finishing(question) => (State::AwaitingAnswer(*question), Step::Finish),
-            State::Replying(from, Reply::Now(answer)) if self.machine.limits().reuse_inbound => {
-                (State::AwaitingQuestion(*from), Step::Send(mem::take(answer)))
+            State::Asking(request, body) => (State::Finishing(*request), Step::Send(mem::take(body))),
+            State::Finishing(request) => (State::AwaitingResponse(*request), Step::Finish),
+            State::Replying(from, Reply::Now(response)) if self.machine.limits().reuse_inbound => {
+                (State::AwaitingRequest(*from), Step::Send(mem::take(response)))
             }
             State::Replying(from, Reply::Never) if self.machine.limits().reuse_inbound => {
-                (State::AwaitingQuestion(*from), Step::Receive)
+                (State::AwaitingRequest(*from), Step::Receive)
             }
-            State::Replying(_, Reply::Now(answer)) => (State::Sending, Step::Send(mem::take(answer))),
-            State::AwaitingAnswer(_) | State::AwaitingQuestion(_) => return Step::Receive,
+            State::Replying(_, Reply::Now(response)) => (State::Sending, Step::Send(mem::take(response))),
+            State::AwaitingResponse(_) | State::AwaitingRequest(_) => return Step::Receive,
             State::Replying(_, Reply::Later) => return Step::Wait,
             State::Replying(_, Reply::Never) | State::Sending | State::Done => return Step::Close,
         };
@@ -109,8 +109,8 @@ impl<M: Exchange> Dialogue for Adapter<'_, M> {
     fn handle_message(&mut self, now: Instant, id: DialogueId, message: Bytes) -> Result<(), Violation> {
         let Some(state) = self.states.get_mut(&id) else { return Ok(()) };
         match mem::replace(state, State::Done) {
-            State::AwaitingAnswer(question) => self.machine.handle_answer(now, question, Ok(message))?,
-            State::AwaitingQuestion(from) => {
+            State::AwaitingResponse(request) => self.machine.handle_answer(now, request, Ok(message))?,
+            State::AwaitingRequest(from) => {
                 *state = State::Replying(from, self.machine.handle_question(now, &from, Inquiry(id.0), message)?);
             }
             _ => {}
@@ -133,8 +133,8 @@ impl<M: Exchange> Dialogue for Adapter<'_, M> {
         }
         let Err(failure) = outcome else { return };
         match state {
-            State::Asking(question, _) | State::Finishing(question) | State::AwaitingAnswer(question) => {
-                let _ = self.machine.handle_answer(now, question, Err(failure));
+            State::Asking(request, _) | State::Finishing(request) | State::AwaitingResponse(request) => {
+                let _ = self.machine.handle_answer(now, request, Err(failure));
             }
             State::Replying(_, Reply::Later) => self.machine.handle_abandoned(now, Inquiry(id.0)),
             _ => {}

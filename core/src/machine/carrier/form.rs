@@ -72,7 +72,7 @@ pub(super) struct Shared<E> {
     pub(super) handovers: VecDeque<Handover<StreamId>>,
     /// Peers to dial at the end of the round, for new dialogues.
     pub(super) dials: Vec<PeerId>,
-    /// For bulk answers. Empty while no question is open.
+    /// For bulk responses. Empty while no request is open.
     pub(super) buffers: Buffers,
 }
 

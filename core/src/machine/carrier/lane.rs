@@ -129,8 +129,8 @@ impl Lane {
             Some(_) => return Poll::Ready(Err(Failure::Closed)),
             None if !cx.shared.has_arrived(&self.id) => return Poll::Pending,
             None => {
-                let arrival = cx.transport.arrival(self.connection).ok_or(Failure::Disconnected)?;
-                machine.handle_peer(cx.now, self.peer, self.protocol.insert(protocol), &arrival);
+                let connection_info = cx.transport.arrival(self.connection).ok_or(Failure::Disconnected)?;
+                machine.handle_peer(cx.now, self.peer, self.protocol.insert(protocol), &connection_info);
             }
         }
         outbound.since = Some(cx.now);

@@ -24,13 +24,13 @@ use crate::{
 use form::{Context, Form, Input, Shared};
 use peers::Peers;
 
-/// Maximum number of buffers of bulk answers that are kept for reuse.
+/// Maximum number of buffers of bulk responses that are kept for reuse.
 const MAX_BUFFERS: usize = 64;
 
 /// Maximum number of rounds before a stop. Each writes one batch to each peer.
 const LAST_ROUNDS: usize = 64;
 
-/// Runs a machine of any form: opens its streams, frames its messages and carries out its wishes.
+/// Runs a machine of any form: opens its streams, frames its messages and carries out its commands.
 ///
 /// On a [`Host`](crate::Host), first [serve](crate::Host::serve) the machine's [protocols](Protocol::served). Then, in
 /// each round of the event loop:
@@ -41,6 +41,7 @@ const LAST_ROUNDS: usize = 64;
 /// 4. Sleep no longer than until [`poll_timeout`](Self::poll_timeout).
 ///
 /// The other `handle_*` methods are for owners of another [`Transport`].
+#[doc(alias = "ConnectionHandler")]
 pub struct Carrier<M: Protocol> {
     machine: M,
     form: Box<dyn Form<M>>,
@@ -100,7 +101,7 @@ impl<M: Protocol> Carrier<M> {
         self.form.handle_ready(stream) || self.accepted.contains_key(&stream)
     }
 
-    /// Runs one round: handles deadlines, peers and wishes, and gives each stream one turn.
+    /// Runs one round: handles deadlines, peers and commands, and gives each stream one turn.
     ///
     /// Returns true if anything has happened. Then another round is needed, but other work can go first.
     #[must_use]
@@ -112,9 +113,9 @@ impl<M: Protocol> Carrier<M> {
         }
         peers.update(cx, machine, &mut **form);
         form.drive(cx, machine);
-        peers.grant_wishes(cx, machine);
+        peers.run_commands(cx, machine);
         // After the input, so that a late round does not time out a peer whose message has arrived. After the
-        // wishes, so that messages leave before a `Disconnect` of the same call.
+        // commands, so that messages leave before a `Disconnect` of the same call.
         if machine.poll_timeout().is_some_and(|deadline| deadline <= now) {
             machine.handle_timeout(now);
             cx.has_worked = true;
@@ -150,7 +151,7 @@ impl<M: Protocol> Carrier<M> {
 
     /// Writes what the streams take at once, then gives up all streams and [kept](super::Wish::Keep) peers.
     ///
-    /// Open questions and dialogues fail, and the machine sees every peer disconnect. Messages that the streams of a
+    /// Open requests and dialogues fail, and the machine sees every peer disconnect. Messages that the streams of a
     /// [`Machine`] have taken are still sent. Do not drive the carrier again.
     pub fn stop(&mut self, now: Instant, transport: &mut dyn Transport) {
         let _ = (0..LAST_ROUNDS).all(|_| self.drive(now, transport));

@@ -1,4 +1,4 @@
-//! Follows the node's peers, and carries out wishes.
+//! Follows the node's peers, and carries out commands.
 //!
 //! An event only marks its peer. The next round compares the peer's current status with what the machine knows, so
 //! events can be late, repeated or lost.
@@ -188,16 +188,16 @@ impl Peers {
         peer: PeerId,
     ) {
         let Some(known) = cx.shared.connected.get_mut(&peer) else { return };
-        let Some(arrival) = cx.transport.arrival(known.connection) else { return };
-        let revision = arrival.info.as_ref().map_or(0, |info| info.revision());
+        let Some(connection_info) = cx.transport.arrival(known.connection) else { return };
+        let revision = connection_info.info.as_ref().map_or(0, |info| info.revision());
         if revision == 0 && self.identifying.is_set(peer) {
             return;
         }
-        match (known.revision.replace(revision), &arrival.info) {
+        match (known.revision.replace(revision), &connection_info.info) {
             (None, _) => {
                 self.identifying.stop(peer);
                 self.dialing.remove(&peer);
-                machine.handle_connected(cx.now, &arrival);
+                machine.handle_connected(cx.now, &connection_info);
                 form.handle(cx, machine, Input::Arrived(peer));
             }
             (Some(told), Some(info)) if told != revision => machine.handle_identified(cx.now, &peer, info),
@@ -223,10 +223,10 @@ impl Peers {
         }
     }
 
-    pub(super) fn grant_wishes<M: Protocol>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M) {
-        while let Some(wish) = machine.poll_wish() {
+    pub(super) fn run_commands<M: Protocol>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M) {
+        while let Some(command) = machine.poll_wish() {
             cx.has_worked = true;
-            match wish {
+            match command {
                 Wish::Connect(peer)
                     if cx.shared.has_arrived(&peer)
                         && matches!(cx.transport.status(&peer), Status::Established { .. }) => {}
@@ -243,7 +243,7 @@ impl Peers {
                 Wish::Release(peer) => self.kept.release(peer),
                 Wish::Disconnect(peer) => {
                     self.kept.release(peer);
-                    cx.transport.grant(cx.now, &wish);
+                    cx.transport.grant(cx.now, &command);
                 }
                 Wish::LastHeard(peer) => {
                     let at =
@@ -257,7 +257,7 @@ impl Peers {
                 | Wish::Reconnect(_)
                 | Wish::Pin(..)
                 | Wish::Punch(_)
-                | Wish::StayRelayed(_) => cx.transport.grant(cx.now, &wish),
+                | Wish::StayRelayed(_) => cx.transport.grant(cx.now, &command),
             }
         }
         while let Some(peer) = self.kept.dials.pop_due(cx.now) {

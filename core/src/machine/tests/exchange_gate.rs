@@ -34,8 +34,8 @@ fn ask(gate: &mut Closed, to: usize, body: &'static str) {
     gate.inner_mut().form.unasked.push_back(Question { id: 9, to: peer(to), body: body.into(), timeout: SECOND });
 }
 
-fn outcome(answer: Result<&'static str, Failure>) -> Event<Seen> {
-    Inner(Seen::Answer(9, answer.map(Bytes::from)))
+fn outcome(response: Result<&'static str, Failure>) -> Event<Seen> {
+    Inner(Seen::Answer(9, response.map(Bytes::from)))
 }
 
 fn wrong_key(host: usize) -> Event<Seen> {
@@ -51,15 +51,15 @@ fn connect(mut gate: Closed, role: Role, binding: u8) -> Closed {
     gate
 }
 
-/// Carries questions and answers until the asker pauses, and returns the questions.
+/// Carries requests and responses until the asker pauses, and returns the requests.
 fn converse(now: Instant, asker: &mut Closed, answerer: &mut Closed) -> Vec<Bytes> {
     asker.handle_timeout(now);
     let carry = || {
         let Question { id, body, .. } = asker.poll_question(now)?;
-        let Ok(Reply::Now(answer)) = answerer.handle_question(now, &peer(0), Inquiry(id), body.clone()) else {
+        let Ok(Reply::Now(response)) = answerer.handle_question(now, &peer(0), Inquiry(id), body.clone()) else {
             return None;
         };
-        asker.handle_answer(now, id, Ok(answer)).ok().map(|()| body)
+        asker.handle_answer(now, id, Ok(response)).ok().map(|()| body)
     };
     iter::from_fn(carry).take(100).collect()
 }
@@ -69,7 +69,7 @@ fn events(gate: &mut Closed) -> Vec<Event<Seen>> {
 }
 
 #[test]
-fn questions_dial_members_and_keep_the_inner_limits() {
+fn requests_dial_members_and_keep_the_inner_limits() {
     let world = &mut World::new(2, [gate(1), gate(1)]);
     world.machine(0).inner_mut().wishes.push_back(Wish::Learn { peer: peer(1), addr: addr(1), source: None });
     world.machine(1).inner_mut().form.replies = true;
@@ -101,7 +101,7 @@ fn a_machine_that_restarts_is_judged_again() {
 }
 
 #[test]
-fn a_wrong_or_reflected_proof_earns_neither_a_question_nor_an_answer() {
+fn a_wrong_or_reflected_proof_earns_neither_a_request_nor_a_response() {
     for (key, role) in [(2, Role::Listener), (1, Role::Dialer)] {
         let (member, stranger) = (&mut connect(gate(1), Role::Dialer, 1), &mut connect(gate(key), role, 1));
         ask(member, 0, "secret");
@@ -116,7 +116,7 @@ fn a_wrong_or_reflected_proof_earns_neither_a_question_nor_an_answer() {
 }
 
 #[test]
-fn a_proof_counts_only_on_its_connection_and_questions_wait_for_the_ends_to_agree() {
+fn a_proof_counts_only_on_its_connection_and_requests_wait_for_the_ends_to_agree() {
     let (mut asker, mut answerer) = (connect(gate(1), Role::Dialer, 1), connect(gate(1), Role::Listener, 1));
     ask(&mut asker, 0, "x");
     assert_eq!(converse(NOW, &mut asker, &mut answerer).len(), 2);
@@ -138,8 +138,8 @@ fn a_proof_counts_only_on_its_connection_and_questions_wait_for_the_ends_to_agre
 #[test]
 fn messages_without_a_greeting_never_reach_the_inner_machine() {
     let gate = &mut connect(gate(1), Role::Dialer, 1);
-    for question in [&[][..], &[1; 128], &[2; 129], &[0; 130]] {
-        assert_eq!(gate.handle_question(NOW, &peer(0), Inquiry(0), question.into()), Err(Violation));
+    for request in [&[][..], &[1; 128], &[2; 129], &[0; 130]] {
+        assert_eq!(gate.handle_question(NOW, &peer(0), Inquiry(0), request.into()), Err(Violation));
     }
     ask(gate, 0, "x");
     let id = gate.poll_question(NOW).unwrap().id;
@@ -148,7 +148,7 @@ fn messages_without_a_greeting_never_reach_the_inner_machine() {
 }
 
 #[test]
-fn without_a_group_questions_pass_unchanged() {
+fn without_a_group_requests_pass_unchanged() {
     let open = &mut gate(None);
     ask(open, 0, "x");
     assert_eq!(converse(NOW, open, &mut gate(None)), ["x"]);

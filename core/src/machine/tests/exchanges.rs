@@ -1,4 +1,4 @@
-//! Questions and answers on hosts.
+//! Requests and responses on hosts.
 
 use alloc::vec;
 
@@ -25,7 +25,7 @@ fn ask(world: &mut World<Probe<Questions>>, from: usize, to: usize, body: &'stat
     });
 }
 
-fn answer(body: &'static str) -> Seen {
+fn response(body: &'static str) -> Seen {
     Seen::Answer(9, Ok(body.into()))
 }
 
@@ -34,14 +34,14 @@ fn failed(failure: Failure) -> Seen {
 }
 
 #[test]
-fn a_question_dials_and_the_next_takes_one_round_trip() {
+fn a_request_dials_and_the_next_takes_one_round_trip() {
     let world = &mut World::new(2, probes::<Questions>(2, Limits::default()));
     world.machine(0).wishes.push_back(Wish::Learn { peer: peer(1), addr: addr(1), source: None });
     ask(world, 0, 1, "first");
-    assert_eq!(world.next_events(0), [answer("first")]);
+    assert_eq!(world.next_events(0), [response("first")]);
     ask(world, 0, 1, "second");
     world.run(LATENCY * 5 / 2);
-    assert_eq!(world.events(0), [answer("second")]);
+    assert_eq!(world.events(0), [response("second")]);
     assert!(world.carriers.iter().all(|carrier| carrier.poll_timeout().is_none()));
 }
 
@@ -54,7 +54,7 @@ fn each_failure_has_its_name() {
         (2, "x", failed(Failure::Unsupported)),
         (1, "", failed(Failure::Closed)),
         (1, "!", failed(Failure::Reset)),
-        (1, "1234", answer("1234")),
+        (1, "1234", response("1234")),
         (1, "12345", failed(Failure::Violation)),
     ] {
         ask(world, 0, to, body);
@@ -79,20 +79,20 @@ fn both_ends_learn_of_a_timeout_and_of_a_lost_connection() {
 }
 
 #[test]
-fn questions_beyond_the_limit_wait_in_the_machine() {
+fn requests_beyond_the_limit_wait_in_the_machine() {
     let world = &mut star(2, Limits { max_outbound: 2, ..Limits::default() });
     (0..5).for_each(|_| ask(world, 0, 1, "?"));
     assert_eq!(world.next_events(1).len(), 2);
     world.machine(1).form.replies = true;
-    assert_eq!(world.next_events(0), vec![answer("?"); 5]);
+    assert_eq!(world.next_events(0), vec![response("?"); 5]);
 }
 
 #[test]
-fn questions_wait_for_a_connection_that_has_too_many_streams() {
+fn requests_wait_for_a_connection_that_has_too_many_streams() {
     let world = &mut star(2, Limits { max_outbound: 300, max_inbound_per_peer: 300, ..Limits::default() });
     (0..300).for_each(|_| ask(world, 0, 1, "x"));
     world.run(5 * SECOND);
-    assert_eq!(world.events(0), vec![answer("x"); 300]);
+    assert_eq!(world.events(0), vec![response("x"); 300]);
 }
 
 #[test]
@@ -104,15 +104,15 @@ fn a_greedy_peer_is_limited_and_gives_way_to_another() {
     world.run(SECOND);
     world.machine(0).form.replies = true;
     for host in [1, 2] {
-        assert_eq!(world.next_events(host), [failed(Failure::Reset), answer("?"), answer("?")]);
+        assert_eq!(world.next_events(host), [failed(Failure::Reset), response("?"), response("?")]);
     }
 }
 
 #[test]
-fn an_unfinished_question_loses_its_place() {
+fn an_unfinished_request_loses_its_place() {
     let world = &mut star(2, Limits { max_inbound: 1, ..Limits::default() });
     world.inject(1, b"\x05ab");
-    for (wait, expected) in [(28, failed(Failure::Reset)), (2, answer("x"))] {
+    for (wait, expected) in [(28, failed(Failure::Reset)), (2, response("x"))] {
         world.run(wait * SECOND);
         ask(world, 1, 0, "x");
         assert_eq!(world.next_events(1), [expected]);
@@ -120,7 +120,7 @@ fn an_unfinished_question_loses_its_place() {
 }
 
 #[test]
-fn questions_wait_for_a_slow_application() {
+fn requests_wait_for_a_slow_application() {
     let world = &mut star(2, Limits { max_events: 2, ..Limits::default() });
     (0..5).for_each(|_| ask(world, 1, 0, "x"));
     for count in [2, 2, 1] {
@@ -129,7 +129,7 @@ fn questions_wait_for_a_slow_application() {
 }
 
 #[test]
-fn a_bulk_answer_above_the_initial_window_takes_one_round_trip() {
+fn a_bulk_response_above_the_initial_window_takes_one_round_trip() {
     for bulk_answers in [false, true] {
         let world = &mut star(2, Limits { bulk_answers, max_answer_len: 300_000, ..Limits::default() });
         world.machine(1).form.answer = Some(vec![0; 300_000].into());
@@ -140,7 +140,7 @@ fn a_bulk_answer_above_the_initial_window_takes_one_round_trip() {
 }
 
 #[test]
-fn a_bulk_answer_that_is_not_read_counts_as_unsent_until_its_timeout() {
+fn a_bulk_response_that_is_not_read_counts_as_unsent_until_its_timeout() {
     let limits = Limits { bulk_answers: true, ..Limits::default() };
     let world = &mut World::new(2, probes::<Questions>(1, limits)).star();
     world.machine(0).form.answer = Some(vec![0; 300_000].into());

@@ -1,4 +1,4 @@
-//! Peers that come, move and leave, and wishes.
+//! Peers that come, move and leave, and commands.
 
 use alloc::vec::Vec;
 use core::time::Duration;

@@ -93,7 +93,7 @@ fn a_departure_is_noticed_after_lost_events_and_waits_for_the_last_messages() {
 }
 
 #[test]
-fn a_question_fails_at_once_if_the_event_of_its_failed_dial_is_lost() {
+fn a_request_fails_at_once_if_the_event_of_its_failed_dial_is_lost() {
     let (mut carrier, mut node) = (Carrier::new(Probe::<Questions>::default()), ScriptedNode::new());
     carrier.machine_mut().form.unasked.push_back(Question { id: 0, to: peer_id(0), body: "x".into(), timeout: SECOND });
     while carrier.drive(Instant::EPOCH, &mut node) {}

@@ -20,7 +20,7 @@ fn events<M: Protocol>(swarm: &mut Swarm<M>, node: usize) -> Vec<M::Event> {
     core::iter::from_fn(|| swarm.machine_mut(node).poll_event()).collect()
 }
 
-fn question(to: usize, body: &'static str) -> Question {
+fn request(to: usize, body: &'static str) -> Question {
     Question { id: 0, to: peer_id(to), body: body.into(), timeout: 2 * SECOND }
 }
 
@@ -70,19 +70,19 @@ fn a_cut_loses_messages_in_transit_and_a_kept_peer_returns() {
 #[test]
 fn ten_thousand_nodes_ask_and_answer() {
     let mut swarm = Swarm::of_exchanges(probes::<Questions>(10_000, Limits::default()), LATENCY);
-    (0..10_000).for_each(|node| swarm.machine_mut(node).form.unasked.push_back(question((node * 7 + 1) % 10_000, "x")));
+    (0..10_000).for_each(|node| swarm.machine_mut(node).form.unasked.push_back(request((node * 7 + 1) % 10_000, "x")));
     swarm.run(SECOND);
     assert!(swarm.machines().iter().all(|probe| probe.seen == [message("x"), Seen::Answer(0, Ok("x".into()))]));
 }
 
 #[test]
-fn questions_fail_as_they_do_on_hosts() {
+fn requests_fail_as_they_do_on_hosts() {
     let swarm =
         &mut Swarm::of_exchanges(probes::<Questions>(4, Limits { max_outbound: 1, ..Limits::default() }), LATENCY);
     swarm.machine_mut(2).protocols = Some(Vec::new());
     swarm.machine_mut(3).form.replies = true;
-    let questions = [(3, "?"), (9, "x"), (2, "x"), (1, ""), (1, "?"), (1, "?")];
-    swarm.machine_mut(0).form.unasked.extend(questions.map(|(to, body)| question(to, body)));
+    let requests = [(3, "?"), (9, "x"), (2, "x"), (1, ""), (1, "?"), (1, "?")];
+    swarm.machine_mut(0).form.unasked.extend(requests.map(|(to, body)| request(to, body)));
     swarm.run(3 * SECOND);
     swarm.disconnect(1, 0);
     let failures =
@@ -136,7 +136,7 @@ fn peers_take_turns_on_a_slow_uplink_and_the_rest_stays_in_the_machine() {
 }
 
 #[test]
-fn a_restarted_node_keeps_its_peer_id_and_forgets_its_wishes() {
+fn a_restarted_node_keeps_its_peer_id_and_forgets_its_commands() {
     let ids = [0, 1, 2].map(|number| identity(number).peer_id());
     let swarm = &mut Swarm::new(probes::<Messages>(3, Limits::default()), LATENCY).with_peer_ids(ids);
     (0..2).for_each(|node| swarm.machine_mut(node).wishes.push_back(Wish::Keep(ids[node + 1])));
@@ -148,13 +148,13 @@ fn a_restarted_node_keeps_its_peer_id_and_forgets_its_wishes() {
 }
 
 #[test]
-fn long_answers_share_an_uplink_and_short_ones_pass_them() {
+fn long_responses_share_an_uplink_and_short_ones_pass_them() {
     let swarm = &mut Swarm::of_exchanges(probes::<Questions>(3, Limits::default()), LATENCY)
         .with_upload(1_000_000.try_into().unwrap())
         .with_sizes(|message| if message == b"long" { 250_000 } else { 1 });
-    swarm.machine_mut(1).form.unasked.extend(vec![question(0, "long"); 5]);
+    swarm.machine_mut(1).form.unasked.extend(vec![request(0, "long"); 5]);
     swarm.run(SECOND / 10);
-    swarm.machine_mut(2).form.unasked.extend([question(0, "long"), question(0, "short")]);
+    swarm.machine_mut(2).form.unasked.extend([request(0, "long"), request(0, "short")]);
     swarm.run(SECOND / 10);
     assert_eq!([1, 2].map(|node| events(swarm, node).len()), [0, 1]);
     swarm.run(SECOND * 3 / 4);

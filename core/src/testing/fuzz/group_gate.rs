@@ -71,10 +71,10 @@ pub fn group_gate(data: &[u8]) {
 
 fn connect(gate: &mut Gate<Probe<Messages>>, now: Instant, peer: Peer, binding: [u8; 32]) -> Modelled {
     let remote = "/ip4/192.0.2.1/tcp/1".parse().unwrap();
-    let (arrival, protocol) =
+    let (connection_info, protocol) =
         (Arrival::new(peer_id(peer.0), Role::Listener, remote, binding, None), gate.protocols()[0].clone());
-    gate.handle_connected(now, &arrival);
-    gate.handle_peer(now, peer, &protocol, &arrival);
+    gate.handle_connected(now, &connection_info);
+    gate.handle_peer(now, peer, &protocol, &connection_info);
     Modelled { binding, is_member: false, is_greeted: false }
 }
 

@@ -92,9 +92,9 @@ impl Transport for ScriptedNode {
 
     fn arrival(&mut self, connection: ConnectionId) -> Option<Arrival> {
         let peer = peer_of(connection);
-        let mut arrival = arrival(peer, [Role::Dialer, Role::Listener][peer % 2], connection.to_bits());
-        arrival.info.take_if(|_| !self.identifies);
-        Some(arrival)
+        let mut connection_info = arrival(peer, [Role::Dialer, Role::Listener][peer % 2], connection.to_bits());
+        connection_info.info.take_if(|_| !self.identifies);
+        Some(connection_info)
     }
 
     fn last_received(&mut self, connection: ConnectionId) -> Option<Instant> {
@@ -102,8 +102,8 @@ impl Transport for ScriptedNode {
         Some(if peer_of(connection) < PEERS / 2 { Instant::EPOCH } else { Instant::NEVER })
     }
 
-    fn grant(&mut self, _: Instant, wish: &Wish) {
-        if let Wish::Connect(peer) = wish
+    fn grant(&mut self, _: Instant, command: &Wish) {
+        if let Wish::Connect(peer) = command
             && let Some(status @ Status::Absent) = self.status_mut(peer)
         {
             *status = Status::Connecting;

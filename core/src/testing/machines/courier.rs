@@ -29,7 +29,7 @@ pub struct Courier {
     /// Each peer, with the numbers to acknowledge to it.
     peers: BTreeMap<Peer, (PeerId, Vec<u64>)>,
     ready: BTreeSet<Peer>,
-    wishes: VecDeque<Wish>,
+    commands: VecDeque<Wish>,
     receipts: VecDeque<Receipt>,
 }
 
@@ -66,7 +66,7 @@ impl Courier {
         self.last_number += 1;
         let deadline = now.saturating_add(Self::TIMEOUT);
         self.outbox.insert(self.last_number, Parcel { to, body, deadline, is_sent: false });
-        self.wishes.extend([Wish::Learn { peer: to, addr, source: None }, Wish::Connect(to)]);
+        self.commands.extend([Wish::Learn { peer: to, addr, source: None }, Wish::Connect(to)]);
         self.ready.extend(self.peers.keys());
         Some(self.last_number)
     }
@@ -95,7 +95,7 @@ impl Protocol for Courier {
 
     fn handle_disconnected(&mut self, _: Instant, peer: &PeerId) {
         if self.outbox.values().any(|parcel| parcel.to == *peer) {
-            self.wishes.push_back(Wish::Connect(*peer));
+            self.commands.push_back(Wish::Connect(*peer));
         }
     }
 
@@ -104,7 +104,7 @@ impl Protocol for Courier {
     }
 
     fn poll_wish(&mut self) -> Option<Wish> {
-        self.wishes.pop_front()
+        self.commands.pop_front()
     }
 
     fn poll_event(&mut self) -> Option<Receipt> {
@@ -121,8 +121,8 @@ impl Protocol for Courier {
 }
 
 impl Machine for Courier {
-    fn handle_peer(&mut self, now: Instant, peer: Peer, _: &ProtocolId, arrival: &Arrival) {
-        self.peers.insert(peer, (arrival.id, Vec::new()));
+    fn handle_peer(&mut self, now: Instant, peer: Peer, _: &ProtocolId, connection_info: &Arrival) {
+        self.peers.insert(peer, (connection_info.id, Vec::new()));
         self.handle_reopened(now, peer);
     }
 

@@ -29,7 +29,8 @@ pub struct Probe<F> {
     pub protocols: Option<Vec<ProtocolId>>,
     /// The limits.
     pub limits: Limits,
-    /// Wishes that the carrier has yet to take.
+    /// Commands that the carrier has yet to take.
+    #[doc(alias = "commands")]
     pub wishes: VecDeque<Wish>,
     /// Events that the carrier has yet to take.
     pub seen: VecDeque<Seen>,
@@ -76,8 +77,8 @@ impl<F> Protocol for Probe<F> {
         self.limits
     }
 
-    fn handle_connected(&mut self, _: Instant, arrival: &Arrival) {
-        assert!(self.connected.insert(arrival.id, arrival.clone()).is_none(), "a peer connects once");
+    fn handle_connected(&mut self, _: Instant, connection_info: &Arrival) {
+        assert!(self.connected.insert(connection_info.id, connection_info.clone()).is_none(), "a peer connects once");
     }
 
     fn handle_identified(&mut self, _: Instant, peer: &PeerId, info: &RemoteInfo) {
@@ -140,10 +141,13 @@ impl Messages {
 }
 
 impl Machine for Probe<Messages> {
-    fn handle_peer(&mut self, _: Instant, peer: Peer, protocol: &ProtocolId, arrival: &Arrival) {
-        assert_eq!(self.connected.get(&arrival.id).map(|known| known.channel_binding), Some(arrival.channel_binding));
-        assert!(self.form.peers.insert(peer, (arrival.id, VecDeque::new())).is_none(), "a peer arrives once");
-        self.seen.push_back(Seen::Peer(arrival.id, protocol.clone()));
+    fn handle_peer(&mut self, _: Instant, peer: Peer, protocol: &ProtocolId, connection_info: &Arrival) {
+        assert_eq!(
+            self.connected.get(&connection_info.id).map(|known| known.channel_binding),
+            Some(connection_info.channel_binding)
+        );
+        assert!(self.form.peers.insert(peer, (connection_info.id, VecDeque::new())).is_none(), "a peer arrives once");
+        self.seen.push_back(Seen::Peer(connection_info.id, protocol.clone()));
     }
 
     fn handle_reopened(&mut self, _: Instant, peer: Peer) {
@@ -177,27 +181,28 @@ impl Machine for Probe<Messages> {
     }
 }
 
-/// Makes a probe an [`Exchange`]. It defers questions that begin with `?`, ignores empty ones and echoes the rest.
+/// Makes a probe an [`Exchange`]. It defers requests that begin with `?`, ignores empty ones and echoes the rest.
 #[derive(Default, Debug)]
+#[doc(alias = "Requests")]
 pub struct Questions {
-    /// Questions that the carrier has yet to take.
+    /// Requests that the carrier has yet to take.
     pub unasked: VecDeque<Question>,
-    /// Questions that have no outcome yet.
+    /// Requests that have no outcome yet.
     pub asked: Vec<u64>,
-    /// Deferred questions.
+    /// Deferred requests.
     pub deferred: BTreeMap<Inquiry, Bytes>,
-    /// Whether deferred questions are answered now.
+    /// Whether deferred requests are answered now.
     pub replies: bool,
-    /// Replaces the echo of a question that is not deferred.
+    /// Replaces the echo of a request that is not deferred.
     pub answer: Option<Bytes>,
-    /// Number of answers that were sent or lost.
+    /// Number of responses that were sent or lost.
     pub sent: usize,
 }
 
 impl Exchange for Probe<Questions> {
     fn poll_question(&mut self, _: Instant) -> Option<Question> {
         assert!(self.form.asked.len() < self.limits.max_outbound);
-        self.form.unasked.pop_front().inspect(|question| self.form.asked.push(question.id))
+        self.form.unasked.pop_front().inspect(|request| self.form.asked.push(request.id))
     }
 
     fn handle_answer(&mut self, _: Instant, id: u64, answer: Result<Bytes, Failure>) -> Result<(), Violation> {
@@ -206,27 +211,33 @@ impl Exchange for Probe<Questions> {
         judge(&answer.unwrap_or_default())
     }
 
-    fn handle_question(&mut self, _: Instant, _: &PeerId, inquiry: Inquiry, body: Bytes) -> Result<Reply, Violation> {
+    fn handle_question(
+        &mut self,
+        _: Instant,
+        _: &PeerId,
+        request_id: Inquiry,
+        body: Bytes,
+    ) -> Result<Reply, Violation> {
         assert!(self.form.deferred.len() < self.limits.max_inbound);
         self.receive(body.clone())?;
         if body.starts_with(b"?") {
-            self.form.deferred.insert(inquiry, body);
+            self.form.deferred.insert(request_id, body);
             return Ok(Reply::Later);
         }
         Ok(if body.is_empty() { Reply::Never } else { Reply::Now(self.form.answer.clone().unwrap_or(body)) })
     }
 
     fn poll_reply(&mut self) -> Option<(Inquiry, Reply)> {
-        let (inquiry, body) = self.form.replies.then(|| self.form.deferred.pop_first())??;
-        Some((inquiry, Reply::Now(body)))
+        let (request_id, body) = self.form.replies.then(|| self.form.deferred.pop_first())??;
+        Some((request_id, Reply::Now(body)))
     }
 
     fn handle_sent(&mut self, _: Instant, _: Inquiry) {
         self.form.sent += 1;
     }
 
-    fn handle_abandoned(&mut self, _: Instant, inquiry: Inquiry) {
-        self.form.deferred.remove(&inquiry).expect("the question was deferred");
+    fn handle_abandoned(&mut self, _: Instant, request_id: Inquiry) {
+        self.form.deferred.remove(&request_id).expect("the question was deferred");
         self.seen.push_back(Seen::Abandoned);
     }
 }

@@ -97,8 +97,8 @@ impl Dialogues {
 }
 
 impl<M: Dialogue> Form<M> for Dialogues {
-    fn connected(&mut self, net: &mut Network, machines: &mut [M], end: End, arrival: &Arrival) {
-        let waiting = self.between(end.0, arrival.id).into_iter().filter(|key| is_dialer(*key));
+    fn connected(&mut self, net: &mut Network, machines: &mut [M], end: End, connection_info: &Arrival) {
+        let waiting = self.between(end.0, connection_info.id).into_iter().filter(|key| is_dialer(*key));
         waiting.for_each(|key| self.open(net, machines, end, key));
     }
 

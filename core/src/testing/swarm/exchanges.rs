@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::{
     network::{Due, End, Form, Network, Packet},
-    responses::Answers,
+    responses::Responses,
 };
 use crate::{
     Instant, PeerId,
@@ -19,49 +19,49 @@ use crate::{
 
 pub(super) struct Exchanges {
     open: BTreeMap<u64, Open>,
-    /// The open questions of each node.
+    /// The open requests of each node.
     asked: Vec<BTreeSet<u64>>,
     /// By node.
-    answers: Vec<Answers>,
+    responses: Vec<Responses>,
     last_key: u64,
 }
 
 struct Open {
     asker: usize,
-    question: Question,
+    request: Question,
     deadline: Instant,
     /// The answering end, while its machine owes a reply.
     deferred: Option<End>,
-    /// The failure that is on its way back in place of an answer.
+    /// The failure that is on its way back in place of a response.
     failure: Option<Failure>,
 }
 
 impl Exchanges {
     pub(super) fn new(nodes: usize) -> Self {
-        let answers = (0..nodes).map(|_| Answers::default()).collect();
-        Self { open: BTreeMap::new(), asked: alloc::vec![BTreeSet::new(); nodes], answers, last_key: 0 }
+        let responses = (0..nodes).map(|_| Responses::default()).collect();
+        Self { open: BTreeMap::new(), asked: alloc::vec![BTreeSet::new(); nodes], responses, last_key: 0 }
     }
 
     fn between(&self, node: usize, peer: PeerId) -> Vec<u64> {
-        self.asked[node].iter().copied().filter(|key| self.open[key].question.to == peer).collect()
+        self.asked[node].iter().copied().filter(|key| self.open[key].request.to == peer).collect()
     }
 
     fn ask(&mut self, net: &mut Network, from: End, exchange: u64) {
-        let message = mem::take(&mut self.open.get_mut(&exchange).expect("an open question").question.body);
+        let message = mem::take(&mut self.open.get_mut(&exchange).expect("an open question").request.body);
         net.send_ahead(from, Packet { exchange, message });
     }
 
-    fn end<M: Exchange>(&mut self, net: &mut Network, machines: &mut [M], key: u64, answer: Result<Bytes, Failure>) {
-        let Some(Open { asker, question, deadline, deferred, .. }) = self.open.remove(&key) else { return };
+    fn end<M: Exchange>(&mut self, net: &mut Network, machines: &mut [M], key: u64, response: Result<Bytes, Failure>) {
+        let Some(Open { asker, request, deadline, deferred, .. }) = self.open.remove(&key) else { return };
         self.asked[asker].remove(&key);
         net.cancel(deadline, key);
         if let Some((node, _)) = deferred {
             machines[node].handle_abandoned(net.now, Inquiry(key));
             net.touched.push(node);
         }
-        let len = answer.as_ref().ok().map(Bytes::len);
+        let len = response.as_ref().ok().map(Bytes::len);
         assert!(len <= Some(machines[asker].limits().max_answer_len), "node {asker} got an answer that is too long");
-        let verdict = machines[asker].handle_answer(net.now, question.id, answer);
+        let verdict = machines[asker].handle_answer(net.now, request.id, response);
         assert!(verdict.is_ok() || len.is_none(), "node {asker} reports a violation");
         net.delivered += u64::from(len.is_some());
         net.touched.push(asker);
@@ -70,7 +70,7 @@ impl Exchanges {
     fn reply(&mut self, net: &mut Network, machine: &mut impl Exchange, from: End, exchange: u64, reply: Reply) {
         let open = self.open.get_mut(&exchange).expect("an open question");
         match reply {
-            Reply::Now(message) => self.answers[from.0].send(net, machine, from, Packet { exchange, message }),
+            Reply::Now(message) => self.responses[from.0].send(net, machine, from, Packet { exchange, message }),
             Reply::Later => open.deferred = Some(from),
             Reply::Never => open.refuse(net, from, exchange, Failure::Closed),
         }
@@ -85,12 +85,12 @@ impl Open {
 }
 
 impl<M: Exchange> Form<M> for Exchanges {
-    fn connected(&mut self, net: &mut Network, _: &mut [M], end: End, arrival: &Arrival) {
-        self.between(end.0, arrival.id).into_iter().for_each(|key| self.ask(net, end, key));
+    fn connected(&mut self, net: &mut Network, _: &mut [M], end: End, connection_info: &Arrival) {
+        self.between(end.0, connection_info.id).into_iter().for_each(|key| self.ask(net, end, key));
     }
 
     fn disconnected(&mut self, net: &mut Network, machines: &mut [M], end: End, id: PeerId) {
-        self.answers[end.0].cut(net, &mut machines[end.0], end);
+        self.responses[end.0].cut(net, &mut machines[end.0], end);
         self.between(end.0, id).into_iter().for_each(|key| self.end(net, machines, key, Err(Failure::Disconnected)));
     }
 
@@ -101,8 +101,8 @@ impl<M: Exchange> Form<M> for Exchanges {
     fn deliver(&mut self, net: &mut Network, machines: &mut [M], to: End, Packet { exchange, message }: Packet) {
         let (node, Some(open)) = (to.0, self.open.get_mut(&exchange)) else { return };
         if open.asker == node {
-            let answer = open.failure.map_or(Ok(message), Err);
-            return self.end(net, machines, exchange, answer);
+            let response = open.failure.map_or(Ok(message), Err);
+            return self.end(net, machines, exchange, response);
         }
         if !machines[open.asker].protocols().iter().any(|protocol| machines[node].served().contains(protocol)) {
             return open.refuse(net, to, exchange, Failure::Unsupported);
@@ -122,7 +122,7 @@ impl<M: Exchange> Form<M> for Exchanges {
     }
 
     fn uploaded(&mut self, net: &mut Network, machines: &mut [M], node: usize) {
-        self.answers[node].next(net, &mut machines[node]);
+        self.responses[node].next(net, &mut machines[node]);
         net.touched.push(node);
     }
 
@@ -135,14 +135,14 @@ impl<M: Exchange> Form<M> for Exchanges {
             }
         }
         while self.asked[node].len() < machines[node].limits().max_outbound
-            && let Some(question) = machines[node].poll_question(net.now)
+            && let Some(request) = machines[node].poll_question(net.now)
         {
             self.last_key += 1;
-            let (key, to) = (self.last_key, question.to);
-            net.schedule(question.timeout, Due::Deadline(key));
+            let (key, to) = (self.last_key, request.to);
+            net.schedule(request.timeout, Due::Deadline(key));
             self.asked[node].insert(key);
-            let deadline = net.now.saturating_add(question.timeout);
-            self.open.insert(key, Open { asker: node, question, deadline, deferred: None, failure: None });
+            let deadline = net.now.saturating_add(request.timeout);
+            self.open.insert(key, Open { asker: node, request, deadline, deferred: None, failure: None });
             match net.nodes[node].peers.get(&to).copied() {
                 Some(peer) => self.ask(net, (node, peer), key),
                 None => net.dial(node, to, false),

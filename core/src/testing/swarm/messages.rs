@@ -96,11 +96,11 @@ fn flow(flows: &mut [Vec<Flow>], (node, peer): End) -> &mut Flow {
 }
 
 impl<M: Machine> Form<M> for Messages {
-    fn connected(&mut self, net: &mut Network, machines: &mut [M], end: End, arrival: &Arrival) {
+    fn connected(&mut self, net: &mut Network, machines: &mut [M], end: End, connection_info: &Arrival) {
         let served = machines[net.link(end).expect("a new link").other.0].served();
         let protocol = machines[end.0].protocols().iter().find(|protocol| served.contains(protocol));
         let protocol = protocol.expect("linked machines have a protocol in common").clone();
-        machines[end.0].handle_peer(net.now, end.1, &protocol, arrival);
+        machines[end.0].handle_peer(net.now, end.1, &protocol, connection_info);
         self.write(net, machines, end);
     }
 

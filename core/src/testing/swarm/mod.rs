@@ -84,7 +84,7 @@ impl<M: Protocol> Swarm<M> {
     /// Limits the rate at which each node sends, on all of its links together.
     ///
     /// Once 64 KiB wait to leave a node, further messages stay in its machine, and its peers take turns.
-    /// Answers of an [`Exchange`] leave one at a time, to each peer in turn. Questions, and answers under 16 KiB, use
+    /// Answers of an [`Exchange`] leave one at a time, to each peer in turn. Requests, and answers under 16 KiB, use
     /// bandwidth but do not wait, as they would travel between the frames of longer ones.
     #[must_use]
     pub fn with_upload(mut self, bytes_per_second: NonZeroU64) -> Self {
@@ -94,7 +94,7 @@ impl<M: Protocol> Swarm<M> {
 
     /// Starts a node again with the same peer id and a new machine, and returns the old one.
     ///
-    /// Its links are cut and its wishes forgotten. It is online afterwards.
+    /// Its links are cut and its commands forgotten. It is online afterwards.
     pub fn restart(&mut self, node: usize, machine: M) -> M {
         self.set_online(node, false);
         self.set_online(node, true);
@@ -145,7 +145,7 @@ impl<M: Protocol> Swarm<M> {
         self.net.now
     }
 
-    /// Number of messages, questions and answers delivered.
+    /// Number of messages, requests and answers delivered.
     pub fn delivered(&self) -> u64 {
         self.net.delivered
     }
@@ -179,13 +179,13 @@ impl<M: Protocol> Swarm<M> {
             (number, peer)
         });
         for (end, other, role) in [(near, far, Role::Dialer), (far, near, Role::Listener)] {
-            let arrival = Arrival { id: net.ids[other.0], ..arrival(other.0, role, *links_made) };
+            let connection_info = Arrival { id: net.ids[other.0], ..arrival(other.0, role, *links_made) };
             let (node, latency) = (&mut net.nodes[end.0], (net.latency)(end.0, other.0));
             node.links[end.1.index()] = Some(SwarmLink { other, number: *links_made, latency, last_heard: net.now });
-            node.peers.insert(arrival.id, end.1);
-            node.dialing.remove(&arrival.id);
-            machines[end.0].handle_connected(net.now, &arrival);
-            form.connected(net, machines, end, &arrival);
+            node.peers.insert(connection_info.id, end.1);
+            node.dialing.remove(&connection_info.id);
+            machines[end.0].handle_connected(net.now, &connection_info);
+            form.connected(net, machines, end, &connection_info);
             net.touched.push(end.0);
         }
     }
@@ -286,8 +286,8 @@ impl<M: Protocol> Swarm<M> {
     fn settle(&mut self) {
         while let Some(node) = self.net.touched.pop() {
             self.form.transmit(&mut self.net, &mut self.machines, node);
-            while let Some(wish) = self.machines[node].poll_wish() {
-                self.grant(node, &wish);
+            while let Some(command) = self.machines[node].poll_wish() {
+                self.grant(node, &command);
             }
             if let Some(deadline) = self.machines[node].poll_timeout()
                 && self.net.nodes[node].armed.is_none_or(|armed| deadline < armed)
@@ -298,9 +298,9 @@ impl<M: Protocol> Swarm<M> {
         }
     }
 
-    fn grant(&mut self, node: usize, wish: &Wish) {
+    fn grant(&mut self, node: usize, command: &Wish) {
         let (now, entry) = (self.net.now, &mut self.net.nodes[node]);
-        match *wish {
+        match *command {
             Wish::Connect(peer) => self.net.dial(node, peer, true),
             Wish::Keep(peer) => {
                 entry.kept.insert(peer);

@@ -29,6 +29,7 @@ pub fn node_of(peer: &PeerId) -> Option<usize> {
 }
 
 /// How a node appears to a peer with `role` on the link with this number.
+#[doc(alias = "connection_info")]
 pub fn arrival(node: usize, role: Role, link: u64) -> Arrival {
     let addr = Multiaddr::from_socket_addr((Ipv4Addr::from_bits(0x0a00_0001 + node as u32), 4001).into());
     let info = Info { listen_addrs: [addr.clone()].into(), ..Info::default() };
@@ -80,7 +81,7 @@ pub(super) enum Due {
     Redial(usize, PeerId),
     /// A deadline of the form.
     Deadline(u64),
-    /// A long answer has left this node.
+    /// A long response has left this node.
     Uploaded(usize),
 }
 
@@ -142,7 +143,7 @@ impl Network {
         self.agenda.entry(self.now.saturating_add(after)).or_default().push(due);
     }
 
-    /// Removes a deadline of the form from the agenda. Millions of questions would otherwise fill it.
+    /// Removes a deadline of the form from the agenda. Millions of requests would otherwise fill it.
     pub(super) fn cancel(&mut self, at: Instant, key: u64) {
         let Some(dues) = self.agenda.get_mut(&at) else { return };
         dues.retain(|due| !matches!(due, Due::Deadline(other) if *other == key));
@@ -190,7 +191,7 @@ impl Network {
 
 /// The part of a swarm that depends on the form of its machines.
 pub(super) trait Form<M> {
-    fn connected(&mut self, net: &mut Network, machines: &mut [M], end: End, arrival: &Arrival);
+    fn connected(&mut self, net: &mut Network, machines: &mut [M], end: End, connection_info: &Arrival);
 
     fn disconnected(&mut self, net: &mut Network, machines: &mut [M], end: End, id: PeerId);
 

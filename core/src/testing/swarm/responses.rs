@@ -1,4 +1,4 @@
-//! The answers of one node of a swarm, on their way through its uplink.
+//! The responses of one node of a swarm, on their way through its uplink.
 
 use alloc::collections::VecDeque;
 
@@ -9,16 +9,16 @@ use crate::machine::{Exchange, Inquiry};
 const LONG: usize = 16 * 1024;
 
 #[derive(Default)]
-pub(super) struct Answers {
-    /// The links with long answers, in the order of their turns. No queue is empty.
+pub(super) struct Responses {
+    /// The links with long responses, in the order of their turns. No queue is empty.
     turns: VecDeque<(End, VecDeque<Packet>)>,
-    /// The answer on the uplink, unless its link was cut.
+    /// The response on the uplink, unless its link was cut.
     leaving: Option<(End, u64)>,
     /// Whether an `Uploaded` is on the agenda.
     is_busy: bool,
 }
 
-impl Answers {
+impl Responses {
     pub(super) fn send(&mut self, net: &mut Network, machine: &mut impl Exchange, from: End, packet: Packet) {
         if net.nodes[from.0].uplink.is_none() || (net.size)(&packet.message) < LONG {
             machine.handle_sent(net.now, Inquiry(packet.exchange));
@@ -50,7 +50,7 @@ impl Answers {
         net.send_after(time, from, packet);
     }
 
-    /// Drops the answers for a link that was cut.
+    /// Drops the responses for a link that was cut.
     pub(super) fn cut(&mut self, net: &Network, machine: &mut impl Exchange, link: End) {
         let queued = self.turns.iter().position(|(end, _)| *end == link).and_then(|index| self.turns.remove(index));
         let queued = queued.into_iter().flat_map(|(_, queue)| queue).map(|packet| packet.exchange);

@@ -37,13 +37,13 @@ fn hashes() -> ContentId {
     id
 }
 
-/// A fetch asks the holder that it was given.
+/// A fetch asks the provider that it was given.
 fn transfers(id: ContentId) {
-    let [local, holder] = [1, 2].map(|number| Identity::generate(seed(number)).peer_id());
+    let [local, provider] = [1, 2].map(|number| Identity::generate(seed(number)).peer_id());
     let mut machine = Transfers::new(content::Config::default(), local, seed(3));
-    machine.fetch(NOW, id, Request { from: vec![holder], ..Request::default() }).unwrap();
-    let question = machine.poll_question(NOW).unwrap();
-    assert!(question.to == holder && Query::decode(&question.body).unwrap().content == id);
+    machine.fetch(NOW, id, Request { from: vec![provider], ..Request::default() }).unwrap();
+    let request = machine.poll_question(NOW).unwrap();
+    assert!(request.to == provider && Query::decode(&request.body).unwrap().content == id);
 }
 
 fn offer() {

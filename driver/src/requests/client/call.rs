@@ -12,7 +12,7 @@ use septa_core::{Instant, PeerId, channel::Payload};
 use super::{super::RequestError, Asking, Gone, OutboundRequests, State, link::LinkTask, links::CallId};
 use crate::time::Watch;
 
-/// A caller that waits for room, and then for its answer.
+/// A caller that waits for room, and then for its response.
 struct Call<'a> {
     outbound: &'a Arc<OutboundRequests>,
     asking: Arc<Asking>,
@@ -89,9 +89,9 @@ impl Call<'_> {
     }
 
     fn poll_answer(&mut self, state: &mut State, id: CallId, cx: &Context<'_>) -> Poll<Result<Bytes, RequestError>> {
-        state.links.poll_answer(id, cx).map(|answer| {
+        state.links.poll_answer(id, cx).map(|response| {
             self.asked = None;
-            answer.unwrap_or_else(|| Err(self.outbound.closed_error()))
+            response.unwrap_or_else(|| Err(self.outbound.closed_error()))
         })
     }
 
@@ -103,7 +103,7 @@ impl Call<'_> {
         // Settling first makes a request in flight count as timed out, not as cancelled.
         self.asking.with(now, |_| {});
         self.asking.with(now, |state| match self.asked.take() {
-            Some(id) => state.links.take_answer(id).unwrap_or(Err(RequestError::TimedOut { peer })),
+            Some(id) => state.links.take_response(id).unwrap_or(Err(RequestError::TimedOut { peer })),
             None if is_connected || state.links.is_connected() => Err(RequestError::TimedOut { peer }),
             None => Err(RequestError::NotConnected { peer }),
         })
@@ -115,7 +115,7 @@ impl Drop for Call<'_> {
         let is_over = self.asking.with(self.outbound.setup.now(), |state| {
             state.waiting.leave(&mut self.place);
             if let Some(id) = self.asked.take() {
-                state.links.take_answer(id);
+                state.links.take_response(id);
             }
             state.is_over()
         });

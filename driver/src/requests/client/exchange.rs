@@ -174,7 +174,7 @@ async fn exchange(
         .map_err(|error| RequestError::TooLong { peer, error })?;
     let (mut is_finished, mut has_begun) = (false, false);
     let unanswered = Unanswered(&stream);
-    let answer = poll_fn(|cx| {
+    let response = poll_fn(|cx| {
         // Errors also show when reading, after any data that arrived earlier.
         if write(cx, &stream, &mut requester).is_ready() && !std::mem::replace(&mut is_finished, true) {
             let _ = stream.finish_writing();
@@ -183,7 +183,7 @@ async fn exchange(
     })
     .await;
     std::mem::forget(unanswered);
-    match &answer {
+    match &response {
         // If the peer has already finished its half, this read completes the stream, so that dropping it sends no
         // reset.
         Ok(_) => {
@@ -192,12 +192,12 @@ async fn exchange(
         Err(RequestError::Violation { .. }) => stream.reset(codes::stream::PROTOCOL_VIOLATION),
         Err(_) => {}
     }
-    answer
+    response
 }
 
-/// Resets the stream when the future of a request is dropped before its answer.
+/// Resets the stream when the future of a request is dropped before its response.
 ///
-/// Merely dropping a finished stream would leave it waiting for the answer, and the peer would go on working on it.
+/// Merely dropping a finished stream would leave it waiting for the response, and the peer would go on working on it.
 struct Unanswered<'a>(&'a Stream);
 
 impl Drop for Unanswered<'_> {
@@ -206,7 +206,7 @@ impl Drop for Unanswered<'_> {
     }
 }
 
-/// Reads what has arrived, until the answer is complete.
+/// Reads what has arrived, until the response is complete.
 fn receive(
     cx: &mut Context<'_>,
     stream: &Stream,
@@ -226,8 +226,8 @@ fn receive(
             Poll::Ready(Err(error)) => return Poll::Ready(Err(read_error(peer, &error))),
             Poll::Pending => return Poll::Pending,
         }
-        if let Some(answer) = requester.poll_answer() {
-            return Poll::Ready(answer.map_err(|error| answer_error(peer, error)));
+        if let Some(response) = requester.poll_answer() {
+            return Poll::Ready(response.map_err(|error| response_error(peer, error)));
         }
     }
     cx.waker().wake_by_ref();
@@ -244,7 +244,7 @@ fn read_error(peer: PeerId, error: &ReadError) -> RequestError {
     }
 }
 
-fn answer_error(peer: PeerId, error: Error) -> RequestError {
+fn response_error(peer: PeerId, error: Error) -> RequestError {
     match error {
         Error::TimedOut => RequestError::TimedOut { peer },
         Error::Lost | Error::NoMessage | Error::Message(message::Error::UnexpectedEof) => RequestError::Lost { peer },

@@ -22,7 +22,7 @@ use crate::{
     time::after,
 };
 
-/// Opens the stream and carries requests and answers until it ends.
+/// Opens the stream and carries requests and responses until it ends.
 ///
 /// Dropping it, even before it has run, fails the stream's requests as lost.
 pub(super) struct LinkTask {
@@ -103,7 +103,7 @@ impl LinkTask {
             });
             let Some(transmitted) = transmitted else { return Poll::Ready(LinkEnd::Lost) };
             match transmitted {
-                // After a failed write, earlier answers can still be read. The read after them reports how the stream
+                // After a failed write, earlier responses can still be read. The read after them reports how the stream
                 // ended.
                 Poll::Pending | Poll::Ready(LinkEnd::Lost) => self.receive(cx, stream),
                 Poll::Ready(end) => Poll::Ready(end),

@@ -1,4 +1,4 @@
-//! The multiplexed streams to one peer, and the callers that wait for answers.
+//! The multiplexed streams to one peer, and the callers that wait for responses.
 
 use std::{
     collections::BTreeMap,
@@ -27,7 +27,7 @@ use crate::{
 /// A request on one of the streams.
 pub(super) type CallId = (u64, RequestId);
 
-/// One stream takes new requests. The others, whose connections are being replaced, only await answers.
+/// One stream takes new requests. The others, whose connections are being replaced, only await responses.
 pub(super) struct Links {
     config: Config,
     links: BTreeMap<u64, MultiplexedStream>,
@@ -57,7 +57,7 @@ struct MultiplexedStream {
     end: Option<LinkEnd>,
 }
 
-/// Why a stream carries no more requests or answers.
+/// Why a stream carries no more requests or responses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum LinkEnd {
     /// Every request was answered, and the connection is being replaced.
@@ -140,17 +140,17 @@ impl Links {
         Some((key, id))
     }
 
-    /// Returns the answer, once.
+    /// Returns the response, once.
     pub(super) fn poll_answer(&mut self, id: CallId, cx: &Context<'_>) -> Poll<Option<Result<Bytes, RequestError>>> {
         if let Some(Caller::Waiting(waker)) = self.callers.get_mut(&id) {
             waker.clone_from(cx.waker());
             return Poll::Pending;
         }
-        Poll::Ready(self.take_answer(id))
+        Poll::Ready(self.take_response(id))
     }
 
-    /// Takes the answer if it has arrived. Otherwise cancels the request.
-    pub(super) fn take_answer(&mut self, id: CallId) -> Option<Result<Bytes, RequestError>> {
+    /// Takes the response if it has arrived. Otherwise cancels the request.
+    pub(super) fn take_response(&mut self, id: CallId) -> Option<Result<Bytes, RequestError>> {
         match self.callers.remove(&id)? {
             Caller::Done(result) => Some(result),
             Caller::Waiting(_) => {

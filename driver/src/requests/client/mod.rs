@@ -128,7 +128,7 @@ impl Asking {
 }
 
 impl State {
-    /// Delivers answers, then wakes the tasks that have work and the caller whose turn it is.
+    /// Delivers responses, then wakes the tasks that have work and the caller whose turn it is.
     fn settle(&mut self, peer: PeerId, now: Instant, woken: &mut Woken) {
         self.links.settle(peer, now, self.waiting.len() == 0, woken);
         let has_room = match self.mode {

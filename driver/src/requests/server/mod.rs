@@ -19,7 +19,8 @@ use super::RespondError;
 /// The reason sent for requests that the application dropped.
 const DROPPED: &str = "the request was dropped";
 
-/// A request from a peer. Dropping it without an answer refuses it.
+/// A request from a peer. Dropping it without a response refuses it.
+#[doc(alias = "ResponseChannel")]
 pub struct Request {
     inbound: Arc<InboundRequests>,
     stream: Arc<SharedStream>,
@@ -38,10 +39,11 @@ impl Request {
         &self.body
     }
 
-    /// Answers the request. Does not wait: the answer is queued and sent as the peer reads it.
+    /// Answers the request. Does not wait: the response is queued and sent as the peer reads it.
     ///
     /// # Errors
     /// See [`RespondError`].
+    #[doc(alias = "send_response")]
     pub fn respond<'m>(self, body: impl IntoMessage<'m>) -> Result<(), RespondError> {
         let body = body.into_message();
         self.stream.answer(&self.inbound, self.id, |requests, _| requests.respond(self.id, body.payload()))
@@ -57,12 +59,12 @@ impl Request {
         self.send_refusal(reason)
     }
 
-    /// Whether the answer is no longer awaited.
+    /// Whether the response is no longer awaited.
     pub fn is_cancelled(&self) -> bool {
         !self.stream.is_awaited(self.id)
     }
 
-    /// Waits until the answer is no longer awaited.
+    /// Waits until the response is no longer awaited.
     ///
     /// That is when the peer has cancelled the request or disconnected, or when this end was closed.
     pub async fn cancelled(&self) {

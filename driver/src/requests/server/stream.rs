@@ -35,7 +35,7 @@ pub(super) struct State {
 #[derive(Default)]
 struct Wakers {
     task: Option<Waker>,
-    /// Tasks that wait for a cancellation. A request has an entry only while its answer is awaited.
+    /// Tasks that wait for a cancellation. A request has an entry only while its response is awaited.
     cancelled: BTreeMap<RequestId, Waiters>,
 }
 
@@ -97,7 +97,7 @@ impl SharedStream {
         self.lock().requests.is_awaited(id)
     }
 
-    /// Ready when the answer is no longer awaited.
+    /// Ready when the response is no longer awaited.
     pub(super) fn poll_cancelled(&self, id: RequestId, key: &mut Option<u64>, cx: &Context<'_>) -> Poll<()> {
         let mut state = self.lock();
         if !state.requests.is_awaited(id) {
@@ -134,7 +134,7 @@ impl SharedStream {
         self.lock().requests.stats()
     }
 
-    /// Writes the remaining answers after the end. False if the stream was lost.
+    /// Writes the remaining responses after the end. False if the stream was lost.
     pub(super) fn flush(&self, cx: &mut Context<'_>, stream: &Stream) -> Poll<bool> {
         write(cx, stream, &mut self.lock().requests).map(|written| written.is_ok())
     }

@@ -1,4 +1,4 @@
-//! The tasks that accept streams, read requests and write answers.
+//! The tasks that accept streams, read requests and write responses.
 
 use std::{future::poll_fn, sync::Arc, task::Poll};
 
@@ -38,7 +38,7 @@ fn start(inbound: &Arc<InboundRequests>, permit: Permit, offered: InboundStream)
     inbound.setup.node.spawn("requests from a peer", task.run(stream));
 }
 
-/// Reads requests and writes answers until the stream ends.
+/// Reads requests and writes responses until the stream ends.
 ///
 /// Dropping it, even before it has run, ends the stream for every waiting caller.
 struct StreamTask {

@@ -59,9 +59,9 @@ fn a_crash_at_any_write_leaves_the_right_bytes_or_none() {
 fn a_fetch_resumes_after_a_shutdown_and_replaces_torn_pieces() {
     for (sample, data) in [(0, "data"), (1, "data/big/data")] {
         let row = Row::slow(3);
-        let [first, holder, second] = [0, 1, 2].map(|node| row.without_store(node));
+        let [first, provider, second] = [0, 1, 2].map(|node| row.without_store(node));
         let source = &row.samples(30)[sample];
-        let (id, copy) = (row.run(holder.add(source)).unwrap(), row.at("to/copy"));
+        let (id, copy) = (row.run(provider.add(source)).unwrap(), row.at("to/copy"));
         let (mut before, mut resumed) = (0, 0);
         let result = row.interrupt(first.fetch(id).progress(|now| before = now.done).save(&copy), || {
             assert_fails!(row.run(second.fetch(id).save(&copy)), ContentError::InUse(_));
@@ -83,7 +83,7 @@ fn a_fetch_resumes_after_a_shutdown_and_replaces_torn_pieces() {
 }
 
 #[test]
-fn a_fetch_outlasts_a_cut_and_names_a_holder_that_left() {
+fn a_fetch_outlasts_a_cut_and_names_a_provider_that_left() {
     let row = Row::slow(2);
     let [alice, bob] = [0, 1].map(|node| row.without_store(node));
     let [file, folder] = row.samples(20).map(|source| row.run(alice.add(source)).unwrap());

@@ -1,4 +1,4 @@
-//! A holder that sends the right hashes and wrong bytes.
+//! A provider that sends the right hashes and wrong bytes.
 
 use std::convert::Infallible;
 
@@ -46,8 +46,8 @@ impl Exchange for Forger {
         Ok(())
     }
 
-    fn handle_question(&mut self, _: Instant, _: &PeerId, _: Inquiry, question: Bytes) -> Result<Reply, Violation> {
-        let (status, data) = match Query::decode(&question)?.part {
+    fn handle_question(&mut self, _: Instant, _: &PeerId, _: Inquiry, request: Bytes) -> Result<Reply, Violation> {
+        let (status, data) = match Query::decode(&request)?.part {
             Part::Have(_) => (Status::NoData, &[][..]),
             Part::Top | Part::Hashes(_) => (Status::Data, self.list.top().as_flattened()),
             Part::Piece(number) => (Status::Data, self.bytes.chunks(PIECE_SIZE).nth(number as usize).unwrap()),

@@ -45,7 +45,7 @@ fn a_closed_group_serves_only_its_members() {
 }
 
 #[test]
-fn the_dht_finds_a_holder_that_is_no_neighbour() {
+fn the_dht_finds_a_provider_that_is_no_neighbour() {
     let row = Row::new(3);
     let [alice, carol] = [0, 2].map(|node| row.without_store(node));
     // Clients are in no routing table, so Alice and Carol do not meet by the DHT's own queries.

@@ -81,7 +81,7 @@ fn a_peer_that_restarts_is_found_again_and_an_impostor_at_its_address_is_not() {
 }
 
 #[test]
-fn a_peer_of_its_own_patience_and_one_that_is_given_up() {
+fn a_peer_of_its_own_timeout_and_one_that_is_given_up() {
     let nodes = Nodes::new(calm(), 3);
     let alice = nodes.nodes[0].clone();
     let (bob, carol) = (nodes.peer(1), nodes.peer(2));

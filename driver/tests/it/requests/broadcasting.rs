@@ -53,8 +53,8 @@ fn each_peer_has_its_result_and_so_many_are_asked_at_once() {
                             _ => {}
                         }
                         gauge.now.fetch_sub(1, Ordering::Relaxed);
-                        let answer = [request.body(), &[number as u8][..]].concat();
-                        let _ = request.respond(&answer);
+                        let response = [request.body(), &[number as u8][..]].concat();
+                        let _ = request.respond(&response);
                     }
                 });
             }

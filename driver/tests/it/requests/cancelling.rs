@@ -99,10 +99,10 @@ fn a_request_dropped_at_any_of_its_polls_leaves_nothing() {
                 let body = pattern(300_000);
                 for _ in 0..4 {
                     let asked = requests[0].request(nodes.peer(1), &body, ENOUGH);
-                    completed += usize::from(polled(polls, asked).await.is_some_and(|answer| answer.is_ok()));
+                    completed += usize::from(polled(polls, asked).await.is_some_and(|response| response.is_ok()));
                 }
-                let answer = requests[0].request(nodes.peer(1), b"abc", ENOUGH).await;
-                assert_eq!(answer.unwrap(), "cba", "{mode:?} {polls}");
+                let response = requests[0].request(nodes.peer(1), b"abc", ENOUGH).await;
+                assert_eq!(response.unwrap(), "cba", "{mode:?} {polls}");
                 nodes.sleep(Duration::from_secs(2)).await;
                 let stats = requests[0].stats(&nodes.peer(1)).unwrap_or_default();
                 assert_eq!((stats.pending, stats.waiting), (0, 0), "{mode:?} {polls}");
@@ -163,8 +163,8 @@ fn after_a_thousand_random_cancels_no_place_is_missing() {
                 if random >> 60 == 0 {
                     nodes.sleep(Duration::from_millis(1)).await;
                     asking.retain_mut(|asking| match asking.now_or_never() {
-                        Some(answer) => {
-                            answer.unwrap();
+                        Some(response) => {
+                            response.unwrap();
                             answered += 1;
                             false
                         }
@@ -178,12 +178,12 @@ fn after_a_thousand_random_cancels_no_place_is_missing() {
             let stats = requests[0].stats(&peer).unwrap_or_default();
             assert_eq!((stats.pending, stats.waiting), (0, 0), "{mode:?}");
             assert_eq!(requests[1].answering(), 0, "{mode:?}");
-            let answers = (0..8).map(|_| in_line(&requests[0], peer, b"all at once", ENOUGH)).collect::<Vec<_>>();
+            let responses = (0..8).map(|_| in_line(&requests[0], peer, b"all at once", ENOUGH)).collect::<Vec<_>>();
             if mode == Mode::Many {
                 assert_eq!(requests[0].stats(&peer).unwrap().pending, 8);
             }
-            for answer in answers {
-                assert_eq!(answer.await.unwrap(), "ecno ta lla");
+            for response in responses {
+                assert_eq!(response.await.unwrap(), "ecno ta lla");
             }
             drop(requests);
         });

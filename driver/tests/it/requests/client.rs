@@ -16,7 +16,7 @@ use crate::{
 };
 
 #[test]
-fn every_request_has_its_answer_both_ways() {
+fn every_request_has_its_response_both_ways() {
     for conditions in conditions(8) {
         for mode in MODES {
             let nodes = Nodes::new(conditions, 2);
@@ -28,8 +28,8 @@ fn every_request_has_its_answer_both_ways() {
                 let all = asked.map(|(from, to, size)| {
                     let (requests, peer) = (&requests, nodes.peer(to));
                     async move {
-                        let answer = requests[from].request(peer, &pattern(size), ENOUGH).await.unwrap();
-                        assert!(answer == backwards(&pattern(size)), "{mode:?} {conditions:?}");
+                        let response = requests[from].request(peer, &pattern(size), ENOUGH).await.unwrap();
+                        assert!(response == backwards(&pattern(size)), "{mode:?} {conditions:?}");
                     }
                 });
                 join_all(all).await;
@@ -43,7 +43,7 @@ fn every_request_has_its_answer_both_ways() {
 }
 
 #[test]
-fn answers_may_come_in_any_order() {
+fn responses_may_come_in_any_order() {
     for mode in MODES {
         let nodes = Nodes::new(calm(), 2);
         nodes.run(async {
@@ -54,11 +54,11 @@ fn answers_may_come_in_any_order() {
             assert_eq!(bodies(&asked), [[0], [1], [2], [3], [4]], "{mode:?}");
             for request in asked.drain(..).rev() {
                 assert_eq!(request.peer(), nodes.peer(0));
-                let answer = [request.body()[0], 100];
-                request.respond(answer).unwrap();
+                let response = [request.body()[0], 100];
+                request.respond(response).unwrap();
             }
-            for (number, answer) in join_all(asking).await.into_iter().enumerate() {
-                assert_eq!(answer.unwrap(), &[number as u8, 100][..]);
+            for (number, response) in join_all(asking).await.into_iter().enumerate() {
+                assert_eq!(response.unwrap(), &[number as u8, 100][..]);
             }
             drop(requests);
         });
@@ -84,8 +84,8 @@ fn a_request_waits_for_a_connection_until_its_deadline() {
                 nodes.sleep(Duration::from_secs(2)).await;
                 connect(&nodes, 1).await;
             };
-            let (answer, ()) = join(near.request(peer, b"and now?", Duration::from_secs(5)), later).await;
-            assert_eq!(answer.unwrap(), "?won dna");
+            let (response, ()) = join(near.request(peer, b"and now?", Duration::from_secs(5)), later).await;
+            assert_eq!(response.unwrap(), "?won dna");
             assert_eq!(nodes.nodes[0].known_peers(), [peer], "known because the test has dialed");
         });
         nodes.end();
@@ -127,8 +127,8 @@ fn of_no_time_at_all_nothing_comes() {
                 matches!(failed, Err(RequestError::TimedOut { .. } | RequestError::NotConnected { .. })),
                 "{failed:?}"
             );
-            let answer = requests[0].request(peer, b"?", Duration::MAX).await;
-            assert_eq!(answer.unwrap(), "?");
+            let response = requests[0].request(peer, b"?", Duration::MAX).await;
+            assert_eq!(response.unwrap(), "?");
             drop(requests);
         });
         nodes.end();
@@ -136,7 +136,7 @@ fn of_no_time_at_all_nothing_comes() {
 }
 
 #[test]
-fn half_an_answer_is_none() {
+fn half_a_response_is_none() {
     for mode in MODES {
         let nodes = Nodes::new(calm(), 2);
         nodes.run(async {
@@ -166,7 +166,7 @@ fn half_an_answer_is_none() {
 }
 
 #[test]
-fn answers_that_are_late_double_or_to_nothing_are_counted_and_dropped() {
+fn responses_that_are_late_double_or_to_nothing_are_counted_and_dropped() {
     let nodes = Nodes::new(calm(), 2);
     nodes.run(async {
         let near = Mode::Many.open(&nodes, 0, RequestOptions::default()).unwrap();
@@ -190,9 +190,9 @@ fn answers_that_are_late_double_or_to_nothing_are_counted_and_dropped() {
     nodes.end();
 }
 
-/// Over a line with a delay, so that the answer and the news that it is not wanted cross.
+/// Over a line with a delay, so that the response and the news that it is not wanted cross.
 #[test]
-fn an_answer_that_crosses_the_deadline_is_late() {
+fn a_response_that_crosses_the_deadline_is_late() {
     let link = LinkOptions { latency: Duration::from_millis(100), ..LinkOptions::default() };
     let nodes = Nodes::new(Conditions { link, ..calm() }, 2);
     nodes.run(async {
@@ -259,7 +259,7 @@ fn a_refusal_says_why_where_it_can() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_answers_at_the_same_times() {
+fn the_same_seed_gives_the_same_responses_at_the_same_times() {
     let trace = |mode: Mode, conditions: Conditions| {
         let nodes = Nodes::new(conditions, 3);
         let trace = nodes.run(async {
@@ -268,8 +268,8 @@ fn the_same_seed_gives_the_same_answers_at_the_same_times() {
             let asked = (0..40_usize).map(|count| {
                 let (nodes, requests, peer) = (&nodes, &requests[0], nodes.peer(1 + count % 2));
                 async move {
-                    let answer = requests.request(peer, &pattern(count * 100), ENOUGH).await.unwrap();
-                    (nodes.simulation.now(), answer)
+                    let response = requests.request(peer, &pattern(count * 100), ENOUGH).await.unwrap();
+                    (nodes.simulation.now(), response)
                 }
             });
             let trace = join_all(asked).await;
@@ -308,9 +308,9 @@ fn requests_survive_that_one_of_two_connections_gives_way() {
                     }
                 });
                 let dials = join(nodes.nodes[0].connect_to(&addrs[1]), nodes.nodes[1].connect_to(&addrs[0]));
-                let (answers, _) = join(join_all(asking), dials).await;
-                for (count, answer) in answers.into_iter().enumerate() {
-                    assert!(answer.unwrap() == backwards(&pattern(count)), "{mode:?} {conditions:?}");
+                let (responses, _) = join(join_all(asking), dials).await;
+                for (count, response) in responses.into_iter().enumerate() {
+                    assert!(response.unwrap() == backwards(&pattern(count)), "{mode:?} {conditions:?}");
                 }
                 drop(requests);
             });

@@ -53,11 +53,11 @@ fn an_asker_that_breaks_a_rule_loses_its_stream_and_may_come_again() {
             assert_eq!(request.body(), "ab");
             request.respond(b"ba").unwrap();
             stream.finish().unwrap();
-            let answer = match mode {
+            let response = match mode {
                 Mode::Many => frame(1, 0, b"ba"),
                 Mode::One => framed(b"ba"),
             };
-            assert_eq!(ended(&mut stream).await, Ok(answer), "{what}");
+            assert_eq!(ended(&mut stream).await, Ok(response), "{what}");
         });
         nodes.end();
     }
@@ -81,7 +81,7 @@ fn an_answerer_that_breaks_a_rule_fails_all_that_was_asked_of_it() {
 }
 
 #[test]
-fn a_stream_that_ends_without_an_answer_has_lost_it() {
+fn a_stream_that_ends_without_a_response_has_lost_it() {
     for mode in MODES {
         let nodes = Nodes::new(calm(), 2);
         nodes.run(async {
@@ -152,7 +152,7 @@ fn an_answerer_that_breaks_a_rule_and_does_not_read_loses_its_stream() {
     nodes.end();
 }
 
-/// The peer has lost the first one: its answers are not waited for.
+/// The peer has lost the first one: its responses are not waited for.
 #[test]
 fn a_second_stream_of_a_connection_replaces_the_first() {
     let nodes = Nodes::new(calm(), 2);
@@ -180,7 +180,7 @@ fn a_second_stream_of_a_connection_replaces_the_first() {
     nodes.end();
 }
 
-/// It asks and never reads an answer.
+/// It asks and never reads a response.
 #[test]
 fn an_asker_that_does_not_read_stops_itself_only() {
     let nodes = Nodes::new(calm(), 2);

@@ -55,7 +55,7 @@ fn callers_that_wait_are_admitted_in_the_order_in_which_they_came() {
                 let requests = connected(&nodes, mode, &options(config)).await;
                 let peer = nodes.peer(1);
                 let asking: Vec<_> = (0..150).map(|number| in_line(&requests[0], peer, &[number], ENOUGH)).collect();
-                let answer = async {
+                let response = async {
                     for _ in 0..150 {
                         let asked = requests[1].next().await.unwrap();
                         let number = asked.body()[0];
@@ -64,8 +64,8 @@ fn callers_that_wait_are_admitted_in_the_order_in_which_they_came() {
                         seen(number);
                     }
                 };
-                let (answers, ()) = join(join_all(asking), answer).await;
-                assert!(answers.iter().all(Result::is_ok), "{mode:?} {order:?}");
+                let (responses, ()) = join(join_all(asking), response).await;
+                assert!(responses.iter().all(Result::is_ok), "{mode:?} {order:?}");
                 drop(requests);
             });
             let order_of_arrival = SEEN.take();
@@ -100,13 +100,13 @@ fn nobody_overtakes_who_waits() {
             let requests = connected(&nodes, mode, &options(config)).await;
             let peer = nodes.peer(1);
             let [first, second] = [b"1", b"2"].map(|body| in_line(&requests[0], peer, body, ENOUGH));
-            let answer = async { requests[1].next().await.unwrap().respond(b"").unwrap() };
-            let (answered, ()) = join(first, answer).await;
+            let response = async { requests[1].next().await.unwrap().respond(b"").unwrap() };
+            let (answered, ()) = join(first, response).await;
             answered.unwrap();
             let third = in_line(&requests[0], peer, b"3", ENOUGH);
             let stats = requests[0].stats(&peer).unwrap();
             assert_eq!((stats.pending, stats.waiting), (0, 2), "{mode:?}");
-            let answer = async {
+            let response = async {
                 for expected in ["2", "3"] {
                     let asked = requests[1].next().await.unwrap();
                     assert_eq!(asked.body(), expected, "{mode:?}");
@@ -114,7 +114,7 @@ fn nobody_overtakes_who_waits() {
                 }
             };
             // Polled in the wrong order.
-            let (third, second, ()) = join3(third, second, answer).await;
+            let (third, second, ()) = join3(third, second, response).await;
             assert!(second.is_ok() && third.is_ok());
             drop(requests);
         });
@@ -219,7 +219,7 @@ fn an_end_that_takes_less_does_not_take_more_from_one_that_sends_it() {
             assert!(small.next().now_or_never().is_none());
             let Some(Event::MessageTooLong { peer, protocol, max_len, .. }) = told.next().await else { panic!() };
             assert_eq!((peer, &protocol, max_len), (near, small.protocol(), 1000));
-            // An answer that is too long.
+            // A response that is too long.
             let asking = ask(&nodes, &small, near, b"?", ENOUGH);
             large.next().await.unwrap().respond([8; 1001]).unwrap();
             let failed = asking.await;

@@ -29,7 +29,7 @@ fn an_application_that_never_answers_gets_so_many_and_others_are_not_held_up() {
                 asked.respond(b"you go first").unwrap();
                 assert_eq!(other.await.unwrap(), "you go first");
             }
-            // One answer makes room for one.
+            // One response makes room for one.
             held.remove(0).respond(b"").unwrap();
             held.extend(taken(&nodes, &requests[0]).await);
             assert_eq!(bodies(&held), [[1], [2], [3], [4]]);
@@ -82,7 +82,7 @@ fn so_many_are_out_in_all_and_peers_take_turns() {
             assert!(next.is_some());
             drop((next, held));
             serve(&nodes, &requests[0]);
-            let answered = join_all(asking).await.iter().filter(|answer| answer.is_ok()).count();
+            let answered = join_all(asking).await.iter().filter(|response| response.is_ok()).count();
             assert_eq!(answered, 40 - 7, "all but those that were dropped");
             drop(requests);
         });
@@ -97,10 +97,10 @@ fn several_takers_each_get_their_own() {
         nodes.run(async {
             let requests = connected(&nodes, mode, &RequestOptions::default()).await;
             (0..5).for_each(|_| serve(&nodes, &requests[1]));
-            let answers =
+            let responses =
                 join_all((0..100).map(|number| ask(&nodes, &requests[0], nodes.peer(1), &[number, 0], ENOUGH))).await;
-            for (number, answer) in answers.into_iter().enumerate() {
-                assert_eq!(answer.unwrap(), &[0, number as u8][..]);
+            for (number, response) in responses.into_iter().enumerate() {
+                assert_eq!(response.unwrap(), &[0, number as u8][..]);
             }
             drop(requests);
         });
@@ -174,7 +174,7 @@ fn what_waits_is_limited_for_all_peers_together() {
             assert_eq!(waiting(), 4 + held(), "{mode:?}");
             drop(taken);
             serve(&nodes, &requests[0]);
-            let answered = join_all(asking).await.iter().filter(|answer| answer.is_ok()).count();
+            let answered = join_all(asking).await.iter().filter(|response| response.is_ok()).count();
             assert!((18..=20).contains(&answered), "{mode:?}: {answered}");
             drop(requests);
         });

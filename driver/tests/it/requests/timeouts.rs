@@ -53,8 +53,8 @@ fn as_many_exchanges_as_may_wait_are_asked_of_a_peer_with_the_same_options() {
             nodes.sleep(Duration::from_secs(1)).await;
             serve(&nodes, &requests[1]);
         };
-        let (answers, ()) = futures_util::future::join(join_all(asking), serving).await;
-        let failed: Vec<_> = answers.iter().filter(|answer| answer.is_err()).collect();
+        let (responses, ()) = futures_util::future::join(join_all(asking), serving).await;
+        let failed: Vec<_> = responses.iter().filter(|response| response.is_err()).collect();
         assert!(failed.is_empty(), "{} failed: {:?}", failed.len(), failed[0]);
         drop(requests);
     });
@@ -81,7 +81,7 @@ fn who_waits_in_line_for_a_peer_that_is_connected_has_timed_out() {
 }
 
 #[test]
-fn a_reset_in_the_middle_of_an_answer_is_no_refusal() {
+fn a_reset_in_the_middle_of_a_response_is_no_refusal() {
     let nodes = Nodes::new(calm(), 2);
     nodes.run(async {
         let near = Mode::One.open(&nodes, 0, RequestOptions::default()).unwrap();
@@ -128,7 +128,7 @@ async fn asked_raw(nodes: &Nodes) -> Stream {
 }
 
 #[test]
-fn an_answer_that_is_not_read_is_given_up_in_time() {
+fn a_response_that_is_not_read_is_given_up_in_time() {
     let nodes = Nodes::new(calm(), 2);
     nodes.run(async {
         let mut options = RequestOptions::default();
@@ -138,9 +138,9 @@ fn an_answer_that_is_not_read_is_given_up_in_time() {
         let far = Mode::One.open(&nodes, 1, options).unwrap();
         connect(&nodes, 1).await;
         let [mut idle, mut slow] = [asked_raw(&nodes).await, asked_raw(&nodes).await];
-        let answer = vec![7; 4 * 1024 * 1024];
+        let response = vec![7; 4 * 1024 * 1024];
         for _ in 0..2 {
-            far.next().await.unwrap().respond(&answer).unwrap();
+            far.next().await.unwrap().respond(&response).unwrap();
         }
         let mut received = 0;
         for wanted in [200_000, 400_000, 600_000] {
@@ -153,7 +153,7 @@ fn an_answer_that_is_not_read_is_given_up_in_time() {
         while let Some(chunk) = slow.read_chunk().await.unwrap() {
             received += chunk.len();
         }
-        assert_eq!(received, framed(&answer).len(), "it was slow, and did read");
+        assert_eq!(received, framed(&response).len(), "it was slow, and did read");
         // Its window grew once by itself, when the round trip time was known.
         nodes.sleep(Duration::from_secs(10)).await;
         let mut left = 0;

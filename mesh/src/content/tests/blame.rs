@@ -4,12 +4,12 @@ use blake3::hazmat::{Mode, merge_subtrees_non_root};
 
 use super::*;
 
-fn corrupt(list: &HashList, part: Part) -> Option<Answer> {
-    if matches!(part, Part::Piece(_)) { answer(&header(list, Status::Data), b"wrong") } else { honest(list, part) }
+fn corrupt(list: &HashList, part: Part) -> Option<Response> {
+    if matches!(part, Part::Piece(_)) { response(&header(list, Status::Data), b"wrong") } else { honest(list, part) }
 }
 
 #[test]
-fn a_list_of_parents_costs_no_honest_holder() {
+fn a_list_of_parents_costs_no_honest_provider() {
     let list = file(8);
     let parents = list.top().chunks(2).map(|pair| merge_subtrees_non_root(&pair[0], &pair[1], Mode::Hash)).collect();
     let half = HashList::new(Kind::File, file(4).layout(), parents).unwrap();
@@ -53,7 +53,7 @@ fn the_third_forgery_in_an_hour_is_reported() {
         rig.deliver(&list, 3);
         rig.settle(|_, part| corrupt(&list, part));
         rig.machine.remove(&list.id());
-        assert_eq!(rig.wishes(), Vec::from_iter(is_reported.then_some(Wish::ReportForgery(peer_id(0)))));
+        assert_eq!(rig.commands(), Vec::from_iter(is_reported.then_some(Wish::ReportForgery(peer_id(0)))));
     }
 }
 
@@ -73,7 +73,7 @@ fn ever_new_sizes_fill_no_memory() {
     rig.run(8 * SECOND, |_, part| {
         size -= 1;
         let layout = Layout::new(size).filter(|_| part != Part::Top);
-        answer(&Header { layout, ..header(&list, Status::NoData) }, &[])
+        response(&Header { layout, ..header(&list, Status::NoData) }, &[])
     });
     assert!(rig.asked.len() > 10);
     assert_eq!(rig.machine.fetches[&list.id()].claims.len(), 1);

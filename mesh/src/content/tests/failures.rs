@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn cause(rig: &mut Rig, seconds: u32, mut peers: impl FnMut(usize, Part) -> Option<Answer>) -> FetchError {
+fn cause(rig: &mut Rig, seconds: u32, mut peers: impl FnMut(usize, Part) -> Option<Response>) -> FetchError {
     rig.run((seconds - 1) * SECOND, &mut peers);
     assert_eq!(rig.results(), []);
     rig.run(SECOND, peers);
@@ -19,17 +19,17 @@ fn halfway(list: &HashList) -> Rig {
 
 #[test]
 fn each_failure_has_its_cause() {
-    let (list, holder) = (&file(40), peer_id(0));
+    let (list, provider) = (&file(40), peer_id(0));
     let unreachable = |_, _| Some(Err(Failure::Unreachable));
     assert_eq!(cause(&mut Rig::fetching(0, list), 10, unreachable), FetchError::NoPeers);
     assert_eq!(cause(&mut Rig::fetching(3, list), 10, |_, _| gone()), FetchError::NotFound);
-    assert_eq!(cause(&mut halfway(list), 11, unreachable), FetchError::HolderLeft(holder));
-    assert_eq!(cause(&mut halfway(list), 11, |_, _| gone()), FetchError::Withdrawn(holder));
-    assert_eq!(cause(&mut halfway(list), 11, |_, _| Some(Ok(Bytes::new()))), FetchError::Corrupt(holder));
-    assert_eq!(cause(&mut halfway(list), 122, |_, _| answer(&header(list, Status::Busy), &[])), FetchError::Stalled);
+    assert_eq!(cause(&mut halfway(list), 11, unreachable), FetchError::HolderLeft(provider));
+    assert_eq!(cause(&mut halfway(list), 11, |_, _| gone()), FetchError::Withdrawn(provider));
+    assert_eq!(cause(&mut halfway(list), 11, |_, _| Some(Ok(Bytes::new()))), FetchError::Corrupt(provider));
+    assert_eq!(cause(&mut halfway(list), 122, |_, _| response(&header(list, Status::Busy), &[])), FetchError::Stalled);
     let rig = &mut Rig::new(0);
-    rig.fetch(list, Request { from: vec![holder], patience: 3 * SECOND, ..Request::default() });
-    assert_eq!(cause(rig, 3, unreachable), FetchError::Unanswered(holder, Failure::Unreachable));
+    rig.fetch(list, Request { from: vec![provider], patience: 3 * SECOND, ..Request::default() });
+    assert_eq!(cause(rig, 3, unreachable), FetchError::Unanswered(provider, Failure::Unreachable));
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn a_full_disk_ends_the_fetch_once_and_blames_no_peer() {
     let rig = &mut halfway(&list);
     rig.disk = |_| Some(Outcome::Failed);
     rig.deliver(&list, 100);
-    assert_eq!((rig.results(), rig.wishes()), (vec![Event::Failed(list.id(), FetchError::Disk)], vec![]));
+    assert_eq!((rig.results(), rig.commands()), (vec![Event::Failed(list.id(), FetchError::Disk)], vec![]));
     assert_eq!(rig.machine.in_flight, 0);
 }
 

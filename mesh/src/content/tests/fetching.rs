@@ -1,4 +1,4 @@
-//! The order and the pace of questions.
+//! The order and the pace of requests.
 
 use super::*;
 
@@ -19,7 +19,7 @@ fn each_piece_is_asked_once_and_the_last_first() {
 }
 
 #[test]
-fn small_content_takes_one_question() {
+fn small_content_takes_one_request() {
     let list = HashList::of(Kind::File, b"").unwrap();
     let rig = &mut Rig::fetching(1, &list);
     rig.settle(|_, _| honest(&list, Part::Piece(0)));
@@ -64,7 +64,7 @@ fn two_halves_make_a_whole() {
         assert!(!matches!(part, Part::Piece(n) if n as usize % 2 != peer && n != list.layout().last_piece()));
         let whole = honest(&list, part)?.unwrap();
         let (header, data) = Header::decode(&whole).unwrap();
-        answer(&Header { map: Some(halves[peer].clone()), ..header }, data)
+        response(&Header { map: Some(halves[peer].clone()), ..header }, data)
     });
     assert_eq!(rig.results(), [Event::Fetched(list)]);
 }
@@ -74,19 +74,19 @@ fn the_window_grows_with_fast_answers_and_halves_with_slow_ones() {
     let list = file(500);
     let rig = &mut Rig::fetching(1, &list);
     rig.machine.config.max_bytes_in_flight = usize::MAX;
-    for (wait, answers, open) in [(0, 3, 3), (1000, 1, 4), (1, 1, 4), (3999, 1, 4), (1001, 3, 1), (0, 200, 64)] {
+    for (wait, responses, open) in [(0, 3, 3), (1000, 1, 4), (1, 1, 4), (3999, 1, 4), (1001, 3, 1), (0, 200, 64)] {
         rig.now = rig.now.saturating_add(Duration::from_millis(wait));
-        rig.deliver(&list, answers);
+        rig.deliver(&list, responses);
         assert_eq!(rig.open.len(), open, "after {wait} ms");
     }
 }
 
 #[test]
 fn overdue_parts_are_asked_of_another_peer() {
-    for answers in [1, 2, 10] {
+    for responses in [1, 2, 10] {
         let list = file(40);
         let rig = &mut Rig::fetching(1, &list);
-        rig.deliver(&list, answers);
+        rig.deliver(&list, responses);
         rig.connect(1);
         for (time, is_done) in [(SECOND / 2, false), (2 * SECOND, true)] {
             rig.run(time, |peer, part| honest(&list, part).filter(|_| peer == 1));
@@ -108,7 +108,7 @@ fn the_fastest_neighbours_are_asked_first_and_every_fourth_is_unknown() {
 }
 
 #[test]
-fn the_only_holder_among_many_neighbours_is_found_and_remembered() {
+fn the_only_provider_among_many_neighbours_is_found_and_remembered() {
     let list = file(3);
     let rig = &mut Rig::fetching(500, &list);
     rig.settle(|peer, part| if peer == 321 { honest(&list, part) } else { gone() });
@@ -118,7 +118,7 @@ fn the_only_holder_among_many_neighbours_is_found_and_remembered() {
 }
 
 #[test]
-fn holders_are_wanted_after_a_second() {
+fn providers_are_wanted_after_a_second() {
     let list = file(3);
     let rig = &mut Rig::fetching(1, &list);
     for event in [None, Some(Event::HoldersWanted(list.id()))] {
@@ -131,10 +131,10 @@ fn holders_are_wanted_after_a_second() {
 }
 
 #[test]
-fn a_busy_holder_is_asked_ever_less_often_and_with_insistence() {
+fn a_busy_provider_is_asked_ever_less_often_and_with_insistence() {
     let list = file(1);
     let rig = &mut Rig::fetching(1, &list);
-    rig.run(60 * SECOND, |_, _| answer(&header(&list, Status::Busy), &[]));
+    rig.run(60 * SECOND, |_, _| response(&header(&list, Status::Busy), &[]));
     assert!((60..160).contains(&rig.asked.len()), "{}", rig.asked.len());
     assert_eq!([1, 59].map(|index| rig.asked[index].1.insists), [false, true]);
 }
@@ -146,7 +146,7 @@ fn only_whole_copies_of_connected_peers_count() {
     (0..2).for_each(|_| rig.machine.ask_copies(&list.id()));
     rig.settle(|peer, part| match peer {
         0 => gone(),
-        1 => answer(&Header { map: Some(Map::default()), ..header(&list, Status::NoData) }, &[]),
+        1 => response(&Header { map: Some(Map::default()), ..header(&list, Status::NoData) }, &[]),
         _ => honest(&list, part),
     });
     rig.machine.handle_disconnected(rig.now, &peer_id(4));

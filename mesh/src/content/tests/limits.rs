@@ -5,9 +5,9 @@ use alloc::collections::BTreeSet;
 use super::*;
 use crate::content::sources::{MAX_LISTED, MAX_REFERRED, MAX_SOURCES, Sources};
 
-fn without_pieces(peers: impl Iterator<Item = usize>) -> Option<Answer> {
+fn without_pieces(peers: impl Iterator<Item = usize>) -> Option<Response> {
     let peers = peers.map(|peer| (peer_id(peer), arrival(peer, Role::Dialer, 0).remote)).collect();
-    answer(&Header { status: Status::NoData, peers, ..Header::default() }, &[])
+    response(&Header { status: Status::NoData, peers, ..Header::default() }, &[])
 }
 
 #[test]
@@ -30,7 +30,7 @@ fn pieces_come_from_eight_peers_at_a_time() {
 }
 
 #[test]
-fn a_slow_disk_stops_the_questions_at_16_mib() {
+fn a_slow_disk_stops_the_requests_at_16_mib() {
     let list = file(100);
     let rig = &mut Rig::fetching(1, &list);
     rig.deliver(&list, 3);
@@ -66,10 +66,10 @@ fn peers_without_pieces_fill_the_table_but_do_not_keep_it() {
 fn a_peer_cannot_cause_dials_without_end() {
     let (rig, invented) = (&mut Rig::fetching(1, &file(2)), &mut (1..));
     rig.run(SECOND / 2, |_, _| without_pieces(invented.take(16)));
-    assert_eq!(rig.wishes().len(), MAX_REFERRED - 1);
+    assert_eq!(rig.commands().len(), MAX_REFERRED - 1);
     let rig = &mut Rig::fetching(1, &file(2));
     rig.run(9 * SECOND, |peer, _| if peer == 0 { without_pieces(invented.take(16)) } else { gone() });
-    assert_eq!(rig.wishes().len(), source::REFERRALS_PER_SOURCE);
+    assert_eq!(rig.commands().len(), source::REFERRALS_PER_SOURCE);
 }
 
 #[test]
@@ -85,5 +85,5 @@ fn lists_of_peers_are_bounded() {
     (0..=copy_counter::MAX_COUNTED).for_each(|peer| count.push(id, peer_id(peer)));
     assert_eq!(iter::from_fn(|| count.ask(Instant::EPOCH)).count(), copy_counter::MAX_COUNTED);
     (0..=copy_counter::MAX_COUNTED).for_each(|peer| count.record(id, peer_id(peer), true));
-    assert_eq!(count.holders(id).count(), copy_counter::MAX_COUNTED);
+    assert_eq!(count.providers(id).count(), copy_counter::MAX_COUNTED);
 }

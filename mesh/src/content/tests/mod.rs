@@ -24,7 +24,7 @@ use crate::hash::{Kind, Layout, PIECE_SIZE};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-type Answer = Result<Bytes, Failure>;
+type Response = Result<Bytes, Failure>;
 
 fn content(kind: Kind, pieces: u32) -> HashList {
     let hashes = (0..pieces).map(|piece| *ContentId::of(&piece.to_be_bytes()).as_bytes()).collect();
@@ -39,33 +39,33 @@ fn header(list: &HashList, status: Status) -> Header {
     Header { status, layout: Some(list.layout()), ..Header::default() }
 }
 
-fn answer(header: &Header, data: &[u8]) -> Option<Answer> {
+fn response(header: &Header, data: &[u8]) -> Option<Response> {
     Some(Ok([&header.encode(), data].concat().into()))
 }
 
-fn gone() -> Option<Answer> {
-    answer(&Header::default(), &[])
+fn gone() -> Option<Response> {
+    response(&Header::default(), &[])
 }
 
-fn honest(list: &HashList, part: Part) -> Option<Answer> {
+fn honest(list: &HashList, part: Part) -> Option<Response> {
     let data = match part {
-        Part::Have(_) => return answer(&header(list, Status::NoData), &[]),
+        Part::Have(_) => return response(&header(list, Status::NoData), &[]),
         Part::Top => list.top().as_flattened(),
         Part::Hashes(page) => list.page(page).as_flattened(),
         Part::Piece(piece) => &list.pieces()[piece as usize],
     };
-    answer(&header(list, Status::Data), data)
+    response(&header(list, Status::Data), data)
 }
 
-/// Proves the size, and then leaves questions for pieces open.
-fn stalling(list: &HashList, part: Part) -> Option<Answer> {
+/// Proves the size, and then leaves requests for pieces open.
+fn stalling(list: &HashList, part: Part) -> Option<Response> {
     honest(list, part).filter(|_| !matches!(part, Part::Piece(piece) if piece != list.layout().last_piece()))
 }
 
 struct Rig {
     machine: Transfers,
     now: Instant,
-    /// Every question so far.
+    /// Every request so far.
     asked: Vec<(usize, Query)>,
     open: Vec<(u64, usize, Part)>,
     /// `None` leaves the job in `jobs`.
@@ -111,14 +111,14 @@ impl Rig {
         self.machine.fetch(self.now, list.id(), request).unwrap();
     }
 
-    /// Runs jobs and answers questions until nothing happens any more. `None` leaves a question open.
-    fn settle(&mut self, mut peers: impl FnMut(usize, Part) -> Option<Answer>) {
+    /// Runs jobs and answers requests until nothing happens any more. `None` leaves a request open.
+    fn settle(&mut self, mut peers: impl FnMut(usize, Part) -> Option<Response>) {
         for _ in 0..10_000 {
             let Self { machine, now, asked, open, disk, jobs, .. } = self;
-            while let Some(question) = machine.poll_question(*now) {
-                let (peer, query) = (node_of(&question.to).unwrap(), Query::decode(&question.body).unwrap());
+            while let Some(request) = machine.poll_question(*now) {
+                let (peer, query) = (node_of(&request.to).unwrap(), Query::decode(&request.body).unwrap());
                 asked.push((peer, query));
-                open.push((question.id, peer, query.part));
+                open.push((request.id, peer, query.part));
             }
             jobs.extend(iter::from_fn(|| machine.poll_disk()));
             let before = open.len() + jobs.len();
@@ -131,7 +131,7 @@ impl Rig {
         panic!("the machine asks without a pause");
     }
 
-    fn run(&mut self, time: Duration, mut peers: impl FnMut(usize, Part) -> Option<Answer>) {
+    fn run(&mut self, time: Duration, mut peers: impl FnMut(usize, Part) -> Option<Response>) {
         let end = self.now.saturating_add(time);
         self.settle(&mut peers);
         while let Some(next) = self.machine.poll_timeout().filter(|next| *next <= end) {
@@ -142,18 +142,18 @@ impl Rig {
         self.now = end;
     }
 
-    /// Answers `count` questions honestly, and leaves the rest open.
+    /// Answers `count` requests honestly, and leaves the rest open.
     fn deliver(&mut self, list: &HashList, count: usize) {
         let mut left = 0..count;
         self.settle(|_, part| left.next().and_then(|_| honest(list, part)));
     }
 
-    /// The events, apart from requests for holders.
+    /// The events, apart from requests for providers.
     fn results(&mut self) -> Vec<Event> {
         iter::from_fn(|| self.machine.poll_event()).filter(|event| !matches!(event, Event::HoldersWanted(_))).collect()
     }
 
-    fn wishes(&mut self) -> Vec<Wish> {
+    fn commands(&mut self) -> Vec<Wish> {
         iter::from_fn(|| self.machine.poll_wish()).collect()
     }
 
@@ -164,20 +164,20 @@ impl Rig {
             .collect()
     }
 
-    /// Asks the machine. Returns the answer if it comes at once. Inquiries are numbered from 1.
+    /// Asks the machine. Returns the response if it comes at once. Requests are numbered from 1.
     fn ask(&mut self, peer: usize, query: Query) -> Option<Header> {
         self.inquiries += 1;
         let reply =
             self.machine.handle_question(self.now, &peer_id(peer), Inquiry::numbered(self.inquiries), query.encode());
-        if let Reply::Now(answer) = reply.unwrap() { Some(Header::decode(&answer).unwrap().0) } else { None }
+        if let Reply::Now(response) = reply.unwrap() { Some(Header::decode(&response).unwrap().0) } else { None }
     }
 
-    /// Runs the disk, and takes the deferred answers.
+    /// Runs the disk, and takes the deferred responses.
     fn replies(&mut self) -> Vec<(Inquiry, Status, Vec<u8>)> {
         self.settle(|_, _| None);
-        let decode = |(inquiry, reply)| {
-            let Reply::Now(answer) = reply else { panic!("no answer") };
-            Header::decode(&answer).map(|(header, data)| (inquiry, header.status, data.to_vec())).unwrap()
+        let decode = |(request_id, reply)| {
+            let Reply::Now(response) = reply else { panic!("no answer") };
+            Header::decode(&response).map(|(header, data)| (request_id, header.status, data.to_vec())).unwrap()
         };
         iter::from_fn(|| self.machine.poll_reply()).map(decode).collect()
     }

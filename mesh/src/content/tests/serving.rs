@@ -1,4 +1,4 @@
-//! Answers, and floods of questions.
+//! Responses, and floods of requests.
 
 use septa_core::machine::Arrival;
 
@@ -52,7 +52,7 @@ fn a_changed_file_is_withdrawn_and_reported_once() {
 }
 
 #[test]
-fn one_peer_gets_8_answers_in_memory_and_64_waiting_questions() {
+fn one_peer_gets_8_responses_in_memory_and_64_waiting_requests() {
     let list = file(3);
     for part in [Part::Piece(0), Part::Top] {
         let rig = &mut Rig::holding(0, &list);
@@ -68,18 +68,18 @@ fn one_peer_gets_8_answers_in_memory_and_64_waiting_questions() {
 fn all_peers_get_256_answers_in_memory_and_take_turns() {
     let list = file(3);
     let rig = &mut Rig::holding(0, &list);
-    (0..=320).for_each(|question| _ = rig.ask(question / 10, query(&list, Part::Piece(0))));
+    (0..=320).for_each(|request| _ = rig.ask(request / 10, query(&list, Part::Piece(0))));
     assert_eq!(rig.replies().len(), 256);
     rig.machine.handle_sent(rig.now, Inquiry::numbered(1));
     assert_eq!(Vec::from_iter(rig.replies().iter().map(|reply| reply.0)), [Inquiry::numbered(321)]);
 }
 
 #[test]
-fn abandoned_questions_pile_up_no_reads_and_leave_nothing() {
+fn abandoned_requests_pile_up_no_reads_and_leave_nothing() {
     let list = file(3);
     let rig = &mut Rig::holding(0, &list);
-    for question in 0..1000 {
-        assert_eq!(rig.ask(0, query(&list, [Part::Piece(0), Part::Top][question % 2])), None);
+    for request in 0..1000 {
+        assert_eq!(rig.ask(0, query(&list, [Part::Piece(0), Part::Top][request % 2])), None);
         rig.machine.handle_abandoned(rig.now, Inquiry::numbered(rig.inquiries));
     }
     assert_eq!((rig.machine.jobs.len(), rig.replies()), (4, vec![]));
@@ -96,7 +96,7 @@ fn a_crowd_is_sent_to_each_other_unless_it_insists() {
     assert!((0..UPLOAD_SLOTS).all(|peer| rig.ask(peer, modest(peer)).is_none()));
     let refusal = rig.ask(50, modest(50)).unwrap();
     assert_eq!((refusal.status, refusal.peers.len()), (Status::Busy, 16));
-    rig.replies().into_iter().for_each(|(inquiry, ..)| rig.machine.handle_sent(rig.now, inquiry));
+    rig.replies().into_iter().for_each(|(request_id, ..)| rig.machine.handle_sent(rig.now, request_id));
     // Neither a second piece for one peer, nor one piece for a second peer.
     for (peer, piece, is_served) in [(50, 50, true), (50, 51, false), (51, 50, false), (51, 51, true)] {
         assert_eq!(rig.ask(peer, modest(piece)).is_none(), is_served);
@@ -117,7 +117,7 @@ fn neither_foreign_nor_private_addresses_are_passed_on() {
 }
 
 #[test]
-fn removal_drops_waiting_jobs_and_answers_their_questions() {
+fn removal_drops_waiting_jobs_and_answers_their_requests() {
     let list = file(3);
     let rig = &mut Rig::holding(0, &list);
     (0..10).for_each(|_| _ = rig.ask(0, query(&list, Part::Piece(0))));

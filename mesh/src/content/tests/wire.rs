@@ -1,4 +1,4 @@
-//! The bytes of questions and answers.
+//! The bytes of requests and responses.
 
 use septa_core::{machine::Violation, protobuf::Writer};
 
@@ -20,7 +20,7 @@ fn the_format_is_stable() {
 }
 
 #[test]
-fn malformed_questions_are_violations() {
+fn malformed_requests_are_violations() {
     let max = u64::from(u32::MAX);
     for (id_len, part, number, is_valid) in
         [(32, 3, max, true), (31, 0, 0, false), (33, 0, 0, false), (32, 4, 0, false), (32, 3, max + 1, false)]

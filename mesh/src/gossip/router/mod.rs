@@ -53,6 +53,7 @@ const MAX_REOPENS: u32 = 3;
 /// A gossipsub node; see the [module](super).
 ///
 /// To stop it, drop it without leaving its topics. Leaving sets backoffs, which would outlast a quick restart.
+#[doc(alias("gossipsub", "pubsub"))]
 pub struct Gossip {
     config: Config,
     identity: Arc<Identity>,
@@ -62,9 +63,9 @@ pub struct Gossip {
     next_seqno: u64,
     /// The time of the latest input.
     now: Instant,
-    next_beat: Instant,
+    next_heartbeat: Instant,
     /// Counts heartbeats from a random start.
-    beat: u64,
+    heartbeat_count: u64,
 
     /// The number of connected peers, whether or not they speak gossipsub.
     connected: usize,
@@ -117,7 +118,7 @@ impl Gossip {
             config.message_id.get_or_insert_with(IdFunction::sha256);
         }
         let mut rng = seed.public_stream();
-        // Nodes that start together must not beat together.
+        // Nodes that start together must not heartbeat together.
         let period = u64::try_from(config.heartbeat.as_nanos()).unwrap_or(u64::MAX);
         let phase = Duration::from_nanos(rng.next_u64().checked_rem(period).unwrap_or(0));
         Ok(Self {
@@ -127,8 +128,8 @@ impl Gossip {
             // The greeting uses 0.
             next_seqno: unix_nanos.max(1),
             now,
-            next_beat: now.saturating_add(phase),
-            beat: rng.next_u64() >> 48,
+            next_heartbeat: now.saturating_add(phase),
+            heartbeat_count: rng.next_u64() >> 48,
             rng,
             connected: 0,
             peers: Peers::default(),
@@ -164,12 +165,12 @@ impl Gossip {
 
     fn heartbeat(&mut self) {
         let now = self.now;
-        self.beat = self.beat.wrapping_add(1);
+        self.heartbeat_count = self.heartbeat_count.wrapping_add(1);
         self.seen.expire(now);
         self.backoffs.expire(now);
         self.departed.expire(now);
         self.held.expire(now, &self.config);
-        if self.beat.is_multiple_of(cache::KEPT) {
+        if self.heartbeat_count.is_multiple_of(cache::KEPT) {
             self.foreign_ids.age();
         }
         self.end_losses();
@@ -223,7 +224,7 @@ impl Protocol for Gossip {
 
     fn poll_timeout(&self) -> Option<Instant> {
         let verdict = self.pending.first().map_or(Instant::NEVER, |(_, deadline)| deadline);
-        Some(self.next_beat.min(self.throttled_until).min(verdict)).filter(|next| *next < Instant::NEVER)
+        Some(self.next_heartbeat.min(self.throttled_until).min(verdict)).filter(|next| *next < Instant::NEVER)
     }
 
     fn handle_timeout(&mut self, now: Instant) {
@@ -233,18 +234,24 @@ impl Protocol for Gossip {
             self.throttled_until = Instant::NEVER;
             mem::take(&mut self.throttled).iter().for_each(|slot| self.peers.wake(slot));
         }
-        if self.next_beat <= now {
-            let on_schedule = self.next_beat.saturating_add(self.config.heartbeat);
-            self.next_beat = if now < on_schedule { on_schedule } else { self.after(self.config.heartbeat) };
+        if self.next_heartbeat <= now {
+            let on_schedule = self.next_heartbeat.saturating_add(self.config.heartbeat);
+            self.next_heartbeat = if now < on_schedule { on_schedule } else { self.after(self.config.heartbeat) };
             self.heartbeat();
         }
     }
 }
 
 impl Machine for Gossip {
-    fn handle_peer(&mut self, now: Instant, peer: Peer, protocol: &ProtocolId, arrival: &Arrival) {
+    fn handle_peer(&mut self, now: Instant, peer: Peer, protocol: &ProtocolId, connection_info: &Arrival) {
         self.advance(now);
-        self.peers.insert(PeerState::new(peer, protocol, arrival, &self.config, self.departed.take(&arrival.id)));
+        self.peers.insert(PeerState::new(
+            peer,
+            protocol,
+            connection_info,
+            &self.config,
+            self.departed.take(&connection_info.id),
+        ));
         self.greet(peer.index());
     }
 

@@ -33,6 +33,7 @@ impl Gossip {
     }
 
     /// Returns the peers to which a topic's messages are forwarded.
+    #[doc(alias = "mesh_peers")]
     pub fn mesh(&self, topic: &str) -> impl Iterator<Item = PeerId> + use<'_> {
         self.ids(&self.mesh_of(self.keys.topic(topic)))
     }
@@ -49,6 +50,7 @@ impl Gossip {
     /// | a message that the application rejects | 10 |
     /// | each GRAFT within a backoff but the first, except in its last second | 10 |
     /// | too few deliveries on a topic with an expected rate | raised to 10 |
+    #[doc(alias = "peer_score")]
     pub fn penalty(&self, peer: &PeerId) -> u32 {
         self.peers.find(peer).map_or_else(|| self.departed.get(peer), |(_, peer)| peer.penalty).points(self.now)
     }

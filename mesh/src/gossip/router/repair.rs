@@ -138,13 +138,13 @@ impl Gossip {
     pub(super) fn emit_gossip(&mut self) {
         let mut missed = BTreeMap::<TopicKey, PeerSet>::new();
         for (slot, peer) in self.peers.iter_mut() {
-            for topic in peer.beat(self.now, &self.config).into_iter().flatten() {
+            for topic in peer.heartbeat(self.now, &self.config).into_iter().flatten() {
                 missed.entry(topic).or_default().insert(slot);
             }
         }
         // Topics take turns in going first, because they share the room in a peer's queue.
         let mut topics = self.cache.topics();
-        let first = wrap(self.beat, topics.len()).unwrap_or(0);
+        let first = wrap(self.heartbeat_count, topics.len()).unwrap_or(0);
         topics.rotate_left(first);
         for (key, name) in topics {
             let (mesh, missed) = (self.mesh_of(key), missed.remove(&key).unwrap_or_default());
@@ -158,7 +158,7 @@ impl Gossip {
                 self.config.gossip_peers.min(others.len()).max(others.len() / 4)
             };
             // Taking turns reaches more peers in a message's three heartbeats than drawing lots.
-            let start = wrap(self.beat.wrapping_mul(share as u64), others.len()).unwrap_or(0);
+            let start = wrap(self.heartbeat_count.wrapping_mul(share as u64), others.len()).unwrap_or(0);
             for slot in due.iter().chain(others.iter().cycle().skip(start).take(share)) {
                 // A mesh peer would not offer the message in turn, so the probe would be wasted.
                 self.offer(key, &name, *slot, !mesh.contains(*slot));

@@ -21,6 +21,7 @@ impl Gossip {
     /// Gives the verdict that [`Event::Validate`] asked for. Returns false if the ticket is used or has expired.
     ///
     /// If the topic has been left meanwhile, the message is dropped.
+    #[doc(alias = "report_message_validation_result")]
     pub fn judge(&mut self, now: Instant, ticket: Ticket, verdict: Verdict) -> bool {
         self.advance(now);
         self.expire_tickets();

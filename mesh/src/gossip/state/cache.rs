@@ -67,7 +67,7 @@ pub(crate) struct Cached {
     pub(crate) pinned_until: Instant,
     /// The peers whose IWANT was answered once, twice, and so on.
     answers: Vec<PeerSet>,
-    beat: u64,
+    heartbeat: u64,
 }
 
 impl Cached {
@@ -89,7 +89,7 @@ pub(crate) struct Cache {
     /// The name of each topic that has messages to offer, and these messages in order.
     fresh: BTreeMap<TopicKey, (Arc<str>, VecDeque<Serial>)>,
     size: usize,
-    beat: u64,
+    heartbeat: u64,
 }
 
 impl Cache {
@@ -117,13 +117,22 @@ impl Cache {
         self.size = self.size.saturating_add(envelope.size());
         self.fresh.entry(envelope.topic).or_insert_with(|| (name.into(), VecDeque::new())).1.push_back(serial);
         let (served, answers) = Default::default();
-        self.entries.push_back(Cached { envelope, holders, served, pinned_until: now, answers, beat: self.beat });
+        self.entries.push_back(Cached {
+            envelope,
+            holders,
+            served,
+            pinned_until: now,
+            answers,
+            heartbeat: self.heartbeat,
+        });
         Some(serial)
     }
 
-    /// Drops the oldest message, if it has lasted `beats` heartbeats and is not pinned.
-    fn evict(&mut self, now: Instant, beats: u64) -> Option<()> {
-        self.entries.front().filter(|entry| entry.pinned_until <= now && entry.beat.abs_diff(self.beat) >= beats)?;
+    /// Drops the oldest message, if it has lasted `heartbeats` heartbeats and is not pinned.
+    fn evict(&mut self, now: Instant, heartbeats: u64) -> Option<()> {
+        self.entries
+            .front()
+            .filter(|entry| entry.pinned_until <= now && entry.heartbeat.abs_diff(self.heartbeat) >= heartbeats)?;
         let envelope = self.entries.pop_front()?.envelope;
         if let Some((_, serials)) = self.fresh.get_mut(&envelope.topic)
             && serials.front() == Some(&self.first)
@@ -160,9 +169,9 @@ impl Cache {
 
     /// Ages the messages by a heartbeat.
     pub(crate) fn shift(&mut self, now: Instant) {
-        self.beat = self.beat.saturating_add(1);
+        self.heartbeat = self.heartbeat.saturating_add(1);
         while self.evict(now, KEPT).is_some() {}
-        let stale = self.entries.partition_point(|entry| entry.beat.abs_diff(self.beat) >= OFFERED);
+        let stale = self.entries.partition_point(|entry| entry.heartbeat.abs_diff(self.heartbeat) >= OFFERED);
         let first_fresh = self.first.saturating_add(stale as u64);
         self.fresh.retain(|_, (_, serials)| {
             serials.drain(..serials.partition_point(|serial| *serial < first_fresh));

@@ -39,8 +39,9 @@ pub(crate) enum Dialect {
 
 impl Dialect {
     /// Guesses from the peer's agent. The fallback is rust's form, because a wrong id costs the most there.
-    fn guess(arrival: &Arrival) -> Self {
-        let agent = arrival.info.as_ref().and_then(|info| info.info().agent_version.as_deref()).unwrap_or_default();
+    fn guess(connection_info: &Arrival) -> Self {
+        let agent =
+            connection_info.info.as_ref().and_then(|info| info.info().agent_version.as_deref()).unwrap_or_default();
         Self::Guessed(if agent.contains("js-libp2p") {
             IdForm::Js
         } else if ["go-libp2p", "py-libp2p", "kubo/", "@"].iter().any(|mark| agent.contains(mark)) {
@@ -92,16 +93,16 @@ impl PeerState {
     pub(crate) fn new(
         handle: Peer,
         protocol: &ProtocolId,
-        arrival: &Arrival,
+        connection_info: &Arrival,
         config: &Config,
         penalty: Penalty,
     ) -> Self {
         Self {
             handle,
-            id: arrival.id,
-            is_outbound: arrival.role == Role::Dialer,
+            id: connection_info.id,
+            is_outbound: connection_info.role == Role::Dialer,
             reads_idontwant: !protocol.as_str().ends_with("/1.1.0"),
-            dialect: if config.message_id.is_some() { Dialect::Custom } else { Dialect::guess(arrival) },
+            dialect: if config.message_id.is_some() { Dialect::Custom } else { Dialect::guess(connection_info) },
             penalty,
             topics: Vec::new(),
             pacer: Pacer::default(),
@@ -141,7 +142,7 @@ impl PeerState {
     }
 
     /// Begins a heartbeat, and frees the traffic's memory if the peer is idle. Returns the topics that it has missed.
-    pub(crate) fn beat(&mut self, now: Instant, config: &Config) -> Option<BTreeSet<TopicKey>> {
+    pub(crate) fn heartbeat(&mut self, now: Instant, config: &Config) -> Option<BTreeSet<TopicKey>> {
         let traffic = self.traffic.as_mut()?;
         if let (true, Dialect::Probed(form)) = (traffic.control.withdraw_offers(), self.dialect) {
             self.dialect = Dialect::Guessed(form);

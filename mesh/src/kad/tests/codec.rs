@@ -40,12 +40,12 @@ fn a_network_is_named_as_in_any_implementation() {
 }
 
 #[test]
-fn an_answer_yields_40_peers_and_100_holders() {
+fn a_response_yields_40_peers_and_100_providers() {
     for extra in [0, 1] {
-        let [peers, holders] = [40, 100].map(|count| Vec::from_iter((0..count + extra).map(contact)));
-        let bytes = message(&peers, &holders);
+        let [peers, providers] = [40, 100].map(|count| Vec::from_iter((0..count + extra).map(contact)));
+        let bytes = message(&peers, &providers);
         let decoded = wire::decode(&bytes, Scope::Machine).unwrap();
-        assert_eq!((&*decoded.closer, &*decoded.holders), (&peers[..40], &holders[..100]));
+        assert_eq!((&*decoded.closer, &*decoded.providers), (&peers[..40], &providers[..100]));
     }
 }
 
@@ -69,7 +69,7 @@ fn malformed_and_oversized_entries_cost_only_themselves() {
 }
 
 #[test]
-fn long_addresses_fill_neither_memory_nor_an_answer() {
+fn long_addresses_fill_neither_memory_nor_a_response() {
     let name = |port| format!("/dns4/{}.{}/tcp/{port}", "a".repeat(61), "b".repeat(61)).parse().unwrap();
     let greedy = Contact::new(peer_id(1), (1..=9).map(name).collect(), Scope::Global);
     assert_eq!(greedy.addrs.iter().map(|addr| addr.as_bytes().len()).sum::<usize>(), 1024);

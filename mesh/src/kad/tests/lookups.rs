@@ -13,7 +13,7 @@ fn the_soft_deadline_is_four_round_trips_within_its_bounds() {
         s.find(Target::Closest(key()), 1);
         s.run(2 * SECOND, |peer, kind| nothing(peer, kind).filter(|_| peer != peers[0]));
         assert_eq!((&*s.found, s.finished), (&peers[1..2], Some(((round_trip + deadline) * MILLI, true))));
-        // The silent peer does not cost the next query a question.
+        // The silent peer does not cost the next query a request.
         s.find(Target::Closest(key()), 1);
         s.run(SECOND, nothing);
         assert!(s.asked.iter().map(|(peer, _)| peer).eq(&peers[1..]));
@@ -44,7 +44,7 @@ fn a_small_network_waits_for_the_slow_peer_that_knows() {
 }
 
 #[test]
-fn twenty_are_asked_unless_the_three_closest_know_a_holder() {
+fn twenty_are_asked_unless_the_three_closest_know_a_provider() {
     let peers = by_distance(25);
     for (knower, expected) in [(2, (3, 1)), (3, (20, 1)), (19, (20, 1)), (20, (20, 0))] {
         let s = &mut Scene::knowing(&peers);
@@ -67,7 +67,7 @@ fn a_query_waits_five_seconds_for_its_first_server() {
 }
 
 #[test]
-fn there_are_32_queries_with_10_questions_each_and_256_in_all() {
+fn there_are_32_queries_with_10_requests_each_and_256_in_all() {
     let s = &mut Scene::knowing(&by_distance(25));
     let first = s.find(Target::Holders(key()), 1);
     assert_eq!(s.run(MILLI, |_, _| None), 10);
@@ -80,7 +80,7 @@ fn there_are_32_queries_with_10_questions_each_and_256_in_all() {
 }
 
 #[test]
-fn liars_that_always_know_closer_peers_get_200_questions_and_512_candidates() {
+fn liars_that_always_know_closer_peers_get_200_requests_and_512_candidates() {
     let mut peers = by_distance(9000);
     let s = &mut Scene::knowing(&peers[8999..]);
     let mut lookup = lookup::Lookup::new(key().point());

@@ -29,7 +29,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// `None` is silence.
-type Answer = Option<Result<Bytes, Failure>>;
+type Response = Option<Result<Bytes, Failure>>;
 
 fn key() -> Key {
     Key::sha256(b"key")
@@ -58,16 +58,16 @@ fn by_distance(count: usize) -> Vec<usize> {
     peers
 }
 
-fn message(closer: &[Contact], holders: &[Contact]) -> Bytes {
-    wire::encode(Kind::GetProviders, &[], &Vec::from_iter(closer), &Vec::from_iter(holders), Scope::Machine)
+fn message(closer: &[Contact], providers: &[Contact]) -> Bytes {
+    wire::encode(Kind::GetProviders, &[], &Vec::from_iter(closer), &Vec::from_iter(providers), Scope::Machine)
 }
 
-fn naming(closer: &[usize], holders: &[usize]) -> Answer {
-    let [closer, holders] = [closer, holders].map(|peers| Vec::from_iter(peers.iter().copied().map(contact)));
-    Some(Ok(message(&closer, &holders)))
+fn naming(closer: &[usize], providers: &[usize]) -> Response {
+    let [closer, providers] = [closer, providers].map(|peers| Vec::from_iter(peers.iter().copied().map(contact)));
+    Some(Ok(message(&closer, &providers)))
 }
 
-fn nothing(_: usize, _: Kind) -> Answer {
+fn nothing(_: usize, _: Kind) -> Response {
     naming(&[], &[])
 }
 
@@ -102,25 +102,25 @@ impl Scene {
         self.node.find(self.now, target, enough).unwrap()
     }
 
-    /// Lets time pass. Peers answer at once or never. Returns the number of questions.
-    fn run(&mut self, time: Duration, mut peers: impl FnMut(usize, Kind) -> Answer) -> usize {
+    /// Lets time pass. Peers answer at once or never. Returns the number of requests.
+    fn run(&mut self, time: Duration, mut peers: impl FnMut(usize, Kind) -> Response) -> usize {
         let end = self.now.saturating_add(time);
         self.asked.clear();
         loop {
-            while let Some(question) = self.poll() {
+            while let Some(request) = self.poll() {
                 let (peer, kind) =
-                    (node_of(&question.to).unwrap(), wire::decode(&question.body, Scope::Machine).unwrap().kind);
+                    (node_of(&request.to).unwrap(), wire::decode(&request.body, Scope::Machine).unwrap().kind);
                 self.asked.push((peer, kind));
                 match peers(peer, kind) {
-                    Some(answer) => self.deliver(&question, answer),
-                    None => self.unanswered.push((self.now.saturating_add(question.timeout), question)),
+                    Some(response) => self.deliver(&request, response),
+                    None => self.unanswered.push((self.now.saturating_add(request.timeout), request)),
                 }
             }
             let next = self.unanswered.iter().map(|(at, _)| *at).chain(self.node.poll_timeout()).min();
             let Some(next) = next.filter(|next| *next <= end) else { break };
             self.now = self.now.max(next);
-            for (_, question) in Vec::from_iter(self.unanswered.extract_if(.., |(at, _)| *at <= next)) {
-                self.deliver(&question, Err(Failure::TimedOut));
+            for (_, request) in Vec::from_iter(self.unanswered.extract_if(.., |(at, _)| *at <= next)) {
+                self.deliver(&request, Err(Failure::TimedOut));
             }
             self.node.handle_timeout(self.now);
             assert!(self.node.poll_timeout().is_none_or(|next| next > self.now));
@@ -129,11 +129,11 @@ impl Scene {
         self.asked.len()
     }
 
-    fn deliver(&mut self, question: &Question, answer: Result<Bytes, Failure>) {
-        if answer.is_ok() && !self.node.neighbours.contains_key(&question.to) {
-            self.connect(contact(node_of(&question.to).unwrap()));
+    fn deliver(&mut self, request: &Question, response: Result<Bytes, Failure>) {
+        if response.is_ok() && !self.node.neighbours.contains_key(&request.to) {
+            self.connect(contact(node_of(&request.to).unwrap()));
         }
-        let _ = self.node.handle_answer(self.now, question.id, answer);
+        let _ = self.node.handle_answer(self.now, request.id, response);
     }
 
     fn poll(&mut self) -> Option<Question> {
@@ -142,7 +142,7 @@ impl Scene {
             self.node.queries.retain(|_, query| query.origin != query::Origin::Refresh);
         }
         let has_room = self.unanswered.len() < self.node.limits().max_outbound;
-        let question = has_room.then(|| self.node.poll_question(self.now)).flatten();
+        let request = has_room.then(|| self.node.poll_question(self.now)).flatten();
         while let Some(Wish::Learn { peer, addr, .. }) = self.node.poll_wish() {
             self.learned.push((peer, addr));
         }
@@ -154,7 +154,7 @@ impl Scene {
                 }
             }
         }
-        question
+        request
     }
 
     fn table(&self) -> Vec<usize> {
@@ -163,12 +163,12 @@ impl Scene {
         peers
     }
 
-    /// Returns the closer peers and the holders of the answer.
+    /// Returns the closer peers and the providers of the response.
     fn ask(&mut self, from: usize, kind: Kind, key: &[u8]) -> (Vec<Contact>, Vec<Contact>) {
         let reply = self.node.answer(self.now, peer_id(from), &wire::encode_bare(kind, key));
-        let Ok(Reply::Now(answer)) = reply else { panic!("{reply:?}") };
-        let answer = wire::decode(&answer, Scope::Machine).unwrap();
-        assert_eq!(answer.kind, kind);
-        (answer.closer, answer.holders)
+        let Ok(Reply::Now(response)) = reply else { panic!("{reply:?}") };
+        let response = wire::decode(&response, Scope::Machine).unwrap();
+        assert_eq!(response.kind, kind);
+        (response.closer, response.providers)
     }
 }

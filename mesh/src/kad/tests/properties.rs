@@ -8,10 +8,10 @@ use super::*;
 
 const PEERS: usize = 60;
 
-fn behaviour() -> impl Strategy<Value = Answer> {
+fn behaviour() -> impl Strategy<Value = Response> {
     let failures = [Failure::Unreachable, Failure::Unsupported, Failure::Reset, Failure::Disconnected];
     prop_oneof![
-        6 => (vec(0..PEERS, 0..45), vec(0..PEERS, 0..2)).prop_map(|(closer, holders)| naming(&closer, &holders)),
+        6 => (vec(0..PEERS, 0..45), vec(0..PEERS, 0..2)).prop_map(|(closer, providers)| naming(&closer, &providers)),
         2 => Just(None),
         1 => (0..failures.len()).prop_map(move |index| Some(Err(failures[index]))),
         1 => Just(Some(Ok("garbage".into()))),
@@ -33,10 +33,10 @@ proptest! {
             s.run(delay * MILLI, |_, _| None);
             asked.append(&mut s.asked);
             if let Some(index) = choice.checked_rem(s.unanswered.len())
-                && let Some(answer) = &peers[node_of(&s.unanswered[index].1.to).unwrap()]
+                && let Some(response) = &peers[node_of(&s.unanswered[index].1.to).unwrap()]
             {
-                let (_, question) = s.unanswered.remove(index);
-                s.deliver(&question, answer.clone());
+                let (_, request) = s.unanswered.remove(index);
+                s.deliver(&request, response.clone());
             }
         }
         s.run(HOUR, |peer, _| peers[peer].clone());

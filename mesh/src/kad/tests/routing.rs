@@ -51,14 +51,14 @@ fn a_public_group_has_two_places_in_a_bucket_and_three_in_the_table() {
 }
 
 #[test]
-fn silent_strangers_hold_32_questions() {
+fn silent_strangers_hold_32_requests() {
     let s = &mut Scene::knowing(&[]);
     (1..=33).for_each(|peer| s.connect(contact(peer)));
     assert_eq!([9, 2].map(|seconds| s.run(seconds * SECOND, |_, _| None)), [32, 1]);
 }
 
 #[test]
-fn a_node_joins_although_its_first_question_is_reset() {
+fn a_node_joins_although_its_first_request_is_reset() {
     let s = &mut Scene::knowing(&[]);
     s.refreshes = true;
     s.connect(contact(1));

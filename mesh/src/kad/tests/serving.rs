@@ -1,22 +1,22 @@
-//! Answers, and the store.
+//! Responses, and the store.
 
 use alloc::collections::BTreeSet;
 
 use super::*;
 
 impl Scene {
-    fn tell(&mut self, from: usize, key: &[u8], holder: &Contact) {
-        let question = wire::encode(Kind::AddProvider, key, &[], &[holder], Scope::Machine);
-        assert_eq!(self.node.answer(self.now, peer_id(from), &question), Ok(Reply::Never));
+    fn tell(&mut self, from: usize, key: &[u8], provider: &Contact) {
+        let request = wire::encode(Kind::AddProvider, key, &[], &[provider], Scope::Machine);
+        assert_eq!(self.node.answer(self.now, peer_id(from), &request), Ok(Reply::Never));
     }
 
-    fn holders(&mut self, key: &[u8]) -> Vec<usize> {
+    fn providers(&mut self, key: &[u8]) -> Vec<usize> {
         numbers(&self.ask(1, Kind::GetProviders, key).1)
     }
 }
 
 #[test]
-fn an_answer_names_the_20_closest_without_the_asker() {
+fn a_response_names_the_20_closest_without_the_asker() {
     let peers = by_distance(25);
     let s = &mut Scene::knowing(&peers);
     for kind in [Kind::FindNode, Kind::GetValue, Kind::GetProviders] {
@@ -46,15 +46,15 @@ fn a_peer_announces_only_itself_and_only_short_keys() {
 }
 
 #[test]
-fn a_key_keeps_its_oldest_100_holders_and_tells_a_random_20() {
+fn a_key_keeps_its_oldest_100_providers_and_tells_a_random_20() {
     let s = &mut Scene::knowing(&Vec::from_iter(1..=101));
     (1..=101).for_each(|peer| s.tell(peer, b"k", &contact(peer)));
-    assert_eq!(s.holders(b"k").len(), 20);
-    assert_eq!(BTreeSet::from_iter((0..100).flat_map(|_| s.holders(b"k"))), (1..=100).collect());
+    assert_eq!(s.providers(b"k").len(), 20);
+    assert_eq!(BTreeSet::from_iter((0..100).flat_map(|_| s.providers(b"k"))), (1..=100).collect());
 }
 
 #[test]
-fn a_public_group_has_three_holders_of_a_key_whatever_they_claim() {
+fn a_public_group_has_three_providers_of_a_key_whatever_they_claim() {
     let s = &mut Scene::knowing(&[]);
     for peer in 1..=4 {
         s.connect(at(peer, [198, 51, peer as u8, 1]));
@@ -74,8 +74,8 @@ fn a_flooded_store_stays_within_its_limits_and_still_renews() {
     s.tell(7, &[7, 0, 0], &contact(7));
     assert_eq!(s.node.records(), 100_000);
     s.run(MILLI, nothing);
-    assert_eq!((s.node.records(), s.holders(&[7, 0, 0])), (1, [7].into()));
-    assert_eq!(s.node.holders.contact(&peer_id(8)), None);
+    assert_eq!((s.node.records(), s.providers(&[7, 0, 0])), (1, [7].into()));
+    assert_eq!(s.node.providers.contact(&peer_id(8)), None);
 }
 
 #[test]
@@ -84,6 +84,6 @@ fn a_record_has_expired_when_the_clock_has_jumped() {
         let s = &mut Scene::knowing(&[1, 2]);
         s.tell(2, b"k", &contact(2));
         s.now = s.now.saturating_add(jump);
-        assert!(s.holders(b"k").is_empty());
+        assert!(s.providers(b"k").is_empty());
     }
 }

@@ -29,8 +29,8 @@ impl Follower {
 }
 
 impl Machine for Follower {
-    fn handle_peer(&mut self, now: Instant, peer: Peer, _: &ProtocolId, arrival: &Arrival) {
-        self.neighbours.insert(peer, Neighbour::new(arrival.id, now));
+    fn handle_peer(&mut self, now: Instant, peer: Peer, _: &ProtocolId, connection_info: &Arrival) {
+        self.neighbours.insert(peer, Neighbour::new(connection_info.id, now));
         self.next_comparison.get_or_insert(now.saturating_add(self.config.compare_interval));
         self.compare(now, peer);
     }

@@ -110,8 +110,8 @@ impl Neighbour {
     }
 
     pub(super) fn timeout(&self, config: &Config) -> Option<Instant> {
-        let answer = self.waiting.as_ref().map(|_| self.pace.opens(config));
-        [answer, self.asked.awaited_until, self.transfers.deadline()].into_iter().flatten().min()
+        let response = self.waiting.as_ref().map(|_| self.pace.opens(config));
+        [response, self.asked.awaited_until, self.transfers.deadline()].into_iter().flatten().min()
     }
 
     /// Answers the waiting comparison if its time has come.

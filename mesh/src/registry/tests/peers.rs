@@ -61,7 +61,7 @@ fn of_a_flood_of_heads_the_newest_waits() {
 }
 
 #[test]
-fn floods_of_questions_get_few_answers() {
+fn floods_of_requests_get_few_responses() {
     let (mut node, peer) = member(Config::default(), 9);
     for round in 0..1000 {
         peer.send(&mut node, START, &Message::Compare { round, marks: &[] }).unwrap();
@@ -76,8 +76,8 @@ fn floods_of_questions_get_few_answers() {
         peer.send(&mut node, at(20), &Message::Watch(head.key)).unwrap();
         node.handle_gossip(at(20), &peer_id(0), &head.encode());
     }
-    let answers = sent(&mut node, at(20), peer);
-    assert_eq!(["Part", "Watch"].map(|kind| answers.matches(kind).count()), [MAX_DOWNLOADS, MAX_PUBLISHERS]);
+    let responses = sent(&mut node, at(20), peer);
+    assert_eq!(["Part", "Watch"].map(|kind| responses.matches(kind).count()), [MAX_DOWNLOADS, MAX_PUBLISHERS]);
 }
 
 #[test]

@@ -20,7 +20,7 @@ use crate::{
     hash::{HashList, Kind, Layout, PIECE_SIZE},
 };
 
-/// Decodes a question and an answer. Asserts that limits hold, and that both survive a round trip.
+/// Decodes a request and a response. Asserts that limits hold, and that both survive a round trip.
 pub fn content_wire(data: &[u8]) {
     if let Ok(query) = Query::decode(data) {
         assert_eq!(Query::decode(&query.encode()), Ok(query));
@@ -51,27 +51,27 @@ pub fn content_machine(data: &[u8]) {
     });
 }
 
-/// Gives a fetch well-formed answers of any kind, in any order, and then one honest holder.
+/// Gives a fetch well-formed responses of any kind, in any order, and then one honest provider.
 ///
 /// Asserts that it ends with every piece written exactly once, whatever came before.
 pub fn content_operations(data: &[u8]) {
     let input = &mut Input::new(data);
     let list = list(if input.bool() { Kind::Folder } else { Kind::File }, 1 + input.byte() % 12);
     let (machine, mut now) = (&mut machine(), Instant::EPOCH);
-    let request = Request { resume: input.bool(), patience: Duration::MAX, ..Request::default() };
-    machine.fetch(now, list.id(), request).unwrap();
+    let options = Request { resume: input.bool(), patience: Duration::MAX, ..Request::default() };
+    machine.fetch(now, list.id(), options).unwrap();
     (0..4).for_each(|peer| machine.handle_connected(now, &arrival(peer, Role::Dialer, 0)));
-    let (mut questions, mut jobs, mut written) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let (mut requests, mut jobs, mut written) = (Vec::new(), Vec::new(), BTreeSet::new());
     for step in 0..data.len() + 1000 {
         if step == data.len() {
             machine.add_holder(now, &list.id(), peer_id(5), &[]);
         }
-        questions.extend(iter::from_fn(|| machine.poll_question(now)));
+        requests.extend(iter::from_fn(|| machine.poll_question(now)));
         jobs.extend(iter::from_fn(|| machine.poll_disk()));
         match if input.is_empty() { step % 3 } else { input.below(3) } {
-            0 if !questions.is_empty() => {
-                let question = questions.remove(input.below(questions.len()));
-                machine.handle_answer(now, question.id, answer(&list, &question, input).map(Into::into)).unwrap();
+            0 if !requests.is_empty() => {
+                let request = requests.remove(input.below(requests.len()));
+                machine.handle_answer(now, request.id, response(&list, &request, input).map(Into::into)).unwrap();
             }
             1 if !jobs.is_empty() => {
                 let Job { id, piece, action } = jobs.remove(input.below(jobs.len()));
@@ -92,9 +92,9 @@ pub fn content_operations(data: &[u8]) {
     assert!(machine.holds(&list.id()) && written.len() == list.pieces().len(), "the fetch is stuck");
 }
 
-/// The hash of a piece stands for its bytes. The answer is honest once the input has ended.
-fn answer(list: &HashList, question: &Question, input: &mut Input<'_>) -> Result<Vec<u8>, Failure> {
-    let mut data = match Query::decode(&question.body).unwrap().part {
+/// The hash of a piece stands for its bytes. The response is honest once the input has ended.
+fn response(list: &HashList, request: &Question, input: &mut Input<'_>) -> Result<Vec<u8>, Failure> {
+    let mut data = match Query::decode(&request.body).unwrap().part {
         Part::Have(_) => &[][..],
         Part::Top | Part::Hashes(_) => list.top().as_flattened(),
         Part::Piece(number) => list.pieces().get(number as usize).map_or(&[][..], |hash| hash),

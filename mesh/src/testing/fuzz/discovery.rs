@@ -76,8 +76,8 @@ pub fn bootstrap_operations(data: &[u8]) {
             _ => lookups.pop_front().into_iter().for_each(|id| machine.handle_txt(now, id, Ok(records(input)))),
         }
         connected[peer] ^= operation == 0;
-        while let Some(wish) = machine.poll_wish() {
-            match wish {
+        while let Some(command) = machine.poll_wish() {
+            match command {
                 Wish::KnownPeers(_) => {
                     (lookups_in_round, dials_in_round) = (0, 0);
                     machine.handle_known_peers(now, &[peer_id(peer)]);

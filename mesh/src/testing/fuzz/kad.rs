@@ -14,15 +14,15 @@ use crate::kad::{Config, Contact, K, Kademlia, Key, Target, wire};
 pub fn kad_wire(data: &[u8]) {
     for scope in [Scope::Machine, Scope::Global] {
         let Ok(message) = wire::decode(data, scope) else { return };
-        assert!(message.closer.len() <= wire::MAX_CLOSER && message.holders.len() <= wire::MAX_HOLDERS);
-        for Contact { addrs, .. } in message.closer.iter().chain(&message.holders) {
+        assert!(message.closer.len() <= wire::MAX_CLOSER && message.providers.len() <= wire::MAX_PROVIDERS);
+        for Contact { addrs, .. } in message.closer.iter().chain(&message.providers) {
             assert!(addrs.len() <= 16 && addrs.iter().all(|addr| addr.socket_addr().is_none() || scope.allows(addr)));
         }
-        let [closer, holders] = [&message.closer, &message.holders].map(|all| Vec::from_iter(all.iter().take(K)));
-        let encoded = wire::encode(message.kind, &[], &closer, &holders, scope);
+        let [closer, providers] = [&message.closer, &message.providers].map(|all| Vec::from_iter(all.iter().take(K)));
+        let encoded = wire::encode(message.kind, &[], &closer, &providers, scope);
         let again = wire::decode(&encoded, scope).unwrap();
         assert!(encoded.len() <= wire::MAX_SENT_LEN && again.kind == message.kind);
-        for (sent, received) in [(closer, again.closer), (holders, again.holders)] {
+        for (sent, received) in [(closer, again.closer), (providers, again.providers)] {
             assert!(sent.iter().map(|contact| contact.id).eq(received.iter().map(|contact| contact.id)));
         }
     }
@@ -46,9 +46,9 @@ pub fn kad_operations(data: &[u8]) {
             6 => machine.set_addrs(now, &[Multiaddr::from_socket_addr(([10, 0, 0, number], 1).into())]),
             _ => {
                 // A fuzzer rarely finds an announcement that names its own sender.
-                let holder = Contact { id: peer, addrs: Vec::new() };
-                let question = wire::encode(wire::Kind::AddProvider, key.as_bytes(), &[], &[&holder], Scope::Machine);
-                machine.answer(now, peer, &question).unwrap();
+                let provider = Contact { id: peer, addrs: Vec::new() };
+                let request = wire::encode(wire::Kind::AddProvider, key.as_bytes(), &[], &[&provider], Scope::Machine);
+                machine.answer(now, peer, &request).unwrap();
             }
         }
         assert!(machine.records() <= 5);

@@ -11,7 +11,7 @@ use septa_core::{
 
 use crate::offer::{Code, Config, Offer, Receiver, Sender, wire::Report};
 
-/// Decodes a code, a question and an answer. Asserts that each survives a round trip, as does the offer of any name.
+/// Decodes a code, a request and a response. Asserts that each survives a round trip, as does the offer of any name.
 pub fn offer_wire(data: &[u8]) {
     let text = String::from_utf8_lossy(&data[..data.len().min(1024)]);
     if let Ok(code) = text.parse::<Code>() {

@@ -65,9 +65,9 @@ impl Script {
     }
 
     pub(crate) fn connect_as(&mut self, peer: u8, id: PeerId, role: Role, protocol: &ProtocolId) {
-        let arrival = Arrival::new(id, role, "/ip4/192.0.2.1/tcp/1".parse().unwrap(), [0; 32], None);
+        let connection_info = Arrival::new(id, role, "/ip4/192.0.2.1/tcp/1".parse().unwrap(), [0; 32], None);
         self.streams.insert(peer, Stream::default());
-        self.node.handle_peer(self.now, Peer::new(peer.into()), protocol, &arrival);
+        self.node.handle_peer(self.now, Peer::new(peer.into()), protocol, &connection_info);
         self.read(peer);
         self.settle();
     }

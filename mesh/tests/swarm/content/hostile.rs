@@ -1,4 +1,4 @@
-//! One node fetches 1 GiB from eight holders, of which four fail it.
+//! One node fetches 1 GiB from eight providers, of which four fail it.
 
 use std::ops::Range;
 
@@ -21,8 +21,8 @@ const CORRUPTER: usize = 2;
 const STALLER: usize = 3;
 const CHANGED: usize = 4;
 const HONEST: Range<usize> = 5..9;
-const HOLDERS: Range<usize> = LIAR..HONEST.end;
-/// A holder counts as dropped if this many pieces are written while it is asked for none.
+const PROVIDERS: Range<usize> = LIAR..HONEST.end;
+/// A provider counts as dropped if this many pieces are written while it is asked for none.
 const MAX_GAP: usize = 256;
 
 /// The parents of all pairs of hashes. They pass as the list of a file with the same id and half the size.
@@ -33,40 +33,40 @@ fn halved(file: &HashList) -> HashList {
     half
 }
 
-/// The holder `nearest` answers long before all others. Faults begin after `reads` good pieces.
-fn holders(file: &HashList, nearest: usize, reads: usize, rng: &mut SeedStream) -> Swarm<Node> {
+/// The provider `nearest` answers long before all others. Faults begin after `reads` good pieces.
+fn providers(file: &HashList, nearest: usize, reads: usize, rng: &mut SeedStream) -> Swarm<Node> {
     let latency = move |from, to| if from + to == FETCHER + nearest { MILLI } else { 10 * MILLI };
-    let mut swarm = swarm(HOLDERS.end, MILLI, rng).with_latencies(latency);
-    HOLDERS.for_each(|holder| swarm.machine_mut(holder).hold(file));
+    let mut swarm = swarm(PROVIDERS.end, MILLI, rng).with_latencies(latency);
+    PROVIDERS.for_each(|provider| swarm.machine_mut(provider).hold(file));
     swarm.machine_mut(LIAR).hold(&halved(file));
-    for (holder, fault) in [
+    for (provider, fault) in [
         (LIAR, Fault::Corrupts(0)),
         (CORRUPTER, Fault::Corrupts(reads)),
         (STALLER, Fault::Stalls(reads)),
         (CHANGED, Fault::Changes(reads)),
     ] {
-        swarm.machine_mut(holder).disk.fault = Some(fault);
+        swarm.machine_mut(provider).disk.fault = Some(fault);
     }
     swarm
 }
 
-/// Fetches until the end or a crash, and checks that no honest holder is dropped or reported.
+/// Fetches until the end or a crash, and checks that no honest provider is dropped or reported.
 fn attempt(swarm: &mut Swarm<Node>, file: &HashList) {
-    HOLDERS.for_each(|holder| swarm.connect(FETCHER, holder));
+    PROVIDERS.for_each(|provider| swarm.connect(FETCHER, provider));
     fetch(swarm, FETCHER, file);
-    let mut last_asked = [(0, 0); HOLDERS.end];
+    let mut last_asked = [(0, 0); PROVIDERS.end];
     run_until(swarm, |nodes| {
         let fetcher = &nodes[FETCHER];
-        for holder in HONEST {
-            let (reads, writes) = &mut last_asked[holder];
-            if *reads < nodes[holder].disk.reads {
-                (*reads, *writes) = (nodes[holder].disk.reads, fetcher.disk.writes);
+        for provider in HONEST {
+            let (reads, writes) = &mut last_asked[provider];
+            if *reads < nodes[provider].disk.reads {
+                (*reads, *writes) = (nodes[provider].disk.reads, fetcher.disk.writes);
             }
-            assert!(fetcher.disk.writes - *writes < MAX_GAP, "holder {holder} is dropped after {writes} writes");
+            assert!(fetcher.disk.writes - *writes < MAX_GAP, "holder {provider} is dropped after {writes} writes");
         }
         fetcher.disk.has_crashed || fetcher.fetched_at.is_some()
     });
-    assert!(swarm.machines()[FETCHER].reported.iter().all(|holder| [LIAR, CORRUPTER].contains(holder)));
+    assert!(swarm.machines()[FETCHER].reported.iter().all(|provider| [LIAR, CORRUPTER].contains(provider)));
 }
 
 /// The worst figures of several fetches.
@@ -92,12 +92,12 @@ impl Worst {
 }
 
 #[test]
-fn the_right_pieces_come_whichever_holder_answers_first() {
+fn the_right_pieces_come_whichever_provider_answers_first() {
     let (mut rng, mut worst) = (rng(), Worst::default());
     let file = file(GIB, &mut rng);
     for nearest in LIAR..=HONEST.start {
         for reads in [0, 100] {
-            let mut swarm = holders(&file, nearest, reads, &mut rng);
+            let mut swarm = providers(&file, nearest, reads, &mut rng);
             attempt(&mut swarm, &file);
             assert!(swarm.machines()[FETCHER].disk.refusals > 0);
             worst.add(swarm.machines(), &file);
@@ -113,7 +113,7 @@ fn a_fetch_resumes_after_a_crash_at_any_write() {
     let (last, stride) = (file.pieces().len() - 1, size(401, 1));
     let crashes = Vec::from_iter((0..=last).filter(|&write| write < 4 || write > last - 4 || write % stride == 0));
     for &write in &crashes {
-        let mut swarm = holders(&file, LIAR + write % 5, write % 3 * 50, &mut rng);
+        let mut swarm = providers(&file, LIAR + write % 5, write % 3 * 50, &mut rng);
         swarm.machine_mut(FETCHER).disk.fault = Some(Fault::Crashes(write));
         attempt(&mut swarm, &file);
         let crashed = swarm.restart(FETCHER, Node::new(FETCHER, &mut rng));
@@ -129,7 +129,7 @@ fn a_fetch_resumes_after_a_crash_at_any_write() {
 fn only_forgers_are_banned_and_only_the_third_time() {
     let mut rng = rng();
     let file = file(GIB / 16, &mut rng);
-    let mut swarm = holders(&file, LIAR, 0, &mut rng);
+    let mut swarm = providers(&file, LIAR, 0, &mut rng);
     for banned in [&[][..], &[], &[LIAR, CORRUPTER]] {
         swarm.machine_mut(CHANGED).hold(&file);
         attempt(&mut swarm, &file);

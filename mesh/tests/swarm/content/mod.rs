@@ -1,4 +1,4 @@
-//! Content from hostile holders, and for many nodes at once. Each node has 1 Gbit/s in each direction.
+//! Content from hostile providers, and for many nodes at once. Each node has 1 Gbit/s in each direction.
 
 mod disk;
 mod hostile;

@@ -79,8 +79,8 @@ impl Protocol for Node {
         self.machine.limits()
     }
 
-    fn handle_connected(&mut self, now: Instant, arrival: &Arrival) {
-        self.call(now, |machine| machine.handle_connected(now, arrival));
+    fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
+        self.call(now, |machine| machine.handle_connected(now, connection_info));
     }
 
     fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
@@ -88,11 +88,11 @@ impl Protocol for Node {
     }
 
     fn poll_wish(&mut self) -> Option<Wish> {
-        let wish = self.machine.poll_wish()?;
-        if let Wish::Report(peer) | Wish::ReportForgery(peer) = &wish {
+        let command = self.machine.poll_wish()?;
+        if let Wish::Report(peer) | Wish::ReportForgery(peer) = &command {
             self.reported.extend(node_of(peer));
         }
-        Some(wish)
+        Some(command)
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
@@ -101,8 +101,8 @@ impl Protocol for Node {
 
     fn handle_timeout(&mut self, now: Instant) {
         while self.downlink.front().is_some_and(|(at, ..)| *at <= now) {
-            let (_, id, answer) = self.downlink.pop_front().unwrap();
-            self.call(now, |machine| machine.handle_answer(now, id, Ok(answer))).unwrap();
+            let (_, id, response) = self.downlink.pop_front().unwrap();
+            self.call(now, |machine| machine.handle_answer(now, id, Ok(response))).unwrap();
         }
         self.call(now, |machine| machine.handle_timeout(now));
     }
@@ -113,15 +113,15 @@ impl Exchange for Node {
         self.machine.poll_question(now)
     }
 
-    fn handle_answer(&mut self, now: Instant, id: u64, answer: Result<Bytes, Failure>) -> Result<(), Violation> {
-        match answer {
+    fn handle_answer(&mut self, now: Instant, id: u64, response: Result<Bytes, Failure>) -> Result<(), Violation> {
+        match response {
             Ok(piece) if wire_len(&piece) > PIECE_SIZE => {
                 let at = self.downlink_free_at.max(now);
                 self.downlink_free_at = at.saturating_add(PIECE_TIME);
                 self.downlink.push_back((at, id, piece));
                 Ok(())
             }
-            answer => self.call(now, |machine| machine.handle_answer(now, id, answer)),
+            response => self.call(now, |machine| machine.handle_answer(now, id, response)),
         }
     }
 
@@ -133,11 +133,11 @@ impl Exchange for Node {
         self.machine.poll_reply()
     }
 
-    fn handle_abandoned(&mut self, now: Instant, inquiry: Inquiry) {
-        self.call(now, |machine| machine.handle_abandoned(now, inquiry));
+    fn handle_abandoned(&mut self, now: Instant, request_id: Inquiry) {
+        self.call(now, |machine| machine.handle_abandoned(now, request_id));
     }
 
-    fn handle_sent(&mut self, now: Instant, inquiry: Inquiry) {
-        self.call(now, |machine| machine.handle_sent(now, inquiry));
+    fn handle_sent(&mut self, now: Instant, request_id: Inquiry) {
+        self.call(now, |machine| machine.handle_sent(now, request_id));
     }
 }

@@ -5,29 +5,29 @@ use std::time::Duration;
 use super::{GIB, GIGABIT, MILLI, fetch, file, run_until, seconds_to_fetch, swarm};
 use crate::network::{rng, size};
 
-/// Returns the share of the holders' uplinks that one fetch of 1 GiB uses, from its first question on.
-fn share_of_uplinks(holders: usize, upload: u64, round_trip: Duration) -> f64 {
+/// Returns the share of the providers' uplinks that one fetch of 1 GiB uses, from its first request on.
+fn share_of_uplinks(providers: usize, upload: u64, round_trip: Duration) -> f64 {
     let mut rng = rng();
-    let (file, mut swarm) = (file(GIB, &mut rng), swarm(holders + 1, round_trip / 2, &mut rng));
-    for holder in 1..=holders {
-        swarm.set_upload(holder, upload.try_into().unwrap());
-        swarm.machine_mut(holder).hold(&file);
-        swarm.connect(0, holder);
+    let (file, mut swarm) = (file(GIB, &mut rng), swarm(providers + 1, round_trip / 2, &mut rng));
+    for provider in 1..=providers {
+        swarm.set_upload(provider, upload.try_into().unwrap());
+        swarm.machine_mut(provider).hold(&file);
+        swarm.connect(0, provider);
     }
     fetch(&mut swarm, 0, &file);
     run_until(&mut swarm, |nodes| nodes[0].fetched_at.is_some());
-    let share = GIB as f64 / seconds_to_fetch(&swarm.machines()[..1], &file) / (holders as u64 * upload) as f64;
-    println!("1 GiB from {holders} x {} Mbit/s, round trip {round_trip:?}: {share:.3} of it", upload / 125_000);
+    let share = GIB as f64 / seconds_to_fetch(&swarm.machines()[..1], &file) / (providers as u64 * upload) as f64;
+    println!("1 GiB from {providers} x {} Mbit/s, round trip {round_trip:?}: {share:.3} of it", upload / 125_000);
     share
 }
 
 #[test]
-fn one_holder_fills_a_long_link() {
+fn one_provider_fills_a_long_link() {
     assert!(share_of_uplinks(1, GIGABIT, 100 * MILLI) >= 0.8);
 }
 
 #[test]
-fn four_holders_add_up() {
+fn four_providers_add_up() {
     assert!(share_of_uplinks(4, GIGABIT / 10, 100 * MILLI) >= 0.9);
 }
 

@@ -70,11 +70,11 @@ impl Hosts {
         self.net.hosts[1].open(self.net.now, &peer(0), &[config().protocol]).unwrap()
     }
 
-    /// Sends a message that names host 1 as a holder. Returns the number of the server's records afterwards.
+    /// Sends a message that names host 1 as a provider. Returns the number of the server's records afterwards.
     fn send(&mut self, stream: StreamId, kind: u64, key: u8, len: usize) -> usize {
-        let (mut holder, mut message, mut frame) = (Vec::new(), Vec::new(), Vec::new());
-        Writer::new(&mut holder).bytes(1, peer(1).as_bytes());
-        Writer::new(&mut message).uint64(1, kind).bytes(2, &[key]).bytes(9, &holder);
+        let (mut provider, mut message, mut frame) = (Vec::new(), Vec::new(), Vec::new());
+        Writer::new(&mut provider).bytes(1, peer(1).as_bytes());
+        Writer::new(&mut message).uint64(1, kind).bytes(2, &[key]).bytes(9, &provider);
         let padding = vec![0; len.saturating_sub(message.len() + 4)];
         Writer::new(&mut message).bytes(15, &padding);
         varint::encode_to(message.len() as u64, &mut frame);
@@ -92,7 +92,7 @@ const ADD_PROVIDER: u64 = 2;
 const FIND_NODE: u64 = 4;
 
 #[test]
-fn a_host_finds_a_holder_and_a_peer_unless_it_has_banned_that() {
+fn a_host_finds_a_provider_and_a_peer_unless_it_has_banned_that() {
     let (mut hosts, key) = (Hosts::new(4), Key::sha256(b"printer"));
     hosts.carriers[1].machine_mut().announce(hosts.net.now, &key).unwrap();
     hosts.run(SECOND);

@@ -17,7 +17,7 @@ pub(super) const MILLI: Duration = Duration::from_millis(1);
 
 pub(super) enum Behaviour {
     Honest,
-    /// Accepts connections and questions, but never sends anything.
+    /// Accepts connections and requests, but never sends anything.
     Silent,
     Hostile(Censor),
 }
@@ -25,7 +25,7 @@ pub(super) enum Behaviour {
 pub(super) struct Node {
     pub(super) machine: Kademlia,
     pub(super) behaviour: Behaviour,
-    pub(super) questions: usize,
+    pub(super) requests: usize,
 }
 
 impl Protocol for Node {
@@ -39,8 +39,8 @@ impl Protocol for Node {
         self.machine.limits()
     }
 
-    fn handle_connected(&mut self, now: Instant, arrival: &Arrival) {
-        self.machine.handle_connected(now, arrival);
+    fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
+        self.machine.handle_connected(now, connection_info);
     }
 
     fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
@@ -63,11 +63,11 @@ impl Protocol for Node {
 impl Exchange for Node {
     fn poll_question(&mut self, now: Instant) -> Option<Question> {
         let Behaviour::Honest = self.behaviour else { return None };
-        self.machine.poll_question(now).inspect(|_| self.questions += 1)
+        self.machine.poll_question(now).inspect(|_| self.requests += 1)
     }
 
-    fn handle_answer(&mut self, now: Instant, id: u64, answer: Result<Bytes, Failure>) -> Result<(), Violation> {
-        self.machine.handle_answer(now, id, answer)
+    fn handle_answer(&mut self, now: Instant, id: u64, response: Result<Bytes, Failure>) -> Result<(), Violation> {
+        self.machine.handle_answer(now, id, response)
     }
 
     fn handle_question(&mut self, now: Instant, from: &PeerId, id: Inquiry, body: Bytes) -> Result<Reply, Violation> {
@@ -106,9 +106,9 @@ fn introduce(machine: &mut Kademlia, peers: &BTreeSet<usize>) {
     let mut now = Instant::EPOCH;
     peers.iter().for_each(|peer| machine.handle_connected(now, &arrival(*peer, Role::Listener, 0)));
     while machine.poll_timeout().is_some_and(|next| next < Instant::EPOCH.saturating_add(60 * SECOND)) {
-        let questions = Vec::from_iter(iter::from_fn(|| machine.poll_question(now)));
+        let requests = Vec::from_iter(iter::from_fn(|| machine.poll_question(now)));
         now = now.saturating_add(110 * MILLI);
-        questions.into_iter().for_each(|asked| machine.handle_answer(now, asked.id, Ok(asked.body)).unwrap());
+        requests.into_iter().for_each(|asked| machine.handle_answer(now, asked.id, Ok(asked.body)).unwrap());
         machine.handle_timeout(now);
     }
     peers.iter().for_each(|peer| machine.handle_disconnected(now, &peer_id(*peer)));
@@ -123,7 +123,7 @@ impl Network {
         let machines = (0..nodes).map(|node| {
             let mut machine = Kademlia::new(config(), peer_id(node), Seed::from_bytes(rng.next_key()));
             machine.set_addrs(Instant::EPOCH, &contact(node).addrs);
-            Node { machine, behaviour: Behaviour::Honest, questions: 0 }
+            Node { machine, behaviour: Behaviour::Honest, requests: 0 }
         });
         let latency = move |from: usize, to: usize| Duration::from_millis(10 + (places[from] ^ places[to]) % 91);
         Self { swarm: Swarm::of_exchanges(machines, Duration::ZERO).with_latencies(latency), rng }

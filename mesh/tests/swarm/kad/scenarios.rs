@@ -45,13 +45,13 @@ fn look_up_among_silent(mut net: Network) {
     let (p95, right) = summarize(&format!("the closest of {nodes} nodes"), &outcomes, closest);
     assert!(p95 < 1500 * MILLI && right >= 0.99);
 
-    let (holders, seekers) = askers[..size(40, 400)].split_at(size(20, 200));
+    let (providers, seekers) = askers[..size(40, 400)].split_at(size(20, 200));
     assert!(
-        net.query(holders, |node, machine, now| machine.provide(now, key_of(node))).iter().all(|told| told.complete)
+        net.query(providers, |node, machine, now| machine.provide(now, key_of(node))).iter().all(|told| told.complete)
     );
-    let wanted = |seeker| Target::Holders(key_of(holders[seekers.binary_search(&seeker).unwrap()]));
+    let wanted = |seeker| Target::Holders(key_of(providers[seekers.binary_search(&seeker).unwrap()]));
     let outcomes = net.query(seekers, |node, machine, now| machine.find(now, wanted(node), 1));
-    let (p95, right) = summarize("a holder", &outcomes, holders.iter().copied());
+    let (p95, right) = summarize("a holder", &outcomes, providers.iter().copied());
     assert!(p95 < 1500 * MILLI && right >= 0.99);
 }
 
@@ -100,16 +100,16 @@ fn censored(censors: usize, invented: usize) -> usize {
             Behaviour::Hostile(Censor { protocol: config().protocol, accomplices });
         ghosts.rotate_left(invented.min(40));
     }
-    let (holder, seekers) = nodes[nodes.len() - 11..].split_at(1);
-    net.query(holder, |_, machine, now| machine.provide(now, key.clone()));
-    seekers.iter().for_each(|node| net.swarm.machine_mut(*node).questions = 0);
+    let (provider, seekers) = nodes[nodes.len() - 11..].split_at(1);
+    net.query(provider, |_, machine, now| machine.provide(now, key.clone()));
+    seekers.iter().for_each(|node| net.swarm.machine_mut(*node).requests = 0);
     let outcomes = net.query(seekers, |_, machine, now| machine.find(now, Target::Holders(key.clone()), 1));
     for seeker in seekers.iter().map(|node| &net.swarm.machines()[*node]) {
-        assert!(seeker.questions <= MAX_QUESTIONS_PER_LOOKUP, "{}", seeker.questions);
+        assert!(seeker.requests <= MAX_QUESTIONS_PER_LOOKUP, "{}", seeker.requests);
         assert!(seeker.machine.peers().all(|peer| peer.id < peer_id(nodes.len())), "an invented peer is in a table");
     }
-    summarize(&format!("{censors} censors, {invented} invented peers"), &outcomes, holder.iter().copied().cycle());
-    outcomes.iter().filter(|outcome| outcome.found == holder).count()
+    summarize(&format!("{censors} censors, {invented} invented peers"), &outcomes, provider.iter().copied().cycle());
+    outcomes.iter().filter(|outcome| outcome.found == provider).count()
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn it_takes_20_censors_to_hide_a_key() {
 }
 
 #[test]
-fn answers_with_ten_thousand_peers_cause_bounded_work() {
+fn responses_with_ten_thousand_peers_cause_bounded_work() {
     assert_eq!(censored(3, 10_000), 10);
     censored(20, 10_000);
 }

@@ -80,8 +80,8 @@ impl Protocol for Node {
         self.follower.limits()
     }
 
-    fn handle_connected(&mut self, now: Instant, arrival: &Arrival) {
-        self.gossip.handle_connected(now, arrival);
+    fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
+        self.gossip.handle_connected(now, connection_info);
     }
 
     fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
@@ -101,9 +101,9 @@ impl Protocol for Node {
 }
 
 impl Machine for Node {
-    fn handle_peer(&mut self, now: Instant, peer: Peer, protocol: &ProtocolId, arrival: &Arrival) {
-        self.gossip.handle_peer(now, peer, protocol, arrival);
-        self.follower.handle_peer(now, peer, protocol, arrival);
+    fn handle_peer(&mut self, now: Instant, peer: Peer, protocol: &ProtocolId, connection_info: &Arrival) {
+        self.gossip.handle_peer(now, peer, protocol, connection_info);
+        self.follower.handle_peer(now, peer, protocol, connection_info);
     }
 
     fn handle_reopened(&mut self, _: Instant, _: Peer) {

@@ -181,8 +181,8 @@ impl Run {
     }
 
     fn check(&mut self) {
-        for wish in mem::take(&mut self.node.wishes) {
-            match wish {
+        for command in mem::take(&mut self.node.commands) {
+            match command {
                 Wish::Punch(punch) => self.check_dial(node_of(&punch.peer).unwrap(), punch.addrs),
                 // The dials of relays have a narrower scope.
                 Wish::Dial { addr, scope: Scope::Global } => {

@@ -191,7 +191,7 @@ impl Run {
         }
         assert!(relay.opened.is_empty(), "the relay has opened a stream that is no offer");
         assert!(relay.pins.keys().copied().eq(self.model.in_use().into_iter().map(peer_id)));
-        relay.wishes.clear();
+        relay.commands.clear();
         relay.streams.retain(|id, _| self.circuits.iter().any(|circuit| [circuit.hop, circuit.stop].contains(id)));
     }
 }

@@ -64,7 +64,7 @@ fn correct_clocks(fleet: &Fleet<'_>) -> Result<(), Failed> {
         let seconds = wall_clock(&pods[pods.len() / 2]) - wall_clock(pod);
         fleet.inject(Fault::CalendarJump { host: setup::number(pod.place), seconds })?;
     }
-    // Beats carry the new times.
+    // Heartbeats carry the new times.
     Ok(fleet.run.simulation.run_for(5 * SECOND)?)
 }
 

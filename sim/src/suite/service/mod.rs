@@ -58,7 +58,7 @@ pub(super) fn all() -> impl Iterator<Item = Box<dyn Scenario>> {
         },
         Service {
             name: "cluster-slow-link",
-            // A third member would be a witness.
+            // A third member would vouch for both in its heartbeats.
             hosts: 2,
             faults: &[ClockDrift, LateTimers, SpuriousWakes],
             faults_last: Duration::from_secs(12),

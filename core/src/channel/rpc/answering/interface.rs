@@ -18,6 +18,7 @@ pub enum Mode {
 pub struct Limits {
     /// Maximum number of requests that the application holds, of all peers. Further ones wait for their turn. Stops
     /// many peers together from occupying the application. Default: 1024.
+    #[doc(alias = "max_inbound_requests_in_all")]
     pub max_answering_in_all: usize,
     /// Maximum number of request bytes that wait for the application, for each multiplexed stream or for all exchanges
     /// of a peer. The request that reaches it is still accepted. Stops one peer from filling memory. Default: 1 MiB.
@@ -28,8 +29,8 @@ pub struct Limits {
     /// Maximum number of a peer's exchanges that are parked unread. Further ones are refused. Stops a peer from filling
     /// memory with streams. Default: 64.
     pub max_waiting_streams: usize,
-    /// How long the request of an exchange can take to arrive, and how long its answer can go without progress. Stops a
-    /// peer that holds streams without sending or reading. A short timeout fails slow peers. Default: 10 s.
+    /// How long the request of an exchange can take to arrive, and how long its response can go without progress. Stops
+    /// a peer that holds streams without sending or reading. A short timeout fails slow peers. Default: 10 s.
     pub read_timeout: Duration,
 }
 
@@ -64,7 +65,7 @@ impl StreamKey {
 pub enum Ending {
     /// Every request was answered. Finish the stream.
     Finished,
-    /// This end was closed. Write the queued answers, then finish the stream.
+    /// This end was closed. Write the queued responses, then finish the stream.
     Closed,
     /// The exchange was refused or timed out. Reset the stream.
     Refused,
@@ -92,7 +93,7 @@ pub enum Step {
 pub enum Wake {
     /// The code that reads and writes the stream: write, then ask for the [next step](super::RequestStream::next_step).
     Stream,
-    /// The code that works on this request: the answer is no longer awaited.
+    /// The code that works on this request: the response is no longer awaited.
     Cancelled(RequestId),
 }
 

@@ -1,8 +1,9 @@
 //! The answering side of a protocol, for all its peers: admission, fairness and a common memory limit.
 //!
-//! Each inbound stream has a [`RequestStream`], which parses requests and queues answers. One [`Scheduler`] admits the
-//! streams and picks the one that the application serves next. They are separate objects so that streams can be read on
-//! different threads. After each change to a stream, [settle](RequestStream::settle) it and pass on the [`Changes`].
+//! Each inbound stream has a [`RequestStream`], which parses requests and queues responses. One [`Scheduler`] admits
+//! the streams and picks the one that the application serves next. They are separate objects so that streams can be
+//! read on different threads. After each change to a stream, [settle](RequestStream::settle) it and pass on the
+//! [`Changes`].
 //!
 //! ```
 //! use bytes::Bytes;

@@ -23,6 +23,7 @@ use crate::{ConnectionId, Instant, PeerId, channel::rpc::Config};
 ///
 /// Keys of removed streams are ignored, so a report from another thread can arrive late.
 #[derive(Debug)]
+#[doc(alias = "request-response")]
 pub struct Scheduler<S, P> {
     mode: Mode,
     config: Config,
@@ -86,7 +87,7 @@ pub enum Offer<P> {
 pub struct Admitted<S> {
     /// The new stream.
     pub stream: S,
-    /// The previous multiplexed stream of the same connection. The peer awaits no more answers on it: end it as
+    /// The previous multiplexed stream of the same connection. The peer awaits no more responses on it: end it as
     /// [`Lost`](super::Ending::Lost).
     pub replaced: Option<S>,
 }
@@ -244,6 +245,7 @@ impl<S: Clone, P> Scheduler<S, P> {
     }
 
     /// Returns the number of turns that were not released yet.
+    #[doc(alias = "inbound_requests")]
     pub fn answering(&self) -> usize {
         self.answering
     }

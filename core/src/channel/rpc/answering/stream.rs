@@ -21,7 +21,7 @@ use crate::{
 /// The reason sent for requests that are unanswered when this end is closed.
 const CLOSED: &str = "no more requests are answered";
 
-/// The requests and answers on one inbound stream. Created by [`Scheduler::admit`](super::Scheduler::admit).
+/// The requests and responses on one inbound stream. Created by [`Scheduler::admit`](super::Scheduler::admit).
 ///
 /// | state of a request | until |
 /// |---|---|
@@ -151,7 +151,7 @@ impl RequestStream {
         self.wire.peek_transmit()
     }
 
-    /// Returns the same bytes without copying, if they belong to a long, shared answer.
+    /// Returns the same bytes without copying, if they belong to a long, shared response.
     pub fn peek_shared(&self) -> Option<Bytes> {
         self.wire.peek_shared()
     }
@@ -172,15 +172,15 @@ impl RequestStream {
         Some((id, body))
     }
 
-    /// Whether a request was taken and the peer still awaits its answer.
+    /// Whether a request was taken and the peer still awaits its response.
     pub fn is_awaited(&self, id: RequestId) -> bool {
         self.taken.contains(&id)
     }
 
-    /// Queues the answer to a request that was taken.
+    /// Queues the response to a request that was taken.
     ///
     /// # Errors
-    /// The answer is too long, or is not awaited. The state is unchanged.
+    /// The response is too long, or is not awaited. The state is unchanged.
     pub fn respond<'m>(&mut self, id: RequestId, body: impl Into<Payload<'m>>) -> Result<(), AnswerError> {
         self.answer(id, |wire| wire.respond(id, body.into()))
     }
@@ -188,7 +188,7 @@ impl RequestStream {
     /// Refuses a request that was taken. An exchange ends with [`Ending::Refused`], and the reason is not sent.
     ///
     /// # Errors
-    /// The reason is too long, or no answer is awaited. The state is unchanged.
+    /// The reason is too long, or no response is awaited. The state is unchanged.
     pub fn refuse(&mut self, id: RequestId, reason: &str, wake: &mut dyn FnMut(Wake)) -> Result<(), AnswerError> {
         if let Some(ending) = self.answer(id, |wire| wire.refuse(id, reason))? {
             self.end(ending, wake);

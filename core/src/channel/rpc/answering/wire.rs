@@ -23,15 +23,15 @@ pub(super) enum Wire {
     Exchange(SingleRequest),
 }
 
-/// One request and its answer.
+/// One request and its response.
 #[derive(Debug)]
 pub(super) struct SingleRequest {
     responder: Responder,
     /// The request has arrived. Further data is discarded.
     has_request: bool,
     is_eof: bool,
-    /// How long the peer can go without reading any of the answer. Stops peers that send requests but do not read from
-    /// keeping answers in memory.
+    /// How long the peer can go without reading any of the response. Stops peers that send requests but do not read
+    /// from keeping responses in memory.
     write_timeout: Duration,
     /// Set while the stream accepts nothing.
     write_deadline: Option<Instant>,
@@ -181,7 +181,7 @@ impl Wire {
         }
     }
 
-    /// Starts, extends or clears the deadline of an answer after an attempt to write.
+    /// Starts, extends or clears the deadline of a response after an attempt to write.
     pub(super) fn update_write_deadline(&mut self, blocked_at: Option<Instant>) {
         if let Self::Exchange(exchange) = self {
             let has_progressed = mem::take(&mut exchange.has_progressed);

@@ -173,7 +173,7 @@ fn a_removed_stream_gets_no_turn_and_does_not_stall() {
 }
 
 #[test]
-fn only_progress_extends_the_deadline_of_an_answer() {
+fn only_progress_extends_the_deadline_of_a_response() {
     let mut service = Service::new(Mode::Exchange, LIMITS);
     let index = service.open(0);
     service.deliver(index, &[0]);

@@ -30,7 +30,7 @@ fn requests_are_numbered_from_zero_and_answered_in_any_order() {
     let reply = [frame(RESPONSE, 2, b"6"), frame(ERROR, 0, b"no such thing"), frame(RESPONSE, 1, b"")].concat();
     tell_client(&mut client, &reply);
     let refused = Answer { id: ids[0], outcome: Outcome::Refused("no such thing".into()) };
-    assert_eq!(answers(&mut client), [response(ids[2], b"6"), refused, response(ids[1], b"")]);
+    assert_eq!(responses(&mut client), [response(ids[2], b"6"), refused, response(ids[1], b"")]);
     assert_eq!((client.stats().answers, client.stats().pending, client.poll_timeout()), (3, 0, None));
 }
 
@@ -44,21 +44,21 @@ fn a_client_is_ready_when_it_would_take_a_request() {
     assert!(!client.is_ready(), "as many are pending as may be");
     sent_by_client(&mut client);
     tell_client(&mut client, &frame(RESPONSE, 0, b""));
-    assert_eq!(answers(&mut client).len(), 1);
+    assert_eq!(responses(&mut client).len(), 1);
     assert!(client.is_ready());
     client.finish();
     assert!(!client.is_ready());
 }
 
 #[test]
-fn answers_survive_every_cut() {
+fn responses_survive_every_cut() {
     let reply = [frame(RESPONSE, 1, &[7; 200]), frame(ERROR, 0, b"no")].concat();
     for cut in 0..=reply.len() {
         let (mut client, ids) = client_with(2);
         tell_client(&mut client, &reply[..cut]);
-        let mut got = answers(&mut client);
+        let mut got = responses(&mut client);
         tell_client(&mut client, &reply[cut..]);
-        got.extend(answers(&mut client));
+        got.extend(responses(&mut client));
         let refused = Answer { id: ids[0], outcome: Outcome::Refused("no".into()) };
         assert_eq!(got, [response(ids[1], &[7; 200]), refused], "cut at {cut}");
     }
@@ -76,35 +76,35 @@ fn a_request_times_out_at_its_deadline_and_the_peer_is_told() {
     assert_eq!(client.poll_answer(), None, "early");
     client.handle_timeout(at(2));
     client.handle_timeout(at(1));
-    assert_eq!(answers(&mut client), [Answer { id: quick, outcome: Outcome::TimedOut }]);
+    assert_eq!(responses(&mut client), [Answer { id: quick, outcome: Outcome::TimedOut }]);
     assert_eq!(sent_by_client(&mut client), frame(CANCEL, 2, b""));
     client.handle_timeout(at(100));
-    assert_eq!(answers(&mut client), [Answer { id: slow, outcome: Outcome::TimedOut }]);
+    assert_eq!(responses(&mut client), [Answer { id: slow, outcome: Outcome::TimedOut }]);
     assert_eq!(client.poll_timeout(), None, "one that has no deadline waits for ever");
     client.handle_timeout(Instant::NEVER);
     assert_eq!(client.poll_answer(), None);
     assert_eq!((client.stats().timed_out, client.stats().pending), (2, 1));
     tell_client(&mut client, &frame(RESPONSE, 1, b"at last"));
-    assert_eq!(answers(&mut client), [response(patient, b"at last")]);
+    assert_eq!(responses(&mut client), [response(patient, b"at last")]);
 }
 
 #[test]
-fn an_answer_that_has_come_beats_the_deadline() {
+fn a_response_that_has_come_beats_the_deadline() {
     let (mut client, ids) = client_with(1);
     tell_client(&mut client, &frame(RESPONSE, 0, b"just so"));
     client.handle_timeout(at(1000));
-    assert_eq!(answers(&mut client), [response(ids[0], b"just so")]);
+    assert_eq!(responses(&mut client), [response(ids[0], b"just so")]);
     assert_eq!(client.stats().timed_out, 0);
 }
 
 #[test]
-fn answers_that_nobody_waits_for_are_dropped_and_counted() {
+fn responses_that_nobody_waits_for_are_dropped_and_counted() {
     let (mut client, ids) = client_with(3);
     client.cancel(ids[0]);
     client.cancel(ids[0]);
     assert_eq!(sent_by_client(&mut client), frame(CANCEL, 0, b""), "the peer is told once");
     client.handle_timeout(at(5));
-    assert_eq!(answers(&mut client).len(), 2);
+    assert_eq!(responses(&mut client).len(), 2);
     let [late, late_too, unknown] = [frame(RESPONSE, 0, b"a"), frame(ERROR, 1, b"b"), frame(RESPONSE, 3, b"c")];
     let mut far = Vec::new();
     varint::encode_to(u64::MAX >> 1, &mut far);
@@ -115,7 +115,7 @@ fn answers_that_nobody_waits_for_are_dropped_and_counted() {
     assert_eq!((stats.late, stats.duplicate, stats.unknown, stats.cancelled, stats.timed_out), (2, 1, 2, 1, 2));
     let id = client.request(at(5), b"next", TIMEOUT).unwrap();
     tell_client(&mut client, &[frame(RESPONSE, 3, b"now"), frame(RESPONSE, 3, b"again")].concat());
-    assert_eq!(answers(&mut client), [response(id, b"now")]);
+    assert_eq!(responses(&mut client), [response(id, b"now")]);
     assert_eq!((client.stats().duplicate, client.failure()), (2, None));
 }
 
@@ -224,11 +224,12 @@ fn after_a_violation_all_that_is_pending_is_lost() {
             let (mut client, ids) = client_with(3);
             client.request(at(0), b"not sent", TIMEOUT).unwrap();
             tell_client(&mut client, &[&frame(RESPONSE, 1, b"before")[..], &bytes[..cut]].concat());
-            let mut got = answers(&mut client);
+            let mut got = responses(&mut client);
             tell_client(&mut client, &bytes[cut..]);
-            got.extend(answers(&mut client));
+            got.extend(responses(&mut client));
             assert_eq!(got[0], response(ids[1], b"before"));
-            let lost = got[1..].iter().map(|answer| (answer.id.get(), answer.outcome.clone())).collect::<Vec<_>>();
+            let lost =
+                got[1..].iter().map(|response| (response.id.get(), response.outcome.clone())).collect::<Vec<_>>();
             assert_eq!(lost, [0, 2, 3].map(|id| (id, Outcome::Lost)), "{bytes:x?} cut at {cut}");
             assert_eq!(client.failure(), Some(error));
             assert!(!client.wants_input() && !client.wants_transmit());
@@ -238,11 +239,11 @@ fn after_a_violation_all_that_is_pending_is_lost() {
     let (mut client, ids) = client_with(1);
     tell_client(&mut client, &frame(ERROR, 0, longest_reason.as_bytes()));
     let outcome = Outcome::Refused(Box::from(longest_reason));
-    assert_eq!(answers(&mut client), [Answer { id: ids[0], outcome }]);
+    assert_eq!(responses(&mut client), [Answer { id: ids[0], outcome }]);
 }
 
 #[test]
-fn the_end_of_the_stream_loses_what_is_pending_behind_the_answers_that_came() {
+fn the_end_of_the_stream_loses_what_is_pending_behind_the_responses_that_came() {
     for by_eof in [true, false] {
         let (mut client, ids) = client_with(2);
         client.request(at(0), b"not sent", TIMEOUT).unwrap();
@@ -255,10 +256,10 @@ fn the_end_of_the_stream_loses_what_is_pending_behind_the_answers_that_came() {
         } else {
             client.handle_lost()
         }
-        let got = answers(&mut client);
+        let got = responses(&mut client);
         assert_eq!(got[0], response(ids[1], b"whole"));
-        assert_eq!(got[1..].iter().map(|answer| answer.id.get()).collect::<Vec<_>>(), [0, 2, 3]);
-        assert!(got[1..].iter().all(|answer| answer.outcome == Outcome::Lost));
+        assert_eq!(got[1..].iter().map(|response| response.id.get()).collect::<Vec<_>>(), [0, 2, 3]);
+        assert!(got[1..].iter().all(|response| response.outcome == Outcome::Lost));
         assert_eq!((client.next_to_wake(), client.next_to_wake(), client.failure()), (ticket, None, None));
         assert_eq!(client.enter(&mut ticket, at(0), b"waits", TIMEOUT), Err(RequestError::Closed));
         assert!(client.is_finished() && !client.wants_input() && client.poll_timeout().is_none());
@@ -266,7 +267,7 @@ fn the_end_of_the_stream_loses_what_is_pending_behind_the_answers_that_came() {
 }
 
 #[test]
-fn a_stream_that_ends_inside_an_answer_broke_a_rule_and_one_that_was_lost_there_did_not() {
+fn a_stream_that_ends_inside_a_response_broke_a_rule_and_one_that_was_lost_there_did_not() {
     for (by_eof, failure) in [(true, Some(Error::Message(message::Error::UnexpectedEof))), (false, None)] {
         let (mut client, ids) = client_with(1);
         tell_client(&mut client, &[5, RESPONSE, 0]);
@@ -275,14 +276,14 @@ fn a_stream_that_ends_inside_an_answer_broke_a_rule_and_one_that_was_lost_there_
         } else {
             client.handle_lost()
         }
-        assert_eq!(answers(&mut client), [Answer { id: ids[0], outcome: Outcome::Lost }]);
+        assert_eq!(responses(&mut client), [Answer { id: ids[0], outcome: Outcome::Lost }]);
         assert_eq!(client.failure(), failure);
         assert_eq!(client.poll_answer(), None);
     }
 }
 
 #[test]
-fn a_finished_client_still_gets_its_answers() {
+fn a_finished_client_still_gets_its_responses() {
     let mut client = Client::new(&config());
     let ids = [b"one", b"two"].map(|body| client.request(at(0), body, TIMEOUT).unwrap());
     client.finish();
@@ -293,11 +294,11 @@ fn a_finished_client_still_gets_its_answers() {
     client.cancel(ids[1]);
     assert!(!client.wants_transmit(), "its half of the stream may be over");
     tell_client(&mut client, &frame(RESPONSE, 0, b"1"));
-    assert_eq!(answers(&mut client), [response(ids[0], b"1")]);
+    assert_eq!(responses(&mut client), [response(ids[0], b"1")]);
 }
 
 #[test]
-fn answers_are_looked_at_only_when_they_are_asked_for() {
+fn responses_are_looked_at_only_when_they_are_asked_for() {
     let (mut client, _) = client_with(2);
     let idle = client.memory_used();
     tell_client(&mut client, &[frame(RESPONSE, 0, b"a"), frame(RESPONSE, 1, b"b")].concat());

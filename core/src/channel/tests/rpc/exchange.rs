@@ -25,9 +25,9 @@ fn chunk(bytes: &[u8]) -> Bytes {
 }
 
 #[test]
-fn a_request_and_its_answer_cross_streams_that_are_cut_anywhere() {
-    let answer = encode(&[&[9; 200]], 300).unwrap();
-    for cut in 0..=answer.len() {
+fn a_request_and_its_response_cross_streams_that_are_cut_anywhere() {
+    let response = encode(&[&[9; 200]], 300).unwrap();
+    for cut in 0..=response.len() {
         let (mut requester, mut responder) = (requester(), responder());
         while requester.wants_transmit() {
             responder.handle_chunk(&mut chunk(&requester.peek_transmit()[..1]));
@@ -38,14 +38,14 @@ fn a_request_and_its_answer_cross_streams_that_are_cut_anywhere() {
         assert_eq!(responder.poll_request(), Some(Ok(chunk(b"ask"))));
         assert_eq!(responder.poll_request(), None, "once");
         responder.respond(&[9; 200]).unwrap();
-        assert_eq!(responder.peek_transmit(), answer);
-        responder.transmitted(answer.len());
+        assert_eq!(responder.peek_transmit(), response);
+        responder.transmitted(response.len());
         assert!(responder.is_finished());
-        requester.handle_chunk(&mut chunk(&answer[..cut]));
-        assert_eq!(requester.poll_answer().is_some(), cut == answer.len());
-        requester.handle_chunk(&mut chunk(&answer[cut..]));
+        requester.handle_chunk(&mut chunk(&response[..cut]));
+        assert_eq!(requester.poll_answer().is_some(), cut == response.len());
+        requester.handle_chunk(&mut chunk(&response[cut..]));
         requester.handle_eof();
-        assert_eq!(requester.poll_answer().is_some(), cut < answer.len());
+        assert_eq!(requester.poll_answer().is_some(), cut < response.len());
         assert_eq!((requester.poll_timeout(), responder.poll_timeout()), (None, None));
     }
 }
@@ -71,7 +71,7 @@ fn the_longest_message_passes_and_one_byte_more_does_not() {
 }
 
 #[test]
-fn an_answer_is_due_once_and_only_to_a_request() {
+fn a_response_is_due_once_and_only_to_a_request() {
     let mut early = responder();
     assert_eq!(early.respond(b"early"), Err(AnswerError::NotDue));
     early.handle_chunk(&mut chunk(b"\x03ask"));

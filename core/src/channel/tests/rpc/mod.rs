@@ -1,4 +1,4 @@
-//! Requests and answers: each end against raw bytes, and both against each other.
+//! Requests and responses: each end against raw bytes, and both against each other.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -71,7 +71,7 @@ fn sent_by_server(server: &mut Server) -> Vec<u8> {
     sent
 }
 
-fn answers(client: &mut Client) -> Vec<Answer> {
+fn responses(client: &mut Client) -> Vec<Answer> {
     core::iter::from_fn(|| client.poll_answer()).collect()
 }
 

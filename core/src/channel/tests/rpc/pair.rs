@@ -180,8 +180,8 @@ impl World {
         }
         assert_eq!(self.client.stats().pending, self.open.len());
         assert_eq!(self.server.stats().answering, self.asked.len());
-        let (asks, answers) = (self.client.stats(), self.server.stats());
-        assert!(asks.queued_messages <= 8 + config().max_pending && answers.queued_messages <= 8 + 3);
+        let (asks, responses) = (self.client.stats(), self.server.stats());
+        assert!(asks.queued_messages <= 8 + config().max_pending && responses.queued_messages <= 8 + 3);
     }
 }
 

@@ -119,7 +119,7 @@ fn no_more_requests_are_taken_while_answers_are_not_read() {
 }
 
 #[test]
-fn a_cancelled_request_needs_no_answer_and_gives_its_place_back() {
+fn a_cancelled_request_needs_no_response_and_gives_its_place_back() {
     let mut server = Server::new(&config());
     tell_server(&mut server, &[requests(0..3), frame(CANCEL, 1, b""), requests(3..4)].concat());
     let mut ids = Vec::new();
@@ -141,7 +141,7 @@ fn a_cancelled_request_needs_no_answer_and_gives_its_place_back() {
 }
 
 #[test]
-fn the_longest_answer_is_taken_and_one_byte_more_is_not() {
+fn the_longest_response_is_taken_and_one_byte_more_is_not() {
     let mut server = Server::new(&config());
     tell_server(&mut server, &requests(0..2));
     let ids = all_asked(&mut server);

@@ -420,8 +420,8 @@ impl Reference {
             _ if self.decides(peer) => {
                 let connection = self.connections.get_mut(&old).unwrap();
                 connection.asked += 1;
-                let patience = (connection.rtt * 4).max(Duration::from_secs(1));
-                let deadline = self.now.saturating_add(patience);
+                let timeout = (connection.rtt * 4).max(Duration::from_secs(1));
+                let deadline = self.now.saturating_add(timeout);
                 self.peers[peer].settling = Some(Settling { deadline, asked: Some(old) });
             }
             Some(_) => {}
@@ -510,8 +510,8 @@ impl Reference {
         }
     }
 
-    /// The connections in use to peers that are not persistent: when their grace ends, whether no other has replaced it,
-    /// whether the peer has behaved, and which one it is.
+    /// The connections in use to peers that are not persistent: when their grace ends, whether no other has replaced
+    /// it, whether the peer has behaved, and which one it is.
     fn unwanted(&self) -> Vec<(Instant, bool, bool, usize)> {
         let mut unwanted = vec![];
         for (number, connection) in &self.connections {

@@ -281,8 +281,8 @@ impl Reference {
             DialState::Dialing(dial) => {
                 let has_place = !self.queue.contains(&peer) && dial.attempts.len() < self.config.max_dials_per_peer;
                 let next = (has_place && !dial.waiting.is_empty()).then_some(dial.next);
-                let patience = dial.attempts.iter().map(|attempt| attempt.deadline);
-                patience
+                let deadlines = dial.attempts.iter().map(|attempt| attempt.deadline);
+                deadlines
                     .filter(|deadline| *deadline != Instant::NEVER)
                     .chain(next)
                     .map(Window::at)

@@ -1,21 +1,22 @@
-//! Requests of a machine to its node.
+//! The commands that a machine gives its node.
 
 use crate::{
     Instant, Multiaddr, PeerId,
     node::{Misbehaviour, Node, Provenance, Punch, Scope},
 };
 
-/// A request of a machine to its node. Wishes are carried out in order, and have no answer unless one is named here.
+/// A command from a machine to its node. Commands run in order, and have no response unless one is named here.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
+#[doc(alias("Command", "ToSwarm"))]
 pub enum Wish {
     /// Dial the peer. [`handle_connected`](super::Protocol::handle_connected) or
     /// [`handle_dial_failed`](super::Protocol::handle_dial_failed) follows, unless the machine already knows the peer
-    /// as connected. Wishes for the same peer share one dial and one answer.
+    /// as connected. Commands for the same peer share one dial and one response.
     Connect(PeerId),
     /// Dial an address once, whichever peers are there; see [`Node::dial_addr`].
     ///
-    /// [`handle_dialed`](super::Protocol::handle_dialed) follows. Equal wishes share one dial and one answer.
+    /// [`handle_dialed`](super::Protocol::handle_dialed) follows. Equal commands share one dial and one response.
     Dial {
         /// The address, with or without a peer id.
         addr: Multiaddr,
@@ -24,8 +25,8 @@ pub enum Wish {
     },
     /// Dial the peer now, and again with the default [`Backoff`](crate::node::Backoff) whenever it is not connected.
     ///
-    /// The wish ends with the machine. It does not change the peer's stored [`Intent`](crate::node::Intent), so it does
-    /// not protect the peer from the watermark or from leaving a full address book.
+    /// The command ends with the machine. It does not change the peer's stored [`Intent`](crate::node::Intent), so it
+    /// does not protect the peer from the watermark or from leaving a full address book.
     Keep(PeerId),
     /// Undo this machine's [`Keep`](Self::Keep). The connection stays open.
     Release(PeerId),
@@ -62,9 +63,9 @@ pub enum Wish {
 }
 
 impl Wish {
-    /// Carries the wish out on a node, for a [`Transport`](super::Transport).
+    /// Carries the command out on a node, for a [`Transport`](super::Transport).
     ///
-    /// A wish that the node refuses, because the peer is banned or the book is full, changes nothing.
+    /// A command that the node refuses, because the peer is banned or the book is full, changes nothing.
     pub fn apply(&self, now: Instant, node: &mut Node) {
         match self {
             // The peer's status shows whether a dial has begun.
