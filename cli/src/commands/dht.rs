@@ -29,9 +29,10 @@ pub(crate) async fn run(context: &Context, command: DhtCommand) -> Result<(), Fa
         }
         DhtCommand::Provide { key, join, listen, client } => {
             let mode = if client { Mode::Client } else { join.network.mode };
+            let output = context.output;
             tokio::select! {
                 _ = signals::stop_requested() => Ok(()),
-                outcome = joined(context, join, mode, &listen, async |dht| provide(dht, key, context.output).await) => outcome,
+                outcome = joined(context, join, mode, &listen, async |dht| provide(dht, key, output).await) => outcome,
             }
         }
     }

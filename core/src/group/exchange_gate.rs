@@ -35,7 +35,7 @@ const RETRY: Duration = Duration::from_millis(100);
 ///
 /// A greeting is the channel binding and the proof, or zeros before the connection exists. Each request begins with
 /// one. Then comes either 0, which asks for the peer's greeting, or 1 and the inner request. The inner machine's
-/// responses pass unchanged. All other requests are answered with the asker's binding and a greeting.
+/// responses pass unchanged. All other requests are answered with the requester's binding and a greeting.
 #[derive(Debug)]
 pub struct ExchangeGate<M> {
     inner: M,

@@ -73,7 +73,7 @@ pub struct Transfers {
     copy_counter: CopyCounter,
     /// The number of the latest request or job.
     serial: u64,
-    open: BTreeMap<u64, (Asker, Open)>,
+    open: BTreeMap<u64, (Requester, Open)>,
     running: BTreeMap<JobId, (Piece, Purpose)>,
     jobs: VecDeque<Job>,
     replies: VecDeque<(Inquiry, Bytes)>,
@@ -93,7 +93,7 @@ struct Entry {
 }
 
 #[derive(Debug)]
-enum Asker {
+enum Requester {
     Fetch,
     CopyCounter,
 }

@@ -82,7 +82,7 @@ impl Neighbours {
 
     /// Chooses members of `crowd` to name to a peer. A distant peer is told no private address.
     pub(super) fn refer(&self, to: &PeerId, crowd: &[PeerId], rng: &mut SeedStream) -> Vec<(PeerId, Multiaddr)> {
-        let scope = self.connected.get(to).and_then(|asker| Scope::of(&asker.remote)).unwrap_or(Scope::Global);
+        let scope = self.connected.get(to).and_then(|requester| Scope::of(&requester.remote)).unwrap_or(Scope::Global);
         let others = shuffled(crowd.iter().filter(|peer| *peer != to).collect(), rng);
         let reachable = others.filter_map(|peer| Some((*peer, self.connected.get(peer)?.listens_on.clone()?)));
         reachable.filter(|(_, addr)| scope.allows(addr)).take(MAX_REFERRALS).collect()

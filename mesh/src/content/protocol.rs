@@ -8,7 +8,7 @@ use septa_core::{
 };
 
 use super::{
-    Asker, Event, PROTOCOL, Transfers,
+    Event, PROTOCOL, Requester, Transfers,
     fetch::{Fetch, MAX_PROBES},
     wire::{Header, MAX_ANSWER_LEN, MAX_QUESTION_LEN, Query},
 };
@@ -77,27 +77,27 @@ impl Protocol for Transfers {
 
 impl Exchange for Transfers {
     fn poll_question(&mut self, now: Instant) -> Option<Question> {
-        let (asker, open) = match self.ask(now) {
-            Some(open) => (Asker::Fetch, open),
-            None => (Asker::CopyCounter, self.copy_counter.ask(now)?),
+        let (requester, open) = match self.ask(now) {
+            Some(open) => (Requester::Fetch, open),
+            None => (Requester::CopyCounter, self.copy_counter.ask(now)?),
         };
         let id = self.next_serial();
-        self.open.insert(id, (asker, open));
+        self.open.insert(id, (requester, open));
         Some(Question { id, to: open.peer, body: open.query.encode(), timeout: open.timeout })
     }
 
     fn handle_answer(&mut self, now: Instant, id: u64, response: Result<Bytes, Failure>) -> Result<(), Violation> {
-        let Some((asker, open)) = self.open.remove(&id) else { return Ok(()) };
+        let Some((requester, open)) = self.open.remove(&id) else { return Ok(()) };
         self.in_flight = self.in_flight.saturating_sub(open.layout.is_some().into());
         let response = response.and_then(|response| {
             let (header, data) = Header::decode(&response).map_err(|_| Failure::Violation)?;
             Ok((header, response.slice_ref(data)))
         });
         let verdict = if matches!(response, Err(Failure::Violation)) { Err(Violation) } else { Ok(()) };
-        match asker {
-            Asker::Fetch if self.is_current(&open.query.content, id) => self.take_response(now, &open, response),
-            Asker::Fetch => {}
-            Asker::CopyCounter => {
+        match requester {
+            Requester::Fetch if self.is_current(&open.query.content, id) => self.take_response(now, &open, response),
+            Requester::Fetch => {}
+            Requester::CopyCounter => {
                 let has_copy = response.is_ok_and(|(header, _)| header.layout.is_some() && header.map.is_none());
                 self.copy_counter.record(open.query.content, open.peer, has_copy);
             }

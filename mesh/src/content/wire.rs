@@ -69,7 +69,7 @@ pub struct Query {
     pub part: Part,
     /// Whether the response should name other peers.
     pub wants_peers: bool,
-    /// Whether the asker gets nothing from other peers, and would rather wait than be sent to them.
+    /// Whether the requester gets nothing from other peers, and would rather wait than be sent to them.
     pub insists: bool,
 }
 

@@ -48,7 +48,8 @@ impl Neighbour {
         protocol.is_none_or(|protocol| self.protocols.contains(protocol))
     }
 
-    /// The peer's entry in a response to an asker of `scope`. A signature proves no address, so it needs a dial, too.
+    /// The peer's entry in a response to a requester of `scope`. A signature proves no address, so it needs a dial,
+    /// too.
     pub(super) fn offer(&self, scope: Scope) -> Option<Offer<'_>> {
         let (record, addr) = (self.record.as_ref()?, self.confirmed.as_ref()?);
         (scope.allows(addr) && is_signed(record, addr))

@@ -1,6 +1,6 @@
 //! Answers requests, and confirms the address of the peer that asks.
 //!
-//! The node that all others dial has dialed none of them, so it would have nothing to pass on. It dials each asker
+//! The node that all others dial has dialed none of them, so it would have nothing to pass on. It dials each requester
 //! back, and answers after that. Of two peers that ask at the same time, the later one therefore learns of the other.
 
 use core::time::Duration;
@@ -41,19 +41,19 @@ impl PeerExchange {
         request_id: Inquiry,
         protocol: Option<ProtocolId>,
     ) -> Reply {
-        let Some(asker) = self.neighbours.get_mut(&from).filter(|asker| asker.next_response <= now) else {
+        let Some(requester) = self.neighbours.get_mut(&from).filter(|requester| requester.next_response <= now) else {
             return Reply::Never;
         };
-        asker.next_response = now.saturating_add(ANSWER_GAP);
-        let is_due = asker.offer(Scope::Machine).is_none() && asker.next_dial_back <= now;
-        let addr = shuffled(asker.dial_back_addrs(), &mut self.rng).next().filter(|_| is_due);
+        requester.next_response = now.saturating_add(ANSWER_GAP);
+        let is_due = requester.offer(Scope::Machine).is_none() && requester.next_dial_back <= now;
+        let addr = shuffled(requester.dial_back_addrs(), &mut self.rng).next().filter(|_| is_due);
         let Some(addr) = addr.and_then(|addr| addr.without_peer()?.with_peer(from).ok()) else {
             return self.answer(&from, protocol.as_ref());
         };
         // At the limit, the response still waits, and gains from the dial-backs of others.
         if self.dial_backs.len() < MAX_DIAL_BACKS && self.dial_backs.insert(addr.clone()) {
-            asker.next_dial_back = now.saturating_add(DIAL_BACK_GAP);
-            self.commands.push_back(Wish::Dial { addr, scope: asker.scope() });
+            requester.next_dial_back = now.saturating_add(DIAL_BACK_GAP);
+            self.commands.push_back(Wish::Dial { addr, scope: requester.scope() });
         }
         self.deferred.push_back(Deferred { request_id, until: now.saturating_add(DIAL_BACK_TIMEOUT), from, protocol });
         Reply::Later
@@ -76,7 +76,7 @@ impl PeerExchange {
     }
 
     fn answer(&mut self, to: &PeerId, protocol: Option<&ProtocolId>) -> Reply {
-        let Some(scope) = self.neighbours.get(to).map(|asker| asker.scope()) else { return Reply::Never };
+        let Some(scope) = self.neighbours.get(to).map(|requester| requester.scope()) else { return Reply::Never };
         let others = self.neighbours.iter().filter(|(peer, other)| *peer != to && other.confirmed.is_some()).collect();
         let fitting = shuffled(others, &mut self.rng).filter(|(_, other)| other.serves(protocol));
         Reply::Now(wire::encode_response(fitting.filter_map(|(_, other)| other.offer(scope))))

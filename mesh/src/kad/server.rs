@@ -49,7 +49,7 @@ impl Kademlia {
         }
     }
 
-    fn name_peers(&mut self, asker: PeerId, kind: Kind, key: &[u8]) -> Bytes {
+    fn name_peers(&mut self, requester: PeerId, kind: Kind, key: &[u8]) -> Bytes {
         let point = Point::of(key);
         // A client is in no table. It is found through the servers that it is connected to, or has announced a key to.
         let target = PeerId::from_bytes(key).ok().filter(|_| kind == Kind::FindNode).and_then(|peer| {
@@ -60,13 +60,13 @@ impl Kademlia {
         if let Some(target) = target.filter(|target| closer.first().is_none_or(|first| first.id != target.id)) {
             closer.insert(0, target);
         }
-        closer.retain(|contact| contact.id != asker);
+        closer.retain(|contact| contact.id != requester);
         closer.truncate(K);
         let mut providers = Vec::new();
         if kind == Kind::GetProviders {
             let own = Key::new(key).is_ok_and(|key| self.own_keys.contains(&key)).then_some(&self.local);
             providers.extend(shuffled(self.providers.of(point).chain(own).collect(), &mut self.rng).take(K));
         }
-        wire::encode(kind, &[], &closer, &providers, self.scope_of(&asker))
+        wire::encode(kind, &[], &closer, &providers, self.scope_of(&requester))
     }
 }

@@ -51,15 +51,15 @@ fn connect(mut gate: Closed, role: Role, binding: u8) -> Closed {
     gate
 }
 
-/// Carries requests and responses until the asker pauses, and returns the requests.
-fn converse(now: Instant, asker: &mut Closed, answerer: &mut Closed) -> Vec<Bytes> {
-    asker.handle_timeout(now);
+/// Carries requests and responses until the requester pauses, and returns the requests.
+fn converse(now: Instant, requester: &mut Closed, answerer: &mut Closed) -> Vec<Bytes> {
+    requester.handle_timeout(now);
     let carry = || {
-        let Question { id, body, .. } = asker.poll_question(now)?;
+        let Question { id, body, .. } = requester.poll_question(now)?;
         let Ok(Reply::Now(response)) = answerer.handle_question(now, &peer(0), Inquiry(id), body.clone()) else {
             return None;
         };
-        asker.handle_answer(now, id, Ok(response)).ok().map(|()| body)
+        requester.handle_answer(now, id, Ok(response)).ok().map(|()| body)
     };
     iter::from_fn(carry).take(100).collect()
 }
@@ -117,22 +117,22 @@ fn a_wrong_or_reflected_proof_earns_neither_a_request_nor_a_response() {
 
 #[test]
 fn a_proof_counts_only_on_its_connection_and_requests_wait_for_the_ends_to_agree() {
-    let (mut asker, mut answerer) = (connect(gate(1), Role::Dialer, 1), connect(gate(1), Role::Listener, 1));
-    ask(&mut asker, 0, "x");
-    assert_eq!(converse(NOW, &mut asker, &mut answerer).len(), 2);
-    assert_eq!((events(&mut asker).len(), events(&mut answerer).len()), (1, 1));
+    let (mut requester, mut answerer) = (connect(gate(1), Role::Dialer, 1), connect(gate(1), Role::Listener, 1));
+    ask(&mut requester, 0, "x");
+    assert_eq!(converse(NOW, &mut requester, &mut answerer).len(), 2);
+    assert_eq!((events(&mut requester).len(), events(&mut answerer).len()), (1, 1));
 
     answerer = connect(answerer, Role::Listener, 2);
-    (0..3).for_each(|_| ask(&mut asker, 0, "x"));
-    assert_eq!(converse(NOW, &mut asker, &mut answerer).len(), 2);
+    (0..3).for_each(|_| ask(&mut requester, 0, "x"));
+    assert_eq!(converse(NOW, &mut requester, &mut answerer).len(), 2);
     for _ in 0..9 {
-        converse(asker.poll_timeout().unwrap(), &mut asker, &mut answerer);
+        converse(requester.poll_timeout().unwrap(), &mut requester, &mut answerer);
     }
-    assert_eq!((events(&mut asker), events(&mut answerer)), (vec![outcome(Err(Failure::TimedOut)); 2], vec![]));
+    assert_eq!((events(&mut requester), events(&mut answerer)), (vec![outcome(Err(Failure::TimedOut)); 2], vec![]));
 
-    asker = connect(asker, Role::Dialer, 2);
-    assert_eq!(converse(asker.poll_timeout().unwrap(), &mut asker, &mut answerer).len(), 2);
-    assert_eq!(events(&mut asker), [outcome(Ok("x"))]);
+    requester = connect(requester, Role::Dialer, 2);
+    assert_eq!(converse(requester.poll_timeout().unwrap(), &mut requester, &mut answerer).len(), 2);
+    assert_eq!(events(&mut requester), [outcome(Ok("x"))]);
 }
 
 #[test]

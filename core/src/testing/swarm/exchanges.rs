@@ -27,7 +27,7 @@ pub(super) struct Exchanges {
 }
 
 struct Open {
-    asker: usize,
+    requester: usize,
     request: Question,
     deadline: Instant,
     /// The answering end, while its machine owes a reply.
@@ -52,19 +52,22 @@ impl Exchanges {
     }
 
     fn end<M: Exchange>(&mut self, net: &mut Network, machines: &mut [M], key: u64, response: Result<Bytes, Failure>) {
-        let Some(Open { asker, request, deadline, deferred, .. }) = self.open.remove(&key) else { return };
-        self.asked[asker].remove(&key);
+        let Some(Open { requester, request, deadline, deferred, .. }) = self.open.remove(&key) else { return };
+        self.asked[requester].remove(&key);
         net.cancel(deadline, key);
         if let Some((node, _)) = deferred {
             machines[node].handle_abandoned(net.now, Inquiry(key));
             net.touched.push(node);
         }
         let len = response.as_ref().ok().map(Bytes::len);
-        assert!(len <= Some(machines[asker].limits().max_answer_len), "node {asker} got an answer that is too long");
-        let verdict = machines[asker].handle_answer(net.now, request.id, response);
-        assert!(verdict.is_ok() || len.is_none(), "node {asker} reports a violation");
+        assert!(
+            len <= Some(machines[requester].limits().max_answer_len),
+            "node {requester} got an answer that is too long"
+        );
+        let verdict = machines[requester].handle_answer(net.now, request.id, response);
+        assert!(verdict.is_ok() || len.is_none(), "node {requester} reports a violation");
         net.delivered += u64::from(len.is_some());
-        net.touched.push(asker);
+        net.touched.push(requester);
     }
 
     fn reply(&mut self, net: &mut Network, machine: &mut impl Exchange, from: End, exchange: u64, reply: Reply) {
@@ -100,11 +103,11 @@ impl<M: Exchange> Form<M> for Exchanges {
 
     fn deliver(&mut self, net: &mut Network, machines: &mut [M], to: End, Packet { exchange, message }: Packet) {
         let (node, Some(open)) = (to.0, self.open.get_mut(&exchange)) else { return };
-        if open.asker == node {
+        if open.requester == node {
             let response = open.failure.map_or(Ok(message), Err);
             return self.end(net, machines, exchange, response);
         }
-        if !machines[open.asker].protocols().iter().any(|protocol| machines[node].served().contains(protocol)) {
+        if !machines[open.requester].protocols().iter().any(|protocol| machines[node].served().contains(protocol)) {
             return open.refuse(net, to, exchange, Failure::Unsupported);
         }
         net.delivered += 1;
@@ -112,7 +115,7 @@ impl<M: Exchange> Form<M> for Exchanges {
             message.len() <= machines[node].limits().max_message_len,
             "node {node} got a question that is too long"
         );
-        let reply = machines[node].handle_question(net.now, &net.ids[open.asker], Inquiry(exchange), message);
+        let reply = machines[node].handle_question(net.now, &net.ids[open.requester], Inquiry(exchange), message);
         let reply = reply.unwrap_or_else(|_| panic!("node {node} reports a violation"));
         self.reply(net, &mut machines[node], to, exchange, reply);
     }
@@ -142,7 +145,7 @@ impl<M: Exchange> Form<M> for Exchanges {
             net.schedule(request.timeout, Due::Deadline(key));
             self.asked[node].insert(key);
             let deadline = net.now.saturating_add(request.timeout);
-            self.open.insert(key, Open { asker: node, request, deadline, deferred: None, failure: None });
+            self.open.insert(key, Open { requester: node, request, deadline, deferred: None, failure: None });
             match net.nodes[node].peers.get(&to).copied() {
                 Some(peer) => self.ask(net, (node, peer), key),
                 None => net.dial(node, to, false),

@@ -182,7 +182,7 @@ impl Gossip {
             Outcome::Unaccepted(ticket) => _ = self.pending.add_sender(ticket, slot),
             Outcome::Rejected => self.penalise(slot, penalty::REJECTED),
             Outcome::Accepted(serial) => {
-                if self.cache.get(serial).is_some_and(|cached| cached.holders.insert(slot))
+                if self.cache.get(serial).is_some_and(|cached| cached.known_by.insert(slot))
                     && let Some(topic) = self.topics.get_mut(&topic)
                 {
                     topic.credit(slot);

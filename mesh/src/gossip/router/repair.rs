@@ -64,7 +64,7 @@ impl Gossip {
                 if let Outcome::Accepted(serial) = copy.outcome
                     && let Some(cached) = self.cache.get(serial)
                 {
-                    cached.holders.insert(slot);
+                    cached.known_by.insert(slot);
                 }
                 false
             }

@@ -100,7 +100,7 @@ impl Gossip {
             let traffic = self.peers.get_mut(slot)?.traffic.as_mut()?;
             let message = traffic.queue.pop(max_len)?;
             if message.purpose != Purpose::Answer {
-                if self.cache.get(message.serial).is_some_and(|cached| cached.holders.contains(slot)) {
+                if self.cache.get(message.serial).is_some_and(|cached| cached.known_by.contains(slot)) {
                     continue;
                 }
                 // go-libp2p sends IDONTWANT for forged copies, too, so the peer may still lack the message.

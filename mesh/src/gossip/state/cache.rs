@@ -60,7 +60,7 @@ impl Envelope {
 pub(crate) struct Cached {
     pub(crate) envelope: Arc<Envelope>,
     /// Peers that have sent or offered the message.
-    pub(crate) holders: PeerSet,
+    pub(crate) known_by: PeerSet,
     /// Peers for which it was queued and not dropped.
     pub(crate) served: PeerSet,
     /// It was offered, so it stays until then.
@@ -108,7 +108,7 @@ impl Cache {
         config: &Config,
         name: &str,
         envelope: Arc<Envelope>,
-        holders: PeerSet,
+        known_by: PeerSet,
     ) -> Option<Serial> {
         while self.size > config.max_cache_bytes.checked_sub(envelope.size())? {
             self.evict(now, 0)?;
@@ -119,7 +119,7 @@ impl Cache {
         let (served, answers) = Default::default();
         self.entries.push_back(Cached {
             envelope,
-            holders,
+            known_by,
             served,
             pinned_until: now,
             answers,
@@ -155,15 +155,15 @@ impl Cache {
             let Some(entry) = position(self.first, *serial).and_then(|index| self.entries.get_mut(index)) else {
                 return;
             };
-            if !entry.holders.contains(slot) && !entry.served.contains(slot) && !visit(entry) {
+            if !entry.known_by.contains(slot) && !entry.served.contains(slot) && !visit(entry) {
                 return;
             }
         }
     }
 
     pub(crate) fn forget(&mut self, slot: Slot) {
-        for Cached { holders, served, answers, .. } in &mut self.entries {
-            answers.iter_mut().chain([holders, served]).for_each(|peers| _ = peers.remove(slot));
+        for Cached { known_by, served, answers, .. } in &mut self.entries {
+            answers.iter_mut().chain([known_by, served]).for_each(|peers| _ = peers.remove(slot));
         }
     }
 

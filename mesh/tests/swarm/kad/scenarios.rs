@@ -36,16 +36,16 @@ fn look_up_among_silent(mut net: Network) {
     let nodes = net.swarm.machines().len();
     let (silent, live): (Vec<_>, Vec<_>) = (0..nodes).partition(|_| net.rng.next_u64() % 100 < 30);
     silent.iter().for_each(|node| net.swarm.machine_mut(*node).behaviour = Behaviour::Silent);
-    let askers = Vec::from_iter(live.iter().copied().take(1000));
-    let outcomes = net.query(&askers, |node, machine, now| machine.find(now, Target::Closest(key_of(node)), 1));
-    let closest = askers.iter().map(|asker| {
-        let key = key_of(*asker);
-        *live.iter().filter(|node| *node != asker).min_by_key(|node| key.distance(&peer_id(**node))).unwrap()
+    let requesters = Vec::from_iter(live.iter().copied().take(1000));
+    let outcomes = net.query(&requesters, |node, machine, now| machine.find(now, Target::Closest(key_of(node)), 1));
+    let closest = requesters.iter().map(|requester| {
+        let key = key_of(*requester);
+        *live.iter().filter(|node| *node != requester).min_by_key(|node| key.distance(&peer_id(**node))).unwrap()
     });
     let (p95, right) = summarize(&format!("the closest of {nodes} nodes"), &outcomes, closest);
     assert!(p95 < 1500 * MILLI && right >= 0.99);
 
-    let (providers, seekers) = askers[..size(40, 400)].split_at(size(20, 200));
+    let (providers, seekers) = requesters[..size(40, 400)].split_at(size(20, 200));
     assert!(
         net.query(providers, |node, machine, now| machine.provide(now, key_of(node))).iter().all(|told| told.complete)
     );
