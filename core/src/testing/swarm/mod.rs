@@ -84,8 +84,8 @@ impl<M: Protocol> Swarm<M> {
     /// Limits the rate at which each node sends, on all of its links together.
     ///
     /// Once 64 KiB wait to leave a node, further messages stay in its machine, and its peers take turns.
-    /// Answers of an [`Exchange`] leave one at a time, to each peer in turn. Requests, and answers under 16 KiB, use
-    /// bandwidth but do not wait, as they would travel between the frames of longer ones.
+    /// Responses of an [`Exchange`] leave one at a time, to each peer in turn. Requests, and responses under 16 KiB,
+    /// use bandwidth but do not wait, as they would travel between the frames of longer ones.
     #[must_use]
     pub fn with_upload(mut self, bytes_per_second: NonZeroU64) -> Self {
         self.net.nodes.iter_mut().for_each(|node| node.uplink = Some(Uplink::new(bytes_per_second)));

@@ -5,7 +5,7 @@ use alloc::collections::VecDeque;
 use super::network::{Due, End, Network, Packet};
 use crate::machine::{Exchange, Inquiry};
 
-/// Answers below the length of one frame do not wait for longer ones.
+/// Responses below the length of one frame do not wait for longer ones.
 const LONG: usize = 16 * 1024;
 
 #[derive(Default)]

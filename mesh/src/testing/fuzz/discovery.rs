@@ -23,15 +23,15 @@ use crate::{
     exchange::{self, PeerExchange, fixtures, wire},
 };
 
-/// Decodes a question and an answer of peer exchange. Asserts that limits hold, and that both survive a round trip.
+/// Decodes a request and a response of peer exchange. Asserts that limits hold, and that both survive a round trip.
 pub fn exchange_wire(data: &[u8]) {
-    if let Ok(protocol) = wire::decode_question(data) {
-        assert_eq!(wire::decode_question(&wire::encode_question(protocol.as_ref())), Ok(protocol));
+    if let Ok(protocol) = wire::decode_request(data) {
+        assert_eq!(wire::decode_request(&wire::encode_request(protocol.as_ref())), Ok(protocol));
     }
-    let Ok(offers) = wire::decode_answer(data) else { return };
+    let Ok(offers) = wire::decode_response(data) else { return };
     assert!(offers.len() <= exchange::MAX_RECORDS);
     assert!(offers.iter().filter_map(wire::Offer::verify).all(|(_, addr)| addr.socket_addr().is_some()));
-    assert_eq!(wire::decode_answer(&wire::encode_answer(offers.iter().copied())).as_ref(), Ok(&offers));
+    assert_eq!(wire::decode_response(&wire::encode_response(offers.iter().copied())).as_ref(), Ok(&offers));
 }
 
 /// Runs peer exchange in [`any_machine`], with peers that announce it and have signed records.
