@@ -3,6 +3,7 @@
 pub(crate) mod address;
 mod control;
 mod dht;
+mod help;
 mod nick;
 mod node;
 mod packages;
@@ -12,7 +13,7 @@ mod transfer;
 
 use std::{num::NonZeroUsize, ops::Range, path::PathBuf, time::Duration};
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use septa_core::connection::DialSecurity;
 use septa_core::{Multiaddr, ProtocolId};
@@ -30,15 +31,18 @@ pub(crate) use transfer::{NetworkArgs, RecvArgs, SendArgs};
 pub(crate) const CHAT_TOPIC: &str = "septa-chat";
 
 const AFTER_HELP: &str = "\
-Sizes take units: 64k, 16M, 1.5G and 16MiB are powers of 1024, 16MB is a power of 1000.
-Times take units: 200ms, 5s, 2m, 1h.
+septa help COMMAND describes a command and its options.
+
+Sizes take units: 64k, 16M, 1.5G and 16MiB are powers of 1024, 16MB is a power
+of 1000. Times take units: 200ms, 5s, 2m, 1h.
 
 Exit codes:
   0    success, or the reader closed the output early, as head does
   1    failure: a line on standard error says what failed and what to try
   2    wrong usage
   3    state get or cache get found no value, or dht find no peer
-  130  ended by a second Ctrl-C, or still running 5 s after the first (node: plus its --leave-timeout)
+  130  ended by a second Ctrl-C, or still running 5 s after the first
+       (node: plus its --leave-timeout)
   143  the same with SIGTERM";
 
 /// Talk to libp2p peers over TCP, with Noise or TLS, and Yamux.
@@ -347,10 +351,12 @@ impl DialArgs {
 
 /// Parses the command line. Prints help and errors itself, and then ends the process.
 pub(crate) fn parse() -> Cli {
-    Cli::try_parse().unwrap_or_else(|error| {
+    let columns = ::console::Term::stdout().size_checked().map_or(80, |(_, columns)| columns.into());
+    let command = || help::grouped(Cli::command(), columns);
+    command().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches)).unwrap_or_else(|error| {
         // Errors quote the arguments. Escaping keeps control characters away from the terminal.
         let words = std::env::args_os().map(|word| escape::line(&word.to_string_lossy()));
-        match Cli::try_parse_from(words) {
+        match command().try_get_matches_from(words) {
             Err(escaped) => escaped.exit(),
             Ok(_) => error.exit(),
         }
