@@ -87,7 +87,7 @@ impl Runtime for AsyncStdRuntime {
         Box::pin(async move { Ok((&*host, port).to_socket_addrs().await?.collect()) })
     }
 
-    #[cfg(feature = "mesh")]
+    #[cfg(feature = "dns")]
     fn resolve_txt(&self, name: &str) -> BoxFuture<'static, io::Result<Vec<String>>> {
         adapter::resolve_txt(self, None, name)
     }

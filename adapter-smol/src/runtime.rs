@@ -81,7 +81,7 @@ impl Runtime for SmolRuntime {
         Box::pin(smol::net::resolve((host.to_owned(), port)))
     }
 
-    #[cfg(feature = "mesh")]
+    #[cfg(feature = "dns")]
     fn resolve_txt(&self, name: &str) -> BoxFuture<'static, io::Result<Vec<String>>> {
         adapter::resolve_txt(self, None, name)
     }

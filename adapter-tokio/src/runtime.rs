@@ -109,7 +109,7 @@ impl Runtime for TokioRuntime {
         self.within(async move { Ok(tokio::net::lookup_host((host, port)).await?.collect()) })
     }
 
-    #[cfg(feature = "mesh")]
+    #[cfg(feature = "dns")]
     fn resolve_txt(&self, name: &str) -> BoxFuture<'static, io::Result<Vec<String>>> {
         septa_driver::adapter::resolve_txt(self, None, name)
     }

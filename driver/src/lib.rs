@@ -25,25 +25,25 @@ pub mod channel;
 #[cfg(feature = "cluster")]
 pub mod cluster;
 mod connection;
-#[cfg(feature = "mesh")]
+#[cfg(feature = "content")]
 pub mod content;
 #[cfg(feature = "contract")]
 #[doc(hidden)]
 pub mod contract;
-#[cfg(feature = "mesh")]
+#[cfg(feature = "dht")]
 pub mod dht;
 mod disk;
 mod endpoint;
 mod error;
 pub mod machine;
-#[cfg(feature = "mesh")]
+#[cfg(feature = "gossip")]
 pub mod mesh;
 pub mod nat;
 pub mod node;
-#[cfg(feature = "mesh")]
+#[cfg(all(feature = "content", feature = "discovery"))]
 pub mod offer;
 pub mod prelude;
-#[cfg(feature = "mesh")]
+#[cfg(feature = "packages")]
 pub mod registry;
 pub mod requests;
 pub mod runtime;

@@ -11,13 +11,13 @@ pub use septa_core::{
 
 #[cfg(feature = "cluster")]
 pub use crate::cluster::{self, Cache, CacheOptions, Cluster, ClusterOptions};
-#[cfg(feature = "mesh")]
+#[cfg(feature = "content")]
 pub use crate::content::{self, Content, ContentBuilder, ContentId};
-#[cfg(feature = "mesh")]
+#[cfg(feature = "dht")]
 pub use crate::dht::{self, Dht};
-#[cfg(feature = "mesh")]
+#[cfg(feature = "gossip")]
 pub use crate::mesh::{self, Mesh, MeshBuilder, Topic, TopicOptions, Verdict};
-#[cfg(feature = "mesh")]
+#[cfg(feature = "packages")]
 pub use crate::registry::{self, Registry};
 pub use crate::{CloseReason, EndpointBuilder, Limits, Priority, ReadError, RefuseReason, StreamId, WriteError};
 pub use crate::{

@@ -11,7 +11,7 @@ mod listen;
 mod sockets;
 mod system;
 mod timer;
-#[cfg(feature = "dnsaddr")]
+#[cfg(feature = "dns")]
 mod txt;
 mod udp;
 mod write_last;
@@ -27,7 +27,7 @@ pub use septa_tls::has_aes_instructions;
 pub use sockets::{AcceptByFuture, socket};
 pub use system::{MonotonicClock, OsSeeds, unix_time};
 pub use timer::SleepTimer;
-#[cfg(feature = "dnsaddr")]
+#[cfg(feature = "dns")]
 pub use txt::resolve_txt;
 pub use udp::{bind_udp, udp_socket};
 pub use write_last::write_last;

@@ -22,7 +22,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Implements [`Runtime::resolve_txt`] by asking `server`, or the name servers of the system if it is `None`.
 ///
 /// The lookup occupies one of the runtime's blocking threads for at most 5 seconds, even if the future is dropped.
-/// `name` is absolute: search domains do not apply. Requires the feature `dnsaddr`.
+/// `name` is absolute: search domains do not apply. Requires the feature `dns`.
 pub fn resolve_txt(
     runtime: &dyn Runtime,
     server: Option<SocketAddr>,

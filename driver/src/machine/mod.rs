@@ -104,7 +104,7 @@ impl<M: Protocol> Running<M> {
     }
 
     /// Writes what the streams take at once, without waiting for the machine's task.
-    #[cfg(feature = "mesh")]
+    #[cfg(feature = "gossip")]
     pub(crate) fn send_now(&self) {
         /// Enough batches to fill a stream.
         const ROUNDS: usize = 32;
@@ -135,7 +135,7 @@ impl<M: Protocol> Running<M> {
     }
 
     /// Stops the machine for all handles without waiting.
-    #[cfg(feature = "mesh")]
+    #[cfg(any(feature = "content", feature = "discovery"))]
     pub(crate) fn begin_stop(&self) {
         self.owner.stop();
     }

@@ -1,18 +1,16 @@
 //! The settings of a mesh.
 
-use septa_core::{
-    Multiaddr,
-    group::{Gate, Group},
-};
+#[cfg(feature = "discovery")]
+use septa_core::Multiaddr;
+use septa_core::group::{Gate, Group};
 use septa_mesh::gossip::{self, Gossip};
 
+#[cfg(feature = "discovery")]
+use super::{bootstrap, exchange, mdns};
 use super::{
-    bootstrap,
     discovery::{Discovery, Settings},
     error::BuildError,
-    exchange,
     handle::Mesh,
-    mdns,
     shared::Shared,
 };
 use crate::node::Node;
@@ -54,6 +52,25 @@ impl MeshBuilder {
         self
     }
 
+    /// Starts the mesh.
+    ///
+    /// A network without multicast or a dead address is no error: see [`Topic::diagnose`](super::Topic::diagnose).
+    ///
+    /// # Errors
+    /// See [`BuildError`]. Nothing keeps running.
+    pub fn build(self) -> Result<Mesh, BuildError> {
+        let Self { node, gossip, group, discovery } = self;
+        let (runtime, (identity, provider)) = (node.runtime(), node.signer());
+        let unix_nanos = u64::try_from(runtime.unix_time().as_nanos()).unwrap_or_default();
+        let gossip = Gossip::new(gossip, identity, provider, runtime.seed(), runtime.now(), unix_nanos)?;
+        let machine = node.run(Gate::new(gossip, group)?)?;
+        let discovery = Discovery::start(&node, discovery)?;
+        Ok(Mesh::new(Shared::start(node, machine), discovery))
+    }
+}
+
+#[cfg(feature = "discovery")]
+impl MeshBuilder {
     /// Adds addresses to dial while the node has few connections. They can be names or `/dnsaddr` lists.
     ///
     /// At an address without `/p2p`, any peer is accepted. Default: none.
@@ -91,21 +108,5 @@ impl MeshBuilder {
     pub fn exchange_config(mut self, config: exchange::Config) -> Self {
         self.discovery.exchange_config = config;
         self
-    }
-
-    /// Starts the mesh.
-    ///
-    /// A network without multicast or a dead address is no error: see [`Topic::diagnose`](super::Topic::diagnose).
-    ///
-    /// # Errors
-    /// See [`BuildError`]. Nothing keeps running.
-    pub fn build(self) -> Result<Mesh, BuildError> {
-        let Self { node, gossip, group, discovery } = self;
-        let (runtime, (identity, provider)) = (node.runtime(), node.signer());
-        let unix_nanos = u64::try_from(runtime.unix_time().as_nanos()).unwrap_or_default();
-        let gossip = Gossip::new(gossip, identity, provider, runtime.seed(), runtime.now(), unix_nanos)?;
-        let machine = node.run(Gate::new(gossip, group)?)?;
-        let discovery = Discovery::start(&node, discovery)?;
-        Ok(Mesh::new(Shared::start(node, machine), discovery))
     }
 }

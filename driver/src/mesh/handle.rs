@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+#[cfg(feature = "packages")]
 use septa_core::group::Group;
 use septa_mesh::gossip::Gossip;
 
@@ -56,11 +57,13 @@ impl Mesh {
         Self(owner)
     }
 
+    #[cfg(feature = "packages")]
     pub(crate) fn running_on(node: &Node) -> Option<Self> {
         let latest = node.extension::<Latest>().lock().unwrap_or_else(PoisonError::into_inner).upgrade();
         latest.filter(|owner| !owner.shared.is_closed()).map(Self)
     }
 
+    #[cfg(feature = "packages")]
     pub(crate) fn group(&self) -> Option<Group> {
         self.0.shared.machine.without_waking(|gate, _| gate.group().cloned())
     }

@@ -3,6 +3,9 @@
 //! A [`Mesh`] runs gossipsub and peer discovery on a [`Node`](crate::Node). The machines of [`septa_mesh`] decide what
 //! is sent; this module supplies their tasks and the application's handles.
 //!
+//! With the feature `gossip` alone, topics reach the peers that the application connects the node to. The feature
+//! `discovery` adds the ways to find peers, of which peer exchange is on by default.
+//!
 //! ```
 //! # use septa_driver::prelude::*;
 //! # async fn news(node: Node, addresses: Vec<Multiaddr>) -> Result<(), Box<dyn std::error::Error>> {
@@ -16,14 +19,18 @@
 //! # Ok(()) }
 //! ```
 
+#[cfg(feature = "discovery")]
 pub mod bootstrap;
 mod builder;
 mod diagnosis;
+#[cfg_attr(not(feature = "discovery"), path = "no_discovery.rs")]
 mod discovery;
 mod error;
+#[cfg(feature = "discovery")]
 pub mod exchange;
 mod handle;
 pub(crate) mod inbox;
+#[cfg(feature = "discovery")]
 pub mod mdns;
 mod message;
 mod options;

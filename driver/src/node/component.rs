@@ -62,7 +62,7 @@ impl super::Node {
         self.shared.component_works(component);
     }
 
-    #[cfg(feature = "mesh")]
+    #[cfg(feature = "discovery")]
     pub(crate) fn component_ended(&self, component: &Component) {
         self.shared.component_ended(component);
     }

@@ -139,7 +139,7 @@ impl Node {
     }
 
     /// The addresses that identify announces.
-    #[cfg(feature = "mesh")]
+    #[cfg(feature = "dht")]
     pub(crate) fn announced_addrs(&self) -> Vec<Multiaddr> {
         self.shared.endpoint.profile.announced_addrs(&self.shared.endpoint.listen_addrs())
     }
@@ -247,7 +247,7 @@ impl Node {
     }
 
     /// The identity and the cryptography with which to sign in this node's name.
-    #[cfg(feature = "mesh")]
+    #[cfg(feature = "gossip")]
     pub(crate) fn signer(&self) -> (Arc<Identity>, Arc<dyn septa_core::crypto::Provider>) {
         (self.shared.endpoint.profile.identity.clone(), self.shared.endpoint.credentials.provider().clone())
     }
@@ -269,7 +269,7 @@ impl Node {
     }
 
     /// Calls `hook` before a shutdown closes the connections, unless the result has been dropped.
-    #[cfg(feature = "mesh")]
+    #[cfg(feature = "gossip")]
     pub(crate) fn before_shutdown(&self, hook: impl Fn() + Send + Sync + 'static) -> Arc<dyn Fn() + Send + Sync> {
         let hook: Arc<dyn Fn() + Send + Sync> = Arc::new(hook);
         self.shared.with_lock(|state| {
