@@ -19,8 +19,9 @@ use super::{
     error::PublishError,
     shared::{MESSAGES_PER_TURN, Shared},
 };
+#[cfg(feature = "packages")]
+use crate::node::Node;
 use crate::{
-    node::Node,
     tasks::yield_now,
     time::{after, within},
 };
