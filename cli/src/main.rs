@@ -60,7 +60,7 @@ fn main() -> ExitCode {
     let code = match console::STDOUT.finish(is_urgent) {
         Ok(()) => code,
         Err(error) => {
-            let message = format_args!("the output could not be written: {error}");
+            let message = format!("the output could not be written: {error}");
             let failure = Failure::new(message, "free some space at its destination and try again");
             // Even with `--json`, since standard output is what has failed.
             report(Err(failure), Output::new(false)).max(code)

@@ -56,7 +56,7 @@ fn take(net: &mut Network, step: Step) {
         Step::Kill if is_spare => net.kill(node),
         Step::Crash if is_spare => net.crash(node),
         Step::Restart => {
-            net.rng.pick(&[Network::kill, Network::crash])(net, node);
+            net.rng.pick::<fn(&mut Network, usize)>(&[Network::kill, Network::crash])(net, node);
             let host = net.rng.pick(&[None, Some(node)]);
             net.start_with(|spec| (spec.identity_of, spec.host_of, spec.clock_offset) = (Some(node), host, offset));
         }
