@@ -102,6 +102,7 @@ impl Failure {
     }
 
     /// Reads a failure that a node has sent. `None` for any other object.
+    #[cfg_attr(not(unix), allow(dead_code, reason = "only Unix has the control socket"))]
     pub(crate) fn from_json(json: &serde_json::Value) -> Option<Self> {
         Some(Self::new(json["error"].as_str()?, json["try"].as_str()?.to_owned()))
     }

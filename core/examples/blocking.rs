@@ -174,8 +174,9 @@ fn connection(link: Link, identity: &Identity, config: Config) -> Result<Connect
 }
 
 /// 32 bytes from the operating system.
+#[allow(clippy::disallowed_methods, reason = "this is where randomness enters")]
 fn seed() -> std::io::Result<Seed> {
     let mut bytes = [0; 32];
-    std::fs::File::open("/dev/urandom")?.read_exact(&mut bytes)?;
+    getrandom::fill(&mut bytes).map_err(std::io::Error::other)?;
     Ok(Seed::from_bytes(bytes))
 }

@@ -8,7 +8,7 @@ pub(crate) mod failing;
 use std::{
     ffi::OsStr,
     fs::{self, File, OpenOptions},
-    io::{self, Write},
+    io::{self, Seek, SeekFrom, Write},
     path::{Path, PathBuf},
 };
 
@@ -44,7 +44,10 @@ impl Disk for OperatingSystem {
     }
 
     fn append(&self, path: &Path) -> io::Result<File> {
-        OpenOptions::new().append(true).open(path)
+        // Windows cannot cut a file that was opened in the mode for appending.
+        let mut file = OpenOptions::new().write(true).append(!cfg!(windows)).open(path)?;
+        file.seek(SeekFrom::End(0))?;
+        Ok(file)
     }
 
     fn cut(&self, file: &File, len: u64) -> io::Result<()> {

@@ -39,6 +39,7 @@ impl Target {
         })
     }
 
+    #[cfg_attr(not(unix), expect(dead_code, reason = "only Unix has the control socket"))]
     pub(super) async fn answer(&self, request: Request, events: &Events) -> Result<Value, Failure> {
         let state = || self.ready_cluster().map(Cluster::state);
         let open = |name: &str, options| self.ready_cluster()?.cache(name, options).map_err(Failure::from);

@@ -13,6 +13,7 @@ use crate::{failure::Failure, packages::Call};
 pub(crate) const MAX_REQUEST_LEN: usize = 8 << 20;
 
 /// The end of a request that has not failed.
+#[cfg_attr(not(unix), expect(dead_code, reason = "only Unix has the control socket"))]
 pub(crate) enum Outcome {
     Answer(Value),
     /// The node was not there, or has left without a response.

@@ -11,9 +11,7 @@ mod streams;
 
 use std::{
     error::Error,
-    fs::File,
     io,
-    io::Read,
     net::{SocketAddr, TcpListener},
     sync::Arc,
     thread,
@@ -100,9 +98,10 @@ fn host(now: Instant) -> Result<(Host, PeerId), Box<dyn Error>> {
 }
 
 /// Reads 32 random bytes from the operating system.
+#[allow(clippy::disallowed_methods, reason = "this is where randomness enters")]
 fn seed() -> io::Result<Seed> {
     let mut bytes = [0; 32];
-    File::open("/dev/urandom")?.read_exact(&mut bytes)?;
+    getrandom::fill(&mut bytes).map_err(io::Error::other)?;
     Ok(Seed::from_bytes(bytes))
 }
 

@@ -1,6 +1,6 @@
 //! `septa get`.
 
-use std::{fs::File, mem, path, time::Duration};
+use std::{fs::File, io, mem, path, time::Duration};
 
 use serde_json::json;
 use tokio::time::sleep;
@@ -45,14 +45,42 @@ pub(super) async fn run(link: &mut ServiceClient<'_>, args: GetArgs, output: Out
     Ok(())
 }
 
-/// Waits for other runs in the working directory, whose entries would be lost. `None` where folders cannot be locked.
+/// Waits for other runs in the working directory, whose entries would be lost. `None` where it cannot be locked.
 async fn lock_project() -> Option<File> {
-    let (folder, mut has_warned) = (File::open(".").ok()?, false);
-    while let Err(fs4::TryLockError::WouldBlock) = fs4::FileExt::try_lock(&folder) {
+    let mut has_warned = false;
+    loop {
+        match try_lock_project() {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            result => return result.ok(),
+        }
         if !mem::replace(&mut has_warned, true) {
             warn("waiting for another septa get in this folder");
         }
         sleep(RETRY).await;
     }
-    Some(folder)
+}
+
+#[cfg(not(windows))]
+fn try_lock_project() -> io::Result<File> {
+    let folder = File::open(".")?;
+    match fs4::FileExt::try_lock(&folder) {
+        Ok(()) => Ok(folder),
+        Err(fs4::TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
+        Err(fs4::TryLockError::Error(error)) => Err(error),
+    }
+}
+
+/// Windows cannot lock a folder. Only one process at a time can open this file, and it is deleted when that one ends.
+#[cfg(windows)]
+fn try_lock_project() -> io::Result<File> {
+    use std::os::windows::fs::OpenOptionsExt;
+
+    const FILE_FLAG_DELETE_ON_CLOSE: u32 = 0x0400_0000;
+    const ERROR_SHARING_VIOLATION: i32 = 32;
+    let mut options = File::options();
+    options.write(true).create(true).share_mode(0).custom_flags(FILE_FLAG_DELETE_ON_CLOSE);
+    options.open(".septa-get").map_err(|error| match error.raw_os_error() {
+        Some(ERROR_SHARING_VIOLATION) => io::ErrorKind::WouldBlock.into(),
+        _ => error,
+    })
 }

@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock},
 };
 
 use bytes::Bytes;
@@ -37,6 +37,8 @@ pub(crate) struct Staging {
     tree: OnceLock<Result<Arc<Tree>>>,
     /// The files that hold verified bytes and reach into other pieces.
     begun: Mutex<BTreeSet<String>>,
+    /// Keeps reads for peers apart from the rename: Windows cannot rename a folder while a file in it is open.
+    renaming: RwLock<()>,
     lock: Mutex<Option<Lock>>,
 }
 
@@ -58,8 +60,8 @@ impl Staging {
             }
         }
         let lock = Mutex::new(Some(volume.lock(&folder.join(LOCK))?));
-        let (early, tree, begun) = Default::default();
-        Ok(Self { volume, destination, data: folder.join("data"), early, tree, begun, lock })
+        let (early, tree, begun, renaming) = Default::default();
+        Ok(Self { volume, destination, data: folder.join("data"), early, tree, begun, renaming, lock })
     }
 
     /// Prepares for the first write.
@@ -131,6 +133,7 @@ impl Staging {
         if let Some(bytes) = locked(&self.early).get(&piece.number) {
             return Ok([header, bytes].concat().into());
         }
+        let _reading = self.renaming.read();
         let read = |path| self.body(kind, path)?.read_piece(piece, header);
         read(&self.data).or_else(|error| read(&self.destination).map_err(|_| error))
     }
@@ -158,7 +161,11 @@ impl Staging {
         } else {
             volume.seal(data, layout.size())?;
         }
-        volume.change(destination, |to| system::rename_new(data, to)).map_err(|error| match error {
+        let rename = |to| {
+            let _renaming = self.renaming.write();
+            system::rename_new(data, to)
+        };
+        volume.change(destination, rename).map_err(|error| match error {
             ContentError::Io { path, error } if error.kind() == io::ErrorKind::AlreadyExists => {
                 ContentError::Exists(path)
             }

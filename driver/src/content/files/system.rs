@@ -111,16 +111,18 @@ pub(super) fn rename_new(from: &Path, to: &Path) -> io::Result<()> {
     reserve_and_rename(from, to)
 }
 
-/// For file systems such as NFS. Unless a hard link works, the new name is empty for a moment.
+/// For Windows, and file systems such as NFS. Unless a hard link works, the new name is empty for a moment.
 fn reserve_and_rename(from: &Path, to: &Path) -> io::Result<()> {
-    if from.is_dir() {
-        fs::create_dir(to)?;
-    } else if fs::hard_link(from, to).is_ok() {
+    if !from.is_dir() && fs::hard_link(from, to).is_ok() {
         return fs::remove_file(from);
-    } else {
-        File::create_new(to)?;
     }
-    fs::rename(from, to)
+    // On Unix a folder can only replace a folder. On Windows it can replace a file, but a folder only on some systems.
+    let as_folder = from.is_dir() && !cfg!(windows);
+    let reserved = if as_folder { fs::create_dir(to) } else { File::create_new(to).map(drop) };
+    // Where a folder has the name, Windows reports that access is denied.
+    reserved.map_err(|error| if to.is_dir() { io::ErrorKind::AlreadyExists.into() } else { error })?;
+    // A reservation that stayed would refuse the next attempt.
+    fs::rename(from, to).inspect_err(|_| _ = if as_folder { fs::remove_dir(to) } else { fs::remove_file(to) })
 }
 
 #[cfg(test)]
@@ -143,5 +145,16 @@ mod tests {
             assert!(!at(from).exists());
         }
         assert_eq!(fs::read(at("new file")).unwrap(), b"file");
+    }
+
+    #[test]
+    fn a_portable_rename_that_fails_leaves_the_name_free() {
+        let root = tempfile::tempdir().unwrap();
+        let at = |name: &str| root.path().join(name);
+        fs::create_dir(at("folder")).unwrap();
+        for (from, to) in [("missing", "new"), ("folder", "folder/inside itself")] {
+            assert!(reserve_and_rename(&at(from), &at(to)).is_err());
+            assert!(!at(to).exists(), "{to}");
+        }
     }
 }
