@@ -176,7 +176,11 @@ mod tests {
     fn used_up_descriptors_and_buffers_have_kinds_that_say_so() {
         for code in TOO_MANY_FILES {
             assert_eq!(classify(&system(code)), Ok(io::ErrorKind::QuotaExceeded));
-            assert!(explain(&system(code)).contains("Too many open files"));
+            assert!(explain(&system(code)).contains(if cfg!(windows) {
+                "fewer connections"
+            } else {
+                "Too many open files"
+            }));
         }
         assert_eq!(classify(&system(NO_BUFFERS)), Ok(io::ErrorKind::OutOfMemory));
     }

@@ -53,6 +53,7 @@ mod tests {
         assert_eq!(percentile(&[], 50), None);
     }
 
+    #[cfg(target_os = "linux")]
     #[test]
     fn a_process_that_works_uses_more_cpu_time() {
         let before = cpu_time().unwrap();
@@ -62,6 +63,7 @@ mod tests {
         }
     }
 
+    #[cfg(target_os = "linux")]
     #[test]
     fn memory_that_is_touched_is_resident() {
         let before = resident_kib().unwrap();

@@ -37,8 +37,11 @@ fn a_provider_and_a_peer_are_found_through_another_node() {
     let expected = json!({ "ok": true, "found": [{ "peer": peer, "addresses": [provider] }] });
     assert_eq!(json_lines(&stdout(&find("test", &[&id, &server, "--json"]))), [expected]);
 
-    second.signal("TERM");
-    assert!(second.wait().success());
+    if cfg!(unix) {
+        second.signal("TERM");
+        assert!(second.wait().success());
+    }
+    drop(second);
     for target in [peer, &format!("registry:{peer}")] {
         assert_eq!(find("test", &[target, &server]).status.code(), Some(3), "{target}");
     }

@@ -3,7 +3,7 @@
 use std::{
     io::{Read, Write},
     net::{TcpListener, UdpSocket},
-    process::{Command, Stdio},
+    process::Stdio,
 };
 
 use septa_core::{Identity, ProtocolId};
@@ -118,7 +118,8 @@ fn bash_completes_a_command() {
         _septa septa ident septa
         echo "${COMPREPLY[@]}"
     "#;
-    let completed = Command::new("bash").args(["-c", complete, "bash", env!("CARGO_BIN_EXE_septa")]).output();
+    let completed =
+        std::process::Command::new("bash").args(["-c", complete, "bash", env!("CARGO_BIN_EXE_septa")]).output();
     assert_eq!(stdout(&completed.expect("bash runs")), "identify\n");
 }
 

@@ -24,9 +24,17 @@ fn carol(world: &World) -> (Endpoint, Arc<Faults>) {
     (Endpoint::builder(Identity::from_ed25519_seed([3; 32])).serve([ECHO]).build(host).unwrap(), faults)
 }
 
-/// `EMFILE`, `EPROTO` and `ECONNRESET` where these tests run.
-const TOO_MANY_FILES: i32 = 24;
-const PROTOCOL_ERROR: i32 = 71;
+/// `EMFILE`.
+const TOO_MANY_FILES: i32 = if cfg!(windows) { 10_024 } else { 24 };
+/// `EPROTO` of Linux and macOS. Windows has none, and reports `WSAECONNABORTED`.
+const PROTOCOL_ERROR: i32 = if cfg!(windows) {
+    10_053
+} else if cfg!(target_vendor = "apple") {
+    100
+} else {
+    71
+};
+/// `ETIMEDOUT`.
 #[cfg(target_os = "linux")]
 const TIMED_OUT: i32 = 110;
 

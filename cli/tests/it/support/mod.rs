@@ -23,10 +23,13 @@ use tokio::net::TcpSocket;
 /// More than enough for anything that a test waits for. A process that hangs is killed, and its test fails.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
+/// The variable that names the home folder of the user.
+pub(crate) const HOME: &str = if cfg!(windows) { "USERPROFILE" } else { "HOME" };
+
 pub(crate) fn command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_septa"));
     // No home folder can be created there, so a test cannot reach the user's by mistake.
-    command.args(args).env("HOME", "/dev/null");
+    command.args(args).env(HOME, if cfg!(windows) { "NUL" } else { "/dev/null" });
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("SEPTA_")) {
         command.env_remove(name);
     }
@@ -82,7 +85,9 @@ impl Running {
         let pid = self.0.id().to_string();
         let watchdog = thread::spawn(move || {
             if is_over.recv_timeout(DEADLINE) == Err(mpsc::RecvTimeoutError::Timeout) {
-                let _ = Command::new("kill").args(["-KILL", &pid]).status();
+                let (kill, args): (_, &[_]) =
+                    if cfg!(windows) { ("taskkill", &["/F", "/PID"]) } else { ("kill", &["-KILL"]) };
+                let _ = Command::new(kill).args(args).arg(pid).status();
             }
         });
         let status = self.0.wait().expect("the process is ours");

@@ -1,6 +1,6 @@
 //! A running `septa relay`.
 
-use super::{Folder, Reader, Running, command};
+use super::{Folder, HOME, Reader, Running, command};
 
 pub(crate) const ANY_PORT: [&str; 2] = ["--listen", "/ip4/127.0.0.1/tcp/0"];
 
@@ -15,7 +15,7 @@ impl Relay {
     pub(crate) fn start(home: &Folder, args: &[&str]) -> Self {
         let ((mut lines, stdout), (errors, stderr)) = (Reader::new(), Reader::new());
         let mut command = command(&["relay"]);
-        command.args(ANY_PORT).args(args).env("HOME", home.file("")).stdout(stdout).stderr(stderr);
+        command.args(ANY_PORT).args(args).env(HOME, home.file("")).stdout(stdout).stderr(stderr);
         let process = Running::start(&mut command);
         // The command holds the pipes open, so without this a relay that fails would block the test.
         drop(command);

@@ -14,8 +14,9 @@ use crate::{
     world::calm,
 };
 
-/// `EMFILE` where these tests run.
-const TOO_MANY_FILES: i32 = 24;
+/// `EMFILE`.
+const TOO_MANY_FILES: i32 = if cfg!(windows) { 10_024 } else { 24 };
+const WORDS: &str = if cfg!(windows) { "Too many open sockets" } else { "Too many open files" };
 
 fn failures() -> EventFilter {
     EventFilter::new().kind(EventKind::Failing).kind(EventKind::Recovered)
@@ -34,9 +35,9 @@ fn a_listener_without_descriptors_says_so_once_and_once_more_when_it_works_again
         let addr = node.listen(&nodes.addr(0)).await.unwrap();
         let Some(Event::Failing { component, cause }) = events.next().await else { panic!("no event") };
         assert_eq!(component, Component::Listener(addr.clone()));
-        assert!(cause.contains("Too many open files"), "{cause}");
+        assert!(cause.contains(WORDS), "{cause}");
         let health = node.health();
-        assert!(!health.is_healthy && health.listeners[0].error.as_ref().unwrap().contains("Too many open files"));
+        assert!(!health.is_healthy && health.listeners[0].error.as_ref().unwrap().contains(WORDS));
         // 5, 10, 20, 40, 80 and 160 ms.
         nodes.sleep(Duration::from_millis(314)).await;
         assert_eq!((events.try_next(), node.health().is_healthy), (None, false));
