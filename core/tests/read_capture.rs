@@ -114,6 +114,16 @@ fn a_captured_connection_is_read_with_the_log_of_either_end() {
     }
 }
 
+/// A connection of `septa identify`, with the log that a release has written.
+#[test]
+fn a_key_log_of_version_1_decrypts_its_capture() {
+    let (dialer, listener) =
+        (include_bytes!("vectors/key-log-1/dialer.bin"), include_bytes!("vectors/key-log-1/listener.bin"));
+    let read = capture::read(dialer, listener, include_str!("vectors/key-log-1/keys.log")).unwrap();
+    assert!(String::from_utf8_lossy(&carried(&read.dialer)).contains("/ipfs/id/1.0.0"));
+    assert!(String::from_utf8_lossy(&carried(&read.listener)).contains("septa/0.1.0"));
+}
+
 #[test]
 fn a_capture_is_read_as_far_as_it_goes_or_says_why_not() {
     let captured = captured(&providers()[0], true, b"hello");

@@ -6,6 +6,7 @@ mod chat_terminals;
 mod commands;
 mod dht;
 mod ending;
+mod formats;
 mod keeping;
 #[cfg(unix)]
 mod monitoring;

@@ -1,6 +1,7 @@
 //! The driver in the deterministic world: many seeds, both task orders, several cuts, no sleep.
 
 mod announcing;
+mod book;
 mod bulk_writes;
 mod cancel;
 mod causes;

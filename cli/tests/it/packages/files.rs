@@ -1,10 +1,11 @@
 //! The lock file, the manifest, the home folder, and mistakes in them.
 
-use std::fs;
+use std::{fs, os::unix::fs::PermissionsExt};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::person::Person;
+use crate::formats::{CLUSTER_KEY, PEER, unpack};
 
 const LOCK: &str = include_str!("../../formats/lock-1.toml");
 const STATE: &str = include_str!("../../formats/state-1.json");
@@ -79,6 +80,47 @@ fn files_of_version_1_are_read_and_damaged_ones_are_left_alone() {
         bob.fails("search", words);
         assert_eq!(bob.read(".septa/state.json"), state);
     }
+}
+
+/// The home folder of a member of a closed team, whose other node is away. Its owner has also yanked `json@1.5.0`,
+/// and has admitted and removed a third key.
+#[test]
+fn a_home_folder_of_version_1_opens_whole() {
+    const OWNER: &str = "12D3KooWHwZoFpueirjkutNYAp9eba43VcJWDctuniVfF4K6uFSN";
+    let bob = Person::new("bob");
+    unpack("home-1.tar.gz", bob.path(""));
+    let (lock, node) = (bob.read("septa.lock"), bob.node(""));
+
+    let registry = &bob.ok("follow")["registries"][0];
+    assert_eq!(registry["publishers"], json!([{"key": OWNER, "name": "alice"}, {"key": PEER, "name": "bob"}]));
+    assert_eq!(registry["follow"], format!("septa follow {OWNER} 127.0.0.37:4001 {} --key-file FILE", bob.address));
+    assert_eq!(registry["key"], PEER);
+    assert_eq!(bob.list("search"), ["alice/json@1.4.2", "bob/report@0.1.0", "alice/tool@1.2.0"]);
+    let tool = &bob.ok("search pretty")["packages"][0];
+    let fields = ["description", "words", "needs"].map(|field| &tool[field]);
+    assert_eq!(json!(fields), json!(["Formats JSON", ["format", "pretty"], ["alice/json@1.4.0"]]));
+
+    assert_eq!(bob.list("get"), ["alice/json@1.4.2", "alice/tool@1.2.0", "bob/report@0.1.0"]);
+    for (file, content) in [
+        ("alice/json@1.4.2", "json\n"),
+        ("alice/tool@1.2.0/README", "hello\n"),
+        ("alice/tool@1.2.0/bin/run", "echo run\n"),
+        ("alice/tool@1.2.0/día 1/notes", "rain\n"),
+        ("bob/report@0.1.0/text", "sales\n"),
+    ] {
+        let path = format!("septa_packages/{file}");
+        let is_executable = bob.path(&path).metadata().unwrap().permissions().mode() & 0o100 != 0;
+        assert_eq!((&*bob.read(&path), is_executable), (content, file.ends_with("run")), "{file}");
+    }
+    assert!(bob.path("septa_packages/alice/tool@1.2.0/empty").is_dir());
+    node.stop();
+
+    assert_eq!(bob.read("septa.lock"), lock);
+    assert_eq!(bob.read(".septa/group.key").trim_end(), CLUSTER_KEY);
+    assert_eq!(bob.read(".septa/state.json").parse::<Value>().unwrap()["keep"], 1 << 30);
+    assert!(bob.read(".septa/book").contains(OWNER) && !bob.path(".septa/book.corrupt-1").exists());
+    let relay = bob.spawn(bob.command("relay --listen /ip4/127.0.0.1/tcp/0"));
+    relay.wait_for("/p2p/12D3KooWH31vfihq7FM5RebLFaVh4eajaTbACQRa731qGeWVn8CM");
 }
 
 #[test]

@@ -7,7 +7,10 @@ use std::{
 };
 
 use super::ends::{Folders, LOOPBACK, MIB, Stalled};
-use crate::support::{ClosedPort, Listen, Running, command, terminal};
+use crate::{
+    formats::unpack,
+    support::{ClosedPort, Listen, Running, command, terminal},
+};
 
 #[test]
 fn each_mistake_gets_one_line_and_leaves_the_code_valid() {
@@ -102,6 +105,23 @@ fn a_killed_receiver_resumes_with_the_same_code() {
     assert!(!fs::exists(folders.0.file("to/trip")).unwrap());
     assert!(folders.recv(&[&stalled.code, &stalled.address]).succeeds()["resumed_bytes"].as_u64() > Some(MIB));
     stalled.sender.succeeds();
+    folders.assert_equal();
+}
+
+/// The sample has what a killed receiver has left of the folder and of its large file.
+#[test]
+fn unfinished_transfers_of_version_1_resume() {
+    const PIECE: usize = 256 << 10;
+    let (folders, film) = (Folders::new("send-version-1", 0), &b"0123456789\n".repeat(PIECE)[..8 * PIECE]);
+    fs::write(folders.0.file("from/trip/film"), film).unwrap();
+    unpack("unfinished-1.tar.gz", folders.0.file("to"));
+    // Every piece of the sample is used, except the last, with which the sender proves the size.
+    for (path, pieces) in [("trip", 4), ("trip/film", 3)] {
+        let sender = folders.send(path);
+        let [code, address] = &sender.offered();
+        assert_eq!(folders.recv(&[code, address]).succeeds()["resumed_bytes"], pieces * PIECE, "{path}");
+    }
+    fs::write(folders.0.file("from/film"), film).unwrap();
     folders.assert_equal();
 }
 

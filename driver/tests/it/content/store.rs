@@ -127,3 +127,31 @@ fn a_store_of_version_1_opens() {
     row.run(files.fetch(row.run(files.id_of(&folder)).unwrap()).save(row.at("to/copy"))).unwrap();
     row.take_copy(&folder);
 }
+
+/// The samples' paths are replaced, because a record whose file is gone is dropped.
+#[test]
+fn records_of_version_1_that_name_the_users_files_open() {
+    const PATH_AT: usize = 22;
+    let row = Row::new(1);
+    fs::create_dir_all(row.at("folder/empty")).unwrap();
+    fs::write(row.at("folder/notes"), "rain").unwrap();
+    fs::write(row.at("file"), "abc").unwrap();
+    fs::create_dir(row.at("store")).unwrap();
+    let mut samples = Vec::new();
+    for (name, record) in [
+        ("file", &include_bytes!("../../data/file-1.record")[..]),
+        ("folder", include_bytes!("../../data/folder-1.record")),
+    ] {
+        let field = |path: &str| [&(path.len() as u32).to_be_bytes(), path.as_bytes()].concat();
+        let (path, rest) = (row.at(name), record[PATH_AT..].strip_prefix(&*field(&format!("/tmp/sample/{name}"))));
+        let id = row.run(row.without_store(0).id_of(&path)).unwrap();
+        let moved = [&record[..PATH_AT], &field(path.to_str().unwrap()), rest.unwrap()].concat();
+        fs::write(row.at(&format!("store/{id}.record")), moved).unwrap();
+        samples.push((id, path));
+    }
+    let files = row.with_store(0, 0);
+    for (id, path) in samples {
+        row.run(files.fetch(id).save(row.at("to/copy"))).unwrap();
+        row.take_copy(&path);
+    }
+}

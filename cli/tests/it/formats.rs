@@ -1,0 +1,70 @@
+//! Files that releases have stored. The samples in `tests/formats` never change; a new format gets a new one.
+
+use std::{fs, time::Duration};
+
+use septa_core::group::Key;
+use septa_sim::{
+    Crypto, Cut, LinkOptions, Order,
+    plan::{FaultKind, Plan},
+};
+
+use crate::support::{Folder, Listen, septa, stderr, stdout};
+
+pub(crate) const PEER: &str = "12D3KooWS9CAKX1qgCnzpVBPUkLxbqXaHNvADV3BLJn68kNuToVe";
+pub(crate) const CLUSTER_KEY: &str = "449415588c21780b8016dab8fe719afb0e97ba5b1866bf5df730c4b328cdec63";
+
+fn sample(name: &str) -> String {
+    format!("{}/tests/formats/{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
+/// Unpacks a sample of a folder. An archive keeps the modes and the empty folders that git would lose.
+#[cfg(unix)]
+pub(crate) fn unpack(name: &str, into: impl AsRef<std::path::Path>) {
+    tar::Archive::new(flate2::read::GzDecoder::new(fs::File::open(sample(name)).unwrap())).unpack(into).unwrap();
+}
+
+#[test]
+fn an_identity_of_version_1_has_its_peer_id() {
+    let output = septa(&["id", "show", &sample("identity-1.bin")]);
+    assert_eq!(stdout(&output).trim_end(), PEER, "{}", stderr(&output));
+}
+
+#[test]
+fn a_cluster_key_of_version_1_is_read() {
+    let key = Key::from_saved(&fs::read(sample("cluster-key-1.txt")).unwrap()).unwrap();
+    assert_eq!(*key.to_hex(), CLUSTER_KEY);
+}
+
+#[test]
+fn a_plan_of_version_1_is_read_whole_and_played() {
+    let (file, millis) = (sample("plan-1.plan"), Duration::from_millis);
+    let text = fs::read_to_string(&file).unwrap();
+    let plan: Plan = text.parse().unwrap();
+    let link = LinkOptions {
+        capacity: 4096,
+        read_cut: Cut::Random(100),
+        write_cut: Cut::Fixed(512),
+        latency: millis(20),
+        jitter: millis(5),
+        bandwidth: Some(1_000_000),
+        reset_after: Some(9_000_000),
+    };
+    assert_eq!((plan.scenario.as_deref(), plan.nodes, plan.seed), (Some("restart"), Some(3), 5));
+    assert_eq!((plan.order, plan.crypto, plan.link, plan.heal), (Order::Seeded, Crypto::Fast, link, millis(25_000)));
+    // One fault of each kind that the release had, a second apart.
+    let faults = plan.faults.iter().map(|timed| (timed.at, timed.fault.kind()));
+    assert!(faults.eq((1..=20).map(Duration::from_secs).zip(FaultKind::ALL)), "{plan}");
+    assert_eq!(plan.to_string(), text);
+    let output = septa(&["sim", "--plan", &file]);
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn a_key_log_of_version_1_is_continued() {
+    let (folder, peer) = (Folder::new("key-log-1"), Listen::start(&[]));
+    let (log, old) = (folder.file("keys.log"), fs::read_to_string(sample("key-log-1.txt")).unwrap());
+    fs::write(&log, &old).unwrap();
+    let output = septa(&["identify", &peer.address, "--keylog", &log]);
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(fs::read_to_string(&log).unwrap().strip_prefix(&old).unwrap().lines().count(), 1);
+}
