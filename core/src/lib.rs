@@ -106,6 +106,7 @@ pub mod crypto;
 pub mod group;
 pub mod host;
 pub mod identity;
+mod invariant;
 pub mod link;
 #[doc(hidden)]
 pub mod logging;

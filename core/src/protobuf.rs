@@ -196,7 +196,7 @@ impl<'v> Writer<'v> {
     }
 
     fn key(&mut self, field: u32, wire_type: u64) {
-        debug_assert!((1..1 << 29).contains(&field), "field number out of range");
+        crate::invariant::invariant!((1..1 << 29).contains(&field), "field number out of range");
         self.varint((u64::from(field) << 3) | wire_type);
     }
 

@@ -35,7 +35,7 @@ impl ProtocolId {
 
     /// Copies a name that was composed of valid parts.
     pub(crate) fn from_checked(name: &str) -> Self {
-        debug_assert!(is_valid(name.as_bytes()), "not a protocol name");
+        crate::invariant::invariant!(is_valid(name.as_bytes()), "not a protocol name");
         Self(Repr::Shared(name.into()))
     }
 

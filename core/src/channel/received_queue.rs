@@ -58,7 +58,7 @@ impl ReceivedQueue {
 
     /// Adds a chunk, once all earlier input is parsed.
     pub(super) fn set_input(&mut self, chunk: Bytes) {
-        debug_assert!(self.input.is_empty(), "input would be lost");
+        crate::invariant::invariant!(self.input.is_empty(), "input would be lost");
         self.input = chunk;
     }
 

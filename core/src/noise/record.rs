@@ -138,6 +138,6 @@ pub(crate) fn record_len(data: &[u8]) -> Option<usize> {
 
 /// Encodes the length prefix of a record or handshake message.
 pub(crate) fn body_len_bytes(len: usize) -> [u8; RECORD_HEADER_LEN] {
-    debug_assert!(len <= usize::from(u16::MAX), "a message is longer than its length can say");
+    crate::invariant::invariant!(len <= usize::from(u16::MAX), "a message is longer than its length can say");
     u16::try_from(len).unwrap_or(u16::MAX).to_be_bytes()
 }

@@ -116,7 +116,7 @@ fn two_keys(chaining_key: &[u8; 32], input: &[u8]) -> (Zeroizing<[u8; 32]>, Zero
     let mut keys = Zeroizing::new([[0; 32]; 2]);
     // Expanding fails past 255 blocks of 32 bytes; this asks for two.
     let expanded = Hkdf::<Sha256>::new(Some(chaining_key), input).expand(&[], keys.as_flattened_mut());
-    debug_assert!(expanded.is_ok(), "two blocks are within the bound of HKDF");
+    crate::invariant::invariant!(expanded.is_ok(), "two blocks are within the bound of HKDF");
     let [first, second] = *keys;
     (Zeroizing::new(first), Zeroizing::new(second))
 }

@@ -42,7 +42,7 @@ impl TrafficSecret {
         // Neither call can fail: the secret is as long as a hash, and the output is no longer.
         let expanded = Hkdf::<Sha256>::from_prk(&self.0)
             .is_ok_and(|hkdf| hkdf.expand_multi_info(&[&lengths, PREFIX, label, &[0]], &mut *out).is_ok());
-        debug_assert!(expanded);
+        crate::invariant::invariant!(expanded);
         out
     }
 }
