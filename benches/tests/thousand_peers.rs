@@ -159,9 +159,21 @@ fn densest(dials: &[Instant]) -> usize {
     dials.iter().map(within).max().unwrap_or(0) * 1000 / dials.len().max(1)
 }
 
+/// Each peer takes a listener and two ends of a connection. Shells usually allow 1,024 descriptors, or 256 on macOS.
+#[cfg(unix)]
+fn raise_descriptor_limit() {
+    use rustix::process::{Resource, getrlimit, setrlimit};
+
+    let (mut limit, needed) = (getrlimit(Resource::Nofile), 4 * PEERS as u64);
+    limit.current = limit.current.map(|current| current.max(needed));
+    setrlimit(Resource::Nofile, limit).unwrap_or_else(|_| panic!("`ulimit -Hn` must be at least {needed}"));
+}
+
 // On one thread, whose heap the allocator counts.
 #[tokio::test]
 async fn a_thousand_persistent_peers_come_back_and_nothing_leaks() {
+    #[cfg(unix)]
+    raise_descriptor_limit();
     let runtime = Arc::new(TokioRuntime::current().unwrap());
     let noting = Arc::new(Noting { runtime: TokioRuntime::current().unwrap(), dials: Mutex::default() });
     let before = Usage::now();
