@@ -14,7 +14,9 @@ from .rust_names import name_items
 from .rust_types import HIDDEN, Crate, Json, Printer, has_attribute, is_hidden, tagged
 
 # With private and hidden items, as cargo-semver-checks expects. Re-exports from other crates lead through them, too.
-RUSTDOC_FLAGS = "-Zunstable-options --output-format=json --document-private-items --document-hidden-items -Awarnings"
+RUSTDOC_FLAGS = (
+    "-Zunstable-options --output-format=json --document-private-items --document-hidden-items --cap-lints=allow"
+)
 AUTO_TRAITS = {"Send", "Sync", "Unpin"}
 # No program can name these in a bound that matters, and compilers differ in which of them they derive.
 IGNORED_TRAITS = {"std::ops::Drop", "std::marker::StructuralPartialEq", "std::clone::TrivialClone"}

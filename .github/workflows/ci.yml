@@ -4,46 +4,88 @@ on:
   push:
     branches: [main]
   pull_request:
+  # These two run the long stages as well.
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
-  run:
+  # The script names its stages, so a new one needs no change here.
+  stages:
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        env:
+          FULL: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '--full' || '' }}
+        shell: bash
+        run: |
+          names=$(.ci/run ${FULL:+"$FULL"} --list | jq --raw-input . | jq --slurp --compact-output .)
+          echo "names=$names" >>"$GITHUB_OUTPUT"
+
+  stage:
+    needs: stages
+    name: ${{ matrix.stage }}
     runs-on: ubuntu-latest
     timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: ${{ fromJSON(needs.stages.outputs.names) }}
     steps:
       - uses: actions/checkout@v4
         with:
-          # The stage newest installs from this clone.
+          # Several stages build earlier commits, or install from this clone.
           fetch-depth: 0
-      - uses: actions/setup-go@v5
+      - if: matrix.stage == 'interop'
+        uses: actions/setup-go@v5
         with:
           go-version-file: interop/go/go.mod
           cache-dependency-path: interop/go/go.sum
-      - uses: actions/setup-node@v4
+      - if: matrix.stage == 'interop'
+        uses: actions/setup-node@v4
         with:
           node-version: 22
       - uses: actions/setup-python@v5
         with:
           python-version: "3.13"
-      # For cargo-c, and the oldest and newest CPython.
+      # For cargo-c, Kubo, other Rust toolchains, and the oldest and newest CPython.
       - uses: mamba-org/setup-micromamba@v2
       - uses: dtolnay/rust-toolchain@stable
         with:
           components: rustfmt, clippy
       - uses: Swatinem/rust-cache@v2
         with:
-          workspaces: |
-            .
-            interop -> ../target
-            core/tests/no_std -> ../../../target
-      # One script, here and on a desk: what is green here is green there.
-      - run: .ci/run
+          key: ${{ matrix.stage }}
+      # Ubuntu 24.04 forbids the user namespaces in which tests make networks of their own.
+      - run: sudo sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
+      - run: .ci/run "$STAGE"
+        env:
+          STAGE: ${{ matrix.stage }}
+
+  test:
+    name: test on ${{ matrix.os }}
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo test --workspace --locked --no-fail-fast
 
   deny:
     runs-on: ubuntu-latest
