@@ -94,7 +94,7 @@ async fn find(dht: &Dht, target: DhtTarget, count: u8, output: Output) -> Result
             (dht.find_peer(peer).await.map(Vec::from_iter), "no server knows a working address of this peer")
         }
         DhtTarget::Providers(key) => {
-            (dht.find_holders(key, count.into()).await, "no server knows a holder of this key")
+            (dht.find_holders(key, count.into()).await, "no server knows a provider of this key")
         }
     };
     let found = found.map_err(failure)?;

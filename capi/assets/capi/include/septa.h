@@ -36,7 +36,7 @@
 extern "C" {
 #endif
 
-/* The version of this header. Before 1.0, the ABI can change with each minor version. */
+/* The version of this header. Later versions keep its functions, layouts and values. */
 #define SEPTA_VERSION_MAJOR 0
 #define SEPTA_VERSION_MINOR 1
 #define SEPTA_VERSION_PATCH 0
