@@ -6,7 +6,7 @@ use septa_core::{Multiaddr, multiaddr::Protocol};
 
 /// Parses an address to listen on.
 pub(crate) fn to_listen(text: &str) -> Result<Multiaddr, String> {
-    text.parse().map_err(|error| match meant(text) {
+    bare(text).parse().map_err(|error| match meant(text) {
         Some(address) if address.socket_addr().is_some() => format!("write {address}"),
         Some(_) => {
             "cannot listen on a host name; write /ip4/0.0.0.0/tcp/PORT for every address of this machine".to_owned()
@@ -17,7 +17,7 @@ pub(crate) fn to_listen(text: &str) -> Result<Multiaddr, String> {
 
 /// Parses the address of a peer.
 pub(super) fn of_peer(text: &str) -> Result<Multiaddr, String> {
-    text.parse().map_err(|error| match meant(text) {
+    bare(text).parse().map_err(|error| match meant(text) {
         Some(address) if address.peer_id().is_some() => format!("write {address}"),
         Some(address) => format!(
             "write {address}/p2p/PEER_ID, as septa listen prints it on the other machine; \
@@ -39,7 +39,7 @@ pub(crate) fn of_seed(text: &str) -> Result<Multiaddr, String> {
 
 /// Parses the address of a relay. That of a circuit through it will do, too.
 pub(super) fn of_relay(text: &str) -> Result<Multiaddr, String> {
-    let address = of_anyone(text.trim()).ok().map(|address| address.relay_addr().unwrap_or(address));
+    let address = of_anyone(text).ok().map(|address| address.relay_addr().unwrap_or(address));
     let expected = "copy the address that septa relay prints, such as /ip4/192.0.2.1/tcp/4001/p2p/12D3KooW...";
     address.filter(|address| is_tcp(address) && address.peer_id().is_some()).ok_or_else(|| expected.to_owned())
 }
@@ -60,6 +60,7 @@ pub(crate) fn is_tcp(address: &Multiaddr) -> bool {
 
 /// Converts an address in another common notation, such as `127.0.0.1:4001`, to a multiaddr.
 pub(crate) fn meant(text: &str) -> Option<Multiaddr> {
+    let text = bare(text);
     let text = text.strip_prefix("tcp://").unwrap_or(text);
     if let Ok(address) = text.parse::<SocketAddr>() {
         return Some(Multiaddr::from_socket_addr(address));
@@ -76,9 +77,26 @@ pub(crate) fn meant(text: &str) -> Option<Multiaddr> {
     }
 }
 
+/// Removes what comes with an address that was pasted or read from a file: spaces, a line end, quotes, a final slash.
+fn bare(text: &str) -> &str {
+    let text = text.trim_matches(|c: char| c.is_whitespace() || matches!(c, '"' | '\''));
+    text.strip_suffix('/').unwrap_or(text)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pasted_address_means_the_same() {
+        let plain = "/ip4/127.0.0.1/tcp/4001";
+        for pasted in [" @ ", "@\r", "\"@\"", "'@'\n", "@/"] {
+            for parse in [to_listen, of_peer, of_seed] {
+                assert_eq!(parse(&pasted.replace('@', plain)), Ok(plain.parse().unwrap()), "{pasted:?}");
+            }
+            assert_eq!(of_anyone(&pasted.replace('@', "127.0.0.1:4001")), Ok(plain.parse().unwrap()), "{pasted:?}");
+        }
+    }
 
     #[test]
     fn what_other_programs_take_is_told_as_a_multiaddr() {
