@@ -45,7 +45,7 @@ Exit codes:
        (node: plus its --leave-timeout)
   143  the same with SIGTERM";
 
-/// Talk to libp2p peers over TCP, with Noise or TLS, and Yamux.
+/// Simulate networks, talk to libp2p peers, share files, or run a cluster.
 #[derive(Parser, Debug)]
 #[command(name = "septa", version, propagate_version = true, after_help = AFTER_HELP)]
 pub(crate) struct Cli {
@@ -66,7 +66,7 @@ pub(crate) enum Command {
     /// Connect two nodes over loopback TCP, exchange data, cut the connection and reconnect.
     Demo {
         /// Give up after this time.
-        #[arg(long, default_value = "30", value_name = "SECONDS", value_parser = quantity::seconds)]
+        #[arg(long, default_value = "30", value_name = "TIME", value_parser = quantity::seconds)]
         timeout: Duration,
     },
     /// Create, import or show an identity file.
@@ -104,7 +104,7 @@ pub(crate) enum Command {
         #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..))]
         count: u64,
         /// Time between two pings.
-        #[arg(long, default_value = "1", value_name = "SECONDS", value_parser = quantity::seconds)]
+        #[arg(long, default_value = "1", value_name = "TIME", value_parser = quantity::seconds)]
         interval: Duration,
     },
     /// Find peers and the providers of keys in a Kademlia network.
@@ -263,7 +263,7 @@ pub(crate) struct ListenArgs {
     #[arg(long)]
     pub(crate) perf: bool,
     /// Stop after this time. Default: run until Ctrl-C or SIGTERM.
-    #[arg(long, value_name = "SECONDS", value_parser = quantity::seconds)]
+    #[arg(long, value_name = "TIME", value_parser = quantity::seconds)]
     pub(crate) timeout: Option<Duration>,
 }
 
@@ -294,7 +294,7 @@ pub(crate) struct ChatArgs {
     #[arg(long, value_name = "FILE")]
     pub(crate) keylog: Option<PathBuf>,
     /// Give up if a line from a pipe finds no peer within this time.
-    #[arg(long, default_value = "30", value_name = "SECONDS", value_parser = quantity::seconds)]
+    #[arg(long, default_value = "30", value_name = "TIME", value_parser = quantity::seconds)]
     pub(crate) timeout: Duration,
 }
 
@@ -319,7 +319,7 @@ pub(crate) struct DialArgs {
     pub(crate) security: Security,
     /// Give up after this time, and print what was measured. Default: 30 s; for `ping`, 30 s for the connection and for
     /// each ping.
-    #[arg(long, value_name = "SECONDS", value_parser = quantity::seconds)]
+    #[arg(long, value_name = "TIME", value_parser = quantity::seconds)]
     pub(crate) timeout: Option<Duration>,
 }
 

@@ -53,7 +53,7 @@ pub(crate) struct ControlArgs {
     #[arg(long, global = true, value_name = "FILE")]
     config: Option<OsString>,
     /// Give up after this time.
-    #[arg(long, global = true, default_value = "30", value_name = "SECONDS", value_parser = quantity::seconds)]
+    #[arg(long, global = true, default_value = "30", value_name = "TIME", value_parser = quantity::seconds)]
     pub(crate) timeout: Duration,
 }
 
@@ -108,7 +108,7 @@ pub(crate) enum CacheCommand {
         #[arg(allow_negative_numbers = true)]
         value: String,
         /// The time to live.
-        #[arg(long, default_value = "1h", value_name = "SECONDS", value_parser = quantity::seconds)]
+        #[arg(long, default_value = "1h", value_name = "TIME", value_parser = quantity::seconds)]
         ttl: Duration,
     },
     /// Delete a key.

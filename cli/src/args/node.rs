@@ -50,8 +50,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
     one("zone", "NAME", "The failure domain. The two copies of a cache entry go to different zones"),
     list("meta", "KEY=VALUE", "A label for the other members to read; can be repeated"),
     one("cache-memory", "BYTES", "Memory for this node's share of the cache. Default: 64M"),
-    one("join-timeout", "SECONDS", "Run alone if no seed answers within this time. Default: 10 s"),
-    one("leave-timeout", "SECONDS", "Time for handing the cache to the others when leaving. Default: 25 s"),
+    one("join-timeout", "TIME", "Run alone if no seed answers within this time. Default: 10 s"),
+    one("leave-timeout", "TIME", "Time for handing the cache to the others when leaving. Default: 25 s"),
     one("log", "FILTER", "What to log on standard error, such as warn or info,septa_cluster=debug. Default: info"),
 ];
 

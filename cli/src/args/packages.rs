@@ -54,7 +54,7 @@ pub(crate) struct HomeArgs {
     #[arg(long, value_name = "FILE")]
     config: Option<OsString>,
     /// Give up after waiting this long for other nodes.
-    #[arg(long, default_value = "30", value_name = "SECONDS", value_parser = quantity::seconds)]
+    #[arg(long, default_value = "30", value_name = "TIME", value_parser = quantity::seconds)]
     pub(crate) timeout: Duration,
 }
 

@@ -36,10 +36,10 @@ pub(crate) struct RecvArgs {
     #[arg(long, short, value_name = "PATH")]
     pub(crate) out: Option<PathBuf>,
     /// Search the local network for this time.
-    #[arg(long, default_value = "4", value_name = "SECONDS", value_parser = quantity::seconds)]
+    #[arg(long, default_value = "4", value_name = "TIME", value_parser = quantity::seconds)]
     pub(crate) search: Duration,
     /// Give up when the sender has been silent for this time.
-    #[arg(long, default_value = "30", value_name = "SECONDS", value_parser = quantity::seconds)]
+    #[arg(long, default_value = "30", value_name = "TIME", value_parser = quantity::seconds)]
     pub(crate) timeout: Duration,
     #[command(flatten)]
     pub(crate) network: NetworkArgs,
