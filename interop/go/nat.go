@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p"
+	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -22,14 +23,23 @@ func natOptions(port string, options []string) []libp2p.Option {
 	switch {
 	case slices.Contains(options, "relay"):
 		return append(chosen, libp2p.EnableRelayService(), libp2p.ForceReachabilityPublic(), libp2p.EnableAutoNATv2())
+	case len(options) == 2 && options[0] == "auto-relay":
+		relay, err := peer.AddrInfoFromString(options[1])
+		if err != nil {
+			return append(chosen, func(*libp2p.Config) error { return err })
+		}
+		return append(chosen, libp2p.EnableAutoRelayWithStaticRelays([]peer.AddrInfo{*relay}))
 	case slices.Contains(options, "no-punch"):
 		return chosen
 	}
 	return append(chosen, libp2p.EnableHolePunching())
 }
 
-// reserve gets a reservation at each relay among the options.
+// reserve gets a reservation at each relay among the options, unless that is left to the library.
 func reserve(node host.Host, options []string) error {
+	if slices.Contains(options, "auto-relay") {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
 	defer cancel()
 	for _, option := range options {
@@ -53,6 +63,10 @@ func natCommand(node host.Host, words []string) (string, error) {
 		return path(node, words[1])
 	case len(words) == 1 && words[0] == "protocols":
 		return strings.Trim(fmt.Sprint(node.Mux().Protocols()), "[]"), nil
+	case len(words) == 1 && words[0] == "addrs":
+		return strings.Trim(fmt.Sprint(node.Addrs()), "[]"), nil
+	case len(words) == 1 && words[0] == "reachability":
+		return reachability(node)
 	case len(words) == 3 && words[0] == "test":
 		return test(node, words[1], words[2])
 	}
@@ -69,6 +83,16 @@ func path(node host.Host, name string) (string, error) {
 		best = "relayed"
 	}
 	return best, err
+}
+
+// reachability waits for the verdict of AutoNAT v1.
+func reachability(node host.Host) (string, error) {
+	changes, err := node.EventBus().Subscribe(new(event.EvtLocalReachabilityChanged))
+	if err != nil {
+		return "", err
+	}
+	defer changes.Close()
+	return (<-changes.Out()).(event.EvtLocalReachabilityChanged).Reachability.String(), nil
 }
 
 // test asks the AutoNAT server at the address server to dial addr. It can be called once.

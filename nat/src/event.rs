@@ -87,7 +87,7 @@ pub struct DialBack {
     pub peer: PeerId,
     /// Its address.
     pub addr: SocketAddr,
-    /// The bytes to send, including their length.
+    /// The bytes to send, including their length. Empty for AutoNAT v1: then the connection is the answer.
     pub message: Bytes,
 }
 

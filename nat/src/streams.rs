@@ -23,6 +23,7 @@ pub(crate) enum Kind {
     Test,
     DialedBack,
     ServeTest,
+    ServeTestV1,
 }
 
 /// How a stream has ended.

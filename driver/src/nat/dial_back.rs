@@ -42,6 +42,7 @@ pub(super) async fn dial_back(node: Node, nat: Running<Nat>, test: DialBack) {
 async fn deliver(endpoint: &Endpoint, addr: &Multiaddr, test: &DialBack) -> DialBackOutcome {
     use io::ErrorKind::{ConnectionRefused, HostUnreachable, TimedOut};
     let connection = match endpoint.connect(addr, ExpectedPeer::Exactly(test.peer)).await {
+        Ok(_) if test.message.is_empty() => return DialBackOutcome::Answered,
         Ok(connection) => connection,
         // A fault of this machine says nothing about the client.
         Err(ConnectError::Io { kind, .. }) if ![ConnectionRefused, HostUnreachable, TimedOut].contains(&kind) => {

@@ -1,7 +1,8 @@
-//! AutoNAT v2: a server dials one address of a client, and proves it with the client's nonce.
+//! AutoNAT v2: a server dials one address of a client, and proves it with the client's nonce. It serves v1 too.
 
 pub(crate) mod client;
 pub(crate) mod server;
+pub(crate) mod v1;
 pub mod wire;
 
 use core::time::Duration;

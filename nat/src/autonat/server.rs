@@ -13,6 +13,7 @@ use alloc::{
 };
 use core::{net::SocketAddr, time::Duration};
 
+use bytes::Bytes;
 use septa_core::{
     Instant, PeerId,
     machine::{Step, Violation},
@@ -21,7 +22,7 @@ use septa_core::{
 };
 
 use super::{
-    MAX_DIAL_DATA, MAX_REQUESTS_PER_MINUTE, MAX_REQUESTS_PER_PEER, MAX_RUNNING,
+    MAX_DIAL_DATA, MAX_REQUESTS_PER_MINUTE, MAX_REQUESTS_PER_PEER, MAX_RUNNING, v1,
     wire::{self, Message},
 };
 use crate::{
@@ -44,7 +45,8 @@ struct Request {
     peer: PeerId,
     index: u64,
     addr: SocketAddr,
-    nonce: u64,
+    /// `None` in AutoNAT v1, where a connection is proof enough.
+    nonce: Option<u64>,
     state: State,
 }
 
@@ -73,7 +75,7 @@ impl Server {
     ) -> Result<(), Violation> {
         match (Message::decode(message)?, self.requests.get_mut(&key)) {
             (Message::Request { addrs, nonce }, None) => {
-                if let Err(status) = self.take(cx, own, (key, peer), &addrs, nonce) {
+                if let Err(status) = self.take(cx, own, (key, peer), &addrs, Some(nonce)) {
                     cx.streams.answer(key, Message::Response { status, index: 0, dial_status: 0 }.encode());
                 }
             }
@@ -93,13 +95,28 @@ impl Server {
         Ok(())
     }
 
+    pub(crate) fn handle_v1(
+        &mut self,
+        cx: &mut Context,
+        own: &Addresses,
+        (key, peer): (Key, PeerId),
+        message: &[u8],
+    ) -> Result<(), Violation> {
+        let observed = cx.direct(&peer).and_then(|link| link.remote);
+        let addr = observed.map_or(Ok(None), |observed| v1::choose(message, observed))?;
+        if self.take(cx, own, (key, peer), &[addr], None).is_err() {
+            cx.streams.answer(key, v1::response(v1::DIAL_REFUSED, None));
+        }
+        Ok(())
+    }
+
     fn take(
         &mut self,
         cx: &mut Context,
         own: &Addresses,
         (key, peer): (Key, PeerId),
         addrs: &[Option<SocketAddr>],
-        nonce: u64,
+        nonce: Option<u64>,
     ) -> Result<(), u64> {
         let client = cx.direct(&peer).and_then(|link| link.remote).ok_or(wire::REQUEST_REJECTED)?.ip();
         // A dial of the server's own IP would pass its firewall.
@@ -144,7 +161,15 @@ impl Server {
         DialBackId(key): DialBackId,
         outcome: DialBackOutcome,
     ) {
-        let Some(Request { index, .. }) = self.requests.remove(&key) else { return };
+        let Some(Request { index, addr, nonce, .. }) = self.requests.remove(&key) else { return };
+        if nonce.is_none() {
+            let response = match outcome {
+                DialBackOutcome::NotDialed => v1::response(v1::DIAL_REFUSED, None),
+                DialBackOutcome::Unreachable => v1::response(v1::DIAL_ERROR, None),
+                DialBackOutcome::Unanswered | DialBackOutcome::Answered => v1::response(v1::OK, Some(addr)),
+            };
+            return cx.streams.answer(key, response);
+        }
         let (status, dial_status) = match outcome {
             DialBackOutcome::NotDialed => (wire::DIAL_REFUSED, 0),
             DialBackOutcome::Unreachable => (wire::OK, wire::DIAL_ERROR),
@@ -163,12 +188,18 @@ impl Server {
         for (key, Request { peer, addr, nonce, state, .. }) in &mut self.requests {
             if matches!(state, State::Pausing { until } if *until <= cx.now) {
                 *state = State::Dialing;
-                let (body, mut message) = (wire::encode_dial_back(*nonce), Vec::new());
-                varint::encode_to(body.len() as u64, &mut message);
-                message.extend_from_slice(&body);
-                let dial = DialBack { id: DialBackId(*key), peer: *peer, addr: *addr, message: message.into() };
+                let message = nonce.map(delivery).unwrap_or_default();
+                let dial = DialBack { id: DialBackId(*key), peer: *peer, addr: *addr, message };
                 cx.events.push_back(Event::DialBack(dial));
             }
         }
     }
+}
+
+/// The bytes that deliver a nonce.
+fn delivery(nonce: u64) -> Bytes {
+    let (body, mut message) = (wire::encode_dial_back(nonce), Vec::new());
+    varint::encode_to(body.len() as u64, &mut message);
+    message.extend_from_slice(&body);
+    message.into()
 }

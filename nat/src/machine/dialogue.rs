@@ -43,7 +43,7 @@ impl Nat {
             (Kind::Test, _) => self.tests.end(cx, own, key, false),
             (Kind::ServeHop, Some(servers)) => servers.relay.handle_hop_ended(cx, key, end),
             (Kind::ServeStop, Some(servers)) => is_wanted = servers.relay.handle_stop_ended(cx, key, end),
-            (Kind::ServeTest, Some(servers)) => servers.autonat.handle_ended(key),
+            (Kind::ServeTest | Kind::ServeTestV1, Some(servers)) => servers.autonat.handle_ended(key),
             _ => {}
         }
         if let (End::HandedOver(id), false) = (end, is_wanted) {
@@ -73,6 +73,7 @@ impl Dialogue for Nat {
             (HOP, Kind::ServeHop),
             (DIAL_BACK, Kind::DialedBack),
             (DIAL_REQUEST, Kind::ServeTest),
+            (autonat::v1::PROTOCOL, Kind::ServeTestV1),
         ];
         let kind = kinds.into_iter().find(|(served, _)| served == protocol).map_or(Kind::Punch, |(_, kind)| kind);
         let key = self.cx.streams.accept(*from, kind, id);
@@ -99,6 +100,7 @@ impl Dialogue for Nat {
             (Kind::ServeHop, Some(servers)) => servers.relay.handle_request(cx, own, (key, peer), message),
             (Kind::ServeStop, Some(_)) => relay::server::Server::handle_answer(cx, key, message)?,
             (Kind::ServeTest, Some(servers)) => servers.autonat.handle_message(cx, own, (key, peer), message)?,
+            (Kind::ServeTestV1, Some(servers)) => servers.autonat.handle_v1(cx, own, (key, peer), message)?,
             (_, None) => cx.streams.reset(key),
         }
         Ok(())

@@ -74,7 +74,7 @@ impl Nat {
         let mut served = Vec::from([DIAL_BACK]);
         served.extend(config.relays.as_ref().map(|_| STOP));
         served.extend(config.hole_punching.then_some(DCUTR));
-        served.extend(config.serve_relay.iter().flat_map(|_| [HOP, DIAL_REQUEST]));
+        served.extend(config.serve_relay.iter().flat_map(|_| [HOP, DIAL_REQUEST, autonat::v1::PROTOCOL]));
         Ok(Self {
             cx: Context { local, now, calendar: (now, unix_time), peers, streams, commands, events, rng },
             served,

@@ -4,6 +4,7 @@ use alloc::{vec, vec::Vec};
 use core::net::SocketAddr;
 
 use septa_core::{
+    Multiaddr,
     machine::{DialogueId, Failure},
     node::Scope,
     testing::swarm::peer_id,
@@ -12,7 +13,7 @@ use septa_core::{
 use super::{TICK, VIOLATION, addr, only, secs, server};
 use crate::{
     DialBack, DialBackOutcome, Event, RelayConfig,
-    autonat::{DIAL_REQUEST, wire::Message},
+    autonat::{DIAL_REQUEST, v1, wire::Message},
     testing::{
         harness::{Harness, State},
         remote::{OUTSIDE, Remote, public_addr},
@@ -181,4 +182,46 @@ fn the_servers_own_ip_is_refused_in_its_ipv6_form() {
     let request = hex::decode("0a160a142900000000000000000000ffff09090909060016").unwrap();
     let stream = server.ask(1, DIAL_REQUEST, request.into());
     assert_eq!(sent(&server, stream), Some(REFUSED));
+}
+
+const V1_REFUSED: &str = "08011a020865";
+
+fn ask_v1(server: &mut Harness, peer: usize, addrs: &[&str]) -> DialogueId {
+    if !server.connected.contains(&peer) {
+        server.connect(&Remote { local: OUTSIDE, ..Remote::accepted(peer) });
+    }
+    let addrs: Vec<Multiaddr> = addrs.iter().map(|addr| addr.parse().unwrap()).collect();
+    server.ask(peer, v1::PROTOCOL, v1::request(&addrs))
+}
+
+fn sent_v1(server: &Harness, stream: DialogueId) -> alloc::string::String {
+    hex::encode(server.streams[&stream].sent.last().unwrap())
+}
+
+#[test]
+fn version_1_dials_only_the_observed_ip_and_reports_the_outcome() {
+    let (mut server, ip) = (server(RelayConfig::default()), public_addr(1).ip());
+    let own = alloc::format!("/ip4/{ip}/tcp/7");
+    let reached = alloc::format!("08011a0c08001a08{}", hex::encode(own.parse::<Multiaddr>().unwrap().as_bytes()));
+    for (addrs, outcome, response) in [
+        (["/ip4/10.0.0.1/tcp/1", &own], DialBackOutcome::Answered, &*reached),
+        (["/ip6/::1/tcp/1", "/ip4/10.0.0.1/tcp/7"], DialBackOutcome::Unreachable, "08011a020864"),
+        (["/ip4/10.0.0.1/udp/1/quic-v1", "/ip4/8.8.8.8/tcp/7"], DialBackOutcome::NotDialed, V1_REFUSED),
+    ] {
+        let stream = ask_v1(&mut server, 1, &addrs);
+        let DialBack { id, addr, message, .. } = dial(&mut server);
+        assert_eq!((addr, message.len()), (SocketAddr::new(ip, 7), 0));
+        server.call(|nat, now| nat.handle_dialed_back(now, id, outcome));
+        assert_eq!((&*sent_v1(&server, stream), server.state(stream)), (response, State::Closed));
+    }
+}
+
+#[test]
+fn version_1_is_refused_without_tcp_and_beyond_the_rate_of_both_versions() {
+    let mut server = server(RelayConfig::default());
+    let quic = ask_v1(&mut server, 1, &["/ip4/10.0.0.1/udp/1/quic-v1"]);
+    while is_served(&mut server, 1) {}
+    let late = ask_v1(&mut server, 1, &["/ip4/10.0.0.1/tcp/1"]);
+    assert_eq!([quic, late].map(|stream| sent_v1(&server, stream)), [V1_REFUSED; 2]);
+    assert!(server.take_events().is_empty());
 }

@@ -7,7 +7,7 @@ use septa_core::{Multiaddr, machine::Protocol, testing::swarm::peer_id};
 use super::{circuit_addr, client, node, server};
 use crate::{
     Config, InvalidRelay, RelayConfig,
-    autonat::{DIAL_BACK, DIAL_REQUEST},
+    autonat::{DIAL_BACK, DIAL_REQUEST, v1},
     dcutr::DCUTR,
     relay::{HOP, STOP},
     testing::remote::relay_addr,
@@ -38,7 +38,7 @@ fn the_address_of_a_relay_is_tcp_and_has_its_id() {
 fn only_the_protocols_of_the_enabled_parts_are_served() {
     assert_eq!(node(Config { hole_punching: false, ..Config::default() }).nat.served(), [DIAL_BACK]);
     assert_eq!(client(&[]).nat.served(), [DIAL_BACK, STOP, DCUTR]);
-    assert_eq!(server(RelayConfig::default()).nat.served(), [DIAL_BACK, DCUTR, HOP, DIAL_REQUEST]);
+    assert_eq!(server(RelayConfig::default()).nat.served(), [DIAL_BACK, DCUTR, HOP, DIAL_REQUEST, v1::PROTOCOL]);
 }
 
 #[test]

@@ -82,7 +82,7 @@ macro_rules! cases {
 }
 
 mod go {
-    use super::{Go, Peer, RELAY_IP, Septa, between, dialer, listener, relay};
+    use super::{Go, Peer, RELAY_IP, Septa, between, dialer, echoes, listener, relay, until_listed};
 
     cases! {
         relays_for_septa: relayed [Septa, Go, Septa],
@@ -120,6 +120,25 @@ mod go {
                 assert_eq!(client.ask(&format!("test {relay} /ip4/{addr}/tcp/4001")).await, expected, "{host}");
                 clients.push(client);
             }
+        })
+        .await;
+    }
+
+    /// With its defaults it reserves only when AutoNAT v1 has found it unreachable.
+    #[tokio::test]
+    async fn reserves_at_septa_by_itself_if_it_is_behind_a_nat() {
+        between(["mapped", "restricted"], async {
+            let (_relay, relay) = relay(Septa, "").await;
+            let options = format!("nat auto-relay {relay}");
+            let mut open = Peer::start_in_lab("a", Go, 4, &options).await;
+            let mut closed = Peer::start_in_lab("b", Go, 5, &options).await;
+            for client in [&mut open, &mut closed] {
+                client.ask(&format!("dial {relay}")).await;
+            }
+            assert_eq!([open.ask("reachability").await, closed.ask("reachability").await], ["Public", "Private"]);
+            until_listed(&mut closed, "addrs", &format!("{relay}/p2p-circuit")).await;
+            open.ask(&format!("dial {relay}/p2p-circuit/p2p/{}", closed.id())).await;
+            echoes(&mut open, &closed, 10_000).await;
         })
         .await;
     }

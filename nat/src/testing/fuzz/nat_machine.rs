@@ -277,6 +277,7 @@ fn message(protocol: &ProtocolId, nonce: u64, input: &mut Input<'_>) -> Bytes {
         _ if *protocol == STOP => Stop::Status(status).encode(),
         0 if *protocol == DCUTR => dcutr::wire::Message::Sync.encode(),
         _ if *protocol == DCUTR => dcutr::wire::Message::Connect(addrs(input)).encode(),
+        _ if *protocol == autonat::v1::PROTOCOL => autonat::v1::request(&multiaddrs(input)),
         _ if *protocol == DIAL_BACK => autonat::wire::encode_dial_back(nonce),
         0 => Message::Request { addrs: addrs(input).into_iter().map(Some).collect(), nonce }.encode(),
         1 => Message::Response { status: OK, index: 0, dial_status: choose(input, &[OK, DIAL_ERROR]) }.encode(),
