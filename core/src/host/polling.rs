@@ -39,6 +39,11 @@ impl Host {
             // Events come first, so that the application's answers share a transmission.
             if entry.may_have_event() {
                 if self.builtins.is_none() {
+                    // The application looks the peer up in the node when it hears of an open connection.
+                    if entry.connection.wants_node() && entry.connection.is_open() {
+                        self.report_to_node(index);
+                        continue;
+                    }
                     if let Some(event) = entry.connection.poll_event() {
                         return Some(Output::Event(Event::Connection { connection: entry.id, event }));
                     }

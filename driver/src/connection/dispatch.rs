@@ -71,8 +71,8 @@ impl Inner {
             Event::Open => {
                 self.opened = true;
                 self.phase.wake_into(&mut effects.woken);
-                if self.node.is_some() && self.core.is_open() && !self.core.is_ready() {
-                    effects.report().needs_handshake = true;
+                if let Some(call) = &mut self.node {
+                    call.has_opened = true;
                 }
                 effects.report().upgraded = self.core.peer().map(Ok);
                 self.take_inbound(owner, effects);

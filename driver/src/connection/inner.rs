@@ -56,6 +56,19 @@ pub(super) struct NodeCall {
     pub(super) called: bool,
     /// The task of the connection has ended: the current messages are the last.
     pub(super) is_last: bool,
+    /// The connection has opened since the last fetch.
+    pub(super) has_opened: bool,
+}
+
+/// The state of a connection at the moment when its messages were fetched.
+#[derive(Default)]
+pub(crate) struct Fetched {
+    /// The messages are the last, because the task has ended.
+    pub(crate) is_last: bool,
+    /// The connection is ready or closing, so no later message makes its peer more reachable.
+    pub(crate) is_settled: bool,
+    /// The messages tell that it has opened, and the application must begin its handshake.
+    pub(crate) needs_handshake: bool,
 }
 
 /// The core as the schedule sees it.
@@ -106,15 +119,16 @@ impl Inner {
     }
 
     /// Moves the messages for the node to `messages`. The node is called again when there are more.
-    ///
-    /// True if these are the last, because the task has ended.
-    pub(crate) fn fetch(&mut self, messages: &mut Vec<ToNode>) -> bool {
+    pub(crate) fn fetch(&mut self, messages: &mut Vec<ToNode>) -> Fetched {
         if let Ok(core) = self.core() {
             messages.extend(std::iter::from_fn(|| core.poll_node()));
         }
-        let is_last = self.node.as_ref().is_none_or(|call| call.is_last);
+        let call = self.node.take();
+        let is_last = call.as_ref().is_none_or(|call| call.is_last);
         self.node = (!is_last).then(NodeCall::default);
-        is_last
+        let is_closing = is_last || self.reason().is_some() || (self.opened && !self.core.is_open());
+        let is_settled = is_closing || self.core.is_ready();
+        Fetched { is_last, is_settled, needs_handshake: !is_settled && call.is_some_and(|call| call.has_opened) }
     }
 
     /// Notes that the task has ended.

@@ -21,7 +21,7 @@ mod writing;
 pub use self::{handle::Connection, stream::Stream};
 pub(crate) use self::{
     handle::{Handle, open, remote_addr},
-    inner::Inner,
+    inner::{Fetched, Inner},
     owner::{Extension, Owner, Report, Route},
     shared::Shared,
     stream::linger,

@@ -53,8 +53,6 @@ pub(crate) struct Report {
     pub(crate) streams: Vec<(StreamId, ProtocolId)>,
     /// The node has messages to [fetch](super::Inner::fetch).
     pub(crate) has_messages: bool,
-    /// The application of a node must begin its handshake.
-    pub(crate) needs_handshake: bool,
 }
 
 /// One value that a higher layer keeps under the connection's lock. Allocated on first use.

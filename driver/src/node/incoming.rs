@@ -1,7 +1,7 @@
 //! Inbound streams, queued by protocol.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     fmt,
     future::poll_fn,
     pin::pin,
@@ -48,14 +48,16 @@ impl IncomingStreams {
     }
 
     /// Waits for the next stream. `None` once the node has shut down. Dropping the future loses nothing.
+    ///
+    /// The node already knows the stream's connection, so its peer is connected unless that is closing.
     pub async fn next(&mut self) -> Option<InboundStream> {
         poll_fn(|cx| {
-            let mut backlogs = self.node.incoming.lock();
-            let is_closed = backlogs.closed;
-            let Some(backlog) = backlogs.of.get_mut(&self.protocol) else { return Poll::Ready(None) };
-            match backlog.waiting.pop_front() {
+            let Backlogs { of, held, closed } = &mut *self.node.incoming.lock();
+            let Some(backlog) = of.get_mut(&self.protocol) else { return Poll::Ready(None) };
+            let first = backlog.waiting.iter().position(|inbound| *closed || !held.contains(&inbound.connection));
+            match first.and_then(|index| backlog.waiting.remove(index)) {
                 Some(inbound) => Poll::Ready(Some(inbound)),
-                None if is_closed => Poll::Ready(None),
+                None if *closed => Poll::Ready(None),
                 None => {
                     backlog.waker = Some(cx.waker().clone());
                     Poll::Pending
@@ -123,6 +125,8 @@ pub(crate) struct Incoming {
 #[derive(Default)]
 struct Backlogs {
     of: BTreeMap<ProtocolId, Backlog>,
+    /// Connections that the core has seen neither ready nor closing. Their streams stay in the backlogs.
+    held: BTreeSet<ConnectionId>,
     closed: bool,
 }
 
@@ -162,10 +166,11 @@ impl Incoming {
     pub(crate) fn offer(&self, protocol: &ProtocolId, connection: ConnectionId, peer: PeerId, mut stream: Stream) {
         let refused = {
             let mut backlogs = self.lock();
+            let is_held = backlogs.held.contains(&connection);
             match backlogs.of.get_mut(protocol).filter(|backlog| self.has_room(backlog, connection)) {
                 Some(backlog) => {
                     backlog.waiting.push_back(InboundStream { peer, connection, stream });
-                    Ok(backlog.waker.take())
+                    Ok(backlog.waker.take_if(|_| !is_held))
                 }
                 None => Err(stream),
             }
@@ -177,6 +182,24 @@ impl Incoming {
                 stream.reset(codes::stream::RESOURCE_LIMIT);
             }
         }
+    }
+
+    /// Keeps the streams of a new connection from the application until [`release`](Self::release).
+    pub(super) fn hold(&self, connection: ConnectionId) {
+        self.lock().held.insert(connection);
+    }
+
+    pub(super) fn release(&self, connection: ConnectionId) {
+        let mut backlogs = self.lock();
+        if !backlogs.held.remove(&connection) {
+            return;
+        }
+        let has_stream =
+            |backlog: &&mut Backlog| backlog.waiting.iter().any(|inbound| inbound.connection == connection);
+        let wakers: Vec<Waker> =
+            backlogs.of.values_mut().filter(has_stream).filter_map(|backlog| backlog.waker.take()).collect();
+        drop(backlogs);
+        wakers.into_iter().for_each(Waker::wake);
     }
 
     fn has_room(&self, backlog: &Backlog, connection: ConnectionId) -> bool {

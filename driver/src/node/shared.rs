@@ -24,7 +24,7 @@ use super::{
     subscription::Subscribers,
 };
 use crate::{
-    connection::{Handle, Shared, remote_addr},
+    connection::{Fetched, Handle, Shared, remote_addr},
     endpoint::{EndpointInner, Listener, Origin},
     runtime::Socket,
     waiters::{Waiters, Woken},
@@ -184,6 +184,7 @@ impl NodeShared {
 
     /// Adds a connection whose task has not started yet, and passes it the messages that are already queued.
     fn register(&self, id: ConnectionId, shared: &Arc<Shared>) {
+        self.incoming.hold(id);
         // Inserted first, so that the task of the node finds the connection when it calls.
         let early = self.with_lock(|state| {
             state.connections.insert(id, Handle::new(shared));
@@ -201,7 +202,8 @@ impl NodeShared {
         woken.wake();
     }
 
-    pub(super) fn begin_handshake(&self, connection: &Arc<Shared>) {
+    pub(super) fn begin_handshake(&self, id: ConnectionId) {
+        let Some(connection) = &self.connection(id) else { return };
         let Some(peer) = connection.with_lock(|inner| inner.opened()) else { return };
         let mut woken = Woken::default();
         let oldest = self.with_lock(|state| {
@@ -250,10 +252,13 @@ impl NodeShared {
         (std::mem::take(&mut mail.calls), mail.woken.take())
     }
 
-    /// Fetches a connection's messages for the core. True if these are the last.
-    pub(super) fn fetch(&self, id: ConnectionId, messages: &mut Vec<ToNode>) -> bool {
-        let connection = self.with_lock(|state| state.connections.get(&id).map(|handle| handle.shared().clone()));
-        connection.is_some_and(|connection| connection.update(|inner| inner.fetch(messages)))
+    /// Fetches a connection's messages for the core.
+    pub(super) fn fetch(&self, id: ConnectionId, messages: &mut Vec<ToNode>) -> Fetched {
+        self.connection(id).map(|connection| connection.update(|inner| inner.fetch(messages))).unwrap_or_default()
+    }
+
+    fn connection(&self, id: ConnectionId) -> Option<Arc<Shared>> {
+        self.with_lock(|state| state.connections.get(&id).map(|handle| handle.shared().clone()))
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

@@ -30,9 +30,6 @@ impl Supervisor for NodeShared {
         if report.has_messages {
             self.called_by(id);
         }
-        if report.needs_handshake {
-            self.begin_handshake(connection);
-        }
         let peer = (!report.streams.is_empty()).then(|| connection.with_lock(|inner| inner.opened())).flatten();
         for (stream, protocol) in report.streams {
             let stream = Stream::new(Handle::new(connection), stream);

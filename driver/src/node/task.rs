@@ -20,7 +20,7 @@ use super::{
     shared::{NodeShared, State},
 };
 use crate::{
-    connection::{Connection, Handle, Shared},
+    connection::{Connection, Fetched, Handle, Shared},
     runtime::Timer,
     waiters::Woken,
 };
@@ -85,7 +85,7 @@ impl NodeTask {
 
     /// Passes a connection's messages to the core.
     fn handle_messages(&mut self, id: ConnectionId) {
-        let is_last = self.node.fetch(id, &mut self.messages);
+        let Fetched { is_last, is_settled, needs_handshake } = self.node.fetch(id, &mut self.messages);
         let messages = &mut self.messages;
         self.node.update(|state, now| {
             messages.drain(..).for_each(|message| state.core.handle_connection(now, id, message));
@@ -93,6 +93,13 @@ impl NodeTask {
                 state.core.handle_connection_lost(now, id);
             }
         });
+        // Only now, because the application looks the peer up in the core when it gets a handshake or a stream.
+        if needs_handshake {
+            self.node.begin_handshake(id);
+        }
+        if is_settled {
+            self.node.incoming.release(id);
+        }
         // Removed only after the events were published, because they need the connection's address.
         let forgotten =
             is_last.then(|| self.node.with_lock(|state| (state.take_handshake(id), state.connections.remove(&id))));

@@ -46,6 +46,14 @@ fn a_bare_host_passes_events_on_and_runs_no_service() {
 }
 
 #[test]
+fn the_node_of_a_bare_host_knows_of_a_connection_before_the_application() {
+    let net = connected(1);
+    let place = |wanted: fn(&Event) -> bool| net.events[0].iter().position(wanted).unwrap();
+    let known = place(|event| matches!(event, Event::Node(node::Event::Opened { .. })));
+    assert!(known < place(|event| matches!(event, Event::Connection { event: Open, .. })));
+}
+
+#[test]
 fn two_connections_can_be_used_at_the_same_time() {
     let mut net = connected(2);
     let (now, host) = (net.now, &mut net.hosts[0]);
