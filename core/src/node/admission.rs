@@ -94,9 +94,9 @@ impl Node {
             self.limit_reached(LimitName::PendingInbound);
             evicts = Some(self.pending_to_evict(remote).ok_or(DenyReason::Limit)?);
         }
-        let mut prefix = None;
-        if let Some(ip) = leading_ip(remote) {
-            self.connects.check(self.now, ip).map_err(|_| DenyReason::RateLimited)?;
+        let (ip, mut prefix) = (leading_ip(remote), None);
+        self.connects.check(self.now, ip).map_err(|_| DenyReason::RateLimited)?;
+        if let Some(ip) = ip {
             let (limit, max) = (self.config.max_per_prefix, self.config.max_prefixes);
             prefix = self.prefixes.try_add(ip, limit, max).map_err(|_| DenyReason::Limit)?;
         }
@@ -140,13 +140,14 @@ impl Node {
     }
 
     fn admit_peer(&mut self, id: ConnectionId, peer: PeerId) -> Result<(), DenyReason> {
-        let Some(entry) = self.connection(&id) else { return Ok(()) };
+        let entry = self.connection(&id).ok_or(DenyReason::Limit)?;
         let (role, is_reserved) = (entry.role, entry.is_reserved);
         let is_tentative = role == Role::Dialer && entry.peer.is_none();
         if self.is_banned_addr(&entry.endpoints.remote) {
             return Err(DenyReason::Banned);
         }
-        if let Some(ip) = leading_ip(&entry.endpoints.remote).filter(|_| role == Role::Listener) {
+        if role == Role::Listener {
+            let ip = leading_ip(&entry.endpoints.remote);
             self.handshakes.check(self.now, ip).map_err(|_| DenyReason::RateLimited)?;
         }
         let known = self.peers.get(&peer);

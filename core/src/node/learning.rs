@@ -74,11 +74,11 @@ impl Node {
         self.connection(&connection).map(|entry| &entry.endpoints)
     }
 
-    /// The scope of a connection's peer.
+    /// The scope of a connection's peer. At an address without one, the peer can be anywhere, and is trusted least.
     fn scope_of(&self, connection: ConnectionId) -> Option<Scope> {
         Some(match self.path(connection)? {
             Path::Relayed(circuit) => circuit.scope,
-            Path::Direct => Scope::of(&self.endpoints(connection)?.remote).unwrap_or(Scope::Machine),
+            Path::Direct => Scope::of(&self.endpoints(connection)?.remote).unwrap_or(Scope::Global),
         })
     }
 }
@@ -106,6 +106,9 @@ mod tests {
             ("/ip4/100.127.0.1/tcp/1", [false, true, true]),
             ("/ip4/224.0.0.1/tcp/1", [false; 3]),
             ("/ip6/fd00::1/tcp/1", [false, true, true]),
+            ("/ip6/fec0::1/tcp/1", [false, true, true]),
+            ("/ip6/64:ff9b:1::a00:1/tcp/1", [false, true, true]),
+            ("/ip4/240.0.0.1/tcp/1", [false, true, true]),
             ("/ip4/127.0.0.1/tcp/1", [false, false, true]),
             ("/ip6/::1/tcp/1", [false, false, true]),
             ("/ip6/::ffff:198.51.100.1/tcp/1", [true, true, true]),

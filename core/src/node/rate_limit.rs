@@ -88,14 +88,15 @@ impl RateLimiter {
         Self { limits, overall: TokenBucket::new(limits.overall), tables, latest: Instant::EPOCH }
     }
 
-    /// Takes tokens for `ip` if both limits allow it.
-    pub(super) fn check(&mut self, now: Instant, ip: IpAddr) -> Result<(), Limited> {
+    /// Takes tokens for `ip` if both limits allow it. Without an IP, only the overall limit applies.
+    pub(super) fn check(&mut self, now: Instant, ip: impl Into<Option<IpAddr>>) -> Result<(), Limited> {
         self.latest = self.latest.max(now);
         let now = self.latest;
         for table in &mut self.tables {
             table.drop_full(now, DROPPED_EACH_CHECK);
         }
-        let Some((prefix, table)) = bucket_of(&mut self.tables, ip, self.limits.max_prefixes) else {
+        let bucket = ip.into().and_then(|ip| bucket_of(&mut self.tables, ip, self.limits.max_prefixes));
+        let Some((prefix, table)) = bucket else {
             return if self.overall.try_take(now) { Ok(()) } else { Err(Limited::Overall) };
         };
         let before = table.full_at.get(&prefix).copied();

@@ -13,7 +13,8 @@ use crate::Multiaddr;
 pub enum Scope {
     /// Loopback addresses.
     Machine,
-    /// Private and link-local addresses, and those of carrier-grade NAT (100.64.0.0/10).
+    /// Private, site-local and link-local addresses, those of carrier-grade NAT (100.64.0.0/10) and of local NAT64
+    /// (64:ff9b:1::/48), and 240.0.0.0/4, which clouds use as a private range.
     Network,
     /// The internet.
     Global,
@@ -26,8 +27,12 @@ impl Scope {
         let ip = addr.socket_addr()?.ip().to_canonical();
         let is_private = match ip {
             IpAddr::V4(ip) if ip.is_broadcast() => return None,
-            IpAddr::V4(ip) => ip.is_private() || ip.is_link_local() || matches!(ip.octets(), [100, 64..128, ..]),
-            IpAddr::V6(ip) => ip.is_unique_local() || ip.is_unicast_link_local(),
+            IpAddr::V4(ip) => {
+                ip.is_private() || ip.is_link_local() || matches!(ip.octets(), [100, 64..128, ..] | [240..=255, ..])
+            }
+            IpAddr::V6(ip) => {
+                ip.is_unique_local() || matches!(ip.segments(), [0xfe80..0xff00, ..] | [0x64, 0xff9b, 1, ..])
+            }
         };
         match () {
             () if ip.is_unspecified() || ip.is_multicast() => None,

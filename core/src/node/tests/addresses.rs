@@ -6,7 +6,7 @@ use super::driver::{Driver, addr, ordered, peer};
 use crate::{
     Instant, Multiaddr, PeerId, Seed,
     node::{
-        Book, BookError, BookLimits, Config, DialError, Event, Intent, Node, Provenance, Snapshot, WallTime,
+        Book, BookError, BookLimits, Config, DialError, Endpoints, Event, Intent, Node, Provenance, Snapshot, WallTime,
         alternate_families,
     },
 };
@@ -159,4 +159,20 @@ fn a_third_party_cannot_add_an_address_of_narrower_scope_than_its_own() {
         assert_eq!(known(&driver, &subject), addrs[dropped..]);
     }
     assert!(driver.dials.is_empty());
+}
+
+#[test]
+fn a_peer_at_an_address_of_unknown_scope_counts_as_public() {
+    let addrs: [Multiaddr; 3] =
+        ["127.0.0.1", "10.0.0.9", "198.51.100.1"].map(|ip| format!("/ip4/{ip}/tcp/1").parse().unwrap());
+    for remote in ["/ip4/203.0.113.1/tcp/1/ws", "/dns4/example.org/tcp/1", "/ip4/0.0.0.0/tcp/0", "/memory/1"] {
+        let (mut driver, source) = (Driver::new(Config::default()), ordered().0);
+        let endpoints = Endpoints { local: addr(200), remote: remote.parse().unwrap() };
+        let id = driver.call(|node, now| node.handle_incoming(now, endpoints)).unwrap().id().unwrap();
+        driver.open(id, source);
+        for addr in &addrs {
+            driver.call(|node, now| node.add_addr_from(now, &source, peer(4), addr));
+        }
+        assert_eq!(known(&driver, &peer(4)), addrs[2..], "{remote}");
+    }
 }

@@ -7,7 +7,7 @@ use super::driver::{Driver, addr, endpoints, ordered, peer};
 use crate::{
     connection::{CloseReason, DenyReason},
     link::{ConnectionMessage, NodeMessage},
-    node::{Config, DialError, Event, Intent, MAX_EVENTS, PeerState, Provenance},
+    node::{Config, DialError, Endpoints, Event, Intent, MAX_EVENTS, PeerState, Provenance, Rate},
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -311,4 +311,19 @@ fn shutting_down_drains_what_there_is_and_refuses_the_rest() {
     driver.close(arriving, CloseReason::Local);
     assert!(driver.node.is_idle());
     assert_eq!(driver.node.poll_timeout(), None);
+}
+
+#[test]
+fn the_overall_rates_apply_to_an_address_without_an_ip() {
+    let mut config = Config::default();
+    config.connect_rates.overall = Rate { burst: 2, interval: SECOND };
+    config.handshake_rates.overall = Rate { burst: 1, interval: SECOND };
+    let mut driver = Driver::new(config);
+    let endpoints = Endpoints { local: addr(200), remote: "/memory/1".parse().unwrap() };
+    let mut accept = || driver.call(|node, now| node.handle_incoming(now, endpoints.clone()));
+    let [first, second] = [accept(), accept()].map(|link| link.unwrap().id().unwrap());
+    assert_eq!(accept().unwrap_err(), DenyReason::RateLimited);
+    driver.open(first, peer(10));
+    driver.secure(second, peer(11));
+    assert_eq!(driver.take(second), Some(ConnectionMessage::Admission(Err(DenyReason::RateLimited))));
 }

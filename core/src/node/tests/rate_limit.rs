@@ -100,7 +100,7 @@ fn regression_a_flood_from_many_addresses_does_not_grow_the_table() {
 #[test]
 fn past_a_full_table_addresses_share_the_bucket_of_a_coarser_network() {
     let mut limiter = RateLimiter::new(limits(1));
-    let check = |limiter: &mut RateLimiter, ip: &str| limiter.check(at(0), ip.parse().unwrap());
+    let check = |limiter: &mut RateLimiter, ip: &str| limiter.check(at(0), ip.parse::<IpAddr>().unwrap());
     assert_eq!(check(&mut limiter, "10.0.0.1"), Ok(()), "takes the one /32");
     assert_eq!(check(&mut limiter, "10.0.0.2"), Ok(()), "takes the one /24");
     assert_eq!(check(&mut limiter, "10.0.0.3"), Ok(()));
@@ -118,7 +118,7 @@ fn past_a_full_table_addresses_share_the_bucket_of_a_coarser_network() {
 #[test]
 fn ipv6_is_coarsened_to_48_and_32_bits() {
     let mut limiter = RateLimiter::new(limits(1));
-    let check = |limiter: &mut RateLimiter, ip: &str| limiter.check(at(0), ip.parse().unwrap());
+    let check = |limiter: &mut RateLimiter, ip: &str| limiter.check(at(0), ip.parse::<IpAddr>().unwrap());
     for ip in ["2001:db8:1:1::1", "2001:db8:1:2::1", "2001:db8:1:3::1"] {
         assert_eq!(check(&mut limiter, ip), Ok(()));
     }
