@@ -264,7 +264,7 @@ pub enum DialError {
     /// The peer is banned or not on the allow-list.
     #[error("the peer is banned; lift the ban first")]
     Banned,
-    /// No address of the peer is known outside banned networks.
+    /// The peer is neither connected nor being dialed, and no address of it is known outside banned networks.
     #[error("the peer has no known address outside banned networks; add one")]
     NoAddresses,
     /// The peer is already connected.

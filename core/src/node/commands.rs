@@ -2,7 +2,7 @@
 
 use super::{
     Backoff, BookError, DialError, DialId, Intent, InvalidValues, Node, Peer, Provenance,
-    transition::{Input, Refusal},
+    transition::{DialState, Input, Presence, Refusal},
 };
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet,
@@ -124,7 +124,9 @@ impl Node {
     pub fn connect(&mut self, now: Instant, id: PeerId) -> Result<DialId, DialError> {
         self.advance(now);
         self.check(id)?;
-        if self.book.dial_addrs(&id).all(|addr| self.is_banned_addr(addr)) {
+        let is_dialing = self.peers.get(&id).is_some_and(|peer| peer.dial_state == DialState::Dialing);
+        let needs_dial = !is_dialing && self.presence(&id) != Presence::Present;
+        if needs_dial && self.book.dial_addrs(&id).all(|addr| self.is_banned_addr(addr)) {
             return Err(DialError::NoAddresses);
         }
         let _ = self.peer_entry(id);

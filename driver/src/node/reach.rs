@@ -150,7 +150,10 @@ impl Node {
         }
         let added = self.shared.try_update_and_wake(|state, now| {
             if state.core.book().intent(&peer).is_none() {
-                return state.core.add_peer(now, peer, std::slice::from_ref(addr), Intent::Dormant);
+                return match state.core.add_peer(now, peer, std::slice::from_ref(addr), Intent::Dormant) {
+                    Err(DialError::Full) if state.core.connection_to(&peer).is_some() => Ok(()),
+                    added => added,
+                };
             }
             // If there is no room for the address, the known ones are tried.
             let _ = state.core.add_addr(now, peer, addr, Provenance::Manual);
@@ -275,6 +278,8 @@ impl<'a> Reaching<'a> {
             let outcome = match state.core.connect(now, peer) {
                 Ok(dial) => Ok(Some(dial)),
                 Err(DialError::AlreadyConnected) => Ok(None),
+                // The peer has dialed, and its connection is about to open.
+                Err(DialError::NoAddresses) if state.core.state(&peer) == PeerState::Connecting => Ok(None),
                 Err(error) => Err(ReachError::Refused { peer, error }),
             };
             if outcome.is_err() {

@@ -321,6 +321,19 @@ fn the_same_wish_twice_is_one_effort() {
 }
 
 #[test]
+fn a_peer_that_is_connected_or_being_dialed_needs_no_address() {
+    let (mut driver, other) = known(Intent::Dormant, &[1]);
+    let dial = driver.call(|node, now| node.connect(now, other)).unwrap();
+    let network = crate::node::BanSubject::Prefix("10.0.0.1/32".parse().unwrap());
+    driver.call(|node, now| node.ban(now, network, None)).unwrap();
+    assert_eq!(driver.call(|node, now| node.connect(now, other)), Ok(dial));
+
+    let id = driver.incoming(2);
+    driver.open(id, peer(9));
+    assert_eq!(driver.call(|node, now| node.connect(now, peer(9))), Err(DialError::AlreadyConnected));
+}
+
+#[test]
 fn wishes_that_cannot_be_granted_are_typed_errors() {
     let mut driver = Driver::new(Config::default());
     let (other, local) = ordered();

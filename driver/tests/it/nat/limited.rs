@@ -74,6 +74,20 @@ fn an_application_that_allows_it_uses_the_circuit_until_the_relay_cuts_it() {
 }
 
 #[test]
+fn a_listener_that_knows_no_address_of_its_peer_waits_for_the_punch() {
+    Internet::run(async |internet| {
+        let [_relay, alice, bob] = hosts(internet, HOME, false).await;
+        let (mut events, circuit) = (bob.path_events(), bob.circuit().await);
+        let listening = async {
+            assert!(matches!(events.next().await, Some(Event::PathChanged { path: Path::Relayed(_), .. })));
+            bob.connect(alice.peer_id()).await
+        };
+        let (far, near) = join(listening, alice.connect_to(&circuit)).await;
+        assert_eq!([far, near].map(|connection| connection.unwrap().path()), [Path::Direct; 2]);
+    });
+}
+
+#[test]
 fn streams_and_messages_wait_for_the_punch() {
     Internet::run(async |internet| {
         let [_relay, alice, bob] = hosts(internet, HOME, false).await;

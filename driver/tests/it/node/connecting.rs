@@ -107,6 +107,24 @@ fn what_cannot_be_dialed_is_refused_with_the_reason() {
 }
 
 #[test]
+fn a_connected_peer_is_reached_although_the_book_has_no_room_for_it() {
+    let mut config = Config::default();
+    config.book.max_peers = 1;
+    let nodes = Nodes::with(calm(), 3, |_, builder| builder.config(config.clone()));
+    let (alice, bob) = (&nodes.nodes[0], &nodes.nodes[1]);
+    nodes.run(async {
+        bob.add_peer(nodes.peer(2), &[], Intent::Dormant).unwrap();
+        bob.protect(nodes.peer(2), true).unwrap();
+        alice.connect_to(&bob.listen(&nodes.addr(1)).await.unwrap()).await.unwrap();
+        nodes.sleep(Duration::from_secs(1)).await;
+        assert_eq!(bob.known_peers(), [nodes.peer(2)]);
+        bob.connect(alice.peer_id()).await.unwrap();
+        bob.connect_to(&nodes.addr(0).with_peer(alice.peer_id()).unwrap()).await.unwrap();
+    });
+    nodes.end();
+}
+
+#[test]
 fn a_protocol_is_served_as_long_as_somebody_accepts_it() {
     let nodes = Nodes::new(calm(), 2);
     let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());

@@ -229,7 +229,8 @@ impl Reference {
     }
 
     fn try_connect(&mut self, peer: usize) -> Result<(), DialError> {
-        if !self.peers[peer].has_addrs || addrs(peer).iter().all(|addr| self.is_banned_addr(*addr)) {
+        let has_addr = self.peers[peer].has_addrs && addrs(peer).iter().any(|addr| !self.is_banned_addr(*addr));
+        if !has_addr && !self.is_present(peer) && !matches!(self.peers[peer].dial_state, DialState::Dialing(_)) {
             return Err(DialError::NoAddresses);
         }
         self.remember(peer);
