@@ -56,19 +56,17 @@ pub struct Link {
     pub(crate) expected: ExpectedPeer,
     pub(crate) seed: Seed,
     pub(crate) id: Option<ConnectionId>,
-    /// Whether the dialer holds its last handshake message back until its node has admitted the peer.
-    pub(crate) is_tentative: bool,
 }
 
 impl Link {
     /// Creates the link of a dialer. Name the peer, or opt out with [`ExpectedPeer::Any`].
     pub fn dialer(expected: ExpectedPeer, seed: Seed) -> Self {
-        Self { role: Role::Dialer, expected, seed, id: None, is_tentative: false }
+        Self { role: Role::Dialer, expected, seed, id: None }
     }
 
     /// Creates the link of a listener, which learns the peer's identity from the handshake.
     pub fn listener(seed: Seed) -> Self {
-        Self { role: Role::Listener, expected: ExpectedPeer::Any, seed, id: None, is_tentative: false }
+        Self { role: Role::Listener, expected: ExpectedPeer::Any, seed, id: None }
     }
 
     /// Assigns the connection to a node, which decides on admission and receives its reports.

@@ -160,7 +160,7 @@ impl TimerKey for Timer {
 impl Connection {
     /// Creates a connection over a transport that was established at `now`.
     pub fn new(link: Link, config: Arc<Config>, credentials: Arc<Credentials>, now: Instant) -> Self {
-        let Link { role, expected, mut seed, id, is_tentative } = link;
+        let Link { role, expected, mut seed, id } = link;
         let mut clear_output = Vec::new();
         let local = Local { role, config: &config, credentials: &credentials };
         let (negotiation, prepared) = Prepared::new(local, expected, seed.child("noise handshake"), &mut clear_output);
@@ -189,7 +189,7 @@ impl Connection {
             blocked_at: None,
             discarded: 0,
             counters: Counters::default(),
-            reporting: id.map(|_| Box::new(Reporting::new(is_tentative))),
+            reporting: id.map(|_| Box::default()),
         }
     }
 

@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 
 use super::{Connection, phase::Phase};
 use crate::{
-    Instant,
+    Instant, Role,
     link::{ConnectionMessage, NodeMessage, Query, Report, ToConnection, ToNode},
 };
 
@@ -28,22 +28,16 @@ pub(super) struct Reporting {
     frames_before: Option<u64>,
     /// The last probe that was answered.
     probe: u32,
-    is_tentative: bool,
-}
-
-impl Reporting {
-    pub(super) fn new(is_tentative: bool) -> Self {
-        Self { is_tentative, ..Self::default() }
-    }
 }
 
 impl Connection {
-    /// Whether the last handshake message waits for admission. A listener that received it would open the connection,
-    /// and might drop an older one in its favour.
+    /// Whether a dialer's last handshake message waits for its node's verdict. A listener that received it would open
+    /// the connection, and might drop an older one in its favour.
     #[inline]
     pub(super) fn is_holding_back(&self) -> bool {
         matches!(&self.phase, Phase::Secured(upgrade) if !upgrade.admitted)
-            && self.reporting.as_ref().is_some_and(|reporting| reporting.is_tentative)
+            && self.role == Role::Dialer
+            && self.reporting.is_some()
     }
 
     /// Handles a message from the connection's node. Does nothing if there is no node.

@@ -1,6 +1,6 @@
 //! Admission of transports by their address, and of peers once they are authenticated.
 
-use alloc::boxed::Box;
+use alloc::{boxed::Box, vec::Vec};
 
 use super::{
     Endpoints, Event, LimitName, Node, Prefix,
@@ -111,6 +111,11 @@ impl Node {
             self.close_connection(id, codes::connection::PROTOCOL_ERROR);
             return self.settle_peer(expected);
         }
+        // If the earlier connection fails before it opens, this one is needed after all.
+        if self.earlier_dial(entry).is_some_and(|earlier| earlier.phase == Phase::Admitted) {
+            self.connections.entry(id).and_modify(|entry| entry.is_deferred = true);
+            return;
+        }
         let verdict = self.admit_peer(id, peer);
         let Some(entry) = self.connections.get_mut(&id) else { return };
         entry.is_admitted = verdict.is_ok();
@@ -123,7 +128,7 @@ impl Node {
         match verdict {
             Ok(()) if was_expected => {}
             Ok(()) => self.peer_entry(peer).connections.push(id),
-            // The dial of an address has found a peer that is already connected.
+            // A dial has found a peer that is already connected.
             Err(DenyReason::Duplicate) => {
                 self.counters.refused.count(DenyReason::Duplicate);
                 if let Some(attempt) = self.connections.get_mut(&id).and_then(|entry| entry.attempt.take()) {
@@ -142,7 +147,8 @@ impl Node {
     fn admit_peer(&mut self, id: ConnectionId, peer: PeerId) -> Result<(), DenyReason> {
         let entry = self.connection(&id).ok_or(DenyReason::Limit)?;
         let (role, is_reserved) = (entry.role, entry.is_reserved);
-        let is_tentative = role == Role::Dialer && entry.peer.is_none();
+        let is_addr_dial = role == Role::Dialer && entry.peer.is_none();
+        let is_second_dial = self.earlier_dial(entry).is_some();
         if self.is_banned_addr(&entry.endpoints.remote) {
             return Err(DenyReason::Banned);
         }
@@ -164,8 +170,9 @@ impl Node {
             Err(DenyReason::Banned)
         } else if known.is_some_and(|peer| peer.dial_state == DialState::Cooldown) {
             Err(DenyReason::Cooldown)
-        } else if is_tentative
-            && known.is_some_and(|peer| peer.connections.iter().any(|other| self.makes_needless(other, id)))
+        } else if is_second_dial
+            || (is_addr_dial
+                && known.is_some_and(|peer| peer.connections.iter().any(|other| self.makes_needless(other, id))))
         {
             Err(DenyReason::Duplicate)
         } else if others >= self.config.max_per_peer {
@@ -176,6 +183,25 @@ impl Node {
         } else {
             Ok(())
         }
+    }
+
+    /// For a connection dialed to a peer, returns another dialed one on the same kind of path that was admitted and
+    /// stays.
+    ///
+    /// Only one of the two may open. Each end prefers the newest of them, but they can open in different orders.
+    fn earlier_dial(&self, new: &Entry) -> Option<&Entry> {
+        let peer = self.peers.get(&new.peer.filter(|_| new.role == Role::Dialer)?)?;
+        let kind = |entry: &Entry| (entry.role, entry.is_relayed, entry.is_restricted);
+        let mut others = peer.connections.iter().filter_map(|id| self.connection(id));
+        others.find(|other| other.is_admitted && !other.is_leaving() && kind(other) == kind(new))
+    }
+
+    /// Decides again on the connections whose admission has waited for an [earlier dial](Self::earlier_dial).
+    pub(super) fn resume_deferred(&mut self, peer: PeerId) {
+        let ids = self.peers.get(&peer).into_iter().flat_map(|peer| &peer.connections).copied();
+        let take = |id: &_| self.connections.get_mut(id).is_some_and(|entry| core::mem::take(&mut entry.is_deferred));
+        let deferred: Vec<ConnectionId> = ids.filter(take).collect();
+        deferred.into_iter().for_each(|id| self.secured(id, peer));
     }
 
     /// Whether `other` stays, and has a path that is at least as good as that of `new`.

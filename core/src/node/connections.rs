@@ -33,6 +33,8 @@ pub(super) struct Entry {
     pub(super) is_evicted: bool,
     /// Whether it counts for [`Config::max_per_peer`](super::Config::max_per_peer), until it has closed.
     pub(super) is_admitted: bool,
+    /// Whether its admission waits until another dialed connection has opened or closed.
+    pub(super) is_deferred: bool,
     pub(super) phase: Phase,
     pub(super) outbox: Mailbox<ToConnection>,
     /// Its last report. Boxed, as many connections are never asked for one.
@@ -73,6 +75,7 @@ impl Entry {
             is_reserved: false,
             is_evicted: false,
             is_admitted: false,
+            is_deferred: false,
             phase: Phase::Upgrading,
             outbox: Mailbox::default(),
             report: None,
@@ -186,6 +189,7 @@ impl Node {
         }
         let _ = self.step(peer, Input::Opened);
         self.start_queued_dials();
+        self.resume_deferred(peer);
         self.settle_duplicates(peer);
         self.settle_peer(peer);
         self.trim_opened(id);
@@ -264,6 +268,7 @@ impl Node {
         if entry.since().is_some() {
             self.lost(peer, &entry, loss);
         }
+        self.resume_deferred(peer);
         self.settle_duplicates(peer);
         self.settle_peer(peer);
     }

@@ -86,8 +86,7 @@ impl Node {
             self.peer_entry(peer).connections.push(connection);
             self.settle_peer(peer);
         }
-        let link = Link::dialer(expected.map_or(ExpectedPeer::Any, ExpectedPeer::Exactly), seed).of_node(connection);
-        Some(Link { is_tentative: owner.is_none(), ..link })
+        Some(Link::dialer(expected.map_or(ExpectedPeer::Any, ExpectedPeer::Exactly), seed).of_node(connection))
     }
 
     /// Handles a failed attempt: its name could not be resolved, or no connection was established.

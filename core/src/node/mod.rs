@@ -181,6 +181,9 @@ pub enum PeerState {
 /// closes the duplicate only if no decision arrives within [`Config::settle_timeout`]. A duplicate is always drained,
 /// never aborted.
 ///
+/// Of several connections that this node dials at once, only the first opens. The others end before the last message of
+/// their handshake, so the peer never has to choose among them.
+///
 /// A direct connection replaces a relayed one without a decision: each end retires the circuit once the direct
 /// connection is ready and has answered a ping.
 #[derive(Debug)]

@@ -6,7 +6,7 @@ use std::{boxed::Box, collections::VecDeque, vec, vec::Vec};
 use super::driver::{Driver, addr, endpoints, ordered};
 use crate::{
     ConnectionId, PeerId,
-    connection::CloseReason,
+    connection::{CloseReason, DenyReason},
     link::{ConnectionMessage, Mailbox, NodeMessage, Query, Report, ToConnection, ToNode},
     node::{Config, Event, Intent, PeerState},
 };
@@ -303,6 +303,31 @@ fn a_second_connection_from_the_same_side_replaces_the_first_at_once() {
     assert_eq!(driver.take(old), Some(ConnectionMessage::Retire { code: 0x1004 }));
     assert_eq!(driver.take(new), None);
     assert_eq!(driver.node.state(&small), PeerState::Established);
+}
+
+#[test]
+fn a_second_dialed_connection_is_admitted_only_if_the_first_does_not_open() {
+    for opens in [true, false] {
+        let (mut driver, other) = (Driver::new(Config::default()), ordered().0);
+        driver.call(|node, now| node.add_peer(now, other, &[addr(1), addr(2)], Intent::Persistent)).unwrap();
+        let [first, second] = [(); 2].map(|()| {
+            let link = driver.dialed(driver.only_dial()).unwrap();
+            driver.wait(Config::default().dial_stagger);
+            link.id().unwrap()
+        });
+        driver.secure(first, other);
+        driver.secure(second, other);
+        assert_eq!((driver.take(first), driver.take(second)), (Some(ConnectionMessage::Admission(Ok(()))), None));
+        let verdict = if opens {
+            driver.tell(first, NodeMessage::Opened { is_ready: true });
+            Err(DenyReason::Duplicate)
+        } else {
+            driver.close(first, CloseReason::Io);
+            Ok(())
+        };
+        assert_eq!(driver.take(second), Some(ConnectionMessage::Admission(verdict)));
+        assert!(!driver.events.iter().any(|event| matches!(event, Event::DialFailed { .. })));
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Both ends dial at once, and the connection that is too much carries a stream.
+//! Several dials between two nodes at once, and the connection that is too much.
 
 use std::time::Duration;
 
@@ -7,9 +7,10 @@ use septa_driver::{
     Stream,
     node::{Intent, PeerState},
 };
+use septa_sim::LinkOptions;
 
 use super::Nodes;
-use crate::world::{ECHO, conditions};
+use crate::world::{Conditions, ECHO, calm, conditions};
 
 async fn exchange(stream: &mut Stream) {
     stream.write_all(b"still here").await.unwrap();
@@ -49,4 +50,32 @@ fn a_stream_lives_on_the_surplus_connection_while_it_moves_and_holds_it_no_longe
         nodes.end();
     }
     assert!(kept > 0, "there never was a surplus connection");
+}
+
+/// With jitter, handshakes end in different orders at the two ends, which then disagree on which is the newest.
+#[test]
+fn both_ends_use_the_same_connection_if_one_dials_the_peer_and_its_address_at_once() {
+    let delay = Duration::from_millis(10);
+    let link = LinkOptions { latency: delay, jitter: delay, ..LinkOptions::default() };
+    for seed in 0..24 {
+        let nodes = Nodes::new(Conditions { seed, link, ..calm() }, 2);
+        // The larger ID decides, so both take turns as the dialer.
+        let (near, far) = (seed as usize % 2, 1 - seed as usize % 2);
+        let (dialer, listener, addr) = (&nodes.nodes[near], &nodes.nodes[far], nodes.addr(far as u32));
+        nodes.run(async {
+            listener.listen(&addr).await.unwrap();
+            dialer.add_peer(listener.peer_id(), std::slice::from_ref(&addr), Intent::Dormant).unwrap();
+            let (dialed, connected) = join(dialer.dial_addr(&addr), dialer.connect(listener.peer_id())).await;
+            assert_eq!(dialed.unwrap().reached, [listener.peer_id()]);
+            let binding = connected.unwrap().channel_binding();
+            for pause in [20 * delay, Duration::from_secs(30)] {
+                nodes.sleep(pause).await;
+                for (node, other) in [(dialer, listener), (listener, dialer)] {
+                    let used = node.connection(&other.peer_id()).map(|connection| connection.channel_binding());
+                    assert_eq!(used, Some(binding), "seed {seed}");
+                }
+            }
+        });
+        nodes.end();
+    }
 }

@@ -17,6 +17,8 @@ pub(in super::super) struct Connection {
     pub(in super::super) is_secured: bool,
     /// It was let in, and so may open.
     pub(in super::super) is_admitted: bool,
+    /// Its verdict waits until another dialed connection has opened or closed.
+    is_deferred: bool,
     pub(super) attempt: Option<usize>,
     pub(super) remote: Addr,
     /// The last part of the address it comes from.
@@ -230,6 +232,10 @@ impl Reference {
         if connection.role == Role::Dialer && connection.peer != Some(peer) {
             return self.close(number);
         }
+        if self.earlier_dial(number, peer) == Some(Phase::Admitted) {
+            self.connections.get_mut(&number).unwrap().is_deferred = true;
+            return;
+        }
         let verdict = self.admit_peer(number, peer);
         if verdict.is_ok() {
             self.remember(peer);
@@ -239,8 +245,24 @@ impl Reference {
         connection.phase = if verdict.is_ok() { Phase::Admitted } else { Phase::Leaving { since: None } };
         connection.is_admitted = verdict.is_ok();
         connection.is_counted |= verdict.is_ok();
-        if let Err(reason) = verdict {
+        if let Some(reason) = verdict.err().filter(|reason| *reason != DenyReason::Duplicate) {
             self.told.push(Told::Denied { peer: Some(peer), reason: format!("{reason:?}") });
+        }
+    }
+
+    /// For a dialed connection, the phase of another dialed one that was admitted and stays.
+    fn earlier_dial(&self, number: usize, peer: usize) -> Option<Phase> {
+        let phases = self.of_peer(peer).filter(|other| other.role == Role::Dialer).map(|other| other.phase);
+        let mut phases = phases.filter(|_| self.connections[&number].role == Role::Dialer);
+        phases.find(|phase| matches!(phase, Phase::Admitted | Phase::Open { .. }))
+    }
+
+    fn resume_deferred(&mut self, peer: usize) {
+        for number in Vec::from_iter(self.connections.keys().copied()) {
+            let connection = self.connections.get_mut(&number).unwrap();
+            if connection.peer == Some(peer) && core::mem::take(&mut connection.is_deferred) {
+                self.secured(number, peer);
+            }
         }
     }
 
@@ -256,6 +278,8 @@ impl Reference {
             Err(DenyReason::Banned)
         } else if matches!(self.peers[peer].dial_state, DialState::Cooldown(_)) {
             Err(DenyReason::Cooldown)
+        } else if self.earlier_dial(number, peer).is_some() {
+            Err(DenyReason::Duplicate)
         } else if self.of_peer(peer).filter(admitted).count() >= self.config.max_per_peer
             || (self.connections[&number].is_reserved
                 && !self.make_room_for(peer, self.connections[&number].role == Role::Listener))
@@ -289,6 +313,7 @@ impl Reference {
             DialState::Cooldown(_) => self.drain(peer),
         }
         self.start_queued_dials();
+        self.resume_deferred(peer);
         self.settle(peer);
         self.trim();
     }
@@ -323,6 +348,7 @@ impl Reference {
         if let Some(since) = connection.since() {
             self.lost(peer, since, connection.is_open(), reason);
         }
+        self.resume_deferred(peer);
         self.settle(peer);
     }
 
@@ -536,6 +562,7 @@ fn new(role: Role, host: u8) -> Connection {
         is_counted: false,
         is_secured: false,
         is_admitted: false,
+        is_deferred: false,
         attempt: None,
         remote: network_of(host),
         host,
