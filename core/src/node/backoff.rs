@@ -6,8 +6,9 @@ use super::InvalidValues;
 
 /// The delays between failed dials of a peer.
 ///
-/// Delays double from `initial` up to `max`. Jitter keeps peers that lost the same listener from all reconnecting at
-/// once. Durations are rounded down to whole nanoseconds and limited to 584 years.
+/// Delays double from `initial` up to `max`, once for each delay that has run out. Jitter keeps peers that lost the
+/// same listener from all reconnecting at once. Durations are rounded down to whole nanoseconds and limited to 584
+/// years.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Backoff {
     /// Delay after the first failure, before jitter. A lower value reconnects sooner but dials more often. Default: 1

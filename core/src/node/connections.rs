@@ -213,8 +213,6 @@ impl Node {
             self.counters.refused.count(DenyReason::SelfDial);
         }
         self.pending_outboxes.remove(&id);
-        // A relay can cut a circuit at any time, so that is no denial by the peer.
-        let loss = if entry.is_relayed && loss == Loss::Denied { Loss::Failure } else { loss };
         if let Some(last) = &entry.report {
             self.counters.count_traffic(last);
         }

@@ -145,13 +145,6 @@ impl Dial {
         self.failed
     }
 
-    /// Whether the peer has denied at least one attempt, so that another one soon would be pointless.
-    pub(crate) fn was_denied(&self) -> bool {
-        // A relay can cut a circuit at any time, so that is no denial by the peer.
-        let mut direct = self.failed.iter().filter(|failed| !failed.addr.is_circuit());
-        direct.any(|failed| matches!(&failed.why, DialFailure::Closed(reason) if reason.is_denial()))
-    }
-
     /// Whether no address is queued and none is being tried.
     pub(crate) fn has_failed(&self) -> bool {
         self.race.has_failed()

@@ -8,15 +8,12 @@ pub(super) enum Loss {
     /// One end closed a healthy connection without errors or unfinished work. Peers do this to idle or surplus
     /// connections.
     Graceful,
-    /// The listener refused this node. The denial usually arrives after the connection has opened at this end.
-    Denied,
     Failure,
 }
 
 impl Loss {
     pub(super) fn of(reason: &CloseReason) -> Self {
         match reason {
-            _ if reason.is_denial() => Self::Denied,
             CloseReason::Local | CloseReason::Eof => Self::Graceful,
             CloseReason::Remote { code } if !is_complaint(*code) => Self::Graceful,
             _ => Self::Failure,

@@ -457,7 +457,7 @@ impl Node {
         let now = self.now;
         let Some(peer) = self.peers.get_mut(&id) else { return };
         if peer.until.is_some_and(|until| until <= now) {
-            peer.until = None;
+            (peer.until, peer.waits) = (None, peer.waits.saturating_add(1));
             let _ = self.step(id, Input::TimerExpired);
         }
         self.expire_dial(Target::Peer(id));

@@ -16,8 +16,8 @@ pub(crate) struct Peer {
     pub(crate) until: Option<Instant>,
     /// Number of consecutive failures, counting failed dials and short-lived connections.
     pub(crate) failures: u32,
-    /// Whether the peer denied the last dial, in which case the next delay is the maximum.
-    pub(crate) was_denied: bool,
+    /// Number of backoffs and cooldowns that ran out since `failures` was reset. The delay doubles at most this often.
+    pub(crate) waits: u8,
     /// Whether the loss of the last usable connection was handled. Connections that finish draining later are not a
     /// second loss.
     pub(crate) is_lost: bool,
@@ -47,7 +47,7 @@ impl Peer {
             dial: None,
             until: None,
             failures: 0,
-            was_denied: false,
+            waits: 0,
             is_lost: false,
             is_retry_cancelled: false,
             is_relayed: false,

@@ -3,6 +3,8 @@
 //! A failure is a [dial](super::dial) that ran out of addresses, a failed application handshake, or the loss of the
 //! last connection. The node gives up on a transient peer after [`Config::transient_attempts`] consecutive failures,
 //! which makes the peer dormant. It never gives up on a persistent peer.
+//!
+//! A denial is a failure like any other: a reset right after the handshake looks the same, and most causes pass.
 
 use core::time::Duration;
 
@@ -34,8 +36,6 @@ impl Node {
         self.leave_queue(Target::Peer(id));
         let Some(peer) = self.peers.get_mut(&id) else { return };
         let Some(dial) = peer.dial.take() else { return };
-        // An early redial would be denied again.
-        peer.was_denied = dial.was_denied();
         peer.failures = peer.failures.saturating_add(1);
         let _ = self.step(id, Input::DialFailed);
         self.give_up_if_exhausted(id);
@@ -69,13 +69,12 @@ impl Node {
         // forever.
         let is_excused = loss == Loss::Graceful && peer.intent != Intent::Transient;
         if uptime >= backoff.reset_after || (is_last && is_excused) {
-            peer.failures = 0;
+            (peer.failures, peer.waits) = (0, 0);
         }
         if is_last {
             peer.is_lost = true;
             if peer.dial_state == DialState::Idle {
                 peer.failures = peer.failures.saturating_add(u32::from(!is_excused));
-                peer.was_denied = loss == Loss::Denied;
             }
             let _ = self.step(id, Input::Lost);
             self.give_up_if_exhausted(id);
@@ -87,8 +86,9 @@ impl Node {
         let random = self.random.next_u64();
         let Some(peer) = self.peers.get_mut(&id) else { return };
         let backoff = self.book.backoff(&id).unwrap_or(&self.config.backoff);
-        // The current failure has already been counted.
-        let earlier = if core::mem::take(&mut peer.was_denied) { u32::MAX } else { peer.failures.saturating_sub(1) };
+        // The current failure has already been counted. Dials on demand and inbound connections can fail many times a
+        // second, which does not show that the peer will stay away for long.
+        let earlier = peer.failures.saturating_sub(1).min(peer.waits.into());
         let delay = backoff.delay(earlier, random);
         let until = self.now.saturating_add(delay);
         peer.until = Some(until);

@@ -50,6 +50,8 @@ fn a_new_address_ends_the_wait_for_the_next_attempt_and_an_old_one_does_not() {
     let (mut driver, other) = known(Intent::Persistent, &[1]);
     let attempt = driver.only_dial();
     driver.fail(attempt);
+    driver.sleep();
+    driver.fail(driver.only_dial());
     driver.call(|node, now| node.add_peer(now, other, &[addr(1)], Intent::Persistent)).unwrap();
     assert_eq!(driver.node.state(&other), PeerState::Backoff);
     driver.call(|node, now| node.add_peer(now, other, &[addr(1), addr(2)], Intent::Persistent)).unwrap();
@@ -199,28 +201,38 @@ fn a_denial_counts_once_and_not_when_a_later_connection_is_lost() {
     assert!(driver.sleep().unwrap() <= Duration::from_millis(1250));
 }
 
+/// A reset right after the handshake looks the same, and a listener that is full or restarts denies for a moment only.
 #[test]
-fn a_peer_that_denies_us_is_not_asked_again_soon() {
-    let (mut driver, other) = known(Intent::Persistent, &[1]);
-    let attempt = driver.only_dial();
-    let id = driver.dialed(attempt).unwrap().id().unwrap();
-    driver.close(id, CloseReason::DeniedByRemote);
-    assert_eq!(driver.node.state(&other), PeerState::Backoff);
-    assert!(driver.sleep().unwrap() >= Duration::from_secs(225));
-    // An ordinary failure afterwards takes the ordinary step.
-    let attempt = driver.only_dial();
-    driver.fail(attempt);
-    assert!(driver.sleep().unwrap() <= Duration::from_millis(2500));
+fn a_peer_that_denies_us_is_asked_again_soon_and_then_ever_more_rarely() {
+    for has_opened in [false, true] {
+        let (mut driver, other) = known(Intent::Persistent, &[1]);
+        let delays = [(); 10].map(|()| {
+            let id = driver.dialed(driver.only_dial()).unwrap().id().unwrap();
+            if has_opened {
+                driver.open(id, other);
+            }
+            driver.close(id, CloseReason::DeniedByRemote);
+            assert_eq!(driver.node.state(&other), PeerState::Backoff);
+            driver.sleep().unwrap()
+        });
+        assert!(delays[0] < 2 * SECOND && delays[..9].is_sorted() && delays[9] >= 225 * SECOND, "{delays:?}");
+    }
 }
 
 #[test]
-fn a_denial_that_comes_when_this_end_is_open_counts_as_well() {
+fn failures_that_cut_a_backoff_short_do_not_lengthen_it() {
     let (mut driver, other) = known(Intent::Persistent, &[1]);
-    let attempt = driver.only_dial();
-    let id = driver.dialed(attempt).unwrap().id().unwrap();
-    driver.open(id, other);
-    driver.close(id, CloseReason::DeniedByRemote);
-    assert!(driver.sleep().unwrap() >= Duration::from_secs(225));
+    driver.fail(driver.only_dial());
+    for _ in 0..10 {
+        driver.call(|node, now| node.connect(now, other)).unwrap();
+        driver.fail(driver.only_dial());
+        let inbound = driver.incoming(1);
+        driver.open(inbound, other);
+        driver.close(inbound, CloseReason::Io);
+    }
+    assert_eq!(driver.sleep().unwrap().as_secs(), 1);
+    driver.fail(driver.only_dial());
+    assert_eq!(driver.sleep().unwrap().as_secs(), 2);
 }
 
 #[test]

@@ -102,14 +102,14 @@ fn a_connection_is_admitted_and_opens_on_both_sides() {
 }
 
 #[test]
-fn a_peer_that_is_not_wanted_is_denied_before_a_stream_exists_and_does_not_come_back_soon() {
+fn a_peer_that_is_not_wanted_is_denied_before_a_stream_exists_and_backs_off() {
     let mut world = World::new(connection::Config::default(), |nodes| {
         nodes[1].call(|node, now| node.ban(now, peer(1).into(), None)).unwrap();
     });
     world.run(50);
     assert_eq!(world.states(), [PeerState::Backoff, PeerState::Disconnected]);
     assert_eq!(world.closed(0), [CloseReason::DeniedByRemote]);
-    assert!(world.nodes[0].sleep().unwrap() >= Duration::from_secs(225));
+    assert!(world.nodes[0].sleep().unwrap() >= Duration::from_millis(950));
 }
 
 #[test]

@@ -22,8 +22,10 @@ fn a_persistent_peer_whose_connection_is_cut_comes_back_and_no_event_is_lost() {
             let mut seen = states(&alice, bob.peer_id());
             alice.add_peer(bob.peer_id(), std::slice::from_ref(&addr), Intent::Persistent).unwrap();
             until(&mut seen, PeerState::Established).await;
-            // Sooner, and without a word from the listener, it would look like a denial.
-            nodes.sleep(Duration::from_secs(5)).await;
+            // Right after the handshake, a reset looks like a denial.
+            if conditions.seed % 2 == 1 {
+                nodes.sleep(Duration::from_secs(5)).await;
+            }
             let lost_at = nodes.simulation.now();
             nodes.simulation.reset_connections();
             let on_the_way = until(&mut seen, PeerState::Established).await;

@@ -6,7 +6,7 @@ use septa_driver::{
     Node,
     content::{Content, ContentError},
     dht::Dht,
-    node::{Backoff, Config, Intent},
+    node::Intent,
     registry::{FullName, Package, Registry, Release},
     runtime::Runtime,
 };
@@ -43,11 +43,8 @@ async fn live(team: &Team, place: usize, boot: Boot) -> Fallible {
     };
     team.set_awaited(place, Some("its start".to_owned()));
     until(&*boot.runtime, || (*lock(&team.phase) >= starts).then_some(())).await;
-    // A reset right after the handshake looks like a denial, and costs the longest backoff: by default 5 minutes.
-    let backoff = Backoff { max: Duration::from_secs(4), ..Backoff::default() };
-    let config = Config { backoff, ..Config::default() };
     let builder = Node::builder(team.identity(place)).connection_config(team.security.config());
-    let node = builder.config(config).build(boot.runtime.clone())?;
+    let node = builder.build(boot.runtime.clone())?;
     node.listen(&addr(place)).await?;
     let (dht, mut follower) = (Dht::join(&node, "team")?, None);
     if place != SERVER {

@@ -86,7 +86,8 @@ pub(super) struct Peer {
     intent: Option<Intent>,
     pub(super) dial_state: DialState,
     pub(super) failures: u32,
-    was_denied: bool,
+    /// Backoffs and cooldowns that ran out since the failures were last forgiven.
+    waits: u32,
     /// That its last good connection is gone was noted.
     is_lost: bool,
     /// No dial follows the cooldown.
@@ -155,7 +156,7 @@ impl Reference {
             intent: None,
             dial_state: DialState::Idle,
             failures: 0,
-            was_denied: false,
+            waits: 0,
             is_lost: false,
             is_called_off: false,
             settling: None,
@@ -387,6 +388,9 @@ impl Reference {
 
     fn expire(&mut self, peer: usize) {
         let now = self.now;
+        if let DialState::Waiting(Window { to: end, .. }) | DialState::Cooldown(end) = self.peers[peer].dial_state {
+            self.peers[peer].waits += u32::from(end <= now);
+        }
         match self.peers[peer].dial_state {
             DialState::Waiting(window) if window.to <= now && self.is_present(peer) => {
                 self.peers[peer].dial_state = DialState::Idle
@@ -458,7 +462,7 @@ impl Reference {
             let known = &mut self.peers[peer];
             if is_idle && known.intent != Some(Intent::Persistent) {
                 (known.intent, known.failures, known.settling) = (None, 0, None);
-                (known.was_denied, known.is_lost) = (false, false);
+                (known.waits, known.is_lost) = (0, false);
             }
         }
     }

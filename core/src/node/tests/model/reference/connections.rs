@@ -332,7 +332,7 @@ impl Reference {
         self.told.push(Told::Closed { connection: number, peer: connection.peer });
         let Some(peer) = connection.peer.filter(|peer| *peer != MYSELF) else { return };
         if let Some(attempt) = connection.attempt {
-            self.attempt_failed(peer, attempt, reason == Reason::Denied);
+            self.attempt_failed(peer, attempt);
         }
         let penalty = match reason {
             Reason::Flood => 50,
@@ -375,7 +375,7 @@ impl Reference {
         let is_last = !self.is_present(peer) && is_first;
         let is_excused = is_graceful && self.peers[peer].intent != Some(Intent::Transient);
         if has_lasted || (is_last && is_excused) {
-            self.peers[peer].failures = 0;
+            (self.peers[peer].failures, self.peers[peer].waits) = (0, 0);
         }
         if !is_last {
             return;
@@ -383,7 +383,6 @@ impl Reference {
         self.peers[peer].is_lost = true;
         if matches!(self.peers[peer].dial_state, DialState::Idle) {
             self.peers[peer].failures += u32::from(!is_excused);
-            self.peers[peer].was_denied = reason == Reason::Denied;
             if self.retries(peer) {
                 self.wait(peer);
             }

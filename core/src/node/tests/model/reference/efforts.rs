@@ -51,7 +51,6 @@ pub(in super::super) struct Dial {
     pub(in super::super) attempts: Vec<Attempt>,
     /// Not before this the next address is tried.
     next: Instant,
-    was_denied: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -100,7 +99,7 @@ impl Reference {
 
     pub(super) fn begin_dial(&mut self, peer: usize) {
         let waiting = if self.peers[peer].has_addrs { addrs(peer).iter().copied().collect() } else { VecDeque::new() };
-        let dial = Dial { waiting, attempts: vec![], next: self.now, was_denied: false };
+        let dial = Dial { waiting, attempts: vec![], next: self.now };
         self.peers[peer].dial_state = DialState::Dialing(dial);
         self.advance_dial(peer, false);
     }
@@ -154,10 +153,9 @@ impl Reference {
 
     fn effort_failed(&mut self, peer: usize) {
         self.queue.retain(|other| *other != peer);
-        let DialState::Dialing(dial) = core::mem::replace(&mut self.peers[peer].dial_state, DialState::Idle) else {
+        let DialState::Dialing(_) = core::mem::replace(&mut self.peers[peer].dial_state, DialState::Idle) else {
             return;
         };
-        self.peers[peer].was_denied = dial.was_denied;
         self.peers[peer].failures += 1;
         let failures = self.peers[peer].failures;
         if self.retries(peer) && !self.is_present(peer) {
@@ -172,12 +170,11 @@ impl Reference {
     pub(super) fn wait(&mut self, peer: usize) {
         let (now, backoff) = (self.now, self.config.backoff);
         let known = &mut self.peers[peer];
-        let was_denied = core::mem::take(&mut known.was_denied);
         let mut delay = backoff.initial;
-        for _ in 1..known.failures {
+        for _ in 1..known.failures.min(known.waits + 1) {
             delay = (delay * 2).min(backoff.max);
         }
-        let (least, most) = if was_denied || delay >= backoff.max {
+        let (least, most) = if delay >= backoff.max {
             (backoff.max * 3 / 4, backoff.max)
         } else {
             (delay, (delay * 5 / 4).min(backoff.max))
@@ -216,14 +213,13 @@ impl Reference {
     }
 
     /// An attempt is over, and nothing came of it.
-    pub(super) fn attempt_failed(&mut self, peer: usize, number: usize, was_denied: bool) {
+    pub(super) fn attempt_failed(&mut self, peer: usize, number: usize) {
         let now = self.now;
         if let Some(dial) = self.dial(peer)
             && dial.attempts.iter().any(|attempt| attempt.number == number)
         {
             dial.attempts.retain(|attempt| attempt.number != number);
             dial.next = dial.next.min(now);
-            dial.was_denied |= was_denied;
         }
         self.advance_dial(peer, false);
         self.start_queued_dials();
@@ -239,7 +235,7 @@ impl Reference {
             let (number, addr) = (attempt.number, attempt.addr);
             self.made_by_dial(peer, number, addr);
         } else {
-            self.attempt_failed(peer, attempt.number, false);
+            self.attempt_failed(peer, attempt.number);
         }
         self.answer = super::Answer::Transport(wanted);
     }
@@ -254,21 +250,21 @@ impl Reference {
 
     pub(in super::super) fn dial_failed(&mut self, peer: usize, index: usize) {
         if let Some(number) = self.attempts(peer).get(index).map(|attempt| attempt.number) {
-            self.attempt_failed(peer, number, false);
+            self.attempt_failed(peer, number);
         }
     }
 
     pub(in super::super) fn resolved(&mut self, peer: usize, index: usize, count: usize) {
         if let Some(number) = self.attempts(peer).get(index).map(|attempt| attempt.number) {
             self.dial(peer).unwrap().waiting.extend((0..count).map(|_| Addr::Outside));
-            self.attempt_failed(peer, number, false);
+            self.attempt_failed(peer, number);
         }
     }
 
     pub(super) fn expire_attempts(&mut self, peer: usize) {
         let now = self.now;
         while let Some(attempt) = self.attempts(peer).iter().find(|attempt| attempt.deadline <= now) {
-            self.attempt_failed(peer, attempt.number, false);
+            self.attempt_failed(peer, attempt.number);
         }
         self.advance_dial(peer, false);
     }
