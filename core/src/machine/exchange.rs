@@ -42,6 +42,15 @@ pub trait Exchange: Protocol {
         None
     }
 
+    /// Whether a request that has just got [`Reply::Never`] is refused by a reset of its stream; by default not.
+    ///
+    /// The peer sees [`Failure::Reset`] at once, even with [`reuse_inbound`](super::Limits::reuse_inbound). Unlike a
+    /// [`Violation`], a refusal costs it no penalty.
+    fn is_refused(&self, request_id: Inquiry) -> bool {
+        let _ = request_id;
+        false
+    }
+
     /// Handles a request that got [`Reply::Later`] and can no longer be answered: the peer gave up, or time ran out.
     fn handle_abandoned(&mut self, now: Instant, request_id: Inquiry) {
         let _ = (now, request_id);
@@ -91,6 +100,7 @@ pub enum Reply {
     Now(Bytes),
     /// Wait for [`poll_reply`](Exchange::poll_reply), until [`inbound_timeout`](super::Limits::inbound_timeout).
     Later,
-    /// Close the stream without a response. The peer sees [`Failure::Closed`].
+    /// Close the stream without a response. The peer sees [`Failure::Closed`], unless the request
+    /// [is refused](Exchange::is_refused).
     Never,
 }

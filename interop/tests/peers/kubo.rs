@@ -1,4 +1,4 @@
-//! Kubo's daemon, without bootstrap peers, routing, relays, discovery, port mapping or telemetry.
+//! Kubo's daemon, without bootstrap peers, relays, discovery, port mapping or telemetry.
 
 use std::{path::Path, process::Stdio};
 
@@ -20,22 +20,28 @@ pub(crate) struct Kubo {
 impl Kubo {
     /// Starts a daemon that speaks only Noise. By default it dials with TLS.
     pub(crate) async fn start() -> Self {
-        Self::start_after(&["config --json Swarm.Transports.Security.TLS false"]).await
+        Self::start_after(&["config --json Swarm.Transports.Security.TLS false"], "none").await
     }
 
     /// Starts a daemon with Kubo's default security protocols.
     pub(crate) async fn start_with_tls() -> Self {
-        Self::start_after(&[]).await
+        Self::start_after(&[], "none").await
     }
 
-    async fn start_after(further_steps: &[&str]) -> Self {
+    /// Starts a daemon that runs its DHTs, and is a server of `ipfs/lan`.
+    pub(crate) async fn start_with_dht() -> Self {
+        Self::start_after(&[], "dht").await
+    }
+
+    async fn start_after(further_steps: &[&str], routing: &str) -> Self {
         let home = TempDir::new().unwrap();
         // The profile `test` listens on free ports of loopback, and switches off mDNS and port mapping.
         let steps = ["init --profile test,autoconf-off,announce-off", "config --bool Swarm.RelayClient.Enabled false"];
         for step in steps.iter().chain(further_steps) {
             output(ipfs(home.path()).args(step.split(' '))).await.unwrap();
         }
-        let mut daemon = ipfs(home.path()).args(["daemon", "--routing=none"]).stdout(Stdio::piped()).spawn().unwrap();
+        let mut daemon =
+            ipfs(home.path()).args(["daemon", "--routing", routing]).stdout(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(daemon.stdout.as_mut().unwrap()).lines();
         let ready = async { while lines.next_line().await.unwrap().expect("Kubo has ended") != "Daemon is ready" {} };
         timeout(ANSWER, ready).await.expect("Kubo does not start");

@@ -10,6 +10,7 @@ mod cases;
 #[path = "../cli/mod.rs"]
 mod cli;
 mod dht;
+mod dht_edges;
 mod gossip;
 mod kubo;
 mod mdns;

@@ -46,6 +46,8 @@ pub struct Kademlia {
     pub(super) queries: BTreeMap<QueryId, Query>,
     pub(super) last_query: u64,
     pub(super) pending: Pending,
+    /// Whether the latest request of a peer was refused.
+    pub(super) has_refused: bool,
     pub(super) commands: VecDeque<Wish>,
     pub(super) events: VecDeque<Event>,
 }
@@ -66,6 +68,7 @@ impl Kademlia {
             queries: BTreeMap::new(),
             last_query: 0,
             pending: Pending::default(),
+            has_refused: false,
             commands: VecDeque::new(),
             events: VecDeque::new(),
         }
@@ -269,5 +272,9 @@ impl Exchange for Kademlia {
 
     fn handle_question(&mut self, now: Instant, from: &PeerId, _: Inquiry, request: Bytes) -> Result<Reply, Violation> {
         self.answer(now, *from, &request)
+    }
+
+    fn is_refused(&self, _: Inquiry) -> bool {
+        self.has_refused
     }
 }

@@ -23,17 +23,23 @@ impl Kademlia {
         if self.neighbours.contains_key(&from) {
             self.unprobed.insert(from);
         }
-        match kind {
-            // Without the record, the response to PUT_VALUE is a refusal.
-            Kind::Ping | Kind::PutValue => Ok(Reply::Now(wire::encode_bare(kind, &[]))),
-            _ if key.is_empty() => Err(Violation),
+        self.has_refused = match kind {
+            // go-libp2p-kad-dht before 0.43.1 crashes on a response to PUT_VALUE that lacks the record.
+            Kind::PutValue | Kind::Unknown => true,
+            Kind::Ping => false,
+            Kind::AddProvider if key.len() > Key::MAX_LEN => true,
+            _ => key.is_empty(),
+        };
+        Ok(match kind {
+            _ if self.has_refused => Reply::Never,
+            Kind::Ping => Reply::Now(wire::encode_bare(kind, &[])),
             // go-libp2p would take an echo for the response to its next request.
             Kind::AddProvider => {
                 self.store(now, from, key, providers);
-                Ok(Reply::Never)
+                Reply::Never
             }
-            Kind::FindNode | Kind::GetValue | Kind::GetProviders => Ok(Reply::Now(self.name_peers(from, kind, key))),
-        }
+            _ => Reply::Now(self.name_peers(from, kind, key)),
+        })
     }
 
     fn store(&mut self, now: Instant, from: PeerId, key: &[u8], providers: Vec<Contact>) {
@@ -41,7 +47,6 @@ impl Kademlia {
         if let Some(provider) =
             providers.into_iter().find(|provider| provider.id == from || septa_core::mutant!("holder-spoofed"))
             && let Some(neighbour) = self.neighbours.get(&from)
-            && key.len() <= Key::MAX_LEN
         {
             // rust-libp2p sends no address until one is confirmed as external.
             let provider = if provider.addrs.is_empty() { neighbour.contact.clone() } else { provider };
@@ -54,7 +59,9 @@ impl Kademlia {
         // A client is in no table. It is found through the servers that it is connected to, or has announced a key to.
         let target = PeerId::from_bytes(key).ok().filter(|_| kind == Kind::FindNode).and_then(|peer| {
             let connected = self.neighbours.get(&peer).map(|neighbour| &neighbour.contact);
-            connected.into_iter().chain(self.providers.contact(&peer)).find(|contact| !contact.addrs.is_empty())
+            // go-libp2p asks a new server for that server's id, and keeps it out of its table if the response is empty.
+            let own = Some(&self.local).filter(|local| local.id == peer);
+            [own, connected, self.providers.contact(&peer)].into_iter().flatten().find(|known| !known.addrs.is_empty())
         });
         let mut closer = Vec::from_iter(self.table.closest(point, K + 1));
         if let Some(target) = target.filter(|target| closer.first().is_none_or(|first| first.id != target.id)) {

@@ -40,6 +40,8 @@ pub(crate) enum Kind {
     GetProviders = 3,
     FindNode = 4,
     Ping = 5,
+    /// Any other number, as a later version of the protocol could send.
+    Unknown = 6,
 }
 
 impl Kind {
@@ -72,7 +74,7 @@ pub(crate) fn decode(bytes: &[u8], scope: Scope) -> Result<Message<'_>, Violatio
         Ok(())
     });
     read.map_err(|_: protobuf::Error| Violation)?;
-    let kind = Kind::ALL.into_iter().find(|known| *known as u64 == kind).ok_or(Violation)?;
+    let kind = Kind::ALL.into_iter().find(|known| *known as u64 == kind).unwrap_or(Kind::Unknown);
     let contacts = |entries: Vec<&[u8]>| entries.into_iter().filter_map(|entry| decode_peer(entry, scope)).collect();
     Ok(Message { kind, key, closer: contacts(closer), providers: contacts(providers) })
 }

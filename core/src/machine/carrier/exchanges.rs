@@ -31,7 +31,17 @@ enum State {
     AwaitingRequest(PeerId),
     Replying(PeerId, Reply),
     Sending,
+    Refusing,
     Done,
+}
+
+impl State {
+    fn replying(machine: &impl Exchange, id: DialogueId, to: PeerId, reply: Reply) -> Self {
+        match reply {
+            Reply::Never if machine.is_refused(Inquiry(id.0)) => Self::Refusing,
+            reply => Self::Replying(to, reply),
+        }
+    }
 }
 
 /// Presents an exchange as a [`Dialogue`].
@@ -101,6 +111,7 @@ impl<M: Exchange> Dialogue for Adapter<'_, M> {
             State::AwaitingResponse(_) | State::AwaitingRequest(_) => return Step::Receive,
             State::Replying(_, Reply::Later) => return Step::Wait,
             State::Replying(_, Reply::Never) | State::Sending | State::Done => return Step::Close,
+            State::Refusing => return Step::Reset,
         };
         *state = next;
         step
@@ -111,7 +122,8 @@ impl<M: Exchange> Dialogue for Adapter<'_, M> {
         match mem::replace(state, State::Done) {
             State::AwaitingResponse(request) => self.machine.handle_answer(now, request, Ok(message))?,
             State::AwaitingRequest(from) => {
-                *state = State::Replying(from, self.machine.handle_question(now, &from, Inquiry(id.0), message)?);
+                let reply = self.machine.handle_question(now, &from, Inquiry(id.0), message)?;
+                *state = State::replying(self.machine, id, from, reply);
             }
             _ => {}
         }
@@ -120,8 +132,8 @@ impl<M: Exchange> Dialogue for Adapter<'_, M> {
 
     fn poll_dialogue(&mut self) -> Option<DialogueId> {
         let (Inquiry(id), reply) = self.machine.poll_reply()?;
-        if let Some(State::Replying(_, pending @ Reply::Later)) = self.states.get_mut(&DialogueId(id)) {
-            *pending = reply;
+        if let Some(&State::Replying(to, Reply::Later)) = self.states.get(&DialogueId(id)) {
+            self.states.insert(DialogueId(id), State::replying(self.machine, DialogueId(id), to, reply));
         }
         Some(DialogueId(id))
     }

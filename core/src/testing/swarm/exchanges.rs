@@ -75,6 +75,7 @@ impl Exchanges {
         match reply {
             Reply::Now(message) => self.responses[from.0].send(net, machine, from, Packet { exchange, message }),
             Reply::Later => open.deferred = Some(from),
+            Reply::Never if machine.is_refused(Inquiry(exchange)) => open.refuse(net, from, exchange, Failure::Reset),
             Reply::Never => open.refuse(net, from, exchange, Failure::Closed),
         }
     }

@@ -22,10 +22,31 @@ fn a_response_names_the_20_closest_without_the_asker() {
     for kind in [Kind::FindNode, Kind::GetValue, Kind::GetProviders] {
         assert_eq!(numbers(&s.ask(peers[0], kind, key().as_bytes()).0), peers[1..21]);
     }
-    assert_eq!(s.ask(1, Kind::PutValue, b"k"), Default::default());
-    for malformed in [&b"\x08\x04"[..], b"\x08\x06\x12\x01k", b"\x08\x04\x12\x05k", b"\x0a\x00"] {
+}
+
+#[test]
+fn a_request_that_is_not_served_is_refused_and_only_a_malformed_one_is_a_violation() {
+    let s = &mut Scene::knowing(&[1]);
+    for (request, is_refused) in [
+        (wire::encode_bare(Kind::PutValue, b"k"), true),
+        (wire::encode_bare(Kind::AddProvider, &[1; 80]), false),
+        (wire::encode_bare(Kind::AddProvider, &[1; 81]), true),
+        (wire::encode_bare(Kind::GetProviders, b""), true),
+        (b"\x08\x63\x12\x01k"[..].into(), true),
+    ] {
+        assert_eq!(s.node.answer(s.now, peer_id(1), &request), Ok(Reply::Never), "{request:?}");
+        assert_eq!(s.node.has_refused, is_refused, "{request:?}");
+    }
+    for malformed in [&b"\x08\x04\x12\x05k"[..], b"\x0a\x00"] {
         assert_eq!(s.node.answer(s.now, peer_id(1), malformed), Err(Violation));
     }
+}
+
+#[test]
+fn a_server_that_is_asked_for_its_own_id_names_itself() {
+    let s = &mut Scene::knowing(&[1]);
+    s.node.set_addrs(s.now, &contact(0).addrs);
+    assert_eq!(s.ask(1, Kind::FindNode, peer_id(0).as_bytes()).0, [contact(0)]);
 }
 
 #[test]

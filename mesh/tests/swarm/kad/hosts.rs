@@ -88,6 +88,7 @@ impl Hosts {
     }
 }
 
+const PUT_VALUE: u64 = 0;
 const ADD_PROVIDER: u64 = 2;
 const FIND_NODE: u64 = 4;
 
@@ -115,6 +116,15 @@ fn one_stream_carries_many_requests_until_it_is_idle_for_a_minute() {
         hosts.run(pause * SECOND);
         assert_eq!(hosts.send(stream, ADD_PROVIDER, key, 0), records);
     }
+}
+
+#[test]
+fn put_value_ends_its_stream_and_costs_no_penalty() {
+    let mut hosts = Hosts::new(2);
+    let stream = hosts.open();
+    hosts.send(stream, PUT_VALUE, 0, 0);
+    assert_eq!(hosts.send(stream, ADD_PROVIDER, 0, 0), 0);
+    assert_eq!(hosts.net.hosts[0].node().score(&peer(1)), 0);
 }
 
 #[test]

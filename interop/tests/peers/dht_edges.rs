@@ -1,0 +1,57 @@
+//! What stock peers do in a DHT beyond plain lookups. Septa runs inside the test.
+
+use std::time::Duration;
+
+use septa_core::Multiaddr;
+use septa_driver::{
+    Node, NodeBuilder,
+    dht::{Dht, Key},
+};
+use tokio::time::{sleep, timeout};
+
+use crate::peer::ANSWER;
+
+/// More violations than it takes to be banned.
+const ROUNDS: usize = 6;
+
+fn builder() -> NodeBuilder {
+    Node::builder(septa_tokio::new_identity().unwrap())
+}
+
+async fn listen(node: &Node) -> Multiaddr {
+    node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap()
+}
+
+async fn until(what: &str, mut is_done: impl AsyncFnMut() -> bool) {
+    let waiting = async {
+        while !is_done().await {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    timeout(ANSWER, waiting).await.expect(what);
+}
+
+mod kubo {
+    use super::*;
+    use crate::{kubo::Kubo, netns::isolated};
+
+    #[tokio::test]
+    async fn survives_publishing_a_name_and_finds_a_provider() {
+        isolated(async {
+            let (kubo, node) = (Kubo::start_with_dht().await, septa_tokio::build_node(builder()).unwrap());
+            let (dht, id) = (Dht::join(&node, "ipfs/lan").unwrap(), node.peer_id().to_string());
+            kubo.line(&["swarm", "connect", &listen(&node).await.to_string()]).await;
+            let table = async || String::from_utf8(kubo.bytes(&["stats", "dht", "lan"]).await).unwrap();
+            until("Septa enters Kubo's table", async || table().await.contains(&id)).await;
+            for _ in 0..ROUNDS {
+                assert!(kubo.line(&["name", "publish", "/ipfs/bafkqaaa"]).await.starts_with("Published"));
+            }
+            assert!(node.bans().is_empty() && table().await.contains(&id));
+
+            assert_eq!(dht.provide(Key::sha256(b"hello world")).await.unwrap().servers, 1);
+            let cid = "bafkreifzjut3te2nhyekklss27nh3k72ysco7y32koao5eei66wof36n5e";
+            assert_eq!(kubo.line(&["routing", "findprovs", "-n", "1", cid]).await, id);
+        })
+        .await;
+    }
+}
