@@ -3,12 +3,14 @@ package main
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/ipfs/go-cid"
 	dht "github.com/libp2p/go-libp2p-kad-dht"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/multiformats/go-multiaddr"
 	"github.com/multiformats/go-multihash"
 )
 
@@ -17,12 +19,38 @@ type kademlia struct{ *dht.IpfsDHT }
 
 func newKademlia(node host.Host, mode string) (kademlia, error) {
 	modes := map[string]dht.ModeOpt{"client": dht.ModeClient, "server": dht.ModeServer}
-	router, err := dht.New(node, dht.ProtocolPrefix("/septa-interop"), dht.Mode(modes[mode]))
+	router, err := dht.New(node, dht.ProtocolPrefix("/septa-interop"), dht.Mode(modes[mode]),
+		dht.NamespacedValidator("any", anyValue{}))
 	return kademlia{router}, err
 }
 
+type anyValue struct{}
+
+func (anyValue) Validate(string, []byte) error { return nil }
+
+func (anyValue) Select(string, [][]byte) (int, error) { return 0, nil }
+
+// invent stores count providers of key that do not exist, each with these addresses.
+func (k kademlia) invent(ctx context.Context, key cid.Cid, count string, addrs []string) error {
+	number, err := strconv.Atoi(count)
+	for ; err == nil && number > 0; number-- {
+		hash, _ := multihash.Sum(fmt.Append(nil, number, addrs), multihash.SHA2_256, -1)
+		err = k.record(ctx, key, peer.ID(hash), addrs)
+	}
+	return err
+}
+
+// record stores a provider as if it had announced these addresses.
+func (k kademlia) record(ctx context.Context, key cid.Cid, id peer.ID, addrs []string) error {
+	provider := peer.AddrInfo{ID: id}
+	for _, addr := range addrs {
+		provider.Addrs = append(provider.Addrs, multiaddr.StringCast(addr))
+	}
+	return k.ProviderStore().AddProvider(ctx, key.Hash(), provider)
+}
+
 func (k kademlia) command(node host.Host, words []string) (string, error) {
-	if len(words) != 2 {
+	if len(words) < 2 {
 		return command(node, words)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
@@ -44,6 +72,14 @@ func (k kademlia) command(node host.Host, words []string) (string, error) {
 		return addresses(found), err
 	case "provide":
 		return "", k.Provide(ctx, key, true)
+	case "put":
+		length, err := strconv.Atoi(words[2])
+		if err != nil {
+			return "", err
+		}
+		return "", k.PutValue(ctx, "/any/"+words[1], make([]byte, length))
+	case "invent":
+		return "", k.invent(ctx, key, words[2], words[3:])
 	case "holders":
 		found, err := k.FindProviders(ctx, key)
 		return addresses(found...), err

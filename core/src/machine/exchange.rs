@@ -13,6 +13,14 @@ use crate::{Instant, PeerId};
 /// enforces the timeout and closes the stream.
 #[doc(alias("request-response", "request_response"))]
 pub trait Exchange: Protocol {
+    /// Length up to which a message above its [limit](super::Limits) is truncated to that limit, and is no violation.
+    ///
+    /// For protocols whose peers send more than is worth holding. The rest is not read, so the stream carries no
+    /// further message. Must not change. By default 0, which truncates nothing.
+    fn truncates_up_to(&self) -> usize {
+        0
+    }
+
     /// Returns the next request. Called while fewer than [`max_outbound`](super::Limits::max_outbound) are open.
     #[doc(alias = "poll_request")]
     fn poll_question(&mut self, now: Instant) -> Option<Question>;

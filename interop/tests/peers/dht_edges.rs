@@ -9,7 +9,10 @@ use septa_driver::{
 };
 use tokio::time::{sleep, timeout};
 
-use crate::peer::ANSWER;
+use crate::{
+    peer::{ANSWER, Peer, Program},
+    wait::until_listed,
+};
 
 /// More violations than it takes to be banned.
 const ROUNDS: usize = 6;
@@ -22,6 +25,19 @@ async fn listen(node: &Node) -> Multiaddr {
     node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap()
 }
 
+async fn server(program: Program) -> Peer {
+    Peer::start_on(program, "ed25519", 1, 0, "dht server").await
+}
+
+/// Starts a node that knows only `server`, and does not listen.
+async fn join(builder: NodeBuilder, server: &str) -> (Node, Dht) {
+    let node = septa_tokio::build_node(builder).unwrap();
+    let dht = Dht::join(&node, "septa-interop").unwrap();
+    node.connect_to(&server.parse().unwrap()).await.unwrap();
+    timeout(ANSWER, dht.wait_for_peers(1)).await.unwrap().unwrap();
+    (node, dht)
+}
+
 async fn until(what: &str, mut is_done: impl AsyncFnMut() -> bool) {
     let waiting = async {
         while !is_done().await {
@@ -29,6 +45,34 @@ async fn until(what: &str, mut is_done: impl AsyncFnMut() -> bool) {
         }
     };
     timeout(ANSWER, waiting).await.expect(what);
+}
+
+mod go {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_key_whose_providers_fill_4_mib_is_found() {
+        let mut go = server(Program::Go).await;
+        let addrs = Vec::from_iter((1..=10).map(|port| format!("/dns4/{}.invalid/udp/{port}/quic-v1", "a".repeat(60))));
+        go.ask(&format!("invent popular 6000 /ip4/127.0.0.1/tcp/1 {}", addrs.join(" "))).await;
+        let (node, dht) = join(builder(), &go.addr).await;
+        for _ in 0..ROUNDS {
+            assert_eq!(dht.find_holders(Key::sha256(b"popular"), 20).await.unwrap().len(), 20);
+        }
+        assert!(node.bans().is_empty());
+    }
+
+    #[tokio::test]
+    async fn values_of_any_size_are_refused_without_a_penalty() {
+        let mut go = server(Program::Go).await;
+        let (node, dht) = join(builder(), &go.addr).await;
+        listen(&node).await;
+        until_listed(&mut go, &format!("knows {}", node.peer_id()), "true").await;
+        for length in [1, 1 << 20].repeat(ROUNDS) {
+            go.ask(&format!("put name {length}")).await;
+        }
+        assert!(node.bans().is_empty() && dht.closest(Key::sha256(b"name")).await.is_ok());
+    }
 }
 
 mod kubo {

@@ -23,7 +23,7 @@ use super::{
     query::{Goal, Origin, Query},
     refresh::Refresh,
     table::Table,
-    wire::{MAX_PROVIDERS, MAX_RECEIVED_LEN},
+    wire::{MAX_MESSAGE_LEN, MAX_PROVIDERS, MAX_RECEIVED_LEN},
 };
 
 /// Time after which an unused stream of a peer is reset, as in go-libp2p.
@@ -259,6 +259,10 @@ impl Protocol for Kademlia {
 }
 
 impl Exchange for Kademlia {
+    fn truncates_up_to(&self) -> usize {
+        MAX_MESSAGE_LEN
+    }
+
     fn poll_question(&mut self, now: Instant) -> Option<Question> {
         self.next_request(now)
     }

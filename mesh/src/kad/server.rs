@@ -17,13 +17,14 @@ use crate::sample::shuffled;
 
 impl Kademlia {
     pub(crate) fn answer(&mut self, now: Instant, from: PeerId, request: &[u8]) -> Result<Reply, Violation> {
-        let Message { kind, key, providers, .. } = wire::decode(request, self.scope_of(&from))?;
+        let Message { kind, key, providers, is_truncated, .. } = wire::decode(request, self.scope_of(&from))?;
         self.providers.expire(now);
         // A server that was silent for a while gets its place back this way.
         if self.neighbours.contains_key(&from) {
             self.unprobed.insert(from);
         }
         self.has_refused = match kind {
+            _ if is_truncated => true,
             // go-libp2p-kad-dht before 0.43.1 crashes on a response to PUT_VALUE that lacks the record.
             Kind::PutValue | Kind::Unknown => true,
             Kind::Ping => false,

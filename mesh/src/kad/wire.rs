@@ -12,8 +12,10 @@ use septa_core::{
 
 use super::{Contact, contact::reaches};
 
-/// Maximum length of a received message. Bounds the memory of a stream.
+/// Maximum number of bytes that are read of a message. Bounds the memory of a stream.
 pub(super) const MAX_RECEIVED_LEN: usize = 256 * 1024;
+/// Maximum length of a message, as in go-libp2p and js-libp2p, which name all providers of a key that fit.
+pub(super) const MAX_MESSAGE_LEN: usize = 4 * 1024 * 1024;
 /// Maximum length of a sent message. rust-libp2p reads 16 KiB.
 pub(crate) const MAX_SENT_LEN: usize = 15 * 1024;
 /// Maximum number of closer peers read from a message. Bounds the work for a response with thousands.
@@ -56,6 +58,8 @@ pub(crate) struct Message<'a> {
     pub(crate) key: &'a [u8],
     pub(crate) closer: Vec<Contact>,
     pub(crate) providers: Vec<Contact>,
+    /// Whether [`MAX_RECEIVED_LEN`] has cut a field off. Providers come last, so a response only loses some of them.
+    pub(crate) is_truncated: bool,
 }
 
 /// Decodes a message from a peer of `scope`.
@@ -73,10 +77,11 @@ pub(crate) fn decode(bytes: &[u8], scope: Scope) -> Result<Message<'_>, Violatio
         }
         Ok(())
     });
-    read.map_err(|_: protobuf::Error| Violation)?;
+    let is_truncated = read.is_err() && bytes.len() == MAX_RECEIVED_LEN;
+    read.or_else(|_: protobuf::Error| is_truncated.then_some(()).ok_or(Violation))?;
     let kind = Kind::ALL.into_iter().find(|known| *known as u64 == kind).unwrap_or(Kind::Unknown);
     let contacts = |entries: Vec<&[u8]>| entries.into_iter().filter_map(|entry| decode_peer(entry, scope)).collect();
-    Ok(Message { kind, key, closer: contacts(closer), providers: contacts(providers) })
+    Ok(Message { kind, key, closer: contacts(closer), providers: contacts(providers), is_truncated })
 }
 
 fn decode_peer(entry: &[u8], scope: Scope) -> Option<Contact> {

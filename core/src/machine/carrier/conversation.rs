@@ -1,15 +1,19 @@
 //! Carries out the steps of one dialogue.
 
-use alloc::collections::VecDeque;
-use core::task::{Poll, ready};
+use alloc::{collections::VecDeque, vec::Vec};
+use core::{
+    mem,
+    task::{Poll, ready},
+};
 
 use bytes::Bytes;
 
 use super::{form::Context, inbound::Inbound};
 use crate::{
     PeerId, Role,
+    channel::message::MessageReader,
     host::StreamId,
-    machine::{Dialogue, DialogueId, Failure, Out, Step},
+    machine::{Dialogue, DialogueId, Failure, Out, Step, Transport},
 };
 
 /// The carrier's state of one dialogue.
@@ -19,6 +23,8 @@ pub(super) struct Conversation {
     pub(super) role: Role,
     /// `None` until the stream is open.
     pub(super) inbound: Option<Inbound>,
+    /// Reads in place of `inbound` if long messages are truncated.
+    truncating: Option<Truncating>,
     /// Whether the machine has been told the protocol.
     pub(super) is_negotiated: bool,
     /// Whether a message has arrived in the current turn.
@@ -49,12 +55,24 @@ impl Conversation {
             peer,
             role,
             inbound: None,
+            truncating: None,
             is_negotiated: false,
             has_received: false,
             hands_over: false,
             is_flushing: false,
             unsent,
         }
+    }
+
+    /// Gives the dialogue its stream, on which messages have at most `max_len` bytes.
+    pub(super) fn attach(&mut self, stream: StreamId, max_len: usize, truncates_up_to: usize) -> &mut Inbound {
+        self.truncating = (truncates_up_to > max_len).then(|| Truncating {
+            length: MessageReader::new(truncates_up_to),
+            max_len,
+            body: Vec::new(),
+            has_truncated: false,
+        });
+        self.inbound.insert(Inbound::new(stream, max_len))
     }
 
     pub(super) fn stream(&self) -> Option<StreamId> {
@@ -96,7 +114,10 @@ impl Conversation {
                 Step::Receive | Step::HandOver if !self.is_negotiated => return Poll::Pending,
                 Step::Receive | Step::HandOver if !cx.collect_events(machine) => return Poll::Ready(Ok(Turn::Stalled)),
                 Step::Receive => {
-                    let message = ready!(inbound.poll_exact(cx.transport, &mut cx.shared.buffers))?;
+                    let message = ready!(match &mut self.truncating {
+                        Some(truncating) => truncating.poll(cx.transport, stream),
+                        None => inbound.poll_exact(cx.transport, &mut cx.shared.buffers),
+                    })?;
                     self.has_received = true;
                     machine.handle_message(cx.now, id, message).map_err(|_| Failure::Violation)?;
                 }
@@ -108,11 +129,51 @@ impl Conversation {
                 }
                 Step::Wait => return cx.transport.poll_lost(stream).map(Err),
                 Step::Finish => cx.transport.finish(stream),
+                // Stops the peer from sending the rest of its response.
+                Step::Close
+                    if self.role == Role::Dialer && self.truncating.as_ref().is_some_and(|it| it.has_truncated) =>
+                {
+                    return Poll::Ready(Ok(Turn::Reset));
+                }
                 Step::Close => return Poll::Ready(Ok(Turn::Closed)),
                 Step::Reset => return Poll::Ready(Ok(Turn::Reset)),
                 Step::HandOver => return Poll::Ready(Ok(Turn::HandedOver)),
             }
         }
         Poll::Ready(Ok(Turn::Yielded))
+    }
+}
+
+/// Reads at most `max_len` bytes of a message.
+struct Truncating {
+    /// Gets only the length prefix.
+    length: MessageReader,
+    max_len: usize,
+    body: Vec<u8>,
+    has_truncated: bool,
+}
+
+impl Truncating {
+    fn poll(&mut self, transport: &mut dyn Transport, stream: StreamId) -> Poll<Result<Bytes, Failure>> {
+        if self.has_truncated {
+            return Poll::Ready(Err(Failure::Reset));
+        }
+        while self.length.announced() == 0 {
+            let mut byte = ready!(transport.poll_read(stream, 1))?;
+            if let Some(empty) = self.length.handle_chunk(&mut byte).map_err(|_| Failure::Violation)? {
+                return Poll::Ready(Ok(empty));
+            }
+        }
+        while let missing @ 1.. = self.length.announced().min(self.max_len).saturating_sub(self.body.len()) {
+            let chunk = ready!(transport.poll_read(stream, missing))?;
+            // Doubles with the bytes that have arrived, but never beyond the message.
+            if self.body.spare_capacity_mut().len() < chunk.len() {
+                self.body.reserve_exact(self.body.len().max(chunk.len()).min(missing));
+            }
+            self.body.extend_from_slice(&chunk);
+        }
+        self.has_truncated = self.length.announced() > self.max_len;
+        self.length.skip_body();
+        Poll::Ready(Ok(mem::take(&mut self.body).into()))
     }
 }

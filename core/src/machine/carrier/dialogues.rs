@@ -9,7 +9,6 @@ use core::{mem, task::Poll};
 use super::{
     conversation::{Conversation, Turn},
     form::{Context, Form, Input, OPEN_RETRY},
-    inbound::Inbound,
     schedule::{Deadlines, UniqueQueue},
 };
 use crate::{
@@ -23,6 +22,8 @@ use crate::{
 /// Every table is bounded by `max_outbound` plus `max_inbound`.
 #[derive(Default)]
 pub(super) struct Dialogues {
+    /// See [`Exchange::truncates_up_to`](crate::machine::Exchange::truncates_up_to).
+    pub(super) truncates_up_to: usize,
     running: BTreeMap<DialogueId, Conversation>,
     next_id: u64,
     outbound: usize,
@@ -120,7 +121,7 @@ impl Dialogues {
         }
         cx.transport.set_priority(stream, machine.priority());
         let mut conversation = Conversation::new(peer, Role::Listener);
-        conversation.inbound = Some(Inbound::new(stream, cx.shared.limits.max_message_len));
+        conversation.attach(stream, cx.shared.limits.max_message_len, self.truncates_up_to);
         let id = self.insert(conversation, cx.after(cx.shared.limits.inbound_timeout));
         self.by_stream.insert(stream, id);
         self.inbound.entry(peer).or_default().insert(id);
@@ -151,7 +152,7 @@ impl Dialogues {
             let Some(stream) = cx.open(connection, machine.proposals(id), machine.priority()) else {
                 return self.retries.set(id, cx.after(OPEN_RETRY));
             };
-            let inbound = conversation.inbound.insert(Inbound::new(stream, cx.shared.limits.max_answer_len));
+            let inbound = conversation.attach(stream, cx.shared.limits.max_answer_len, self.truncates_up_to);
             if cx.shared.limits.bulk_answers {
                 inbound.expect_bulk(cx.transport, cx.shared.limits.max_answer_len);
             }

@@ -52,6 +52,7 @@ struct Adapter<'a, M> {
 
 impl<M: Exchange> Form<M> for Exchanges {
     fn handle(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, input: Input) {
+        self.dialogues.truncates_up_to = machine.truncates_up_to();
         self.dialogues.handle(cx, &mut Adapter { machine, states: &mut self.states }, input);
     }
 
@@ -60,6 +61,7 @@ impl<M: Exchange> Form<M> for Exchanges {
     }
 
     fn drive(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M) {
+        self.dialogues.truncates_up_to = machine.truncates_up_to();
         self.dialogues.drive(cx, &mut Adapter { machine, states: &mut self.states });
     }
 

@@ -59,6 +59,8 @@ impl Exchanges {
             machines[node].handle_abandoned(net.now, Inquiry(key));
             net.touched.push(node);
         }
+        let machine = &machines[requester];
+        let response = response.map(|message| truncated(machine, message, machine.limits().max_answer_len));
         let len = response.as_ref().ok().map(Bytes::len);
         assert!(
             len <= Some(machines[requester].limits().max_answer_len),
@@ -79,6 +81,13 @@ impl Exchanges {
             Reply::Never => open.refuse(net, from, exchange, Failure::Closed),
         }
     }
+}
+
+fn truncated(machine: &impl Exchange, mut message: Bytes, limit: usize) -> Bytes {
+    if message.len() <= machine.truncates_up_to() {
+        message.truncate(limit);
+    }
+    message
 }
 
 impl Open {
@@ -112,6 +121,7 @@ impl<M: Exchange> Form<M> for Exchanges {
             return open.refuse(net, to, exchange, Failure::Unsupported);
         }
         net.delivered += 1;
+        let message = truncated(&machines[node], message, machines[node].limits().max_message_len);
         assert!(
             message.len() <= machines[node].limits().max_message_len,
             "node {node} got a question that is too long"

@@ -77,3 +77,11 @@ fn long_addresses_fill_neither_memory_nor_a_response() {
     assert!(bytes.len() <= 15 * 1024);
     assert_eq!(closer(&bytes).iter().filter(|peer| peer.addrs.len() == 2).count(), 40);
 }
+
+#[test]
+fn a_truncated_response_keeps_its_first_peers() {
+    let long = [message(&[contact(1)], &[]).to_vec(), message(&[], &[contact(2)]).repeat(20_000)].concat();
+    let decoded = wire::decode(&long[..256 * 1024], Scope::Machine).unwrap();
+    assert_eq!((decoded.closer, decoded.providers.len(), decoded.is_truncated), ([contact(1)].into(), 100, true));
+    assert_eq!(wire::decode(&long[..256 * 1024 - 1], Scope::Machine), Err(Violation));
+}

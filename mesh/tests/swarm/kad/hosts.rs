@@ -70,7 +70,7 @@ impl Hosts {
         self.net.hosts[1].open(self.net.now, &peer(0), &[config().protocol]).unwrap()
     }
 
-    /// Sends a message that names host 1 as a provider. Returns the number of the server's records afterwards.
+    /// Sends up to 288 KiB of a message that names host 1 as a provider. Returns the number of the server's records.
     fn send(&mut self, stream: StreamId, kind: u64, key: u8, len: usize) -> usize {
         let (mut provider, mut message, mut frame) = (Vec::new(), Vec::new(), Vec::new());
         Writer::new(&mut provider).bytes(1, peer(1).as_bytes());
@@ -79,7 +79,7 @@ impl Hosts {
         Writer::new(&mut message).bytes(15, &padding);
         varint::encode_to(message.len() as u64, &mut frame);
         frame.extend(message);
-        for part in frame.chunks(32 * 1024) {
+        for part in frame.chunks(32 * 1024).take(9) {
             // Fails once the server has reset the stream.
             let _ = self.net.hosts[1].stream(stream).map(|mut stream| stream.write(part));
             self.run(SECOND);
@@ -128,11 +128,15 @@ fn put_value_ends_its_stream_and_costs_no_penalty() {
 }
 
 #[test]
-fn a_message_has_at_most_256_kib() {
+fn a_message_is_read_up_to_256_kib_and_is_a_violation_above_4_mib() {
     let mut hosts = Hosts::new(2);
-    for (len, records) in [(256 * 1024 + 1, 0), (256 * 1024, 1)] {
+    // From 2 MiB on, the padding's own length makes the message a byte longer.
+    for (len, records, is_reported) in
+        [(256 * 1024 + 1, 0, false), ((4 << 20) - 1, 0, false), (256 * 1024, 1, false), (4 << 20, 1, true)]
+    {
         let stream = hosts.open();
         assert_eq!(hosts.send(stream, ADD_PROVIDER, 0, len), records);
+        assert_eq!(hosts.net.hosts[0].node().score(&peer(1)) != 0, is_reported, "{len}");
     }
     assert_eq!(hosts.carriers[0].machine().limits().max_answer_len, 256 * 1024);
 }

@@ -61,6 +61,10 @@ impl Protocol for Node {
 }
 
 impl Exchange for Node {
+    fn truncates_up_to(&self) -> usize {
+        self.machine.truncates_up_to()
+    }
+
     fn poll_question(&mut self, now: Instant) -> Option<Question> {
         let Behaviour::Honest = self.behaviour else { return None };
         self.machine.poll_question(now).inspect(|_| self.requests += 1)
