@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use septa_core::{Multiaddr, PeerId};
 use septa_driver::dht::{Config, Key};
 
-use super::address;
+use super::{Relays, address};
 
 const KEY_FORMS: &str = "a content ID of 64 hex digits, name:TEXT, registry:KEY or hex:BYTES";
 
@@ -37,6 +37,11 @@ pub(crate) enum DhtCommand {
         /// Answer no questions of others. For public networks.
         #[arg(long)]
         client: bool,
+        /// The public address as HOST:PORT or a multiaddr, if no interface of this machine has it; can be repeated.
+        #[arg(long, value_name = "ADDRESS", value_parser = address::of_seed)]
+        announce: Vec<Multiaddr>,
+        #[command(flatten)]
+        relays: Relays,
     },
 }
 

@@ -4,6 +4,7 @@ use std::{convert::Infallible, future::pending, time::Duration};
 
 use septa_core::Multiaddr;
 use septa_driver::{
+    Node, NodeBuilder,
     dht::{Config, Contact, Dht, Error, Key, Mode, Provided},
     mesh::Mesh,
     node::{Component, Event, Subscription},
@@ -18,21 +19,27 @@ use crate::{
     signals,
 };
 
-/// Pause after an announcement that has reached no server.
+/// Pause after the first announcement that no server has stored. It doubles up to [`LAST_RETRY`].
 const RETRY: Duration = Duration::from_secs(5);
+const LAST_RETRY: Duration = Duration::from_secs(600);
 
 pub(crate) async fn run(context: &Context, command: DhtCommand) -> Result<(), Failure> {
     match command {
         DhtCommand::Find { target, join, count } => {
-            let work = async |dht: &Dht| find(dht, target, count, context.output).await;
-            super::unless_stopped(joined(context, join, Mode::Client, &[], work)).await
+            let work = async |_: &Node, dht: &Dht| find(dht, target, count, context.output).await;
+            super::unless_stopped(joined(context, join, Mode::Client, &[], |builder| builder, work)).await
         }
-        DhtCommand::Provide { key, join, listen, client } => {
+        DhtCommand::Provide { key, join, listen, client, announce, relays } => {
             let mode = if client { Mode::Client } else { join.network.mode };
-            let output = context.output;
+            let configure = |builder| relays.configure(builder).announce(announce);
+            let work = async |node: &Node, dht: &Dht| {
+                relays.reserve(node).await?;
+                provide(dht, key, mode, context.output).await
+            };
             tokio::select! {
+                biased;
                 _ = signals::stop_requested() => Ok(()),
-                outcome = joined(context, join, mode, &listen, async |dht| provide(dht, key, output).await) => outcome,
+                outcome = joined(context, join, mode, &listen, configure, work) => outcome,
             }
         }
     }
@@ -44,14 +51,15 @@ async fn joined(
     args: DhtArgs,
     mode: Mode,
     listen: &[Multiaddr],
-    work: impl AsyncFnOnce(&Dht) -> Result<(), Failure>,
+    configure: impl FnOnce(NodeBuilder) -> NodeBuilder,
+    work: impl AsyncFnOnce(&Node, &Dht) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     const BUG: &str = "report this as a bug in septa";
     let has_addresses = !args.address.is_empty();
     if mode == Mode::Client && args.no_mdns && !has_addresses {
         return Err(Failure::usage("with --no-mdns, give the address of a server"));
     }
-    let node = context.build_node(context.node(context.identity(args.identity.as_deref())?, None)?)?;
+    let node = context.build_node(configure(context.node(context.identity(args.identity.as_deref())?, None)?))?;
     let events = node.events();
     let dht = Dht::with_config(&node, Config { mode, ..args.network }).map_err(|error| Failure::new(error, BUG))?;
     for address in listen {
@@ -68,7 +76,7 @@ async fn joined(
         .build()
         .map_err(|error| Failure::new(error, BUG))?;
     tokio::select! {
-        outcome = work(&dht) => outcome,
+        outcome = work(&node, &dht) => outcome,
         never = report_discovery(events, has_addresses) => match never {},
     }
 }
@@ -113,27 +121,50 @@ async fn find(dht: &Dht, target: DhtTarget, count: u8, output: Output) -> Result
 }
 
 /// Reports the first announcement, and then leaves the renewals to the DHT.
-async fn provide(dht: &Dht, key: Key, output: Output) -> Result<(), Failure> {
+async fn provide(dht: &Dht, key: Key, mode: Mode, output: Output) -> Result<(), Failure> {
     dht.announce(key.clone()).map_err(failure)?;
     output.print(
         "providing the key until Ctrl-C; waiting for a server to tell",
         json!({ "event": "providing", "key": key.to_string() }),
     );
+    let (mut pause, mut last_error) = (RETRY, None);
     loop {
         dht.wait_for_peers(1).await.map_err(failure)?;
-        if let Ok(Provided { servers, complete, .. }) = dht.provide(key.clone()).await {
-            let json = json!({ "event": "provided", "servers": servers, "complete": complete });
-            output.print(format_args!("servers told: {servers}"), json);
-            return pending().await;
+        match dht.provide(key.clone()).await {
+            Ok(Provided { servers, complete, .. }) => {
+                let json = json!({ "event": "provided", "servers": servers, "complete": complete });
+                output.print(format_args!("servers told: {servers}"), json);
+                return pending().await;
+            }
+            // A node learns the address of its interface from its first peers, so one attempt proves nothing. A server
+            // is of use without its key.
+            Err(error @ Error::NoAddress) if mode == Mode::Client && last_error == Some(error) => {
+                return Err(failure(error));
+            }
+            Err(error) if last_error.replace(error) != Some(error) => {
+                let (cause, advice) = explain(error);
+                warn(format_args!("the key is not announced yet: {cause}; {advice}"));
+            }
+            Err(_) => {}
         }
-        tokio::time::sleep(RETRY).await;
+        tokio::time::sleep(pause).await;
+        pause = LAST_RETRY.min(2 * pause);
     }
 }
 
 fn failure(error: Error) -> Failure {
-    let is_alone = error == Error::NoServers;
-    Failure::new(
-        error,
-        if is_alone { "check --network, and give the address of a running server" } else { "try again" },
-    )
+    let (cause, advice) = explain(error);
+    Failure::new(cause, advice)
+}
+
+/// Returns the cause, and advice.
+fn explain(error: Error) -> (String, &'static str) {
+    match error {
+        Error::NoServers => (error.to_string(), "check --network, and give the address of a running server"),
+        Error::NoAddress => (
+            "this node has no address at which peers of the DHT could reach it".to_owned(),
+            "give its public address with --announce, or with --relay one that septa relay prints",
+        ),
+        _ => (error.to_string(), "try again"),
+    }
 }

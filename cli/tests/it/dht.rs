@@ -60,3 +60,11 @@ fn mistakes_are_named() {
     check(find("test", &["name:printer"]), 2, "give the address");
     check(find("other", &["name:printer", &server]), 1, "check --network");
 }
+
+#[test]
+fn a_provider_is_found_with_the_address_that_it_announces() {
+    let (_first, _output, server) = provide(&["name:printer"]);
+    let (_second, mut output, _) = provide(&["name:scanner", &server, "--client", "--announce", "127.0.0.1:1"]);
+    assert_eq!(output.line(), "servers told: 1");
+    assert!(stdout(&find("test", &["name:scanner", &server])).contains("/ip4/127.0.0.1/tcp/1/p2p/"));
+}

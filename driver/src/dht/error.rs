@@ -1,6 +1,6 @@
 //! The errors of a DHT.
 
-use septa_mesh::kad::{self, InvalidNetwork};
+use septa_mesh::kad::{self, InvalidNetwork, NotStored};
 
 use crate::node::AcceptError;
 
@@ -32,4 +32,13 @@ pub enum Error {
     /// The DHT or its node was shut down.
     #[error("the DHT or its node was shut down")]
     Closed,
+    /// No server has stored an announcement, because the node has no address that they could pass on.
+    #[error(
+        "no DHT server has stored the key, because this node has no address at which peers could reach it; it has to \
+         listen, and behind NAT it needs NodeBuilder::announce or NodeBuilder::relays"
+    )]
+    NoAddress,
+    /// The servers have reset an announcement, and do not name this node as a provider.
+    #[error("{}", NotStored::Refused)]
+    Refused,
 }

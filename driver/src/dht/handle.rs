@@ -1,7 +1,7 @@
 //! The application's handle.
 
 use septa_core::{Instant, PeerId};
-use septa_mesh::kad::{self, Config, Contact, K, Kademlia, Key, QueryId, Target};
+use septa_mesh::kad::{self, Config, Contact, K, Kademlia, Key, NotStored, QueryId, Target};
 
 use super::{
     Error, JoinError,
@@ -25,7 +25,7 @@ pub struct Dht {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Provided {
-    /// Number of servers that were told, from 1 to 20. The protocol has no receipt.
+    /// Number of servers that were told an address and have not refused, from 1 to 20. The protocol has no receipt.
     pub servers: usize,
     /// Whether these are at least 15, or all that a smaller network has.
     pub complete: bool,
@@ -82,10 +82,19 @@ impl Dht {
     /// [withdrawn](Self::withdraw).
     ///
     /// # Errors
-    /// No server was told. After [`Error::NoServers`] and [`Error::Incomplete`], attempts continue in the background.
+    /// No server can have stored it. Except after [`Error::Limit`] and [`Error::Closed`], attempts continue in the
+    /// background.
     #[doc(alias = "start_providing")]
     pub async fn provide(&self, key: Key) -> Result<Provided, Error> {
-        let outcome = self.query(|machine, now| machine.provide(now, key.clone())).await?;
+        let outcome = self.query(|machine, now| machine.provide(now, key.clone())).await.map_err(|error| match self
+            .running
+            .without_waking(|machine, _| machine.not_stored(&key))
+        {
+            _ if error == Error::Closed => error,
+            Some(NotStored::NoAddress) => Error::NoAddress,
+            Some(_) => Error::Refused,
+            None => error,
+        })?;
         Ok(Provided { servers: outcome.found.len(), complete: outcome.is_complete })
     }
 

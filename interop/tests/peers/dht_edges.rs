@@ -5,7 +5,7 @@ use std::time::Duration;
 use septa_core::Multiaddr;
 use septa_driver::{
     Node, NodeBuilder,
-    dht::{Dht, Key},
+    dht::{Dht, Error, Key},
 };
 use tokio::time::{sleep, timeout};
 
@@ -47,8 +47,32 @@ async fn until(what: &str, mut is_done: impl AsyncFnMut() -> bool) {
     timeout(ANSWER, waiting).await.expect(what);
 }
 
+async fn provide_fails_without_an_address(program: Program) -> (Peer, Node, Dht) {
+    let server = server(program).await;
+    let (node, dht) = join(builder(), &server.addr).await;
+    assert_eq!(dht.provide(Key::sha256(b"printer")).await, Err(Error::NoAddress));
+    listen(&node).await;
+    assert_eq!(dht.provide(Key::sha256(b"printer")).await.map(|provided| provided.servers), Ok(1));
+    (server, node, dht)
+}
+
+mod js {
+    use super::*;
+
+    #[tokio::test]
+    async fn provide_needs_an_address_and_a_key_that_is_a_cid() {
+        let (_js, _node, dht) = provide_fails_without_an_address(Program::Js).await;
+        assert_eq!(dht.provide(Key::new(b"printer").unwrap()).await, Err(Error::Refused));
+    }
+}
+
 mod go {
     use super::*;
+
+    #[tokio::test]
+    async fn provide_needs_an_address() {
+        let _ended = provide_fails_without_an_address(Program::Go).await;
+    }
 
     #[tokio::test]
     async fn a_key_whose_providers_fill_4_mib_is_found() {

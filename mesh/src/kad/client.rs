@@ -14,6 +14,8 @@ use septa_core::{
 
 use super::{
     Contact, Event, K, Kademlia, Key, QueryId,
+    announcement::Delivery,
+    contact::reaches,
     key::Point,
     lookup::State,
     pending::{HARD_DEADLINE, Open, Purpose},
@@ -60,7 +62,7 @@ impl Kademlia {
         self.queries.retain(|id, query| {
             let Some(complete) = query.poll_end(now, &self.pending, &mut self.events) else { return true };
             if query.goal == Goal::Provide {
-                self.own_keys.handle_announced(now, &query.key, complete && query.has_quorum());
+                self.own_keys.handle_announced(now, &query.key, query.announcement.as_ref());
             }
             if query.origin == Origin::Application {
                 self.events.push_back(Event::Finished { query: *id, complete });
@@ -93,10 +95,14 @@ impl Kademlia {
         self.queries.iter_mut().find_map(|(id, query)| {
             let key = query.key.as_bytes();
             if let Some(announcement) = &mut query.announcement {
-                let to = announcement.unsent.pop()?;
-                let scope = self.neighbours.get(&to).map_or(Scope::Global, |neighbour| neighbour.scope);
-                let body = wire::encode(Kind::AddProvider, key, &[], &[&self.local], scope);
-                return Some((to, Purpose::Announce(*id), body));
+                let scope = |peer: &PeerId| self.neighbours.get(peer).map_or(Scope::Global, |known| known.scope);
+                let has_addr = |peer: &PeerId| self.local.addrs.iter().any(|addr| reaches(addr, scope(peer)));
+                return Some(match announcement.poll_next(has_addr)? {
+                    (to, kind @ Kind::AddProvider) => {
+                        (to, Purpose::Announce(*id), wire::encode(kind, key, &[], &[&self.local], scope(&to)))
+                    }
+                    (to, kind) => (to, Purpose::Check(*id), wire::encode_bare(kind, key)),
+                });
             }
             let candidate = query.lookup.poll_next(&self.pending)?;
             // Only peers that are dialed enter the book, so that a liar cannot fill it.
@@ -130,24 +136,41 @@ impl Kademlia {
     ) -> Result<(), Violation> {
         let Open { peer, purpose, .. } = open;
         if let Purpose::Announce(query) = purpose {
-            // py-libp2p echoes an announcement. js-libp2p stores it and resets the stream. The others close it.
-            self.handle_announced(query, peer, matches!(response, Ok(_) | Err(Failure::Closed | Failure::Reset)));
+            let delivery = match response {
+                // py-libp2p echoes an announcement.
+                Ok(_) | Err(Failure::Closed) => Delivery::Sent,
+                Err(Failure::Reset) => Delivery::Reset,
+                Err(_) => Delivery::Lost,
+            };
+            self.handle_announced(query, peer, delivery);
             return Ok(());
         }
         let response =
             response.and_then(|bytes| wire::decode(bytes, self.scope_of(&peer)).map_err(|_| Failure::Violation));
         let failure = response.as_ref().err().copied();
         self.update_table(now, peer, failure);
-        if let Purpose::Lookup(query) = purpose {
-            self.update_lookup(query, peer, response);
+        match purpose {
+            Purpose::Lookup(query) => self.update_lookup(query, peer, response),
+            Purpose::Check(query) => self.handle_checked(query, peer, response.ok()),
+            Purpose::Probe | Purpose::Announce(_) => {}
         }
         if failure == Some(Failure::Violation) { Err(Violation) } else { Ok(()) }
     }
 
-    pub(super) fn handle_announced(&mut self, query: QueryId, server: PeerId, is_sent: bool) {
+    pub(super) fn handle_announced(&mut self, query: QueryId, server: PeerId, delivery: Delivery) {
         if let Some(query) = self.queries.get_mut(&query)
-            && query.announcement.as_mut().is_some_and(|announcement| announcement.open.remove(&server))
-            && is_sent
+            && query.announcement.as_mut().is_some_and(|announcement| announcement.handle_told(server, delivery))
+        {
+            query.report_candidate(&server, &mut self.events);
+        }
+    }
+
+    fn handle_checked(&mut self, query: QueryId, server: PeerId, response: Option<Message<'_>>) {
+        let providers = response.map(|message| message.providers).unwrap_or_default();
+        let is_listed = providers.iter().any(|provider| provider.id == self.local.id && !provider.addrs.is_empty());
+        if let Some(query) = self.queries.get_mut(&query)
+            && let Some(announcement) = &mut query.announcement
+            && announcement.handle_checked(server, is_listed, providers.len() >= K)
         {
             query.report_candidate(&server, &mut self.events);
         }

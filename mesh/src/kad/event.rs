@@ -24,7 +24,7 @@ pub enum Target {
 /// The output of a query.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event {
-    /// A search has a result, or an announcement was sent to this server. No peer comes twice in a query.
+    /// A search has a result, or this server has taken an announcement. No peer comes twice in a query.
     Found {
         /// The query.
         query: QueryId,
@@ -51,4 +51,16 @@ pub enum Error {
     /// [`max_own_keys`](super::Config::max_own_keys) are provided.
     #[error("max_own_keys is reached; withdraw a key or raise the limit")]
     TooManyKeys,
+}
+
+/// Why no server has stored an announcement; see [`Kademlia::not_stored`](super::Kademlia::not_stored).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum NotStored {
+    /// The node does not listen, or has only private addresses while the servers are public.
+    #[error("this node has no address at which peers of the DHT could reach it")]
+    NoAddress,
+    /// The servers have reset the announcement, and do not name this node as a provider.
+    #[error("the servers have refused the announcement; they are busy, or do not take such a key")]
+    Refused,
 }

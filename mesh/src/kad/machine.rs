@@ -15,7 +15,8 @@ use septa_core::{
 };
 
 use super::{
-    Config, Contact, Error, Event, K, Key, Mode, QueryId, Target,
+    Config, Contact, Error, Event, K, Key, Mode, NotStored, QueryId, Target,
+    announcement::Delivery,
     neighbour::Neighbour,
     own_keys::OwnKeys,
     pending::{HARD_DEADLINE, Pending, Purpose},
@@ -129,6 +130,11 @@ impl Kademlia {
             self.own_keys.set(key, Some(now));
         }
         Ok(())
+    }
+
+    /// Returns the reason if the latest announcement of `key` has reached servers, but none has stored it.
+    pub fn not_stored(&self, key: &Key) -> Option<NotStored> {
+        self.own_keys.failure(key)
     }
 
     /// Stops announcing `key`. The protocol cannot delete a record, so servers name this node for up to 48 more hours.
@@ -251,7 +257,8 @@ impl Protocol for Kademlia {
         while let Some(open) = self.pending.pop_overdue(now) {
             // A server need neither answer an announcement nor close its stream.
             if let Purpose::Announce(query) = open.purpose {
-                self.handle_announced(query, open.peer, self.neighbours.contains_key(&open.peer));
+                let delivery = if self.neighbours.contains_key(&open.peer) { Delivery::Sent } else { Delivery::Lost };
+                self.handle_announced(query, open.peer, delivery);
             }
         }
         self.advance(now);

@@ -3,6 +3,7 @@
 //! [`Kademlia`] is an [`Exchange`](septa_core::machine::Exchange). It joins the network through any server to which its
 //! node connects. It stores no values.
 
+mod announcement;
 #[cfg(feature = "adversary")]
 mod censor;
 mod client;
@@ -28,7 +29,7 @@ pub(crate) mod wire;
 pub use censor::Censor;
 pub use config::{Config, InvalidNetwork, Mode};
 pub use contact::Contact;
-pub use event::{Error, Event, QueryId, Target};
+pub use event::{Error, Event, NotStored, QueryId, Target};
 pub use key::{Distance, InvalidKey, Key};
 pub use lookup::MAX_QUESTIONS_PER_LOOKUP;
 pub use machine::Kademlia;

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use septa_core::Instant;
 
-use super::Key;
+use super::{Key, NotStored, announcement::Announcement};
 
 /// Less than half the lifetime of a record, so that one renewal can fail.
 const RENEWAL: Duration = Duration::from_secs(22 * 3600);
@@ -23,6 +23,8 @@ struct Schedule {
     /// `None` during an announcement, unless a further one has become necessary.
     due: Option<Instant>,
     retry: Duration,
+    /// Of the latest announcement.
+    failure: Option<NotStored>,
 }
 
 impl OwnKeys {
@@ -34,9 +36,14 @@ impl OwnKeys {
         self.keys.contains_key(key)
     }
 
+    pub(super) fn failure(&self, key: &Key) -> Option<NotStored> {
+        self.keys.get(key)?.failure
+    }
+
     /// Adds the key if it is new, and sets its next announcement.
     pub(super) fn set(&mut self, key: &Key, due: Option<Instant>) {
-        let schedule = self.keys.entry(key.clone()).or_insert(Schedule { due: None, retry: FIRST_RETRY });
+        let schedule =
+            self.keys.entry(key.clone()).or_insert(Schedule { due: None, retry: FIRST_RETRY, failure: None });
         if let Some(old) = core::mem::replace(&mut schedule.due, due) {
             self.by_time.remove(&(old, key.clone()));
         }
@@ -49,7 +56,7 @@ impl OwnKeys {
     }
 
     pub(super) fn make_all_due(&mut self, now: Instant) {
-        self.keys.values_mut().for_each(|schedule| *schedule = Schedule { due: Some(now), retry: FIRST_RETRY });
+        self.keys.values_mut().for_each(|schedule| (schedule.due, schedule.retry) = (Some(now), FIRST_RETRY));
         self.by_time = self.keys.keys().map(|key| (now, key.clone())).collect();
     }
 
@@ -64,8 +71,11 @@ impl OwnKeys {
     }
 
     /// Schedules the next announcement. Without a quorum it comes soon, because the network may still be growing.
-    pub(super) fn handle_announced(&mut self, now: Instant, key: &Key, has_quorum: bool) {
-        let Some(Schedule { due: None, retry }) = self.keys.get_mut(key) else { return };
+    pub(super) fn handle_announced(&mut self, now: Instant, key: &Key, announcement: Option<&Announcement>) {
+        let Some(schedule) = self.keys.get_mut(key) else { return };
+        schedule.failure = announcement.and_then(Announcement::failure);
+        let Schedule { due: None, retry, .. } = schedule else { return };
+        let has_quorum = announcement.is_some_and(Announcement::is_settled);
         let pause = if has_quorum { RENEWAL } else { *retry };
         *retry = if has_quorum { FIRST_RETRY } else { pause.saturating_mul(2).min(LAST_RETRY) };
         self.set(key, Some(now.saturating_add(pause)));

@@ -23,6 +23,8 @@ pub(super) enum Purpose {
     Probe,
     Lookup(QueryId),
     Announce(QueryId),
+    /// Finds out whether a server has stored an announcement.
+    Check(QueryId),
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -10,6 +10,7 @@ use septa_core::{Instant, PeerId};
 
 use super::{
     Contact, Event, K, Key, QueryId,
+    announcement::Announcement,
     lookup::{BETA, Lookup, State},
     pending::Pending,
 };
@@ -17,8 +18,6 @@ use super::{
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time that a query waits for a first server. An application often asks while its node is still connecting.
 const FIRST_PEER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Number of servers that make an announcement a success.
-const QUORUM: usize = 15;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Goal {
@@ -50,15 +49,6 @@ pub(super) struct Query {
     started: Instant,
 }
 
-#[derive(Debug)]
-pub(super) struct Announcement {
-    pub(super) unsent: Vec<PeerId>,
-    /// The servers without an outcome.
-    pub(super) open: BTreeSet<PeerId>,
-    servers: usize,
-    has_converged: bool,
-}
-
 impl Query {
     pub(super) fn new(now: Instant, id: QueryId, origin: Origin, goal: Goal, key: Key, enough: usize) -> Self {
         let (lookup, found) = (Lookup::new(key.point()), BTreeSet::new());
@@ -80,10 +70,6 @@ impl Query {
         }
     }
 
-    pub(super) fn has_quorum(&self) -> bool {
-        self.found.len() >= QUORUM
-    }
-
     /// The end of the lookup. An announcement ends with its requests.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let timeout = if self.lookup.is_empty() { FIRST_PEER_TIMEOUT } else { LOOKUP_TIMEOUT };
@@ -92,8 +78,8 @@ impl Query {
 
     /// Once the query has ended, returns whether it is complete.
     pub(super) fn poll_end(&mut self, now: Instant, pending: &Pending, events: &mut VecDeque<Event>) -> Option<bool> {
-        if let Some(Announcement { open, servers, has_converged, .. }) = &self.announcement {
-            return open.is_empty().then(|| *has_converged && (self.has_quorum() || self.found.len() == *servers));
+        if let Some(announcement) = &self.announcement {
+            return announcement.poll_end();
         }
         if self.found.len() >= self.enough {
             return Some(true);
@@ -106,8 +92,7 @@ impl Query {
         match self.goal {
             _ if closest.is_empty() => return Some(false),
             Goal::Provide => {
-                let (open, servers) = (closest.iter().copied().collect(), closest.len());
-                self.announcement = Some(Announcement { unsent: closest, open, servers, has_converged });
+                self.announcement = Some(Announcement::new(closest, has_converged));
                 return None;
             }
             Goal::Closest => closest.iter().take(self.enough).for_each(|peer| self.report_candidate(peer, events)),

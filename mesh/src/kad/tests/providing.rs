@@ -14,16 +14,41 @@ fn fifteen_of_the_20_closest_are_a_success_however_they_end_the_stream() {
     let peers = by_distance(25);
     for sent in [14, 15, 20] {
         let s = &mut Scene::knowing(&peers);
+        s.node.set_addrs(s.now, &contact(0).addrs);
         s.node.provide(s.now, key()).unwrap();
         s.run(SECOND, |peer, kind| match kind {
             Kind::AddProvider if peers[sent..20].contains(&peer) => Some(Err(Failure::Disconnected)),
             Kind::AddProvider => {
                 [None, Some(Err(Failure::Closed)), Some(Err(Failure::Reset)), naming(&[], &[])][peer % 4].clone()
             }
-            _ => naming(&[], &[]),
+            _ => naming(&[], &[0]),
         });
         s.found.sort_by_key(|peer| key().distance(&peer_id(*peer)));
         assert_eq!((&*s.found, s.finished), (&peers[..sent], Some((SECOND, sent >= 15))));
+    }
+}
+
+#[test]
+fn a_server_that_may_have_dropped_the_record_counts_only_if_it_names_the_node() {
+    let (private, public, crowd) = (contact(0), at(0, [203, 0, 113, 9]), Vec::from_iter((2..22).map(contact)));
+    let bare = Contact { id: peer_id(0), addrs: Vec::new() };
+    for (own, end, providers, failure) in [
+        (&private, Failure::Closed, Vec::new(), Some(NotStored::NoAddress)),
+        (&private, Failure::Closed, [bare].into(), Some(NotStored::NoAddress)),
+        (&private, Failure::Reset, crowd.clone(), Some(NotStored::NoAddress)),
+        (&private, Failure::Closed, [public.clone()].into(), None),
+        (&public, Failure::Reset, crowd[1..].into(), Some(NotStored::Refused)),
+        (&public, Failure::Reset, crowd.clone(), None),
+        (&public, Failure::Closed, Vec::new(), None),
+    ] {
+        let s = &mut Scene::knowing(&[]);
+        s.node.set_addrs(s.now, &own.addrs);
+        s.connect(at(1, [198, 51, 100, 1]));
+        s.node.provide(s.now, key()).unwrap();
+        s.run(SECOND, |_, kind| Some(if kind == Kind::AddProvider { Err(end) } else { Ok(message(&[], &providers)) }));
+        let outcome = (s.node.not_stored(&key()), s.found.len(), s.finished);
+        let is_stored = failure.is_none();
+        assert_eq!(outcome, (failure, is_stored.into(), Some((Duration::ZERO, is_stored))), "{own:?}, {end}");
     }
 }
 
