@@ -80,6 +80,12 @@ func (k kademlia) command(node host.Host, words []string) (string, error) {
 		return "", k.PutValue(ctx, "/any/"+words[1], make([]byte, length))
 	case "invent":
 		return "", k.invent(ctx, key, words[2], words[3:])
+	case "record":
+		id, err := peer.Decode(words[2])
+		if err != nil {
+			return "", err
+		}
+		return "", k.record(ctx, key, id, words[3:])
 	case "holders":
 		found, err := k.FindProviders(ctx, key)
 		return addresses(found...), err

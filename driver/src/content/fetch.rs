@@ -201,7 +201,8 @@ impl Fetching<'_> {
     async fn look_up(&self) {
         let Some(dht) = self.shared.table.with(|state| state.dht.clone()) else { return };
         for provider in dht.find_holders(Key::content(self.id.as_bytes()), ENOUGH_PROVIDERS).await.unwrap_or_default() {
-            self.shared.with(|_, machine, now| machine.add_holder(now, &self.id, provider.id, &provider.addrs));
+            // The DHT has put those addresses into the book that are safe to dial. A DNS name could lead anywhere.
+            self.shared.with(|_, machine, now| machine.add_holder(now, &self.id, provider.id, &[]));
         }
     }
 }

@@ -6,6 +6,7 @@ use septa_core::Multiaddr;
 use septa_driver::{
     Node, NodeBuilder,
     dht::{Dht, Error, Key},
+    nat::RelayConfig,
 };
 use tokio::time::{sleep, timeout};
 
@@ -72,6 +73,29 @@ mod go {
     #[tokio::test]
     async fn provide_needs_an_address() {
         let _ended = provide_fails_without_an_address(Program::Go).await;
+    }
+
+    #[tokio::test]
+    async fn a_provider_is_reached_through_its_relay() {
+        let (go, identity) = (server(Program::Go).await, septa_tokio::new_identity().unwrap());
+        let relay =
+            septa_tokio::build_node(builder().serve_relay(RelayConfig::allowing([identity.peer_id()]))).unwrap();
+        let (provider, dht) = join(Node::builder(identity).relays([listen(&relay).await]), &go.addr).await;
+        provider.relay_addrs().await.unwrap();
+        dht.provide(Key::sha256(b"printer")).await.unwrap();
+        // A relay that the user has not named counts as limited, and a provider that does not listen cannot punch.
+        let (node, dht) = join(builder().allow_limited_relays(true), &go.addr).await;
+        assert_eq!(dht.find_holders(Key::sha256(b"printer"), 1).await.unwrap()[0].id, provider.peer_id());
+        node.connect(provider.peer_id()).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_peer_is_reached_by_its_name() {
+        let (mut go, wanted) = (server(Program::Go).await, septa_tokio::build_node(builder()).unwrap());
+        let port = listen(&wanted).await.socket_addr().unwrap().port();
+        go.ask(&format!("record printer {} /dns4/localhost/tcp/{port}", wanted.peer_id())).await;
+        let (_node, dht) = join(builder(), &go.addr).await;
+        assert!(dht.find_peer(wanted.peer_id()).await.unwrap().is_some());
     }
 
     #[tokio::test]

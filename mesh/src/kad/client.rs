@@ -7,7 +7,7 @@ use alloc::{
 
 use bytes::Bytes;
 use septa_core::{
-    Instant, PeerId,
+    Instant, Multiaddr, PeerId,
     machine::{Failure, Question, Violation, Wish},
     node::{Prefix, Scope},
 };
@@ -15,7 +15,7 @@ use septa_core::{
 use super::{
     Contact, Event, K, Kademlia, Key, QueryId,
     announcement::Delivery,
-    contact::reaches,
+    contact::{has_ip, is_name, reaches},
     key::Point,
     lookup::State,
     pending::{HARD_DEADLINE, Open, Purpose},
@@ -149,10 +149,13 @@ impl Kademlia {
             response.and_then(|bytes| wire::decode(bytes, self.scope_of(&peer)).map_err(|_| Failure::Violation));
         let failure = response.as_ref().err().copied();
         self.update_table(now, peer, failure);
+        let is_unreachable = failure == Some(Failure::Unreachable)
+            || failure == Some(Failure::TimedOut) && !self.neighbours.contains_key(&peer);
         match purpose {
+            Purpose::Lookup(query) if is_unreachable => self.dial_name(now, query, peer),
             Purpose::Lookup(query) => self.update_lookup(query, peer, response),
             Purpose::Check(query) => self.handle_checked(query, peer, response.ok()),
-            Purpose::Probe | Purpose::Announce(_) => {}
+            Purpose::Probe | Purpose::Announce(_) | Purpose::Dial(_) => {}
         }
         if failure == Some(Failure::Violation) { Err(Violation) } else { Ok(()) }
     }
@@ -204,8 +207,6 @@ impl Kademlia {
             Ok(message) => {
                 State::Answered { knows_providers: message.providers.iter().any(|provider| is_other(&provider)) }
             }
-            Err(Failure::Unreachable) => State::Unreachable,
-            Err(Failure::TimedOut) if !self.neighbours.contains_key(&peer) => State::Unreachable,
             Err(_) => State::Failed,
         };
         // A client can refuse the request before it has identified itself.
@@ -215,7 +216,7 @@ impl Kademlia {
         let Ok(Message { closer, providers, .. }) = response else { return };
         let mut groups = Vec::new();
         for contact in closer.iter().filter(is_other) {
-            let can_dial = contact.addrs.iter().any(|addr| Scope::of(addr).is_some());
+            let can_dial = contact.addrs.iter().any(|addr| has_ip(addr) || is_name(addr));
             if (can_dial || self.neighbours.contains_key(&contact.id)) && admit(contact, &mut groups) {
                 query.lookup.add(contact, Some(peer));
             }
@@ -232,13 +233,14 @@ impl Kademlia {
 
 /// Adds the public IP groups of a contact to those `taken` from a response. False if one of them is full.
 fn admit(contact: &Contact, taken: &mut Vec<Prefix>) -> bool {
-    let groups = BTreeSet::from_iter(contact.addrs.iter().filter_map(public_network));
+    let group = |addr: &Multiaddr| public_network(addr).or_else(|| public_network(&addr.relay_addr()?));
+    let groups = BTreeSet::from_iter(contact.addrs.iter().filter_map(group));
     let fits = groups.iter().all(|group| taken.iter().filter(|other| *other == group).count() < MAX_OF_GROUP);
     taken.extend(groups.into_iter().filter(|_| fits));
     fits
 }
 
 fn learn(provider: &Contact, source: Option<PeerId>, commands: &mut VecDeque<Wish>) {
-    let addrs = provider.addrs.iter().filter(|addr| Scope::of(addr).is_some());
+    let addrs = provider.addrs.iter().filter(|addr| has_ip(addr));
     commands.extend(addrs.map(|addr| Wish::Learn { peer: provider.id, addr: addr.clone(), source }));
 }

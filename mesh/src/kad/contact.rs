@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use septa_core::{
     Multiaddr, PeerId,
+    multiaddr::Protocol,
     node::{Scope, leading_ip},
 };
 
@@ -25,8 +26,8 @@ pub struct Contact {
 impl Contact {
     /// Keeps those of `claimed` that a peer of `scope` can name and that fit the limits.
     pub(super) fn new(id: PeerId, mut claimed: Vec<Multiaddr>, scope: Scope) -> Self {
-        // Other transports are kept for the peers that can dial them, but must not displace TCP.
-        claimed.sort_by_key(|addr| addr.socket_addr().is_none());
+        // Other transports are kept for the peers that can dial them, but must not displace those of this node.
+        claimed.sort_by_key(|addr| (addr.socket_addr().is_none(), !has_ip(addr) && !is_name(addr)));
         let (mut addrs, mut room) = (Vec::with_capacity(claimed.len().min(MAX_ADDRS)), MAX_ADDRS_LEN);
         for addr in claimed.iter().filter_map(Multiaddr::without_peer) {
             if let Some(left) = room.checked_sub(addr.as_bytes().len())
@@ -42,7 +43,21 @@ impl Contact {
     }
 }
 
-/// Works like [`Scope::allows`] for any transport. Names pass: they are told to others, but never dialed.
+/// Works like [`Scope::allows`] for any transport. Names pass: their scope is checked when they are dialed.
 pub(super) fn reaches(addr: &Multiaddr, scope: Scope) -> bool {
     scope.allows(addr) || leading_ip(addr).is_none_or(|ip| scope.allows(&Multiaddr::from_socket_addr((ip, 1).into())))
+}
+
+/// Whether `addr` is a TCP address with a literal IP, or a circuit through one. Only these can enter the node's book.
+pub(super) fn has_ip(addr: &Multiaddr) -> bool {
+    Scope::of(addr).or_else(|| Scope::of(&addr.relay_addr()?)).is_some()
+}
+
+/// Whether `addr` is a TCP address with a DNS name, which could lead anywhere.
+pub(super) fn is_name(addr: &Multiaddr) -> bool {
+    let mut protocols = addr.protocols();
+    matches!(
+        [protocols.next(), protocols.next(), protocols.next()],
+        [Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)), Some(Protocol::Tcp(_)), None]
+    )
 }

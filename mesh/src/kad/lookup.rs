@@ -6,7 +6,7 @@ use septa_core::{Multiaddr, PeerId, machine::Wish, node::Scope};
 
 use super::{
     Contact, K,
-    contact::MAX_ADDRS,
+    contact::{MAX_ADDRS, has_ip, is_name},
     key::{Distance, Point},
     pending::Pending,
 };
@@ -18,6 +18,8 @@ pub const MAX_QUESTIONS_PER_LOOKUP: usize = 200;
 const MAX_CANDIDATES: usize = 512;
 /// Maximum number of a candidate's addresses. More than one response can hold, so that one liar cannot hide a peer.
 const MAX_CANDIDATE_ADDRS: usize = 2 * MAX_ADDRS;
+/// Maximum number of a candidate's DNS names. Each can cost a resolution and a dial.
+const MAX_NAMES: usize = 4;
 /// Number of requests at once, without those to slow peers.
 const ALPHA: usize = 10;
 /// Number of closest peers whose responses end a lookup.
@@ -38,6 +40,9 @@ pub(super) struct Candidate {
     addrs: Vec<(Multiaddr, Option<PeerId>)>,
     /// How many of `addrs` were known at the last dial.
     tried: usize,
+    /// Like `addrs`. They are dialed one at a time, once those have failed.
+    names: Vec<(Multiaddr, Option<PeerId>)>,
+    names_tried: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -54,7 +59,16 @@ pub(super) enum State {
 
 impl Candidate {
     pub(super) fn contact(&self) -> Contact {
-        Contact::new(self.id, self.addrs.iter().map(|(addr, _)| addr.clone()).collect(), Scope::Machine)
+        Contact::new(
+            self.id,
+            self.addrs.iter().chain(&self.names).map(|(addr, _)| addr.clone()).collect(),
+            Scope::Machine,
+        )
+    }
+
+    /// Returns a name that was not dialed yet, with the peer that has told it.
+    pub(super) fn next_name(&mut self) -> Option<(Multiaddr, Option<PeerId>)> {
+        self.names.get(self.names_tried).cloned().inspect(|_| self.names_tried = self.names_tried.saturating_add(1))
     }
 
     /// The commands that let the node dial the peer.
@@ -71,7 +85,9 @@ impl Candidate {
     fn can_be_asked(&self) -> bool {
         self.state == State::New
             || self.state == State::Unreachable
-                && (self.addrs.len() > self.tried || septa_core::mutant!("dead-peer-asked-again"))
+                && (self.addrs.len() > self.tried
+                    || self.names.len() > self.names_tried
+                    || septa_core::mutant!("dead-peer-asked-again"))
     }
 
     fn has_answered(&self) -> bool {
@@ -94,12 +110,18 @@ impl Lookup {
 
     /// Adds a candidate, or further addresses of a known one.
     pub(super) fn add(&mut self, contact: &Contact, source: Option<PeerId>) {
-        let new = Candidate { id: contact.id, state: State::New, addrs: Vec::new(), tried: 0 };
-        let Candidate { addrs, .. } = self.candidates.entry(self.distance(&contact.id)).or_insert(new);
+        let (addrs, names) = Default::default();
+        let new = Candidate { id: contact.id, state: State::New, addrs, tried: 0, names, names_tried: 0 };
+        let Candidate { addrs, names, .. } = self.candidates.entry(self.distance(&contact.id)).or_insert(new);
         for addr in &contact.addrs {
             let is_new = addrs.iter().all(|(known, _)| known != addr);
-            if is_new && addrs.len() < MAX_CANDIDATE_ADDRS && Scope::of(addr).is_some() {
+            if is_new && addrs.len() < MAX_CANDIDATE_ADDRS && has_ip(addr) {
                 addrs.push((addr.clone(), source));
+            }
+            // Without a source, a name is dialed only if it is public.
+            let is_new = names.iter().all(|(known, by)| known != addr || by.is_none() && source.is_some());
+            if is_new && names.len() < MAX_NAMES && is_name(addr) {
+                names.push((addr.clone(), source));
             }
         }
         if self.candidates.len() > MAX_CANDIDATES

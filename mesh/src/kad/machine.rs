@@ -10,7 +10,7 @@ use bytes::Bytes;
 use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId, Seed, SeedStream,
     machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
-    node::Scope,
+    node::{Dialed, Scope},
     protocol::identify::RemoteInfo,
 };
 
@@ -47,6 +47,8 @@ pub struct Kademlia {
     pub(super) queries: BTreeMap<QueryId, Query>,
     pub(super) last_query: u64,
     pub(super) pending: Pending,
+    /// Each with its id in `pending`.
+    pub(super) name_dials: Vec<(Multiaddr, u64)>,
     /// Whether the latest request of a peer was refused.
     pub(super) has_refused: bool,
     pub(super) commands: VecDeque<Wish>,
@@ -69,6 +71,7 @@ impl Kademlia {
             queries: BTreeMap::new(),
             last_query: 0,
             pending: Pending::default(),
+            name_dials: Vec::new(),
             has_refused: false,
             commands: VecDeque::new(),
             events: VecDeque::new(),
@@ -234,6 +237,11 @@ impl Protocol for Kademlia {
     fn handle_disconnected(&mut self, _: Instant, peer: &PeerId) {
         self.neighbours.remove(peer);
         self.unprobed.remove(peer);
+    }
+
+    fn handle_dialed(&mut self, now: Instant, outcome: &Dialed) {
+        self.handle_name_dialed(now, outcome);
+        self.advance(now);
     }
 
     fn poll_wish(&mut self) -> Option<Wish> {

@@ -13,6 +13,7 @@ mod event;
 mod key;
 mod lookup;
 mod machine;
+mod names;
 mod neighbour;
 mod own_keys;
 mod pending;

@@ -25,6 +25,8 @@ pub(super) enum Purpose {
     Announce(QueryId),
     /// Finds out whether a server has stored an announcement.
     Check(QueryId),
+    /// No request, but the dial of a candidate's DNS name.
+    Dial(QueryId),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +38,7 @@ pub(super) struct Open {
     soft_deadline: Instant,
 }
 
-/// Bounded by [`max_questions`](super::Config::max_questions).
+/// Bounded by [`max_questions`](super::Config::max_questions), and by the limit on dials of names.
 #[derive(Default, Debug)]
 pub(super) struct Pending {
     last_id: u64,

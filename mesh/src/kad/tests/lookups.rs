@@ -1,5 +1,7 @@
 //! Searches among slow, dead and lying peers.
 
+use alloc::{collections::BTreeSet, format};
+
 use super::*;
 
 #[test]
@@ -106,11 +108,15 @@ fn a_public_liar_aims_three_dials_at_a_network_and_none_at_a_private_one() {
     let s = &mut Scene::knowing(&[]);
     s.connect(at(1, [198, 51, 100, 1]));
     s.find(Target::Holders(key()), 9);
-    let name = Contact { id: peer_id(8), addrs: ["/dns4/localhost/tcp/1".parse().unwrap()].into() };
-    let private = [contact(6), at(7, [127, 0, 0, 1]), name];
-    let closer = Vec::from_iter((2..6).map(|peer| at(peer, [203, 0, 113, peer as u8])).chain(private.clone()));
-    assert_eq!(s.run(HOUR, |peer, _| (peer == 1).then(|| Ok(message(&closer, &private)))), 4);
+    let name = with_addr(8, "/dns4/localhost/tcp/1");
+    let private = [contact(6), at(7, [127, 0, 0, 1]), name, relayed(9, [10, 0, 0, 1])];
+    let victims = (2..6).map(|peer| at(peer, [203, 0, 113, peer as u8])).chain([relayed(10, [203, 0, 113, 1])]);
+    let closer = Vec::from_iter(victims.chain(private.clone()));
+    s.run(HOUR, |peer, _| (peer == 1).then(|| Ok(message(&closer, &private))));
+    assert_eq!(BTreeSet::from_iter(s.asked.iter().map(|(peer, _)| *peer)), [1, 2, 3, 4, 8].into());
+    assert!(!s.dials.is_empty() && s.dials.iter().all(|(_, scope)| *scope == Scope::Global));
     s.learned.sort();
+    s.learned.dedup();
     assert_eq!(s.learned, [2, 3, 4].map(|peer| (peer_id(peer.into()), addr([203, 0, 113, peer]))));
 }
 
@@ -127,4 +133,39 @@ fn false_addresses_do_not_hide_a_peer() {
         });
         assert_eq!((&*s.found, &s.learned.last().unwrap().1), (&[9][..], &contact(9).addrs[0]));
     }
+}
+
+#[test]
+fn circuits_of_peers_and_providers_enter_the_book() {
+    let (s, [peer, provider]) = (&mut Scene::knowing(&[1]), [2, 3].map(|peer| [relayed(peer, [10, 9, 9, 9])]));
+    s.find(Target::Holders(key()), 2);
+    s.run(SECOND, |_, _| Some(Ok(message(&peer, &provider))));
+    assert_eq!(s.learned, [provider, peer].map(|[contact]| (contact.id, contact.addrs[0].clone())));
+}
+
+#[test]
+fn four_names_are_dialed_in_turn_within_the_scope_of_their_source() {
+    let name = |port: usize| format!("/dns/example.org/tcp/{port}").parse::<Multiaddr>().unwrap();
+    for (working, found) in [(4, &[9][..]), (5, &[])] {
+        let (s, named) = (&mut Scene::knowing(&[1]), [Contact { id: peer_id(9), addrs: (1..=5).map(name).collect() }]);
+        s.find(Target::Peer(peer_id(9)), 1);
+        s.run(SECOND, |peer, _| Some(if peer == 1 { Ok(message(&named, &[])) } else { Err(Failure::Unreachable) }));
+        for port in 1..=4 {
+            let addr = name(port).with_peer(peer_id(9)).unwrap();
+            assert_eq!((core::mem::take(&mut s.dials), s.finished), ([(addr.clone(), Scope::Network)].into(), None));
+            let mut outcome = Dialed::failure(addr, DialFailure::ResolveFailed);
+            outcome.reached.extend((port == working).then_some(peer_id(9)));
+            s.node.handle_dialed(s.now, &outcome);
+            s.run(SECOND, nothing);
+        }
+        assert_eq!((&*s.found, s.finished, s.learned.len()), (found, Some((4 * SECOND, true)), 0));
+    }
+}
+
+#[test]
+fn at_most_64_names_are_dialed_at_once() {
+    let (s, named) = (&mut Scene::knowing(&[1]), Vec::from_iter((2..42).map(|peer| with_addr(peer, "/dns/a/tcp/1"))));
+    (0..10).for_each(|_| _ = s.find(Target::Closest(key()), 20));
+    s.run(HOUR, |peer, _| Some(if peer == 1 { Ok(message(&named, &[])) } else { Err(Failure::Unreachable) }));
+    assert_eq!(s.dials.len(), 64);
 }

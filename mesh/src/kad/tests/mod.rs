@@ -14,7 +14,7 @@ use bytes::Bytes;
 use septa_core::{
     Instant, Multiaddr, PeerId, Role, Seed,
     machine::{Arrival, Exchange, Failure, Protocol, Question, Reply, Violation, Wish},
-    node::Scope,
+    node::{DialFailure, Dialed, Scope},
     testing::swarm::{arrival, node_of, peer_id},
 };
 
@@ -45,6 +45,15 @@ fn at(peer: usize, ip: impl Into<Ipv4Addr>) -> Contact {
 
 fn contact(peer: usize) -> Contact {
     at(peer, 0x0a00_0001 + peer as u32)
+}
+
+fn with_addr(peer: usize, addr: &str) -> Contact {
+    Contact { id: peer_id(peer), addrs: [addr.parse().unwrap()].into() }
+}
+
+/// A peer behind a relay at `ip`.
+fn relayed(peer: usize, ip: [u8; 4]) -> Contact {
+    Contact { id: peer_id(peer), addrs: [addr(ip).with_peer(peer_id(999)).unwrap().to_circuit().unwrap()].into() }
 }
 
 fn numbers<'a>(contacts: impl IntoIterator<Item = &'a Contact>) -> Vec<usize> {
@@ -79,6 +88,8 @@ struct Scene {
     asked: Vec<(usize, Kind)>,
     unanswered: Vec<(Instant, Question)>,
     learned: Vec<(PeerId, Multiaddr)>,
+    /// Dials of names, which the test has to end.
+    dials: Vec<(Multiaddr, Scope)>,
     found: Vec<usize>,
     /// The last end of a query: the time since the start of the scene, and whether it was complete.
     finished: Option<(Duration, bool)>,
@@ -87,8 +98,9 @@ struct Scene {
 impl Scene {
     fn knowing(peers: &[usize]) -> Self {
         let node = Kademlia::new(Config::new("test").unwrap(), peer_id(0), Seed::from_bytes([1; 32]));
-        let (refreshes, asked, unanswered, learned, found, finished) = Default::default();
-        let mut scene = Self { node, now: Instant::EPOCH, refreshes, asked, unanswered, learned, found, finished };
+        let (refreshes, asked, unanswered, learned, dials, found, finished) = Default::default();
+        let mut scene =
+            Self { node, now: Instant::EPOCH, refreshes, asked, unanswered, learned, dials, found, finished };
         peers.iter().for_each(|peer| scene.connect(contact(*peer)));
         scene.run(Duration::ZERO, nothing);
         scene
@@ -143,8 +155,12 @@ impl Scene {
         }
         let has_room = self.unanswered.len() < self.node.limits().max_outbound;
         let request = has_room.then(|| self.node.poll_question(self.now)).flatten();
-        while let Some(Wish::Learn { peer, addr, .. }) = self.node.poll_wish() {
-            self.learned.push((peer, addr));
+        while let Some(wish) = self.node.poll_wish() {
+            match wish {
+                Wish::Learn { peer, addr, .. } => self.learned.push((peer, addr)),
+                Wish::Dial { addr, scope } => self.dials.push((addr, scope)),
+                other => panic!("{other:?}"),
+            }
         }
         for event in iter::from_fn(|| self.node.poll_event()) {
             match event {
