@@ -60,7 +60,8 @@ impl Dht {
 
     /// Finds other peers that have announced `key`. Stops at `enough`, which is clamped to 1 to 100.
     ///
-    /// Their addresses are then in the node's book. A provider may have left, and a server can invent one.
+    /// Their addresses are then in the node's book. A provider may have left, and a server can invent one. Providers
+    /// without an address are looked up. Those that this node cannot dial come last, if there are too few others.
     ///
     /// # Errors
     /// See [`Error`].

@@ -99,6 +99,28 @@ mod go {
     }
 
     #[tokio::test]
+    async fn providers_without_an_ip_are_looked_up_and_come_before_those_with_only_quic() {
+        let mut go = server(Program::Go).await;
+        let (other, _dht) = join(builder(), &go.addr).await;
+        let [named, forgotten] = [(); 2].map(|()| septa_tokio::build_node(builder()).unwrap());
+        let port = listen(&named).await.socket_addr().unwrap().port();
+        // Only the second server knows where this provider is.
+        other.connect_to(&listen(&forgotten).await).await.unwrap();
+        go.ask("invent printer 30 /ip4/127.0.0.1/udp/1/quic-v1").await;
+        go.ask(&format!("record printer {} /dns4/localhost/tcp/{port}", named.peer_id())).await;
+        go.ask(&format!("record printer {}", forgotten.peer_id())).await;
+
+        let (node, dht) = join(builder(), &go.addr).await;
+        node.connect_to(&listen(&other).await).await.unwrap();
+        dht.wait_for_peers(2).await.unwrap();
+        let found = dht.find_holders(Key::sha256(b"printer"), 2).await.unwrap();
+        assert_eq!(found.len(), 2);
+        for provider in found {
+            node.connect(provider.id).await.unwrap();
+        }
+    }
+
+    #[tokio::test]
     async fn a_key_whose_providers_fill_4_mib_is_found() {
         let mut go = server(Program::Go).await;
         let addrs = Vec::from_iter((1..=10).map(|port| format!("/dns4/{}.invalid/udp/{port}/quic-v1", "a".repeat(60))));

@@ -1,9 +1,6 @@
 //! The client: starts queries, asks their requests, and learns from the outcomes.
 
-use alloc::{
-    collections::{BTreeSet, VecDeque},
-    vec::Vec,
-};
+use alloc::{collections::BTreeSet, vec::Vec};
 
 use bytes::Bytes;
 use septa_core::{
@@ -48,27 +45,20 @@ impl Kademlia {
                 Some(neighbour) => _ = query.report(&neighbour.contact, &mut self.events),
                 None => self.providers.contact(&peer).into_iter().for_each(|provider| query.lookup.add(provider, None)),
             },
-            Goal::Providers => shuffled(self.providers.of(point).collect(), &mut self.rng)
-                .filter(|provider| query.report(provider, &mut self.events))
-                .for_each(|provider| learn(provider, None, &mut self.commands)),
-            Goal::Closest | Goal::Provide => {}
+            Goal::Providers | Goal::Closest | Goal::Provide => {}
         }
         self.queries.insert(id, query);
+        if goal == Goal::Providers {
+            for provider in shuffled(self.providers.of(point).cloned().collect(), &mut self.rng).collect::<Vec<_>>() {
+                self.handle_provider(id, &provider, None);
+            }
+        }
         id
     }
 
     /// Ends the queries that are done, and starts those of the background that are due.
     pub(super) fn advance(&mut self, now: Instant) {
-        self.queries.retain(|id, query| {
-            let Some(complete) = query.poll_end(now, &self.pending, &mut self.events) else { return true };
-            if query.goal == Goal::Provide {
-                self.own_keys.handle_announced(now, &query.key, query.announcement.as_ref());
-            }
-            if query.origin == Origin::Application {
-                self.events.push_back(Event::Finished { query: *id, complete });
-            }
-            false
-        });
+        while self.end_query(now) || self.look_up_provider(now) {}
         if self.running(Origin::Refresh) == 0
             && let Some((key, enough)) = self.refresh.poll(now, self.local.id, &self.table, &mut self.rng)
         {
@@ -79,6 +69,48 @@ impl Kademlia {
         {
             self.start(now, Origin::Renewal, Goal::Provide, key, K);
         }
+    }
+
+    /// Ends one query that is done. False if there is none.
+    fn end_query(&mut self, now: Instant) -> bool {
+        let poll =
+            |(id, query): (&QueryId, &mut Query)| Some((*id, query.poll_end(now, &self.pending, &mut self.events)?));
+        let Some((id, complete)) = self.queries.iter_mut().find_map(poll) else { return false };
+        let Some(mut query) = self.remove_query(id) else { return false };
+        if query.goal == Goal::Provide {
+            self.own_keys.handle_announced(now, &query.key, query.announcement.as_ref());
+        }
+        if query.origin == Origin::Application {
+            self.events.push_back(Event::Finished { query: id, complete });
+        }
+        if let (Origin::Search(search), Goal::Peer(peer)) = (query.origin, query.goal)
+            && let Some(search) = self.queries.get_mut(&search)
+        {
+            search.deferred.handle_looked_up(peer);
+            let connected = self.neighbours.get(&peer).map(|neighbour| neighbour.contact.clone());
+            let contact = connected.or_else(|| Some(query.lookup.get_mut(&peer)?.contact()));
+            if let Some(contact) = contact.filter(|_| query.has_found(&peer)) {
+                search.report(&contact, &mut self.events);
+            }
+        }
+        true
+    }
+
+    /// Removes a query, and the lookups of its providers.
+    pub(super) fn remove_query(&mut self, id: QueryId) -> Option<Query> {
+        self.queries.retain(|_, query| query.origin != Origin::Search(id));
+        self.queries.remove(&id)
+    }
+
+    /// Starts the lookup of one provider that a search cannot dial. False if none is due.
+    fn look_up_provider(&mut self, now: Instant) -> bool {
+        let next = self.queries.iter_mut().find_map(|(id, query)| Some((*id, query.deferred.poll_lookup()?)));
+        let Some((search, (provider, source))) = next else { return false };
+        let id = self.start(now, Origin::Search(search), Goal::Peer(provider.id), provider.id.into(), 1);
+        if let Some(query) = self.queries.get_mut(&id).filter(|_| !provider.addrs.is_empty()) {
+            query.lookup.add(&provider, source);
+        }
+        true
     }
 
     pub(super) fn can_renew(&self) -> bool {
@@ -199,13 +231,17 @@ impl Kademlia {
         }
     }
 
-    fn update_lookup(&mut self, query: QueryId, peer: PeerId, response: Result<Message<'_>, Failure>) {
-        let Some(query) = self.queries.get_mut(&query) else { return };
+    fn update_lookup(&mut self, id: QueryId, peer: PeerId, response: Result<Message<'_>, Failure>) {
+        let Some(query) = self.queries.get_mut(&id) else { return };
         let Some(candidate) = query.lookup.get_mut(&peer) else { return };
-        let is_other = |contact: &&Contact| contact.id != self.local.id;
+        let local = self.local.id;
+        let is_other = |contact: &&Contact| contact.id != local;
         candidate.state = match &response {
             Ok(message) => {
-                State::Answered { knows_providers: message.providers.iter().any(|provider| is_other(&provider)) }
+                let mut others = message.providers.iter().filter(is_other);
+                State::Answered {
+                    knows_providers: others.any(|it| it.has_ip() || self.neighbours.contains_key(&it.id)),
+                }
             }
             Err(_) => State::Failed,
         };
@@ -221,12 +257,21 @@ impl Kademlia {
                 query.lookup.add(contact, Some(peer));
             }
         }
-        for provider in providers.iter().filter(is_other) {
-            // A provider's own word is better than a record, which can be old or have no address.
-            let own = self.neighbours.get(&provider.id).map(|known| &known.contact).filter(|own| !own.addrs.is_empty());
-            if query.goal == Goal::Providers && query.report(own.unwrap_or(provider), &mut self.events) {
-                learn(provider, Some(peer), &mut self.commands);
-            }
+        if query.goal == Goal::Providers {
+            providers.iter().filter(is_other).for_each(|provider| self.handle_provider(id, provider, Some(peer)));
+        }
+    }
+
+    fn handle_provider(&mut self, query: QueryId, provider: &Contact, source: Option<PeerId>) {
+        let Some(query) = self.queries.get_mut(&query) else { return };
+        let connected = self.neighbours.get(&provider.id).map(|neighbour| &neighbour.contact);
+        if connected.is_none() && !provider.has_ip() {
+            return query.defer(provider, source);
+        }
+        // A provider's own word is better than a record, which can be old or have no address.
+        if query.report(connected.filter(|own| !own.addrs.is_empty()).unwrap_or(provider), &mut self.events) {
+            let addrs = provider.addrs.iter().filter(|addr| has_ip(addr));
+            self.commands.extend(addrs.map(|addr| Wish::Learn { peer: provider.id, addr: addr.clone(), source }));
         }
     }
 }
@@ -238,9 +283,4 @@ fn admit(contact: &Contact, taken: &mut Vec<Prefix>) -> bool {
     let fits = groups.iter().all(|group| taken.iter().filter(|other| *other == group).count() < MAX_OF_GROUP);
     taken.extend(groups.into_iter().filter(|_| fits));
     fits
-}
-
-fn learn(provider: &Contact, source: Option<PeerId>, commands: &mut VecDeque<Wish>) {
-    let addrs = provider.addrs.iter().filter(|addr| has_ip(addr));
-    commands.extend(addrs.map(|addr| Wish::Learn { peer: provider.id, addr: addr.clone(), source }));
 }

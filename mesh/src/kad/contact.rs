@@ -41,6 +41,11 @@ impl Contact {
         }
         Self { id, addrs }
     }
+
+    /// Whether the node can dial the peer once its addresses are in the book.
+    pub(super) fn has_ip(&self) -> bool {
+        self.addrs.iter().any(has_ip)
+    }
 }
 
 /// Works like [`Scope::allows`] for any transport. Names pass: their scope is checked when they are dialed.

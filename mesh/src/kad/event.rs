@@ -15,6 +15,9 @@ pub enum Target {
     /// This peer, be it a server or a client. It is found once it is connected, so a liar cannot end the search.
     Peer(PeerId),
     /// Up to 100 other peers that have announced the key. Their addresses go into the node's book.
+    ///
+    /// If too few can be dialed, those without an address or with a DNS name are looked up like a [`Peer`](Self::Peer).
+    /// Those that still cannot be dialed come last.
     #[doc(alias("Providers", "provider record"))]
     Holders(Key),
     /// Up to 20 servers that answer, the closest to the key first.

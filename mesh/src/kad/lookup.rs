@@ -50,6 +50,7 @@ pub(super) enum State {
     New,
     Asked,
     Answered {
+        /// Whether it has named a provider that can be dialed.
         knows_providers: bool,
     },
     /// The dial has failed, so the peer has not seen the request.

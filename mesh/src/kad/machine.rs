@@ -155,7 +155,7 @@ impl Kademlia {
 
     /// Ends a query without further events. A provided key is still announced, in the background.
     pub fn cancel(&mut self, query: QueryId) {
-        if let Some(Query { goal: Goal::Provide, key, .. }) = self.queries.remove(&query) {
+        if let Some(Query { goal: Goal::Provide, key, .. }) = self.remove_query(query) {
             self.own_keys.set(&key, Some(Instant::EPOCH));
         }
     }

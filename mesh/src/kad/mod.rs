@@ -9,6 +9,7 @@ mod censor;
 mod client;
 mod config;
 mod contact;
+mod deferred;
 mod event;
 mod key;
 mod lookup;

@@ -4,13 +4,14 @@ use alloc::{
     collections::{BTreeSet, VecDeque},
     vec::Vec,
 };
-use core::time::Duration;
+use core::{mem, time::Duration};
 
 use septa_core::{Instant, PeerId};
 
 use super::{
     Contact, Event, K, Key, QueryId,
     announcement::Announcement,
+    deferred::Deferred,
     lookup::{BETA, Lookup, State},
     pending::Pending,
 };
@@ -27,12 +28,14 @@ pub(super) enum Goal {
     Provide,
 }
 
-/// Only the application's queries have events. Of the other two kinds, one each runs at a time.
+/// Only the application's queries have events. One refresh and one renewal run at a time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Origin {
     Application,
     Refresh,
     Renewal,
+    /// Looks up a provider for this search, and ends with it.
+    Search(QueryId),
 }
 
 #[derive(Debug)]
@@ -44,6 +47,7 @@ pub(super) struct Query {
     pub(super) lookup: Lookup,
     /// Follows the lookup of [`Goal::Provide`].
     pub(super) announcement: Option<Announcement>,
+    pub(super) deferred: Deferred,
     enough: usize,
     found: BTreeSet<PeerId>,
     started: Instant,
@@ -52,7 +56,18 @@ pub(super) struct Query {
 impl Query {
     pub(super) fn new(now: Instant, id: QueryId, origin: Origin, goal: Goal, key: Key, enough: usize) -> Self {
         let (lookup, found) = (Lookup::new(key.point()), BTreeSet::new());
-        Self { id, origin, goal, key, lookup, announcement: None, enough, found, started: now }
+        Self {
+            id,
+            origin,
+            goal,
+            key,
+            lookup,
+            announcement: None,
+            deferred: Deferred::default(),
+            enough,
+            found,
+            started: now,
+        }
     }
 
     /// Reports a result. False if it is known or not needed.
@@ -61,7 +76,19 @@ impl Query {
         if is_new && self.origin == Origin::Application {
             events.push_back(Event::Found { query: self.id, contact: contact.clone() });
         }
+        self.deferred.remove(&contact.id);
         is_new
+    }
+
+    /// Keeps a provider that cannot be dialed for the end of the search.
+    pub(super) fn defer(&mut self, provider: &Contact, source: Option<PeerId>) {
+        if !self.found.contains(&provider.id) {
+            self.deferred.add(provider, source);
+        }
+    }
+
+    pub(super) fn has_found(&self, peer: &PeerId) -> bool {
+        self.found.contains(peer)
     }
 
     pub(super) fn report_candidate(&mut self, peer: &PeerId, events: &mut VecDeque<Event>) {
@@ -88,6 +115,11 @@ impl Query {
         if !has_converged && self.deadline() > Some(now) && !self.lookup.is_exhausted(pending) {
             return None;
         }
+        self.deferred.wanted = self.enough.saturating_sub(self.found.len());
+        if self.deferred.is_busy() && self.deadline() > Some(now) {
+            return None;
+        }
+        mem::take(&mut self.deferred).into_contacts().for_each(|provider| _ = self.report(&provider, events));
         let closest = Vec::from_iter(self.lookup.answered().take(K).map(|peer| peer.id));
         match self.goal {
             _ if closest.is_empty() => return Some(false),

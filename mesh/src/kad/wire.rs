@@ -67,12 +67,17 @@ pub(crate) struct Message<'a> {
 /// Invalid peers and addresses are skipped: an honest server passes on what others have told it.
 pub(crate) fn decode(bytes: &[u8], scope: Scope) -> Result<Message<'_>, Violation> {
     let (mut kind, mut key, mut closer, mut providers) = (0, [].as_slice(), Vec::new(), Vec::new());
+    let mut others = Vec::new();
     let read = Reader::new(bytes).try_for_each(|field| {
         match field? {
             (TYPE, value) => kind = value.uint64()?,
             (KEY, value) => key = value.bytes()?,
             (CLOSER, value) if closer.len() < MAX_CLOSER => closer.push(value.bytes()?),
-            (PROVIDER, value) if providers.len() < MAX_PROVIDERS => providers.push(value.bytes()?),
+            // Of a popular key, the providers that can be dialed may come after a hundred that cannot.
+            (PROVIDER, value) if providers.len() < MAX_PROVIDERS => match decode_peer(value.bytes()?, scope) {
+                Some(provider) if provider.has_ip() => providers.push(provider),
+                provider => others.extend(provider.filter(|_| others.len() < MAX_PROVIDERS)),
+            },
             _ => {}
         }
         Ok(())
@@ -80,8 +85,10 @@ pub(crate) fn decode(bytes: &[u8], scope: Scope) -> Result<Message<'_>, Violatio
     let is_truncated = read.is_err() && bytes.len() == MAX_RECEIVED_LEN;
     read.or_else(|_: protobuf::Error| is_truncated.then_some(()).ok_or(Violation))?;
     let kind = Kind::ALL.into_iter().find(|known| *known as u64 == kind).unwrap_or(Kind::Unknown);
-    let contacts = |entries: Vec<&[u8]>| entries.into_iter().filter_map(|entry| decode_peer(entry, scope)).collect();
-    Ok(Message { kind, key, closer: contacts(closer), providers: contacts(providers), is_truncated })
+    let closer = closer.into_iter().filter_map(|entry| decode_peer(entry, scope)).collect();
+    providers.append(&mut others);
+    providers.truncate(MAX_PROVIDERS);
+    Ok(Message { kind, key, closer, providers, is_truncated })
 }
 
 fn decode_peer(entry: &[u8], scope: Scope) -> Option<Contact> {

@@ -169,3 +169,47 @@ fn at_most_64_names_are_dialed_at_once() {
     s.run(HOUR, |peer, _| Some(if peer == 1 { Ok(message(&named, &[])) } else { Err(Failure::Unreachable) }));
     assert_eq!(s.dials.len(), 64);
 }
+
+fn without_addr(peer: usize) -> Contact {
+    Contact { id: peer_id(peer), addrs: Vec::new() }
+}
+
+#[test]
+fn providers_that_cannot_be_dialed_do_not_end_a_search_and_come_last() {
+    let (peers, quic) = (by_distance(25), |peer| with_addr(peer, "/ip4/10.0.0.9/udp/1/quic-v1"));
+    let (near, far) = (Vec::from_iter((100..250).map(quic)), Vec::from_iter((100..250).map(quic).chain([contact(99)])));
+    for (enough, expected) in [(1, &[99][..]), (3, &[99, 100, 101])] {
+        let s = &mut Scene::knowing(&peers);
+        s.find(Target::Holders(key()), enough);
+        s.run(SECOND, |peer, _| Some(Ok(message(&[], if peer == peers[19] { &far } else { &near }))));
+        assert_eq!((&*s.found, s.asked.len(), s.finished), (expected, 20, Some((Duration::ZERO, true))));
+    }
+}
+
+#[test]
+fn up_to_20_providers_without_an_address_are_looked_up() {
+    for (alive, expected) in [(119, 119), (120, 100)] {
+        let (s, providers) = (&mut Scene::knowing(&[1]), Vec::from_iter((100..130).map(without_addr)));
+        s.find(Target::Holders(key()), 1);
+        // The lookups run one after another, in the order of the providers.
+        let mut sought = 100..;
+        s.run(SECOND, |peer, kind| match kind {
+            Kind::GetProviders => Some(Ok(message(&[], &providers))),
+            _ if peer == 1 && sought.next() == Some(alive) => naming(&[alive], &[]),
+            _ => naming(&[], &[]),
+        });
+        assert_eq!((&*s.found, sought.start), (&[expected][..], 120));
+        assert_eq!((s.finished, s.learned.len()), (Some((Duration::ZERO, true)), usize::from(alive == expected)));
+    }
+}
+
+#[test]
+fn the_lookups_of_providers_end_with_their_search() {
+    let s = &mut Scene::knowing(&[1]);
+    let search = s.find(Target::Holders(key()), 2);
+    let response = message(&[], &[7, 8, 9].map(without_addr));
+    s.run(SECOND, |_, kind| (kind == Kind::GetProviders).then(|| Ok(response.clone())));
+    assert_eq!(s.node.queries.len(), 3);
+    s.node.cancel(search);
+    assert_eq!(s.node.queries.len(), 0);
+}
