@@ -50,6 +50,13 @@ impl Dht {
         Ok(Self { running: node.run_observed(machine, Some(Box::new(collector)))?, results })
     }
 
+    /// Sets whether one public IP network gets only a few places; see [`Kademlia::limit_ip_groups`].
+    ///
+    /// Turn it on in a network that strangers join, before the node connects. By default it is on only for `ipfs`.
+    pub fn limit_ip_groups(&self, is_limited: bool) {
+        self.running.with(|machine, _| machine.limit_ip_groups(is_limited));
+    }
+
     /// Finds a peer and connects to it. `None` if no server knows an address at which it can be reached.
     ///
     /// # Errors

@@ -253,7 +253,9 @@ impl Kademlia {
         let mut groups = Vec::new();
         for contact in closer.iter().filter(is_other) {
             let can_dial = contact.addrs.iter().any(|addr| has_ip(addr) || is_name(addr));
-            if (can_dial || self.neighbours.contains_key(&contact.id)) && admit(contact, &mut groups) {
+            if (can_dial || self.neighbours.contains_key(&contact.id))
+                && (!self.table.limits_groups || admit(contact, &mut groups))
+            {
                 query.lookup.add(contact, Some(peer));
             }
         }

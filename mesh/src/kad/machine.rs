@@ -58,13 +58,14 @@ pub struct Kademlia {
 impl Kademlia {
     /// Creates the machine of the node `local`.
     pub fn new(config: Config, local: PeerId, mut seed: Seed) -> Self {
+        let is_public = config.protocol.as_str() == "/ipfs/kad/1.0.0";
         Self {
             config,
             local: Contact { id: local, addrs: Vec::new() },
             rng: seed.public_stream(),
             neighbours: BTreeMap::new(),
             unprobed: BTreeSet::new(),
-            table: Table::new(&local),
+            table: Table::new(&local, is_public),
             refresh: Refresh::default(),
             providers: Providers::default(),
             own_keys: OwnKeys::default(),
@@ -87,6 +88,15 @@ impl Kademlia {
             self.own_keys.make_all_due(now);
         }
         self.local = local;
+    }
+
+    /// Sets whether a public IPv4 /16 or IPv6 /32 gets only 3 places in the table, a response and a key's providers.
+    ///
+    /// That hinders an attacker with many ids but few networks. It also cripples a network whose nodes share a hosting
+    /// provider, so by default it is on only for `ipfs`. Stored entries stay, so call it before the node connects.
+    #[doc(alias = "RoutingTablePeerDiversityFilter")]
+    pub fn limit_ip_groups(&mut self, is_limited: bool) {
+        self.table.limits_groups = is_limited;
     }
 
     /// Starts a search for at most `enough` results; 0 counts as 1.

@@ -51,7 +51,8 @@ impl Kademlia {
         {
             // rust-libp2p sends no address until one is confirmed as external.
             let provider = if provider.addrs.is_empty() { neighbour.contact.clone() } else { provider };
-            self.providers.insert(now, &self.config, Point::of(key), provider, neighbour.group);
+            let group = neighbour.group.filter(|_| self.table.limits_groups);
+            self.providers.insert(now, &self.config, Point::of(key), provider, group);
         }
     }
 

@@ -21,6 +21,8 @@ const MAX_OF_GROUP_IN_BUCKET: usize = 2;
 /// Servers that have answered this node. A newcomer never displaces one, so a flood of ids cannot take the table.
 #[derive(Debug)]
 pub(super) struct Table {
+    /// See [`Kademlia::limit_ip_groups`](super::Kademlia::limit_ip_groups).
+    pub(super) limits_groups: bool,
     local: Point,
     /// Sorted by distance to this node. About `K` for each doubling of the network.
     entries: Vec<Entry>,
@@ -34,8 +36,8 @@ struct Entry {
 }
 
 impl Table {
-    pub(super) fn new(local: &PeerId) -> Self {
-        Self { local: Point::of(local.as_bytes()), entries: Vec::new() }
+    pub(super) fn new(local: &PeerId, limits_groups: bool) -> Self {
+        Self { limits_groups, local: Point::of(local.as_bytes()), entries: Vec::new() }
     }
 
     /// The closest to this node first.
@@ -64,6 +66,7 @@ impl Table {
             && bucket.len() < K
             && self.search(peer.point).is_err()
             && (peer.group.is_none()
+                || !self.limits_groups
                 || of_group(bucket) < MAX_OF_GROUP_IN_BUCKET && of_group(&self.entries) < MAX_OF_GROUP)
     }
 

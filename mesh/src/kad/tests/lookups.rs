@@ -106,6 +106,7 @@ fn a_query_returns_what_it_has_after_30_seconds() {
 #[test]
 fn a_public_liar_aims_three_dials_at_a_network_and_none_at_a_private_one() {
     let s = &mut Scene::knowing(&[]);
+    s.node.limit_ip_groups(true);
     s.connect(at(1, [198, 51, 100, 1]));
     s.find(Target::Holders(key()), 9);
     let name = with_addr(8, "/dns4/localhost/tcp/1");

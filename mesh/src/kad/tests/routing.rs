@@ -41,6 +41,7 @@ fn a_full_bucket_takes_a_newcomer_only_after_a_failed_dial() {
 fn a_public_group_has_two_places_in_a_bucket_and_three_in_the_table() {
     for ([a, b], expected) in [([198, 51], [2, 3]), ([10, 1], [3, 6])] {
         let s = &mut Scene::knowing(&[]);
+        s.node.limit_ip_groups(true);
         let sizes = [0, 1].map(|bucket| {
             in_bucket(bucket, 3).into_iter().for_each(|peer| s.connect(at(peer, [a, b, peer as u8, 1])));
             s.run(SECOND, nothing);

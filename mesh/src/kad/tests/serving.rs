@@ -77,11 +77,30 @@ fn a_key_keeps_its_oldest_100_providers_and_tells_a_random_20() {
 #[test]
 fn a_public_group_has_three_providers_of_a_key_whatever_they_claim() {
     let s = &mut Scene::knowing(&[]);
+    s.node.limit_ip_groups(true);
     for peer in 1..=4 {
         s.connect(at(peer, [198, 51, peer as u8, 1]));
         s.tell(peer, b"k", &at(peer, [203, peer as u8, 113, 1]));
     }
     assert_eq!(s.node.records(), 3);
+}
+
+#[test]
+fn only_ipfs_limits_the_peers_and_providers_of_one_hosting_provider() {
+    let hosted = |peer: usize| at(peer, [198, 51, 100, peer as u8]);
+    for (network, expected) in [("team", [15, 15, 15]), ("ipfs/lan", [15, 15, 15]), ("ipfs", [3, 3, 3])] {
+        let s = &mut Scene::knowing(&[]);
+        s.node = Kademlia::new(Config::new(network).unwrap(), peer_id(0), Seed::from_bytes([1; 32]));
+        for peer in 1..=15 {
+            s.connect(hosted(peer));
+            s.tell(peer, b"k", &hosted(peer));
+        }
+        s.run(SECOND, nothing);
+        let (table, named) = (s.table().len(), Vec::from_iter((101..=115).map(hosted)));
+        s.find(Target::Peer(peer_id(200)), 1);
+        s.run(SECOND, |peer, _| Some(if peer < 100 { Ok(message(&named, &[])) } else { Err(Failure::Unreachable) }));
+        assert_eq!([table, s.node.records(), s.learned.len()], expected, "{network}");
+    }
 }
 
 #[test]
