@@ -49,6 +49,9 @@ func run(args []string) error {
 	if isInLab {
 		options = natOptions(args[2], args[4:])
 	}
+	if len(args) == 6 && args[3] == "dht" && args[5] == "lab" {
+		options = natOptions(args[2], nil)
+	}
 	security := noiseOnly
 	hasTLS := len(args) > 3 && args[3] == "tls"
 	if hasTLS {
@@ -71,7 +74,7 @@ func run(args []string) error {
 		}
 		execute = router.command
 	}
-	if len(args) == 5 && args[3] == "dht" {
+	if len(args) >= 5 && args[3] == "dht" {
 		router, err := newKademlia(node, args[4])
 		if err != nil {
 			return err

@@ -120,6 +120,33 @@ mod go {
         }
     }
 
+    mod nat {
+        use tokio::process::Command;
+
+        use super::*;
+        use crate::netns::rerun;
+
+        #[tokio::test]
+        async fn a_node_behind_a_router_is_a_server_and_a_provider_only_with_a_public_address() {
+            let mut lab = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/lab/run"));
+            rerun(lab.args(["mapped", "restricted", "nsenter", "--net=/run/netns/a"]), async {
+                let mut go = Peer::start_in_lab("relay", Program::Go, 1, "dht server lab").await;
+                let server = format!("/ip4/192.0.0.101/tcp/4001/p2p/{}", go.id());
+                let (hidden, dht) = join(builder(), &server).await;
+                hidden.listen(&"/ip4/10.0.0.2/tcp/4002".parse().unwrap()).await.unwrap();
+                assert_eq!(dht.provide(Key::sha256(b"printer")).await, Err(Error::NoAddress));
+
+                let (mapped, dht) =
+                    join(builder().announce(["/ip4/192.0.0.110/tcp/4001".parse().unwrap()]), &server).await;
+                mapped.listen(&"/ip4/10.0.0.2/tcp/4001".parse().unwrap()).await.unwrap();
+                dht.provide(Key::sha256(b"printer")).await.unwrap();
+                until_listed(&mut go, &format!("knows {}", mapped.peer_id()), "true").await;
+                assert_eq!(go.ask(&format!("knows {}", hidden.peer_id())).await, "false");
+            })
+            .await;
+        }
+    }
+
     #[tokio::test]
     async fn a_key_whose_providers_fill_4_mib_is_found() {
         let mut go = server(Program::Go).await;

@@ -57,6 +57,8 @@ impl Config {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mode {
     /// Asks and answers. Others add the node to their tables once it listens.
+    ///
+    /// Behind NAT it refuses public peers, like a client, until it has a public address or one of them has dialed it.
     Server,
     /// Only asks. For public networks, and for nodes that are short-lived or cannot be dialed.
     Client,

@@ -8,7 +8,7 @@ use core::{slice, time::Duration};
 
 use bytes::Bytes;
 use septa_core::{
-    Instant, Multiaddr, PeerId, ProtocolId, Seed, SeedStream,
+    Instant, Multiaddr, PeerId, ProtocolId, Role, Seed, SeedStream,
     machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
     node::{Dialed, Scope},
     protocol::identify::RemoteInfo,
@@ -36,6 +36,8 @@ const IDLE_STREAM: Duration = Duration::from_secs(60);
 pub struct Kademlia {
     pub(super) config: Config,
     pub(super) local: Contact,
+    /// Whether a public peer has dialed this node through its NAT, since the node last lost an address.
+    pub(super) is_port_open: bool,
     pub(super) rng: SeedStream,
     pub(super) neighbours: BTreeMap<PeerId, Neighbour>,
     /// Neighbours that the table may want, once they have answered.
@@ -62,6 +64,7 @@ impl Kademlia {
         Self {
             config,
             local: Contact { id: local, addrs: Vec::new() },
+            is_port_open: false,
             rng: seed.public_stream(),
             neighbours: BTreeMap::new(),
             unprobed: BTreeSet::new(),
@@ -87,6 +90,7 @@ impl Kademlia {
         if local.addrs.iter().any(|addr| !self.local.addrs.contains(addr)) {
             self.own_keys.make_all_due(now);
         }
+        self.is_port_open &= self.local.addrs.iter().all(|addr| local.addrs.contains(addr));
         self.local = local;
     }
 
@@ -236,7 +240,9 @@ impl Protocol for Kademlia {
     }
 
     fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
-        self.neighbours.insert(connection_info.id, Neighbour::new(connection_info));
+        let neighbour = Neighbour::new(connection_info);
+        self.is_port_open |= neighbour.crosses_nat && connection_info.role == Role::Listener;
+        self.neighbours.insert(connection_info.id, neighbour);
         self.update_neighbour(now, connection_info.id, connection_info.info.as_ref());
     }
 

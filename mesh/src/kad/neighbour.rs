@@ -20,6 +20,8 @@ pub(super) struct Neighbour {
     pub(super) scope: Scope,
     /// Taken from the connection, because a peer can claim any address.
     pub(super) group: Option<Prefix>,
+    /// Whether the connection crosses a NAT at this end: the peer's address is public, and the local one is not.
+    pub(super) crosses_nat: bool,
     /// True until the peer shows otherwise: rust-libp2p can run Kademlia without identify.
     pub(super) may_serve: bool,
     dialed_at: Option<Multiaddr>,
@@ -29,11 +31,14 @@ impl Neighbour {
     pub(super) fn new(connection_info: &Arrival) -> Self {
         let scope = Scope::of(&connection_info.remote).unwrap_or(Scope::Global);
         let dialed_at = (connection_info.role == Role::Dialer).then(|| connection_info.remote.clone());
+        let is_local_private =
+            connection_info.local.as_ref().and_then(Scope::of).is_some_and(|own| own < Scope::Global);
         Self {
             contact: Contact::new(connection_info.id, Vec::from_iter(dialed_at.clone()), scope),
             point: Point::of(connection_info.id.as_bytes()),
             scope,
             group: public_network(&connection_info.remote),
+            crosses_nat: is_local_private && Scope::Global.allows(&connection_info.remote),
             may_serve: true,
             dialed_at,
         }

@@ -4,12 +4,14 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use septa_core::{
-    Instant, PeerId,
+    Instant, Multiaddr, PeerId,
     machine::{Reply, Violation},
+    node::Scope,
 };
 
 use super::{
     Contact, K, Kademlia, Key,
+    contact::reaches,
     key::Point,
     wire::{self, Kind, Message},
 };
@@ -24,7 +26,7 @@ impl Kademlia {
             self.unprobed.insert(from);
         }
         self.has_refused = match kind {
-            _ if is_truncated => true,
+            _ if is_truncated || self.is_hidden_from(&from) => true,
             // go-libp2p-kad-dht before 0.43.1 crashes on a response to PUT_VALUE that lacks the record.
             Kind::PutValue | Kind::Unknown => true,
             Kind::Ping => false,
@@ -41,6 +43,18 @@ impl Kademlia {
             }
             _ => Reply::Now(self.name_peers(from, kind, key)),
         })
+    }
+
+    /// Whether a NAT hides this node from a public peer, which would then pass on a server that no other can dial.
+    ///
+    /// go-libp2p and Septa add a server to their tables only once it has answered.
+    fn is_hidden_from(&self, peer: &PeerId) -> bool {
+        let has_relay = |contact: &Contact| contact.addrs.iter().any(Multiaddr::is_circuit);
+        // With relays, a connection that has come in can be a punched one.
+        let is_reachable = self.is_port_open && !has_relay(&self.local)
+            || self.local.addrs.iter().any(|addr| !addr.is_circuit() && reaches(addr, Scope::Global));
+        // Peers that are all behind NATs have no servers but each other.
+        !is_reachable && self.neighbours.get(peer).is_some_and(|peer| peer.crosses_nat && !has_relay(&peer.contact))
     }
 
     fn store(&mut self, now: Instant, from: PeerId, key: &[u8], providers: Vec<Contact>) {

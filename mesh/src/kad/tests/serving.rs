@@ -57,6 +57,32 @@ fn a_public_peer_is_told_no_private_address() {
 }
 
 #[test]
+fn behind_nat_public_peers_are_served_only_once_they_can_dial_the_node() {
+    let (private, public, circuit) = (contact(0), at(0, [203, 0, 113, 9]), relayed(0, [198, 51, 100, 7]));
+    for (own, interface, second_role, is_served) in [
+        (&private, &private, Role::Dialer, false),
+        (&private, &private, Role::Listener, true),
+        (&private, &public, Role::Dialer, true),
+        (&public, &private, Role::Dialer, true),
+        (&circuit, &private, Role::Listener, false),
+    ] {
+        let s = &mut Scene::knowing(&[1]);
+        s.node.set_addrs(s.now, &own.addrs);
+        for (peer, role) in [(2, Role::Dialer), (3, second_role)] {
+            let arrival = Arrival::new(peer_id(peer), role, addr([198, 51, 100, peer as u8]), [0; 32], None);
+            s.node.handle_connected(s.now, &arrival.with_path(interface.addrs[0].clone(), Default::default()));
+        }
+        let request = wire::encode_bare(Kind::FindNode, b"k");
+        let served = [1, 2].map(|peer| s.node.answer(s.now, peer_id(peer), &request) != Ok(Reply::Never));
+        assert_eq!(
+            (served, s.node.has_refused),
+            ([true, is_served], !is_served),
+            "{own:?} {interface:?} {second_role:?}"
+        );
+    }
+}
+
+#[test]
 fn a_peer_announces_only_itself_and_only_short_keys() {
     let s = &mut Scene::knowing(&[1, 2]);
     s.tell(1, b"k", &contact(2));
