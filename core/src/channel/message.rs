@@ -256,7 +256,7 @@ pub(super) fn split_body(chunk: &mut Bytes, body: &Range<usize>) -> Bytes {
 }
 
 /// Reserves `more` bytes by doubling the buffer, but never beyond the length of the message.
-fn grow(body: &mut Vec<u8>, more: usize, len: usize) {
+pub(crate) fn grow(body: &mut Vec<u8>, more: usize, len: usize) {
     let needed = body.len().saturating_add(more);
     if needed > body.capacity() {
         let room = needed.max(body.capacity().saturating_mul(2)).min(len);

@@ -13,6 +13,14 @@ use crate::{Instant, PeerId};
 /// enforces the timeout and closes the stream.
 #[doc(alias("request-response", "request_response"))]
 pub trait Exchange: Protocol {
+    /// Whether each message follows its length as a varint, as it does by default. Must not change.
+    ///
+    /// If not, a message ends with its half of the stream, as with rust-libp2p's `cbor` and `json` codecs. An empty
+    /// response is then [`Failure::Closed`], a stream carries one request, and nothing is truncated.
+    fn has_length_prefix(&self) -> bool {
+        true
+    }
+
     /// Length up to which a message above its [limit](super::Limits) is truncated to that limit, and is no violation.
     ///
     /// For protocols whose peers send more than is worth holding. The rest is not read, so the stream carries no

@@ -105,7 +105,7 @@ impl Node {
     /// See [`RequestsError`].
     pub fn requests(&self, name: &str, options: RequestOptions) -> Result<Requests, RequestsError> {
         let protocol = ChannelName::new(name)?.protocol(Variant::Requests);
-        Requests::new(self, protocol, Mode::Multiplexed, options)
+        Requests::new(Setup { node: self.clone(), protocol, mode: Mode::Multiplexed, has_length_prefix: true, options })
     }
 
     /// Sends and answers requests of a protocol, each on a stream of its own.
@@ -117,15 +117,31 @@ impl Node {
     /// See [`RequestsError`].
     #[doc(alias("request-response", "request_response"))]
     pub fn exchanges(&self, protocol: ProtocolId, options: RequestOptions) -> Result<Requests, RequestsError> {
-        Requests::new(self, protocol, Mode::Exchange, options)
+        Requests::new(Setup { node: self.clone(), protocol, mode: Mode::Exchange, has_length_prefix: true, options })
+    }
+
+    /// Works like [`exchanges`](Self::exchanges) without the length, as rust-libp2p's `cbor` and `json` codecs do.
+    ///
+    /// A message ends with its half of the stream. An empty response counts as [lost](RequestError::Lost), because that
+    /// is how rust-libp2p omits one. While a request arrives, it counts with the maximum length towards the limits.
+    ///
+    /// # Errors
+    /// See [`RequestsError`].
+    #[doc(alias("request-response", "request_response", "cbor", "json"))]
+    pub fn unprefixed_exchanges(
+        &self,
+        protocol: ProtocolId,
+        options: RequestOptions,
+    ) -> Result<Requests, RequestsError> {
+        Requests::new(Setup { node: self.clone(), protocol, mode: Mode::Exchange, has_length_prefix: false, options })
     }
 }
 
 impl Requests {
-    fn new(node: &Node, protocol: ProtocolId, mode: Mode, options: RequestOptions) -> Result<Self, RequestsError> {
-        options.config.validate()?;
-        let streams = node.accept(protocol.clone())?;
-        let setup = Setup { node: node.clone(), protocol, mode, options };
+    fn new(setup: Setup) -> Result<Self, RequestsError> {
+        setup.options.config.validate()?;
+        let node = setup.node.clone();
+        let streams = node.accept(setup.protocol.clone())?;
         let shared = Arc::new(RequestsShared {
             outbound: Arc::new(OutboundRequests::new(setup.clone())),
             inbound: Arc::new(InboundRequests::new(setup, Served::new(streams))),

@@ -19,6 +19,7 @@ pub(super) struct Setup {
     pub(super) node: Node,
     pub(super) protocol: ProtocolId,
     pub(super) mode: Mode,
+    pub(super) has_length_prefix: bool,
     pub(super) options: RequestOptions,
 }
 

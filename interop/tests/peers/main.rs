@@ -17,6 +17,7 @@ mod mdns;
 mod nat;
 mod netns;
 mod peer;
+mod request_response;
 mod tls;
 mod wait;
 

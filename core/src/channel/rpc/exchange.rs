@@ -1,5 +1,6 @@
 //! One request and its response on a stream of their own: a message and the end of the stream in each direction.
 
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -12,7 +13,7 @@ use super::{
     },
     AnswerError, Config,
 };
-use crate::Instant;
+use crate::{Instant, varint};
 
 /// Why the peer's message will not arrive. The stream must be reset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -46,6 +47,9 @@ pub enum Error {
 struct Incoming {
     state: State,
     reader: MessageReader,
+    /// Takes the place of `reader` for a message without a length prefix.
+    unprefixed: Option<Vec<u8>>,
+    max_len: usize,
     deadline: Instant,
 }
 
@@ -61,13 +65,21 @@ impl Incoming {
         Self {
             state: State::Expected,
             reader: MessageReader::new(config.max_message_len),
+            unprefixed: None,
+            max_len: config.max_message_len,
             deadline: now.saturating_add(timeout),
         }
     }
 
     fn handle_chunk(&mut self, chunk: &mut Bytes) {
         let mut chunk = core::mem::take(chunk);
-        if let State::Expected = self.state {
+        if let (State::Expected, Some(body)) = (&self.state, &mut self.unprefixed) {
+            if chunk.len() > self.max_len.saturating_sub(body.len()) {
+                return self.settle(Err(message::Error::TooLong { max: self.max_len }.into()));
+            }
+            message::grow(body, chunk.len(), self.max_len);
+            body.extend_from_slice(&chunk);
+        } else if let State::Expected = self.state {
             match self.reader.handle_chunk(&mut chunk) {
                 Ok(Some(_)) if !chunk.is_empty() => self.settle(Err(Error::TrailingBytes)),
                 Ok(Some(message)) => self.settle(Ok(message)),
@@ -78,6 +90,9 @@ impl Incoming {
     }
 
     fn handle_eof(&mut self) {
+        if let Some(body) = self.unprefixed.as_mut().map(core::mem::take) {
+            return self.settle(Ok(body.into()));
+        }
         let outcome = self.reader.handle_eof();
         self.settle(outcome.map_or_else(|error| Err(error.into()), |()| Err(Error::NoMessage)));
     }
@@ -96,6 +111,7 @@ impl Incoming {
         if let State::Expected = self.state {
             self.state = State::Ready(outcome);
             self.reader = MessageReader::new(0);
+            self.unprefixed.iter_mut().for_each(|body| *body = Vec::new());
         }
     }
 
@@ -108,6 +124,12 @@ impl Incoming {
             State::Expected | State::Over => None,
         }
     }
+}
+
+/// Drops the length prefix of a message that was just pushed into an empty queue.
+fn skip_prefix(queue: &mut EncodedQueue) {
+    let prefix = queue.peek().iter().take(varint::MAX_LEN).position(|byte| *byte < 0x80);
+    queue.transmitted(prefix.map_or(0, |last| last.saturating_add(1)));
 }
 
 macro_rules! stream_methods {
@@ -162,7 +184,7 @@ macro_rules! stream_methods {
         pub fn memory_used(&self) -> usize {
             let incoming = match &self.incoming.state {
                 State::Ready(Ok(message)) => message.len(),
-                _ => self.incoming.reader.memory_used(),
+                _ => self.incoming.unprefixed.as_ref().map_or(self.incoming.reader.memory_used(), Vec::capacity),
             };
             self.queue.memory_used().saturating_add(incoming)
         }
@@ -197,11 +219,25 @@ impl Requester {
         Ok(Self { incoming: Incoming::new(config, now, timeout), queue })
     }
 
+    /// Makes both messages end with their half of the stream, and have no length prefix. Call it first.
+    ///
+    /// An empty response is [`Error::NoMessage`], because that is how rust-libp2p omits one.
+    #[must_use]
+    pub fn without_length_prefix(mut self) -> Self {
+        if self.incoming.unprefixed.replace(Vec::new()).is_none() {
+            skip_prefix(&mut self.queue);
+        }
+        self
+    }
+
     /// Returns the response or the error, once.
     #[must_use]
     #[doc(alias = "poll_response")]
     pub fn poll_answer(&mut self) -> Option<Result<Bytes, Error>> {
-        self.incoming.take()
+        Some(match self.incoming.take()? {
+            Ok(response) if response.is_empty() && self.incoming.unprefixed.is_some() => Err(Error::NoMessage),
+            outcome => outcome,
+        })
     }
 
     /// Whether the request was handed out, so that this end's half of the stream can be finished.
@@ -242,6 +278,13 @@ impl Responder {
         }
     }
 
+    /// Makes both messages end with their half of the stream, and have no length prefix. Call it first.
+    #[must_use]
+    pub fn without_length_prefix(mut self) -> Self {
+        self.incoming.unprefixed = Some(Vec::new());
+        self
+    }
+
     /// Returns the request or the error, once.
     #[must_use]
     pub fn poll_request(&mut self) -> Option<Result<Bytes, Error>> {
@@ -252,9 +295,13 @@ impl Responder {
 
     /// Returns the length of the request, which is the memory that it may need.
     ///
-    /// 0 before the length is known and after the request was taken.
+    /// 0 before the length is known and after the request was taken. Without a length prefix, it is the maximum from
+    /// the first byte to the last.
     pub fn announced(&self) -> usize {
         match &self.incoming.state {
+            State::Expected if self.incoming.unprefixed.as_ref().is_some_and(|body| !body.is_empty()) => {
+                self.max_message_len
+            }
             State::Expected => self.incoming.reader.announced(),
             State::Ready(Ok(request)) => request.len(),
             State::Ready(Err(_)) | State::Over => 0,
@@ -276,6 +323,9 @@ impl Responder {
         }
         self.turn = Turn::Done;
         self.queue.push(&[], body);
+        if self.incoming.unprefixed.is_some() {
+            skip_prefix(&mut self.queue);
+        }
         Ok(())
     }
 

@@ -11,10 +11,23 @@ use bytes::Bytes;
 use super::{form::Context, inbound::Inbound};
 use crate::{
     PeerId, Role,
-    channel::message::MessageReader,
+    channel::message::{MessageReader, grow},
     host::StreamId,
-    machine::{Dialogue, DialogueId, Failure, Out, Step, Transport},
+    machine::{Dialogue, DialogueId, Exchange, Failure, Out, Step, Transport},
 };
+
+/// How an [`Exchange`] departs from whole messages with a length prefix.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Framing {
+    truncates_up_to: usize,
+    is_unprefixed: bool,
+}
+
+impl Framing {
+    pub(super) fn of(machine: &impl Exchange) -> Self {
+        Self { truncates_up_to: machine.truncates_up_to(), is_unprefixed: !machine.has_length_prefix() }
+    }
+}
 
 /// The carrier's state of one dialogue.
 pub(super) struct Conversation {
@@ -23,8 +36,8 @@ pub(super) struct Conversation {
     pub(super) role: Role,
     /// `None` until the stream is open.
     pub(super) inbound: Option<Inbound>,
-    /// Reads in place of `inbound` if long messages are truncated.
-    truncating: Option<Truncating>,
+    /// Reads in place of `inbound`, unless the [`Framing`] is the default.
+    reader: Option<Reader>,
     /// Whether the machine has been told the protocol.
     pub(super) is_negotiated: bool,
     /// Whether a message has arrived in the current turn.
@@ -55,7 +68,7 @@ impl Conversation {
             peer,
             role,
             inbound: None,
-            truncating: None,
+            reader: None,
             is_negotiated: false,
             has_received: false,
             hands_over: false,
@@ -65,12 +78,13 @@ impl Conversation {
     }
 
     /// Gives the dialogue its stream, on which messages have at most `max_len` bytes.
-    pub(super) fn attach(&mut self, stream: StreamId, max_len: usize, truncates_up_to: usize) -> &mut Inbound {
-        self.truncating = (truncates_up_to > max_len).then(|| Truncating {
-            length: MessageReader::new(truncates_up_to),
+    pub(super) fn attach(&mut self, stream: StreamId, max_len: usize, framing: Framing) -> &mut Inbound {
+        self.reader = (framing.is_unprefixed || framing.truncates_up_to > max_len).then(|| Reader {
+            length: (!framing.is_unprefixed).then(|| MessageReader::new(framing.truncates_up_to)),
             max_len,
             body: Vec::new(),
             has_truncated: false,
+            has_ended: false,
         });
         self.inbound.insert(Inbound::new(stream, max_len))
     }
@@ -114,25 +128,27 @@ impl Conversation {
                 Step::Receive | Step::HandOver if !self.is_negotiated => return Poll::Pending,
                 Step::Receive | Step::HandOver if !cx.collect_events(machine) => return Poll::Ready(Ok(Turn::Stalled)),
                 Step::Receive => {
-                    let message = ready!(match &mut self.truncating {
-                        Some(truncating) => truncating.poll(cx.transport, stream),
+                    let message = ready!(match &mut self.reader {
+                        Some(reader) => reader.poll(cx.transport, stream, self.role),
                         None => inbound.poll_exact(cx.transport, &mut cx.shared.buffers),
                     })?;
                     self.has_received = true;
                     machine.handle_message(cx.now, id, message).map_err(|_| Failure::Violation)?;
                 }
                 Step::Send(message) => {
-                    let mut out = Out::framed();
-                    out.share(message);
-                    self.unsent.extend(out.drain());
+                    if self.reader.as_ref().is_some_and(|reader| reader.length.is_none()) {
+                        self.unsent.extend(Some(message).filter(|message| !message.is_empty()));
+                    } else {
+                        let mut out = Out::framed();
+                        out.share(message);
+                        self.unsent.extend(out.drain());
+                    }
                     self.is_flushing = cx.shared.limits.bulk_answers && self.role == Role::Listener;
                 }
                 Step::Wait => return cx.transport.poll_lost(stream).map(Err),
                 Step::Finish => cx.transport.finish(stream),
                 // Stops the peer from sending the rest of its response.
-                Step::Close
-                    if self.role == Role::Dialer && self.truncating.as_ref().is_some_and(|it| it.has_truncated) =>
-                {
+                Step::Close if self.role == Role::Dialer && self.reader.as_ref().is_some_and(|it| it.has_truncated) => {
                     return Poll::Ready(Ok(Turn::Reset));
                 }
                 Step::Close => return Poll::Ready(Ok(Turn::Closed)),
@@ -145,35 +161,59 @@ impl Conversation {
 }
 
 /// Reads at most `max_len` bytes of a message.
-struct Truncating {
-    /// Gets only the length prefix.
-    length: MessageReader,
+struct Reader {
+    /// Gets only the length prefix. `None` if a message ends with the stream.
+    length: Option<MessageReader>,
     max_len: usize,
     body: Vec<u8>,
     has_truncated: bool,
+    has_ended: bool,
 }
 
-impl Truncating {
-    fn poll(&mut self, transport: &mut dyn Transport, stream: StreamId) -> Poll<Result<Bytes, Failure>> {
+impl Reader {
+    fn poll(&mut self, transport: &mut dyn Transport, stream: StreamId, role: Role) -> Poll<Result<Bytes, Failure>> {
+        let Some(length) = &mut self.length else { return self.poll_to_end(transport, stream, role) };
         if self.has_truncated {
             return Poll::Ready(Err(Failure::Reset));
         }
-        while self.length.announced() == 0 {
+        while length.announced() == 0 {
             let mut byte = ready!(transport.poll_read(stream, 1))?;
-            if let Some(empty) = self.length.handle_chunk(&mut byte).map_err(|_| Failure::Violation)? {
+            if let Some(empty) = length.handle_chunk(&mut byte).map_err(|_| Failure::Violation)? {
                 return Poll::Ready(Ok(empty));
             }
         }
-        while let missing @ 1.. = self.length.announced().min(self.max_len).saturating_sub(self.body.len()) {
+        let len = length.announced().min(self.max_len);
+        while let missing @ 1.. = len.saturating_sub(self.body.len()) {
             let chunk = ready!(transport.poll_read(stream, missing))?;
-            // Doubles with the bytes that have arrived, but never beyond the message.
-            if self.body.spare_capacity_mut().len() < chunk.len() {
-                self.body.reserve_exact(self.body.len().max(chunk.len()).min(missing));
-            }
+            grow(&mut self.body, chunk.len(), len);
             self.body.extend_from_slice(&chunk);
         }
-        self.has_truncated = self.length.announced() > self.max_len;
-        self.length.skip_body();
+        self.has_truncated = length.announced() > len;
+        length.skip_body();
         Poll::Ready(Ok(mem::take(&mut self.body).into()))
+    }
+
+    fn poll_to_end(
+        &mut self,
+        transport: &mut dyn Transport,
+        stream: StreamId,
+        role: Role,
+    ) -> Poll<Result<Bytes, Failure>> {
+        loop {
+            let room = self.max_len.saturating_sub(self.body.len());
+            match ready!(transport.poll_read(stream, room.saturating_add(1))) {
+                Ok(chunk) if chunk.len() > room => return Poll::Ready(Err(Failure::Violation)),
+                Ok(chunk) => {
+                    grow(&mut self.body, chunk.len(), self.max_len);
+                    self.body.extend_from_slice(&chunk);
+                }
+                // rust-libp2p omits a response by closing the stream.
+                Err(Failure::Closed) if !self.has_ended && (role == Role::Listener || !self.body.is_empty()) => {
+                    self.has_ended = true;
+                    return Poll::Ready(Ok(mem::take(&mut self.body).into()));
+                }
+                Err(failure) => return Poll::Ready(Err(failure)),
+            }
+        }
     }
 }

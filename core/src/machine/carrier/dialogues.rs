@@ -7,7 +7,7 @@ use alloc::{
 use core::{mem, task::Poll};
 
 use super::{
-    conversation::{Conversation, Turn},
+    conversation::{Conversation, Framing, Turn},
     form::{Context, Form, Input, OPEN_RETRY},
     schedule::{Deadlines, UniqueQueue},
 };
@@ -22,8 +22,7 @@ use crate::{
 /// Every table is bounded by `max_outbound` plus `max_inbound`.
 #[derive(Default)]
 pub(super) struct Dialogues {
-    /// See [`Exchange::truncates_up_to`](crate::machine::Exchange::truncates_up_to).
-    pub(super) truncates_up_to: usize,
+    pub(super) framing: Framing,
     running: BTreeMap<DialogueId, Conversation>,
     next_id: u64,
     outbound: usize,
@@ -121,7 +120,7 @@ impl Dialogues {
         }
         cx.transport.set_priority(stream, machine.priority());
         let mut conversation = Conversation::new(peer, Role::Listener);
-        conversation.attach(stream, cx.shared.limits.max_message_len, self.truncates_up_to);
+        conversation.attach(stream, cx.shared.limits.max_message_len, self.framing);
         let id = self.insert(conversation, cx.after(cx.shared.limits.inbound_timeout));
         self.by_stream.insert(stream, id);
         self.inbound.entry(peer).or_default().insert(id);
@@ -152,7 +151,7 @@ impl Dialogues {
             let Some(stream) = cx.open(connection, machine.proposals(id), machine.priority()) else {
                 return self.retries.set(id, cx.after(OPEN_RETRY));
             };
-            let inbound = conversation.attach(stream, cx.shared.limits.max_answer_len, self.truncates_up_to);
+            let inbound = conversation.attach(stream, cx.shared.limits.max_answer_len, self.framing);
             if cx.shared.limits.bulk_answers {
                 inbound.expect_bulk(cx.transport, cx.shared.limits.max_answer_len);
             }

@@ -6,6 +6,7 @@ use core::mem;
 use bytes::Bytes;
 
 use super::{
+    conversation::Framing,
     dialogues::Dialogues,
     form::{Context, Form, Input},
 };
@@ -52,7 +53,7 @@ struct Adapter<'a, M> {
 
 impl<M: Exchange> Form<M> for Exchanges {
     fn handle(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, input: Input) {
-        self.dialogues.truncates_up_to = machine.truncates_up_to();
+        self.dialogues.framing = Framing::of(machine);
         self.dialogues.handle(cx, &mut Adapter { machine, states: &mut self.states }, input);
     }
 
@@ -61,7 +62,7 @@ impl<M: Exchange> Form<M> for Exchanges {
     }
 
     fn drive(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M) {
-        self.dialogues.truncates_up_to = machine.truncates_up_to();
+        self.dialogues.framing = Framing::of(machine);
         self.dialogues.drive(cx, &mut Adapter { machine, states: &mut self.states });
     }
 

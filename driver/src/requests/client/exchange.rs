@@ -172,6 +172,9 @@ async fn exchange(
     let left = deadline.saturating_duration_since(now);
     let mut requester = Requester::new(&outbound.setup.options.config, now, body, left)
         .map_err(|error| RequestError::TooLong { peer, error })?;
+    if !outbound.setup.has_length_prefix {
+        requester = requester.without_length_prefix();
+    }
     let (mut is_finished, mut has_begun) = (false, false);
     let unanswered = Unanswered(&stream);
     let response = poll_fn(|cx| {

@@ -45,6 +45,7 @@ struct State {
 impl InboundRequests {
     pub(in super::super) fn new(setup: Setup, streams: Served) -> Self {
         let scheduler = Scheduler::new(setup.mode, &setup.options.config, setup.options.limits());
+        let scheduler = if setup.has_length_prefix { scheduler } else { scheduler.without_length_prefix() };
         Self {
             refusals: Refusals::new(setup.options.max_peers),
             setup,

@@ -26,6 +26,7 @@ use crate::{ConnectionId, Instant, PeerId, channel::rpc::Config};
 #[doc(alias = "request-response")]
 pub struct Scheduler<S, P> {
     mode: Mode,
+    has_length_prefix: bool,
     config: Config,
     limits: Limits,
     budget: Budget,
@@ -97,6 +98,7 @@ impl<S: Clone, P> Scheduler<S, P> {
     pub fn new(mode: Mode, config: &Config, limits: Limits) -> Self {
         Self {
             mode,
+            has_length_prefix: true,
             config: config.clone(),
             limits,
             budget: Budget::new(limits.max_received_bytes_in_all),
@@ -108,6 +110,12 @@ impl<S: Clone, P> Scheduler<S, P> {
             answering: 0,
             is_closed: false,
         }
+    }
+
+    /// Makes the messages of a [`Mode::Exchange`] end with their half of the stream, and have no length prefix.
+    #[must_use]
+    pub fn without_length_prefix(self) -> Self {
+        Self { has_length_prefix: false, ..self }
     }
 
     /// Decides on a stream that a peer has opened.
@@ -156,7 +164,7 @@ impl<S: Clone, P> Scheduler<S, P> {
         };
         let replaced = replaced.map(|entry| entry.stream.clone());
         let key = StreamKey { number: increment(&mut self.last_number), peer: permit.0 };
-        let wire = Wire::new(self.mode, &self.config, now, self.limits.read_timeout);
+        let wire = Wire::new(self.mode, self.has_length_prefix, &self.config, now, self.limits.read_timeout);
         let stream = store(RequestStream::new(key, wire, Reservation::new(self.budget.clone(), budget)));
         peer.streams.insert(key.number, Entry { stream: stream.clone(), connection, stalled: 0 });
         Some(Admitted { stream, replaced })

@@ -58,11 +58,14 @@ macro_rules! forward {
 }
 
 impl Wire {
-    pub(super) fn new(mode: Mode, config: &Config, now: Instant, timeout: Duration) -> Self {
+    pub(super) fn new(mode: Mode, has_prefix: bool, config: &Config, now: Instant, timeout: Duration) -> Self {
         match mode {
             Mode::Multiplexed => Self::Multiplexed(Server::new(config)),
             Mode::Exchange => Self::Exchange(SingleRequest {
-                responder: Responder::new(config, now, timeout),
+                responder: match Responder::new(config, now, timeout) {
+                    responder if has_prefix => responder,
+                    responder => responder.without_length_prefix(),
+                },
                 has_request: false,
                 is_eof: false,
                 write_timeout: timeout,
