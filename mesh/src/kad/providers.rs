@@ -42,7 +42,7 @@ impl Providers {
         self.by_peer.get(peer).map(|(contact, _)| contact)
     }
 
-    /// Stores or renews a record, if the limits allow.
+    /// Stores or renews a record. False if a limit forbids it.
     pub(super) fn insert(
         &mut self,
         now: Instant,
@@ -50,7 +50,7 @@ impl Providers {
         key: Point,
         provider: Contact,
         group: Option<Prefix>,
-    ) {
+    ) -> bool {
         let (peer, expires) = (provider.id, now.saturating_add(LIFETIME));
         // First, so that a full store still renews its records.
         if !(septa_core::mutant!("full-store-renews-nothing") && self.len() >= config.max_records) {
@@ -58,15 +58,16 @@ impl Providers {
         }
         let others = self.by_key.get(&key).map_or(&[][..], Vec::as_slice);
         let held = self.by_peer.get(&peer).map_or(0, |(_, held)| *held);
-        if self.len() < config.max_records
+        let fits = self.len() < config.max_records
             && others.len() < config.max_records_per_key
             && held < config.max_records_per_peer
-            && (group.is_none() || others.iter().filter(|other| other.group == group).count() < MAX_OF_GROUP)
-        {
+            && (group.is_none() || others.iter().filter(|other| other.group == group).count() < MAX_OF_GROUP);
+        if fits {
             self.by_key.entry(key).or_insert_with(|| Vec::with_capacity(1)).push(Record { peer, group, expires });
             self.by_peer.insert(peer, (provider, held.saturating_add(1)));
             self.by_expiry.insert((expires, key, peer));
         }
+        fits
     }
 
     pub(super) fn next_expiry(&self) -> Option<Instant> {

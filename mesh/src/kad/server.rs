@@ -38,7 +38,10 @@ impl Kademlia {
             Kind::Ping => Reply::Now(wire::encode_bare(kind, &[])),
             // go-libp2p would take an echo for the response to its next request.
             Kind::AddProvider => {
-                self.store(now, from, key, providers);
+                // Like go-libp2p, the server resets if it cannot store. That can cost the peer the requests after this
+                // one, and for a popular key it would tell nothing, so such a record is dropped silently.
+                self.has_refused =
+                    !self.store(now, from, key, providers) && self.providers.of(Point::of(key)).count() < K;
                 Reply::Never
             }
             _ => Reply::Now(self.name_peers(from, kind, key)),
@@ -57,7 +60,8 @@ impl Kademlia {
         !is_reachable && self.neighbours.get(peer).is_some_and(|peer| peer.crosses_nat && !has_relay(&peer.contact))
     }
 
-    fn store(&mut self, now: Instant, from: PeerId, key: &[u8], providers: Vec<Contact>) {
+    /// Returns whether the record was stored.
+    fn store(&mut self, now: Instant, from: PeerId, key: &[u8], providers: Vec<Contact>) -> bool {
         // Records are unsigned, so a peer can only speak for itself.
         if let Some(provider) =
             providers.into_iter().find(|provider| provider.id == from || septa_core::mutant!("holder-spoofed"))
@@ -66,8 +70,9 @@ impl Kademlia {
             // rust-libp2p sends no address until one is confirmed as external.
             let provider = if provider.addrs.is_empty() { neighbour.contact.clone() } else { provider };
             let group = neighbour.group.filter(|_| self.table.limits_groups);
-            self.providers.insert(now, &self.config, Point::of(key), provider, group);
+            return self.providers.insert(now, &self.config, Point::of(key), provider, group);
         }
+        false
     }
 
     fn name_peers(&mut self, requester: PeerId, kind: Kind, key: &[u8]) -> Bytes {

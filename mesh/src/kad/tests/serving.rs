@@ -29,8 +29,8 @@ fn a_request_that_is_not_served_is_refused_and_only_a_malformed_one_is_a_violati
     let s = &mut Scene::knowing(&[1]);
     for (request, is_refused) in [
         (wire::encode_bare(Kind::PutValue, b"k"), true),
-        (wire::encode_bare(Kind::AddProvider, &[1; 80]), false),
-        (wire::encode_bare(Kind::AddProvider, &[1; 81]), true),
+        (wire::encode(Kind::AddProvider, &[1; 80], &[], &[&contact(1)], Scope::Machine), false),
+        (wire::encode(Kind::AddProvider, &[1; 81], &[], &[&contact(1)], Scope::Machine), true),
         (wire::encode_bare(Kind::GetProviders, b""), true),
         (b"\x08\x63\x12\x01k"[..].into(), true),
     ] {
@@ -96,6 +96,7 @@ fn a_peer_announces_only_itself_and_only_short_keys() {
 fn a_key_keeps_its_oldest_100_providers_and_tells_a_random_20() {
     let s = &mut Scene::knowing(&Vec::from_iter(1..=101));
     (1..=101).for_each(|peer| s.tell(peer, b"k", &contact(peer)));
+    assert!(!s.node.has_refused);
     assert_eq!(s.providers(b"k").len(), 20);
     assert_eq!(BTreeSet::from_iter((0..100).flat_map(|_| s.providers(b"k"))), (1..=100).collect());
 }
@@ -134,7 +135,7 @@ fn a_flooded_store_stays_within_its_limits_and_still_renews() {
     let s = &mut Scene::knowing(&Vec::from_iter(1..=101));
     for peer in 1..=101 {
         (0..=1000_u16).map(u16::to_be_bytes).for_each(|[a, b]| s.tell(peer, &[peer as u8, a, b], &contact(peer)));
-        assert_eq!(s.node.records(), peer.min(100) * 1000);
+        assert_eq!((s.node.records(), s.node.has_refused), (peer.min(100) * 1000, true));
     }
     s.run(48 * HOUR - MILLI, nothing);
     s.tell(7, &[7, 0, 0], &contact(7));
