@@ -206,6 +206,18 @@ impl<M: Exchange> Exchange for ExchangeGate<M> {
         Ok(Reply::Now([theirs.get(..32).unwrap_or_default(), greeting(self.links.get(from))].concat().into()))
     }
 
+    fn has_length_prefix(&self) -> bool {
+        self.inner.has_length_prefix()
+    }
+
+    fn truncates_up_to(&self) -> usize {
+        self.inner.truncates_up_to()
+    }
+
+    fn is_refused(&self, request_id: Inquiry) -> bool {
+        self.inner.is_refused(request_id)
+    }
+
     fn poll_reply(&mut self) -> Option<(Inquiry, Reply)> {
         self.inner.poll_reply()
     }
