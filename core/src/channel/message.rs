@@ -200,6 +200,14 @@ impl MessageReader {
         self.state = State::START;
     }
 
+    /// Takes the start of the announced body, and expects a prefix again. The caller reads the rest itself.
+    pub(crate) fn take_start(&mut self) -> Bytes {
+        match core::mem::replace(&mut self.state, State::START) {
+            State::Body { body, .. } => body.into(),
+            _ => Bytes::new(),
+        }
+    }
+
     /// Reads the prefix byte by byte, so that no byte after it is consumed.
     fn read_length(&mut self, data: &[u8]) -> Result<usize, Error> {
         let State::Length { bytes, count } = &mut self.state else { return Ok(0) };

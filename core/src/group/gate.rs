@@ -200,6 +200,17 @@ impl<M: Machine> Machine for Gate<M> {
         Ok(())
     }
 
+    fn handle_part(
+        &mut self,
+        now: Instant,
+        peer: Peer,
+        offset: usize,
+        len: usize,
+        part: Bytes,
+    ) -> Result<(), Violation> {
+        if self.admits(peer) { self.inner.handle_part(now, peer, offset, len, part) } else { Err(Violation) }
+    }
+
     fn has_room(&self, peer: Peer) -> bool {
         !self.admits(peer) || self.inner.has_room(peer)
     }

@@ -6,7 +6,8 @@ use core::time::Duration;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Limits {
     /// Maximum length of a message on a stream that the peer opened. A longer one is a
-    /// [`Violation`](super::Violation). Each such stream can hold this much memory. Default: 64 KiB.
+    /// [`Violation`](super::Violation), unless the machine takes it [in parts](super::Machine::handle_part). Each such
+    /// stream can hold this much memory. Default: 64 KiB.
     pub max_message_len: usize,
     /// Maximum length of a message received in an exchange or dialogue that this node began. A longer one is a
     /// violation. Each of them can hold this much memory. Default: 1 MiB.

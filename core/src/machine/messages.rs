@@ -41,6 +41,26 @@ pub trait Machine: Protocol {
     /// The message breaks the protocol.
     fn handle_message(&mut self, now: Instant, peer: Peer, message: Bytes) -> Result<(), Violation>;
 
+    /// Handles the bytes from `offset` on of a message whose length `len` exceeds
+    /// [`max_message_len`](super::Limits::max_message_len).
+    ///
+    /// The parts come in order, as they arrive, and the first can be empty. If the stream ends, the rest never comes.
+    /// A machine that wraps another has to pass this call on.
+    ///
+    /// # Errors
+    /// The message breaks the protocol. By default, its length does.
+    fn handle_part(
+        &mut self,
+        now: Instant,
+        peer: Peer,
+        offset: usize,
+        len: usize,
+        part: Bytes,
+    ) -> Result<(), Violation> {
+        let _ = (now, peer, offset, len, part);
+        Err(Violation)
+    }
+
     /// Whether the machine accepts a message from the peer now.
     ///
     /// While it does not, messages wait in the stream, and the peer can send no more than its window. Once there is

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use core::{
     mem,
+    ops::Range,
     task::{Poll, ready},
 };
 
@@ -19,6 +20,13 @@ const MAX_CHUNK: usize = 64 * 1024;
 /// Credit for the bytes before a message: the agreement on the protocol, and the length.
 const PREAMBLE_LEN: usize = 2048;
 
+/// The bytes from `offset` on of a message of `len` bytes.
+pub(super) struct Piece {
+    pub(super) offset: usize,
+    pub(super) len: usize,
+    pub(super) bytes: Bytes,
+}
+
 /// The receiving half of a stream.
 pub(super) struct Inbound {
     pub(super) stream: StreamId,
@@ -29,11 +37,20 @@ pub(super) struct Inbound {
     received: usize,
     /// For bulk data, the buffer into which the body is read directly. Empty until the length is known.
     bulk: Option<Vec<u8>>,
+    /// The part of an overlong message that [`poll_buffered`](Self::poll_buffered) has yet to return.
+    overlong: Range<usize>,
 }
 
 impl Inbound {
     pub(super) fn new(stream: StreamId, max_len: usize) -> Self {
-        Self { stream, reader: MessageReader::new(max_len), rest: Bytes::new(), received: 0, bulk: None }
+        Self {
+            stream,
+            reader: MessageReader::new(max_len),
+            rest: Bytes::new(),
+            received: 0,
+            bulk: None,
+            overlong: 0..0,
+        }
     }
 
     /// Prepares for a message of up to `len` bytes that this node has asked for.
@@ -49,12 +66,29 @@ impl Inbound {
         }
     }
 
-    /// Polls for the next message, and reads ahead.
+    /// Polls for the next message, and reads ahead. One that is longer than `max_len` comes in pieces.
     #[inline]
-    pub(super) fn poll_buffered(&mut self, transport: &mut dyn Transport) -> Poll<Result<Bytes, Failure>> {
+    pub(super) fn poll_buffered(
+        &mut self,
+        transport: &mut dyn Transport,
+        max_len: usize,
+    ) -> Poll<Result<Piece, Failure>> {
         loop {
-            if let Some(message) = self.reader.handle_chunk(&mut self.rest).map_err(|_| Failure::Violation)? {
-                return Poll::Ready(Ok(message));
+            if self.overlong.is_empty() {
+                if let Some(bytes) = self.reader.handle_chunk(&mut self.rest).map_err(|_| Failure::Violation)? {
+                    return Poll::Ready(Ok(Piece { offset: 0, len: bytes.len(), bytes }));
+                }
+                let len = self.reader.announced();
+                if len > max_len {
+                    let bytes = self.reader.take_start();
+                    self.overlong = bytes.len()..len;
+                    return Poll::Ready(Ok(Piece { offset: 0, len, bytes }));
+                }
+            } else if !self.rest.is_empty() {
+                let Range { start: offset, end: len } = self.overlong;
+                let bytes = self.rest.split_to(self.overlong.len().min(self.rest.len()));
+                self.overlong.start = offset.saturating_add(bytes.len());
+                return Poll::Ready(Ok(Piece { offset, len, bytes }));
             }
             self.rest = ready!(transport.poll_read(self.stream, MAX_CHUNK))?;
         }

@@ -8,7 +8,10 @@ use core::{
 
 use bytes::Bytes;
 
-use super::{form::Context, inbound::Inbound};
+use super::{
+    form::Context,
+    inbound::{Inbound, Piece},
+};
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     host::StreamId,
@@ -87,8 +90,14 @@ impl Lane {
             if self.awaits_room {
                 return Poll::Pending;
             }
-            let message = ready!(inbound.poll_buffered(cx.transport))?;
-            machine.handle_message(cx.now, self.peer, message).map_err(|_| Failure::Violation)?;
+            let max_len = cx.shared.limits.max_message_len;
+            let Piece { offset, len, bytes } = ready!(inbound.poll_buffered(cx.transport, max_len))?;
+            let handled = if len <= max_len {
+                machine.handle_message(cx.now, self.peer, bytes)
+            } else {
+                machine.handle_part(cx.now, self.peer, offset, len, bytes)
+            };
+            handled.map_err(|_| Failure::Violation)?;
         }
         Poll::Ready(Ok(()))
     }

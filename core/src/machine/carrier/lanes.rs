@@ -199,7 +199,8 @@ impl Lanes {
             }
             return;
         };
-        let (peer, mut inbound) = (lane.peer, Inbound::new(stream, cx.shared.limits.max_message_len));
+        // The machine decides about a message beyond its limit.
+        let (peer, mut inbound) = (lane.peer, Inbound::new(stream, usize::MAX));
         inbound.confirm(cx.transport);
         if let Some(earlier) = lane.inbound.replace(inbound) {
             self.by_stream.remove(&earlier.stream);

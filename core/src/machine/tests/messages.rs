@@ -35,6 +35,24 @@ fn a_violation_or_a_long_message_costs_the_stream_and_is_reported() {
 }
 
 #[test]
+fn a_machine_can_take_a_long_message_in_parts() {
+    let mut world = star(2, 2, Limits { max_message_len: 3, ..Limits::default() });
+    world.machine(0).form.parts = Some(Vec::new());
+    let long = Bytes::from_iter((0..=250).cycle().take(300_000));
+    for body in ["abc".into(), long.clone(), "abcd".into(), "x".into()] {
+        world.machine(1).form.broadcast(body);
+    }
+    assert_eq!(world.next_events(0), [message("abc"), message("x")]);
+    let (mut parts, mut joined) = (world.machine(0).form.parts.take().unwrap(), Vec::new());
+    assert_eq!(parts.pop(), Some((0, 4, "abcd".into())));
+    for (offset, len, part) in parts {
+        assert!((offset, len) == (joined.len(), long.len()) && part.len() <= 64 * 1024);
+        joined.extend(part);
+    }
+    assert!(joined == long && !world.has_reported(1));
+}
+
+#[test]
 fn a_full_machine_holds_the_sender_back_and_loses_nothing() {
     let mut world = star(2, 2, Limits::default());
     world.net.trouble = Trouble { full: 5, reset: 0 };

@@ -118,6 +118,8 @@ pub struct Messages {
     peers: BTreeMap<Peer, (PeerId, VecDeque<Bytes>)>,
     ready: BTreeSet<Peer>,
     is_full: bool,
+    /// Collects the parts of overlong messages, each with its offset and the whole length. `None` refuses them.
+    pub parts: Option<Vec<(usize, usize, Bytes)>>,
 }
 
 impl Messages {
@@ -163,6 +165,11 @@ impl Machine for Probe<Messages> {
     fn handle_message(&mut self, _: Instant, peer: Peer, message: Bytes) -> Result<(), Violation> {
         assert!(self.has_room(peer) && message.len() <= self.limits.max_message_len);
         self.receive(message)
+    }
+
+    fn handle_part(&mut self, _: Instant, peer: Peer, offset: usize, len: usize, part: Bytes) -> Result<(), Violation> {
+        assert!(self.has_room(peer) && len > self.limits.max_message_len && offset + part.len() <= len);
+        self.form.parts.as_mut().map(|parts| parts.push((offset, len, part))).ok_or(Violation)
     }
 
     fn has_room(&self, peer: Peer) -> bool {

@@ -161,5 +161,6 @@ impl Gossip {
         self.cache.forget(slot);
         self.held.forget(slot);
         self.pending.forget(slot);
+        self.splitters.remove(&slot);
     }
 }

@@ -4,6 +4,7 @@ mod audit;
 mod losses;
 mod membership;
 mod mesh;
+mod parts;
 mod penalties;
 mod publish;
 mod queries;
@@ -42,7 +43,7 @@ use super::{
         seen::Seen,
         topic::Topic,
     },
-    wire::{KeyCache, Rpc},
+    wire::{KeyCache, Rpc, Splitter},
 };
 
 /// Maximum number of requested ids of an unknown form that are remembered. Stops floods of IHAVE from filling memory.
@@ -91,6 +92,8 @@ pub struct Gossip {
     yielding: PeerSet,
     /// Peers that are not read until the validator has caught up.
     paused: PeerSet,
+    /// The overlong RPCs that are arriving.
+    splitters: BTreeMap<Slot, Splitter>,
     /// Holds the RPC in which small messages are gathered.
     batch: Vec<u8>,
     events: VecDeque<Event>,
@@ -148,6 +151,7 @@ impl Gossip {
             throttled_until: Instant::NEVER,
             yielding: PeerSet::default(),
             paused: PeerSet::default(),
+            splitters: BTreeMap::new(),
             batch: Vec::new(),
             events: VecDeque::new(),
             stats: Stats::default(),
@@ -270,6 +274,18 @@ impl Machine for Gossip {
         let rpc = Rpc::decode(&message).map_err(|_| Violation)?;
         self.handle_rpc(peer.index(), &rpc);
         Ok(())
+    }
+
+    fn handle_part(
+        &mut self,
+        now: Instant,
+        peer: Peer,
+        offset: usize,
+        len: usize,
+        part: Bytes,
+    ) -> Result<(), Violation> {
+        self.advance(now);
+        self.receive_part(peer.index(), offset, len, &part)
     }
 
     fn has_room(&self, peer: Peer) -> bool {

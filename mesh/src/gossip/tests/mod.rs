@@ -2,6 +2,7 @@
 
 mod control;
 mod ids;
+mod long;
 mod mesh;
 mod penalties;
 mod properties;
@@ -86,7 +87,7 @@ fn unsigned() -> Config {
 
 /// An unsigned message that makes a frame of exactly `len` bytes.
 fn sized(number: u64, len: usize) -> Vec<u8> {
-    let mut messages = (10..16).map(|overhead| wire::unsigned(NEWS, &payload(number, len - overhead)));
+    let mut messages = (10..18).map(|overhead| wire::unsigned(NEWS, &payload(number, len - overhead)));
     messages.find(|message| wire::field_len(message.len()) == len).unwrap()
 }
 

@@ -17,6 +17,7 @@ mod lax;
 mod message;
 mod rpc;
 mod schema;
+mod splitter;
 #[cfg(test)]
 mod tests;
 mod validity;
@@ -26,4 +27,5 @@ pub use id::{IdForm, MessageId, Origin};
 pub use message::{Message, signed, unsigned};
 pub use rpc::{Control, Ids, Rpc, Subscription};
 pub use schema::field_len;
+pub(crate) use splitter::Splitter;
 pub use validity::{Flaw, KeyCache, Validity};
