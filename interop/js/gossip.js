@@ -6,7 +6,7 @@ const ARCHIVE_HEARTBEATS = 120
 /**
  * @typedef {object} Internals  Public members of the class that its exported interface leaves out.
  * @property {(topic: string) => string[]} getMeshPeers
- * @property {Map<string, { protocol: string }>} streamsOutbound
+ * @property {Map<string, { protocol: string, push: (rpc: Uint8Array) => void }>} streamsOutbound
  */
 
 /** @type {Record<string, Partial<import('@libp2p/gossipsub').GossipsubOpts>>} */
@@ -55,6 +55,7 @@ export function commands (pubsub) {
     received: topic => received[topic].join(' '),
     subscribers: topic => router.getSubscribers(topic).join(' '),
     mesh: topic => router.getMeshPeers(topic).join(' '),
+    garble: peer => router.streamsOutbound.get(peer)?.push(Uint8Array.of(0x1a)),
     version: peer => router.streamsOutbound.get(peer)?.protocol
   }
 }

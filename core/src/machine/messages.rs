@@ -24,7 +24,7 @@ pub trait Machine: Protocol {
     /// Handles a peer that has agreed on `protocol`. [`poll_message`](Self::poll_message) follows.
     fn handle_peer(&mut self, now: Instant, peer: Peer, protocol: &ProtocolId, connection_info: &Arrival);
 
-    /// Handles a stream to the peer that was reset and is open again. [`poll_message`](Self::poll_message) follows.
+    /// Handles a stream to the peer that has ended and is open again. [`poll_message`](Self::poll_message) follows.
     ///
     /// Messages may be lost, and the peer's machine may have restarted: send again what a new peer needs.
     fn handle_reopened(&mut self, now: Instant, peer: Peer);

@@ -6,7 +6,8 @@
 //! | proposed | open | the peer has agreed and arrived: `handle_peer` or `handle_reopened` |
 //! | | none | the peer does not serve the protocol: `handle_gone` |
 //! | proposed, open | proposed | it was reset, at most `max_reopens` times in a row |
-//! | | none, for `reopen_pause` | it was reset more often: `handle_gone` |
+//! | open | proposed | the peer has not replaced its own stream; this counts as a reset |
+//! | proposed, open | none, for `reopen_pause` | it was reset more often: `handle_gone` |
 //! | | none, until a new connection | `max_reopens_per_connection` is used up: `handle_gone` |
 
 use alloc::{collections::BTreeMap, vec::Vec};
@@ -29,6 +30,9 @@ use crate::{
 /// How long a stream on another connection waits for this node to move there, too. Stops it from keeping a duplicate
 /// connection alive.
 const PARKING_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a peer has to replace its stream. After that, this node replaces its own, because js-libp2p opens a stream
+/// only in response to a new connection or a new stream.
+const PROMPT_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of messages read at once from a peer that is leaving. Stops it from holding up the others with a
 /// window full of tiny messages.
 const MAX_LAST_MESSAGES: usize = 4096;
@@ -44,6 +48,8 @@ pub(super) struct Lanes {
     parked: BTreeMap<ConnectionId, (PeerId, StreamId)>,
     parked_until: Deadlines<ConnectionId>,
     reopen_at: Deadlines<Peer>,
+    /// Lanes that have lost their inbound stream.
+    prompt_at: Deadlines<Peer>,
     /// Lanes that may have input for the machine. They keep their order while the application has no room.
     readers: UniqueQueue<Peer>,
     writers: UniqueQueue<Peer>,
@@ -87,6 +93,9 @@ impl<M: Machine> Form<M> for Lanes {
         while let Some(peer) = self.reopen_at.pop_due(cx.now) {
             self.open(cx, machine, peer);
         }
+        while let Some(peer) = self.prompt_at.pop_due(cx.now) {
+            self.prompt(cx, machine, peer);
+        }
         for _ in 0..self.readers.len() {
             let Some(peer) = cx.collect_events(machine).then(|| self.readers.pop()).flatten() else { break };
             cx.has_worked = true;
@@ -117,7 +126,7 @@ impl<M: Machine> Form<M> for Lanes {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        earlier(self.reopen_at.next(), self.parked_until.next())
+        earlier(self.reopen_at.next(), earlier(self.prompt_at.next(), self.parked_until.next()))
     }
 }
 
@@ -127,8 +136,10 @@ fn lane(lanes: &mut [Option<Lane>], peer: Peer) -> Option<&mut Lane> {
 
 impl Lanes {
     pub(super) fn new() -> Self {
-        let (lanes, free, by_id, by_stream, parked, parked_until, reopen_at, readers, writers) = Default::default();
-        Self { lanes, free, by_id, by_stream, parked, parked_until, reopen_at, readers, writers, out: Out::framed() }
+        let (lanes, free, by_id, by_stream, parked, parked_until, reopen_at, prompt_at, readers, writers) =
+            Default::default();
+        let out = Out::framed();
+        Self { lanes, free, by_id, by_stream, parked, parked_until, reopen_at, prompt_at, readers, writers, out }
     }
 
     fn add<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &M, id: PeerId, connection: ConnectionId) {
@@ -162,6 +173,7 @@ impl Lanes {
     /// Delivers the peer's last messages and tells the machine that it is gone, if the machine knows it.
     fn dismiss<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
         self.read(cx, machine, peer, MAX_LAST_MESSAGES);
+        self.prompt_at.stop(peer);
         if lane(&mut self.lanes, peer).and_then(|lane| lane.protocol.take()).is_some() {
             machine.handle_gone(cx.now, peer);
             // The machine has forgotten the peer. The reset makes the peer start over, too.
@@ -208,6 +220,7 @@ impl Lanes {
         }
         self.by_stream.insert(stream, peer);
         self.readers.push(peer);
+        self.prompt_at.stop(peer);
         // The peer may have begun to serve the protocol since it refused it.
         self.open(cx, machine, peer);
     }
@@ -238,13 +251,35 @@ impl Lanes {
         match turn {
             Poll::Pending => {}
             Poll::Ready(Ok(())) => self.readers.push(peer),
-            Poll::Ready(Err(Failure::Violation)) => {
-                cx.transport.grant(cx.now, &Wish::Report(lane.id));
-                self.release_inbound(cx, peer, PROTOCOL_VIOLATION);
+            Poll::Ready(Err(failure)) => {
+                let is_violation = failure == Failure::Violation;
+                if is_violation {
+                    cx.transport.grant(cx.now, &Wish::Report(lane.id));
+                }
+                self.release_inbound(cx, peer, if is_violation { PROTOCOL_VIOLATION } else { NO_ERROR });
+                self.prompt_at.set(peer, cx.after(PROMPT_DELAY));
             }
-            Poll::Ready(Err(_)) => self.release_inbound(cx, peer, NO_ERROR),
         }
         turn == Poll::Ready(Ok(()))
+    }
+
+    /// Replaces the outbound stream, unless it is younger than the loss of the inbound one.
+    fn prompt<M: Machine>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: Peer) {
+        let Some(lane) = lane(&mut self.lanes, peer) else { return };
+        let Some(Outbound { since: Some(since), .. }) = lane.outbound else { return };
+        if since.saturating_add(PROMPT_DELAY) > cx.now {
+            return;
+        }
+        if !lane.is_flushed() {
+            return self.prompt_at.set(peer, cx.after(PROMPT_DELAY));
+        }
+        // After a reset or half a message, js-libp2p forgets the peer, and can do so after it has seen the new stream.
+        if let Some(outbound) = lane.outbound.take() {
+            self.by_stream.remove(&outbound.stream);
+            cx.transport.finish(outbound.stream);
+            cx.transport.release(outbound.stream, None);
+        }
+        self.reopen(cx, machine, peer, Some(since));
     }
 
     fn release_inbound<E>(&mut self, cx: &mut Context<'_, E>, peer: Peer, code: u32) {
@@ -277,10 +312,22 @@ impl Lanes {
             }
             _ => {}
         }
+        self.reopen(cx, machine, peer, outbound.since);
+    }
+
+    /// Replaces the outbound stream as soon as the limits allow. The machine was told of the last one at `since`.
+    fn reopen<M: Machine>(
+        &mut self,
+        cx: &mut Context<'_, M::Event>,
+        machine: &mut M,
+        peer: Peer,
+        since: Option<Instant>,
+    ) {
+        let Some(lane) = lane(&mut self.lanes, peer) else { return };
         let limits = cx.shared.limits;
-        let has_lasted = outbound.since.is_some_and(|since| since.saturating_add(limits.reopen_pause) <= cx.now);
+        let has_lasted = since.is_some_and(|since| since.saturating_add(limits.reopen_pause) <= cx.now);
         lane.failures = if has_lasted { 1 } else { lane.failures.saturating_add(1) };
-        lane.resets = lane.resets.saturating_add(outbound.since.is_some().into());
+        lane.resets = lane.resets.saturating_add(since.is_some().into());
         if lane.is_spent(&limits) {
             // The minimum age stops a peer that resets every stream from causing a tight loop of connections.
             self.reopen_at.set(peer, lane.created.saturating_add(limits.reopen_pause));

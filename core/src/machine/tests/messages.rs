@@ -123,6 +123,26 @@ fn a_stream_is_reopened_three_times_and_then_after_a_pause() {
 }
 
 #[test]
+fn a_peer_that_does_not_replace_its_lost_stream_gets_a_new_one_once() {
+    for (bytes, is_replaced) in [(b"\x01!", false), (b"\x01x", false), (b"\x01!", true)] {
+        let world = &mut star(2, 1, Limits::default());
+        let (ours, theirs) = (world.accepted.pop().unwrap(), world.inject(1, bytes));
+        world.run(SECOND / 4);
+        world.net.hosts[1].stream(theirs).unwrap().reset(codes::stream::NO_ERROR);
+        world.run(SECOND / 4);
+        world.events(0);
+        if is_replaced {
+            world.inject(1, b"");
+        }
+        world.run(10 * SECOND);
+        let read = world.net.hosts[1].stream(ours).unwrap().read_chunk(1);
+        let expected =
+            if is_replaced { (vec![], Err(ReadError::Blocked)) } else { (vec![Seen::Reopened(peer(1))], Ok(None)) };
+        assert_eq!((world.events(0), read), expected);
+    }
+}
+
+#[test]
 fn a_connection_whose_streams_are_used_up_is_replaced_at_most_once_a_minute() {
     let world = &mut World::new(2, probes(1, Limits { max_reopens_per_connection: Some(3), ..Limits::default() }));
     world

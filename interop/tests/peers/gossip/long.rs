@@ -1,7 +1,7 @@
 //! RPCs and messages beyond the lengths that every implementation reads.
 
 use super::steps::{TOPIC, both_ways, connect, publish, receive, subscriber};
-use crate::peer::Program;
+use crate::{peer::Program, wait::until_listed};
 
 mod js {
     use super::*;
@@ -27,5 +27,17 @@ mod js {
     #[tokio::test]
     async fn septa_reads_a_response_of_2_mb() {
         answers_in_one_rpc(120, 20_000).await;
+    }
+
+    #[tokio::test]
+    async fn talks_again_after_septa_has_reset_its_stream() {
+        let (mut js, mut septa) = (subscriber(Program::Js, 1, "").await, subscriber(Program::Septa, 2, "").await);
+        connect(&mut js, &mut septa).await;
+        septa.ask("subscribe later").await;
+        js.ask(&format!("garble {}", septa.id())).await;
+        // This follows the malformed RPC, so only a new stream can bring it.
+        js.ask("subscribe later").await;
+        until_listed(&mut septa, "subscribers later", js.id()).await;
+        both_ways(&mut js, &mut septa, TOPIC, "after:20").await;
     }
 }
