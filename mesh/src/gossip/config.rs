@@ -19,10 +19,14 @@ pub const MAX_ID_LEN: usize = 1200;
 
 /// Room for a message's topic, author, signature and key. With the default length, a frame has at most 56 KiB.
 const ENVELOPE_LEN: usize = 1344;
-/// By how much a message can be too long to forward and still be delivered: by default, up to rust-libp2p's 64 KiB.
+/// The default of `max_message_len`. Every implementation reads such a message.
+const PORTABLE_LEN: usize = 56_000;
+/// With a lowered `max_message_len`, by how much a message can be too long to forward and still be delivered.
 const TOLERATED_LEN: usize = 8 * 1024;
-/// go-libp2p packs this much into one RPC.
-const STOCK_RPC_LEN: usize = 1024 * 1024;
+/// go- and py-libp2p write and read RPCs of this length.
+pub(super) const STOCK_RPC_LEN: usize = 1024 * 1024;
+/// js-libp2p reads RPCs of this length.
+pub(super) const JS_RPC_LEN: usize = 4 * 1024 * 1024;
 
 /// The settings of a [`Gossip`](super::Gossip). The defaults work with stock peers in go, js, py and rust.
 #[derive(Clone, Debug)]
@@ -73,9 +77,12 @@ pub struct Config {
     /// Maximum number of a peer's topics that are remembered besides those that this node has joined, at 8 bytes each.
     /// Stops floods of subscriptions. Default: 1024.
     pub max_topics_per_peer: usize,
-    /// Maximum length of the data of a published message. A received message is forwarded if its frame is at most
-    /// 1,344 bytes longer, and delivered up to 8 KiB beyond that. Raise it only if all peers read longer frames: stock
-    /// rust-libp2p does not. Default: 56,000.
+    /// Maximum length of the data of a published message. Every peer is taken to read frames that are 1,344 bytes
+    /// longer, so raise it only if all do: stock rust-libp2p does not.
+    ///
+    /// Longer messages of others are delivered up to 4 MiB, and forwarded up to 1 MiB to the peers that are known to
+    /// read them. A value below the default switches that off: a message is then delivered only if its frame is at most
+    /// 8 KiB too long. Default: 56,000.
     #[doc(alias = "max_transmit_size")]
     pub max_message_len: usize,
     /// Maximum number of messages queued for a peer. The oldest forwarded one is dropped first. Stops a slow peer from
@@ -147,7 +154,7 @@ impl Default for Config {
             max_backoffs: 102_400,
             max_topics: 100,
             max_topics_per_peer: 1024,
-            max_message_len: 56_000,
+            max_message_len: PORTABLE_LEN,
             max_queue_messages: 512,
             max_queue_bytes: 256 * 1024,
             hold_time: Duration::from_secs(10),
@@ -191,16 +198,27 @@ impl Config {
         rules.into_iter().try_for_each(|(holds, rule)| if holds { Ok(()) } else { Err(InvalidConfig(rule)) })
     }
 
-    pub(super) fn max_forwarded_len(&self) -> usize {
+    /// The longest frame that every peer reads.
+    pub(super) fn max_common_len(&self) -> usize {
         self.max_message_len.saturating_add(ENVELOPE_LEN)
     }
 
-    pub(super) fn max_delivered_len(&self) -> usize {
-        self.max_forwarded_len().saturating_add(TOLERATED_LEN)
+    /// The longest frame that is sent to any peer.
+    pub(super) fn max_forwarded_len(&self) -> usize {
+        self.max_common_len().max(self.unless_lowered(STOCK_RPC_LEN + ENVELOPE_LEN))
     }
 
+    pub(super) fn max_delivered_len(&self) -> usize {
+        self.max_common_len().saturating_add(TOLERATED_LEN).max(self.unless_lowered(JS_RPC_LEN))
+    }
+
+    /// The longest RPC that is held as a whole.
     pub(super) fn max_rpc_len(&self) -> usize {
-        self.max_delivered_len().max(STOCK_RPC_LEN).saturating_add(ENVELOPE_LEN)
+        self.max_common_len().saturating_add(TOLERATED_LEN).max(STOCK_RPC_LEN).saturating_add(ENVELOPE_LEN)
+    }
+
+    fn unless_lowered(&self, len: usize) -> usize {
+        if self.max_message_len < PORTABLE_LEN { 0 } else { len }
     }
 
     pub(super) fn heartbeats(&self, count: u32) -> Duration {

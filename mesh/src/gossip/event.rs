@@ -91,7 +91,7 @@ pub enum Loss {
     Disputed,
     /// It is too long to deliver.
     TooLong,
-    /// It was delivered here, but is too long to forward.
+    /// It was delivered here, but is too long for a peer of the mesh, or for all peers.
     TooLongToForward,
     /// Its sequence number lies in its author's replay window.
     Replayed,
@@ -111,8 +111,11 @@ impl fmt::Display for Loss {
             Self::SigningDiffers => "one end signs its messages and the other does not; use the same `signing` on both",
             Self::Invalid => "the signature or the author is invalid",
             Self::Disputed => "the signature, sequence number or encoding is one that some implementations refuse",
-            Self::TooLong => "too long; use the same `max_message_len` on all peers",
-            Self::TooLongToForward => "delivered, but too long to forward; use the same `max_message_len` on all peers",
+            Self::TooLong => "too long; send shorter messages, or raise `max_message_len` on all peers",
+            Self::TooLongToForward => {
+                "delivered, but too long to forward to some peers; send shorter messages, or raise `max_message_len` \
+                 if all peers read them"
+            }
             Self::Replayed => "the sequence number is old; check the author's clock, or switch `replay_window` off",
             Self::SeenFull => "the table of seen ids is full; raise `max_seen` if this rate is expected",
             Self::SlowValidator => {
@@ -120,7 +123,8 @@ impl fmt::Display for Loss {
             }
             Self::Refused => "the validator did not accept them",
             Self::QueueFull => {
-                "the peer reads too slowly; send less, or raise `max_queue_messages` and `max_queue_bytes`"
+                "the peer reads too slowly; send less, or raise `max_queue_messages`, `max_queue_bytes` and, for \
+                 long messages, `max_cache_bytes`"
             }
         })
     }

@@ -1,10 +1,49 @@
 //! RPCs and messages beyond the lengths that every implementation reads.
 
-use super::steps::{TOPIC, both_ways, connect, publish, receive, subscriber};
+use super::steps::{TOPIC, both_ways, connect, deliver, link, publish, receive, subscriber};
 use crate::{peer::Program, wait::until_listed};
+
+/// Sends long messages through two Septa nodes. A rust-libp2p peer at the second one must not be sent any.
+async fn passes_on_long_messages(author: Program, reader: Program) {
+    let (mut author, mut reader) = (subscriber(author, 1, "").await, subscriber(reader, 2, "").await);
+    let (mut first, mut second) = (subscriber(Program::Septa, 3, "").await, subscriber(Program::Septa, 4, "").await);
+    let mut rust = subscriber(Program::Rust, 5, "").await;
+    link(&mut author, &mut first).await;
+    for peer in [&mut first, &mut reader, &mut rust] {
+        link(peer, &mut second).await;
+    }
+    // More than the four streams that rust-libp2p accepts.
+    let texts = "a:66000 b:100000 c:1048000 between:20 d:300000 e:300000 last:20";
+    let messages = publish(&mut author, TOPIC, texts).await;
+    for peer in [&mut first, &mut second, &mut reader] {
+        receive(peer, TOPIC, &messages).await;
+    }
+    receive(&mut rust, TOPIC, &[messages[3].clone(), messages[6].clone()]).await;
+    assert_eq!(rust.ask(&format!("lowest-score {}", second.id())).await, "0");
+}
+
+mod go {
+    mod js {
+        use crate::{gossip::long::passes_on_long_messages, peer::Program};
+
+        #[tokio::test]
+        async fn septa_passes_on_1_mib_in_both_directions() {
+            passes_on_long_messages(Program::Go, Program::Js).await;
+            passes_on_long_messages(Program::Js, Program::Go).await;
+        }
+    }
+}
 
 mod js {
     use super::*;
+
+    #[tokio::test]
+    async fn septa_delivers_4_mb() {
+        let (mut js, mut septa) = (subscriber(Program::Js, 1, "").await, subscriber(Program::Septa, 2, "").await);
+        link(&mut js, &mut septa).await;
+        deliver(&mut js, &mut septa, TOPIC, "long:4000000").await;
+        deliver(&mut js, &mut septa, TOPIC, "after:20").await;
+    }
 
     /// js-libp2p has all messages before Septa connects, so it answers one IWANT with all of them.
     async fn answers_in_one_rpc(count: usize, len: usize) {

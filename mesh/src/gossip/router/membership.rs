@@ -113,6 +113,7 @@ impl Gossip {
     /// Queues the first RPC of a stream.
     pub(super) fn greet(&mut self, slot: Slot) {
         let Some(peer) = self.peers.get_mut(slot) else { return };
+        peer.traffic().control.max_frame_len = Some(self.config.max_forwarded_len());
         for topic in self.topics.values() {
             peer.traffic().control.announce(&topic.name, Announcement::Repeated);
         }

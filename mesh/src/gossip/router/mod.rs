@@ -25,6 +25,7 @@ use septa_core::{
     Identity, Instant, PeerId, ProtocolId, Seed, SeedStream,
     crypto::Provider,
     machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation},
+    protocol::identify::RemoteInfo,
 };
 
 use super::{
@@ -33,6 +34,7 @@ use super::{
         backoff::Backoffs,
         cache::{self, Cache},
         held::Held,
+        implementation::Implementation,
         keys::{IdKey, Keys, TopicKey},
         peer::{PeerState, Peers},
         peer_set::{PeerSet, Slot},
@@ -216,6 +218,12 @@ impl Protocol for Gossip {
 
     fn handle_connected(&mut self, _: Instant, _: &Arrival) {
         self.connected = self.connected.saturating_add(1);
+    }
+
+    fn handle_identified(&mut self, _: Instant, id: &PeerId, info: &RemoteInfo) {
+        if let Some((_, peer)) = self.peers.iter_mut().find(|(_, peer)| peer.id == *id) {
+            peer.implementation = Implementation::of(Some(info));
+        }
     }
 
     fn handle_disconnected(&mut self, _: Instant, _: &PeerId) {

@@ -30,6 +30,11 @@ const MAX_FRUITLESS: i128 = 16;
 
 impl Gossip {
     pub(super) fn handle_rpc(&mut self, slot: Slot, rpc: &Rpc<'_>) {
+        if let Some(len) = rpc.max_frame_len
+            && let Some(peer) = self.peers.get_mut(slot)
+        {
+            peer.max_frame_len = Some(len.try_into().unwrap_or(u32::MAX));
+        }
         // Even an ignored peer's subscriptions and PRUNEs count: it does not repeat them when its penalty has decayed.
         for subscription in rpc.subscriptions().take(MAX_ENTRIES.max(self.config.max_topics_per_peer)) {
             let key = self.keys.topic(subscription.topic);

@@ -18,7 +18,7 @@ use crate::gossip::{
         keys::{IdKey, TopicKey},
         peer::Dialect,
         peer_set::{PeerSet, Slot},
-        queue::{PROMISE, Purpose, Queued},
+        queue::{PROMISE, Purpose, Queued, REFERENCE_LEN},
         seen::Outcome,
     },
     wire::{IdForm, Origin},
@@ -179,10 +179,12 @@ impl Gossip {
         let mut ids = VecDeque::new();
         self.cache.visit_missing(topic, slot, |cached| {
             let id = cached.envelope.id(form);
-            if cached.envelope.is_by(&peer.id) || id.len() > MAX_ID_LEN {
+            let is_unfit = peer.obstacle(&self.config, &cached.envelope).is_some();
+            if is_unfit || cached.envelope.is_by(&peer.id) || id.len() > MAX_ID_LEN {
                 return true;
             }
-            if !peer.traffic().queue.promise(&self.config, cached.envelope.frame.len().max(id.len())) {
+            let len = Some(cached.envelope.frame.len()).filter(|len| *len <= self.config.max_common_len());
+            if !peer.traffic().queue.promise(&self.config, len.unwrap_or(REFERENCE_LEN).max(id.len())) {
                 return false;
             }
             cached.pinned_until = pinned_until;

@@ -24,9 +24,13 @@ impl Gossip {
     /// Queues a message for the peer. False if it is not meant for the peer or has no room.
     pub(super) fn enqueue(&mut self, slot: Slot, message: &Queued) -> bool {
         // Stock peers penalise the sender of their own message.
-        if self.is_ignored(slot) || self.peers.get(slot).is_none_or(|peer| message.envelope.is_by(&peer.id)) {
+        let peer = self.peers.get(slot).filter(|peer| !message.envelope.is_by(&peer.id));
+        if self.is_ignored(slot) || peer.is_none_or(|peer| peer.obstacle(&self.config, &message.envelope).is_some()) {
             return false;
         }
+        let is_long = message.len() > self.config.max_common_len() && self.cache.get(message.serial).is_some();
+        let reference = is_long.then(|| message.to_reference());
+        let message = reference.as_ref().unwrap_or(message);
         while let Some(peer) = self.peers.get_mut(slot) {
             let queue = &mut peer.traffic().queue;
             if !queue.admits(&self.config, message.len()) {
@@ -110,8 +114,16 @@ impl Gossip {
                     continue;
                 }
             }
+            let frame = if !message.is_reference() {
+                message.envelope.frame.clone()
+            } else if let Some(cached) = self.cache.get(message.serial) {
+                cached.envelope.frame.clone()
+            } else {
+                self.drop_for(slot, &message);
+                continue;
+            };
             count(&mut self.stats.sent, 1);
-            return Some(message.envelope.frame.clone());
+            return Some(frame);
         }
     }
 }

@@ -103,7 +103,12 @@ impl Gossip {
         let queued = Queued { envelope, serial, purpose: Purpose::Forward, since: self.now };
         let mut is_congested = false;
         for slot in topic.mesh.iter().filter(|slot| !senders.contains(*slot)) {
-            self.enqueue(slot, &queued);
+            if !self.enqueue(slot, &queued)
+                && let Some(peer) = self.peers.get(slot).filter(|peer| !queued.envelope.is_by(&peer.id))
+                && let Some(cause) = peer.obstacle(&self.config, &queued.envelope)
+            {
+                self.report_loss(queued.envelope.topic, via, cause);
+            }
             let traffic = self.peers.get(slot).and_then(|peer| peer.traffic.as_ref());
             is_congested |= traffic.is_some_and(|traffic| traffic.queue.is_half_full(&self.config));
         }

@@ -29,6 +29,7 @@ const OVERHEAD: usize = 384;
 pub(crate) type Serial = u64;
 
 /// A message that is ready to send, shared by the cache and all queues.
+#[derive(Clone)]
 pub(crate) struct Envelope {
     /// An RPC that holds only this message.
     pub(crate) frame: Bytes,

@@ -107,6 +107,8 @@ impl IdQueue {
 /// Holds only the latest change for each topic, so it is bounded by the number of topics.
 #[derive(Default)]
 pub(crate) struct ControlQueue {
+    /// The longest frame that this node wants, until the peer is told.
+    pub(crate) max_frame_len: Option<usize>,
     subscriptions: BTreeMap<Arc<str>, Announcement>,
     changes: BTreeMap<Arc<str>, MeshChange>,
     ihave: Vec<(Arc<str>, IdQueue)>,
@@ -120,7 +122,10 @@ impl ControlQueue {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.subscriptions.is_empty() && self.idontwant.ids.is_empty() && !self.has_essential()
+        self.max_frame_len.is_none()
+            && self.subscriptions.is_empty()
+            && self.idontwant.ids.is_empty()
+            && !self.has_essential()
     }
 
     /// Whether control waits that must be sent.
@@ -183,6 +188,9 @@ impl ControlQueue {
             return None;
         }
         let mut rpc = RpcBuilder::new();
+        if let Some(len) = self.max_frame_len.take() {
+            rpc.max_frame_len(len);
+        }
         self.write_subscriptions(&mut rpc);
         let allowance = if self.has_essential() { MAX_RPCS_PER_SECOND } else { MAX_OPTIONAL_RPCS };
         if pacer.below(allowance) <= now {

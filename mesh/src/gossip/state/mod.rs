@@ -4,6 +4,7 @@ pub(super) mod backoff;
 pub(super) mod cache;
 pub(super) mod control;
 pub(super) mod held;
+pub(super) mod implementation;
 pub(super) mod keys;
 pub(super) mod peer;
 pub(super) mod peer_set;

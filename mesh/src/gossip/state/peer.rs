@@ -12,13 +12,15 @@ use septa_core::{
 };
 
 use super::{
+    cache::Envelope,
     control::{ControlQueue, Pacer},
+    implementation::Implementation,
     keys::{IdKey, TopicKey},
     peer_set::{PeerSet, Slot},
     penalty::Penalty,
     queue::Queue,
 };
-use crate::gossip::{Config, wire::IdForm};
+use crate::gossip::{Config, Loss, wire::IdForm};
 
 /// Ids remembered for a peer whose altered copy was checked. Beyond that, it could as well send new messages.
 const MAX_RECHECKED: usize = 64;
@@ -38,20 +40,6 @@ pub(crate) enum Dialect {
 }
 
 impl Dialect {
-    /// Guesses from the peer's agent. The fallback is rust's form, because a wrong id costs the most there.
-    fn guess(connection_info: &Arrival) -> Self {
-        let agent =
-            connection_info.info.as_ref().and_then(|info| info.info().agent_version.as_deref()).unwrap_or_default();
-        Self::Guessed(if agent.contains("js-libp2p") {
-            IdForm::Js
-        } else if ["go-libp2p", "py-libp2p", "kubo/", "@"].iter().any(|mark| agent.contains(mark)) {
-            // By default, a go program calls itself "module@version".
-            IdForm::Go
-        } else {
-            IdForm::Rust
-        })
-    }
-
     /// The form in which to write ids for the peer. The result of an id function is the same in every form.
     pub(crate) fn form(self) -> Option<IdForm> {
         match self {
@@ -80,6 +68,9 @@ pub(crate) struct PeerState {
     pub(crate) id: PeerId,
     pub(crate) is_outbound: bool,
     pub(crate) reads_idontwant: bool,
+    pub(crate) implementation: Implementation,
+    /// The longest frame that it wants, if it has announced one.
+    pub(crate) max_frame_len: Option<u32>,
     pub(crate) dialect: Dialect,
     pub(crate) penalty: Penalty,
     /// Its topics that this node has not joined, sorted. The others list their subscribers themselves.
@@ -97,18 +88,31 @@ impl PeerState {
         config: &Config,
         penalty: Penalty,
     ) -> Self {
+        let implementation = Implementation::of(connection_info.info.as_ref());
         Self {
             handle,
             id: connection_info.id,
             is_outbound: connection_info.role == Role::Dialer,
             reads_idontwant: !protocol.as_str().ends_with("/1.1.0"),
-            dialect: if config.message_id.is_some() { Dialect::Custom } else { Dialect::guess(connection_info) },
+            implementation,
+            max_frame_len: None,
+            dialect: if config.message_id.is_some() {
+                Dialect::Custom
+            } else {
+                Dialect::Guessed(implementation.id_form())
+            },
             penalty,
             topics: Vec::new(),
             pacer: Pacer::default(),
             traffic: None,
             rechecked: VecDeque::new(),
         }
+    }
+
+    /// Returns why the peer must not be sent a message, if it must not.
+    pub(crate) fn obstacle(&self, config: &Config, envelope: &Envelope) -> Option<Loss> {
+        let max_len = self.max_frame_len.map_or(self.implementation.max_frame_len(), |len| len as usize);
+        (envelope.frame.len() > max_len.max(config.max_common_len())).then_some(Loss::TooLongToForward)
     }
 
     pub(crate) fn traffic(&mut self) -> &mut Traffic {

@@ -3,6 +3,7 @@
 use alloc::{collections::VecDeque, sync::Arc};
 use core::{mem, time::Duration};
 
+use bytes::Bytes;
 use septa_core::Instant;
 
 use super::cache::{Envelope, Serial};
@@ -10,6 +11,9 @@ use crate::gossip::Config;
 
 /// An offered message must be able to leave within this time. Stock peers count a broken promise after 3 seconds.
 pub(crate) const PROMISE: Duration = Duration::from_secs(2);
+
+/// The bytes that a [reference](Queued::to_reference) counts as. Too many for it to share an RPC.
+pub(crate) const REFERENCE_LEN: usize = 1024;
 
 /// Why a message is sent.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -29,7 +33,18 @@ pub(crate) struct Queued {
 
 impl Queued {
     pub(crate) fn len(&self) -> usize {
-        self.envelope.frame.len()
+        if self.is_reference() { REFERENCE_LEN } else { self.envelope.frame.len() }
+    }
+
+    /// Returns an entry without the frame, which stays in the cache until it is sent.
+    ///
+    /// A long message then displaces no others, and peers that do not read cannot each keep one in memory.
+    pub(crate) fn to_reference(&self) -> Self {
+        Self { envelope: Arc::new(Envelope { frame: Bytes::new(), ..Envelope::clone(&self.envelope) }), ..*self }
+    }
+
+    pub(crate) fn is_reference(&self) -> bool {
+        self.envelope.frame.is_empty()
     }
 }
 

@@ -1,6 +1,6 @@
 //! RPCs and messages beyond the lengths that every implementation reads.
 
-use septa_core::machine::Violation;
+use septa_core::machine::{Arrival, Out, Violation};
 
 use super::*;
 
@@ -53,6 +53,82 @@ fn a_stream_can_end_within_an_entry_and_an_rpc_cannot() {
     let (mut s, frame) = (joined(unsigned(), 1), rpc().message(&sized(1, 200)).finish());
     assert_eq!(s.stream(0, &frame[..199], 199, 50), Err(Violation));
     s.stream(0, &frame, 100, 50).unwrap();
+    s.stream_all(0, &frame);
+    assert_eq!(s.delivered(), [1]);
+}
+
+/// A node whose peer 1 is go-libp2p.
+fn beside_go(config: Config) -> Script {
+    let mut s = joined(config, 2);
+    s.identify(1, "go-libp2p", &[]);
+    s.long_readers.push(1);
+    s
+}
+
+#[test]
+fn a_long_message_is_forwarded_and_offered_only_to_peers_that_read_it() {
+    let floodsub = [ProtocolId::from_static("/floodsub/1.0.0")];
+    let lens = [57_345, MIB, MIB + 1, MIB + 1344, MIB + 1345];
+    for (agent, protocols, count) in [
+        ("js-libp2p/3.3.11 node/20", &[][..], 4),
+        ("example.org/chat@v1.0.0", &[], 2),
+        ("py-libp2p/0.8.1", &[], 2),
+        ("own", &floodsub, 2),
+        ("own", &[], 0),
+        ("rust-libp2p/0.48.0", &floodsub, 0),
+        ("septa/0.1.0", &[], 0),
+    ] {
+        // Peer 5 is outside the mesh.
+        let mut s = joined(unsigned(), 6);
+        s.long_readers = vec![1, 5];
+        [1, 5].into_iter().for_each(|peer| s.identify(peer, agent, protocols));
+        lens.into_iter().for_each(|len| s.relay(0, &sized(len as u64, len)));
+        s.wait(SECOND);
+        let offers = s.offers(5);
+        s.send(5, rpc().iwant(lens.map(|len| content_id(&sized(len as u64, len)))));
+        let expected = Vec::from_iter(lens[..count].iter().map(|len| *len as u64));
+        assert_eq!((offers.len(), [s.copies(1), s.copies(5)]), (count, [expected.clone(), expected]), "{agent}");
+        assert_eq!((s.delivered().len(), s.losses()), (5, vec![Loss::TooLongToForward]));
+    }
+}
+
+#[test]
+fn a_septa_node_announces_how_much_it_reads() {
+    for (max_message_len, copies) in [(56_000, vec![1]), (1000, vec![])] {
+        let (mut s, mut out) = (joined(unsigned(), 2), Out::unframed());
+        let mut other = node(Config { max_message_len, ..unsigned() }, 1, 1);
+        let arrival = Arrival::new(peer_id(OWN), Role::Dialer, "/ip4/192.0.2.1/tcp/1".parse().unwrap(), [0; 32], None);
+        other.handle_peer(s.now, Peer::new(0), &MESHSUB_1_2, &arrival);
+        other.poll_message(s.now, Peer::new(0), &mut out);
+        s.run(|node, now| node.handle_message(now, Peer::new(1), out.drain().next().unwrap())).unwrap();
+        s.long_readers.push(1);
+        s.relay(0, &sized(1, MIB + 1344));
+        assert_eq!(s.copies(1), copies);
+    }
+}
+
+#[test]
+fn long_messages_wait_in_the_cache_and_displace_no_others() {
+    for (pause, copies, losses) in [(1, vec![0, 1, 2, 3, 4], vec![]), (6, vec![0, 2, 4], vec![Loss::QueueFull])] {
+        let mut s = beside_go(unsigned());
+        s.stall(1, true);
+        (0..5).for_each(|n| s.relay(0, &sized(n, [20, 300_000][n as usize % 2])));
+        assert!(s.node.memory().queued_bytes < 4096);
+        s.wait(pause * SECOND);
+        s.stall(1, false);
+        s.wait(TICK);
+        assert_eq!((s.copies(1), s.losses()), (copies, losses));
+    }
+}
+
+#[test]
+fn incomplete_messages_beyond_1_mib_have_32_mib_in_all() {
+    let (mut s, frame) = (joined(unsigned(), 9), rpc().message(&sized(1, 4 * MIB)).finish());
+    (1..9).for_each(|peer| s.stream(peer, &frame, 4 * MIB - 100, MIB).unwrap());
+    s.stream_all(0, &frame);
+    s.stream_all(0, &rpc().message(&sized(2, MIB)).finish());
+    assert_eq!((s.delivered(), s.losses()), (vec![2], vec![Loss::TooLong, Loss::TooLongToForward]));
+    s.disconnect(8);
     s.stream_all(0, &frame);
     assert_eq!(s.delivered(), [1]);
 }

@@ -18,9 +18,10 @@ use alloc::{format, string::String, vec, vec::Vec};
 use core::{ops::Range, time::Duration};
 
 use septa_core::{
-    PeerId, Role,
+    PeerId, ProtocolId, Role,
     crypto::RustCrypto,
     machine::{Machine, Peer, Protocol},
+    protocol::identify::{self, Info, RemoteInfo},
     testing::identity,
 };
 use sha2::{Digest, Sha256};
@@ -124,6 +125,20 @@ impl Script {
     fn join(&mut self, peer: u8) {
         self.connect(peer);
         self.send(peer, rpc().subscription(NEWS, true));
+    }
+
+    /// Has a connected peer name its agent and protocols.
+    fn identify(&mut self, peer: u8, agent: &str, protocols: &[ProtocolId]) {
+        let (key, agent_version) = (identity(peer).public_key().clone(), Some(agent.into()));
+        let info =
+            Info { public_key: Some(key.clone()), agent_version, protocols: protocols.into(), ..Info::default() };
+        let (mut writer, mut bytes) = (identify::Listener::with_omissions(&info).unwrap().0, [0; 256]);
+        let (len, mut reader) = (writer.poll_transmit(&mut bytes), identify::Dialer::new(key, self.now));
+        let received = reader.handle_recv(&bytes[..len]).unwrap().or_else(|| reader.handle_eof().unwrap()).unwrap();
+        let mut remote = RemoteInfo::default();
+        let ticket = remote.ticket();
+        remote.identified(ticket, &received);
+        self.run(|node, now| node.handle_identified(now, &peer_id(peer), &remote));
     }
 
     fn subscribe(&mut self) {

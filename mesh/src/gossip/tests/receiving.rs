@@ -84,13 +84,15 @@ fn an_own_message_from_before_a_restart_is_dropped() {
 }
 
 #[test]
-fn frames_are_forwarded_up_to_56_kib_and_delivered_up_to_64() {
-    let mut s = joined(unsigned(), 2);
-    for len in [57_344, 57_345, 65_536, 65_537] {
-        s.relay(0, &sized(len as u64, len));
+fn an_unknown_peer_is_sent_56_kib_and_4_mib_are_delivered_unless_the_limit_is_lowered() {
+    for (max_message_len, forwarded, delivered) in [(56_000, 57_344, 4 << 20), (55_999, 57_343, 65_535)] {
+        let mut s = joined(Config { max_message_len, ..unsigned() }, 2);
+        for len in [forwarded, forwarded + 1, delivered, delivered + 1] {
+            s.relay(0, &sized(len, len as usize));
+        }
+        assert_eq!((s.delivered(), s.copies(1)), (vec![forwarded, forwarded + 1, delivered], vec![forwarded]));
+        assert_eq!((s.losses(), s.penalty(0)), (vec![Loss::TooLongToForward, Loss::TooLong], 0));
     }
-    assert_eq!((s.delivered(), s.copies(1)), (vec![57_344, 57_345, 65_536], vec![57_344]));
-    assert_eq!((s.losses(), s.penalty(0)), (vec![Loss::TooLongToForward, Loss::TooLong], 0));
 }
 
 #[test]

@@ -34,6 +34,12 @@ impl RpcBuilder {
         self
     }
 
+    /// Announces the length of the longest frame that the sender wants.
+    pub(crate) fn max_frame_len(&mut self, len: usize) -> &mut Self {
+        Writer::new(&mut self.frame).uint64(schema::RPC_MAX_FRAME_LEN, len as u64);
+        self
+    }
+
     /// Adds an encoded message.
     pub fn message(&mut self, encoded: &[u8]) -> &mut Self {
         let len = field_len(encoded.len());

@@ -11,6 +11,8 @@ use super::{Message, schema};
 #[derive(Clone, Copy, Debug)]
 pub struct Rpc<'a> {
     frame: &'a [u8],
+    /// The length of the longest frame that the sender wants, if it announces one.
+    pub(crate) max_frame_len: Option<u64>,
 }
 
 /// Announces that the sender joined or left a topic.
@@ -66,6 +68,7 @@ impl<'a> Rpc<'a> {
     /// # Errors
     /// The frame or an entry in it is not valid protobuf, or a known field has the wrong type.
     pub fn decode(frame: &'a [u8]) -> Result<Self, Error> {
+        let mut max_frame_len = None;
         for field in Reader::new(frame) {
             match field? {
                 (schema::RPC_SUBSCRIPTION, value) => _ = Subscription::decode(value.bytes()?)?,
@@ -75,10 +78,11 @@ impl<'a> Rpc<'a> {
                         Control::decode(control?)?;
                     }
                 }
+                (schema::RPC_MAX_FRAME_LEN, value) => max_frame_len = value.uint64().ok(),
                 _ => {}
             }
         }
-        Ok(Self { frame })
+        Ok(Self { frame, max_frame_len })
     }
 
     /// Returns the subscriptions in wire order.

@@ -46,6 +46,8 @@ pub(crate) struct Script {
     /// The output that the test has not taken yet, with its time and peer.
     pub(crate) sent: Vec<(Instant, u8, Sent)>,
     pub(crate) events: Vec<Event>,
+    /// The peers that read longer frames than rust-libp2p.
+    pub(crate) long_readers: Vec<u8>,
     streams: BTreeMap<u8, Stream>,
 }
 
@@ -60,8 +62,8 @@ pub(crate) fn rpc() -> RpcBuilder {
 
 impl Script {
     pub(crate) fn new(config: Config, seed: u8) -> Self {
-        let (sent, events, streams) = Default::default();
-        Self { node: node(config, OWN, seed), now: Instant::EPOCH, sent, events, streams }
+        let (sent, events, long_readers, streams) = Default::default();
+        Self { node: node(config, OWN, seed), now: Instant::EPOCH, sent, events, long_readers, streams }
     }
 
     pub(crate) fn connect_as(&mut self, peer: u8, id: PeerId, role: Role, protocol: &ProtocolId) {
@@ -138,7 +140,8 @@ impl Script {
     fn record(&mut self, peer: u8, frame: &[u8]) {
         let rpc = Rpc::decode(frame).unwrap();
         let raised = self.node.config().max_message_len.saturating_sub(56_000);
-        assert!(frame.len() <= 56 * 1024 + raised, "rust-libp2p can fail on a frame of {} bytes", frame.len());
+        let is_readable = frame.len() <= 56 * 1024 + raised || self.long_readers.contains(&peer);
+        assert!(is_readable, "rust-libp2p can fail on a frame of {} bytes", frame.len());
         let control_len = frame.len() - rpc.messages().map(|message| message.encoded.len()).sum::<usize>();
         assert!(control_len <= 15 * 1024 && rpc.subscriptions().count() <= 100, "too much control for rust-libp2p");
         let controls = &mut self.streams.get_mut(&peer).unwrap().controls;
