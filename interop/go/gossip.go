@@ -54,6 +54,8 @@ func newGossip(node host.Host, options []string) (*gossip, error) {
 		case "unsigned":
 			settings = append(settings, pubsub.WithMessageSignaturePolicy(pubsub.StrictNoSign), pubsub.WithNoAuthor(),
 				pubsub.WithMessageIdFn(contentID))
+		case "attributed":
+			settings = append(settings, pubsub.WithMessageSignaturePolicy(pubsub.StrictNoSign))
 		case "meshless":
 			params.D, params.Dlo, params.Dhi, params.Dout, params.Dscore = 0, 0, 0, 0, 0
 			settings = append(settings, pubsub.WithFloodPublish(true))
@@ -164,7 +166,9 @@ func (g *gossip) publish(name string, messages []string) error {
 		if err != nil {
 			return err
 		}
-		if err := g.topics[name].Publish(context.Background(), []byte(text+strings.Repeat(".", length-len(text)))); err != nil {
+		// An empty message stays nil, which leaves out the payload field.
+		data := append([]byte(nil), text+strings.Repeat(".", length-len(text))...)
+		if err := g.topics[name].Publish(context.Background(), data); err != nil {
 			return err
 		}
 	}

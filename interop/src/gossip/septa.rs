@@ -8,7 +8,7 @@ use septa_tokio::{
     Mesh, Topic,
     mesh::{
         TopicOptions, bootstrap,
-        gossip::{Config, MESHSUB_1_1, Signing},
+        gossip::{Config, IdFunction, MESHSUB_1_1, Signing},
     },
 };
 use tokio::io::{AsyncBufReadExt as _, BufReader, stdin};
@@ -52,6 +52,9 @@ fn config(options: &[String]) -> Config {
     options.iter().fold(Config::default(), |config, option| match option.as_str() {
         "v1.1" => Config { protocols: vec![MESHSUB_1_1], ..config },
         "unsigned" => Config { signing: Signing::Unsigned, ..config },
+        "attributed" => {
+            Config { signing: Signing::Unsigned, message_id: Some(IdFunction::author_and_seqno()), ..config }
+        }
         "meshless" => Config { mesh_size: 0, mesh_low: 0, mesh_high: 0, mesh_outbound: 0, ..config },
         "slow-heartbeat" => Config { heartbeat: Duration::from_secs(5), ..config },
         "long-backoff" => Config { unsubscribe_backoff: LONG_BACKOFF, ..config },

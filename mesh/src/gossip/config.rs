@@ -37,7 +37,8 @@ pub struct Config {
     /// Whether messages name and prove their author. All peers must agree. Default: [`Signing::Signed`].
     pub signing: Signing,
     /// The function that names messages. All peers must agree. Without one, a signed message is named by its author and
-    /// sequence number, in each peer's own form, and an unsigned one by [`IdFunction::sha256`]. Default: `None`.
+    /// sequence number, in each peer's own form, and an unsigned one by [`IdFunction::author_and_seqno`] if it has
+    /// both, or else by [`IdFunction::sha256`]. Default: `None`.
     #[doc(alias = "message_id_fn")]
     pub message_id: Option<IdFunction>,
     /// Number of peers that a topic's mesh aims for (D). Each adds a copy of every message. Default: 6.
@@ -232,7 +233,8 @@ impl Config {
 pub enum Signing {
     /// Every message has an author, a sequence number and a signature (`StrictSign`).
     Signed,
-    /// No message has an author, a sequence number or a signature (`StrictNoSign`).
+    /// No message has a signature (`StrictNoSign`). An author and a sequence number are unproved, so they only count
+    /// for the id and are forwarded. Own messages have them if the [`IdFunction`] returns an empty id without them.
     Unsigned,
 }
 
@@ -268,9 +270,25 @@ impl IdFunction {
         Self::new(|message| Sha256::digest(message.data).to_vec())
     }
 
+    /// Names a message by its author and sequence number, as go- and py-libp2p do even without signatures.
+    ///
+    /// With [`Signing::Unsigned`], the node's own messages then have both. js-libp2p refuses such messages.
+    pub fn author_and_seqno() -> Self {
+        Self::new(|message| origin_id(message).unwrap_or_default())
+    }
+
+    /// The default for unsigned messages.
+    pub(super) fn origin_or_sha256() -> Self {
+        Self::new(|message| origin_id(message).unwrap_or_else(|| Sha256::digest(message.data).to_vec()))
+    }
+
     pub(super) fn call(&self, input: &IdInput<'_>) -> Vec<u8> {
         self.0(input)
     }
+}
+
+fn origin_id(message: &IdInput<'_>) -> Option<Vec<u8>> {
+    Some([message.author?.as_bytes(), &message.seqno?.to_be_bytes()].concat())
 }
 
 impl fmt::Debug for IdFunction {
@@ -285,9 +303,9 @@ impl fmt::Debug for IdFunction {
 pub struct IdInput<'a> {
     /// The topic.
     pub topic: &'a str,
-    /// The claimed author; `None` if messages are unsigned.
+    /// The claimed author; `None` if an unsigned message lacks it or the sequence number.
     pub author: Option<PeerId>,
-    /// The sequence number; `None` if messages are unsigned.
+    /// The sequence number; `None` whenever the author is.
     pub seqno: Option<u64>,
     /// The payload.
     pub data: &'a [u8],

@@ -2,6 +2,7 @@
 
 mod cases;
 mod chat;
+mod fields;
 mod long;
 mod networks;
 mod steps;

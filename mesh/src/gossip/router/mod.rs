@@ -120,7 +120,7 @@ impl Gossip {
     ) -> Result<Self, InvalidConfig> {
         config.validate()?;
         if config.signing == Signing::Unsigned {
-            config.message_id.get_or_insert_with(IdFunction::sha256);
+            config.message_id.get_or_insert_with(IdFunction::origin_or_sha256);
         }
         let mut rng = seed.public_stream();
         // Nodes that start together must not heartbeat together.

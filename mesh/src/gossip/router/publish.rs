@@ -90,11 +90,16 @@ impl Gossip {
     /// Signs a message and records it. Returns `None` if its id has been seen.
     fn seal(&mut self, topic: &str, data: &[u8]) -> Option<Queued> {
         let (author, seqno) = (self.identity.peer_id(), self.next_seqno);
-        let origin = (self.config.signing == Signing::Signed).then_some(Origin { author, seqno });
-        let (key, custom_id) = self.identify(topic, origin, data).filter(|(key, _)| self.seen.get(*key).is_none())?;
+        let is_signed = self.config.signing == Signing::Signed;
+        let anonymous = if is_signed { None } else { self.identify(topic, None, data) };
+        let anonymous = anonymous.filter(|(_, id)| id.as_ref().is_some_and(|id| !id.is_empty()));
+        let origin = anonymous.is_none().then_some(Origin { author, seqno });
+        let id = anonymous.or_else(|| self.identify(topic, origin, data));
+        let (key, custom_id) = id.filter(|(key, _)| self.seen.get(*key).is_none())?;
         self.next_seqno = seqno.wrapping_add(1);
         let encoded = match origin {
-            Some(_) => wire::signed(&self.identity, &*self.provider, seqno, topic.as_bytes(), data),
+            Some(_) if is_signed => wire::signed(&self.identity, &*self.provider, seqno, topic.as_bytes(), data),
+            Some(origin) => wire::attributed(&origin, topic.as_bytes(), data),
             None => wire::unsigned(topic.as_bytes(), data),
         };
         let frame = RpcBuilder::new().message(&encoded).finish().into();

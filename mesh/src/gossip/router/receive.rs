@@ -108,8 +108,13 @@ impl Gossip {
             return Err(Loss::TooLong);
         }
         let is_signed = self.config.signing == Signing::Signed;
-        let origin = message.origin().filter(|_| is_signed);
-        let id = (origin.is_some() == is_signed).then(|| self.identify(&name, origin, message.data)).flatten();
+        let origin = message.origin();
+        // Without a signature, anyone can claim an origin.
+        let proved = origin.filter(|_| is_signed);
+        if !is_signed && let Some(peer) = self.peers.get_mut(slot) {
+            peer.sends_authors = peer.sends_authors.max(Some(origin.is_some()));
+        }
+        let id = (origin.is_some() || !is_signed).then(|| self.identify(&name, origin, message.data)).flatten();
         let Some((key, custom_id)) = id else { return self.verify(slot, message) };
 
         let (fingerprint, forwarder) = (self.keys.hash(message.encoded), self.keys.hash(via.as_bytes()));
@@ -121,7 +126,7 @@ impl Gossip {
             if let Outcome::Accepted(_) = first.outcome {
                 return self.verify(slot, message).map(|()| self.note_sender(topic, slot, first.outcome));
             }
-        } else if origin.is_some_and(|origin| self.is_replay(&origin)) {
+        } else if proved.is_some_and(|origin| self.is_replay(&origin)) {
             return Err(Loss::Replayed);
         } else if !self.seen.has_room(&self.config, forwarder, self.peers.slots().len()) {
             return Err(Loss::SeenFull);
@@ -143,16 +148,16 @@ impl Gossip {
         match origin {
             // From before a restart.
             Some(origin) if origin.author == self.identity.peer_id() => return Ok(()),
-            Some(origin) if self.config.replay_window => {
+            Some(origin) if is_signed && self.config.replay_window => {
                 self.replays.record(self.now, self.keys.hash(origin.author.as_bytes()), origin.seqno);
             }
             _ => {}
         }
 
-        let (frame, data) = copy_out(message, is_signed);
+        let (frame, data) = copy_out(message);
         let envelope = Arc::new(Envelope { frame, topic, key, origin, custom_id });
         self.decline(slot, &envelope, data.len());
-        let (author, seqno) = origin.map(|origin| (origin.author, origin.seqno)).unzip();
+        let (author, seqno) = proved.map(|origin| (origin.author, origin.seqno)).unzip();
         let message = Message { topic: name, author, seqno, via, data };
         let verified = Verified { envelope, message, fingerprint, senders: PeerSet::from_iter([slot]) };
         let outcome = if validate { self.request_verdict(slot, verified) } else { self.accept(verified) };
@@ -209,7 +214,7 @@ impl Gossip {
             self.penalise(slot, penalty::INVALID);
         }
         match validity {
-            Validity::Valid | Validity::Disputed(Flaw::Attributed) => Ok(()),
+            Validity::Valid | Validity::Disputed(Flaw::Attributed | Flaw::NoPayload) => Ok(()),
             Validity::Disputed(Flaw::Signed | Flaw::Unsigned) | Validity::Invalid(Flaw::Signed | Flaw::Unsigned) => {
                 Err(Loss::SigningDiffers)
             }
@@ -222,11 +227,8 @@ impl Gossip {
 /// Returns an RPC with only this message, and the data within it.
 ///
 /// This is the only copy. A slice would keep the peer's whole buffer alive, which no limit counts.
-fn copy_out(message: &wire::Message<'_>, is_signed: bool) -> (Bytes, Bytes) {
-    // py-libp2p names the author of an unsigned message. The others accept it only without.
-    let is_attributed = !is_signed && message.check_unsigned() != Validity::Valid;
-    let stripped = is_attributed.then(|| wire::unsigned(message.topic, message.data));
-    let encoded = stripped.as_deref().unwrap_or(message.encoded);
+fn copy_out(message: &wire::Message<'_>) -> (Bytes, Bytes) {
+    let encoded = message.encoded;
     let frame = Bytes::from(RpcBuilder::new().message(encoded).finish());
     let copy = frame.get(frame.len().saturating_sub(encoded.len())..).and_then(|copy| wire::Message::decode(copy).ok());
     let data = copy.map(|copy| frame.slice_ref(copy.data)).unwrap_or_default();

@@ -8,11 +8,15 @@ use septa_core::machine::Out;
 
 use super::{Gossip, count};
 use crate::gossip::{
-    Loss,
+    Loss, Signing,
     state::{
+        cache::only_message,
+        implementation::Implementation,
+        keys::IdKey,
         peer_set::Slot,
         queue::{Purpose, Queued},
     },
+    wire::{self, Flaw, RpcBuilder, Validity},
 };
 
 /// Messages up to this length share an RPC. For longer ones, the copy would cost more than it saves.
@@ -123,7 +127,20 @@ impl Gossip {
                 continue;
             };
             count(&mut self.stats.sent, 1);
-            return Some(frame);
+            return Some(self.without_author(slot, message.envelope.key, &frame).unwrap_or(frame));
         }
+    }
+
+    /// Returns an unsigned message without its author, if the peer would refuse it otherwise and penalise this node.
+    ///
+    /// js-libp2p always does. With the others it is a setting, which a peer is taken to have if it sends only messages
+    /// without an author, and the id does not need one.
+    fn without_author(&self, slot: Slot, key: IdKey, frame: &[u8]) -> Option<Bytes> {
+        let peer = self.peers.get(slot).filter(|_| self.config.signing == Signing::Unsigned)?;
+        let is_js = peer.implementation == Implementation::Js;
+        let message = (is_js || peer.sends_authors == Some(false)).then(|| only_message(frame))??;
+        let keeps_id = || Some(self.identify(str::from_utf8(message.topic).ok()?, None, message.data)?.0 == key);
+        (message.check_unsigned() == Validity::Disputed(Flaw::Attributed) && (is_js || keeps_id()?))
+            .then(|| RpcBuilder::new().message(&wire::unsigned(message.topic, message.data)).finish().into())
     }
 }

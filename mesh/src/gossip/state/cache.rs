@@ -15,7 +15,7 @@ use super::{
 };
 use crate::gossip::{
     Config,
-    wire::{IdForm, MessageId, Origin, Rpc},
+    wire::{IdForm, Message, MessageId, Origin, Rpc},
 };
 
 /// Heartbeats for which a message is kept (`mcache_len`).
@@ -49,13 +49,18 @@ impl Envelope {
         let (None, Some(origin)) = (&self.custom_id, &self.origin) else {
             return self.custom_id.clone().unwrap_or_default();
         };
-        let key = || Rpc::decode(&self.frame).ok()?.messages().next()?.key;
+        let key = || only_message(&self.frame)?.key;
         form.id_with_key(origin, (form == IdForm::Js).then(key).flatten())
     }
 
     fn size(&self) -> usize {
         self.frame.len().saturating_add(self.custom_id.as_ref().map_or(0, Vec::len)).saturating_add(OVERHEAD)
     }
+}
+
+/// Returns the message in the frame of an [`Envelope`].
+pub(crate) fn only_message(frame: &[u8]) -> Option<Message<'_>> {
+    Rpc::decode(frame).ok()?.messages().next()
 }
 
 pub(crate) struct Cached {

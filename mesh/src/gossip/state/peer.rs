@@ -12,7 +12,7 @@ use septa_core::{
 };
 
 use super::{
-    cache::Envelope,
+    cache::{Envelope, only_message},
     control::{ControlQueue, Pacer},
     implementation::Implementation,
     keys::{IdKey, TopicKey},
@@ -71,6 +71,8 @@ pub(crate) struct PeerState {
     pub(crate) implementation: Implementation,
     /// The longest frame that it wants, if it has announced one.
     pub(crate) max_frame_len: Option<u32>,
+    /// Whether any of its unsigned messages had an author; `None` until the first.
+    pub(crate) sends_authors: Option<bool>,
     pub(crate) dialect: Dialect,
     pub(crate) penalty: Penalty,
     /// Its topics that this node has not joined, sorted. The others list their subscribers themselves.
@@ -96,6 +98,7 @@ impl PeerState {
             reads_idontwant: !protocol.as_str().ends_with("/1.1.0"),
             implementation,
             max_frame_len: None,
+            sends_authors: None,
             dialect: if config.message_id.is_some() {
                 Dialect::Custom
             } else {
@@ -112,7 +115,12 @@ impl PeerState {
     /// Returns why the peer must not be sent a message, if it must not.
     pub(crate) fn obstacle(&self, config: &Config, envelope: &Envelope) -> Option<Loss> {
         let max_len = self.max_frame_len.map_or(self.implementation.max_frame_len(), |len| len as usize);
-        (envelope.frame.len() > max_len.max(config.max_common_len())).then_some(Loss::TooLongToForward)
+        if envelope.frame.len() > max_len.max(config.max_common_len()) {
+            return Some(Loss::TooLongToForward);
+        }
+        // py-libp2p takes the signature of such a message for a wrong one.
+        let lacks_payload = || only_message(&envelope.frame).is_some_and(|message| message.is_signed_without_payload());
+        (self.implementation == Implementation::Py && lacks_payload()).then_some(Loss::Disputed)
     }
 
     pub(crate) fn traffic(&mut self) -> &mut Traffic {

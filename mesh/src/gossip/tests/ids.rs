@@ -54,7 +54,7 @@ fn the_id_function_of_the_application_names_messages_for_all_peers() {
 
 #[test]
 fn foreign_ids_are_requested_once_reported_and_not_punished() {
-    for (config, foreign) in [(Config::default(), vec![7; 20]), (unsigned(), id(1))] {
+    for (config, foreign) in [(Config::default(), vec![7; 20]), (unsigned(), id_in(IdForm::Rust, 1))] {
         let mut s = joined(config, 0);
         s.join(0);
         for _ in 0..3 {

@@ -68,12 +68,50 @@ fn another_signing_policy_is_reported_when_it_begins_and_when_it_ends() {
     }
 }
 
+fn attributed(author: u8, seqno: u64) -> Vec<u8> {
+    wire::attributed(&Origin { author: peer_id(author), seqno }, NEWS, &payload(1, 8))
+}
+
 #[test]
-fn an_unsigned_message_of_py_loses_its_unproved_author() {
-    let (mut s, message) = (joined(unsigned(), 2), signed(1));
-    s.relay(0, &message[..message.len() - 66]);
-    assert!(matches!(s.events[..], [Event::Message(Message { author: None, .. })]));
-    assert_eq!(s.take(1), [Sent::Message(wire::unsigned(NEWS, &payload(1, 8)))]);
+fn an_unsigned_message_is_named_by_its_author_and_forwarded_with_it() {
+    let mut s = joined(unsigned(), 6);
+    s.send(0, rpc().message(&attributed(AUTHOR, 1)).message(&attributed(AUTHOR, 2)).message(&attributed(1, 1)));
+    assert!(matches!(s.events[0], Event::Message(Message { author: None, seqno: None, .. })), "both are unproved");
+    assert_eq!((s.delivered().len(), s.node.memory().authors), (3, 0));
+    assert_eq!(s.got(Sent::Message(attributed(AUTHOR, 2))), [1, 2, 3, 4]);
+    assert_eq!(s.got(Sent::Message(attributed(1, 1))), [2, 3, 4]);
+    s.wait(SECOND);
+    assert_eq!(s.offers(5)[..2], [id(1), id(2)]);
+}
+
+#[test]
+fn a_peer_that_refuses_an_unproved_author_gets_the_message_without() {
+    for (message_id, stripped) in [(None, vec![1]), (Some(IdFunction::sha256()), vec![1, 2])] {
+        let mut s = joined(Config { message_id, ..unsigned() }, 4);
+        s.identify(1, "js-libp2p", &[]);
+        s.relay(2, &sized(2, 20));
+        s.relay(0, &attributed(AUTHOR, 1));
+        assert_eq!(s.got(Sent::Message(wire::unsigned(NEWS, &payload(1, 8)))), stripped);
+        assert_eq!(s.got(Sent::Message(attributed(AUTHOR, 1))).len(), 3 - stripped.len());
+    }
+}
+
+#[test]
+fn own_unsigned_messages_have_an_author_if_the_id_needs_one() {
+    let mut s = joined(Config { message_id: Some(IdFunction::author_and_seqno()), ..unsigned() }, 1);
+    assert_eq!([s.publish(1, 8), s.publish(1, 8)], [Ok(1); 2]);
+    assert_eq!(s.take(0), [UNIX_NANOS, UNIX_NANOS + 1].map(|seqno| Sent::Message(attributed(OWN, seqno))));
+}
+
+#[test]
+fn a_signed_message_without_a_payload_is_delivered_and_forwarded_except_to_py() {
+    let fields = [&[0x0a, 38], peer_id(AUTHOR).as_bytes(), &[0x1a, 8], &[1; 8], &[0x22, 4], NEWS].concat();
+    let signature = identity(AUTHOR).sign(&RustCrypto, &[b"libp2p-pubsub:", &fields[..]].concat());
+    let (mut s, message) = (joined(Config::default(), 3), [&fields[..], &[0x2a, 64], &signature].concat());
+    s.identify(2, "py-libp2p", &[]);
+    s.relay(0, &message);
+    assert!(matches!(&s.events[0], Event::Message(new) if new.data.is_empty() && new.author == Some(peer_id(AUTHOR))));
+    assert_eq!((s.got(Sent::Message(message)), s.losses()), (vec![1], vec![Loss::Disputed]));
 }
 
 #[test]

@@ -64,6 +64,10 @@ impl<'a> Message<'a> {
         Ok(Self { encoded, from, data, seqno, topic, signature, key, has_data, is_minimal })
     }
 
+    pub(crate) fn is_signed_without_payload(&self) -> bool {
+        self.signature.is_some() && !self.has_data
+    }
+
     /// Returns the claimed author and sequence number, if they are a peer id and 8 bytes.
     pub fn origin(&self) -> Option<Origin> {
         let seqno = u64::from_be_bytes(self.seqno?.try_into().ok()?);
@@ -85,6 +89,11 @@ pub fn unsigned(topic: &[u8], data: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(content_len(topic, data));
     Writer::new(&mut out).bytes(schema::DATA, data).bytes(schema::TOPIC, topic);
     out
+}
+
+/// Encodes a message with an author and a sequence number, but no signature.
+pub(crate) fn attributed(origin: &Origin, topic: &[u8], data: &[u8]) -> Vec<u8> {
+    bytes_to_sign(origin, topic, Some(data)).split_off(SIGNING_PREFIX.len())
 }
 
 /// Returns what a signature covers. Every implementation encodes the fields again in this order before it verifies.

@@ -24,6 +24,7 @@ mod validity;
 
 pub use builder::RpcBuilder;
 pub use id::{IdForm, MessageId, Origin};
+pub(crate) use message::attributed;
 pub use message::{Message, signed, unsigned};
 pub use rpc::{Control, Ids, Rpc, Subscription};
 pub use schema::field_len;

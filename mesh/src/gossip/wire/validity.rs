@@ -18,7 +18,8 @@ pub(super) const MAX_CACHED_KEYS: usize = 16;
 pub enum Validity {
     /// All accept the message, so it can be forwarded.
     Valid,
-    /// An honest peer may have forwarded the message, and another may punish it. Neither forward nor punish it.
+    /// An honest peer may have forwarded the message, and another may punish it. Do not punish it, and
+    /// forward it only to peers that accept it.
     Disputed(Flaw),
     /// All refuse the message, so its forwarder is at fault.
     Invalid(Flaw),
@@ -34,7 +35,7 @@ pub enum Flaw {
     Signed,
     /// The message is unsigned as the policy requires, but has an author, a sequence number or a key.
     ///
-    /// py-libp2p publishes all its unsigned messages like this.
+    /// py-libp2p publishes all its unsigned messages like this, and so does go-libp2p by default.
     Attributed,
     /// The signature fails strict verification.
     Signature,
@@ -44,8 +45,12 @@ pub enum Flaw {
     Seqno,
     /// The key is absent, weak, of an unsupported type or not the author's.
     Key,
-    /// A field is unknown, repeated or padded, the topic is empty, or a signed message has no payload field.
+    /// A field is unknown, repeated or padded, the topic is empty, or an absent payload is not signed as absent.
     Encoding,
+    /// The signature holds, but the message has no payload field. go-libp2p publishes `nil` like this.
+    ///
+    /// Only py-libp2p refuses it.
+    NoPayload,
 }
 
 /// Holds the decoded keys of the last few authors, which saves a square root on the curve for each message.
@@ -82,17 +87,20 @@ impl Message<'_> {
         }
         // Others read more kinds of multihash than Septa does.
         let Some(origin) = self.origin() else { return Validity::Disputed(Flaw::Author) };
-        // py verifies an absent payload as an empty one, the others as absent.
-        if !self.is_plain() || !self.has_data {
+        if !self.is_plain() {
             return Validity::Disputed(Flaw::Encoding);
         }
         let key = match self.author_key(&origin.author, keys) {
             Ok(key) => key,
             Err(validity) => return validity,
         };
-        let signed = bytes_to_sign(&origin, self.topic, Some(self.data));
-        if key.verify(&signed, signature).is_ok() {
-            return Validity::Valid;
+        let signed = bytes_to_sign(&origin, self.topic, self.has_data.then_some(self.data));
+        match (key.verify(&signed, signature), self.has_data) {
+            (Ok(()), true) => return Validity::Valid,
+            (Ok(()), false) => return Validity::Disputed(Flaw::NoPayload),
+            // py verifies an absent payload as an empty one, the others as absent.
+            (Err(_), false) => return Validity::Disputed(Flaw::Encoding),
+            (Err(_), true) => {}
         }
         // rust accepts an absent payload and forwards it as an empty one, which breaks the signature.
         let altered_by_rust =

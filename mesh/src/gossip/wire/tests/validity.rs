@@ -104,7 +104,7 @@ fn encodings_that_are_read_differently_are_disputed() {
         [&bytes("0aa600"), &genuine()[2..]].concat(),
         authored(|m| m.topics.push("second".into())),
         authored(|m| m.topics[0].clear()),
-        authored(|m| m.data = None),
+        altered(&authored(|m| m.data = Some(vec![])), |m| m.data = None),
     ] {
         assert_eq!(check(&encoded), Disputed(Flaw::Encoding));
     }
@@ -112,6 +112,7 @@ fn encodings_that_are_read_differently_are_disputed() {
 
 #[test]
 fn rust_is_not_blamed_for_filling_in_an_absent_payload() {
+    assert_eq!(check(&authored(|m| m.data = None)), Disputed(Flaw::NoPayload));
     assert_eq!(check(&altered(&authored(|m| m.data = None), |m| m.data = Some(vec![]))), Disputed(Flaw::Signature));
 }
 
