@@ -31,8 +31,8 @@ func main() {
 }
 
 func run(args []string) error {
-	if len(args) == 1 && args[0] == "mdns" {
-		return runMdns()
+	if len(args) == 2 && args[0] == "mdns" {
+		return runMdns(args[1])
 	}
 	if len(args) < 3 {
 		return errors.New("usage: peer KEY-TYPE SEED PORT [gossip OPTION... | dht MODE | nat OPTION... | tls OPTION...]")

@@ -19,14 +19,14 @@ func (foundPrinter) HandlePeerFound(found peer.AddrInfo) {
 }
 
 // Runs a node with the default listeners that prints what mDNS finds, until its input ends. It dials no peer.
-func runMdns() error {
+func runMdns(name string) error {
 	node, err := libp2p.New(noiseOnly)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
 	fmt.Println("ready", node.ID())
-	service := mdns.NewMdnsService(node, mdns.ServiceName, foundPrinter{})
+	service := mdns.NewMdnsService(node, name, foundPrinter{})
 	if err := service.Start(); err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ const node = await createLibp2p({
   transports: [tcp()],
   connectionEncrypters: [noise()],
   streamMuxers: [yamux()],
-  services: { mdns: mdns() }
+  services: { mdns: mdns({ serviceTag: process.argv[2] }) }
 })
 
 // The node's own `peer:discovery` would also report peers that connect to it.

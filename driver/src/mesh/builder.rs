@@ -97,6 +97,14 @@ impl MeshBuilder {
         self
     }
 
+    /// Sets the name under which [`mdns`](Self::mdns) looks for peers, such as `"my-chat".parse()?`.
+    ///
+    /// Default: `_p2p._udp.local`.
+    pub fn mdns_service(mut self, service: mdns::Service) -> Self {
+        self.discovery.mdns_service = service;
+        self
+    }
+
     /// Sets whether the node asks its peers for further peers, and tells them its own. Default: true.
     #[doc(alias("peer_exchange", "pex"))]
     pub fn exchange(mut self, enabled: bool) -> Self {

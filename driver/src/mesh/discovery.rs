@@ -13,6 +13,7 @@ pub(super) struct Settings {
     pub(super) exchange_config: exchange::Config,
     pub(super) mdns: bool,
     pub(super) mdns_config: mdns::Config,
+    pub(super) mdns_service: mdns::Service,
 }
 
 impl Default for Settings {
@@ -24,6 +25,7 @@ impl Default for Settings {
             exchange_config: exchange::Config::default(),
             mdns: false,
             mdns_config: mdns::Config::default(),
+            mdns_service: mdns::Service::default(),
         }
     }
 }
@@ -38,7 +40,8 @@ impl Discovery {
     pub(super) fn start(node: &Node, settings: Settings) -> Result<Self, AcceptError> {
         let exchange = settings.exchange.then(|| exchange::start(node, settings.exchange_config)).transpose()?;
         let bootstrap = bootstrap::start(node, settings.bootstrap_config, settings.bootstrap)?;
-        Ok(Self { bootstrap, exchange, mdns: settings.mdns.then(|| mdns::start(node, settings.mdns_config)) })
+        let mdns = settings.mdns.then(|| mdns::start(node, settings.mdns_config, settings.mdns_service));
+        Ok(Self { bootstrap, exchange, mdns })
     }
 
     /// Returns a sentence for each way that fails.

@@ -35,7 +35,7 @@ impl<M: Exchange<Event: Send> + Send + 'static> End<M> {
     pub(super) fn start_mdns(&mut self) {
         // Any of the peers can be the other end.
         let config = mdns::Config { max_connected: usize::MAX, ..mdns::Config::default() };
-        self.mdns = Some(mdns::start(&self.node, config));
+        self.mdns = Some(mdns::start(&self.node, config, mdns::Service::default()));
     }
 
     pub(super) fn mdns_problem(&self) -> Option<String> {

@@ -1,18 +1,23 @@
-//! A node that prints what mDNS finds: `mdns-peer rust LISTEN` or `mdns-peer septa LISTEN`. Run it under `netns`.
+//! A node that prints what mDNS finds: `mdns-peer rust LISTEN` or `mdns-peer septa LISTEN [SERVICE]`. Run it under
+//! `netns`.
 
 use std::error::Error;
 
 use futures::StreamExt as _;
 use libp2p::{SwarmBuilder, mdns, noise, swarm::SwarmEvent, tcp, yamux};
 use septa_core::node::Component;
-use septa_tokio::{Event, Node, mesh::Mesh};
+use septa_tokio::{
+    Event, Node,
+    mesh::{Mesh, mdns::Service},
+};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
     match &std::env::args().collect::<Vec<_>>()[..] {
         [_, kind, listen] if kind == "rust" => rust(listen).await,
-        [_, kind, listen] if kind == "septa" => septa(listen).await,
-        _ => Err("usage: mdns-peer rust|septa LISTEN".into()),
+        [_, kind, listen] if kind == "septa" => septa(listen, Service::default()).await,
+        [_, kind, listen, service] if kind == "septa" => septa(listen, service.parse()?).await,
+        _ => Err("usage: mdns-peer rust LISTEN | septa LISTEN [SERVICE]".into()),
     }
 }
 
@@ -32,11 +37,11 @@ async fn rust(listen: &str) -> Result<(), Box<dyn Error>> {
     }
 }
 
-async fn septa(listen: &str) -> Result<(), Box<dyn Error>> {
+async fn septa(listen: &str, service: Service) -> Result<(), Box<dyn Error>> {
     let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity()?))?;
     let mut events = node.events();
     println!("ready {}", node.listen(&listen.parse()?).await?);
-    let _mesh = Mesh::builder(&node).mdns(true).exchange(false).build()?;
+    let _mesh = Mesh::builder(&node).mdns(true).mdns_service(service).exchange(false).build()?;
     while let Some(event) = events.next().await {
         match event {
             Event::Opened { peer, .. } => println!("connected {peer}"),

@@ -11,7 +11,7 @@ use tokio::{
 use crate::{netns::isolated, peer::ANSWER};
 
 const MDNS_PEER: &str = env!("CARGO_BIN_EXE_mdns-peer");
-const GO: &[&str] = &["target/peers/go", "mdns"];
+const GO: &[&str] = &["target/peers/go", "mdns", "_p2p._udp"];
 const JS: &[&str] = &["node", "js/mdns.js"];
 const RUST: &[&str] = &[MDNS_PEER, "rust", "/ip4/0.0.0.0/tcp/0"];
 const SEPTA: &[&str] = &[MDNS_PEER, "septa", "/ip4/0.0.0.0/tcp/0"];
@@ -90,15 +90,15 @@ async fn on_two_networks(stock: &[&str], septa: &[&str], [left_ip, right_ip]: [&
 }
 
 /// Both processes bind port 5353.
-async fn on_one_machine(stock: &[&str]) {
-    let mut septa = Process::start(LEFT, SEPTA).await;
+async fn on_one_machine(stock: &[&str], septa: &[&str]) {
+    let mut septa = Process::start(LEFT, septa).await;
     let mut stock = Process::start(LEFT, stock).await;
     septa.connects_to(&stock).await;
     stock.finds(&septa, "/ip4/10.1.0.2").await;
 }
 
 macro_rules! stock {
-    ($($peer:ident: $program:ident $({ $more:item })?)*) => {$(
+    ($($peer:ident: $program:ident $({ $($more:item)* })?)*) => {$(
         mod $peer {
             use super::*;
 
@@ -109,10 +109,10 @@ macro_rules! stock {
 
             #[tokio::test]
             async fn both_find_each_other_on_one_machine() {
-                isolated(on_one_machine($program)).await;
+                isolated(on_one_machine($program, SEPTA)).await;
             }
 
-            $($more)?
+            $($($more)*)?
         }
     )*};
 }
@@ -123,9 +123,34 @@ stock! {
         async fn both_find_each_other_without_ipv4() {
             isolated(on_two_networks(GO, SEPTA_IPV6, ["/ip6/fd01::1", "/ip6/fd02::1"])).await;
         }
+
+        #[tokio::test]
+        async fn both_find_each_other_under_another_service() {
+            isolated(on_one_machine(&[GO[0], "mdns", "my-chat"], &[SEPTA, &["my-chat"]].concat())).await;
+        }
     }
-    js: JS
+    js: JS {
+        #[tokio::test]
+        async fn both_find_each_other_under_another_service() {
+            let [js, septa] = [JS, SEPTA].map(|program| [program, &["_chat._udp.local"]].concat());
+            isolated(on_one_machine(&js, &septa)).await;
+        }
+    }
     rust: RUST
+}
+
+mod py {
+    use super::*;
+
+    #[tokio::test]
+    async fn septa_finds_its_second_address() {
+        isolated(async {
+            let py = ["target/peers/py/bin/python", "py/mdns.py", "/ip4/127.0.0.1/tcp/4001", "/ip4/10.1.0.2/tcp/4002"];
+            let py = Process::start(LEFT, &py).await;
+            Process::start(MIDDLE, SEPTA).await.connects_to(&py).await;
+        })
+        .await;
+    }
 }
 
 #[tokio::test]

@@ -12,6 +12,7 @@ use super::{
     config::TTL,
     interface::Network,
     packet::{self, Contents},
+    service::Service,
 };
 
 /// Minimum time between two queries or two answers. Stops a flood of queries from being amplified.
@@ -116,22 +117,28 @@ impl LinkState {
         self.next_query = now.saturating_add(interval).saturating_add(jitter(rng));
     }
 
-    pub(super) fn poll_packet(&mut self, now: Instant, local: PeerId, rng: &mut SeedStream) -> Option<Vec<u8>> {
+    pub(super) fn poll_packet(
+        &mut self,
+        now: Instant,
+        service: &Service,
+        local: PeerId,
+        rng: &mut SeedStream,
+    ) -> Option<Vec<u8>> {
         if self.next_query <= now {
             self.postpone_query(now, rng);
             self.unheard_queries = self.unheard_queries.saturating_add(1);
             // A node answers its own query, so that the others learn of it.
             self.answer.request(now, rng);
-            return packet::query();
+            return packet::query(service);
         }
         if self.services.take(now) && !self.announced.is_empty() {
-            return packet::services();
+            return packet::services(service);
         }
-        self.answer.take(now).then(|| packet::answer(self.name, local, &self.announced, TTL))?
+        self.answer.take(now).then(|| packet::answer(service, self.name, local, &self.announced, TTL))?
     }
 
-    pub(super) fn goodbye(&self, local: PeerId) -> Option<Vec<u8>> {
-        packet::answer(self.name, local, &self.announced, Duration::ZERO)
+    pub(super) fn goodbye(&self, service: &Service, local: PeerId) -> Option<Vec<u8>> {
+        packet::answer(service, self.name, local, &self.announced, Duration::ZERO)
     }
 
     pub(super) fn deadline(&self) -> Instant {

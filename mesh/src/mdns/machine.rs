@@ -11,6 +11,7 @@ use super::{
     link::{LinkState, Problem},
     packet::{self, Claim},
     peers::{Event, Peers},
+    service::Service,
 };
 
 /// The mDNS of one node.
@@ -21,6 +22,7 @@ use super::{
 /// return `None`.
 #[derive(Debug)]
 pub struct Mdns {
+    service: Service,
     local: PeerId,
     rng: SeedStream,
     links: BTreeMap<Interface, LinkState>,
@@ -32,7 +34,14 @@ impl Mdns {
     /// Creates the machine of the node `local`, without interfaces.
     pub fn new(config: Config, local: PeerId, mut seed: Seed) -> Self {
         let peers = Peers::new(config, local);
-        Self { local, rng: seed.public_stream(), links: BTreeMap::new(), peers, problem: None }
+        let (service, links) = Default::default();
+        Self { service, local, rng: seed.public_stream(), links, peers, problem: None }
+    }
+
+    /// Sets the service to ask for and to announce.
+    #[must_use]
+    pub fn with_service(self, service: Service) -> Self {
+        Self { service, ..self }
     }
 
     /// Sets the addresses of this machine and the node's TCP listeners, which can be wildcards.
@@ -59,7 +68,7 @@ impl Mdns {
     /// The source port does not matter: rust-libp2p sends from any port, and listens only for multicast.
     pub fn handle_packet(&mut self, now: Instant, interface: Interface, from: IpAddr, bytes: &[u8]) {
         let Some(link) = self.links.get_mut(&interface).filter(|link| link.network.has_sender(from)) else { return };
-        let Some(contents) = packet::decode(bytes) else { return };
+        let Some(contents) = packet::decode(&self.service, bytes) else { return };
         link.handle_packet(now, &contents, &mut self.rng);
         for claim in contents.claims {
             if let Some(addr) = link.network.dial_addr(from, claim.addr) {
@@ -86,7 +95,9 @@ impl Mdns {
     /// [`handle_io`](Self::handle_io).
     pub fn poll_packet(&mut self, now: Instant) -> Option<(Interface, Vec<u8>)> {
         let mut links = self.links.iter_mut();
-        links.find_map(|(interface, link)| Some((*interface, link.poll_packet(now, self.local, &mut self.rng)?)))
+        links.find_map(|(interface, link)| {
+            Some((*interface, link.poll_packet(now, &self.service, self.local, &mut self.rng)?))
+        })
     }
 
     /// Returns the next change for the address book.
@@ -111,7 +122,7 @@ impl Mdns {
     pub fn shutdown(&mut self) -> Vec<(Interface, Vec<u8>)> {
         self.peers.expire(Instant::NEVER);
         let links = core::mem::take(&mut self.links).into_iter();
-        links.filter_map(|(interface, link)| Some((interface, link.goodbye(self.local)?))).collect()
+        links.filter_map(|(interface, link)| Some((interface, link.goodbye(&self.service, self.local)?))).collect()
     }
 
     /// The interfaces that need a socket.

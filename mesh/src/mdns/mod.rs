@@ -1,6 +1,6 @@
 //! Finds peers on the local network by multicast DNS, as go-libp2p, rust-libp2p and js-libp2p do.
 //!
-//! [`Mdns`] asks for `_p2p._udp.local` on each network, answers with the node's listeners, and selects the peers to
+//! [`Mdns`] asks for a [`Service`] on each network, answers with the node's listeners, and selects the peers to
 //! dial. Packets are unsigned, so an address is only a hint until a dial has proved the peer.
 
 mod config;
@@ -9,6 +9,7 @@ mod link;
 mod machine;
 mod packet;
 mod peers;
+mod service;
 #[cfg(test)]
 mod tests;
 
@@ -17,3 +18,4 @@ pub use interface::Interface;
 pub use link::Problem;
 pub use machine::Mdns;
 pub use peers::Event;
+pub use service::{InvalidService, Service};

@@ -12,9 +12,11 @@ use simple_dns::{
     rdata::{RData, SRV, TXT},
 };
 
-use super::config::{MAX_PACKET_LEN, TTL};
+use super::{
+    config::{MAX_PACKET_LEN, TTL},
+    service::Service,
+};
 
-const SERVICE: &str = "_p2p._udp.local";
 /// The name under which browsers list the services of a network (RFC 6763, section 9).
 const SERVICES: &str = "_services._dns-sd._udp.local";
 /// Maximum number of questions and records in a packet. A name of two bytes can expand to 127 labels.
@@ -40,7 +42,7 @@ pub(super) struct Claim {
 }
 
 /// Returns `None` for a packet that is malformed or beyond the limits.
-pub(super) fn decode(bytes: &[u8]) -> Option<Contents> {
+pub(super) fn decode(Service(service): &Service, bytes: &[u8]) -> Option<Contents> {
     use header_buffer::{additional_records, answers, name_servers, questions};
 
     let counts = [questions, answers, name_servers, additional_records].map(|count| count(bytes).ok().map(usize::from));
@@ -53,9 +55,9 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Contents> {
         return None;
     }
     if packet.has_flags(PacketFlag::RESPONSE) {
-        return Some(Contents { claims: claims(&packet), ..Contents::default() });
+        return Some(Contents { claims: claims(service, &packet), ..Contents::default() });
     }
-    let [peers, services] = [SERVICE, SERVICES].map(Name::new_unchecked).map(|name| {
+    let [peers, services] = [service.as_str(), SERVICES].map(Name::new_unchecked).map(|name| {
         let mut questions = packet.questions.iter();
         questions.find(|asked| asked.qname == name && matches!(asked.qtype, QTYPE::ANY | QTYPE::TYPE(TYPE::PTR)))
     });
@@ -67,8 +69,8 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Contents> {
     })
 }
 
-fn claims(packet: &Packet<'_>) -> Vec<Claim> {
-    let service = Name::new_unchecked(SERVICE);
+fn claims(service: &str, packet: &Packet<'_>) -> Vec<Claim> {
+    let service = Name::new_unchecked(service);
     // js puts TXT among the answers, rust among the additional records, and go does either.
     let records = || packet.answers.iter().chain(&packet.additional_records);
     // rust's instance names do not end in the service, so only the PTR record tells which TXT records count.
@@ -79,7 +81,7 @@ fn claims(packet: &Packet<'_>) -> Vec<Claim> {
             && pointers.iter().any(|pointer| matches!(&pointer.rdata, RData::PTR(to) if to.0 == record.name))
         {
             let ttl = Duration::from_secs(record.ttl.into()).min(TTL);
-            let values = txt.iter_raw().filter(|(key, _)| key.eq_ignore_ascii_case(b"dnsaddr"));
+            let values = txt.iter_raw().filter(|(key, _)| is_address_key(key));
             claims.extend(values.filter_map(|(_, value)| {
                 let addr: Multiaddr = str::from_utf8(value?).ok()?.parse().ok()?;
                 Some(Claim { peer: addr.peer_id()?, addr: addr.socket_addr()?, ttl })
@@ -89,25 +91,37 @@ fn claims(packet: &Packet<'_>) -> Vec<Claim> {
     claims
 }
 
+/// py-libp2p cannot repeat a key, and goes on with `dnsaddr2`, `dnsaddr3` and so on.
+fn is_address_key(key: &[u8]) -> bool {
+    key.split_first_chunk::<7>()
+        .is_some_and(|(word, number)| word.eq_ignore_ascii_case(b"dnsaddr") && number.iter().all(u8::is_ascii_digit))
+}
+
 /// The query for all peers.
-pub(super) fn query() -> Option<Vec<u8>> {
+pub(super) fn query(Service(service): &Service) -> Option<Vec<u8>> {
     let mut packet = Packet::new_query(0);
-    packet.questions.push(Question::new(Name::new_unchecked(SERVICE), TYPE::PTR.into(), CLASS::IN.into(), false));
+    packet.questions.push(Question::new(Name::new_unchecked(service), TYPE::PTR.into(), CLASS::IN.into(), false));
     packet.build_bytes_vec().ok()
 }
 
 /// The answer to a browser. It is a packet of its own, because js reads only the last PTR record of each.
-pub(super) fn services() -> Option<Vec<u8>> {
-    response(pointer(SERVICES, SERVICE, TTL), Vec::new())
+pub(super) fn services(Service(service): &Service) -> Option<Vec<u8>> {
+    response(pointer(SERVICES, service, TTL), Vec::new())
 }
 
 /// The answer that announces `addrs` under the instance name `name`. `None` without addresses.
 ///
 /// go needs PTR, TXT, SRV and A or AAAA in one packet, and keeps only the last TXT record. rust reads TXT only from the
 /// additional section.
-pub(super) fn answer(name: u128, peer: PeerId, addrs: &[SocketAddr], ttl: Duration) -> Option<Vec<u8>> {
+pub(super) fn answer(
+    Service(service): &Service,
+    name: u128,
+    peer: PeerId,
+    addrs: &[SocketAddr],
+    ttl: Duration,
+) -> Option<Vec<u8>> {
     let first = addrs.first()?;
-    let (instance, host) = (format!("{name:032x}.{SERVICE}"), format!("{name:032x}.local"));
+    let (instance, host) = (format!("{name:032x}.{service}"), format!("{name:032x}.local"));
     let mut txt = TXT::new();
     for addr in addrs {
         txt.add_char_string(format!("dnsaddr={}/p2p/{peer}", Multiaddr::from_socket_addr(*addr)).try_into().ok()?);
@@ -119,7 +133,7 @@ pub(super) fn answer(name: u128, peer: PeerId, addrs: &[SocketAddr], ttl: Durati
     };
     let details =
         vec![record(&instance, ttl, RData::TXT(txt)), record(&instance, ttl, RData::SRV(srv)), record(&host, ttl, ip)];
-    response(pointer(SERVICE, &instance, ttl), details)
+    response(pointer(service, &instance, ttl), details)
 }
 
 fn response<'a>(answer: ResourceRecord<'a>, additional: Vec<ResourceRecord<'a>>) -> Option<Vec<u8>> {

@@ -5,7 +5,7 @@ mod task;
 
 use std::sync::{Arc, Mutex};
 
-pub use septa_mesh::mdns::Config;
+pub use septa_mesh::mdns::{Config, InvalidService, Service};
 use task::{Shared, Task, lock};
 
 use crate::node::Node;
@@ -13,9 +13,9 @@ use crate::node::Node;
 /// The running mDNS of a node. It stops when this is dropped or the node shuts down.
 pub(crate) struct Handle(Arc<Mutex<Shared>>);
 
-pub(crate) fn start(node: &Node, config: Config) -> Handle {
+pub(crate) fn start(node: &Node, config: Config, service: Service) -> Handle {
     let shared = Arc::new(Mutex::default());
-    node.spawn("mdns", Task::new(node.clone(), config, shared.clone()).run());
+    node.spawn("mdns", Task::new(node.clone(), config, service, shared.clone()).run());
     Handle(shared)
 }
 

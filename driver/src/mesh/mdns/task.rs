@@ -11,7 +11,7 @@ use std::{
 };
 
 use septa_core::{Instant, Multiaddr};
-use septa_mesh::mdns::{Config, Event, Mdns};
+use septa_mesh::mdns::{Config, Event, Mdns, Service};
 
 use super::sockets::Sockets;
 use crate::{
@@ -49,9 +49,9 @@ pub(super) struct Task {
 }
 
 impl Task {
-    pub(super) fn new(node: Node, config: Config, shared: Arc<Mutex<Shared>>) -> Self {
+    pub(super) fn new(node: Node, config: Config, service: Service, shared: Arc<Mutex<Shared>>) -> Self {
         Self {
-            mdns: Mdns::new(config, node.peer_id(), node.runtime().seed()),
+            mdns: Mdns::new(config, node.peer_id(), node.runtime().seed()).with_service(service),
             sockets: Sockets::new(node.runtime().clone()),
             dials: Vec::new(),
             events: node.subscribe(EventFilter::new().peer(node.peer_id())),

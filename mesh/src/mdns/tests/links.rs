@@ -56,7 +56,7 @@ fn queries_slow_down_and_are_answered_by_the_node_itself() {
 fn a_flood_of_queries_gets_one_answer_a_second_and_replaces_ours() {
     let mut rig = Rig::new();
     for _ in 0..1000 {
-        rig.hear(NEIGHBOUR, &packet::query().unwrap());
+        rig.hear(NEIGHBOUR, &packet::query(&Service::default()).unwrap());
         rig.run(10);
     }
     assert_eq!((rig.times(|sent| !sent.claims.is_empty()).len(), rig.sent.len()), (10, 10));
@@ -91,7 +91,7 @@ fn a_problem_lasts_until_a_packet_arrives() {
     rig.run(20_000);
     rig.mdns.handle_io(rig.now, lan, Ok(()));
     assert_eq!(rig.mdns.problem(), Some(&Problem::Blocked { ip: lan.ip }));
-    rig.hear("10.1.0.1", &packet::query().unwrap());
+    rig.hear("10.1.0.1", &packet::query(&Service::default()).unwrap());
     assert_eq!(rig.mdns.problem(), None);
 }
 
@@ -106,7 +106,7 @@ fn one_failing_interface_of_two_is_no_problem() {
 fn a_shutdown_says_goodbye_and_empties_the_book() {
     let mut rig = Rig::new();
     rig.hear(NEIGHBOUR, &answer(2, "10.1.0.2:7"));
-    let goodbye = packet::decode(&rig.mdns.shutdown()[0].1).unwrap();
+    let goodbye = packet::decode(&Service::default(), &rig.mdns.shutdown()[0].1).unwrap();
     rig.drain();
     assert_eq!((goodbye.claims[0].ttl, rig.book.len()), (Duration::ZERO, 0));
 }

@@ -13,7 +13,7 @@ use core::{net::SocketAddr, time::Duration};
 
 use septa_core::{Instant, Multiaddr, PeerId, Seed};
 
-use super::{Config, Event, Interface, Mdns, TTL, packet};
+use super::{Config, Event, Interface, Mdns, Service, TTL, packet};
 
 const LOCAL: u16 = 1;
 const NEIGHBOUR: &str = "10.1.0.2";
@@ -32,11 +32,12 @@ fn addrs(list: &str) -> Vec<SocketAddr> {
 }
 
 fn answer(number: u16, list: &str) -> Vec<u8> {
-    packet::answer(0, peer(number), &addrs(list), TTL).unwrap()
+    packet::answer(&Service::default(), 0, peer(number), &addrs(list), TTL).unwrap()
 }
 
 struct Rig {
     mdns: Mdns,
+    service: Service,
     now: Instant,
     /// With the time in milliseconds.
     sent: Vec<(u64, Interface, packet::Contents)>,
@@ -54,8 +55,8 @@ impl Rig {
     fn on(interfaces: &[Interface], listeners: &str) -> Self {
         let mut mdns = Mdns::new(Config::default(), peer(LOCAL), Seed::from_bytes([1; 32]));
         mdns.handle_interfaces(Instant::EPOCH, interfaces, &addrs(listeners));
-        let (sent, dials, book, connected) = Default::default();
-        Self { mdns, now: Instant::EPOCH, sent, dials, book, connected, dials_hang: false }
+        let (service, sent, dials, book, connected) = Default::default();
+        Self { mdns, service, now: Instant::EPOCH, sent, dials, book, connected, dials_hang: false }
     }
 
     fn first(&self) -> Interface {
@@ -79,7 +80,7 @@ impl Rig {
     fn drain(&mut self) {
         let millis = self.now.as_nanos() / 1_000_000;
         while let Some((interface, bytes)) = self.mdns.poll_packet(self.now) {
-            self.sent.push((millis, interface, packet::decode(&bytes).unwrap()));
+            self.sent.push((millis, interface, packet::decode(&self.service, &bytes).unwrap()));
         }
         while let Some(event) = self.mdns.poll_event(self.now) {
             assert!(match event {
