@@ -41,7 +41,7 @@ pub struct Limits {
     /// `inbound_timeout`. It lets a peer keep its place for as long as it asks. Default: false.
     pub reuse_inbound: bool,
     /// Time that a new peer has to identify itself. After it, the peer arrives without its addresses. Raising it delays
-    /// peers that do not support identify. Default: 2 s.
+    /// peers that do not respond, and on a [`Host`](crate::Host) also those that refuse. Default: 2 s.
     pub identify_timeout: Duration,
     /// Whether peers arrive over [restricted](crate::node::Circuit::is_restricted) circuits, too. It suits only
     /// machines that send little, because the relay cuts such a circuit after some kilobytes. Default: false.

@@ -103,7 +103,7 @@ pub struct Arrival {
     pub path: Path,
     /// A value that is equal on both ends and unique to the connection. A proof that covers it cannot be replayed.
     pub channel_binding: [u8; 32],
-    /// The peer's identify information; `None` if it sent none within [`Limits::identify_timeout`].
+    /// The peer's identify information; `None` if it refused, or sent none within [`Limits::identify_timeout`].
     pub info: Option<RemoteInfo>,
 }
 

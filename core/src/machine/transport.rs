@@ -32,6 +32,13 @@ pub trait Transport {
     #[doc(alias = "connection_info")]
     fn arrival(&mut self, connection: ConnectionId) -> Option<Arrival>;
 
+    /// Whether the peer of a connection has refused identify, or failed to respond. When that becomes true, the owner
+    /// must call [`handle_identified`](super::Carrier::handle_identified). With the default, the carrier waits for
+    /// [`identify_timeout`](super::Limits::identify_timeout).
+    fn has_identify_failed(&mut self, _connection: ConnectionId) -> bool {
+        false
+    }
+
     /// When authenticated bytes last arrived on a connection.
     fn last_received(&mut self, connection: ConnectionId) -> Option<Instant>;
 

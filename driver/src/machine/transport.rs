@@ -21,6 +21,7 @@ use crate::{
     error::OpenStreamError,
     node::Node,
     runtime::BoxFuture,
+    services::{IdentifyProgress, identify_progress_after},
 };
 
 pub(super) struct NodeTransport {
@@ -35,8 +36,9 @@ pub(super) struct NodeTransport {
 
 struct Watched {
     connection: Connection,
-    /// The next revision of the peer's identify information; `None` once the connection closes.
-    revision: BoxFuture<'static, Option<u64>>,
+    known: IdentifyProgress,
+    /// The next change of `known`; `None` once the connection closes.
+    next: BoxFuture<'static, Option<IdentifyProgress>>,
 }
 
 impl NodeTransport {
@@ -54,21 +56,20 @@ impl NodeTransport {
         self.streams.remove(&id).map(|(stream, _)| stream)
     }
 
-    /// Returns the peer of a connection if it has sent new identify information.
+    /// Returns the peer of a connection if it has sent new identify information, or has refused to.
     pub(super) fn poll_identified(&mut self, id: ConnectionId) -> Option<PeerId> {
         let waker = self.wakeups.waker(Source::Identify(id));
-        let polled = self.connections.get_mut(&id)?.revision.as_mut().poll(&mut Context::from_waker(&waker));
-        let Poll::Ready(revision) = polled else { return None };
+        let polled = self.connections.get_mut(&id)?.next.as_mut().poll(&mut Context::from_waker(&waker));
+        let Poll::Ready(progress) = polled else { return None };
         let connection = self.connections.remove(&id)?.connection;
         let peer = connection.peer_id();
-        self.watch(id, connection, revision?);
+        self.watch(id, connection, progress?);
         Some(peer)
     }
 
-    fn watch(&mut self, id: ConnectionId, connection: Connection, known: u64) {
-        let watched = connection.clone();
-        let revision = Box::pin(async move { Some(watched.remote_identify_after(known).await.ok()?.revision()) });
-        self.connections.insert(id, Watched { connection, revision });
+    fn watch(&mut self, id: ConnectionId, connection: Connection, known: IdentifyProgress) {
+        let next = Box::pin(identify_progress_after(connection.clone(), known));
+        self.connections.insert(id, Watched { connection, known, next });
         self.wakeups.wake(Source::Identify(id));
     }
 
@@ -94,7 +95,7 @@ impl Transport for NodeTransport {
             && !self.connections.contains_key(&id)
             && let Some(connection) = self.node.connection(peer).filter(|connection| connection.id() == Some(id))
         {
-            self.watch(id, connection, 0);
+            self.watch(id, connection, IdentifyProgress::default());
         }
         status
     }
@@ -105,6 +106,10 @@ impl Transport for NodeTransport {
         let connection_info =
             Arrival::new(connection.peer_id(), connection.role(), connection.remote_addr(), binding, info);
         Some(connection_info.with_path(connection.local_addr(), connection.path()))
+    }
+
+    fn has_identify_failed(&mut self, id: ConnectionId) -> bool {
+        self.connections.get(&id).is_some_and(|watched| watched.known.has_failed)
     }
 
     fn last_received(&mut self, id: ConnectionId) -> Option<Instant> {

@@ -13,7 +13,7 @@ use septa_core::{
 
 use super::{Answered, refused_or, shared_response::SharedResponse};
 use crate::{
-    connection::{Connection, Shared, Stream, open},
+    connection::{Connection, Inner, Shared, Stream, open},
     error::{IdentifyError, OpenStreamError},
     time::{after, within},
     waiters::Woken,
@@ -44,6 +44,29 @@ pub(crate) async fn identify_in_task(connection: &Connection) -> Result<Received
     request.wait().await
 }
 
+/// How far a peer has identified itself.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct IdentifyProgress {
+    revision: u64,
+    pub(crate) has_failed: bool,
+}
+
+/// Waits until the peer has sent new information, or the first query has failed. `None` if the connection has ended.
+pub(crate) async fn identify_progress_after(
+    connection: Connection,
+    known: IdentifyProgress,
+) -> Option<IdentifyProgress> {
+    let later = |inner: &mut Inner| {
+        let (has_ended, services) = (inner.reason().is_some(), inner.services());
+        let revision = services.remote_identify().map_or(0, RemoteInfo::revision);
+        // A query also fails when the connection ends, and then the peer must not arrive.
+        let has_failed = if has_ended { known.has_failed } else { services.has_identify_failed };
+        let current = IdentifyProgress { revision, has_failed };
+        if current == known { has_ended.then_some(None) } else { Some(Some(current)) }
+    };
+    connection.handle().shared().wait(|inner| &mut inner.phase, later).await
+}
+
 /// Returns the active query, or a new one with the task that makes it.
 fn join(shared: &Arc<Shared>) -> Result<(Arc<IdentifyRequest>, Option<Asking>), IdentifyError> {
     shared.with_lock(|inner| {
@@ -69,6 +92,14 @@ struct Asking {
 impl Asking {
     async fn run(self) {
         let outcome = ask(&self.shared).await;
+        if outcome.is_err() {
+            let mut woken = Woken::default();
+            self.shared.update(|inner| {
+                inner.services().has_identify_failed = true;
+                inner.phase.wake_into(&mut woken);
+            });
+            woken.wake();
+        }
         self.end(|| outcome);
     }
 

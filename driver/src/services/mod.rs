@@ -16,7 +16,7 @@ use septa_core::{
     protocol::identify::{PushSchedule, RemoteInfo},
 };
 
-pub(crate) use self::identify::{identify_changed, identify_in_task};
+pub(crate) use self::identify::{IdentifyProgress, identify_changed, identify_in_task, identify_progress_after};
 use self::{identify::IdentifyRequest, pinging::Pings};
 use crate::{
     connection::{Extension, Inner, Route, Shared, Stream},
@@ -104,6 +104,8 @@ struct ServiceState {
     /// Queries to the peer. Boxed, because usually there are none.
     pings: Option<Box<Pings>>,
     request: Option<Arc<IdentifyRequest>>,
+    /// Whether an identify query has failed on the connection.
+    has_identify_failed: bool,
 }
 
 impl ServiceState {

@@ -21,6 +21,7 @@ use septa_driver::{
 
 use crate::{
     node::{LONG, Nodes},
+    scripted::scripted,
     world::{calm, conditions},
 };
 
@@ -253,4 +254,18 @@ fn a_dialogue_hands_its_stream_over() {
         });
         world.end();
     }
+}
+
+#[test]
+fn a_peer_that_refuses_identify_arrives_at_once() {
+    let world = Nodes::new(calm(), 2);
+    world.run(async {
+        world.nodes[1].listen(&world.addr(1)).await.unwrap();
+        let bob = world.nodes[1].run(Probe::<Messages>::default()).unwrap();
+        let stranger = scripted(world.hosts[0].clone(), world.addr(1).socket_addr().unwrap(), [], |_, _| None);
+        let mut stranger = pin!(stranger);
+        select(&mut stranger, pin!(world.sleep(SECOND))).await;
+        let arrivals = bob.with(|probe, _| Vec::from_iter(probe.connected.values().map(|peer| peer.info.clone())));
+        assert_eq!(arrivals, [None]);
+    });
 }

@@ -82,7 +82,7 @@ impl<M: Protocol> Carrier<M> {
         self.peers.handle_event(event);
     }
 
-    /// Notes that a peer has sent new identify information.
+    /// Notes that a peer has sent new identify information, or has refused to.
     pub fn handle_identified(&mut self, peer: PeerId) {
         self.peers.handle_change(peer);
     }

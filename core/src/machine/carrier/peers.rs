@@ -190,7 +190,7 @@ impl Peers {
         let Some(known) = cx.shared.connected.get_mut(&peer) else { return };
         let Some(connection_info) = cx.transport.arrival(known.connection) else { return };
         let revision = connection_info.info.as_ref().map_or(0, |info| info.revision());
-        if revision == 0 && self.identifying.is_set(peer) {
+        if revision == 0 && self.identifying.is_set(peer) && !cx.transport.has_identify_failed(known.connection) {
             return;
         }
         match (known.revision.replace(revision), &connection_info.info) {

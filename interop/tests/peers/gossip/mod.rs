@@ -3,6 +3,7 @@
 mod cases;
 mod chat;
 mod fields;
+mod identify;
 mod long;
 mod networks;
 mod steps;
