@@ -45,8 +45,8 @@ mod js {
         deliver(&mut js, &mut septa, TOPIC, "after:20").await;
     }
 
-    /// js-libp2p has all messages before Septa connects, so it answers one IWANT with all of them.
-    async fn answers_in_one_rpc(count: usize, len: usize) {
+    /// js-libp2p has all messages before Septa connects, so one IHAVE offers them all.
+    async fn offers(count: usize, len: usize) {
         let mut holder = subscriber(Program::Js, 1, "meshless archive").await;
         let mut author = subscriber(Program::Js, 2, "meshless").await;
         let mut septa = subscriber(Program::Septa, 3, "meshless").await;
@@ -64,8 +64,13 @@ mod js {
     }
 
     #[tokio::test]
-    async fn septa_reads_a_response_of_2_mb() {
-        answers_in_one_rpc(120, 20_000).await;
+    async fn septa_gets_120_messages_of_20_kb() {
+        offers(120, 20_000).await;
+    }
+
+    #[tokio::test]
+    async fn septa_gets_more_than_fits_into_a_response() {
+        offers(120, 60_000).await;
     }
 
     #[tokio::test]

@@ -15,6 +15,7 @@ use crate::gossip::{
     MAX_ID_LEN,
     state::{
         cache::Envelope,
+        implementation::Implementation,
         keys::{IdKey, TopicKey},
         peer::Dialect,
         peer_set::{PeerSet, Slot},
@@ -76,8 +77,11 @@ impl Gossip {
         let Some(peer) = self.peers.get_mut(slot).filter(|_| is_wanted && self.topics.contains_key(&topic)) else {
             return;
         };
-        let traffic = peer.traffic();
+        let (is_js, traffic) = (peer.implementation == Implementation::Js, peer.traffic());
         if traffic.asked < self.config.max_asked_ids && traffic.control.ask(id) {
+            if is_js {
+                traffic.control.spread_requests();
+            }
             traffic.asked = traffic.asked.saturating_add(1);
             count(&mut self.stats.asked, 1);
             self.peers.wake(slot);

@@ -25,6 +25,8 @@ const MAX_ANNOUNCEMENTS: usize = 256;
 const MAX_RPCS_PER_SECOND: usize = 8;
 /// IDONTWANT alone gets only this many of them, so that it cannot delay repairs.
 const MAX_OPTIONAL_RPCS: usize = 5;
+/// Number of RPCs over which [`ControlQueue::spread_requests`] spreads IWANT. It leaves room for other control.
+const SPREAD_RPCS: usize = 6;
 /// Maximum bytes of queued IWANT. Stops a peer that sends IHAVE and does not read from filling memory.
 const MAX_IWANT_BYTES: usize = 512 * 1024;
 /// Maximum bytes of queued IDONTWANT. More would be outdated before it leaves.
@@ -79,6 +81,8 @@ pub(crate) enum Announcement {
 struct IdQueue {
     ids: VecDeque<MessageId>,
     bytes: usize,
+    /// Maximum number of ids in one RPC.
+    portion: Option<usize>,
 }
 
 impl IdQueue {
@@ -95,7 +99,7 @@ impl IdQueue {
 
     /// Takes the ids that fit into `room` bytes, if any do.
     fn take(&mut self, mut room: Option<usize>) -> Option<impl Iterator<Item = MessageId>> {
-        let fitting = self.ids.iter().take_while(|id| {
+        let fitting = self.ids.iter().take(self.portion.unwrap_or(usize::MAX)).take_while(|id| {
             room = room.and_then(|room| room.checked_sub(field_len(id.len())));
             room.is_some()
         });
@@ -161,7 +165,7 @@ impl ControlQueue {
     }
 
     pub(crate) fn offer(&mut self, topic: &Arc<str>, ids: VecDeque<MessageId>) {
-        self.ihave.push((topic.clone(), IdQueue { bytes: ids.iter().map(Vec::len).sum(), ids }));
+        self.ihave.push((topic.clone(), IdQueue { bytes: ids.iter().map(Vec::len).sum(), ids, portion: None }));
     }
 
     /// Drops the offers that have not left, because their messages are about to expire. True if there were any.
@@ -171,6 +175,14 @@ impl ControlQueue {
 
     pub(crate) fn ask(&mut self, id: &[u8]) -> bool {
         self.iwant.push(id, MAX_IWANT_BYTES)
+    }
+
+    /// Spreads the queued IWANT over several RPCs.
+    ///
+    /// js-libp2p answers each with one RPC, and silently sends nothing if that would exceed 4 MiB. Ids do not tell how
+    /// long their messages are, so the portions are as small as the rate of control allows.
+    pub(crate) fn spread_requests(&mut self) {
+        self.iwant.portion = Some(self.iwant.ids.len().div_ceil(SPREAD_RPCS));
     }
 
     pub(crate) fn decline(&mut self, id: &[u8]) {

@@ -22,6 +22,8 @@ impl Implementation {
         let marks = [
             ("rust-libp2p", Self::Other),
             ("js-libp2p", Self::Js),
+            // A js program can change the name, but keeps the platform.
+            (" node/", Self::Js),
             ("py-libp2p", Self::Py),
             ("go-libp2p", Self::Go),
             ("kubo/", Self::Go),

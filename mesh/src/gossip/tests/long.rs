@@ -132,3 +132,14 @@ fn incomplete_messages_beyond_1_mib_have_32_mib_in_all() {
     s.stream_all(0, &frame);
     assert_eq!(s.delivered(), [1]);
 }
+
+#[test]
+fn js_is_asked_for_a_sixth_of_its_offers_at_a_time() {
+    for (agent, portions) in [("chat/1.0.0 node/20.19.0", vec![20; 6]), ("go-libp2p", vec![120])] {
+        let mut s = joined(Config::default(), 1);
+        s.identify(0, agent, &[]);
+        s.stall(0, true);
+        s.send(0, rpc().ihave(NEWS, ids(1..121)));
+        assert_eq!(Vec::from_iter(core::iter::from_fn(|| s.read_one(0).then(|| s.take(0).len()))), portions);
+    }
+}
