@@ -1,6 +1,7 @@
 //! Hashes files, folders and bytes, and serves them.
 
 use std::{
+    io::ErrorKind,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -14,7 +15,7 @@ use septa_mesh::{
 use super::{
     download::Download,
     error::ContentError,
-    files::{Body, Held, scan},
+    files::{Body, Held, Stamp, scan, stamps},
     handle::Content,
     info::{Progress, Reporter},
     shared::Shared,
@@ -29,8 +30,8 @@ impl Content {
     /// served: see [`lost`](Self::lost).
     ///
     /// # Errors
-    /// A file cannot be read or changes its size meanwhile, or a folder has a link or breaks the
-    /// [rules for listings](super::ListingError).
+    /// A file cannot be read or changes meanwhile, or its length is not its reported size, as in `/proc`. Or a folder
+    /// has a link or breaks the [rules for listings](super::ListingError).
     pub fn add<'a>(&self, path: impl AsRef<Path>) -> Add<'a> {
         Add { content: self.clone(), path: path.as_ref().into(), copies: false, reporter: Reporter::default() }
     }
@@ -45,7 +46,7 @@ impl Content {
             let too_large = FetchError::TooLarge { size: bytes.len() as u64, max: MAX_SIZE };
             Held::new(HashList::of(Kind::File, &bytes).ok_or(too_large)?, Kind::File, Body::Memory(bytes))
         };
-        self.serve(self.shared().blocking(hash).await?, false).await
+        self.serve(Arc::new(self.shared().blocking(hash).await?), false).await
     }
 
     /// Computes the id of a file or folder without serving it.
@@ -53,21 +54,38 @@ impl Content {
     /// # Errors
     /// See [`add`](Self::add).
     pub async fn id_of(&self, path: impl AsRef<Path>) -> Result<ContentId, ContentError> {
-        Ok(self.hash(path.as_ref().into(), Reporter::default()).await?.list.id())
+        Ok(self.hash(path.as_ref().into(), Reporter::default()).await?.id())
     }
 
-    async fn hash(&self, path: PathBuf, mut reporter: Reporter<'_>) -> Result<Held, ContentError> {
+    async fn hash(&self, path: PathBuf, mut reporter: Reporter<'_>) -> Result<Source, ContentError> {
         let shared = self.shared();
         let hashing = shared.blocking(move |_| Hashing::new(path)).await?;
         let layout = hashing.layout;
         let mut report = |done| reporter.0(Progress { done, total: layout.size(), resumed: 0 });
         report(0);
         let hashing = shared.for_each_piece(layout, hashing, |_, hashing, number| hashing.hash(number), report).await?;
-        shared.blocking(|_| hashing.finish()).await
+        self.confirm(shared.blocking(|_| hashing.finish()).await?).await
     }
 
-    async fn serve(&self, held: Held, copies: bool) -> Result<ContentId, ContentError> {
-        let (shared, id, held) = (self.shared(), held.list.id(), Arc::new(held));
+    /// Fails unless adding the path again would give the same id. Reads the files only if their stamps have changed.
+    pub(crate) async fn confirm(&self, source: Source) -> Result<Source, ContentError> {
+        let shared = self.shared();
+        let (is_touched, source) = shared.blocking(|_| source.restamp()).await?;
+        if !is_touched {
+            return Ok(source);
+        }
+        let verify = |_: &Shared, Source { held, .. }: &mut Source, number| {
+            held.body.read_piece(&held.piece(number), &[]).map(drop)
+        };
+        let source = shared.for_each_piece(source.held.list.layout(), source, verify, drop).await?;
+        match shared.blocking(|_| source.restamp()).await? {
+            (true, source) => Err(ContentError::Changed(source.path)),
+            (false, source) => Ok(source),
+        }
+    }
+
+    async fn serve(&self, held: Arc<Held>, copies: bool) -> Result<ContentId, ContentError> {
+        let (shared, id) = (self.shared(), held.list.id());
         let claim = shared.table.claim(id, false).await?;
         if copies {
             let download = shared.blocking(move |shared| shared.store_sink(id).map(Download::new)).await?;
@@ -102,12 +120,13 @@ impl<'a> Add<'a> {
         self
     }
 
-    async fn run(self) -> Result<ContentId, ContentError> {
+    pub(crate) async fn run(self) -> Result<Source, ContentError> {
         let Self { content, path, copies, reporter } = self;
         if copies && content.store_path().is_none() {
             return Err(ContentError::NoStore);
         }
-        content.serve(content.hash(path, reporter).await?, copies).await
+        let source = content.hash(path, reporter).await?;
+        content.serve(source.held.clone(), copies).await.map(|_| source)
     }
 }
 
@@ -116,7 +135,37 @@ impl<'a> IntoFuture for Add<'a> {
     type IntoFuture = BoxFuture<'a, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(self.run())
+        Box::pin(async { Ok(self.run().await?.id()) })
+    }
+}
+
+/// A file or folder of the user, as it was hashed.
+#[derive(Clone)]
+pub(crate) struct Source {
+    path: PathBuf,
+    held: Arc<Held>,
+    stamps: Vec<Stamp>,
+}
+
+impl Source {
+    pub(crate) fn id(&self) -> ContentId {
+        self.held.list.id()
+    }
+
+    /// Takes new stamps, and returns whether they differ. Fails if the names or sizes have changed.
+    fn restamp(self) -> Result<(bool, Self), ContentError> {
+        let Held { list, info, body } = &*self.held;
+        let current = scan(&self.path).and_then(|found| {
+            (found == (info.kind, list.layout(), body.clone())).then(|| stamps(body, info.size)).transpose()
+        });
+        match current {
+            Ok(Some(stamps)) => Ok((stamps != self.stamps, Self { stamps, ..self })),
+            Ok(None) => Err(ContentError::Changed(self.path)),
+            Err(ContentError::Io { path, error }) if error.kind() == ErrorKind::NotFound => {
+                Err(ContentError::Changed(path))
+            }
+            Err(error) => Err(error),
+        }
     }
 }
 
@@ -125,6 +174,7 @@ struct Hashing {
     kind: Kind,
     layout: Layout,
     body: Body,
+    stamps: Vec<Stamp>,
     buffer: Vec<u8>,
     hashes: Vec<Hash>,
 }
@@ -132,7 +182,8 @@ struct Hashing {
 impl Hashing {
     fn new(path: PathBuf) -> Result<Self, ContentError> {
         let (kind, layout, body) = scan(&path)?;
-        Ok(Self { path, kind, layout, body, buffer: vec![0; layout.piece_len(0)], hashes: Vec::new() })
+        let stamps = stamps(&body, layout.size())?;
+        Ok(Self { path, kind, layout, body, stamps, buffer: vec![0; layout.piece_len(0)], hashes: Vec::new() })
     }
 
     fn hash(&mut self, number: u32) -> Result<(), ContentError> {
@@ -142,11 +193,9 @@ impl Hashing {
         Ok(())
     }
 
-    fn finish(self) -> Result<Held, ContentError> {
-        let Self { path, kind, layout, body, hashes, .. } = self;
-        // The start of a file that is still growing would pass every later check.
-        let is_unchanged = scan(&path)? == (kind, layout, body.clone());
-        let list = HashList::new(kind, layout, hashes).filter(|_| is_unchanged);
-        Held::new(list.ok_or(ContentError::Changed(path))?, kind, body)
+    fn finish(self) -> Result<Source, ContentError> {
+        let Self { path, kind, layout, body, stamps, hashes, .. } = self;
+        let list = HashList::new(kind, layout, hashes).ok_or_else(|| body.changed())?;
+        Ok(Source { path, held: Arc::new(Held::new(list, kind, body)?), stamps })
     }
 }

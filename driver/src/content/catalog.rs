@@ -11,7 +11,7 @@ use septa_mesh::{
 use super::{
     download::Sink,
     error::{ContentError, Result},
-    files::{Body, Held, is_shortage},
+    files::{Body, Held, check_sizes, is_shortage},
     shared::Shared,
     table::{Claim, State, Writing},
 };
@@ -24,6 +24,7 @@ impl Shared {
     /// Returns `header`, followed by a verified piece. Content that fails is no longer served.
     pub(super) fn read(&self, held: &Arc<Held>, piece: &Piece, header: &[u8]) -> Result<Bytes> {
         let result = held.body.read_piece_with(piece, header, |len| self.buffers().take(len));
+        let result = result.and_then(|bytes| check_sizes(&held.body, piece).map(|()| bytes));
         match &result {
             Ok(bytes) => {
                 self.buffers().keep(bytes);

@@ -1,6 +1,6 @@
 //! The handle of the end that has the files.
 
-use std::{path::Path, time::Duration};
+use std::{future::pending, path::Path, time::Duration};
 
 use septa_core::PeerId;
 use septa_mesh::offer::{Code, Offer, Outcome, Sender, Stage};
@@ -52,7 +52,7 @@ impl Sending {
     ///
     /// # Errors
     /// The files cannot be [added](crate::content::Content::add) or have changed, or the code has expired. The offer
-    /// has then ended, and the receivers were told.
+    /// has then ended, and the receivers were told. One that had finished keeps the files as they were hashed.
     pub async fn send(&self, path: impl AsRef<Path>) -> Result<Info, OfferError> {
         let result = self.serve(path.as_ref()).await;
         match result {
@@ -71,11 +71,23 @@ impl Sending {
     async fn serve(&self, path: &Path) -> Result<Info, OfferError> {
         let (content, changed) = (&self.0.content, || ContentError::Changed(path.into()));
         let report = |Progress { done, total, .. }| self.set_stage(Stage::Hashing { done, total });
-        let id = content.add(path).progress(report).await?;
+        let source = content.add(path).progress(report).run().await?;
+        let id = source.id();
         let info = content.info(id).ok_or_else(changed)?;
         self.set_stage(Stage::Ready { id, size: info.size });
-        match race(self.0.wait(Sender::outcome), async { content.lost(id).await.and(Err(changed())) }).await? {
-            Outcome::Delivered => Ok(info),
+        // Serving finds only changes in the pieces that are read, and so misses a new file or a resumed part.
+        let outdated = async {
+            self.0.wait(|sender| sender.receivers().next()).await?;
+            content.confirm(source.clone()).await?;
+            pending().await
+        };
+        let lost = async { content.lost(id).await.and(Err(changed())) };
+        let outcome = race(self.0.wait(Sender::outcome), race(outdated, lost)).await;
+        if outcome.is_err() {
+            content.remove(id).await?;
+        }
+        match outcome? {
+            Outcome::Delivered => Ok(content.confirm(source).await.map(|_| info)?),
             Outcome::Expired => Err(OfferError::Expired),
         }
     }

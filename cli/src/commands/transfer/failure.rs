@@ -21,6 +21,10 @@ pub(super) fn of_sender(error: OfferError) -> Failure {
         OfferError::Content(ContentError::Changed(path)) => {
             Failure::new(format_args!("{path:?} has changed"), "send it again when no program writes to it")
         }
+        // Tar believes the size, too.
+        OfferError::Content(ContentError::Unsupported { reason, .. }) if reason.ends_with("use the copy") => {
+            Failure::new(cause(&error.to_string()), "copy it with cp, and send the copy")
+        }
         OfferError::Content(ContentError::Unsupported { .. } | ContentError::Listing(_)) => {
             Failure::new(cause(&error.to_string()), "send an archive made with tar")
         }

@@ -32,6 +32,30 @@ pub(super) fn read_at(path: &Path, offset: u64, buffer: &mut [u8]) -> io::Result
     open(File::options().read(true), path, offset)?.read_exact(buffer)
 }
 
+/// Whether reading a file to its end gives `size` bytes.
+pub(super) fn ends_at(path: &Path, size: u64) -> io::Result<bool> {
+    let last = size.saturating_sub(1);
+    Ok(io::copy(&mut open(File::options().read(true), path, last)?.take(2), &mut io::sink())? == size - last)
+}
+
+/// Whether a file takes space on a disk.
+#[cfg_attr(not(unix), allow(unused_variables))]
+pub(super) fn has_blocks(metadata: &Metadata) -> bool {
+    #[cfg(unix)]
+    return metadata.blocks() > 0;
+    #[cfg(not(unix))]
+    true
+}
+
+/// The number of a file's inode, and the seconds and nanoseconds of its last change.
+#[cfg_attr(not(unix), allow(unused_variables))]
+pub(super) fn inode(metadata: &Metadata) -> [i64; 3] {
+    #[cfg(unix)]
+    return [metadata.ino().cast_signed(), metadata.ctime(), metadata.ctime_nsec()];
+    #[cfg(not(unix))]
+    [0; 3]
+}
+
 /// Opens an existing file for writing.
 ///
 /// A virus scanner or the user can delete a partial file. Creating it again would leave holes for its earlier pieces.

@@ -1,6 +1,7 @@
 //! Content on real files, between nodes in virtual time.
 #![cfg(unix)]
 
+mod changing;
 mod faults;
 mod forging;
 mod peers;
