@@ -1,5 +1,7 @@
 //! Escapes text for terminals. Peers choose much of it, and terminals execute control characters.
 
+use std::fmt::Display;
+
 use serde_json::Value;
 
 /// Whether a terminal executes a character instead of showing it, or reorders its neighbours.
@@ -25,6 +27,19 @@ pub(crate) fn json(value: &Value) -> String {
     escaped(&value.to_string(), |character| format!("\\u{:04x}", u32::from(character)))
 }
 
+/// Leaves out the middle of a message that is long or has several lines. For errors that quote their input.
+pub(crate) fn excerpt(message: impl Display) -> String {
+    /// Characters that are kept at each end: the cause is at the start, and what was expected at the end.
+    const KEPT: usize = 200;
+    let text = message.to_string();
+    let head = text.char_indices().enumerate().find(|(count, (_, character))| *count == KEPT || *character == '\n');
+    let tail = text.char_indices().rev().take(KEPT).take_while(|(_, character)| *character != '\n').last();
+    match (head, tail.map_or(text.len(), |(start, _)| start)) {
+        (Some((_, (end, _))), start) if end < start => format!("{}...{}", &text[..end], &text[start..]),
+        _ => text,
+    }
+}
+
 fn escaped(text: &str, escape: fn(char) -> String) -> String {
     text.chars().fold(String::with_capacity(text.len()), |mut out, character| {
         if is_control(character) {
@@ -46,6 +61,14 @@ mod tests {
     fn no_control_character_is_left() {
         assert_eq!(line(EVIL), r"a\u{1b}[2J\r\n\u{9b}1m\u{7f}\u{202e}b\u{2028}");
         assert_eq!(lines("one\ntwo\r"), "one\ntwo\\r");
+    }
+
+    #[test]
+    fn an_excerpt_has_at_most_400_characters_and_one_line() {
+        let half = "ü".repeat(200);
+        assert_eq!(excerpt(half.repeat(2)), half.repeat(2));
+        assert_eq!(excerpt(format!("{half}x{half}")), format!("{half}...{half}"));
+        assert_eq!(excerpt("cannot use 'a\nb\nc': no"), "cannot use 'a...c': no");
     }
 
     #[test]

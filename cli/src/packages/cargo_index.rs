@@ -6,7 +6,10 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     io,
     net::{IpAddr, SocketAddr},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -33,6 +36,8 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(120);
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of crates that are read for index pages at a time. Stops a page of many versions from filling memory.
 const MAX_READS: usize = 4;
+/// Maximum length of an index page, in bytes. Stops many small crates with long manifests from filling memory.
+const MAX_PAGE_LEN: usize = 32 << 20;
 
 /// A status for cargo, and the text that it shows to the user.
 type Refusal = (StatusCode, String);
@@ -106,7 +111,13 @@ impl Index {
     /// Lists the versions of a crate. One that is lost or damaged is left out, or it would make all others unusable.
     async fn versions(&self, scope: &Scope, name: &str) -> Result<Page, Refusal> {
         let releases = scope.releases(name)?;
-        let entries = join_all(releases.iter().map(|release| self.entry(&scope.registry, release))).await;
+        let room = &AtomicUsize::new(MAX_PAGE_LEN);
+        // The latest versions are read first, so that a full page tends to lack old ones.
+        let entries = releases.iter().rev().map(|release| async move {
+            let line = self.entry(&scope.registry, release).await?;
+            fit(line, room).map_err(|why| (StatusCode::UNPROCESSABLE_ENTITY, format!("{release} {why}")))
+        });
+        let entries = join_all(entries).await.into_iter().rev();
         let (mut lines, mut refusal) = (String::new(), not_found());
         for (release, entry) in releases.iter().zip(entries) {
             self.report(release, entry.as_ref().err());
@@ -178,6 +189,12 @@ impl Scope {
     }
 }
 
+/// Takes the room for a line of a page.
+fn fit(line: String, room: &AtomicUsize) -> Result<String, String> {
+    let taken = room.fetch_update(Relaxed, Relaxed, |room| room.checked_sub(line.len()));
+    taken.map(|_| line).map_err(|_| format!("does not fit on a page of {} MiB; tell its publisher", MAX_PAGE_LEN >> 20))
+}
+
 fn is_crate(release: &Release) -> bool {
     release.size <= Crate::MAX_LEN as u64 && release.words.iter().any(|word| word == Crate::WORD)
 }
@@ -195,4 +212,16 @@ fn not_found() -> Refusal {
 
 fn unavailable(release: &Release, error: ContentError) -> Refusal {
     (StatusCode::SERVICE_UNAVAILABLE, not_fetched(release, error).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_takes_lines_up_to_its_limit() {
+        let room = AtomicUsize::new(MAX_PAGE_LEN);
+        let fits = [MAX_PAGE_LEN - 2, 3, 2, 1].map(|len| fit("a".repeat(len), &room).is_ok());
+        assert_eq!(fits, [true, false, true, false]);
+    }
 }

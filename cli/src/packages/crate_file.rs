@@ -13,13 +13,15 @@ use septa_driver::registry::{Name, Version};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::Text;
-use crate::{failure::Failure, small_file};
+use super::{Text, toml_file};
+use crate::{escape, failure::Failure, small_file};
 
 /// Maximum number of bytes that are inflated to find the manifest. Stops a small file from taking minutes and gigabytes.
 const MAX_INFLATED_LEN: u64 = 64 << 20;
 /// Maximum length of the manifest. Stops its tables from filling memory.
 const MAX_MANIFEST_LEN: usize = 1 << 20;
+/// Maximum length of a tar header with a long name or with attributes.
+const MAX_HEADER_LEN: usize = 64 << 10;
 /// The name by which an index refers to cargo's default registry.
 const DEFAULT_REGISTRY: &str = "https://github.com/rust-lang/crates.io-index";
 
@@ -94,14 +96,22 @@ impl Crate {
     /// Finds the manifest in the bytes of a file.
     pub(super) fn parse(file: &[u8]) -> io::Result<Self> {
         let mut archive = tar::Archive::new(GzDecoder::new(file).take(MAX_INFLATED_LEN));
-        for entry in archive.entries()? {
-            let entry = entry?;
-            if entry.path()?.iter().skip(1).eq(["Cargo.toml"]) {
-                let text = small_file::read_from(entry, MAX_MANIFEST_LEN)?;
-                return toml::from_slice(&text).map_err(|error| io::Error::other(error.message()));
-            }
+        let text = find_manifest(&mut archive).map_err(|error| match archive.into_inner().limit() {
+            0 => io::Error::other(format!("its Cargo.toml is not within the first {} MiB", MAX_INFLATED_LEN >> 20)),
+            _ => io::Error::other(escape::excerpt(error)),
+        })?;
+        Self::from_manifest(&text).map_err(|why| io::Error::other(format!("its Cargo.toml cannot be used: {why}")))
+    }
+
+    pub(super) fn from_manifest(text: &[u8]) -> Result<Self, String> {
+        let text = str::from_utf8(text).map_err(|error| error.to_string())?;
+        let manifest: Self = toml_file::from_str(text, MAX_MANIFEST_LEN).map_err(|(_, why)| why)?;
+        // The index repeats a target for each of its dependencies.
+        let repeated = manifest.target.iter().map(|(target, tables)| target.len() as u64 * tables.len() as u64);
+        if repeated.sum::<u64>() > MAX_MANIFEST_LEN as u64 {
+            return Err(format!("the targets of its dependencies take more than {MAX_MANIFEST_LEN} bytes"));
         }
-        Err(io::Error::other("it has no Cargo.toml"))
+        Ok(manifest)
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -137,7 +147,41 @@ impl Crate {
     }
 }
 
+/// Returns the text of `FOLDER/Cargo.toml`.
+fn find_manifest(archive: &mut tar::Archive<impl Read>) -> io::Result<Vec<u8>> {
+    let mut long_path = None;
+    // Raw, because the library would hold headers of any length in memory.
+    for entry in archive.entries()?.raw(true) {
+        let entry = entry?;
+        let kind = entry.header().entry_type();
+        if kind.is_gnu_longname() {
+            long_path = read_entry(entry, "a name", MAX_HEADER_LEN)?.split(|byte| *byte == 0).next().map(Vec::from);
+        } else if kind.is_pax_local_extensions() {
+            let header = read_entry(entry, "a header", MAX_HEADER_LEN)?;
+            let path = tar::PaxExtensions::new(&header).flatten().find(|field| field.key_bytes() == b"path");
+            long_path = path.map(|field| field.value_bytes().to_vec());
+        } else {
+            let path = long_path.take().unwrap_or_else(|| entry.path_bytes().into_owned());
+            if Path::new(&*String::from_utf8_lossy(&path)).iter().skip(1).eq(["Cargo.toml"]) {
+                return read_entry(entry, "its Cargo.toml", MAX_MANIFEST_LEN);
+            }
+        }
+    }
+    Err(io::Error::other("it has no Cargo.toml"))
+}
+
+fn read_entry(mut entry: tar::Entry<'_, impl Read>, what: &str, max_len: usize) -> io::Result<Vec<u8>> {
+    let len = usize::try_from(entry.size()).ok().filter(|len| *len <= max_len);
+    let mut bytes = vec![0; len.ok_or_else(|| io::Error::other(format!("{what} is longer than {max_len} bytes")))?];
+    entry.read_exact(&mut bytes).map_err(|error| io::Error::other(format!("{what} is damaged: {error}")))?;
+    Ok(bytes)
+}
+
 impl Dependencies {
+    fn len(&self) -> usize {
+        self.dependencies.len() + self.dev_dependencies.len() + self.build_dependencies.len()
+    }
+
     fn entries(&self, target: Option<&str>) -> impl Iterator<Item = Value> {
         let kinds =
             [("normal", &self.dependencies), ("dev", &self.dev_dependencies), ("build", &self.build_dependencies)];
@@ -209,8 +253,49 @@ mod tests {
         let fitting = MAX_INFLATED_LEN as usize - 3 * 512;
         for len in [fitting, fitting + 1] {
             let file = pack(&[("t/.zeros", &vec![0; len]), ("t/Cargo.toml", PACKAGE.as_bytes())]);
+            assert_eq!(refusal(&file).contains("within the first 64 MiB"), len > fitting);
             assert_eq!(Crate::parse(&file).is_ok(), len == fitting);
         }
+    }
+
+    fn refusal(file: &[u8]) -> String {
+        Crate::parse(file).err().map(|why| why.to_string()).unwrap_or_default()
+    }
+
+    #[test]
+    fn a_small_file_cannot_take_much_memory_or_stack() {
+        let refusal_of = |rest: &str| refusal(&pack(&[("t/Cargo.toml", [PACKAGE, rest].concat().as_bytes())]));
+        let nested = |depth| format!("[{}x]\n{}a = 1", "x.".repeat(31), "a.".repeat(depth));
+        let targets = |count: usize| {
+            let dependencies: String = (0..count).map(|number| format!("d{number}.version = '1'\n")).collect();
+            format!("[target.{}.dependencies]\n{dependencies}", "t".repeat(MAX_MANIFEST_LEN / 64))
+        };
+        assert_eq!([nested(32), targets(64)].map(|rest| refusal_of(&rest)), ["", ""]);
+        for (rest, limit) in [
+            (nested(33), "more than 32 levels"),
+            (format!("a = [{}]", "{a.a.a.a = 1},".repeat(4096)), "more than 16384 tables"),
+            (targets(65), "more than 1048576 bytes"),
+            (format!("keywords = '{}'", "a".repeat(1000)), "aaa...aaa"),
+        ] {
+            assert!(refusal_of(&rest).contains(limit), "{limit}");
+        }
+    }
+
+    #[test]
+    fn a_long_name_is_read_up_to_the_limit() {
+        // The name ends with a zero.
+        let refusal_of = |len: usize| refusal(&pack(&[(&("t".repeat(len - 12) + "/Cargo.toml"), PACKAGE.as_bytes())]));
+        assert_eq!([MAX_HEADER_LEN, MAX_HEADER_LEN + 1].map(refusal_of), ["", "a name is longer than 65536 bytes"]);
+    }
+
+    #[test]
+    fn a_manifest_that_is_cut_off_is_refused() {
+        let mut tar = Vec::new();
+        let file = pack(&[("t/Cargo.toml", [PACKAGE, "links = 'z'\n"].concat().as_bytes())]);
+        GzDecoder::new(&file[..]).read_to_end(&mut tar).unwrap();
+        let mut cut = Vec::new();
+        flate2::read::GzEncoder::new(&tar[..512 + PACKAGE.len()], Compression::fast()).read_to_end(&mut cut).unwrap();
+        assert!(Crate::parse(&cut).is_err());
     }
 
     #[test]

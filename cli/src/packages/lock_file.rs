@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{Entry, toml_file};
-use crate::{failure::Failure, small_file, whole_file};
+use crate::{escape, failure::Failure, small_file, whole_file};
 
 const NAME: &str = "septa.lock";
 const VERSION: u64 = 1;
@@ -46,17 +46,21 @@ impl LockFile {
         if !path.exists() {
             return Ok(None);
         }
-        let text = small_file::read_text(path, MAX_LEN)?;
-        if toml_file::parse::<Header>(path, &text, REPAIR)?.version > VERSION {
+        Self::parse(&small_file::read_text(path, MAX_LEN)?).map(Some)
+    }
+
+    pub(super) fn parse(text: &str) -> Result<Self, Failure> {
+        let path = Path::new(NAME);
+        if toml_file::parse::<Header>(path, text, MAX_LEN, REPAIR)?.version > VERSION {
             return Err(Failure::newer_format(path));
         }
         let mut entries = BTreeMap::new();
-        for entry in toml_file::parse::<Body>(path, &text, REPAIR)?.package {
+        for entry in toml_file::parse::<Body>(path, text, MAX_LEN, REPAIR)?.package {
             if let Some((name, major)) = entries.insert(slot(&entry), entry).as_ref().map(slot) {
                 return Err(Failure::new(format_args!("{NAME} has {name}@{major} twice"), REPAIR));
             }
         }
-        Ok(Some(Self(entries)))
+        Ok(Self(entries))
     }
 
     pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> {
@@ -113,21 +117,44 @@ impl LockFile {
     }
 
     pub(crate) fn write(&self) -> Result<(), Failure> {
+        whole_file::replace(Path::new(NAME), &self.text()?)
+    }
+
+    pub(super) fn text(&self) -> Result<String, Failure> {
         let mut text = format!("# Written by septa get. Keep it in version control.\nversion = {VERSION}\n");
         for entry in self.entries().map(|entry| json!(entry)) {
             text += "\n[[package]]\n";
             // These values are written alike in JSON and TOML.
             for field in ["name", "version", "registry", "id", "size", "sha256", "needs", "indirect"] {
-                text.extend(entry.get(field).map(|value| format!("{field} = {value}\n")));
+                text.extend(entry.get(field).map(|value| format!("{field} = {}\n", escape::json(value))));
             }
         }
         if text.len() > MAX_LEN {
             return Err(Failure::new(format_args!("{NAME} would exceed {MAX_LEN} bytes"), "get fewer packages"));
         }
-        whole_file::replace(Path::new(NAME), &text)
+        Ok(text)
     }
 }
 
 fn slot(entry: &Entry) -> Slot {
     (entry.name.0.clone(), Major::of(&entry.version.0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::packages::toml_limits;
+
+    #[test]
+    fn the_longest_file_is_within_the_limits_of_toml() {
+        for needs in [0, 100] {
+            let (id, needs) = ("0".repeat(64), json!(vec!["a/b@1.0.0"; needs]));
+            let entry = format!(
+                "\n[[package]]\nname = 'a/b'\nversion = '1.0.0'\nregistry = '{id:.52}'\nid = '{id}'\nsize = 0\n\
+                 sha256 = '{id}'\nneeds = {needs}\n"
+            );
+            // The limits are in proportion to the maximum length, so a part of the file stands for all of it.
+            assert_eq!(toml_limits::check(&entry, entry.len()), Ok(()));
+        }
+    }
 }

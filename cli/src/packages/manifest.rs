@@ -6,7 +6,7 @@ use septa_driver::registry::{Name, Spec, Version};
 use serde::{Deserialize, Deserializer, de::Error};
 
 use super::{Crate, Text, toml_file};
-use crate::{args, failure::Failure, small_file};
+use crate::{args, escape, failure::Failure, small_file};
 
 /// Maximum length of the file, in bytes.
 const MAX_LEN: usize = 64 << 10;
@@ -34,13 +34,14 @@ impl Manifest {
             return Ok(Self::default());
         };
         let hint = r#"its lines look like version = "1.2.0" and needs = ["bob/json@1.4"]"#;
-        toml_file::parse(&file.path(), &small_file::read_text(&file.path(), MAX_LEN)?, hint)
+        toml_file::parse(&file.path(), &small_file::read_text(&file.path(), MAX_LEN)?, MAX_LEN, hint)
     }
 
     /// Takes the defaults from a crate. Its dependencies are left to cargo.
     pub(crate) fn of_crate(packed: &Crate) -> Result<Self, Failure> {
         let name = packed.name().parse().map_err(|why| {
-            Failure::new(format_args!("\"{}\" cannot name a package: {why}", packed.name()), "rename the crate")
+            let what = format!("\"{}\" cannot name a package: {why}", packed.name());
+            Failure::new(escape::excerpt(what), "rename the crate")
         })?;
         Ok(Self {
             name: Some(Text(name)),

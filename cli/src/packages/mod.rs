@@ -10,6 +10,7 @@ mod service;
 mod state;
 mod text;
 mod toml_file;
+mod toml_limits;
 
 pub(crate) use call::{Action, Call, Entry, Event, Events, Listed, Publication};
 pub(crate) use crate_file::Crate;

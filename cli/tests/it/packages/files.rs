@@ -69,6 +69,8 @@ fn files_of_version_1_are_read_and_damaged_ones_are_left_alone() {
         ("[[package]]", "<<<<<<< HEAD", "merge conflict"),
         ("[[package]]", "[[packages]]", "unknown field"),
         ("#", &"#".repeat(4 << 20), "longer than"),
+        ("[[package]]", &format!("[{}a]", "a.".repeat(32)), "septa.lock:4: it has more than 32 levels"),
+        ("\"alice/json\"", &format!("'{}'", "a".repeat(1000)), "aaa...aaa"),
     ] {
         let damaged = LOCK.replacen(from, to, 1);
         bob.write("septa.lock", &damaged);
