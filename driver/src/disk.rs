@@ -8,7 +8,7 @@ pub(crate) mod failing;
 use std::{
     ffi::OsStr,
     fs::{self, File, OpenOptions},
-    io::{self, Seek, SeekFrom, Write},
+    io::{self, Read, Seek, SeekFrom, Write},
     path::{Path, PathBuf},
 };
 
@@ -81,6 +81,22 @@ impl Disk for OperatingSystem {
             result => result,
         }
     }
+}
+
+/// Reads a regular file of at most `max_len` bytes. Fails with `FileTooLarge` before memory is allocated.
+pub(crate) fn read(path: &Path, max_len: u64) -> io::Result<Vec<u8>> {
+    let too_large = || io::Error::new(io::ErrorKind::FileTooLarge, format!("it is longer than {max_len} bytes"));
+    let metadata = fs::metadata(path)?;
+    // Opening a pipe would wait for its other end.
+    if !metadata.is_file() {
+        return Err(io::Error::new(io::ErrorKind::IsADirectory, "it is not a file"));
+    }
+    let mut bytes = Vec::new();
+    let len = usize::try_from(metadata.len()).ok().filter(|_| metadata.len() <= max_len);
+    bytes.try_reserve_exact(len.ok_or_else(too_large)?)?;
+    // Another program may be appending to the file.
+    let len = File::open(path)?.take(max_len.saturating_add(1)).read_to_end(&mut bytes)?;
+    if len as u64 <= max_len { Ok(bytes) } else { Err(too_large()) }
 }
 
 /// Makes a created file readable by this user only: it holds keys, or the peers that a node knows.

@@ -29,7 +29,7 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
             NotText { line: line_at(before) }
         }),
         (Encoding::Utf16(unit), text) => {
-            let mut decoded = String::with_capacity(text.len());
+            let mut decoded = String::with_capacity(text.len() / 2 * 3);
             for character in char::decode_utf16(units(text, unit)) {
                 decoded.push(character.map_err(|_| NotText { line: line_at(decoded.as_bytes()) })?);
             }
@@ -38,15 +38,26 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     }
 }
 
-/// Works like [`decode`], with U+FFFD in place of invalid text.
-pub(crate) fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
+/// Stands for invalid text. It takes one byte, unlike U+FFFD, and JSON allows it nowhere.
+pub(crate) const SUBSTITUTE: char = '\u{1a}';
+
+/// Works like [`decode`], with [`SUBSTITUTE`] in place of invalid text.
+pub(crate) fn decode_lossy(bytes: &[u8]) -> String {
+    let mut decoded = String::new();
     match encoding(bytes) {
-        (Encoding::Utf8, text) => String::from_utf8_lossy(text),
-        (Encoding::Utf16(unit), text) => char::decode_utf16(units(text, unit))
-            .map(|character| character.unwrap_or(char::REPLACEMENT_CHARACTER))
-            .collect::<String>()
-            .into(),
+        (Encoding::Utf8, text) => {
+            decoded.reserve_exact(text.len());
+            for chunk in text.utf8_chunks() {
+                decoded.push_str(chunk.valid());
+                decoded.extend(chunk.invalid().first().map(|_| SUBSTITUTE));
+            }
+        }
+        (Encoding::Utf16(unit), text) => {
+            decoded.reserve_exact(text.len() / 2 * 3);
+            decoded.extend(char::decode_utf16(units(text, unit)).map(|character| character.unwrap_or(SUBSTITUTE)));
+        }
     }
+    decoded
 }
 
 fn encoding(bytes: &[u8]) -> (Encoding, &[u8]) {
@@ -101,6 +112,6 @@ mod tests {
         assert_eq!(decode(b"seed 3\n# caf\xe9\n"), Err(NotText { line: 2 }));
         assert_eq!(decode(b"\xff\xfea\0\n\0\x00\xd8b\0"), Err(NotText { line: 2 }), "half a pair");
         assert_eq!(decode(b"\xff\xfea\0b"), Err(NotText { line: 1 }), "half a unit");
-        assert_eq!(decode_lossy(b"caf\xe9"), "caf\u{fffd}");
+        assert_eq!(decode_lossy(b"caf\xe9"), "caf\u{1a}");
     }
 }

@@ -69,6 +69,20 @@ pub(super) fn one<T: DeserializeOwned>(text: &str) -> Result<(T, usize), serde_j
     }
 }
 
+/// Returns the cause of an error without its position, and without the middle of a long quotation.
+pub(super) fn cause(error: &serde_json::Error) -> String {
+    /// Characters that are kept at each end.
+    const KEPT: usize = 100;
+    let text = error.to_string();
+    let text = text.rsplit_once(" at line ").map_or(&*text, |(cause, _)| cause);
+    let mut starts = text.char_indices().map(|(start, _)| start);
+    match (starts.nth(KEPT), starts.nth_back(KEPT - 1)) {
+        (Some(end), Some(start)) => format!("{}...{}", &text[..end], &text[start..]),
+        _ => text.to_owned(),
+    }
+    .replace('\n', "\\n")
+}
+
 /// Writes a complete address book.
 pub(super) fn write_snapshot(snapshot: &Snapshot, out: &mut impl io::Write) -> io::Result<()> {
     write_line(&Header { version: VERSION }, out)?;

@@ -2,7 +2,7 @@
 
 use std::{
     fs::{self, File, OpenOptions},
-    io::{self, Read},
+    io,
     path::{Path, PathBuf},
     sync::{Mutex, MutexGuard, PoisonError},
     time::SystemTime,
@@ -16,7 +16,7 @@ use super::{
     reader::{self, Book},
     recognition::refuse_foreign,
 };
-use crate::disk::{Disk, OperatingSystem, beside, directory, mode, private};
+use crate::disk::{self, Disk, OperatingSystem, beside, directory, mode, private};
 
 /// Longest file that is read or written, in bytes. Stops a file that grew by mistake, or through another program, from
 /// taking all memory of a starting node.
@@ -107,22 +107,13 @@ impl FileStorage {
 
     /// Reads the whole file; `None` if there is none. The length is checked before memory is allocated.
     fn read(&self) -> Result<Option<Vec<u8>>, StorageError> {
-        let metadata = match fs::metadata(&self.path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            metadata => metadata.map_err(|error| self.failed(&error))?,
-        };
-        if !metadata.is_file() {
-            return Err(StorageError::NotAFile { path: self.path.clone() });
+        match disk::read(&self.path, MAX_FILE_LEN) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {
+                Err(StorageError::TooLarge { path: self.path.clone(), limit: MAX_FILE_LEN })
+            }
+            read => read.map(Some).map_err(|error| self.failed(&error)),
         }
-        let too_large = StorageError::TooLarge { path: self.path.clone(), limit: MAX_FILE_LEN };
-        if metadata.len() > MAX_FILE_LEN {
-            return Err(too_large);
-        }
-        let mut bytes = Vec::new();
-        // Another program may be appending to the file.
-        let capped = File::open(&self.path).map(|file| file.take(MAX_FILE_LEN.saturating_add(1)));
-        let len = capped.and_then(|mut file| file.read_to_end(&mut bytes)).map_err(|error| self.failed(&error))?;
-        if u64::try_from(len).is_ok_and(|len| len <= MAX_FILE_LEN) { Ok(Some(bytes)) } else { Err(too_large) }
     }
 
     /// Records the current state of the file, so that changes can be appended. `None` if others can read it: then it
@@ -143,7 +134,8 @@ impl FileStorage {
     ///
     /// On a full disk, which may have caused the damage, the file gets a second name instead, or is renamed.
     fn keep_copy(&self, found: &[u8]) -> Result<PathBuf, StorageError> {
-        if let Some(copy) = self.names_aside().find(|name| fs::read(name).is_ok_and(|other| other == found)) {
+        let is_copy = |name: &PathBuf| disk::read(name, found.len() as u64).is_ok_and(|other| other == found);
+        if let Some(copy) = self.names_aside().find(is_copy) {
             return Ok(copy);
         }
         let target = self.free_name();

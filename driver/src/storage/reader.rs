@@ -4,7 +4,7 @@ use septa_core::node::Snapshot;
 
 use super::{
     damage::UnreadLines,
-    entry::{Entry, Header, VERSION, one},
+    entry::{Entry, Header, VERSION, cause, one},
     replay::Replay,
     salvage::{Salvaged, salvage},
 };
@@ -21,28 +21,32 @@ pub(super) struct Book {
 
 /// Reads a file of any version. An error tells why none of it can be read.
 pub(super) fn read(bytes: &[u8]) -> Result<Book, String> {
-    let (text, is_text) = (text_file::decode_lossy(bytes), text_file::decode(bytes).is_ok());
+    let decoded = text_file::decode(bytes);
+    let not_text = decoded.as_ref().err().copied();
+    let text = decoded.unwrap_or_else(|_| text_file::decode_lossy(bytes).into());
     // A power cut can leave zeros in place of text.
     let text = text.trim_end_matches('\0');
     let header = one::<Header>(text).map(|(header, _)| header.version);
-    match header {
-        Ok(1 | VERSION) if !is_text => read_damaged(text, "it is not UTF-8 text: save the file as UTF-8"),
-        Ok(1) => match serde_json::from_str(text) {
-            Ok(snapshot) => Ok(Book { snapshot, unread: Vec::new(), base: None }),
-            Err(error) => read_damaged(text, &error.to_string()),
-        },
-        Ok(VERSION) => match read_lines(text) {
-            // An editor may have saved the file in another encoding.
-            Some(book) => Ok(Book { base: book.base.filter(|_| text.as_bytes() == bytes), ..book }),
-            None => read_damaged(text, "it ends in the middle"),
-        },
-        Ok(version) => Err(format!("it has version {version}, and this release reads versions 1 and {VERSION} only")),
-        Err(error) => read_damaged(text, &error.to_string()),
-    }
+    let located = |error: serde_json::Error| format!("line {}: {}", error.line(), cause(&error));
+    let whole = match (header, not_text) {
+        (Ok(1 | VERSION) | Err(_), Some(error)) => Err(error.to_string()),
+        (Ok(1), _) => serde_json::from_str(text)
+            .map(|snapshot| Book { snapshot, unread: Vec::new(), base: None })
+            .map_err(located),
+        // An editor may have saved the file in another encoding.
+        (Ok(VERSION), _) => {
+            read_lines(text).map(|book| Book { base: book.base.filter(|_| text.as_bytes() == bytes), ..book })
+        }
+        (Ok(version), _) => {
+            return Err(format!("it has version {version}, and this release reads versions 1 and {VERSION} only"));
+        }
+        (Err(error), _) => Err(located(error)),
+    };
+    whole.or_else(|why| read_damaged(text, why))
 }
 
-/// Reads a file of version 2; `None` if anything is wrong with it.
-fn read_lines(text: &str) -> Option<Book> {
+/// Reads a file of version 2. An error tells the first thing that is wrong with it.
+fn read_lines(text: &str) -> Result<Book, String> {
     let (mut replay, mut base, mut end, mut is_torn) = (Replay::default(), None, 0, false);
     for (index, line) in text.split_inclusive('\n').enumerate() {
         end += line.len();
@@ -51,7 +55,7 @@ fn read_lines(text: &str) -> Option<Book> {
             continue;
         }
         match Entry::read(line) {
-            Ok((entry, len)) if line.get(len..)?.trim().is_empty() => {
+            Ok((entry, len)) if line[len..].trim().is_empty() => {
                 if matches!(entry, Entry::Passed(_)) {
                     base.get_or_insert(end);
                 }
@@ -59,18 +63,20 @@ fn read_lines(text: &str) -> Option<Book> {
             }
             // The machine crashed during this write, so no caller was told that it succeeded.
             Err(error) if error.is_eof() && !line.ends_with('\n') && base.is_some() => is_torn = true,
-            _ => return None,
+            Ok(_) => return Err(format!("line {}: text follows the entry", index + 1)),
+            Err(error) if error.is_eof() && !line.ends_with('\n') => break,
+            Err(error) => return Err(format!("line {}: {}", index + 1, cause(&error))),
         }
     }
-    let base = u64::try_from(base?).ok();
+    let base = u64::try_from(base.ok_or("it ends in the middle")?).ok();
     let (snapshot, are_alike) = replay.finish();
-    Some(Book { snapshot, unread: Vec::new(), base: base.filter(|_| are_alike && !is_torn && text.ends_with('\n')) })
+    Ok(Book { snapshot, unread: Vec::new(), base: base.filter(|_| are_alike && !is_torn && text.ends_with('\n')) })
 }
 
-fn read_damaged(text: &str, why: &str) -> Result<Book, String> {
+fn read_damaged(text: &str, why: String) -> Result<Book, String> {
     let Salvaged { replay, unread } = salvage(text);
     if replay.is_empty() {
-        return Err(why.to_owned());
+        return Err(why);
     }
     Ok(Book { snapshot: replay.finish().0, unread, base: None })
 }

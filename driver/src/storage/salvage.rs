@@ -2,13 +2,19 @@
 
 use super::{
     damage::UnreadLines,
-    entry::{Entry, Header, VERSION, one},
+    entry::{Entry, Header, VERSION, cause, one},
     replay::Replay,
 };
+use crate::text_file::SUBSTITUTE;
 
 /// Maximum number of separately reported places. Stops a large file of garbage from filling memory. The last place then
 /// extends to the end of the unreadable part.
 const MAX_UNREAD: usize = 100;
+/// Maximum nesting of objects in an entry; those that are written have 4 levels. Each byte is parsed once for each
+/// object around it, so this stops nested objects from taking quadratic time.
+const MAX_DEPTH: usize = 8;
+/// Bytes that are parsed to find out why an entry is faulty. An unclosed one has no end of its own.
+const MAX_EXAMINED: usize = 64 * 1024;
 /// The text around the entries, apart from brackets and numbers.
 const FRAME: [&str; 3] = ["\"version\"", "\"peers\"", "\"bans\""];
 
@@ -32,23 +38,19 @@ pub(super) fn salvage(text: &str) -> Salvaged {
     let mut scan = Scan { text, found, line: (0, 1) };
     let (mut read_to, mut from, mut has_end) = (0, 0, false);
     while let Some(start) = scan.rest(from).find('{').map(|distance| from + distance) {
-        let Ok((entry, len)) = Entry::read(scan.rest(start)) else {
+        let Some(Ok((entry, len))) = object(scan.rest(start)).filter(|found| has_key(found)).map(Entry::read) else {
             // Either a faulty entry, or the object around all entries.
             from = start + 1;
             continue;
         };
         scan.skip(read_to, start);
         (read_to, from) = (start + len, start + len);
-        if scan.text.get(start..read_to).is_some_and(|entry| entry.contains(char::REPLACEMENT_CHARACTER)) {
-            scan.tell(start, read_to, "it is not UTF-8 text: save the file as UTF-8".to_owned());
-            continue;
-        }
         has_end |= matches!(entry, Entry::Passed(_));
         scan.found.replay.add(entry);
     }
     scan.skip(read_to, text.len());
     if !has_end && one::<Header>(text).is_ok_and(|(header, _)| header.version == VERSION) {
-        scan.tell(text.len(), text.len(), "the rest of the book is missing".to_owned());
+        scan.tell(text.len(), text.len(), |_| "the rest of the book is missing".to_owned());
     }
     scan.found
 }
@@ -62,20 +64,27 @@ impl<'t> Scan<'t> {
     fn skip(&mut self, from: usize, to: usize) {
         let gap = self.text.get(from..to).unwrap_or_default();
         if let Some((first, last)) = content(gap) {
-            // Parsing the object around the first piece yields the reason.
-            let object = gap.get(..first).and_then(|before| before.rfind('{')).unwrap_or(first);
-            let error = Entry::read(self.rest(from + object)).err();
-            let why = error.map_or_else(|| "it belongs to no entry".to_owned(), |error| words(&error));
-            self.tell(from + first, from + last, why);
+            self.tell(from + first, from + last, |text| {
+                if gap.contains(SUBSTITUTE) {
+                    return "it is not UTF-8 text: save the file as UTF-8".to_owned();
+                }
+                // Parsing the object around the first piece yields the reason.
+                let start = from + gap.get(..first).and_then(|before| before.rfind('{')).unwrap_or(first);
+                let examined =
+                    (start..=text.len().min(start + MAX_EXAMINED)).rev().find_map(|end| text.get(start..end));
+                let error = Entry::read(examined.unwrap_or_default()).err();
+                error.map_or_else(|| "it belongs to no entry".to_owned(), |error| cause(&error))
+            });
         }
     }
 
-    fn tell(&mut self, from: usize, to: usize, why: String) {
+    /// Calls `why` with the text, unless the list is full.
+    fn tell(&mut self, from: usize, to: usize, why: impl FnOnce(&str) -> String) {
         let (first, last) = (self.line_at(from), self.line_at(to));
         let is_full = self.found.unread.len() >= MAX_UNREAD;
         match self.found.unread.last_mut() {
             Some(unread) if is_full => unread.last = last,
-            _ => self.found.unread.push(UnreadLines { first, last, why }),
+            _ => self.found.unread.push(UnreadLines { first, last, why: why(self.text) }),
         }
     }
 
@@ -105,8 +114,26 @@ fn content(gap: &str) -> Option<(usize, usize)> {
     found
 }
 
-/// The cause without its position, which would be relative to the entry.
-fn words(error: &serde_json::Error) -> String {
-    let text = error.to_string();
-    text.split(" at line ").next().unwrap_or(&text).to_owned()
+/// Returns the object that `text` starts with, unless it has no end or exceeds [`MAX_DEPTH`].
+fn object(text: &str) -> Option<&str> {
+    let (mut bytes, mut depth, mut is_quoted) = (text.bytes().enumerate(), 0, false);
+    while let Some((at, byte)) = bytes.next() {
+        match byte {
+            b'"' => is_quoted = !is_quoted,
+            b'\\' if is_quoted => _ = bytes.next(),
+            _ if is_quoted => {}
+            b'{' if depth < MAX_DEPTH => depth += 1,
+            // Past a backslash, searches that began inside strings would join this one, in any number.
+            b'{' | b'\\' => return None,
+            b'}' if depth == 1 => return text.get(..=at),
+            b'}' => depth -= 1,
+            _ => {}
+        }
+    }
+    None
+}
+
+/// Whether an object has a key that some kind of entry needs. Much cheaper than a failed parse.
+fn has_key(object: &str) -> bool {
+    ["\"last_seen\"", "\"saved\"", "\"removed_"].iter().any(|key| object.contains(key))
 }

@@ -121,3 +121,39 @@ fn bytes_that_are_no_text_cost_one_entry() {
     assert_eq!(found.snapshot.peers, snapshot(3).peers[1..]);
     assert_eq!(found.damage.unwrap().why, "line 2: it is not UTF-8 text: save the file as UTF-8");
 }
+
+#[test]
+fn a_typing_error_in_the_only_entry_is_told_with_its_line_and_a_short_quotation() {
+    let (_directory, path) = directory();
+    FileStorage::open(&path).unwrap().store(&Snapshot { bans: Vec::new(), ..snapshot(1) }).unwrap();
+    let text = fs::read_to_string(&path).unwrap();
+    for (wrong, why) in [
+        (&b"persistant"[..], "line 2: unknown variant `persistant`"),
+        (b"caf\xe9", "line 2 is not UTF-8"),
+        (&[b'a'; 1000], "aaa...aaa"),
+    ] {
+        let (before, after) = text.split_once("persistent").unwrap();
+        let found = recovered(&path, &[before.as_bytes(), wrong, after.as_bytes()].concat()).damage.unwrap().why;
+        assert!(found.contains(why) && found.len() < 220, "{found}");
+    }
+}
+
+/// In quadratic time, each of these would take minutes.
+#[test]
+fn nested_objects_are_passed_over_in_linear_time() {
+    let entry = format!("{{\"removed_peer\":\"{}\"}}", peer(9));
+    for part in ["{\"a\":", "{\"saved\":[", "{\\\"", &format!("{{\"a\":[{entry},")] {
+        let text = second() + &part.repeat(20_000) + "\ntypo\n";
+        let book = reader::read(text.as_bytes()).unwrap();
+        assert_eq!((book.snapshot, book.unread.is_empty()), (snapshot(3), false), "{part}");
+    }
+}
+
+#[test]
+fn an_entry_of_a_damaged_book_can_have_eight_levels() {
+    for (levels, peers) in [(8, 3), (9, 0)] {
+        let unknown = format!("{}1{},\"last_seen\"", "\"a\":{".repeat(levels - 1) + "\"a\":", "}".repeat(levels - 1));
+        let text = second().replace("\"last_seen\"", &unknown) + "typo\n";
+        assert_eq!(reader::read(text.as_bytes()).unwrap().snapshot.peers.len(), peers);
+    }
+}
