@@ -9,17 +9,19 @@ use crate::{failure::Failure, output::warn};
 
 /// Reads the identity in `file`, and warns if other users can read it, too.
 pub(crate) fn load(file: &Path) -> Result<Identity, Failure> {
-    let identity = adapter::load_identity(file).map_err(explain)?;
+    adapter::load_identity(file).map_err(explain).inspect(|_| warn_if_readable(file))
+}
+
+fn warn_if_readable(file: &Path) {
     if adapter::is_readable_by_others(file).unwrap_or(false) {
         let file = file.display();
         warn(format_args!("other users can read the private key in {file}; protect it with chmod 600 {file}"));
     }
-    Ok(identity)
 }
 
 /// Works like [`load`], but creates the file if there is none.
 pub(crate) fn load_or_create(file: &Path) -> Result<Identity, Failure> {
-    if file.exists() { load(file) } else { adapter::load_or_create_identity(file).map_err(explain) }
+    adapter::load_or_create_identity(file).map_err(explain).inspect(|_| warn_if_readable(file))
 }
 
 /// Fails if [`load`] would.

@@ -3,7 +3,7 @@
 use std::{
     fs::{self, File},
     io::{self, Write},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use crate::failure::Failure;
@@ -19,12 +19,17 @@ pub(crate) fn replace(path: &Path, text: &str) -> Result<(), Failure> {
 
 /// Works like [`replace`], with a function that creates the new file at the path that it gets.
 pub(crate) fn replace_with(path: &Path, create: impl FnOnce(&Path) -> Result<(), Failure>) -> Result<(), Failure> {
-    let temporary = path.with_extension("septa-tmp");
-    // A killed process may have left it.
-    let _ = fs::remove_file(&temporary);
+    let temporary = remove_leftover(path);
     let replaced =
         create(&temporary).and_then(|()| fs::rename(&temporary, path).map_err(|error| cannot_write(path, error)));
     replaced.inspect_err(|_| _ = fs::remove_file(&temporary))
+}
+
+/// Deletes the temporary file that a killed process may have left of `path`, and returns its name.
+pub(crate) fn remove_leftover(path: &Path) -> PathBuf {
+    let temporary = path.with_extension("septa-tmp");
+    let _ = fs::remove_file(&temporary);
+    temporary
 }
 
 pub(crate) fn cannot_write(path: &Path, error: io::Error) -> Failure {

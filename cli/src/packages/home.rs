@@ -53,6 +53,7 @@ impl Home {
     /// Returns the key of the closed group. It is remembered, or one forgotten flag would open the store to strangers.
     pub(super) fn group_key(&self, given: Option<&Key>) -> Result<Option<Key>, Failure> {
         let path = self.0.join("group.key");
+        whole_file::remove_leftover(&path);
         let saved = path.symlink_metadata().is_ok().then(|| key_file::load(&path)).transpose();
         let Some(given) = given else { return saved };
         if saved.ok().flatten().is_none_or(|saved| saved.to_hex() != given.to_hex()) {

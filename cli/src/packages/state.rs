@@ -26,6 +26,7 @@ pub(super) struct State {
 impl State {
     pub(super) fn read(home: &Home) -> Result<Self, Failure> {
         let path = home.state();
+        whole_file::remove_leftover(&path);
         if !path.exists() {
             return Ok(Self::default());
         }

@@ -40,7 +40,7 @@ pub enum IdentityError {
         error: io::Error,
     },
     /// The file is too large for an identity.
-    #[error("{} is too large for an identity file", path.display())]
+    #[error("{} is too large for an identity file, which has at most {MAX_LEN} bytes", path.display())]
     TooLarge {
         /// The file.
         path: PathBuf,
@@ -83,7 +83,8 @@ pub fn new_identity() -> Result<Identity, IdentityError> {
 ///
 /// Only this user can read the new file.
 ///
-/// If several processes call this at once, all get the same identity.
+/// If several processes call this at once, all get the same identity. It deletes the temporary files that killed
+/// ones have left.
 ///
 /// # Errors
 /// The file exists but holds no identity, and is left unchanged. Or it cannot be read or written.
@@ -91,7 +92,7 @@ pub fn load_or_create_identity(path: impl AsRef<Path>) -> Result<Identity, Ident
     let path = path.as_ref();
     match load_identity(path) {
         Err(IdentityError::Read { error, .. }) if error.kind() == ErrorKind::NotFound => {}
-        loaded => return loaded,
+        loaded => return loaded.inspect(|_| remove_leftovers(&OperatingSystem, path)),
     }
     let identity = new_identity()?;
     match save_identity(path, &identity) {
@@ -150,7 +151,26 @@ fn save_on(disk: &dyn Disk, path: &Path, identity: &Identity) -> Result<(), Iden
     drop(file);
     let named = written.and_then(|()| name(disk, &temporary, path));
     let removed = disk.remove(&temporary);
-    named.and(removed).and_then(|()| disk.sync_directory(directory(path))).map_err(failed)
+    named.and(removed).map_err(failed)?;
+    remove_leftovers(disk, path);
+    disk.sync_directory(directory(path)).map_err(failed)
+}
+
+/// Deletes the keys that killed processes have left beside `path`.
+///
+/// That file must exist. Then a process that is still writing one of them has lost the race for the name anyway.
+fn remove_leftovers(disk: &dyn Disk, path: &Path) {
+    let start = format!("{}.", path.file_name().unwrap_or_default().to_string_lossy());
+    let is_temporary = |name: &str| {
+        let numbers = name.strip_prefix(&start).and_then(|rest| rest.strip_suffix(".tmp")?.split_once('-'));
+        numbers.is_some_and(|(process, number)| process.parse::<u32>().is_ok() && number.parse::<u8>().is_ok())
+    };
+    for entry in fs::read_dir(directory(path)).into_iter().flatten().flatten() {
+        if is_temporary(&entry.file_name().to_string_lossy()) {
+            // The key can be used from a folder that is read-only.
+            let _ = disk.remove(&entry.path());
+        }
+    }
 }
 
 fn create_temporary(disk: &dyn Disk, path: &Path) -> io::Result<(PathBuf, File)> {

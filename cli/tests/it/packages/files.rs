@@ -126,6 +126,16 @@ fn a_home_folder_of_version_1_opens_whole() {
 }
 
 #[test]
+fn the_next_command_deletes_the_keys_that_a_killed_one_has_left() {
+    let bob = Person::new("bob");
+    bob.ok("follow");
+    let left = ["identity.key.4711-0.tmp", "group.septa-tmp", "state.septa-tmp"].map(|name| format!(".septa/{name}"));
+    left.iter().for_each(|name| bob.write(name, "secret"));
+    bob.ok("follow");
+    assert_eq!(left.iter().find(|name| bob.path(name).exists()), None);
+}
+
+#[test]
 fn the_latest_eight_addresses_of_a_registry_are_kept() {
     let (bob, absent) = (Person::new("bob"), ["absent"; 9].map(Person::new));
     let key = absent[0].ok("follow")["key"].as_str().unwrap().to_owned();

@@ -86,11 +86,13 @@ fn wherever_the_machine_stops_the_key_is_whole_or_not_there() {
     assert_eq!(disk.done(), STEPS);
     for (at, step) in STEPS.into_iter().enumerate() {
         for written in [0, 1, 67, 68] {
-            let (_directory, path) = directory();
+            let (directory, path) = directory();
+            fs::write(directory.path().join("node.key.my-own.tmp"), "").unwrap();
             save_on(&FailingDisk::new(at, written, None), &path, &identity()).unwrap_err();
             // The name is given once the key is on the disk.
             assert_eq!(path.exists(), at > 3, "{step}");
             assert_eq!(load_or_create_identity(&path).unwrap().peer_id() == identity().peer_id(), at > 3);
+            assert_eq!(names(&directory), ["node.key", "node.key.my-own.tmp"], "{step}");
         }
     }
 }
