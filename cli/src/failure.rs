@@ -2,7 +2,10 @@
 
 use std::{borrow::Cow, fmt, path::Path};
 
-use crate::signals::Stop;
+use crate::{escape, signals::Stop};
+
+/// Maximum number of mistakes in the settings that are listed. A wrong file has one in each line.
+const MAX_MISTAKES: usize = 100;
 
 /// One line for the user: what failed and what to try.
 #[derive(Debug)]
@@ -55,6 +58,7 @@ impl Failure {
     pub(crate) fn settings(mistakes: Vec<String>) -> Self {
         let what =
             format!("the settings have {} mistake{}", mistakes.len(), if mistakes.len() == 1 { "" } else { "s" });
+        let mistakes = mistakes.iter().take(MAX_MISTAKES).map(escape::excerpt).collect();
         Self { kind: Kind::Usage, mistakes, ..Self::new(what, "see septa node --help") }
     }
 

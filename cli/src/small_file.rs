@@ -1,6 +1,7 @@
 //! Reads input that should be small, even if it turns out to be endless.
 
 use std::{
+    fmt::Display,
     fs::File,
     io::{self, Read},
     path::Path,
@@ -13,9 +14,16 @@ use crate::failure::Failure;
 
 /// Reads a file of at most `max_len` bytes.
 pub(crate) fn read(path: &Path, max_len: usize) -> Result<Zeroizing<Vec<u8>>, Failure> {
-    File::open(path).and_then(|file| read_from(file, max_len)).map_err(|error| {
-        Failure::new(format_args!("cannot read {}: {error}", path.display()), "check the path and its permissions")
-    })
+    File::open(path).and_then(|file| read_from(file, max_len)).map_err(|error| cannot_read(path.display(), &error))
+}
+
+/// Converts an error of [`read_from`], or of opening its source.
+pub(crate) fn cannot_read(name: impl Display, error: &io::Error) -> Failure {
+    let hint = match error.kind() {
+        io::ErrorKind::FileTooLarge => "check that it is the right file",
+        _ => "check the path and its permissions",
+    };
+    Failure::new(format_args!("cannot read {name}: {error}"), hint)
 }
 
 /// Reads text in the encodings and with the line ends that editors save.
@@ -32,7 +40,7 @@ pub(crate) fn read_from(source: impl Read, max_len: usize) -> io::Result<Zeroizi
     // A vector that grows would leave parts of a key in freed memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(max_len + 1));
     if source.take(max_len as u64 + 1).read_to_end(&mut bytes)? > max_len {
-        return Err(io::Error::other(format!("it is longer than {max_len} bytes")));
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("it is longer than {max_len} bytes")));
     }
     Ok(bytes)
 }

@@ -12,7 +12,7 @@ use septa_driver::text_file;
 use zeroize::Zeroizing;
 
 /// Largest file that is read, in bytes. The configuration of an IPFS node, which contains a key, takes some kilobytes.
-pub(crate) const MAX_LEN: u64 = 1024 * 1024;
+pub(crate) const MAX_LEN: usize = 1024 * 1024;
 
 /// Why a file contains no usable identity.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::Home;
-use crate::{failure::Failure, small_file, whole_file};
+use crate::{escape, failure::Failure, small_file, whole_file};
 
 const VERSION: u64 = 1;
 /// Maximum length of the file, in bytes. It holds the longest addresses for all registries.
@@ -30,9 +30,9 @@ impl State {
         if !path.exists() {
             return Ok(Self::default());
         }
-        let damaged = |error| {
+        let damaged = |error: serde_json::Error| {
             Failure::new(
-                format_args!("{} is damaged: {error}", path.display()),
+                format_args!("{} is damaged: {}", path.display(), escape::excerpt(error)),
                 "move it away and run septa follow again",
             )
         };

@@ -8,6 +8,7 @@ mod dht;
 mod ending;
 mod formats;
 mod keeping;
+mod large_input;
 #[cfg(unix)]
 mod monitoring;
 #[cfg(unix)]

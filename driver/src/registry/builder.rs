@@ -96,7 +96,7 @@ impl RegistryBuilder {
         let ((own, provider), seed) = (node.signer(), node.runtime().seed());
         let identity = identity.unwrap_or(own);
         let loading = Blocking::new(&**node.runtime(), move || {
-            let (store, saved) = Store::open(root.as_deref(), owner)?;
+            let (store, saved) = Store::open(root.as_deref(), owner, config.max_kept_len)?;
             Ok::<_, RegistryError>((store, Follower::new(config, owner, identity, provider, seed, saved)?))
         });
         let (store, follower) = loading.done().await.ok_or(RegistryError::Closed)??;

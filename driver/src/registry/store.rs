@@ -10,9 +10,11 @@ use septa_core::PeerId;
 use septa_mesh::registry::Saved;
 
 use super::error::RegistryError;
-use crate::disk::{Disk, OperatingSystem, beside};
+use crate::disk::{self, Disk, OperatingSystem, beside};
 
 const EXTENSION: &str = "index";
+/// Bytes by which a file can exceed `max_kept_len`. They hold the index, and what a higher setting has kept earlier.
+const MAX_EXCESS: u64 = 256 << 20;
 
 pub(super) struct Store {
     owner: PeerId,
@@ -24,7 +26,11 @@ pub(super) struct Store {
 
 impl Store {
     /// Opens the folder inside the store of the content, whose lock covers it.
-    pub(super) fn open(root: Option<&Path>, owner: PeerId) -> Result<(Self, Vec<Saved>), RegistryError> {
+    pub(super) fn open(
+        root: Option<&Path>,
+        owner: PeerId,
+        max_kept_len: usize,
+    ) -> Result<(Self, Vec<Saved>), RegistryError> {
         let (folder, mut all) = (root.map(|root| root.join("registries").join(owner.to_string())), Vec::new());
         if let Some(folder) = &folder {
             for entry in fs::create_dir_all(folder).and_then(|()| fs::read_dir(folder)).map_err(at(folder))? {
@@ -32,7 +38,8 @@ impl Store {
                 let is_named_by_key =
                     path.file_stem().is_some_and(|key| key.to_string_lossy().parse::<PeerId>().is_ok());
                 if is_named_by_key && path.extension() == Some(EXTENSION.as_ref()) {
-                    let file = fs::read(&path).map_err(at(&path))?.into();
+                    let max_len = MAX_EXCESS.saturating_add(max_kept_len as u64);
+                    let file = disk::read(&path, max_len).map_err(at(&path))?.into();
                     all.push(
                         Saved::decode(&owner, &file).map_err(|reason| RegistryError::Unreadable { path, reason })?,
                     );

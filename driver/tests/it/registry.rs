@@ -232,5 +232,9 @@ fn a_failed_save_is_reported_and_repeated_and_a_damaged_file_is_named() {
         fs::write(owners_file(&alice, "index"), "").unwrap();
         let error = Registry::follow(&alice.node, &alice.files, team.owner()).await.unwrap_err().to_string();
         assert!(error.contains(".index\": it is damaged; move it away"), "{error}");
+
+        fs::File::create(owners_file(&alice, "index")).unwrap().set_len((288 << 20) + 1).unwrap();
+        let error = Registry::follow(&alice.node, &alice.files, team.owner()).await.unwrap_err().to_string();
+        assert!(error.contains(".index\": it is longer than 301989888 bytes"), "{error}");
     });
 }

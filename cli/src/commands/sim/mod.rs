@@ -27,7 +27,7 @@ use self::{
     shown::Shown,
     summary::{Row, Table},
 };
-use crate::{args::SimArgs, failure::Failure, output::Output};
+use crate::{args::SimArgs, escape, failure::Failure, output::Output, small_file};
 
 /// `septa sim`.
 pub(crate) fn run(args: &SimArgs, output: Output) -> Result<(), Failure> {
@@ -164,13 +164,16 @@ fn progress(name: &str, seeds: u64, output: Output) -> ProgressBar {
     style.map_or(bar.clone(), |style| bar.with_style(style.progress_chars("=> ")))
 }
 
+/// Maximum length of a plan, in bytes. Stops a wrong path, such as a log's, from filling memory.
+const MAX_PLAN_LEN: usize = 4 << 20;
+
 fn replay(args: &SimArgs, plan_file: &Path, output: Output) -> Result<(), Failure> {
-    let bytes = fs::read(plan_file).map_err(|error| {
-        Failure::new(format_args!("cannot read {}: {error}", plan_file.display()), "check the path")
-    })?;
+    let bytes = small_file::read(plan_file, MAX_PLAN_LEN)?;
     let text =
         text_file::decode(&bytes).map_err(|error| Failure::usage(format_args!("{}: {error}", plan_file.display())))?;
-    let plan: Plan = text.parse().map_err(|error| Failure::usage(format_args!("{}: {error}", plan_file.display())))?;
+    let plan: Plan = text
+        .parse()
+        .map_err(|error| Failure::usage(format_args!("{}: {}", plan_file.display(), escape::excerpt(error))))?;
     let name = plan.scenario.as_deref().ok_or_else(|| {
         Failure::usage(format_args!("{} does not name a scenario; add a line 'scenario NAME'", plan_file.display()))
     })?;

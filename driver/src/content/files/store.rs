@@ -6,14 +6,21 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use septa_mesh::{content::Record, hash::ContentId};
+use septa_mesh::{
+    content::Record,
+    folder::MAX_LISTING_SIZE,
+    hash::{ContentId, Hash, MAX_SIZE, PIECE_SIZE},
+};
 
 use super::{
     body::Held,
     record::{self, Standing},
     volume::{Lock, Volume},
 };
-use crate::content::error::{At, ContentError, Result};
+use crate::{
+    content::error::{At, ContentError, Result},
+    disk,
+};
 
 const VERSION_FILE: &str = "septa-store";
 const VERSION: &[u8] = b"septa content store 1\n";
@@ -21,6 +28,9 @@ const LOCK_FILE: &str = "septa-store.lock";
 const DATA: &str = "data";
 const RECORD: &str = "record";
 const NEW_RECORD: &str = "record-new";
+/// Maximum length of a record: the hashes and the listing of the largest folder, and 1 MiB for its path.
+const MAX_RECORD_LEN: u64 =
+    MAX_SIZE / PIECE_SIZE as u64 * size_of::<Hash>() as u64 + MAX_LISTING_SIZE as u64 + (1 << 20);
 
 pub(crate) struct Store {
     volume: Volume,
@@ -57,7 +67,7 @@ impl Store {
 
     fn check_version(&self) -> Result<()> {
         let path = self.root.join(VERSION_FILE);
-        match &read(&path)?.unwrap_or_default()[..] {
+        match &read(&path, 4096)?.unwrap_or_default()[..] {
             VERSION => Ok(()),
             // The store is new, or its first start has crashed.
             start if VERSION.starts_with(start) => self.volume.write_whole(&path, VERSION),
@@ -70,7 +80,7 @@ impl Store {
         let (path, data) = (self.path(id, RECORD), self.data(id));
         let size = fs::metadata(&data).ok().map(|metadata| metadata.len());
         let is_gone = |held: &Held| matches!(held.body.user_path().unwrap_or(&data).try_exists(), Ok(false));
-        if let Some(bytes) = read(&path)? {
+        if let Some(bytes) = read(&path, MAX_RECORD_LEN)? {
             match record::decode(id, data.clone(), &bytes) {
                 Some((held, _)) if is_gone(&held) => {}
                 Some((held, standing)) => {
@@ -114,8 +124,8 @@ impl Store {
     }
 }
 
-fn read(path: &Path) -> Result<Option<Vec<u8>>> {
-    match fs::read(path) {
+fn read(path: &Path, max_len: u64) -> Result<Option<Vec<u8>>> {
+    match disk::read(path, max_len) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         result => result.map(Some).at(path),
     }

@@ -92,6 +92,19 @@ fn a_store_has_one_user_and_one_version() {
 }
 
 #[test]
+fn a_huge_file_in_the_store_is_named_with_its_limit() {
+    let row = Row::new(1);
+    fs::create_dir(row.at("store")).unwrap();
+    for (name, limit) in [("septa-store".to_owned(), 4096), (format!("{}.record", ContentId::of(b"")), 529 << 20)] {
+        let path = row.at("store").join(&name);
+        fs::File::create(&path).unwrap().set_len(limit + 1).unwrap();
+        let error = row.run(Content::open(&row.nodes[0], row.at("store"))).unwrap_err().to_string();
+        assert!(error.contains(&name) && error.contains(&format!("longer than {limit} bytes")), "{error}");
+        fs::remove_file(path).unwrap();
+    }
+}
+
+#[test]
 fn damage_in_the_store_costs_only_the_bad_pieces() {
     let row = Row::new(2);
     let (alice, mut bob) = (row.without_store(0), row.with_store(1, u64::MAX));
