@@ -2,6 +2,7 @@
 
 use std::{io::ErrorKind, path::Path, time::Duration};
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
@@ -14,6 +15,13 @@ use crate::{failure::Failure, packages::Event};
 
 /// Maximum length of a response, in bytes. Holds a full state, and stops another program's socket from filling memory.
 const MAX_ANSWER_LEN: u64 = 128 << 20;
+
+/// The field that every response has.
+#[derive(Deserialize)]
+struct Head {
+    #[serde(rename = "ok")]
+    _ok: bool,
+}
 
 /// Sends a request to the node at `socket`, and returns its response.
 pub(crate) async fn ask(socket: &Path, request: &Request) -> Result<Value, Failure> {
@@ -59,13 +67,20 @@ pub(crate) async fn converse(
                 "it may have stopped; try again, or ask another member",
             )));
         }
+        if !line.ends_with(b"\n") {
+            return Err(Failure::new(
+                format_args!("the answer from {path} exceeds {MAX_ANSWER_LEN} bytes"),
+                "check that this is the socket of septa node",
+            ));
+        }
         match serde_json::from_slice(&line) {
             Ok(event) => hear(event),
             Err(_) => break line,
         }
     };
+    // Checked first, because a `Value` of another program's JSON can take many times its length.
     let response =
-        serde_json::from_slice(&line).ok().filter(|response: &Value| response["ok"].is_boolean()).ok_or_else(|| {
+        serde_json::from_slice(&line).and_then(|Head { .. }| serde_json::from_slice(&line)).map_err(|_| {
             Failure::new(
                 format_args!("the answer from {path} is not a node's"),
                 "check that this is the socket of septa node",

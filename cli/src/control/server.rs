@@ -13,6 +13,7 @@ use tokio::{
 
 use super::{MAX_REQUEST_LEN, Request, Socket, Target};
 use crate::{
+    escape,
     failure::Failure,
     output::warn,
     packages::{Event, Events},
@@ -119,7 +120,7 @@ fn parse(line: Vec<u8>) -> Result<Request, Failure> {
     }
     serde_json::from_slice(&line).map_err(|error| {
         Failure::new(
-            format_args!("the node does not understand the request: {error}"),
+            format_args!("the node does not understand the request: {}", escape::excerpt(error)),
             "use the node's version of septa",
         )
     })

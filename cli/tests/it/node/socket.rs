@@ -61,7 +61,11 @@ fn a_request_is_limited_in_length_and_must_be_known() {
     let mut line = r#"{"command":"ready"}"#.to_owned();
     line += &" ".repeat((8 << 20) - 1 - line.len());
     send(&node.socket, &line, DEADLINE).unwrap();
-    for (line, words) in [(line + " ", "exceeds"), (r#"{"command":"dance"}"#.to_owned(), "does not understand")] {
+    for (line, words) in [
+        (line + " ", "exceeds"),
+        (r#"{"command":"dance"}"#.to_owned(), "does not understand"),
+        (format!("{:?}", "a".repeat(1000)), "aaa...aaa"),
+    ] {
         let error = send(&node.socket, &line, DEADLINE).unwrap_err();
         assert!(error.to_string().contains(words), "{error}");
     }
