@@ -19,8 +19,8 @@ pub const MAX_META_LEN: usize = 2048;
 /// The settings of an [`Instance`](crate::Instance).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Config {
-    /// Addresses at which other members may be, with or without a peer id. A name can have many IPs, and the
-    /// instance's own address does no harm. Without seeds, the instance is ready at once. Default: none.
+    /// Addresses at which other members may be. A name can have many IPs, and a peer id after a TCP address is ignored.
+    /// Only an instance that has no seeds, or is one of them, starts a new cluster. Default: none.
     pub seeds: Vec<Multiaddr>,
     /// The failure domain, such as an availability zone. A key's two owners are in different zones where possible.
     /// Default: empty.
@@ -38,10 +38,11 @@ pub struct Config {
     #[doc(alias("failure detector", "failure_timeout"))]
     pub loss_timeout: Duration,
     /// Time for which a new instance waits for seeds that do not answer. Lowering it starts the first instance
-    /// sooner, but a later one may report ready before it has found the others. Default: 10 s.
+    /// sooner and implies [`start_alone`](crate::Instance::start_alone), so a later one may report ready before it has
+    /// found the others. Default: 10 s.
     pub join_timeout: Duration,
     /// Time within which some member asks the seeds again: each waits up to this times the number of members.
-    /// Lowering it costs handshakes. Default: 2 s.
+    /// A seed at which nothing runs is asked at each heartbeat. Lowering it costs handshakes. Default: 2 s.
     pub seed_interval: Duration,
     /// The settings of the shared state. Default: [`state::Config::default`].
     pub state: state::Config,

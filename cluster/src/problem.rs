@@ -4,7 +4,7 @@ use alloc::string::{String, ToString};
 
 use septa_core::{Multiaddr, PeerId, group::Refusal, node::DialFailure};
 
-use crate::{clock::ClockSkew, view::MAX_MEMBERS};
+use crate::{clock::ClockSkew, state, view::MAX_MEMBERS};
 
 /// A condition that an operator should know about. Its text has the cause and what to try.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -58,7 +58,10 @@ pub enum Problem {
     )]
     IdentityTaken,
     /// A member is alive, but this instance has no link to it.
-    #[error("the member {peer} is alive but cannot be reached from here; check firewalls, bans and its listen address")]
+    #[error(
+        "the member {peer} is alive but cannot be reached from here, nor can it reach this instance; \
+         on both, check firewalls, bans and the addresses that the node listens on and announces"
+    )]
     MemberUnreachable {
         /// The member.
         peer: PeerId,
@@ -69,6 +72,53 @@ pub enum Problem {
     /// The wall clock disagrees with the other members, so writes are refused.
     #[error(transparent)]
     Clock(ClockSkew),
+    /// A new instance is not among its seeds, and none of them answers. It does not become ready, because it cannot
+    /// tell a first start from a wrong seed.
+    #[error(
+        "no seed answers, so this instance cannot tell whether its cluster runs, and waits; check the seed {addr}: \
+         {cause}. To start a new cluster, make this instance one of its seeds, or use `start_alone`"
+    )]
+    NoSeedAnswers {
+        /// The first address that failed.
+        addr: Multiaddr,
+        /// Its failure.
+        cause: DialFailure,
+    },
+    /// At least half of the members are lost. It ends when enough have returned or were replaced.
+    #[error(
+        "the cluster is split, or the others have crashed: this instance sees {members} of {expected} members and \
+         goes on without the rest; check the network, or start the missing instances"
+    )]
+    Split {
+        /// The members in this instance's view, including itself.
+        members: usize,
+        /// The number of members without the losses.
+        expected: usize,
+    },
+    /// A member has tried the addresses of this instance in vain, and no member has ever dialed it.
+    #[error(
+        "other members cannot reach this instance: {peer} has tried its addresses; \
+         check firewalls and the addresses that the node listens on and announces"
+    )]
+    Undialable {
+        /// The member that has tried.
+        peer: PeerId,
+    },
+    /// The state has no room for a new key or for a large value.
+    #[error("the state is full, so writes can fail: {0}")]
+    StateFull(state::Error),
+    /// The instance has left with data, as the last member of its cluster.
+    #[error(
+        "this was the last member, so the state and the cache were not handed off and are lost; \
+         to keep them, stop a member only while another one is ready"
+    )]
+    LastMember,
+    /// The instance has left with data while it was cut off from the other members.
+    #[error(
+        "no other member could be reached, so this instance's state and cache were not handed off; \
+         check the network, and whether the others run"
+    )]
+    NotHandedOff,
 }
 
 impl Problem {

@@ -48,6 +48,9 @@ pub struct Instance {
     cache: Cache,
     is_leaving: bool,
     has_left: bool,
+    /// Why the data has found no successor.
+    loss: Option<Problem>,
+    was_state_full: bool,
     /// The problems that have been reported and not resolved.
     problems: Vec<Problem>,
     events: VecDeque<Event>,
@@ -78,12 +81,28 @@ impl Instance {
             members: Members::new(local, config, rng.next_u64(), now, unix_time),
             is_leaving: false,
             has_left: false,
+            loss: None,
+            was_state_full: false,
             problems: Vec::new(),
             events: VecDeque::new(),
         };
         instance.apply(now, Change::View);
         instance.settle(now);
         Ok(instance)
+    }
+
+    /// Lets the instance become ready after [`Config::join_timeout`] although none of its seeds answers.
+    ///
+    /// A rolling update with wrong seeds then loses the state and the cache.
+    pub fn start_alone(&mut self) {
+        self.members.start_alone();
+    }
+
+    /// Notes that the gate keeps a peer out. Repeat it while that peer is connected.
+    ///
+    /// The peer may be the cluster that this instance should join, so a new instance does not start one of its own.
+    pub fn handle_refusal(&mut self, now: Instant) {
+        self.members.handle_refusal(now);
     }
 
     /// Takes a new reading of the wall clock. Between readings, it advances with `now`.
@@ -134,6 +153,8 @@ impl Instance {
     /// Begins to hand the state and the cache to the others. [`Event::Left`] follows. It cannot be undone.
     ///
     /// If a member is [unreachable](Problem::MemberUnreachable), the hand-off ends after [`Config::loss_timeout`].
+    /// If no member takes the data, the instance asks its seeds once more, and then reports [`Problem::LastMember`] or
+    /// [`Problem::NotHandedOff`].
     pub fn leave(&mut self, now: Instant) {
         self.wake(now);
         if !mem::replace(&mut self.is_leaving, true) {
@@ -143,7 +164,7 @@ impl Instance {
         self.settle(now);
     }
 
-    /// Whether [`leave`](Self::leave) is complete, so that the node can shut down gracefully without a loss.
+    /// Whether [`leave`](Self::leave) is complete, so that the node can shut down gracefully.
     pub fn has_left(&self) -> bool {
         self.has_left
     }
@@ -169,7 +190,9 @@ impl Instance {
     /// See [`state::Error`]. Nothing has changed.
     pub fn set_state(&mut self, now: Instant, key: &str, value: &[u8]) -> Result<(), state::Error> {
         self.check_membership()?;
-        self.state.set(now, &mut self.clock, key, value)
+        self.state.set(now, &mut self.clock, key, value)?;
+        self.review_quota(now);
+        Ok(())
     }
 
     /// Deletes a key of the state here at once, and on the other members soon.
@@ -178,7 +201,9 @@ impl Instance {
     /// See [`state::Error`]. Nothing has changed.
     pub fn delete_state(&mut self, now: Instant, key: &str) -> Result<(), state::Error> {
         self.check_membership()?;
-        self.state.delete(now, &mut self.clock, key)
+        self.state.delete(now, &mut self.clock, key)?;
+        self.review_quota(now);
+        Ok(())
     }
 
     fn check_membership(&self) -> Result<(), state::Error> {
@@ -202,10 +227,7 @@ impl Instance {
                 self.apply_changes(now);
                 self.emit(Event::Ready);
             }
-            Status::Leaving if self.has_handed_off(now) => {
-                self.members.depart(now);
-                self.apply_changes(now);
-            }
+            Status::Leaving if self.has_handed_off(now) => self.depart(now),
             _ => {}
         }
         self.finish_leaving();
@@ -224,6 +246,18 @@ impl Instance {
         (self.cache.is_handed_off() || self.members.is_held_up(now))
             && self.members.responsive().all(|peer| self.state.is_confirmed_by(peer))
             && (self.members.is_alone() || self.members.responsive().next().is_some())
+    }
+
+    fn depart(&mut self, now: Instant) {
+        let has_data = self.state.stats().keys > 0 || self.cache.stats().entries > 0;
+        if has_data && !self.members.has_successor() {
+            let Some(loss) = self.members.search_successor(now) else { return };
+            self.problems.push(loss.clone());
+            self.emit(Event::Problem(loss.clone()));
+            self.loss = Some(loss);
+        }
+        self.members.depart(now);
+        self.apply_changes(now);
     }
 
     fn finish_leaving(&mut self) {
@@ -256,10 +290,20 @@ impl Instance {
         }
     }
 
+    /// Reports a full state before the next write fails. The writes of peers wait for the next heartbeat.
+    fn review_quota(&mut self, now: Instant) {
+        if self.state.exhausted_quota().is_some() != self.was_state_full {
+            self.review_problems(now);
+        }
+    }
+
     /// Reports each problem once when it begins, and once when it ends.
     fn review_problems(&mut self, now: Instant) {
         let mut current = self.members.problems(now);
         current.extend(self.clock.skew().map(Problem::Clock));
+        let quota = self.state.exhausted_quota();
+        self.was_state_full = quota.is_some();
+        current.extend(quota.map(Problem::StateFull).into_iter().chain(self.loss.clone()));
         let previous = mem::take(&mut self.problems);
         let lacks = |list: &[Problem], problem: &Problem| !list.iter().any(|other| other.is_same(problem));
         let ended = previous.iter().filter(|problem| lacks(&current, problem)).cloned().map(Event::Resolved);

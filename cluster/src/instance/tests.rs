@@ -45,7 +45,7 @@ impl World {
     fn of(size: usize) -> Self {
         let mut world = Self::new();
         (0..size).for_each(|id| world.start(id, &[0]));
-        world.run(2);
+        world.run(3);
         world.assert_cluster(0..size);
         world
     }
@@ -121,7 +121,7 @@ fn one_instance_is_a_cluster_without_seeds_or_with_its_own_address() {
     for seeds in [&[][..], &[0]] {
         let mut world = World::new();
         world.start(0, seeds);
-        world.run(1);
+        world.run(3);
         world.assert_cluster([0]);
         world.run(30);
         assert_eq!(world.words(0), [""; 0]);
@@ -255,6 +255,20 @@ fn a_member_that_only_others_hear_does_not_hold_up_a_join_or_a_leave_for_ever() 
     assert!(!world.at(2).has_left());
     world.run(8);
     world.assert_cluster([0, 1]);
+}
+
+#[test]
+fn a_member_learns_that_the_others_cannot_dial_it_and_when_they_can() {
+    let mut world = World::of(1);
+    world.start(1, &[0]);
+    let announce = |world: &mut World, host| {
+        world.net.hosts[1].announce(Info { listen_addrs: [addr(host)].into(), ..Info::default() }).unwrap();
+        world.run(12);
+        world.assert_cluster([0, 1]);
+        [0, 1].map(|host| world.at(host).problems())
+    };
+    assert_eq!(announce(&mut world, 7), [Vec::new(), [Problem::Undialable { peer: peer(0) }].into()]);
+    assert_eq!(announce(&mut world, 1), [[], []]);
 }
 
 #[test]

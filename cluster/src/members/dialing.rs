@@ -65,6 +65,7 @@ impl Members {
 
     pub(crate) fn handle_dialed(&mut self, outcome: &Dialed) {
         self.seeds.handle_dialed(outcome);
+        self.finish_dial_back(outcome);
     }
 
     pub(crate) fn handle_dial_failed(&mut self, now: Instant, id: &PeerId, attempts: &[FailedAttempt]) {

@@ -9,7 +9,7 @@ use septa_core::{
     machine::{Peer, Wish},
 };
 
-use super::{MemberEvent, Members, links::Phase, message::LastHeard};
+use super::{MemberEvent, Members, links::Phase, message::LastHeard, roster::Entry};
 use crate::{problem::Problem, view::MAX_MEMBERS};
 
 /// A peer that does not hear a member gets its addresses again once in this many heartbeats. They may have changed.
@@ -60,6 +60,7 @@ impl Members {
         }
         self.dial(now);
         self.ask_seeds(now);
+        self.request_dial_back(now);
         true
     }
 
@@ -98,6 +99,13 @@ impl Members {
         if self.is_loss_pending && !mutant!("lost-before-reading") {
             self.next_heartbeat = now.saturating_add(self.config.beat_interval.checked_div(20).unwrap_or_default());
             return;
+        }
+        if let Some(expired) = self.roster.members().map(|entry| entry.expires).filter(|at| *at <= now).max() {
+            // A member that has joined since the lost ones were last heard replaces one of them.
+            let loss_timeout = self.config.loss_timeout;
+            let was_there =
+                |entry: &&Entry| entry.expires <= now || entry.joined.saturating_add(loss_timeout) <= expired;
+            self.split.expect(self.roster.members().filter(was_there).count().saturating_add(1));
         }
         let mut lost = Vec::new();
         for entry in self.roster.iter_mut().filter(|entry| entry.is_member && entry.expires <= now) {

@@ -7,6 +7,12 @@ use septa_core::{Instant, machine::Wish};
 use super::{MemberEvent, Members};
 use crate::{problem::Problem, view::Status};
 
+/// Time for which a new instance waits to be dialed before it starts a cluster, in heartbeats. Members that have it
+/// as a seed dial it once in each.
+pub(super) const FIRST_START_HEARTBEATS: u32 = 2;
+/// Longest time for which the last member looks for a successor, in heartbeats.
+const LAST_SEARCH_HEARTBEATS: u32 = 5;
+
 impl Members {
     /// Whether a joiner has found the members that it can expect to find.
     pub(crate) fn has_found_cluster(&self, now: Instant) -> bool {
@@ -20,16 +26,58 @@ impl Members {
         } else if now < self.join_deadline {
             // Newcomers can find each other before any of them finds the cluster.
             let is_established = self.roster.members().any(|entry| entry.record.member.status != Status::Joining);
-            self.responsive().count() == self.roster.members().count()
-                && (is_established || self.seeds.are_exhausted(&self.roster))
+            let is_first = now >= self.first_start
+                && self.seeds.are_exhausted(&self.roster)
+                && !(self.is_alone() && self.knows_of_others(now));
+            self.responsive().count() == self.roster.members().count() && (is_established || is_first)
         } else if self.is_alone() {
-            // Otherwise a rolling update with a wrong key would replace the whole cluster with empty instances.
-            self.seeds.twin().is_none()
+            // Otherwise a rolling update with a wrong seed or key would replace the whole cluster with empty instances.
+            self.may_run_alone(now)
+                && self.seeds.twin().is_none()
                 && self.seeds.stranger(&self.roster).is_none()
                 && self.incidents.iter().all(|(problem, _)| *problem != Problem::Full)
         } else {
             self.responsive().next().is_some()
         }
+    }
+
+    /// Whether silent seeds are no sign of a cluster that this instance has failed to find.
+    pub(super) fn may_run_alone(&self, now: Instant) -> bool {
+        self.starts_alone
+            || (!self.knows_of_others(now) && (self.seeds.allow_first_start() || self.roster.has_farewell()))
+    }
+
+    fn knows_of_others(&self, now: Instant) -> bool {
+        now < self.refusing_until || self.split.is_split()
+    }
+
+    pub(crate) fn start_alone(&mut self) {
+        self.starts_alone = true;
+    }
+
+    pub(crate) fn handle_refusal(&mut self, now: Instant) {
+        self.refusing_until = now.saturating_add(self.config.loss_timeout);
+    }
+
+    /// Whether a member that stays hears this instance.
+    pub(crate) fn has_successor(&self) -> bool {
+        let is_responsive = |peer| self.links.get(&peer).is_some_and(|link| link.is_responsive());
+        let mut staying = self.roster.members().filter(|entry| entry.record.member.status != Status::Leaving);
+        staying.any(|entry| entry.link.is_some_and(is_responsive))
+    }
+
+    /// Asks all seeds once more. Once that has ended, returns why the data has no successor.
+    pub(crate) fn search_successor(&mut self, now: Instant) -> Option<Problem> {
+        if self.search_deadline.is_none() {
+            let time = self.config.beat_interval.saturating_mul(LAST_SEARCH_HEARTBEATS);
+            self.search_deadline = Some(now.saturating_add(time));
+            self.seeds.ask_again();
+            self.ask_seeds(now);
+        }
+        let has_ended = self.search_deadline <= Some(now) || self.seeds.have_answered(&self.roster);
+        let is_cut_off =
+            self.split.is_split() || self.roster.members().any(|it| it.record.member.status != Status::Leaving);
+        has_ended.then_some(if is_cut_off { Problem::NotHandedOff } else { Problem::LastMember })
     }
 
     /// Whether a hand-off has had its time, and could wait for ever for a member that only others hear.
@@ -40,6 +88,8 @@ impl Members {
     pub(crate) fn advance(&mut self, now: Instant, status: Status) {
         if status > self.local.member.status && !self.is_out() {
             self.local.member.status = status;
+            // It holds the data now, also if it has to rejoin after a pause.
+            self.starts_alone = true;
             self.status_since = now;
             self.publish_local();
         }

@@ -12,6 +12,7 @@ use septa_core::{
 use super::{
     Change, Members,
     message::{MAX_ADDRS, Message},
+    reachability::Reachability,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,7 +31,11 @@ pub(super) struct MemberLink {
     pub(super) phase: Phase,
     /// The address at which this end has reached the peer.
     dialed: Option<Multiaddr>,
-    addrs: Vec<Multiaddr>,
+    pub(super) addrs: Vec<Multiaddr>,
+    /// Whether the peer has announced its addresses.
+    pub(super) is_identified: bool,
+    /// The scope of the connection. The peer cannot have narrower addresses dialed.
+    pub(super) scope: Scope,
     /// The arrival, or the last sign of life while linked.
     pub(super) heard: Instant,
     /// Whether one end has not heard the other lately.
@@ -44,6 +49,11 @@ pub(super) struct MemberLink {
     pub(super) is_heartbeat_due: bool,
     /// The entries of the roster whose records the peer needs.
     pub(super) unsent: BTreeSet<PeerId>,
+    pub(super) is_dial_back_due: bool,
+    pub(super) asked_to_dial_back: Option<Instant>,
+    /// The running dials that the peer has asked for, and their result until it is sent.
+    pub(super) dialing_back: Vec<Multiaddr>,
+    pub(super) dialed_back: Option<bool>,
 }
 
 impl MemberLink {
@@ -69,6 +79,8 @@ impl Members {
             phase: Phase::Unlinked,
             dialed: (connection_info.role == Role::Dialer).then(|| connection_info.remote.clone()),
             addrs: Vec::new(),
+            is_identified: connection_info.info.is_some(),
+            scope: Scope::of(&connection_info.remote).unwrap_or(Scope::Global),
             heard: now,
             is_suspect: false,
             heartbeats: 0,
@@ -77,13 +89,23 @@ impl Members {
             is_update_due: false,
             is_heartbeat_due: false,
             unsent: BTreeSet::new(),
+            is_dial_back_due: false,
+            asked_to_dial_back: None,
+            dialing_back: Vec::new(),
+            dialed_back: None,
         };
+        if connection_info.role == Role::Listener {
+            self.reachability = Reachability::Confirmed;
+        }
         link.set_addrs(connection_info.addrs());
         self.links.insert(peer, link);
     }
 
     pub(crate) fn handle_identified(&mut self, id: &PeerId, addrs: &[Multiaddr]) {
-        self.links.values_mut().filter(|link| link.id == *id).for_each(|link| link.set_addrs(addrs));
+        for link in self.links.values_mut().filter(|link| link.id == *id) {
+            link.is_identified = true;
+            link.set_addrs(addrs);
+        }
     }
 
     pub(crate) fn handle_reopened(&mut self, now: Instant, peer: Peer) {
@@ -165,6 +187,10 @@ impl Members {
             let mut heard_list = Vec::with_capacity(self.view.members().len());
             heard_list.extend(self.roster.members().map(|entry| entry.last_heard(now)));
             Some(Message::Heartbeat(heard_list))
+        } else if mem::take(&mut link.is_dial_back_due) {
+            Some(Message::DialBack)
+        } else if let Some(is_reached) = link.dialed_back.take() {
+            Some(Message::DialedBack { is_reached })
         } else {
             let entry = core::iter::from_fn(|| link.unsent.pop_first()).find_map(|id| self.roster.get(&id))?;
             let addrs = entry.link.and_then(|peer| self.links.get(&peer)).map(|link| link.addrs.clone());

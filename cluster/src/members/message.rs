@@ -21,6 +21,8 @@ pub(super) const MAX_HEARTBEAT_ENTRIES: usize = 1024;
 const HELLO: u8 = 0;
 const UPDATE: u8 = 1;
 const HEARTBEAT: u8 = 2;
+const DIAL_BACK: u8 = 3;
+const DIALED_BACK: u8 = 4;
 
 /// A member's description of itself. Others pass it on unchanged.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -52,6 +54,10 @@ pub(super) enum Message {
     Update { record: Record, silence: Duration, addrs: Vec<Multiaddr> },
     /// All other members in the sender's view.
     Heartbeat(Vec<LastHeard>),
+    /// Asks the receiver to dial the addresses that the sender announces.
+    DialBack,
+    /// The response to `DialBack`.
+    DialedBack { is_reached: bool },
 }
 
 impl Message {
@@ -76,6 +82,8 @@ impl Message {
                 }
                 Self::Heartbeat(heard_list)
             }
+            DIAL_BACK => Self::DialBack,
+            DIALED_BACK => Self::DialedBack { is_reached: from.u8()? != 0 },
             _ => return Ok(None),
         }))
     }
@@ -96,6 +104,8 @@ impl Message {
                     to.u64(last_heard.run).u32(last_heard.revision).u32(millis(last_heard.silence));
                 }
             }
+            Self::DialBack => _ = to.begin(MEMBERS, DIAL_BACK),
+            Self::DialedBack { is_reached } => _ = to.begin(MEMBERS, DIALED_BACK).u8((*is_reached).into()),
         }
     }
 }

@@ -12,9 +12,11 @@ mod failure_detector;
 mod lifecycle;
 mod links;
 mod message;
+mod reachability;
 mod records;
 mod roster;
 mod seeds;
+mod split;
 #[cfg(test)]
 mod tests;
 
@@ -36,10 +38,13 @@ use crate::{
     view::{MAX_MEMBERS, Member, Status, View},
     wire::Writer,
 };
+use lifecycle::FIRST_START_HEARTBEATS;
 use links::MemberLink;
 use message::Record;
+use reachability::{DIAL_BACK_INTERVAL, Reachability};
 use roster::{Entry, Roster};
 use seeds::Seeds;
+use split::SplitDetector;
 
 /// Time after which a problem that shows only in single moments counts as resolved.
 const INCIDENT_LIFETIME: Duration = Duration::from_secs(60);
@@ -63,7 +68,18 @@ pub(crate) struct Members {
     /// One for each peer of the carrier.
     links: BTreeMap<Peer, MemberLink>,
     next_heartbeat: Instant,
+    /// The earliest time at which this instance starts a cluster.
+    first_start: Instant,
     join_deadline: Instant,
+    /// Whether it becomes ready at the join deadline even if it cannot tell that there are no others.
+    starts_alone: bool,
+    /// Until then, a peer with another name or key counts as present.
+    refusing_until: Instant,
+    /// The end of the last member's search for a successor.
+    search_deadline: Option<Instant>,
+    split: SplitDetector,
+    reachability: Reachability,
+    next_dial_back: Instant,
     status_since: Instant,
     /// The failure detector is off until then, since the silence of others can be due to a pause of this instance.
     detector_paused_until: Instant,
@@ -97,7 +113,14 @@ impl Members {
             seeds: Seeds::new(&config.seeds),
             links: BTreeMap::new(),
             next_heartbeat: now,
+            first_start: now.saturating_add(config.beat_interval.saturating_mul(FIRST_START_HEARTBEATS)),
             join_deadline: now.saturating_add(config.join_timeout),
+            starts_alone: config.join_timeout < Config::default().join_timeout,
+            refusing_until: now,
+            search_deadline: None,
+            split: SplitDetector::default(),
+            reachability: Reachability::Unknown,
+            next_dial_back: now.saturating_add(DIAL_BACK_INTERVAL),
             status_since: now,
             detector_paused_until: now,
             is_loss_pending: false,
@@ -145,10 +168,18 @@ impl Members {
         }
         let mut of_seeds = self.seeds.twin();
         if self.is_alone() && now >= self.join_deadline {
-            of_seeds = of_seeds.or_else(|| self.seeds.stranger(&self.roster)).or_else(|| self.seeds.failure());
+            of_seeds = of_seeds
+                .or_else(|| self.seeds.stranger(&self.roster))
+                .or_else(|| self.seeds.failure(self.may_run_alone(now)));
         }
+        let undialable = match self.reachability {
+            Reachability::Failed(peer) => Some(Problem::Undialable { peer }),
+            Reachability::Unknown | Reachability::Confirmed => None,
+        };
         self.unreachable(now)
             .map(|peer| Problem::MemberUnreachable { peer })
+            .chain(undialable)
+            .chain(self.split.problem(self.view.members().len()))
             .chain(of_seeds)
             .chain(self.incidents.iter().map(|(problem, _)| problem.clone()))
             .collect()
@@ -183,6 +214,7 @@ impl Members {
         self.changes.push_back(Change::View);
         for event in events {
             self.stats.count(&event);
+            self.split.handle_event(&event, self.view.members().len());
             self.changes.push_back(Change::Member(event));
         }
     }

@@ -36,6 +36,8 @@ impl Members {
                 }
             }
             Message::Heartbeat(heard_list) => self.handle_heartbeat(now, peer, heard_list),
+            Message::DialBack => self.handle_dial_back(peer),
+            Message::DialedBack { is_reached } => self.handle_dialed_back(sender, is_reached),
         }
         Ok(())
     }
@@ -86,7 +88,7 @@ impl Members {
         let (member, has_left) = (entry.record.member.clone(), entry.record.has_left);
         let is_arriving = !entry.is_member && !has_left && silence < self.config.suspect_timeout();
         let event = if is_arriving && !is_full {
-            entry.is_member = true;
+            (entry.is_member, entry.joined) = (true, now);
             entry.await_link(now, &self.local, &self.config);
             Some(MemberEvent::Joined(member))
         } else if entry.is_member && has_left {

@@ -17,6 +17,8 @@ pub(super) struct Entry {
     pub(super) record: Record,
     /// False once it has left or is lost. The record stays, so that an older one cannot bring it back.
     pub(super) is_member: bool,
+    /// When it last entered the view.
+    pub(super) joined: Instant,
     /// The link on which this incarnation has said hello.
     pub(super) link: Option<Peer>,
     /// When this instance itself last heard it.
@@ -74,6 +76,10 @@ impl Roster {
         self.0.iter().filter(|entry| entry.is_member)
     }
 
+    pub(super) fn has_farewell(&self) -> bool {
+        self.0.iter().any(|entry| entry.record.has_left)
+    }
+
     /// Whether there is no room for another member. This instance counts, too.
     pub(super) fn is_full(&self) -> bool {
         self.members().count() >= MAX_MEMBERS - 1
@@ -87,6 +93,7 @@ impl Roster {
             let entry = Entry {
                 record: record.clone(),
                 is_member: false,
+                joined: now,
                 link: None,
                 heard: None,
                 expires: now,

@@ -7,6 +7,7 @@ use septa_core::{
     Instant, Multiaddr,
     connection::DenyReason,
     machine::Wish,
+    multiaddr::Protocol,
     node::{DialFailure, Dialed, FailedAttempt, Scope},
 };
 
@@ -22,9 +23,26 @@ struct Seed {
     asked: Option<Instant>,
     /// The latest outcome, without this instance's own address.
     outcome: Option<Dialed>,
+    /// Whether it has ever led to this instance.
+    is_own: bool,
+    /// Whether the outcome is older than [`Seeds::ask_again`].
+    is_stale: bool,
 }
 
 impl Seed {
+    fn new(addr: &Multiaddr) -> Self {
+        // A member can restart with a new identity, and it proves the key anyway. Other addresses need their peer id.
+        let is_direct = addr.protocols().any(|part| matches!(part, Protocol::Tcp(_))) && !addr.is_circuit();
+        let addr = addr.without_peer().filter(|_| is_direct).unwrap_or_else(|| addr.clone());
+        Self { addr, asked: None, outcome: None, is_own: false, is_stale: false }
+    }
+
+    /// Whether nothing runs there, or only members without a link. An instance that starts there must be found soon.
+    fn is_vacant(&self, roster: &Roster) -> bool {
+        let is_gone = |id| roster.get(id).is_some_and(|entry| entry.link.is_none());
+        !self.is_own && self.outcome.as_ref().is_some_and(|outcome| outcome.reached.iter().all(is_gone))
+    }
+
     fn is_exhausted(&self, roster: &Roster) -> bool {
         let is_linked = |id| roster.get(id).is_some_and(|entry| entry.link.is_some());
         self.outcome.as_ref().is_some_and(|outcome| outcome.failed.is_empty() && outcome.reached.iter().all(is_linked))
@@ -36,25 +54,44 @@ pub(super) struct Seeds(Vec<Seed>);
 
 impl Seeds {
     pub(super) fn new(addrs: &[Multiaddr]) -> Self {
-        Self(addrs.iter().map(|addr| Seed { addr: addr.clone(), asked: None, outcome: None }).collect())
+        Self(addrs.iter().map(Seed::new).collect())
     }
 
-    /// Dials the seeds that were last asked `interval` ago.
+    /// Dials the vacant seeds, and those that were last asked `interval` ago.
     pub(super) fn ask(&mut self, now: Instant, interval: Duration, roster: &Roster, commands: &mut impl Extend<Wish>) {
         for seed in &mut self.0 {
             let is_known = seed.addr.socket_addr().is_some() && seed.is_exhausted(roster);
             let interval = interval.saturating_mul(if is_known { KNOWN_IP_SLOWDOWN } else { 1 });
-            if seed.asked.is_none_or(|asked| asked.saturating_add(interval) <= now && !mutant!("seeds-asked-once")) {
+            let is_due = |asked: Instant| asked.saturating_add(interval) <= now || seed.is_vacant(roster);
+            if seed.asked.is_none_or(|asked| is_due(asked) && !mutant!("seeds-asked-once")) {
                 seed.asked = Some(now);
                 commands.extend([Wish::Dial { addr: seed.addr.clone(), scope: Scope::Machine }]);
             }
         }
     }
 
+    /// Makes all seeds due.
+    pub(super) fn ask_again(&mut self) {
+        self.0.iter_mut().for_each(|seed| (seed.asked, seed.is_stale) = (None, true));
+    }
+
+    /// Whether every seed has an outcome since [`ask_again`](Self::ask_again), and all that it reached have greeted.
+    pub(super) fn have_answered(&self, roster: &Roster) -> bool {
+        let has_greeted = |id| roster.get(id).is_some_and(|entry| entry.link.is_some() || entry.record.has_left);
+        self.0.iter().all(|seed| !seed.is_stale) && self.outcomes().flat_map(|it| &it.reached).all(has_greeted)
+    }
+
+    /// Whether this instance can be the first of its cluster: it has no seeds, or is one of them.
+    pub(super) fn allow_first_start(&self) -> bool {
+        self.0.is_empty() || self.0.iter().any(|seed| seed.is_own)
+    }
+
     pub(super) fn handle_dialed(&mut self, outcome: &Dialed) {
         for seed in self.0.iter_mut().filter(|seed| seed.addr == outcome.addr) {
             let failed = &mut seed.outcome.insert(outcome.clone()).failed;
             failed.retain(|attempt| attempt.why != DialFailure::Denied(DenyReason::SelfDial));
+            seed.is_own |= failed.len() < outcome.failed.len();
+            seed.is_stale = false;
         }
     }
 
@@ -73,9 +110,13 @@ impl Seeds {
         Some(Problem::NotAdmitted { addr: outcome.addr.clone() })
     }
 
-    pub(super) fn failure(&self) -> Option<Problem> {
-        let FailedAttempt { addr, why } = self.failures().next()?.clone();
-        Some(Problem::SeedsUnreachable { addr, cause: why })
+    pub(super) fn failure(&self, runs_alone: bool) -> Option<Problem> {
+        let FailedAttempt { addr, why: cause } = self.failures().next()?.clone();
+        Some(if runs_alone {
+            Problem::SeedsUnreachable { addr, cause }
+        } else {
+            Problem::NoSeedAnswers { addr, cause }
+        })
     }
 
     fn outcomes(&self) -> impl Iterator<Item = &Dialed> {

@@ -266,6 +266,30 @@ fn seeds_are_asked_less_often_in_a_larger_cluster_and_at_a_known_ip() {
 }
 
 #[test]
+fn a_seed_is_dialed_without_its_peer_id_unless_only_that_leads_to_the_peer() {
+    let id = peer_id(1);
+    for (seed, keeps_id) in [
+        ("/ip4/10.0.0.1/tcp/1".into(), false),
+        ("/dns/shop/tcp/1".into(), false),
+        (format!("/ip4/10.0.0.1/tcp/1/p2p/{}/p2p-circuit", peer_id(2)), true),
+    ] {
+        let [plain, full] = [seed.clone(), format!("{seed}/p2p/{id}")].map(|text| text.parse::<Multiaddr>().unwrap());
+        let addr = if keeps_id { full.clone() } else { plain };
+        assert_eq!(Script::new(&[full], 0).count(&Wish::Dial { addr, scope: Scope::Machine }), 1);
+    }
+}
+
+#[test]
+fn a_peer_has_one_dial_back_at_a_time() {
+    let mut script = Script::new(&[], 1);
+    (0..3).for_each(|_| script.receive(1, &Message::DialBack));
+    let addr = arrival(1, Role::Dialer, 0).remote.with_peer(peer_id(1)).unwrap();
+    assert_eq!(script.count(&Wish::Dial { addr: addr.clone(), scope: Scope::of(&addr).unwrap() }), 1);
+    script.members.handle_dialed(&Dialed::failure(addr, DialFailure::Refused));
+    assert_eq!(script.sent(1).pop(), Some(Message::DialedBack { is_reached: false }));
+}
+
+#[test]
 fn members_and_departed_ones_are_bounded() {
     let mut script = Script::new(&[], MAX_MEMBERS - 1);
     assert_eq!(script.members.problems(script.now), []);

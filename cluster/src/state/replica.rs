@@ -68,6 +68,18 @@ impl State {
         self.map.stats()
     }
 
+    /// Returns the quota that a write of a new key, or of the largest size, would exceed.
+    pub(crate) fn exhausted_quota(&self) -> Option<Error> {
+        let (stats, Config { max_keys, max_bytes, .. }) = (self.stats(), &self.config);
+        // A small quota is not exhausted just because the largest value would not fit.
+        let reserve = (MAX_KEY_LEN + MAX_VALUE_LEN).min(max_bytes / 8);
+        if stats.keys.saturating_add(stats.tombstones) >= *max_keys {
+            Some(Error::TooManyKeys(*max_keys))
+        } else {
+            (stats.bytes.saturating_add(reserve) > *max_bytes).then_some(Error::TooManyBytes(*max_bytes))
+        }
+    }
+
     pub(crate) fn set(&mut self, now: Instant, clock: &mut Clock, key: &str, value: &[u8]) -> Result<(), Error> {
         if value.len() > MAX_VALUE_LEN {
             return Err(Error::ValueTooLong(value.len()));

@@ -77,6 +77,9 @@ impl Dispatcher {
 impl Observer<Gate<Instance>> for Dispatcher {
     fn before_turn(&mut self, gate: &mut Gate<Instance>, now: Instant) {
         if self.next_review <= now {
+            if gate.refused().next().is_some() {
+                gate.inner_mut().handle_refusal(now);
+            }
             gate.inner_mut().set_wall_clock(now, self.runtime.unix_time());
         }
     }
@@ -101,6 +104,7 @@ impl Observer<Gate<Instance>> for Dispatcher {
                     publish(event);
                 }
                 group::Event::Refused { peer, reason } => {
+                    carrier.machine_mut().inner_mut().handle_refusal(now);
                     refusals.note(now, peer, reason).into_iter().for_each(&mut publish)
                 }
                 group::Event::Admitted { .. } => {}

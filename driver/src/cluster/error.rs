@@ -19,7 +19,7 @@ pub enum JoinError {
     /// The node is already in a cluster, or was shut down.
     #[error(transparent)]
     Node(#[from] AcceptError),
-    /// The seeds have another key or cluster name, this identity is in use, or the cluster is full.
+    /// No seed answers, the others have another key or cluster name, this identity is in use, or the cluster is full.
     #[error("cannot join the cluster: {}", .0.iter().map(Problem::to_string).collect::<Vec<_>>().join(". Also, "))]
     NotAdmitted(Vec<Problem>),
 }
@@ -34,6 +34,9 @@ pub enum LeaveError {
     /// The node was shut down, or an earlier call has timed out.
     #[error("the instance stopped before its hand-off was complete; leave before shutting the node down")]
     Closed,
+    /// The instance held data, and was cut off from all other members.
+    #[error("{}", Problem::NotHandedOff)]
+    CutOff,
 }
 
 /// Why an operation on a cache, the state or the metadata has failed.

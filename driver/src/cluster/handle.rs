@@ -1,6 +1,6 @@
 //! The application's handle to a cluster.
 
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use septa_cluster::{Instance, Member, Problem, Stats};
 
@@ -17,6 +17,9 @@ use crate::{
     time::{after, within},
 };
 
+/// Time for which [`Cluster::join`] waits for a problem to pass. Seeds can start later, and resolvers cache a miss.
+const JOIN_WAIT: Duration = Duration::from_secs(60);
+
 /// This process's membership in a cluster. Cheap to clone.
 ///
 /// End it with [`leave`](Self::leave). It also stops when its node is shut down, or when all its clones, [`Cache`]s and
@@ -29,20 +32,25 @@ pub struct Cluster(Arc<Shared>);
 impl Cluster {
     /// Joins a cluster, and waits until this instance [is ready](Self::is_ready). Call [`Node::listen`] first.
     ///
-    /// If no seed answers within the [join timeout](super::Config::join_timeout), the instance goes on alone and keeps
-    /// asking. Dropping the future stops the instance.
+    /// An instance starts a new cluster only if it has no seeds, is one of them, or may
+    /// [start alone](ClusterOptions::start_alone). Any other fails if no seed has answered within a minute. Dropping
+    /// the future stops the instance.
     ///
     /// # Errors
     /// See [`JoinError`].
     pub async fn join(node: &Node, options: ClusterOptions) -> Result<Self, JoinError> {
         let cluster = Self::start(node, options)?;
-        let (machine, mut is_ready) = (&cluster.0.machine, false);
-        let decided = machine.until(|gate| {
-            is_ready = gate.inner().is_ready();
-            is_ready || gate.inner().problems().iter().any(prevents_joining)
-        });
-        if !decided.await {
-            return Err(AcceptError::ShutDown.into());
+        let (runtime, machine, mut is_ready) = (&**node.runtime(), &cluster.0.machine, false);
+        loop {
+            let decided = machine.until(|gate| {
+                is_ready = gate.inner().is_ready();
+                is_ready || gate.inner().problems().iter().any(prevents_joining)
+            });
+            match within(runtime, after(runtime, JOIN_WAIT), decided).await {
+                Some(false) => return Err(AcceptError::ShutDown.into()),
+                None if cluster.members().len() > 1 || cluster.problems().is_empty() => {}
+                Some(true) | None => break,
+            }
         }
         if !is_ready {
             let problems = cluster.problems();
@@ -145,6 +153,9 @@ impl Cluster {
     /// Call this before [`Node::shutdown`]. When it returns, the node can join again. If the future is dropped, the
     /// hand-off goes on without a timeout.
     ///
+    /// The last member of a cluster can leave too, and the data ends with it. [`problems`](Self::problems) then has
+    /// [`Problem::LastMember`].
+    ///
     /// # Errors
     /// See [`LeaveError`].
     pub async fn leave(&self) -> Result<(), LeaveError> {
@@ -155,6 +166,7 @@ impl Cluster {
         let has_left = self.0.read(Instance::has_left);
         machine.stop().await;
         match stopped {
+            _ if self.problems().contains(&Problem::NotHandedOff) => Err(LeaveError::CutOff),
             _ if has_left => Ok(()),
             Some(_) => Err(LeaveError::Closed),
             None => Err(LeaveError::TimedOut),

@@ -21,14 +21,15 @@ pub struct ClusterOptions {
     key: Key,
     second_key: Option<Key>,
     pub(super) leave_timeout: Duration,
+    pub(super) start_alone: bool,
     pub(super) config: Config,
 }
 
 impl ClusterOptions {
     /// Describes the cluster of all instances that have this name and key.
     pub fn new(name: &str, key: Key) -> Self {
-        let leave_timeout = Duration::from_secs(25);
-        Self { name: name.to_owned(), key, second_key: None, leave_timeout, config: Config::default() }
+        let (leave_timeout, config) = (Duration::from_secs(25), Config::default());
+        Self { name: name.to_owned(), key, second_key: None, leave_timeout, start_alone: false, config }
     }
 
     /// Sets a key that is as valid as the first, for the time in which the key is changed. Default: none.
@@ -40,6 +41,13 @@ impl ClusterOptions {
     /// Adds addresses at which other members may be; see [`Config::seeds`]. Default: none.
     pub fn seeds(mut self, addrs: impl IntoIterator<Item = Multiaddr>) -> Self {
         self.config.seeds.extend(addrs);
+        self
+    }
+
+    /// Sets whether the instance starts a cluster of its own if no seed answers within [`Config::join_timeout`], even
+    /// though it is not one of its seeds. A rolling update with wrong seeds then loses all data. Default: false.
+    pub fn start_alone(mut self, is_allowed: bool) -> Self {
+        self.start_alone = is_allowed;
         self
     }
 

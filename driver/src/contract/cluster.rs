@@ -49,7 +49,8 @@ async fn service(runtime: &Arc<dyn Runtime>, number: u8, seed: Option<&Service>)
     let node = Node::builder(identity(number)).build(runtime.clone()).unwrap();
     node.listen(&any_addr()).await.unwrap();
     // A busy machine must not look like a failure.
-    let mut config = Config { loss_timeout: LONG, join_timeout: LONG, ..Config::default() };
+    let join_timeout = if seed.is_some() { LONG } else { Duration::ZERO };
+    let mut config = Config { loss_timeout: LONG, join_timeout, ..Config::default() };
     (config.cache.request_timeout, config.cache.failover_timeout) = (2 * LONG, LONG);
     let options = ClusterOptions::new("shop", Key::from_bytes([7; 32])).config(config).leave_timeout(LONG);
     let seeds = seed.into_iter().flat_map(|seed| seed.node.listen_addrs());

@@ -24,6 +24,8 @@ pub(super) const NODES: usize = 5;
 /// Creates an instance with the smallest cache. Wall clocks differ by a second from node to node.
 pub(super) fn instance(node: usize, has_seed: bool, now: Instant) -> Instance {
     let mut config = Config { seeds: Vec::from_iter(has_seed.then(|| addr(0))), ..Config::default() };
+    // No dial is ever answered here. The first instance is ready at once, and one with a seed does not wait for ever.
+    config.join_timeout = Duration::from_secs(if has_seed { 9 } else { 0 });
     config.cache.max_bytes = MIN_BYTES;
     config.meta.insert("role".into(), "test".into());
     let wall = DATE + Duration::from_secs(node as u64) + Duration::from_nanos(now.as_nanos());

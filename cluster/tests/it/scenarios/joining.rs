@@ -17,7 +17,7 @@ fn one_instance_alone_is_a_cluster() {
         client.run(net, SECOND);
         client.assert_flawless(net);
         net.leave(0);
-        assert!(net[0].has_left());
+        net.wait("it has left", SECOND, |net| net[0].has_left());
     });
 }
 
@@ -39,6 +39,7 @@ fn all_see_the_same_members_soon() {
 fn a_seed_that_starts_late_is_found() {
     scenario(|net| {
         net.start_with(|spec| spec.config.seeds = vec![addr_of(1)]);
+        net.call(0, |instance, _| instance.start_alone());
         net.run(9 * SECOND);
         assert!(!net[0].is_ready(), "ready before the seed has had its time");
         net.run(600 * SECOND);

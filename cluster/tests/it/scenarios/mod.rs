@@ -8,4 +8,6 @@ mod hand_off;
 mod joining;
 mod loads;
 mod mixes;
+mod problems;
+mod rollouts;
 mod state;

@@ -56,6 +56,33 @@ fn a_wrong_key_fails_the_join_and_is_reported_once() {
 }
 
 #[test]
+fn a_silent_seed_fails_the_join_unless_the_instance_may_start_alone() {
+    let site = Site::new(1..=2);
+    site.run(site.nodes[0].shutdown(SECOND));
+    let error = site.join(1, options(1)).unwrap_err().to_string();
+    assert!(error.contains("no seed answers"), "{error}");
+    assert_eq!(site.join(1, options(1).start_alone(true)).unwrap().members().len(), 1);
+}
+
+#[test]
+fn a_seed_that_restarts_with_another_key_starts_no_cluster_beside_the_old_one() {
+    let site = Site::new(1..=2);
+    let [first, _second] = [0, 1].map(|node| site.join(node, options(1)).unwrap());
+    site.run(first.leave()).unwrap();
+    let error = site.join(0, options(2)).unwrap_err().to_string();
+    assert!(error.contains("another key"), "{error}");
+}
+
+#[test]
+fn leave_fails_if_the_others_are_cut_off() {
+    let site = Site::new(1..=2);
+    let [first, _second] = [0, 1].map(|node| site.join(node, options(1)).unwrap());
+    site.simulation.cut_network();
+    first.state().set("key", "only here").unwrap();
+    assert_eq!(site.run(first.leave()), Err(LeaveError::CutOff));
+}
+
+#[test]
 fn a_shared_identity_fails_the_join() {
     let site = Site::new([1, 1]);
     let _first = site.join(0, options(1)).unwrap();

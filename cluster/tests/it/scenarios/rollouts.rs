@@ -1,0 +1,104 @@
+//! Rolling updates with few or wrong seeds keep the data, or stall and say why.
+
+use std::time::Duration;
+
+use septa_cluster::Problem;
+
+use crate::network::{Network, SECOND, addr_of, scenario};
+
+/// Starts node 0 without seeds, and the others with its address and peer id. Writes to state and cache.
+fn form_around_one_seed(net: &mut Network, others: u32) {
+    net.start_with(|spec| spec.config.seeds.clear());
+    net.spec.config.seeds = vec![addr_of(0).with_peer(net.processes[0].id).unwrap()];
+    net.form(others);
+    net.set_state(0, "flag", "on");
+    net.put(0, "sku", "9.99");
+    net.run(30 * SECOND);
+}
+
+fn assert_kept(net: &mut Network) {
+    net.settle();
+    net.assert_state("flag", Some("on"));
+    net.assert_cached("sku", Some("9.99"));
+}
+
+fn stop(net: &mut Network, node: usize) {
+    net.leave(node);
+    net.wait("it has left", 20 * SECOND, |net| net[node].has_left());
+}
+
+#[test]
+fn the_only_seed_is_not_ready_after_a_restart_until_the_others_have_found_it() {
+    for (others, seeds, downtime) in [(1, vec![], 0), (5, vec![], 60), (2, vec![addr_of(0)], 3)] {
+        scenario(|net| {
+            form_around_one_seed(net, others);
+            stop(net, 0);
+            net.run(downtime * SECOND);
+            net.run_up_to(SECOND);
+            let new = net.start_with(|spec| (spec.host_of, spec.config.seeds) = (Some(0), seeds.clone()));
+            net.wait("it is ready", 5 * SECOND, |net| net[new].is_ready());
+            assert_eq!(net[new].members().len(), net.running().len());
+            (1..new).for_each(|old| stop(net, old));
+            assert_kept(net);
+        });
+    }
+}
+
+#[test]
+fn a_newcomer_whose_seeds_do_not_answer_is_never_ready() {
+    scenario(|net| {
+        form_around_one_seed(net, 1);
+        net.kill(0);
+        let new = net.start();
+        net.run(600 * SECOND);
+        assert!(!net[new].is_ready() && matches!(net[new].problems()[..], [Problem::NoSeedAnswers { .. }]), "{net}");
+        net.start_with(|spec| (spec.host_of, spec.config.seeds) = (Some(0), Vec::new()));
+        assert_kept(net);
+        net.wait("the problem ends", 2 * SECOND, |net| net[new].problems().is_empty());
+    });
+}
+
+#[test]
+fn a_newcomer_that_is_cut_off_while_it_joins_is_not_ready() {
+    scenario(|net| {
+        net.form(2);
+        let new = net.start();
+        net.wait("it has met a member", SECOND, |net| net[new].members().len() > 1);
+        net.partition(&[0, 1], &[new]);
+        net.run(60 * SECOND);
+        assert!(!net[new].is_ready() && matches!(net[new].problems()[..], [Problem::Split { .. }, ..]), "{net}");
+        net.heal();
+        net.settle();
+    });
+}
+
+#[test]
+fn the_last_member_asks_its_seeds_for_a_successor() {
+    scenario(|net| {
+        form_around_one_seed(net, 1);
+        stop(net, 0);
+        net.spec.config.join_timeout = Duration::ZERO;
+        net.start_with(|spec| (spec.host_of, spec.config.seeds) = (Some(0), Vec::new()));
+        stop(net, 1);
+        assert_eq!(net[1].problems(), []);
+        assert_kept(net);
+    });
+}
+
+#[test]
+fn a_member_whose_data_finds_no_successor_says_so() {
+    for is_cut_off in [false, true] {
+        scenario(|net| {
+            form_around_one_seed(net, 1);
+            if is_cut_off {
+                net.partition(&[0], &[1])
+            } else {
+                stop(net, 0)
+            }
+            stop(net, 1);
+            let loss = if is_cut_off { Problem::NotHandedOff } else { Problem::LastMember };
+            assert!(net[1].problems().contains(&loss), "{:?}", net[1].problems());
+            assert!(!net[0].problems().contains(&Problem::LastMember));
+        });
+    }
+}
