@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, fmt, path::Path};
 
-use crate::{escape, signals::Stop};
+use crate::{escape, settings::advice, signals::Stop};
 
 /// Maximum number of mistakes in the settings that are listed. A wrong file has one in each line.
 const MAX_MISTAKES: usize = 100;
@@ -29,7 +29,7 @@ enum Kind {
 impl Failure {
     /// Something failed while running: exit code 1.
     pub(crate) fn new(what: impl fmt::Display, hint: impl Into<Cow<'static, str>>) -> Self {
-        Self { what: what.to_string(), hint: hint.into(), kind: Kind::Failed, mistakes: Vec::new() }
+        Self { what: advice(what), hint: advice(hint.into()).into(), kind: Kind::Failed, mistakes: Vec::new() }
     }
 
     /// Converts an error of a library. Most have their own hint, after a semicolon.

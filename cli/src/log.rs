@@ -11,6 +11,7 @@ use tracing_subscriber::{Layer, filter::Targets, fmt};
 use crate::{
     console::{STDERR, WhenFull},
     escape, output,
+    settings::advice,
 };
 
 /// The events to log, such as `debug` or `warn,septa_cluster=debug`. The level is `info` unless it is given.
@@ -65,7 +66,7 @@ struct Lines(fn(String));
 impl io::Write for Lines {
     fn write(&mut self, event: &[u8]) -> io::Result<usize> {
         // Other crates, such as the resolver, do not escape what they log.
-        self.0(escape::line(String::from_utf8_lossy(event).trim_end()));
+        self.0(escape::line(&advice(String::from_utf8_lossy(event).trim_end())));
         Ok(event.len())
     }
 

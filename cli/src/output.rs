@@ -101,7 +101,7 @@ impl Output {
 
 /// Prints a warning on standard error. Never waits for a reader.
 pub(crate) fn warn(what: impl Display) {
-    STDERR.print(escape::line(&format!("septa: warning: {what}")), WhenFull::Drop(dropped));
+    STDERR.print(escape::line(&format!("septa: warning: {}", crate::settings::advice(what))), WhenFull::Drop(dropped));
 }
 
 /// Formats the notice that takes the place of dropped lines.

@@ -37,6 +37,8 @@ pub(crate) enum ControlCommand {
         wait: bool,
     },
     /// Make a running node hand its data to the others and leave its cluster. Its process runs on until SIGTERM.
+    ///
+    /// Fails if it is the last member and holds data, which it then keeps.
     Leave(ControlArgs),
 }
 

@@ -38,6 +38,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     one("second-key-file", "FILE", "Another valid key, while the key is being changed"),
     list("seed", "ADDRESS", "Where to find other nodes, as a multiaddr or HOST:PORT; can be repeated"),
     list("listen", "ADDRESS", "Address to listen on; can be repeated. Default: 127.0.0.1:0; for packages 0.0.0.0:0"),
+    list("announce", "ADDRESS", "Where others reach this node, if that is a forwarded HOST:PORT; can be repeated"),
     one("identity", "FILE", "The identity file. Default: the home folder's, or a new one for this run"),
     one("socket", "PATH", "Answer septa members, state, cache, ready and leave on this Unix socket"),
     one("http", "PORT", "Serve /metrics, /health and /ready on this loopback port"),
@@ -50,7 +51,9 @@ pub(crate) const SETTINGS: &[Setting] = &[
     one("zone", "NAME", "The failure domain. The two copies of a cache entry go to different zones"),
     list("meta", "KEY=VALUE", "A label for the other members to read; can be repeated"),
     one("cache-memory", "BYTES", "Memory for this node's share of the cache. Default: 64M"),
-    one("join-timeout", "TIME", "Run alone if no seed answers within this time. Default: 10 s"),
+    one("state-memory", "BYTES", "Maximum size of the state's keys and values. Default: 16M"),
+    one("state-keys", "COUNT", "Maximum number of the state's keys, including deleted ones. Default: 100000"),
+    one("join-timeout", "TIME", "Run alone if no seed answers within this time. Default: 10 s for a seed, else never"),
     one("leave-timeout", "TIME", "Time for handing the cache to the others when leaving. Default: 25 s"),
     one("log", "FILTER", "What to log on standard error, such as warn or info,septa_cluster=debug. Default: info"),
 ];

@@ -3,13 +3,14 @@
 use std::{convert::Infallible, future::pending, io, net::SocketAddr, sync::Arc};
 
 use futures_util::future::{OptionFuture, join_all};
-use septa_core::{Identity, Multiaddr};
+use septa_core::{Identity, Multiaddr, multiaddr::Protocol};
 use septa_driver::{
     Node,
     cluster::{Cluster, ClusterOptions},
     dht::Dht,
 };
 use serde_json::json;
+use tokio::net::lookup_host;
 
 use super::{
     kept_peers::KeptPeers,
@@ -23,7 +24,7 @@ use crate::{
     control::{Server, Socket, Target},
     failure::Failure,
     http, log, monitor,
-    output::Output,
+    output::{Output, warn},
     packages::{Service, cargo_index},
     settings::{self, ClusterSettings, Role, Stateless},
     signals,
@@ -37,8 +38,9 @@ pub(crate) async fn run(context: &Context, flags: NodeFlags) -> Result<(), Failu
     // First, so that a node that was started twice ends before it meets the cluster.
     let socket = settings.socket.filter(is_further);
     let mut sockets = Vec::from_iter(OptionFuture::from(socket.as_deref().map(Socket::bind)).await.transpose()?);
+    let announced = unless_stopped(resolve(settings.announce)).await?;
     let (target, _dht) = match settings.role {
-        Role::Stateless(settings) => start(context, *settings).await?,
+        Role::Stateless(settings) => start(context, *settings, &announced, sockets.first()).await?,
         Role::Packages(options) => {
             sockets.push(unless_stopped(take_over(&options.home)).await?);
             let service = Service::start(context, *options).await?;
@@ -58,19 +60,55 @@ pub(crate) async fn run(context: &Context, flags: NodeFlags) -> Result<(), Failu
 }
 
 /// Starts a member of a cluster or a plain node. Its DHT runs until it is dropped.
-async fn start(context: &Context, settings: Stateless) -> Result<(Target, Option<Dht>), Failure> {
+async fn start(
+    context: &Context,
+    settings: Stateless,
+    announced: &[Multiaddr],
+    socket: Option<&Socket>,
+) -> Result<(Target, Option<Dht>), Failure> {
     let output = context.output;
     let identity = settings.identity.unwrap_or_else(|| Identity::generate(context.seed()));
-    let node = context.build_node(context.node(identity, None)?)?;
+    let node = context.build_node(context.node(identity, None)?.announce(announced.to_vec()))?;
     let dht = settings.dht.map(|config| Dht::with_config(&node, config)).transpose().map_err(Failure::bug)?;
     for address in listen_addresses(settings.listen, true)? {
-        let address =
-            node.listen(&address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
-        print_listening(&address, output);
+        print_listening(&listen(&node, &address, socket.filter(|_| settings.cluster.is_some())).await?, output);
     }
     keep(&node, &settings.peers, output)?;
-    let cluster = settings.cluster.map(|settings| join(&node, settings)).transpose()?;
+    let cluster = settings.cluster.map(|settings| join(&node, settings, announced)).transpose()?;
     Ok((Target { node, cluster, packages: None }, dht))
+}
+
+/// Adds the IPs of the names among the addresses, because peers do not pass names on.
+async fn resolve(mut addresses: Vec<Multiaddr>) -> Result<Vec<Multiaddr>, Failure> {
+    for address in addresses.clone() {
+        let parts: Vec<_> = address.protocols().collect();
+        let [Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name), Protocol::Tcp(port)] = parts[..] else {
+            continue;
+        };
+        let found = lookup_host((name, port)).await.map_err(|error| {
+            Failure::new(format_args!("cannot resolve {name}: {error}"), "check --announce, or give an IP address")
+        })?;
+        addresses.extend(found.map(Multiaddr::from_socket_addr));
+    }
+    Ok(addresses)
+}
+
+/// Listens. Port 0 stands for the last port of the node with this socket, which other members may have as a seed.
+async fn listen(node: &Node, address: &Multiaddr, socket: Option<&Socket>) -> Result<Multiaddr, Failure> {
+    let free = address.socket_addr().filter(|at| at.port() == 0).zip(socket);
+    if let Some((at, socket)) = free
+        && let Some(port) = socket.last_port()
+        && let Ok(bound) = node.listen(&Multiaddr::from_socket_addr(SocketAddr::new(at.ip(), port))).await
+    {
+        return Ok(bound);
+    }
+    let bound = node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
+    if let Some(((_, socket), at)) = free.zip(bound.socket_addr())
+        && let Err(error) = socket.note_port(at.port())
+    {
+        warn(format_args!("cannot note the port for the next start: {error}; pass a fixed port to --listen"));
+    }
+    Ok(bound)
 }
 
 /// Stays connected to the seeds of a plain node.
@@ -89,10 +127,18 @@ fn keep(node: &Node, peers: &[Multiaddr], output: Output) -> Result<(), Failure>
     Ok(())
 }
 
-fn join(node: &Node, settings: ClusterSettings) -> Result<Cluster, Failure> {
-    let ClusterSettings { name, key, second_key, leave_timeout, config } = settings;
+fn join(node: &Node, settings: ClusterSettings, announced: &[Multiaddr]) -> Result<Cluster, Failure> {
+    let ClusterSettings { name, key, second_key, leave_timeout, start_alone, mut config } = settings;
+    // Behind a port mapping, a node often cannot dial its own address to find that it is a seed.
+    let seeds = config.seeds.len();
+    config.seeds.retain(|seed| seed.without_peer().is_none_or(|seed| !announced.contains(&seed)));
+    let start_alone = start_alone || (1..seeds).contains(&config.seeds.len());
     signals::extend_grace(leave_timeout);
-    let mut options = ClusterOptions::new(&name, key).config(config).version(AGENT).leave_timeout(leave_timeout);
+    let mut options = ClusterOptions::new(&name, key)
+        .config(config)
+        .version(AGENT)
+        .leave_timeout(leave_timeout)
+        .start_alone(start_alone);
     if let Some(key) = second_key {
         options = options.second_key(key);
     }
@@ -131,7 +177,8 @@ async fn announce_ready(target: &Target, output: Output) -> Infallible {
 
 async fn leave_when_stopped(target: &Target, mut servers: Vec<Server>) -> Result<(), Failure> {
     signals::stop_requested().await;
-    let left = target.leave().await;
+    // Stopping a whole cluster is no failure.
+    let left = target.leave().await.map(|loss| loss.into_iter().for_each(warn));
     if let Some(service) = &target.packages {
         // The clients go first, so that they repeat their calls instead of seeing them fail.
         join_all(servers.iter_mut().map(Server::stop)).await;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use base64ct::{Base64, Encoding};
 use septa_driver::{
     Node,
-    cluster::{self, CacheOptions, CacheStats, Cluster, Member, Status},
+    cluster::{self, CacheOptions, CacheStats, Cluster, LeaveError, Member, Problem, Status},
 };
 use serde_json::{Value, json};
 
@@ -13,6 +13,7 @@ use super::Request;
 use crate::{
     failure::Failure,
     packages::{Events, Service},
+    settings::advice,
 };
 
 /// A running node, and its cluster or its packages.
@@ -29,14 +30,33 @@ impl Target {
     }
 
     /// Hands off the node's data and leaves its cluster. Can be repeated.
-    pub(crate) async fn leave(&self) -> Result<(), Failure> {
-        let Some(cluster) = &self.cluster else { return Ok(()) };
-        cluster.leave().await.map_err(|_| {
-            Failure::new(
+    ///
+    /// Returns [`Problem::LastMember`] if the data has ended with the cluster.
+    pub(crate) async fn leave(&self) -> Result<Option<Problem>, Failure> {
+        let Some(cluster) = &self.cluster else { return Ok(None) };
+        match cluster.leave().await {
+            Ok(()) => Ok(cluster.problems().into_iter().find(|problem| *problem == Problem::LastMember)),
+            Err(error @ LeaveError::CutOff) => Err(Failure::explain(error, "see the node's log")),
+            Err(_) => Err(Failure::new(
                 "the other members did not confirm the hand-off in time, so they treat this node as crashed",
                 "check the network, or pass a longer --leave-timeout to septa node",
-            )
-        })
+            )),
+        }
+    }
+
+    /// Works like [`leave`](Self::leave), but a loss is a failure, and the last member keeps its data.
+    async fn hand_off(&self) -> Result<(), Failure> {
+        if let Some(cluster) = self.cluster.as_ref().filter(|cluster| cluster.is_ready()) {
+            let stats = cluster.stats();
+            let staying = cluster.members().iter().filter(|member| member.status != Status::Leaving).count();
+            if staying == 1 && (stats.state.keys > 0 || stats.cache.entries > 0) {
+                return Err(Failure::new(
+                    "this is the last member, so it keeps the state and the cache and has not left",
+                    "start another member and check its seeds, or stop the process to discard the data",
+                ));
+            }
+        }
+        self.leave().await?.map_or(Ok(()), |loss| Err(Failure::explain(loss, "see the node's log")))
     }
 
     #[cfg_attr(not(unix), expect(dead_code, reason = "only Unix has the control socket"))]
@@ -47,7 +67,7 @@ impl Target {
         match request {
             Request::Ready if self.cluster.is_none() => {}
             Request::Ready => _ = self.ready_cluster()?,
-            Request::Leave => self.leave().await?,
+            Request::Leave => self.hand_off().await?,
             Request::Members => response = self.members()?,
             Request::StateGet { key } => response = entry(&key, state()?.get(&key)),
             Request::StateSet { key, value } => state()?.set(&key, &value)?,
@@ -109,7 +129,7 @@ impl Target {
                 "meta": member.meta,
             })
         };
-        let problems: Value = cluster.problems().iter().map(ToString::to_string).collect();
+        let problems: Value = cluster.problems().iter().map(advice).collect();
         Ok(json!({ "members": cluster.members().iter().map(describe).collect::<Value>(), "problems": problems }))
     }
 }

@@ -2,9 +2,9 @@
 
 use std::{
     fs::{self, File, Permissions},
-    io::{self, ErrorKind},
+    io::{self, ErrorKind, Write},
     os::unix::{
-        fs::{FileTypeExt, OpenOptionsExt, PermissionsExt},
+        fs::{FileExt, FileTypeExt, OpenOptionsExt, PermissionsExt},
         net::SocketAddr,
     },
     path::{Path, PathBuf},
@@ -22,7 +22,7 @@ pub(crate) struct Socket {
     pub(super) listener: UnixListener,
     path: PathBuf,
     /// Without the lock, two nodes that start together could each remove the other's socket as stale.
-    _lock: File,
+    lock: File,
 }
 
 impl Socket {
@@ -62,6 +62,22 @@ impl Socket {
         }
     }
 
+    /// Returns the port that the last node with this socket has [noted](Self::note_port) in the lock file.
+    pub(crate) fn last_port(&self) -> Option<u16> {
+        let mut line = [0; "port 65535\n".len() + 1];
+        let len = self.lock.read_at(&mut line, 0).ok()?;
+        str::from_utf8(&line[..len]).ok()?.strip_prefix("port ")?.strip_suffix('\n')?.parse().ok()
+    }
+
+    /// Notes a port for the next node. A file with other content stays as it is.
+    pub(crate) fn note_port(&self, port: u16) -> io::Result<()> {
+        if self.last_port().is_some() || self.lock.metadata()?.len() == 0 {
+            self.lock.set_len(0)?;
+            (&self.lock).write_all(format!("port {port}\n").as_bytes())?;
+        }
+        Ok(())
+    }
+
     async fn try_bind(path: &Path) -> io::Result<Self> {
         let lock = lock(path)?;
         if fs::symlink_metadata(path).is_ok_and(|found| found.file_type().is_socket())
@@ -73,7 +89,7 @@ impl Socket {
         socket.bind(path)?;
         // No client can connect before `listen`, so the umask never matters.
         fs::set_permissions(path, Permissions::from_mode(0o600))?;
-        Ok(Self { listener: socket.listen(BACKLOG)?, path: path.to_owned(), _lock: lock })
+        Ok(Self { listener: socket.listen(BACKLOG)?, path: path.to_owned(), lock })
     }
 }
 

@@ -25,6 +25,14 @@ impl Socket {
     pub(crate) async fn bind(_: &Path) -> Result<Self, Failure> {
         Err(unsupported())
     }
+
+    pub(crate) fn last_port(&self) -> Option<u16> {
+        None
+    }
+
+    pub(crate) fn note_port(&self, _: u16) -> std::io::Result<()> {
+        Ok(())
+    }
 }
 
 pub(crate) struct Server;

@@ -1,5 +1,6 @@
 //! The settings of `septa node`, from a file, the environment and flags.
 
+mod advice;
 mod file;
 mod layers;
 mod names;
@@ -23,18 +24,29 @@ use crate::{
     output::warn,
     packages::Options,
 };
+pub(crate) use advice::advice;
 use layers::Layers;
 
 /// The default of `leave-timeout`. With the time to close connections, it fits the 30 s that Kubernetes allows.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// The settings that mean nothing to a plain node.
-const OF_CLUSTER: [&str; 7] =
-    ["key-file", "second-key-file", "zone", "meta", "cache-memory", "join-timeout", "leave-timeout"];
+const OF_CLUSTER: [&str; 9] = [
+    "key-file",
+    "second-key-file",
+    "zone",
+    "meta",
+    "cache-memory",
+    "state-memory",
+    "state-keys",
+    "join-timeout",
+    "leave-timeout",
+];
 
 /// The checked settings of a node.
 pub(crate) struct Settings {
     pub(crate) role: Role,
+    pub(crate) announce: Vec<Multiaddr>,
     pub(crate) socket: Option<PathBuf>,
     pub(crate) http: Option<SocketAddr>,
     pub(crate) cargo: Option<SocketAddr>,
@@ -63,6 +75,7 @@ pub(crate) struct ClusterSettings {
     pub(crate) key: Key,
     pub(crate) second_key: Option<Key>,
     pub(crate) leave_timeout: Duration,
+    pub(crate) start_alone: bool,
     pub(crate) config: Config,
 }
 
@@ -99,6 +112,7 @@ pub(crate) fn socket(flags: NodeFlags, needs_cluster: bool) -> Result<PathBuf, F
 fn check(mut layers: Layers) -> Result<Settings, Failure> {
     let settings = Settings {
         role: role(&mut layers),
+        announce: layers.list("announce", announced),
         socket: layers.path("socket", Socket::check),
         http: layers.one("http", http),
         cargo: layers.one("cargo", http),
@@ -118,6 +132,7 @@ fn role(layers: &mut Layers) -> Role {
         layers.reject(name, "this setting needs a cluster; add --cluster NAME");
     }
     if serves_packages {
+        layers.reject("announce", "this setting needs --cluster NAME, or --socket PATH for a plain node");
         return Role::Packages(Box::new(packages::options(layers, false)));
     }
     Role::Stateless(Box::new(Stateless {
@@ -142,12 +157,21 @@ fn cluster(layers: &mut Layers) -> Option<ClusterSettings> {
     config.zone = layers.one("zone", self::name).unwrap_or_default();
     config.meta = layers.list("meta", label).into_iter().collect();
     config.cache.max_bytes = layers.one("cache-memory", memory).unwrap_or(config.cache.max_bytes);
+    config.state.max_bytes = layers.one("state-memory", memory).unwrap_or(config.state.max_bytes);
+    config.state.max_keys = layers.one("state-keys", count).unwrap_or(config.state.max_keys);
     config.join_timeout = layers.one("join-timeout", quantity::seconds).unwrap_or(config.join_timeout);
     let leave_timeout = layers.one("leave-timeout", quantity::seconds).unwrap_or(LEAVE_TIMEOUT);
     if let Err(invalid) = config.validate() {
         layers.mistakes.extend(invalid.iter().map(str::to_owned));
     }
-    Some(ClusterSettings { name: name?, key: key?, second_key, leave_timeout, config })
+    Some(ClusterSettings {
+        name: name?,
+        key: key?,
+        second_key,
+        leave_timeout,
+        start_alone: layers.has("join-timeout"),
+        config,
+    })
 }
 
 /// Parses a name that members compare byte by byte. Docker's `--env-file` keeps the quotes around a value.
@@ -165,6 +189,14 @@ fn listen(text: &str) -> Result<Multiaddr, String> {
     let address = address::to_listen(text).or_else(|error| address::meant(text).ok_or(error))?;
     let address = Some(address).filter(|address| address.socket_addr().is_some());
     address.ok_or_else(|| "write an IP address and a TCP port, such as /ip4/0.0.0.0/tcp/4001".to_owned())
+}
+
+fn announced(text: &str) -> Result<Multiaddr, String> {
+    let address = address::of_seed(text)?.without_peer();
+    let is_wildcard =
+        |address: &Multiaddr| address.socket_addr().is_some_and(|at| at.ip().is_unspecified() || at.port() == 0);
+    let address = address.filter(|address| !is_wildcard(address));
+    address.ok_or_else(|| "write the host and the port that other nodes dial, such as 10.0.0.1:4001".to_owned())
 }
 
 fn http(text: &str) -> Result<SocketAddr, String> {
@@ -186,7 +218,11 @@ fn size(text: &str) -> Result<u64, String> {
     quantity::bytes(text.strip_suffix('i').unwrap_or(text).replacen(' ', "", 1).as_str())
 }
 
+fn count(text: &str) -> Result<usize, String> {
+    text.parse().ok().filter(|count| *count > 0).ok_or_else(|| "write a whole number above 0".to_owned())
+}
+
 fn memory(text: &str) -> Result<usize, String> {
     let bytes = usize::try_from(size(text)?).ok().filter(|bytes| *bytes >= 64 << 10);
-    bytes.ok_or_else(|| "the cache needs at least 64k; write a size with its unit, such as 256M".to_owned())
+    bytes.ok_or_else(|| "write at least 64k, with its unit, such as 256M".to_owned())
 }

@@ -15,6 +15,7 @@ use septa_core::node::{Counters, NodeStats};
 use septa_tokio::{Cluster, Node, cluster, node::Health};
 
 use self::encoder::Encoder;
+use crate::settings::advice;
 
 pub(super) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -35,7 +36,7 @@ impl Snapshot {
             node: node.stats(),
             cluster: cluster.map(Cluster::stats),
             is_ready: health.is_running && cluster.is_none_or(Cluster::is_ready),
-            problems: cluster.into_iter().flat_map(Cluster::problems).map(|problem| problem.to_string()).collect(),
+            problems: cluster.into_iter().flat_map(Cluster::problems).map(advice).collect(),
             health,
         }
     }

@@ -13,7 +13,8 @@ use crate::support::{Folder, node::Node, stderr, stdout};
 
 /// Starts a cluster of one, and waits until it is ready.
 pub(super) fn lone_node(folder: &Folder, args: &[&str]) -> Node {
-    let node = Node::start(folder, "a", &[&["--cluster", "shop", "--key-file", &folder.key("key")], args].concat());
+    let own = ["--cluster", "shop", "--key-file", &folder.key("key"), "--join-timeout", "1ms"];
+    let node = Node::start(folder, "a", &[&own, args].concat());
     node.after("READY");
     node
 }

@@ -110,6 +110,42 @@ fn a_node_that_has_left_is_not_ready_and_runs_until_sigterm() {
 }
 
 #[test]
+fn the_last_member_keeps_its_data_on_leave_and_warns_of_the_loss_on_sigterm() {
+    let folder = Folder::for_sockets("last");
+    let mut node = lone_node(&folder, &["--log", "off"]);
+    node.ask(&["state", "set", "k", "v"]);
+    assert_fails(node.run(&["leave"]), 1, "the last member");
+    assert_eq!(printed(node.run(&["state", "get", "k"])), "v\n");
+    node.stop();
+    node.after("were not handed off");
+}
+
+#[test]
+fn a_full_state_is_reported_with_the_setting_that_raises_its_limit() {
+    let folder = Folder::for_sockets("full");
+    let node = lone_node(&folder, &["--state-memory", "64k", "--state-keys", "2"]);
+    let set = |key, len| node.run(&["state", "set", key, &"x".repeat(len)]);
+    printed(set("a", 60_000));
+    assert_fails(set("b", 10_000), 1, "raise --state-memory");
+    assert!(node.after("the state is full").contains("raise --state-memory"));
+    node.ask(&["state", "del", "a"]);
+    node.after("resolved");
+    printed(set("b", 1));
+    assert_fails(set("c", 1), 1, "raise --state-keys");
+}
+
+#[test]
+fn a_node_announces_what_it_is_told() {
+    let folder = Folder::for_sockets("announce");
+    let node = lone_node(&folder, &["--announce", "127.0.0.9:4001", "--announce", "/dns4/localhost/tcp/4002"]);
+    let identified = printed(septa(&["identify", &node.address]));
+    assert!(
+        ["/ip4/127.0.0.9/tcp/4001", "/ip4/127.0.0.1/tcp/4002"].iter().all(|it| identified.contains(it)),
+        "{identified}"
+    );
+}
+
+#[test]
 fn a_plain_node_answers_pings_and_keeps_its_seeds() {
     let (folder, seed) = (Folder::for_sockets("plain"), Listen::start(&[]));
     let mut node = Node::start(&folder, "a", &["--seed", &seed.address]);

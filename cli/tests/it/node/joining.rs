@@ -78,6 +78,23 @@ fn assert_written(node: &Node) {
 }
 
 #[test]
+fn the_printed_address_stays_a_seed_when_its_node_restarts() {
+    let fleet = Fleet::new("printed", 0);
+    let start = |name, args: &[&str]| {
+        let node = Node::start(&fleet.folder, name, &[&["--cluster", "shop", "--key-file", &fleet.key], args].concat());
+        node.after("READY");
+        node
+    };
+    let mut seed = start("a", &["--join-timeout", "1ms"]);
+    let mut other = start("b", &["--seed", &seed.address]);
+    write(&other);
+    seed.stop();
+    let seed = start("a", &[]);
+    other.stop();
+    assert_written(&seed);
+}
+
+#[test]
 fn the_key_is_changed_in_two_rounds_without_a_loss() {
     let fleet = Fleet::new("rotation", 4);
     let new = fleet.folder.key("new");
