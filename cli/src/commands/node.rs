@@ -41,7 +41,8 @@ pub(crate) async fn run(context: &Context, flags: NodeFlags) -> Result<(), Failu
     let announced = unless_stopped(resolve(settings.announce)).await?;
     let (target, _dht) = match settings.role {
         Role::Stateless(settings) => start(context, *settings, &announced, sockets.first()).await?,
-        Role::Packages(options) => {
+        Role::Packages(mut options) => {
+            options.announce = announced;
             sockets.push(unless_stopped(take_over(&options.home)).await?);
             let service = Service::start(context, *options).await?;
             service.node.listen_addrs().iter().for_each(|address| print_listening(address, output));

@@ -132,7 +132,6 @@ fn role(layers: &mut Layers) -> Role {
         layers.reject(name, "this setting needs a cluster; add --cluster NAME");
     }
     if serves_packages {
-        layers.reject("announce", "this setting needs --cluster NAME, or --socket PATH for a plain node");
         return Role::Packages(Box::new(packages::options(layers, false)));
     }
     Role::Stateless(Box::new(Stateless {

@@ -45,6 +45,7 @@ pub(crate) struct Options {
     pub(crate) identity: Option<PathBuf>,
     pub(crate) key: Option<Key>,
     pub(crate) listen: Vec<Multiaddr>,
+    pub(crate) announce: Vec<Multiaddr>,
     pub(crate) seeds: Vec<Multiaddr>,
     pub(crate) dht: Option<dht::Config>,
     pub(crate) mdns: bool,
@@ -69,7 +70,8 @@ impl Service {
         let mut state = State::read(home)?;
         options.key = home.group_key(options.key.as_ref())?;
         let identity = options.identity.as_deref().map_or_else(|| home.identity(), identity_file::load)?;
-        let node = context.start_node(context.node(identity, None)?.storage(book.clone())).await?;
+        let builder = context.node(identity, None)?.announce(options.announce.clone());
+        let node = context.start_node(builder.storage(book.clone())).await?;
         let port = listen(&node, &options.listen, state.port).await?;
         state.change(home, |state| (state.port, state.keep) = (port, options.keep.or(state.keep)))?;
 
