@@ -52,7 +52,8 @@ pub(super) fn agrees(stated: &str, actual: &str, values: &[Value]) -> bool {
             || values.iter().any(|value| value.is_named(link) && value.debug == actual);
     }
     let expected = quantity(stated).unwrap_or_else(|| stated.replace("VERSION", env!("CARGO_PKG_VERSION")));
-    expected == actual.trim_matches('"')
+    // A text can have a type of its own.
+    expected == actual.trim_matches('"') || actual.ends_with(&format!("({expected:?})"))
 }
 
 /// Formats a number with an optional unit as `Debug` would.
