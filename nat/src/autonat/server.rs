@@ -103,7 +103,7 @@ impl Server {
         message: &[u8],
     ) -> Result<(), Violation> {
         let observed = cx.direct(&peer).and_then(|link| link.remote);
-        let addr = observed.map_or(Ok(None), |observed| v1::choose(message, observed))?;
+        let addr = observed.map(|observed| v1::choose(message, observed)).transpose()?;
         if self.take(cx, own, (key, peer), &[addr], None).is_err() {
             cx.streams.answer(key, v1::response(v1::DIAL_REFUSED, None));
         }

@@ -17,11 +17,11 @@ pub(super) const DIAL_ERROR: u64 = 100;
 /// Clients conclude nothing, and ask another server.
 pub(super) const DIAL_REFUSED: u64 = 101;
 
-/// Returns the address to dial for a request of the client at `observed`. `None` if it lists no TCP address.
+/// Returns the address to dial for a request of the client at `observed`.
 ///
-/// This version has no payment, so only the observed IP is dialed. A client behind a NAT may know just its private
-/// addresses, and needs the failed dial of their port.
-pub(super) fn choose(request: &[u8], observed: SocketAddr) -> Result<Option<SocketAddr>, Violation> {
+/// This version has no payment, so only the observed IP is dialed. A client behind a NAT needs a failed dial, although
+/// it lists only private addresses or, like go-libp2p, none.
+pub(super) fn choose(request: &[u8], observed: SocketAddr) -> Result<SocketAddr, Violation> {
     let mut addrs = Vec::new();
     read(field(field(request, 2)?, 1)?, MAX_LEN, |number, value| {
         if number == 2 && addrs.len() < MAX_ADDRS {
@@ -31,7 +31,7 @@ pub(super) fn choose(request: &[u8], observed: SocketAddr) -> Result<Option<Sock
     })?;
     addrs.retain(|addr| addr.port() != 0);
     let likeliest = |addr: &&SocketAddr| (addr.ip() != observed.ip(), addr.is_ipv4() != observed.is_ipv4());
-    Ok(addrs.iter().min_by_key(likeliest).map(|addr| SocketAddr::new(observed.ip(), addr.port())))
+    Ok(addrs.iter().min_by_key(likeliest).map_or(observed, |addr| SocketAddr::new(observed.ip(), addr.port())))
 }
 
 /// Returns a nested message, which is empty if it is absent.

@@ -217,11 +217,17 @@ fn version_1_dials_only_the_observed_ip_and_reports_the_outcome() {
 }
 
 #[test]
-fn version_1_is_refused_without_tcp_and_beyond_the_rate_of_both_versions() {
+fn version_1_without_an_address_dials_the_observed_one() {
     let mut server = server(RelayConfig::default());
-    let quic = ask_v1(&mut server, 1, &["/ip4/10.0.0.1/udp/1/quic-v1"]);
+    ask_v1(&mut server, 1, &[]);
+    assert_eq!(dial(&mut server).addr.ip(), public_addr(1).ip());
+}
+
+#[test]
+fn version_1_is_refused_beyond_the_rate_of_both_versions() {
+    let mut server = server(RelayConfig::default());
     while is_served(&mut server, 1) {}
     let late = ask_v1(&mut server, 1, &["/ip4/10.0.0.1/tcp/1"]);
-    assert_eq!([quic, late].map(|stream| sent_v1(&server, stream)), [V1_REFUSED; 2]);
+    assert_eq!(sent_v1(&server, late), V1_REFUSED);
     assert!(server.take_events().is_empty());
 }
