@@ -75,7 +75,7 @@ async fn exchanges_ask_and_answer() {
     let (peer, response) = rust_peer(&node).await;
     let request = timeout(ANSWER, requests.next()).await.unwrap().unwrap();
     assert_eq!(&request.body()[..], b"9");
-    request.respond(&text(MAX_LEN)).unwrap();
+    request.respond(text(MAX_LEN)).unwrap();
     assert_eq!(response.await, Ok(MAX_LEN));
 
     let ask = async |len: usize| requests.request(peer, len.to_string().as_bytes(), ANSWER).await;
