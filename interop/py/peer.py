@@ -123,9 +123,13 @@ async def identified(host: IHost, peer: ID) -> str:
     with trio.fail_after(10):
         while True:
             try:
-                return " ".join(host.get_peerstore().get_protocols(peer))
+                protocols = host.get_peerstore().get_protocols(peer)
             except PeerStoreError:
-                await trio.sleep(0.1)
+                protocols = []
+            # A dialed peer is in the store before it has answered.
+            if protocols:
+                return " ".join(protocols)
+            await trio.sleep(0.1)
 
 
 async def command(host: IHost, ping: PingService, gossip: Gossip | None, words: list[str]) -> str:
