@@ -55,6 +55,11 @@ impl Host {
         self.slots.get(id)?.services.as_ref()?.remote()
     }
 
+    /// Whether [`Event::IdentifyFailed`] has happened on a connection.
+    pub(crate) fn identify_has_failed(&self, id: ConnectionId) -> bool {
+        self.slots.get(id).and_then(|entry| entry.services.as_ref()).is_some_and(|it| it.has_identify_failed)
+    }
+
     /// The information that identify sends on a connection.
     fn info_for(&mut self, index: u32) -> Option<Info> {
         let observed_addr = self.node.endpoints(self.slots.at(index)?.id).map(|endpoints| endpoints.remote.clone());
@@ -124,6 +129,7 @@ impl Host {
                 self.node_mut().identified(now, connection, &received);
                 Event::Identified { peer, connection }
             }
+            ServiceEvent::IdentifyFailed => Event::IdentifyFailed { peer, connection },
             ServiceEvent::Pinged(outcome) => Event::Pinged { peer, connection, outcome },
         };
         self.push(Output::Event(event));

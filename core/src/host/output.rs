@@ -162,6 +162,13 @@ pub enum Event {
     },
     /// The [shutdown](super::Host::shutdown) is complete: no socket is left. The last event.
     ShutDown,
+    /// A peer has refused identify, or has not answered it. The connection stays open.
+    IdentifyFailed {
+        /// The peer.
+        peer: PeerId,
+        /// The connection on which it was asked.
+        connection: ConnectionId,
+    },
 }
 
 /// Why a ping has failed.

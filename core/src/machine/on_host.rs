@@ -18,7 +18,7 @@ impl<M: Protocol> Carrier<M> {
     pub fn handle(&mut self, event: Event) -> Option<Event> {
         match &event {
             Event::Node(event) => self.handle_node_event(event),
-            Event::Identified { peer, .. } => self.handle_identified(*peer),
+            Event::Identified { peer, .. } | Event::IdentifyFailed { peer, .. } => self.handle_identified(*peer),
             Event::Accepted { peer, stream, protocol, .. } if self.machine().served().contains(protocol) => {
                 self.handle_accepted(*peer, *stream);
                 return None;
@@ -53,6 +53,10 @@ impl Transport for Host {
         let connection_info =
             Arrival::new(connection.peer()?, connection.role(), remote, connection.channel_binding()?, info);
         Some(connection_info.with_path(local, path))
+    }
+
+    fn has_identify_failed(&mut self, connection: ConnectionId) -> bool {
+        self.identify_has_failed(connection)
     }
 
     fn last_received(&mut self, connection: ConnectionId) -> Option<Instant> {

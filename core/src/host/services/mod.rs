@@ -33,6 +33,7 @@ pub(super) struct Services {
     inbound: usize,
     remote: Option<Box<RemoteInfo>>,
     push: PushSchedule,
+    pub(super) has_identify_failed: bool,
 }
 
 /// A result that a service reports to the host.
@@ -40,6 +41,7 @@ pub(super) struct Services {
 pub(super) enum ServiceEvent {
     /// The peer has sent new identify information.
     Identified(Box<Received>),
+    IdentifyFailed,
     Pinged(Result<Duration, PingError>),
 }
 
@@ -134,21 +136,14 @@ impl Services {
         reason: RefuseReason,
     ) -> Option<ServiceEvent> {
         connection.stream(id).release();
-        let is_unsupported = reason == RefuseReason::Unsupported;
         let done = self.tasks.get(&id)?.refused(reason);
-        match self.end(id, done) {
-            None if is_unsupported => {
-                self.push.finished(PushOutcome::Unsupported);
-                None
-            }
-            event => event,
-        }
+        self.end(connection, id, done)
     }
 
     /// Continues a stream that became ready, or whose deadline has passed.
     pub(super) fn advance(&mut self, connection: &mut Connection, now: Instant, id: StreamId) -> Option<ServiceEvent> {
         let done = self.tasks.get_mut(&id)?.advance(connection, now, id)?;
-        self.end(id, done)
+        self.end(connection, id, done)
     }
 
     /// The stream whose deadline has passed first.
@@ -165,13 +160,18 @@ impl Services {
         was_pinging.then_some(ServiceEvent::Pinged(Err(PingError::Closed)))
     }
 
-    fn end(&mut self, id: StreamId, done: Done) -> Option<ServiceEvent> {
+    fn end(&mut self, connection: &Connection, id: StreamId, done: Done) -> Option<ServiceEvent> {
         let task = self.tasks.remove(&id)?;
         self.tasks.give_back_if_empty();
         if task.is_inbound() {
             self.inbound = self.inbound.saturating_sub(1);
         }
         match done {
+            // The query also fails when the connection ends, and then the peer must not arrive.
+            Done::Nothing if matches!(task, Task::Hear { is_push: false, .. }) && connection.is_open() => {
+                self.has_identify_failed = true;
+                Some(ServiceEvent::IdentifyFailed)
+            }
             Done::Nothing => None,
             Done::Pushed(outcome) => {
                 self.push.finished(outcome);

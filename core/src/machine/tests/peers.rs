@@ -5,13 +5,14 @@ use core::time::Duration;
 
 use super::world::{SECOND, World, message, probes};
 use crate::{
-    Role, SignedPeerRecord,
-    connection::DenyReason,
+    Host, Instant, Role, Seed, SignedPeerRecord,
+    connection::{self, DenyReason},
     crypto::RustCrypto,
     machine::{Limits, Wish},
-    node::{DialFailure, Dialed, Intent, PeerState, Scope},
+    node::{self, DialFailure, Dialed, Intent, Node, PeerState, Scope},
     protocol::identify::Info,
     testing::{
+        credentials,
         hosts::{LATENCY, addr, peer},
         identity,
         machines::{Messages, PROBE, Probe, Seen},
@@ -51,6 +52,16 @@ fn a_peer_that_is_slow_to_identify_itself_arrives_first() {
     let limits = Limits { identify_timeout: Duration::from_millis(1), ..Limits::default() };
     let mut world = World::new(2, probes::<Messages>(2, limits)).star();
     assert_eq!(world.machine(1).updates, 1);
+}
+
+#[test]
+fn a_peer_that_refuses_identify_arrives_at_once() {
+    let mut world = World::new(2, probes::<Messages>(1, Limits::default()));
+    let node = Node::new(node::Config::default(), peer(1), Instant::EPOCH, Seed::from_bytes([9; 32])).unwrap();
+    world.net.hosts[1] = Host::bare(node, connection::Config::default(), credentials(2), Instant::EPOCH);
+    world.net.keep(1, 0);
+    world.run(10 * LATENCY);
+    assert!(world.machine(0).connected.contains_key(&peer(1)));
 }
 
 #[test]
