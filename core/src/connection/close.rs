@@ -139,6 +139,7 @@ impl Connection {
     pub fn handle_transmit_blocked(&mut self, now: Instant) {
         self.advance(now);
         if self.timers.get(Timer::WriteStall).is_none() && !self.is_closed() {
+            self.blocked_at = Some(self.now);
             self.timers.set(Timer::WriteStall, self.now.saturating_add(self.config.write_stall_timeout));
         }
     }

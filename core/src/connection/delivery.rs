@@ -1,12 +1,15 @@
-//! Deadlines for responses to requests that the transport delays.
+//! Deadlines that a slow line extends.
 
 use core::time::Duration;
 
-use super::{Connection, Phase};
+use super::{CloseReason, Connection, Phase, Timer};
 use crate::{
     Instant,
     yamux::{self, DeliveryStatus},
 };
+
+/// For how long after a write has stalled the peer's credit counts as progress. Stops a peer that grants without reading.
+const MAX_STALL: Duration = Duration::from_secs(30 * 60);
 
 /// Tracks a request in flight, so that its timeout counts from when the peer has received it.
 #[derive(Clone, Debug)]
@@ -23,19 +26,36 @@ impl Delivery {
 }
 
 impl Connection {
+    /// Ends a connection whose transport has taken no bytes for the write-stall timeout, unless the peer has granted
+    /// credit in that time. The buffers of a slow line can take longer than that to make room.
+    pub(super) fn write_stall_timed_out(&mut self) {
+        let deadline = match (&self.phase, self.blocked_at) {
+            (Phase::Open(streams), Some(since)) if streams.session.may_have_backlog() => {
+                let granted = streams.session.last_granted.min(since.saturating_add(MAX_STALL));
+                granted.saturating_add(self.config.write_stall_timeout)
+            }
+            _ => self.now,
+        };
+        if deadline > self.now {
+            self.timers.set(Timer::WriteStall, deadline)
+        } else {
+            self.closed(CloseReason::WriteStall)
+        }
+    }
+
     /// Extends the expired deadline of a request, or returns `None` if the request has timed out.
     ///
-    /// The deadline is extended if the transport has refused bytes since the request was written. A ping then detects
-    /// when the request has arrived, and the peer has `timeout` from that moment. A request can stay in flight for at
-    /// most 60 s.
+    /// The deadline is extended if the request or its response may be queued behind other data: the transport has
+    /// refused bytes, or the connection has been busy. A ping then detects when the request has arrived, and the peer
+    /// has `timeout` from that moment. The wait for that ends after 60 s without progress, and after 30 minutes.
     pub fn later_deadline(&mut self, now: Instant, request: &mut Delivery, timeout: Duration) -> Option<Instant> {
         self.advance(now);
         let was_blocked = self.last_blocked().is_some_and(|at| at >= request.sent_at);
-        if matches!(request.state, yamux::Delivery::Sent) && !was_blocked {
-            return None;
-        }
         let now = self.now;
         let Phase::Open(streams) = &mut self.phase else { return None };
+        if matches!(request.state, yamux::Delivery::Sent) && !was_blocked && !streams.session.may_have_backlog() {
+            return None;
+        }
         match streams.session.check_delivery(&mut request.state, now) {
             DeliveryStatus::Again(at) => Some(at),
             DeliveryStatus::Arrived => Some(now.saturating_add(timeout)),

@@ -123,7 +123,7 @@ pub struct Connection {
     events: Events,
     /// Boxed because it is large and usually absent.
     reason: Option<Box<CloseReason>>,
-    /// When the transport last refused bytes.
+    /// When the transport last refused bytes. While it does, when that began.
     blocked_at: Option<Instant>,
     /// Bytes received since the connection started to linger.
     discarded: usize,
@@ -211,7 +211,7 @@ impl Connection {
             return self.closed(CloseReason::UpgradeTimeout);
         }
         if self.timers.expire(Timer::WriteStall, now) {
-            return self.closed(CloseReason::WriteStall);
+            self.write_stall_timed_out();
         }
         if self.timers.expire(Timer::Handshake, now) {
             self.fail_handshake(CloseReason::HandshakeTimeout);

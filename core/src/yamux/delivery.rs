@@ -1,17 +1,71 @@
 //! Tracks whether the remote has received the data that was sent to it.
 //!
-//! A transport can hold data back for minutes. The time that a remote has to react counts from when the data has
-//! arrived.
+//! A slow line can hold data back for minutes, also in buffers that this end cannot see, such as those of a proxy. The
+//! time that a remote has to react counts from when the data has arrived.
 
 use core::time::Duration;
 
-use super::keep_alive::{PingId, Pinger};
+use super::{
+    MAX_RTT, Session,
+    keep_alive::{PingId, Pinger},
+    lifecycle::place,
+    stream::RecvHalf,
+};
 use crate::Instant;
 
 /// How often data that may still be in flight is checked again.
 const RECHECK: Duration = Duration::from_secs(1);
-/// How long data can stay in flight. Stops a remote that answers no pings from holding streams.
-const MAX_DELIVERY: Duration = Duration::from_secs(60);
+/// How long data can stay in flight while the line shows no progress. Stops a remote that answers no pings from
+/// holding streams.
+const PERIOD: Duration = Duration::from_secs(60);
+/// How many further periods it can stay in flight while there is progress. Stops a remote that feigns it.
+const MAX_PERIODS: u8 = 29;
+/// Less traffic than this, in bytes, delays nothing for long: a line of 1 kB/s carries it within the usual timeouts.
+const BACKLOG: u32 = 8 * 1024;
+
+/// What a remote has done lately.
+#[derive(Clone, Copy)]
+pub(super) struct Activity {
+    /// Bytes received, in units of [`BACKLOG`]. Wraps around.
+    received: u16,
+    last_granted: Instant,
+}
+
+impl Session {
+    /// Checks whether the remote has received something that was sent to it.
+    pub(crate) fn check_delivery(&mut self, delivery: &mut Delivery, now: Instant) -> DeliveryStatus {
+        let activity = self.activity();
+        delivery.check(&mut self.pinger, activity, now)
+    }
+
+    /// Whether a request or its response may be queued behind other data.
+    pub(crate) fn may_have_backlog(&self) -> bool {
+        self.pinger.unconfirmed(self.traffic()) >= BACKLOG || self.rtt() == Some(MAX_RTT)
+    }
+
+    /// Body bytes sent and received.
+    #[allow(clippy::cast_possible_truncation, reason = "it wraps around")]
+    pub(super) fn traffic(&self) -> u32 {
+        self.stats.bytes_sent.wrapping_add(self.stats.bytes_received) as u32
+    }
+
+    #[allow(clippy::cast_possible_truncation, reason = "it wraps around")]
+    pub(super) fn activity(&self) -> Activity {
+        let received = self.stats.bytes_received.checked_div(BACKLOG.into()).unwrap_or_default() as u16;
+        Activity { received, last_granted: self.last_granted }
+    }
+
+    /// Grants the credit for all that was read. On a slow line, half a window can take longer than the remote waits.
+    #[cold]
+    pub(super) fn grant_early(&mut self) {
+        for (id, stream) in &mut self.streams {
+            if stream.recv_half == RecvHalf::Open && stream.recv_window.consumed() > 0 {
+                stream.update_due = true;
+                place(*id, stream, &mut self.control, &mut self.ready, &mut self.account);
+            }
+        }
+    }
+}
 
 /// The known progress of sent data.
 #[derive(Clone, Copy, Debug, Default)]
@@ -19,8 +73,8 @@ pub(crate) enum Delivery {
     /// It was sent; nothing else is known.
     #[default]
     Sent,
-    /// It has arrived once `ping` is answered. The wait ends at `until`.
-    AwaitingPong { ping: PingId, until: Instant },
+    /// It has arrived once `ping` is answered. The current period ends at `until`, and began with `received`.
+    AwaitingPong { ping: PingId, until: Instant, received: u16, periods: u8 },
     /// The remote has it.
     Arrived,
 }
@@ -38,10 +92,16 @@ pub(crate) enum DeliveryStatus {
 
 impl Delivery {
     /// Checks whether the remote has received it. Sends a ping if that is not known.
-    pub(super) fn check(&mut self, pinger: &mut Pinger, now: Instant) -> DeliveryStatus {
+    pub(super) fn check(&mut self, pinger: &mut Pinger, activity: Activity, now: Instant) -> DeliveryStatus {
+        let next_period = |ping, periods| Self::AwaitingPong {
+            ping,
+            until: now.saturating_add(PERIOD),
+            received: activity.received,
+            periods,
+        };
         match *self {
             Self::Sent => match pinger.next_ping() {
-                Some(ping) => *self = Self::AwaitingPong { ping, until: now.saturating_add(MAX_DELIVERY) },
+                Some(ping) => *self = next_period(ping, 0),
                 None => return DeliveryStatus::Over,
             },
             Self::AwaitingPong { ping, .. } if pinger.is_answered(ping) => {
@@ -49,6 +109,11 @@ impl Delivery {
                 return DeliveryStatus::Arrived;
             }
             Self::AwaitingPong { until, .. } if now < until => {}
+            Self::AwaitingPong { ping, until, received, periods: periods @ ..MAX_PERIODS }
+                if received != activity.received || activity.last_granted.saturating_add(PERIOD) > until =>
+            {
+                *self = next_period(ping, periods.saturating_add(1));
+            }
             Self::AwaitingPong { .. } | Self::Arrived => return DeliveryStatus::Over,
         }
         pinger.probe();

@@ -76,7 +76,6 @@ impl ReceiveWindow {
         usize::try_from(self.target.saturating_sub(INITIAL_WINDOW)).unwrap_or(usize::MAX)
     }
 
-    #[cfg(test)]
     pub(super) fn consumed(&self) -> u32 {
         self.consumed
     }

@@ -9,6 +9,9 @@ use crate::Instant;
 /// timeouts.
 pub const MAX_RTT: Duration = Duration::from_secs(1);
 
+/// How often a session shows that it is reading while its pong is queued behind the remote's data.
+const SIGN_OF_LIFE_SECS: u64 = 5;
+
 /// Identifies a keep-alive ping. Once it is answered, everything sent before it has arrived.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct PingId(u32);
@@ -40,19 +43,33 @@ pub(super) struct Pinger {
     state: State,
     /// Value of the last ping that was sent.
     value: u32,
-    /// Value of the last ping that was answered.
-    answered: u32,
-    rtt: Option<Duration>,
+    /// The last round trip in nanoseconds, or `u32::MAX`. A quarter of the size of a `Duration`.
+    rtt: u32,
+    /// The session's traffic when the last ping was sent.
+    traffic_at_ping: u32,
+    /// The same for the last ping that was answered. All of that traffic has left the line.
+    confirmed_traffic: u32,
 }
 
 impl Pinger {
     pub(super) fn new(config: Option<KeepAlive>, now: Instant) -> Self {
         let first = |keep_alive: KeepAlive| State::First { latest: now.saturating_add(keep_alive.interval) };
-        Self { state: config.map_or(State::Off, first), value: 0, answered: 0, rtt: None }
+        Self {
+            state: config.map_or(State::Off, first),
+            value: 0,
+            rtt: u32::MAX,
+            traffic_at_ping: 0,
+            confirmed_traffic: 0,
+        }
     }
 
     pub(super) fn rtt(&self) -> Option<Duration> {
-        self.rtt
+        (self.rtt != u32::MAX).then(|| Duration::from_nanos(self.rtt.into()))
+    }
+
+    /// The part of `traffic` that is newer than the last answered ping.
+    pub(super) fn unconfirmed(&self, traffic: u32) -> u32 {
+        traffic.wrapping_sub(self.confirmed_traffic)
     }
 
     pub(super) fn is_due(&self) -> bool {
@@ -80,7 +97,8 @@ impl Pinger {
     }
 
     /// Returns the value of the ping that is framed now. `keep_alive` is the value passed to [`new`](Self::new).
-    pub(super) fn sent(&mut self, now: Instant, keep_alive: Option<KeepAlive>) -> u32 {
+    pub(super) fn sent(&mut self, now: Instant, keep_alive: Option<KeepAlive>, traffic: u32) -> u32 {
+        self.traffic_at_ping = traffic;
         self.value = self.value.wrapping_add(1);
         self.state = State::Sent { at: now, until: now.saturating_add(keep_alive.unwrap_or_default().timeout) };
         self.value
@@ -93,19 +111,23 @@ impl Pinger {
         if value != self.value {
             return false;
         }
-        self.answered = value;
-        self.rtt = Some(now.saturating_duration_since(at).min(MAX_RTT));
+        self.confirmed_traffic = self.traffic_at_ping;
+        self.rtt = u32::try_from(now.saturating_duration_since(at).min(MAX_RTT).as_nanos()).unwrap_or(u32::MAX);
         self.state = State::Waiting { next: at.saturating_add(keep_alive.unwrap_or_default().interval).max(now) };
         true
     }
 
     /// Restarts the timeout of the ping in flight: any received data proves that the remote is alive, even if its pong
     /// is queued after other data. `keep_alive` as for [`sent`](Self::sent).
+    ///
+    /// Returns true if the remote is due a sign of life: its own ping may be just as late. Data was last received at
+    /// `before`.
     #[inline]
-    pub(super) fn heard(&mut self, now: Instant, keep_alive: Option<KeepAlive>) {
-        if let (State::Sent { until, .. }, Some(keep_alive)) = (&mut self.state, keep_alive) {
-            *until = now.saturating_add(keep_alive.timeout);
-        }
+    pub(super) fn heard(&mut self, now: Instant, before: Instant, keep_alive: Option<KeepAlive>) -> bool {
+        let (State::Sent { at, until }, Some(keep_alive)) = (&mut self.state, keep_alive) else { return false };
+        *until = now.saturating_add(keep_alive.timeout);
+        let periods = |time: Instant| time.saturating_duration_since(*at).as_secs() / SIGN_OF_LIFE_SECS;
+        periods(now) > periods(before)
     }
 
     /// The next ping that will be sent; `None` if keep-alive is off.
@@ -115,7 +137,8 @@ impl Pinger {
 
     /// Whether this ping or a later one was answered.
     pub(super) fn is_answered(&self, ping: PingId) -> bool {
-        self.answered.wrapping_sub(ping.0) <= u32::MAX / 2
+        let answered = self.value.wrapping_sub(matches!(self.state, State::Sent { .. }).into());
+        answered.wrapping_sub(ping.0) <= u32::MAX / 2
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {

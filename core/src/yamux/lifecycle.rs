@@ -3,13 +3,12 @@
 use alloc::{boxed::Box, vec::Vec};
 
 use super::{
-    Delivery, DeliveryStatus, OpenError, Priority, Session, StreamId,
+    OpenError, Priority, Session, StreamId,
     memory::Account,
     scheduler::{Popped, Ready, Ring, Streams},
     session::OwnGoAway,
     stream::{Opening, RecvHalf, SendHalf, Stream},
 };
-use crate::Instant;
 
 impl Session {
     /// Opens a stream. Nothing is sent before the first write or [`finish`](Self::finish): the SYN is a flag of the
@@ -80,11 +79,6 @@ impl Session {
     /// false if keep-alive is off.
     pub(crate) fn probe(&mut self) -> bool {
         self.pinger.probe()
-    }
-
-    /// Checks whether the remote has received something that was sent to it.
-    pub(crate) fn check_delivery(&mut self, delivery: &mut Delivery, now: Instant) -> DeliveryStatus {
-        delivery.check(&mut self.pinger, now)
     }
 
     /// Stops all output after the transport has closed, and drops what is queued for it. Received data stays readable
@@ -180,8 +174,9 @@ impl Session {
     /// Resets lingering streams that make no progress.
     pub(super) fn end_lingering(&mut self) {
         let timeout = self.config.linger_timeout;
+        let activity = self.activity();
         let frames_sent = |id| self.streams.get(&id).map_or(0, |stream| stream.stats.frames_sent);
-        for id in self.lingering.take_stuck(self.now, timeout, &mut self.pinger, frames_sent) {
+        for id in self.lingering.take_stuck(self.now, timeout, &mut self.pinger, activity, frames_sent) {
             self.abort(id, 0);
         }
     }

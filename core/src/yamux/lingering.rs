@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use super::{
     StreamId,
-    delivery::{Delivery, DeliveryStatus},
+    delivery::{Activity, Delivery, DeliveryStatus},
     keep_alive::Pinger,
 };
 use crate::Instant;
@@ -76,6 +76,7 @@ impl Lingering {
         now: Instant,
         timeout: Duration,
         pinger: &mut Pinger,
+        activity: Activity,
         frames_sent: impl Fn(StreamId) -> u64,
     ) -> Vec<StreamId> {
         let mut stuck = Vec::new();
@@ -90,7 +91,7 @@ impl Lingering {
                 stream.due = now.saturating_add(timeout);
                 return true;
             }
-            match stream.delivery.check(pinger, now) {
+            match stream.delivery.check(pinger, activity, now) {
                 DeliveryStatus::Arrived => stream.due = now.saturating_add(timeout),
                 DeliveryStatus::Again(at) => stream.due = at,
                 DeliveryStatus::Over => {

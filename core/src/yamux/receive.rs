@@ -46,8 +46,10 @@ impl Session {
         }
         self.shed_above_share();
         if !plaintext.is_empty() {
-            self.last_received = self.now;
-            self.pinger.heard(self.now, self.config.keep_alive);
+            let before = core::mem::replace(&mut self.last_received, self.now);
+            if self.pinger.heard(self.now, before, self.config.keep_alive) {
+                self.grant_early();
+            }
         }
         self.parse(plaintext).inspect_err(|violation| self.fail(*violation))
     }
@@ -174,6 +176,9 @@ impl Session {
         #[cfg(septa_mutant = "fin-behind-window")]
         let delta = if stream.send_half == SendHalf::Finishing { 0 } else { delta };
         stream.send_window.grant(delta, stream.send_half == SendHalf::Finished)?;
+        if delta > 0 && stream.stats.bytes_sent > 0 {
+            self.last_granted = self.now;
+        }
         self.note_progress(id, flags, 0)?;
         self.acknowledge(id);
         if flags.has(Flags::FIN) {

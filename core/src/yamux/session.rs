@@ -35,6 +35,8 @@ pub struct Session {
     pub(super) now: Instant,
     /// When the last input arrived; initially when the session was created.
     pub(crate) last_received: Instant,
+    /// When the remote last granted credit, which shows that it reads; initially when the session was created.
+    pub(crate) last_granted: Instant,
     pub(super) streams: Streams,
     /// Id of the next stream that we open; `None` once all are used.
     pub(super) next_id: Option<StreamId>,
@@ -155,6 +157,7 @@ impl Session {
             role,
             now,
             last_received: now,
+            last_granted: now,
             streams: Streams::new(),
             next_id: StreamId::new(match role {
                 Role::Dialer => 1,

@@ -117,7 +117,7 @@ impl Session {
             if !frames.has_room() {
                 return false;
             }
-            frames.push(Header::ping(self.pinger.sent(self.now, self.config.keep_alive)));
+            frames.push(Header::ping(self.pinger.sent(self.now, self.config.keep_alive, self.traffic())));
         }
         while let Some((id, code)) = self.owed.next_reset() {
             if !frames.push(Header::reset(id, code)) {

@@ -2,13 +2,13 @@
 
 use septa_core::{
     Instant,
-    connection::{WriteError, codes},
-    protocol::perf::{Client, Error, PROTOCOL, Progress, Report, Server},
+    connection::{Delivery, WriteError, codes},
+    protocol::perf::{Client, Error, PROTOCOL, Progress, Report, STALL_TIMEOUT, Server},
 };
 
 use super::{Answered, GOODBYE, refused_or};
 use crate::{
-    connection::{Connection, Stream},
+    connection::{Connection, Inner, Stream},
     error::{OpenStreamError, PerfError},
     time::{Watch, after, within},
 };
@@ -36,10 +36,19 @@ pub(crate) async fn perf(
         }
     }
     stream.finish()?;
+    // The end of the upload can be a whole window behind.
+    let (mut upload, mut extended) = (Delivery::new(runtime.now()), Instant::EPOCH);
     loop {
-        let deadline = client.poll_timeout().unwrap_or(Instant::NEVER);
+        let deadline = client.poll_timeout().unwrap_or(Instant::NEVER).max(extended);
         match watch.within(deadline, stream.read_chunk()).await {
-            None => client.handle_timeout(runtime.now().max(deadline))?,
+            None => {
+                let now = runtime.now().max(deadline);
+                let later = |inner: &mut Inner| inner.core().ok()?.later_deadline(now, &mut upload, STALL_TIMEOUT);
+                match connection.handle().shared().update_and_wake(later) {
+                    Some(later) => extended = later,
+                    None => client.handle_timeout(now)?,
+                }
+            }
             Some(Ok(Some(chunk))) => {
                 client.handle_recv(runtime.now(), &chunk)?;
                 progress(client.progress());

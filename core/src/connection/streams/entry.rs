@@ -164,6 +164,10 @@ impl Entry {
         let EntryState::Negotiating(negotiation) = &mut self.state else { return true };
         let mut message = Vec::new();
         negotiation.drain_into(&mut message);
-        message.is_empty() || session.write(id, &message) == Ok(message.len())
+        if message.is_empty() {
+            return true;
+        }
+        self.delivery = Delivery::default();
+        session.write(id, &message) == Ok(message.len())
     }
 }

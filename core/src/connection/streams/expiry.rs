@@ -24,14 +24,15 @@ impl Streams {
         }
     }
 
-    /// Returns the new deadline of a proposal of ours that may have been sent late.
+    /// Returns the new deadline of a negotiation whose last message from this end may have been delayed.
     ///
-    /// The time for the answer counts from when the peer has the proposal. Only a transport that has refused bytes in
-    /// the meantime can delay it for that long.
+    /// The time for the answer counts from when the peer has the message. Only other data can delay it for that long.
     fn later_deadline(&mut self, id: StreamId, now: Instant, cx: &Context<'_>) -> Option<Instant> {
-        let entry = self.entries.get_mut(&id).filter(|entry| entry.is_proposal())?;
-        let was_blocked = cx.blocked_at.is_some_and(|at| at.saturating_add(cx.negotiation_timeout) >= entry.deadline);
-        if matches!(entry.delivery, Delivery::Sent) && !was_blocked {
+        let has_sent = self.session.stream_stats(id).is_some_and(|stats| stats.bytes_sent > 0);
+        let entry = self.entries.get_mut(&id).filter(|entry| entry.is_proposal() || has_sent)?;
+        let was_blocked = entry.is_proposal()
+            && cx.blocked_at.is_some_and(|at| at.saturating_add(cx.negotiation_timeout) >= entry.deadline);
+        if matches!(entry.delivery, Delivery::Sent) && !was_blocked && !self.session.may_have_backlog() {
             return None;
         }
         entry.deadline = match self.session.check_delivery(&mut entry.delivery, now) {
