@@ -9,6 +9,8 @@ mod control;
 mod echo;
 mod escape;
 mod failure;
+#[cfg(test)]
+mod fuzz;
 mod http;
 mod identity_file;
 mod key_file;
@@ -25,6 +27,7 @@ mod small_file;
 mod statistics;
 mod table;
 mod terminal;
+mod toml_limits;
 mod whole_file;
 
 use std::process::ExitCode;

@@ -143,7 +143,7 @@ fn slot(entry: &Entry) -> Slot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::packages::toml_limits;
+    use crate::toml_limits;
 
     #[test]
     fn the_longest_file_is_within_the_limits_of_toml() {

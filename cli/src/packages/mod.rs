@@ -3,6 +3,8 @@
 mod call;
 pub(crate) mod cargo_index;
 mod crate_file;
+#[cfg(test)]
+pub(crate) mod fuzz;
 mod home;
 mod lock_file;
 mod manifest;
@@ -10,7 +12,6 @@ mod service;
 mod state;
 mod text;
 mod toml_file;
-mod toml_limits;
 
 pub(crate) use call::{Action, Call, Entry, Event, Events, Listed, Publication};
 pub(crate) use crate_file::Crate;

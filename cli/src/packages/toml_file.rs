@@ -4,8 +4,7 @@ use std::path::Path;
 
 use serde::de::DeserializeOwned;
 
-use super::toml_limits;
-use crate::{escape, failure::Failure};
+use crate::{escape, failure::Failure, toml_limits};
 
 /// Parses the text of `path`, a file that can have `max_len` bytes. A failure names the line.
 pub(super) fn parse<T: DeserializeOwned>(

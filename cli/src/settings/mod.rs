@@ -2,6 +2,8 @@
 
 mod advice;
 mod file;
+#[cfg(test)]
+pub(crate) mod fuzz;
 mod layers;
 mod names;
 mod packages;

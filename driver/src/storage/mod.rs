@@ -3,6 +3,8 @@
 mod damage;
 mod entry;
 mod file;
+#[doc(hidden)]
+pub mod fuzz;
 mod reader;
 mod recognition;
 mod replay;

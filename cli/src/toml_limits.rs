@@ -13,7 +13,7 @@ const BYTES_PER_TABLE: usize = 64;
 const BYTES_PER_TOKEN: usize = 4;
 
 /// Checks the text of a file that can have `max_len` bytes. An error has the offset at which a limit is exceeded.
-pub(super) fn check(text: &str, max_len: usize) -> Result<(), (usize, String)> {
+pub(crate) fn check(text: &str, max_len: usize) -> Result<(), (usize, String)> {
     let (max_tables, max_tokens) = (max_len / BYTES_PER_TABLE, max_len / BYTES_PER_TOKEN);
     let (mut tables, mut tokens, mut depth) = (0, 0, 0);
     // The token that closes each open bracket, and the depth inside it.

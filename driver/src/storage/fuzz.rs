@@ -1,0 +1,37 @@
+//! The body of the fuzz target for address books. It is not part of the API.
+
+use super::{
+    entry::{Entry, write_snapshot},
+    reader::read,
+    replay::Replay,
+    salvage::salvage,
+};
+
+/// Reads `data` as a book, and returns what is wrong with it.
+///
+/// # Panics
+/// If the reported lines are out of order, or if the entries that were read do not survive a round trip, also in a
+/// file that begins with a mistake.
+pub fn address_book(data: &[u8]) -> Vec<String> {
+    let book = match read(data) {
+        Ok(book) => book,
+        Err(why) => return vec![why],
+    };
+    assert!(book.unread.iter().flat_map(|lines| [lines.first, lines.last]).is_sorted(), "{:?}", book.unread);
+    assert!(book.unread.is_empty() || book.base.is_none(), "changes would be appended to a damaged file");
+
+    // Version 1 has its entries in any order, and can have one twice.
+    let mut expected = Replay::default();
+    let entries = book.snapshot.peers.iter().cloned().map(Entry::Peer);
+    entries.chain(book.snapshot.bans.iter().cloned().map(Entry::Ban)).for_each(|entry| expected.add(entry));
+    let expected = expected.finish().0;
+
+    let mut written = Vec::new();
+    write_snapshot(&book.snapshot, &mut written).expect("memory can be written");
+    let again = read(&written).expect("a written book can be read");
+    assert_eq!((&again.snapshot, &again.unread[..]), (&expected, &[][..]));
+    let salvaged = salvage(&format!("{{\"typo\n{}", String::from_utf8_lossy(&written)));
+    assert_eq!((salvaged.replay.finish().0, salvaged.unread.len()), (expected, 1));
+
+    book.unread.iter().map(ToString::to_string).collect()
+}
