@@ -50,7 +50,11 @@ fn read_lines(text: &str) -> Result<Book, String> {
     let (mut replay, mut base, mut end, mut is_torn) = (Replay::default(), None, 0, false);
     for (index, line) in text.split_inclusive('\n').enumerate() {
         end += line.len();
-        // The first line is the header.
+        if index == 0 {
+            // An entry after the header would be lost.
+            let header = one::<Header>(line).ok().filter(|(_, len)| line[*len..].trim().is_empty());
+            header.ok_or("line 1: it must hold the version and nothing else")?;
+        }
         if index == 0 || line.trim().is_empty() {
             continue;
         }

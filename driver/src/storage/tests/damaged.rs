@@ -157,3 +157,9 @@ fn an_entry_of_a_damaged_book_can_have_eight_levels() {
         assert_eq!(reader::read(text.as_bytes()).unwrap().snapshot.peers.len(), peers);
     }
 }
+
+#[test]
+fn an_entry_in_the_line_of_the_version_is_read() {
+    let (_directory, path) = directory();
+    assert_eq!(recovered(&path, second().replacen('\n', " ", 1).as_bytes()).snapshot, snapshot(3));
+}
