@@ -13,7 +13,7 @@ use septa_core::node::{Changes, Snapshot};
 use super::{
     Damage, Loaded, Recovered, Storage, StorageError, Update,
     entry::{write_changes, write_snapshot},
-    reader::{self, Book},
+    reader::{self, Book, Refusal},
     recognition::refuse_foreign,
 };
 use crate::disk::{self, Disk, OperatingSystem, beside, directory, mode, private};
@@ -103,6 +103,11 @@ impl FileStorage {
 
     fn failed(&self, error: &io::Error) -> StorageError {
         StorageError::from_io(&self.path, error)
+    }
+
+    fn out_of_memory(&self) -> StorageError {
+        let cause = "its entries exceed the memory limit of this process; raise that limit, or move the file away";
+        StorageError::System { path: self.path.clone(), cause: cause.to_owned() }
     }
 
     /// Reads the whole file; `None` if there is none. The length is checked before memory is allocated.
@@ -222,7 +227,8 @@ impl Storage for FileStorage {
                 }
                 Some(unread) => unread.to_string(),
             },
-            Err(why) => why,
+            Err(Refusal::Damaged(why)) => why,
+            Err(Refusal::OutOfMemory) => return Err(self.out_of_memory()),
         };
         Ok(Loaded::Corrupt { set_aside: self.set_aside()?, why })
     }
@@ -240,7 +246,10 @@ impl Storage for FileStorage {
                 let why = unread.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
                 (snapshot, Some(Damage { set_aside: self.keep_copy(&bytes)?, why, unread }))
             }
-            Err(why) => (Snapshot::default(), Some(Damage { set_aside: self.set_aside()?, why, unread: Vec::new() })),
+            Err(Refusal::OutOfMemory) => return Err(self.out_of_memory()),
+            Err(Refusal::Damaged(why)) => {
+                (Snapshot::default(), Some(Damage { set_aside: self.set_aside()?, why, unread: Vec::new() }))
+            }
         };
         Ok(Recovered { snapshot, damage })
     }

@@ -2,7 +2,8 @@
 
 use super::{
     entry::{Entry, write_snapshot},
-    reader::read,
+    headroom::Headroom,
+    reader::{Refusal, read},
     replay::Replay,
     salvage::salvage,
 };
@@ -15,7 +16,8 @@ use super::{
 pub fn address_book(data: &[u8]) -> Vec<String> {
     let book = match read(data) {
         Ok(book) => book,
-        Err(why) => return vec![why],
+        Err(Refusal::Damaged(why)) => return vec![why],
+        Err(Refusal::OutOfMemory) => panic!("a short book needs little memory"),
     };
     assert!(book.unread.iter().flat_map(|lines| [lines.first, lines.last]).is_sorted(), "{:?}", book.unread);
     assert!(book.unread.is_empty() || book.base.is_none(), "changes would be appended to a damaged file");
@@ -30,7 +32,8 @@ pub fn address_book(data: &[u8]) -> Vec<String> {
     write_snapshot(&book.snapshot, &mut written).expect("memory can be written");
     let again = read(&written).expect("a written book can be read");
     assert_eq!((&again.snapshot, &again.unread[..]), (&expected, &[][..]));
-    let salvaged = salvage(&format!("{{\"typo\n{}", String::from_utf8_lossy(&written)));
+    let damaged = format!("{{\"typo\n{}", String::from_utf8_lossy(&written));
+    let salvaged = salvage(&damaged, &mut Headroom::of_process()).expect("it is short");
     assert_eq!((salvaged.replay.finish().0, salvaged.unread.len()), (expected, 1));
 
     book.unread.iter().map(ToString::to_string).collect()

@@ -5,6 +5,7 @@ mod entry;
 mod file;
 #[doc(hidden)]
 pub mod fuzz;
+mod headroom;
 mod reader;
 mod recognition;
 mod replay;

@@ -26,15 +26,19 @@ impl Replay {
             Entry::Passed(Passed { passed, saved }) => {
                 (self.passed, self.saved) = (self.passed.saturating_add(passed), saved);
             }
-            Entry::Peer(known) => _ = self.peers.insert(known.peer, known),
+            Entry::Peer(mut known) => {
+                // Most peers have one address, in a vector with room for four.
+                known.addrs.shrink_to_fit();
+                self.peers.insert(known.peer, known);
+            }
             Entry::Ban(record) => _ = self.bans.insert(record.subject, (self.passed, record)),
             Entry::Removal(Removal::RemovedPeer(peer)) => _ = self.peers.remove(&peer),
             Entry::Removal(Removal::RemovedBan(subject)) => _ = self.bans.remove(&subject),
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.peers.is_empty() && self.bans.is_empty()
+    pub(super) fn len(&self) -> usize {
+        self.peers.len() + self.bans.len()
     }
 
     /// Returns the snapshot, and whether changes can be appended.

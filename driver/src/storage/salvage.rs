@@ -3,6 +3,7 @@
 use super::{
     damage::UnreadLines,
     entry::{Entry, Header, VERSION, cause, one},
+    headroom::{Headroom, OutOfMemory},
     replay::Replay,
 };
 use crate::text_file::SUBSTITUTE;
@@ -33,12 +34,14 @@ struct Scan<'t> {
 }
 
 /// Reads every entry of either version, however a person has arranged the file.
-pub(super) fn salvage(text: &str) -> Salvaged {
+pub(super) fn salvage(text: &str, room: &mut Headroom) -> Result<Salvaged, OutOfMemory> {
     let found = Salvaged { replay: Replay::default(), unread: Vec::new() };
     let mut scan = Scan { text, found, line: (0, 1) };
     let (mut read_to, mut from, mut has_end) = (0, 0, false);
     while let Some(start) = scan.rest(from).find('{').map(|distance| from + distance) {
-        let Some(Ok((entry, len))) = object(scan.rest(start)).filter(|found| has_key(found)).map(Entry::read) else {
+        let candidate = object(scan.rest(start)).filter(|found| has_key(found) && !is_frame(found));
+        room.take(candidate.map_or(0, str::len), scan.found.replay.len())?;
+        let Some(Ok((entry, len))) = candidate.map(Entry::read) else {
             // Either a faulty entry, or the object around all entries.
             from = start + 1;
             continue;
@@ -52,7 +55,7 @@ pub(super) fn salvage(text: &str) -> Salvaged {
     if !has_end && one::<Header>(text).is_ok_and(|(header, _)| header.version == VERSION) {
         scan.tell(text.len(), text.len(), |_| "the rest of the book is missing".to_owned());
     }
-    scan.found
+    Ok(scan.found)
 }
 
 impl<'t> Scan<'t> {
@@ -136,4 +139,9 @@ fn object(text: &str) -> Option<&str> {
 /// Whether an object has a key that some kind of entry needs. Much cheaper than a failed parse.
 fn has_key(object: &str) -> bool {
     ["\"last_seen\"", "\"saved\"", "\"removed_"].iter().any(|key| object.contains(key))
+}
+
+/// Whether an object begins like the one around all entries of version 1.
+fn is_frame(object: &str) -> bool {
+    object.get(1..).is_some_and(|keys| FRAME.iter().any(|key| keys.trim_start().starts_with(key)))
 }
