@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, ffi::OsString, path::Path};
 use toml::de::{DeTable, DeValue};
 
 use super::names;
-use crate::{args::Setting, failure::Failure, small_file};
+use crate::{args::Setting, failure::Failure, small_file, toml_limits};
 
 /// Maximum length of the file, in bytes. Stops a wrong path, such as a log's, from filling memory.
 pub(super) const MAX_LEN: usize = 64 << 10;
@@ -36,6 +36,10 @@ pub(super) fn read(path: &Path) -> Result<String, Failure> {
 pub(super) fn parse(path: &Path, text: &str, mistakes: &mut Vec<String>) -> Vec<Entry> {
     let breaks: Vec<usize> = text.match_indices('\n').map(|(offset, _)| offset).collect();
     let line_of = |offset: usize| breaks.partition_point(|end| *end < offset) + 1;
+    if let Err((offset, why)) = toml_limits::check(text, MAX_LEN) {
+        mistakes.push(format!("{}:{}: {why}; check that it is the right file", path.display(), line_of(offset)));
+        return Vec::new();
+    }
     let (table, errors) = DeTable::parse_recoverable(text);
     let mut wrong = BTreeMap::new();
     let lines: Vec<_> = text.split('\n').collect();

@@ -42,3 +42,13 @@ fn an_error_quotes_little_of_its_input() {
         assert!(error.lines().count() == lines && error.lines().all(|line| line.len() < 1000), "{args:?}");
     }
 }
+
+#[test]
+fn settings_cannot_nest_deep_enough_to_overflow_the_stack() {
+    let folder = Folder::new("large-nesting");
+    let file = folder.file("file");
+    for levels in [32, 33] {
+        fs::write(&file, format!("\n{}a = 1", "a.".repeat(levels))).unwrap();
+        assert_eq!(error(&["node", "--config", &file]).contains(":2: it has more than 32 levels"), levels > 32);
+    }
+}
