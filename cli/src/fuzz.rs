@@ -33,13 +33,14 @@ pub(crate) fn assert_short(error: impl Display) {
 mod counting_allocator;
 
 #[cfg(test)]
+#[global_allocator]
+pub(crate) static ALLOCATOR: counting_allocator::CountingAllocator = counting_allocator::CountingAllocator;
+
+#[cfg(test)]
 mod tests {
     use std::{fs, path::Path};
 
-    use super::{TARGETS, counting_allocator::CountingAllocator};
-
-    #[global_allocator]
-    static ALLOCATOR: CountingAllocator = CountingAllocator;
+    use super::*;
 
     #[test]
     fn every_committed_input_keeps_the_promises_of_its_target() {

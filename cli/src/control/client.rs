@@ -1,8 +1,8 @@
 //! A command's end of the control socket.
 
-use std::{io::ErrorKind, path::Path, time::Duration};
+use std::{hint::black_box, io::ErrorKind, path::Path, time::Duration};
 
-use serde::Deserialize;
+use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
@@ -10,17 +10,19 @@ use tokio::{
     time::timeout,
 };
 
-use super::{Outcome, Request};
+use super::{Outcome, Request, json_cost::memory_of};
 use crate::{failure::Failure, packages::Event};
 
 /// Maximum length of a response, in bytes. Holds a full state, and stops another program's socket from filling memory.
 const MAX_ANSWER_LEN: u64 = 128 << 20;
+/// Maximum length of an event, in bytes. The error about a longer line could take many times its length.
+const MAX_EVENT_LEN: usize = 4 << 20;
 
 /// The field that every response has.
 #[derive(Deserialize)]
 struct Head {
     #[serde(rename = "ok")]
-    _ok: bool,
+    _ok: IgnoredAny,
 }
 
 /// Sends a request to the node at `socket`, and returns its response.
@@ -73,18 +75,32 @@ pub(crate) async fn converse(
                 "check that this is the socket of septa node",
             ));
         }
-        match serde_json::from_slice(&line) {
-            Ok(event) => hear(event),
-            Err(_) => break line,
+        match Some(&line).filter(|line| line.len() <= MAX_EVENT_LEN).map(|line| serde_json::from_slice(line)) {
+            Some(Ok(event)) => hear(event),
+            _ => break line,
         }
     };
+    let foreign = || {
+        Failure::new(
+            format_args!("the answer from {path} is not a node's"),
+            "check that this is the socket of septa node",
+        )
+    };
     // Checked first, because a `Value` of another program's JSON can take many times its length.
-    let response =
-        serde_json::from_slice(&line).and_then(|Head { .. }| serde_json::from_slice(&line)).map_err(|_| {
-            Failure::new(
-                format_args!("the answer from {path} is not a node's"),
-                "check that this is the socket of septa node",
-            )
-        })?;
+    if !line.starts_with(b"{") || serde_json::from_slice::<Head>(&line).is_err() {
+        return Err(foreign());
+    }
+    // A failed allocation would abort. A fixed limit would refuse the list of a state with raised limits.
+    let (needed, mut block) = (memory_of(&line), Vec::<u8>::new());
+    if block.try_reserve_exact(needed).is_err() {
+        return Err(Failure::new(
+            format_args!("the answer from {path} needs {} MiB, which exceeds the memory limit", needed >> 20),
+            "raise the limit of this process, or ask for less",
+        ));
+    }
+    // The compiler would remove an unused allocation.
+    drop(black_box(block));
+    let response = serde_json::from_slice::<Value>(&line).ok().filter(|response| response["ok"].is_boolean());
+    let response = response.ok_or_else(foreign)?;
     Failure::from_json(&response).map_or(Ok(Outcome::Answer(response)), Err)
 }

@@ -6,6 +6,8 @@
 #[cfg(unix)]
 mod client;
 mod handler;
+#[cfg(unix)]
+mod json_cost;
 mod request;
 #[cfg(unix)]
 mod server;

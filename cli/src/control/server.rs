@@ -11,7 +11,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{MAX_REQUEST_LEN, Request, Socket, Target};
+use super::{MAX_REQUEST_LEN, Request, Socket, Target, json_cost::memory_of};
 use crate::{
     escape,
     failure::Failure,
@@ -21,6 +21,8 @@ use crate::{
 
 /// Maximum number of clients served at once; others wait. Stops a script from using up the node's descriptors.
 const MAX_CLIENTS: usize = 32;
+/// Maximum memory of a parsed request, in bytes. Stops nested lists from filling the memory of the node.
+const MAX_REQUEST_MEMORY: usize = 64 << 20;
 /// Time for a client to send its request, and again to read the response. Stops a stuck client from keeping its place.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause after a failure to accept, which would otherwise repeat at once.
@@ -117,6 +119,10 @@ async fn send(stream: &mut UnixStream, line: Value) -> io::Result<()> {
 fn parse(line: Vec<u8>) -> Result<Request, Failure> {
     if !line.ends_with(b"\n") {
         return Err(Failure::new(format_args!("the request exceeds {MAX_REQUEST_LEN} bytes"), "store a smaller value"));
+    }
+    if memory_of(&line) > MAX_REQUEST_MEMORY {
+        let what = format!("the request would take more than {} MiB of memory", MAX_REQUEST_MEMORY >> 20);
+        return Err(Failure::new(what, "send fewer values at a time"));
     }
     serde_json::from_slice(&line).map_err(|error| {
         Failure::new(

@@ -65,6 +65,8 @@ fn a_request_is_limited_in_length_and_must_be_known() {
         (line + " ", "exceeds"),
         (r#"{"command":"dance"}"#.to_owned(), "does not understand"),
         (format!("{:?}", "a".repeat(1000)), "aaa...aaa"),
+        ("[".repeat((64 << 20) / 195), "does not understand"),
+        ("[".repeat((64 << 20) / 195 + 1), "more than 64 MiB of memory"),
     ] {
         let error = send(&node.socket, &line, DEADLINE).unwrap_err();
         assert!(error.to_string().contains(words), "{error}");
