@@ -99,6 +99,15 @@ pub(crate) fn read(path: &Path, max_len: u64) -> io::Result<Vec<u8>> {
     if len as u64 <= max_len { Ok(bytes) } else { Err(too_large()) }
 }
 
+/// Adds `advice` to the error of [`read`] about a file that is too long.
+#[cfg(feature = "content")]
+pub(crate) fn advise(advice: &str) -> impl FnOnce(io::Error) -> io::Error {
+    move |error| match error.kind() {
+        kind @ io::ErrorKind::FileTooLarge => io::Error::new(kind, format!("{error}; {advice}")),
+        _ => error,
+    }
+}
+
 /// Makes a created file readable by this user only: it holds keys, or the peers that a node knows.
 pub(crate) fn private(options: &mut OpenOptions) -> &mut OpenOptions {
     #[cfg(unix)]

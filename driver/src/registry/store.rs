@@ -39,7 +39,8 @@ impl Store {
                     path.file_stem().is_some_and(|key| key.to_string_lossy().parse::<PeerId>().is_ok());
                 if is_named_by_key && path.extension() == Some(EXTENSION.as_ref()) {
                     let max_len = MAX_EXCESS.saturating_add(max_kept_len as u64);
-                    let file = disk::read(&path, max_len).map_err(at(&path))?.into();
+                    let advice = "move it away, and other followers will send the index again";
+                    let file = disk::read(&path, max_len).map_err(disk::advise(advice)).map_err(at(&path))?.into();
                     all.push(
                         Saved::decode(&owner, &file).map_err(|reason| RegistryError::Unreadable { path, reason })?,
                     );

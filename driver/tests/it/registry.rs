@@ -235,6 +235,6 @@ fn a_failed_save_is_reported_and_repeated_and_a_damaged_file_is_named() {
 
         fs::File::create(owners_file(&alice, "index")).unwrap().set_len((288 << 20) + 1).unwrap();
         let error = Registry::follow(&alice.node, &alice.files, team.owner()).await.unwrap_err().to_string();
-        assert!(error.contains(".index\": it is longer than 301989888 bytes"), "{error}");
+        assert!(error.contains(".index\": it is longer than 301989888 bytes; move it away"), "{error}");
     });
 }

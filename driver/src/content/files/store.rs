@@ -127,6 +127,6 @@ impl Store {
 fn read(path: &Path, max_len: u64) -> Result<Option<Vec<u8>>> {
     match disk::read(path, max_len) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        result => result.map(Some).at(path),
+        result => result.map(Some).map_err(disk::advise("it is damaged, so move it away")).at(path),
     }
 }

@@ -100,6 +100,7 @@ fn a_huge_file_in_the_store_is_named_with_its_limit() {
         fs::File::create(&path).unwrap().set_len(limit + 1).unwrap();
         let error = row.run(Content::open(&row.nodes[0], row.at("store"))).unwrap_err().to_string();
         assert!(error.contains(&name) && error.contains(&format!("longer than {limit} bytes")), "{error}");
+        assert!(error.ends_with("move it away"), "{error}");
         fs::remove_file(path).unwrap();
     }
 }
