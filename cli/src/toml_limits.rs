@@ -28,7 +28,7 @@ pub(crate) fn check(text: &str, max_len: usize) -> Result<(), (usize, String)> {
             TokenKind::LeftSquareBracket => open.push((TokenKind::RightSquareBracket, depth)),
             TokenKind::Comma => depth = open.last().map_or(0, |(_, inside)| *inside),
             TokenKind::Newline if open.is_empty() => depth = 0,
-            _ => _ = open.pop_if(|(closing, _)| *closing == kind),
+            _ => depth = open.pop_if(|(closing, _)| *closing == kind).map_or(depth, |(_, inside)| inside - 1),
         }
         tokens += usize::from(!matches!(kind, TokenKind::Whitespace | TokenKind::Newline | TokenKind::Eof));
         for (count, max, what) in [
@@ -63,5 +63,10 @@ mod tests {
             let (_, why) = check(&text(max + 1), 6400).unwrap_err();
             assert!(why.contains(&format!("more than {max} {name}")), "{why}");
         }
+    }
+
+    #[test]
+    fn a_bracket_that_is_not_closed_is_left_to_the_parser() {
+        assert_eq!(check(&format!("needs = [\n{}", "[[package]]\nsize = 1\n".repeat(40)), 6400), Ok(()));
     }
 }
