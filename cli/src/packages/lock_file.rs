@@ -112,7 +112,7 @@ impl LockFile {
 
     fn fitting(&self, need: &Spec) -> Option<&Entry> {
         let name = FullName { publisher: need.publisher.clone()?, package: need.package.clone() };
-        let following = self.0.range((name.clone(), Major::of(&Version::new(0, 0, 0)))..).map(|(_, entry)| entry);
+        let following = self.0.range((name.clone(), Major::of(&lowest(need)))..).map(|(_, entry)| entry);
         following.take_while(|entry| entry.name.0 == name).find(|entry| need.accepts(&entry.version.0))
     }
 
@@ -136,6 +136,15 @@ impl LockFile {
     }
 }
 
+/// Returns the numbers after `@`. A search from the first major of a package would take quadratic time.
+fn lowest(need: &Spec) -> Version {
+    let text = need.to_string();
+    let versions = text.split_once('@').map_or("", |(_, versions)| versions.trim_start_matches('='));
+    let mut numbers = versions.split(['.', '-']).map(|number| number.parse().unwrap_or(0));
+    let [major, minor, patch] = [(); 3].map(|()| numbers.next().unwrap_or(0));
+    Version::new(major, minor, patch)
+}
+
 fn slot(entry: &Entry) -> Slot {
     (entry.name.0.clone(), Major::of(&entry.version.0))
 }
@@ -143,7 +152,7 @@ fn slot(entry: &Entry) -> Slot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::toml_limits;
+    use crate::{packages::Text, toml_limits};
 
     #[test]
     fn the_longest_file_is_within_the_limits_of_toml() {
@@ -156,5 +165,22 @@ mod tests {
             // The limits are in proportion to the maximum length, so a part of the file stands for all of it.
             assert_eq!(toml_limits::check(&entry, entry.len()), Ok(()));
         }
+    }
+
+    /// In quadratic time, this would take most of a minute.
+    #[test]
+    fn a_need_is_found_among_many_majors_at_once() {
+        let sample = LockFile::parse(include_str!("../../../fuzz/corpus/lock_file/version-1")).unwrap();
+        let sample = sample.entries().next().unwrap();
+        let versions = (0..30_000).map(|major| Version::new(major, 4, 2)).chain([Version::new(0, 0, 7)]);
+        let entries = versions.map(|version| Entry { version: Text(version), ..sample.clone() });
+        let lock = LockFile(entries.map(|entry| (slot(&entry), entry)).collect());
+        let found = |need: &str| {
+            lock.fitting(&format!("{}@{need}", sample.name).parse().unwrap()).map(|entry| entry.version.to_string())
+        };
+        assert!((1..30_000).all(|major| found(&major.to_string()) == Some(format!("{major}.4.2"))));
+        let needs = ["latest", "0", "0.0", "0.4", "=5.4.2", "5.4.1-rc.9"];
+        assert_eq!(needs.map(|need| found(need).unwrap()), ["0.0.7", "0.0.7", "0.0.7", "0.4.2", "5.4.2", "5.4.2"]);
+        assert_eq!(found("5.5"), None);
     }
 }
