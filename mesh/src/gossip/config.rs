@@ -107,7 +107,8 @@ pub struct Config {
     #[doc(alias = "duplicate_cache_time")]
     pub seen_time: Duration,
     /// Maximum number of remembered ids, at about 120 bytes each. A full table refuses new messages, and its last
-    /// quarter is shared out among the peers. Allow 160 ids for each message a second. Default: 500,000.
+    /// quarter is shared out among the peers. Allow 160 ids for each message a second, and twice that for unsigned ones
+    /// with an author if there is no id function. Default: 500,000.
     pub max_seen: usize,
     /// Whether a signed message is refused if its sequence number lies among those that its author has used. A number
     /// counts after half to all of `seen_time`. The window covers four runs of counting, so it hardly protects authors

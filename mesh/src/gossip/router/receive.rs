@@ -186,6 +186,31 @@ impl Gossip {
         self.peers.get_mut(slot).is_some_and(|peer| peer.recheck(key))
     }
 
+    /// Whether an unsigned message was delivered before with its author, or without it.
+    ///
+    /// js-libp2p and older nodes forward it without the author, which can change its id. Both forms are forwarded,
+    /// because a peer may accept only one of them.
+    pub(super) fn has_delivered_other_form(&mut self, envelope: &Envelope, message: &Message) -> bool {
+        if self.config.signing == Signing::Signed {
+            return false;
+        }
+        if envelope.origin.is_none() {
+            return self.seen.get(envelope.key.with_author()).is_some();
+        }
+        let Some((anonymous, Some(id))) = self.identify(&message.topic, None, &message.data) else { return false };
+        // The copy without an author stands for one message. Further ones with the same data are new.
+        if id.is_empty() || anonymous == envelope.key || self.seen.get(anonymous.with_author()).is_some() {
+            return false;
+        }
+        let forwarder = self.keys.hash(message.via.as_bytes());
+        // One place must remain for the message's own id.
+        if self.seen.len().saturating_add(1) < self.config.max_seen {
+            let mark = FirstCopy { fingerprint: 0, outcome: Outcome::Accepted(None) };
+            self.seen.insert(self.after(self.config.seen_time), anonymous.with_author(), forwarder, mark);
+        }
+        self.seen.get(anonymous).is_some_and(|first| matches!(first.outcome, Outcome::Accepted(_)))
+    }
+
     /// Notes that the peer, too, has sent a known message.
     fn note_sender(&mut self, topic: TopicKey, slot: Slot, outcome: Outcome) {
         match outcome {

@@ -89,10 +89,15 @@ impl Gossip {
     /// Delivers a message and forwards it to the mesh.
     pub(super) fn accept(&mut self, verified: Verified) -> Outcome {
         let Verified { envelope, message, senders, .. } = verified;
+        let is_duplicate = self.has_delivered_other_form(&envelope, &message);
         let Some(topic) = self.topics.get_mut(&envelope.topic) else { return Outcome::Accepted(None) };
         let (name, via) = (message.topic.clone(), message.via);
-        count(&mut self.stats.delivered, 1);
-        self.events.push_back(Event::Message(message));
+        if is_duplicate {
+            count(&mut self.stats.duplicates, 1);
+        } else {
+            count(&mut self.stats.delivered, 1);
+            self.events.push_back(Event::Message(message));
+        }
         topic.credit_first(&senders, envelope.is_by(&via));
         if envelope.frame.len() > self.config.max_forwarded_len() {
             self.report_loss(envelope.topic, via, Loss::TooLongToForward);

@@ -15,6 +15,13 @@ pub(crate) struct TopicKey(u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct IdKey(u64, u64);
 
+impl IdKey {
+    /// Returns the key that marks the data of this unsigned message as seen with an author. No id leads to it.
+    pub(crate) fn with_author(self) -> Self {
+        Self(self.0, !self.1)
+    }
+}
+
 /// Hashes with a secret, so that a peer cannot search for collisions.
 pub(crate) struct Keys(u64, u64);
 

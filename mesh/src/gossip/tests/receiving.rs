@@ -97,6 +97,27 @@ fn a_peer_that_refuses_an_unproved_author_gets_the_message_without() {
 }
 
 #[test]
+fn an_unsigned_message_that_also_arrives_without_its_author_is_delivered_once() {
+    let forms = [attributed(AUTHOR, 1), wire::unsigned(NEWS, &payload(1, 8))];
+    for order in [[0, 1], [1, 0]] {
+        let mut s = joined(unsigned(), 3);
+        order.into_iter().for_each(|form| s.relay(form, &forms[usize::from(form)]));
+        assert_eq!((s.delivered(), s.copies(2)), (vec![1], vec![1, 1]));
+        s.relay(0, &attributed(AUTHOR, 2));
+        assert_eq!(s.delivered(), [1]);
+    }
+}
+
+#[test]
+fn the_mark_of_an_author_stays_within_the_limit_of_seen_ids() {
+    for (max_seen, seen) in [(1, 1), (2, 2)] {
+        let mut s = joined(Config { max_seen, ..unsigned() }, 1);
+        s.relay(0, &attributed(AUTHOR, 1));
+        assert_eq!((s.delivered(), s.node.memory().seen), (vec![1], seen));
+    }
+}
+
+#[test]
 fn own_unsigned_messages_have_an_author_if_the_id_needs_one() {
     let mut s = joined(Config { message_id: Some(IdFunction::author_and_seqno()), ..unsigned() }, 1);
     assert_eq!([s.publish(1, 8), s.publish(1, 8)], [Ok(1); 2]);
