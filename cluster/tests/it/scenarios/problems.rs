@@ -38,6 +38,24 @@ fn members_that_leave_or_are_replaced_are_no_split() {
 }
 
 #[test]
+fn a_later_crash_is_judged_without_the_members_that_have_left_or_were_replaced() {
+    for (size, crashes, replacements, leaves) in [(7, 1, 0, 2), (3, 2, 2, 0)] {
+        scenario(|net| {
+            net.form(size);
+            (1..=crashes).for_each(|node| net.crash(node));
+            net.run(2 * SECOND);
+            (0..replacements).for_each(|_| _ = net.start());
+            net.run(30 * SECOND);
+            (1..=leaves).for_each(|node| net.leave(crashes + node));
+            net.run(30 * SECOND);
+            net.crash(*net.running().last().unwrap());
+            net.run(30 * SECOND);
+            assert_eq!(net[0].problems(), []);
+        });
+    }
+}
+
+#[test]
 fn every_member_reports_a_full_state_until_there_is_room() {
     scenario(|net| {
         (net.spec.config.state.max_bytes, net.spec.config.state.max_keys) = (1000, 2);
