@@ -109,6 +109,11 @@ impl Runtime for SimRuntime {
         Box::pin(std::future::ready(Ok(udp::interfaces(self.host.id))))
     }
 
+    /// A host keeps its addresses, so idle nodes need no timer for them.
+    fn interfaces_changed(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
+
     fn seed(&self) -> Seed {
         self.host.draw_seed()
     }

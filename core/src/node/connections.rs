@@ -35,6 +35,8 @@ pub(super) struct Entry {
     pub(super) is_admitted: bool,
     /// Whether its admission waits until another dialed connection has opened or closed.
     pub(super) is_deferred: bool,
+    /// Whether the machine has [lost](Node::handle_interfaces) its local address.
+    pub(super) has_lost_address: bool,
     pub(super) phase: Phase,
     pub(super) outbox: Mailbox<ToConnection>,
     /// Its last report. Boxed, as many connections are never asked for one.
@@ -76,6 +78,7 @@ impl Entry {
             is_evicted: false,
             is_admitted: false,
             is_deferred: false,
+            has_lost_address: false,
             phase: Phase::Upgrading,
             outbox: Mailbox::default(),
             report: None,
@@ -117,9 +120,9 @@ impl Entry {
         matches!(self.phase, Phase::Retiring { .. } | Phase::Leaving { .. })
     }
 
-    /// The last probe that the peer has answered; 0 if there was none.
-    pub(super) fn last_probe(&self) -> u32 {
-        self.report.as_ref().map_or(0, |report| report.probe)
+    /// Whether the peer has answered this probe, or a later one that has replaced it.
+    pub(super) fn has_answered(&self, probe: u32) -> bool {
+        self.report.as_ref().is_some_and(|report| report.probe >= probe)
     }
 
     pub(super) fn since(&self) -> Option<Instant> {
@@ -190,6 +193,7 @@ impl Node {
         let _ = self.step(peer, Input::Opened);
         self.start_queued_dials();
         self.resume_deferred(peer);
+        self.suspect_older(peer, id);
         self.settle_duplicates(peer);
         self.settle_peer(peer);
         self.trim_opened(id);
@@ -265,6 +269,10 @@ impl Node {
         }
         if entry.since().is_some() {
             self.lost(peer, &entry, loss);
+        }
+        if entry.has_lost_address && entry.is_present() {
+            // Fails if another connection is left, or no address of the peer is known.
+            let _ = self.connect(self.now, peer);
         }
         self.resume_deferred(peer);
         self.settle_duplicates(peer);

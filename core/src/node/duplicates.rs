@@ -70,7 +70,7 @@ impl Node {
         match settling.map(|settling| settling.asked) {
             _ if decides && self.role(old) == self.role(new) => self.keep_only(id, new),
             Some(Asked::Alive { old: asked, probe }) if decides && asked == old => {
-                if self.connections.get(&old).is_some_and(|entry| entry.last_probe() == probe) {
+                if self.connections.get(&old).is_some_and(|entry| entry.has_answered(probe)) {
                     let kept = self.better(old, new);
                     self.keep_only(id, kept);
                 }
@@ -98,7 +98,7 @@ impl Node {
         }
         match self.peers.get(&id).and_then(|peer| peer.settling).map(|settling| settling.asked) {
             Some(Asked::Direct { direct: asked, probe }) if asked == direct => {
-                if self.connection(&direct).is_some_and(|entry| entry.is_ready() && entry.last_probe() == probe) {
+                if self.connection(&direct).is_some_and(|entry| entry.is_ready() && entry.has_answered(probe)) {
                     self.retire_all(id, |node, other| node.is_relayed(other));
                     return false;
                 }
@@ -126,7 +126,7 @@ impl Node {
         let kept = match settling.asked {
             Asked::Direct { direct, probe } => {
                 // One that has answered is still in the application's handshake, which has its own deadline.
-                if self.connection(&direct).is_some_and(|entry| entry.last_probe() != probe) {
+                if self.connection(&direct).is_some_and(|entry| !entry.has_answered(probe)) {
                     self.retire_connection(direct, codes::connection::SUPPLANTED);
                 }
                 return self.settle_duplicates(id);
@@ -140,14 +140,20 @@ impl Node {
     }
 
     fn send_probe(&mut self, id: PeerId, to: ConnectionId, min_timeout: Duration, asked: impl FnOnce(u32) -> Asked) {
+        if let Some((probe, deadline)) = self.probe(to, min_timeout) {
+            self.set_settling(id, Settling { deadline, asked: asked(probe) });
+        }
+    }
+
+    /// Asks a connection for a sign of life. Returns the number of the probe, and the deadline for its answer.
+    pub(super) fn probe(&mut self, to: ConnectionId, min_timeout: Duration) -> Option<(u32, Instant)> {
         let probe = self.new_id() as u32;
-        let Some(entry) = self.connections.get_mut(&to) else { return };
+        let entry = self.connections.get_mut(&to)?;
         let rtt = entry.report.as_ref().and_then(|report| report.rtt).unwrap_or_default();
         entry.outbox.put(ToConnection(ConnectionMessage::Query(Query::Probe(probe))));
         self.pending_outboxes.insert(to);
         let timeout = rtt.saturating_mul(PROBE_TIMEOUT_RTTS).max(min_timeout);
-        let deadline = self.now.saturating_add(timeout);
-        self.set_settling(id, Settling { deadline, asked: asked(probe) });
+        Some((probe, self.now.saturating_add(timeout)))
     }
 
     /// Prefers the connection that is ready, and on a tie the one that the deciding side dialed.
@@ -190,7 +196,7 @@ impl Node {
     }
 
     /// The open connections, in the order in which they opened.
-    fn present(&self, id: &PeerId) -> alloc::vec::Vec<ConnectionId> {
+    pub(super) fn present(&self, id: &PeerId) -> alloc::vec::Vec<ConnectionId> {
         let connections = self.peers.get(id).map(|peer| peer.connections.as_slice()).unwrap_or_default();
         let opened = |id: &ConnectionId| match self.connections.get(id)?.phase {
             Phase::Open { since, .. } => Some((since, *id)),

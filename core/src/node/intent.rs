@@ -11,6 +11,7 @@ pub enum Intent {
     Transient,
     /// Redialed indefinitely, and never evicted from the address book.
     Persistent,
-    /// Never dialed automatically. Inbound connections are still accepted.
+    /// Not dialed automatically, except once if its connection ends because this machine's address has changed. Inbound
+    /// connections are still accepted.
     Dormant,
 }

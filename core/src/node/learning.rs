@@ -16,15 +16,12 @@ impl Node {
     /// scope than the connection's remote address are dropped, so that a peer cannot make this node dial into its own
     /// machine or private network.
     ///
-    /// Does nothing unless `connection` is the peer's [current one](Self::connection_to), because the peer may have
-    /// been removed or banned since it was asked.
+    /// Does nothing if `connection` is closing, because the peer may have been removed or banned since it was asked.
     pub fn identified(&mut self, now: Instant, connection: ConnectionId, received: &Received) {
         self.advance(now);
-        let Some(entry) = self.connection(&connection) else { return };
+        // A duplicate counts too: if the peer has moved, only that one has the new addresses.
+        let Some(entry) = self.connection(&connection).filter(|entry| entry.is_present()) else { return };
         let (Some(peer), Some(scope)) = (entry.peer, self.scope_of(connection)) else { return };
-        if self.connection_to(&peer) != Some(connection) {
-            return;
-        }
         let (addrs, provenance) = match &received.peer_record {
             ClaimedRecord::Valid(record) => (record.addrs(), Provenance::PeerRecord),
             _ => (received.info.listen_addrs.as_slice(), Provenance::Identify),

@@ -28,6 +28,7 @@ mod eviction;
 mod families;
 mod inspection;
 mod intent;
+mod interfaces;
 mod invalid_value;
 mod learning;
 mod limits;
@@ -43,6 +44,7 @@ mod rate_limit;
 mod retry;
 mod scope;
 mod score;
+mod silence;
 mod snapshot;
 mod stats;
 #[cfg(test)]
@@ -100,6 +102,7 @@ use changes::BanAge;
 use circuits::Relaying;
 use connections::Entry;
 use dial::Target;
+use interfaces::Interfaces;
 use peer::Peer;
 use prefix_count::PrefixCounts;
 use rate_limit::RateLimiter;
@@ -159,7 +162,7 @@ pub enum PeerState {
 /// * **Inputs**: [`handle_resolved`](Self::handle_resolved), [`handle_dialed`](Self::handle_dialed),
 ///   [`handle_dial_failed`](Self::handle_dial_failed), [`handle_incoming`](Self::handle_incoming),
 ///   [`handle_connection`](Self::handle_connection), [`handle_connection_lost`](Self::handle_connection_lost),
-///   [`handle_timeout`](Self::handle_timeout).
+///   [`handle_interfaces`](Self::handle_interfaces), [`handle_timeout`](Self::handle_timeout).
 /// * **Commands**: [`add_peer`](Self::add_peer), [`connect`](Self::connect), [`dial_addr`](Self::dial_addr),
 ///   [`cancel_reconnect`](Self::cancel_reconnect), [`disconnect`](Self::disconnect),
 ///   [`remove_peer`](Self::remove_peer), [`shutdown`](Self::shutdown).
@@ -180,6 +183,9 @@ pub enum PeerState {
 /// Both ends can dial at the same time. The end with the larger peer id decides which connection to keep. The other end
 /// closes the duplicate only if no decision arrives within [`Config::settle_timeout`]. A duplicate is always drained,
 /// never aborted.
+///
+/// If a peer dials again later, it has usually lost the old connection. Whichever end decides, this node probes that
+/// connection, and closes it after 3 s of silence without waiting for its streams.
 ///
 /// Of several connections that this node dials at once, only the first opens. The others end before the last message of
 /// their handshake, so the peer never has to choose among them.
@@ -206,6 +212,8 @@ pub struct Node {
     addr_dials: Option<Box<AddrDials>>,
     /// Boxed, because most nodes use no relay.
     relaying: Option<Box<Relaying>>,
+    /// Set once the driver has listed the addresses of the machine.
+    interfaces: Option<Box<Interfaces>>,
     attempts: BTreeMap<AttemptId, Target>,
     /// Dials waiting for a slot ([`Config::max_dials`]) or held back by pacing, in order of arrival.
     dial_queue: BTreeMap<u64, Target>,
@@ -268,6 +276,7 @@ impl Node {
             cooling: BTreeSet::new(),
             addr_dials: None,
             relaying: None,
+            interfaces: None,
             attempts: BTreeMap::new(),
             dial_queue: BTreeMap::new(),
             last_attempt: None,
@@ -462,6 +471,7 @@ impl Node {
         }
         self.expire_dial(Target::Peer(id));
         self.expire_settling(id);
+        self.expire_suspect(id);
     }
 
     /// Looks up an input in the transition table and applies the result.

@@ -2,7 +2,7 @@
 
 use alloc::{boxed::Box, vec::Vec};
 
-use super::{Intent, PeerState, dial::Dial, duplicates::Settling, transition::DialState};
+use super::{Intent, PeerState, dial::Dial, duplicates::Settling, silence::Suspect, transition::DialState};
 use crate::{ConnectionId, Instant};
 
 /// A peer that is persistent, connected, being dialed, or in backoff or cooldown. Other peers are only in the book.
@@ -29,6 +29,8 @@ pub(crate) struct Peer {
     /// still in their handshake or were refused.
     pub(crate) connections: Vec<ConnectionId>,
     pub(crate) settling: Option<Settling>,
+    /// Boxed, because it is rare.
+    pub(crate) suspect: Option<Box<Suspect>>,
     /// The state last reported to the application.
     pub(crate) announced: PeerState,
     /// The peer's key in `Node::timers`.
@@ -53,6 +55,7 @@ impl Peer {
             is_relayed: false,
             connections: Vec::new(),
             settling: None,
+            suspect: None,
             announced: PeerState::Disconnected,
             armed: None,
             cooling: None,
@@ -66,7 +69,8 @@ impl Peer {
         let room = |dial: &Dial| self.queued.is_none() && dial.attempts().len() < max_dials;
         let dial = self.dial.as_ref().and_then(|dial| dial.poll_timeout(room(dial)));
         let settling = self.settling.as_ref().map(|settling| settling.deadline);
-        [self.until, dial, settling].into_iter().flatten().min()
+        let suspect = self.suspect.as_ref().map(|suspect| suspect.deadline);
+        [self.until, dial, settling, suspect].into_iter().flatten().min()
     }
 
     /// Returns the end of the cooldown, if the peer is tracked for nothing else.

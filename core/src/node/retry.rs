@@ -67,7 +67,7 @@ impl Node {
         let backoff = self.book.backoff(&id).unwrap_or(&self.config.backoff);
         // Graceful closes count against a transient peer, or one that closes every connection would be redialed
         // forever.
-        let is_excused = loss == Loss::Graceful && peer.intent != Intent::Transient;
+        let is_excused = (loss == Loss::Graceful && peer.intent != Intent::Transient) || entry.has_lost_address;
         if uptime >= backoff.reset_after || (is_last && is_excused) {
             (peer.failures, peer.waits) = (0, 0);
         }

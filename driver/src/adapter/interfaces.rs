@@ -7,13 +7,13 @@ use crate::{
     runtime::{BoxFuture, InterfaceAddr, Runtime},
 };
 
-/// Implements [`Runtime::interfaces`] as blocking work of `runtime`. Unsupported without the feature `discovery`.
+/// Implements [`Runtime::interfaces`] as blocking work of `runtime`. On Android it needs the feature `discovery`.
 pub fn interfaces(runtime: &dyn Runtime) -> BoxFuture<'static, io::Result<Vec<InterfaceAddr>>> {
     let listing = Blocking::new(runtime, list);
     Box::pin(async { listing.done().await.unwrap_or_else(|| Err(io::Error::other("the runtime has ended"))) })
 }
 
-#[cfg(feature = "discovery")]
+#[cfg(any(feature = "discovery", not(target_os = "android")))]
 fn list() -> io::Result<Vec<InterfaceAddr>> {
     use if_addrs::{IfAddr, Interface};
 
@@ -28,7 +28,7 @@ fn list() -> io::Result<Vec<InterfaceAddr>> {
     Ok(if_addrs::get_if_addrs()?.into_iter().filter(Interface::is_oper_up).filter_map(convert).collect())
 }
 
-#[cfg(not(feature = "discovery"))]
+#[cfg(all(not(feature = "discovery"), target_os = "android"))]
 fn list() -> io::Result<Vec<InterfaceAddr>> {
     Err(io::Error::new(io::ErrorKind::Unsupported, "listing network interfaces needs the feature `discovery`"))
 }

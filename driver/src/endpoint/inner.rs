@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     sync::{Arc, Mutex, PoisonError, Weak},
     time::Duration,
 };
@@ -171,6 +171,13 @@ impl EndpointInner {
     /// Announces these addresses instead of those of the listeners.
     pub(crate) fn announce(&self, announcement: Announcement) {
         if self.profile.announce(announcement) {
+            self.identify_changed();
+        }
+    }
+
+    /// Stops announcing the addresses that the machine has lost between two listings, and announces their successors.
+    pub(crate) fn interfaces_listed(&self, before: &[IpAddr], ips: &[IpAddr]) {
+        if before != ips && self.profile.interfaces_listed(self.runtime.now(), before, ips) {
             self.identify_changed();
         }
     }

@@ -14,7 +14,12 @@ const KEEP: Duration = Duration::from_secs(3600);
 ///
 /// A listener on all addresses does not know them. Peers that connect to different ones must still get the same record.
 #[derive(Debug, Default)]
-pub(crate) struct Interfaces(Vec<Interface>);
+pub(crate) struct Interfaces {
+    used: Vec<Interface>,
+    /// The latest addresses that the machine has lost, at most [`MAX_INTERFACES`]. A listener, a dead connection or NAT
+    /// traversal can still name them.
+    lost: Vec<IpAddr>,
+}
 
 #[derive(Debug)]
 struct Interface {
@@ -25,23 +30,45 @@ struct Interface {
 impl Interfaces {
     /// Notes that a connection uses `ip`. `in_use` returns the addresses of all connections; called only if one is old.
     pub(crate) fn note(&mut self, now: Instant, ip: IpAddr, in_use: impl FnOnce() -> BTreeSet<IpAddr>) {
-        if let Some(known) = self.0.iter_mut().find(|known| known.ip == ip) {
+        if let Some(known) = self.used.iter_mut().find(|known| known.ip == ip) {
             known.last_used = now;
         }
         let is_old = |known: &Interface| now.saturating_duration_since(known.last_used) >= KEEP;
-        if self.0.iter().any(is_old) {
+        if self.used.iter().any(is_old) {
             let in_use = in_use();
-            self.0.iter_mut().filter(|known| in_use.contains(&known.ip)).for_each(|known| known.last_used = now);
-            self.0.retain(|known| !is_old(known));
+            self.used.iter_mut().filter(|known| in_use.contains(&known.ip)).for_each(|known| known.last_used = now);
+            self.used.retain(|known| !is_old(known));
         }
-        if self.0.len() < MAX_INTERFACES && self.0.iter().all(|known| known.ip != ip) {
-            self.0.push(Interface { ip, last_used: now });
+        if self.used.len() < MAX_INTERFACES && !self.is_lost(ip) && self.used.iter().all(|known| known.ip != ip) {
+            self.used.push(Interface { ip, last_used: now });
         }
     }
 
-    /// The remembered addresses.
+    /// Handles a change in the list of the machine's addresses. True if it may change those that are announced.
+    pub(crate) fn listed(&mut self, now: Instant, before: &[IpAddr], ips: &[IpAddr]) -> bool {
+        let lost_before = self.lost.clone();
+        self.lost.retain(|ip| !ips.contains(ip));
+        self.lost.extend(before.iter().filter(|ip| !ips.contains(ip)));
+        self.lost.drain(..self.lost.len().saturating_sub(MAX_INTERFACES));
+        let mut has_changed = self.lost != lost_before;
+        // A successor takes the place of a lost address, for the peers whose connections have survived.
+        for new in ips.iter().filter(|ip| !before.contains(ip) && !lost_before.contains(ip) && !ip.is_loopback()) {
+            let is_known = self.used.iter().any(|known| known.ip == *new);
+            let is_replaced = |old: &&mut Interface| self.lost.contains(&old.ip) && old.ip.is_ipv4() == new.is_ipv4();
+            if let Some(old) = self.used.iter_mut().find(is_replaced).filter(|_| !is_known) {
+                (*old, has_changed) = (Interface { ip: *new, last_used: now }, true);
+            }
+        }
+        has_changed
+    }
+
+    pub(crate) fn is_lost(&self, ip: IpAddr) -> bool {
+        self.lost.contains(&ip)
+    }
+
+    /// The remembered addresses, which can include lost ones.
     pub(crate) fn iter(&self) -> impl Iterator<Item = IpAddr> {
-        self.0.iter().map(|known| known.ip)
+        self.used.iter().map(|known| known.ip)
     }
 }
 
@@ -74,6 +101,25 @@ mod tests {
         assert_eq!(ips(&interfaces), [ip(1), ip(2), ip(3)], "a connection still uses the first");
         interfaces.note(at(7200), ip(3), unused);
         assert_eq!(ips(&interfaces), [ip(3)]);
+    }
+
+    #[test]
+    fn a_lost_address_returns_or_gives_its_place_to_a_new_one() {
+        let mut interfaces = Interfaces::default();
+        interfaces.note(at(0), ip(1), BTreeSet::new);
+        assert!(!interfaces.listed(at(0), &[], &[ip(1), ip(2)]));
+        assert!(interfaces.listed(at(1), &[ip(1), ip(2)], &[ip(2)]) && interfaces.is_lost(ip(1)));
+        assert!(interfaces.listed(at(2), &[ip(2)], &[ip(1), ip(2)]) && !interfaces.is_lost(ip(1)));
+        assert!(interfaces.listed(at(3), &[ip(1), ip(2)], &[ip(2), ip(3)]));
+        interfaces.note(at(3), ip(1), BTreeSet::new);
+        assert_eq!(ips(&interfaces), [ip(3)]);
+    }
+
+    #[test]
+    fn the_last_sixteen_lost_addresses_are_remembered() {
+        let mut interfaces = Interfaces::default();
+        (0..20).for_each(|last| assert!(interfaces.listed(at(0), &[ip(last)], &[ip(last + 1)])));
+        assert_eq!(interfaces.lost, (4..20).map(ip).collect::<Vec<_>>());
     }
 
     #[test]

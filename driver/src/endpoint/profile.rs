@@ -7,7 +7,7 @@ use std::{
 };
 
 use septa_core::{
-    Identity, Multiaddr, ProtocolId, ProtocolSet, SignedPeerRecord,
+    Identity, Instant, Multiaddr, ProtocolId, ProtocolSet, SignedPeerRecord,
     crypto::Provider,
     peer_record::{Format, MAX_ADDRS},
     protocol::identify::Info,
@@ -81,12 +81,22 @@ impl Profile {
         is_first || old != announcement
     }
 
+    /// See [`Interfaces::listed`].
+    pub(crate) fn interfaces_listed(&self, now: Instant, before: &[IpAddr], ips: &[IpAddr]) -> bool {
+        lock(&self.interfaces).listed(now, before, ips)
+    }
+
+    fn without_lost(&self, addrs: impl IntoIterator<Item = Multiaddr>) -> Vec<Multiaddr> {
+        let interfaces = lock(&self.interfaces);
+        addrs.into_iter().filter(|addr| addr.socket_addr().is_none_or(|addr| !interfaces.is_lost(addr.ip()))).collect()
+    }
+
     /// The addresses that NAT traversal has decided for the peer at `remote`, if it runs, and whether that is near.
     fn decided_addrs(&self, remote: Option<IpAddr>) -> Option<(Vec<Multiaddr>, bool)> {
         let record = lock(&self.record);
         let (announcement, _) = &**record.traversal.as_ref()?;
         let is_near = remote.is_some_and(|remote| announcement.is_near(remote));
-        Some((announcement.addrs(is_near), is_near))
+        Some((self.without_lost(announcement.addrs(is_near)), is_near))
     }
 
     /// The addresses for a peer in this node's network, in an order that does not depend on connections.
@@ -94,10 +104,9 @@ impl Profile {
         if let Some((addrs, _)) = self.decided_addrs(Some(Ipv4Addr::LOCALHOST.into())) {
             return addrs;
         }
-        let interfaces = lock(&self.interfaces);
         let addrs: BTreeSet<SocketAddr> =
-            listening.iter().flat_map(|addr| concrete(*addr, interfaces.iter())).collect();
-        addrs.into_iter().map(Multiaddr::from_socket_addr).collect()
+            listening.iter().flat_map(|addr| concrete(*addr, lock(&self.interfaces).iter())).collect();
+        self.without_lost(addrs.into_iter().map(Multiaddr::from_socket_addr))
     }
 
     /// Returns the identify information for a peer, and how many addresses the signed record lacks.
@@ -120,7 +129,7 @@ impl Profile {
             None => self.record(runtime, provider, &self.announced_addrs(listening), true),
         };
         // The peer knows that this end of its connection is reachable.
-        let here = listening.iter().flat_map(|addr| concrete(*addr, [local]));
+        let here = listening.iter().flat_map(|addr| concrete(*addr, [local])).map(Multiaddr::from_socket_addr);
         let info = Info {
             public_key: Some(self.identity.public_key().clone()),
             protocols: self.protocols().iter().cloned().collect(),
@@ -128,7 +137,7 @@ impl Profile {
             protocol_version: Some(PROTOCOL_VERSION.to_owned()),
             agent_version: Some(self.agent_version.clone()),
             signed_peer_record: record.map(|record| record.envelope().to_vec()),
-            listen_addrs: decided.map_or_else(|| here.map(Multiaddr::from_socket_addr).collect(), |(addrs, _)| addrs),
+            listen_addrs: decided.map_or_else(|| self.without_lost(here), |(addrs, _)| addrs),
         };
         (info, unsigned)
     }

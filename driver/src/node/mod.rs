@@ -15,6 +15,7 @@ mod guard;
 mod health;
 mod identify;
 mod incoming;
+mod interfaces;
 mod known;
 mod lag;
 mod persister;

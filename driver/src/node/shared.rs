@@ -19,6 +19,7 @@ use super::{
     connecting::Connecting,
     error::ShutDown,
     incoming::Incoming,
+    interfaces::leaves_machine,
     lag::Lag,
     persister::{Persister, StorageHealth},
     subscription::Subscribers,
@@ -62,6 +63,8 @@ pub(super) struct State {
     pub(super) storage: StorageHealth,
     pub(super) failing: Failing,
     pub(super) lag: Lag,
+    /// Whether a connection or a dial has ever left the machine.
+    pub(super) uses_network: bool,
     /// No new work is started.
     pub(super) shut_down: bool,
     /// Called before a shutdown closes the connections.
@@ -106,6 +109,7 @@ impl NodeShared {
             storage: persister.health(),
             failing: Failing::new(),
             lag: Lag::default(),
+            uses_network: false,
             shut_down: false,
             before_shutdown: Vec::new(),
             extensions: Vec::new(),
@@ -257,7 +261,7 @@ impl NodeShared {
         self.connection(id).map(|connection| connection.update(|inner| inner.fetch(messages))).unwrap_or_default()
     }
 
-    fn connection(&self, id: ConnectionId) -> Option<Arc<Shared>> {
+    pub(super) fn connection(&self, id: ConnectionId) -> Option<Arc<Shared>> {
         self.with_lock(|state| state.connections.get(&id).map(|handle| handle.shared().clone()))
     }
 
@@ -291,6 +295,7 @@ impl State {
     pub(super) fn publish(&mut self, woken: &mut Woken) {
         while let Some(event) = self.core.poll_event() {
             self.connecting.note(&event, woken);
+            self.uses_network = self.uses_network || leaves_machine(&event);
             if let Some(failure) = failed_handshake(&self.connections, &event) {
                 self.announce(&failure, woken);
             }

@@ -15,13 +15,13 @@ use septa_core::{
 
 use super::{
     attempt::{self, Abort, AttemptStep},
-    identify,
+    identify, interfaces,
     persister::Persister,
     shared::{NodeShared, State},
 };
 use crate::{
     connection::{Connection, Fetched, Handle, Shared},
-    runtime::Timer,
+    runtime::{BoxFuture, Timer},
     waiters::Woken,
 };
 
@@ -39,6 +39,8 @@ pub(super) struct NodeTask {
     /// The deadline that the timer is set to.
     deadline: Option<Instant>,
     persister: Persister,
+    /// Watches the addresses of the machine, once the node uses the network.
+    interfaces: Option<BoxFuture<'static, ()>>,
     /// Kept for its capacity.
     messages: Vec<ToNode>,
 }
@@ -57,7 +59,7 @@ enum Todo {
 impl NodeTask {
     pub(super) fn new(node: Arc<NodeShared>, persister: Persister) -> Self {
         let timer = node.endpoint.runtime.timer();
-        Self { node, timer, deadline: None, persister, messages: Vec::new() }
+        Self { node, timer, deadline: None, persister, interfaces: None, messages: Vec::new() }
     }
 
     fn drive(&mut self, cx: &mut Context<'_>) -> Poll<()> {
@@ -68,6 +70,7 @@ impl NodeTask {
             let mut is_busy = !calls.is_empty();
             calls.into_iter().for_each(|id| self.handle_messages(id));
             is_busy |= self.expire();
+            self.watch_interfaces(cx);
             is_busy |= self.act();
             let (ends, is_broken) =
                 self.node.with_lock(|state| (state.shut_down && state.core.is_idle(), state.broken));
@@ -114,6 +117,13 @@ impl NodeTask {
             }
             is_due
         })
+    }
+
+    fn watch_interfaces(&mut self, cx: &mut Context<'_>) {
+        if self.interfaces.is_some() || self.node.with_lock(|state| state.uses_network) {
+            let watch = self.interfaces.get_or_insert_with(|| Box::pin(interfaces::watch(self.node.clone())));
+            let _ = watch.as_mut().poll(cx);
+        }
     }
 
     /// Executes the core's actions. True if there were any.

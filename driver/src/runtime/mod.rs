@@ -99,6 +99,14 @@ pub trait Runtime: Send + Sync + fmt::Debug + 'static {
         unsupported("this runtime cannot list network interfaces")
     }
 
+    /// Waits until the [interfaces](Self::interfaces) may have changed. The default waits for a second.
+    ///
+    /// A node lists them after each wait, to notice a lost address. A runtime whose addresses never change can wait
+    /// forever. Any other must end the wait once a second for a few seconds after a change.
+    fn interfaces_changed(&self) -> BoxFuture<'static, ()> {
+        self.sleep(Duration::from_secs(1))
+    }
+
     /// Returns an unpredictable seed, a different one each time. A simulator derives them from its root seed.
     fn seed(&self) -> Seed;
 

@@ -71,6 +71,10 @@ macro_rules! forward {
         ) -> septa_driver::runtime::BoxFuture<'static, std::io::Result<Vec<septa_driver::runtime::InterfaceAddr>>> {
             self.host.interfaces()
         }
+
+        fn interfaces_changed(&self) -> septa_driver::runtime::BoxFuture<'static, ()> {
+            self.host.interfaces_changed()
+        }
     };
     (@seed) => {
         fn seed(&self) -> septa_core::Seed {

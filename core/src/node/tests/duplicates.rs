@@ -475,3 +475,52 @@ fn a_cancel_holds_when_the_connection_that_gave_way_ends_after_the_last_good_one
     assert_eq!(driver.node.state(&peer), PeerState::Disconnected, "it was lost once, and that was called off");
     assert_eq!(driver.node.peer_info(&peer).unwrap().failures, 1);
 }
+
+/// A node whose peer dials it again after two seconds. Returns the probe that the old connection got last.
+fn dialed_again(decides: bool, has_dialed: bool) -> (Driver, [ConnectionId; 2], u32) {
+    let (small, large) = ordered();
+    let (local, other) = if decides { (large, small) } else { (small, large) };
+    let mut driver = Driver::of(local, Config::default());
+    let old = if has_dialed { driver.reach(other) } else { driver.incoming(1) };
+    if !has_dialed {
+        driver.open(old, other);
+    }
+    driver.wait(Duration::from_secs(2));
+    let new = driver.incoming(2);
+    driver.open(new, other);
+    let Some(ConnectionMessage::Query(Query::Probe(probe))) = driver.take(old) else { panic!("it is not asked") };
+    (driver, [old, new], probe)
+}
+
+fn is_closed(driver: &mut Driver, id: ConnectionId) -> bool {
+    core::iter::from_fn(|| driver.take(id)).any(|message| message == ConnectionMessage::Close { code: 0x1004 })
+}
+
+#[test]
+fn a_connection_that_the_peer_has_abandoned_is_closed_after_three_seconds_at_either_end() {
+    for (decides, has_dialed) in [(true, true), (true, false), (false, true), (false, false)] {
+        let (mut driver, [old, new], _) = dialed_again(decides, has_dialed);
+        driver.wait(Duration::from_millis(2999));
+        assert!(!is_closed(&mut driver, old));
+        assert_eq!(driver.sleep(), Some(Duration::from_millis(1)));
+        assert!(is_closed(&mut driver, old));
+        assert_eq!((driver.take(new), driver.sleep()), (None, None));
+    }
+}
+
+#[test]
+fn an_old_connection_is_not_closed_if_it_answers_or_the_new_one_has_ended() {
+    for (decides, has_dialed) in [(true, true), (true, false), (false, true), (false, false)] {
+        for answers in [true, false] {
+            let (mut driver, [old, new], probe) = dialed_again(decides, has_dialed);
+            driver.wait(Duration::from_millis(2999));
+            if answers {
+                driver.tell(old, NodeMessage::Report(Box::new(Report { probe, ..Report::default() })));
+            } else {
+                driver.close(new, CloseReason::Eof);
+            }
+            driver.wait(Duration::from_secs(1));
+            assert!(!is_closed(&mut driver, old));
+        }
+    }
+}

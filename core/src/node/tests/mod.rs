@@ -12,6 +12,7 @@ mod driver;
 mod duplicates;
 mod eviction;
 mod inspection;
+mod interfaces;
 mod limits;
 mod loss;
 mod model;

@@ -9,6 +9,7 @@ mod handshake;
 mod hanging;
 mod known;
 mod listening;
+mod moving;
 mod opening;
 mod own_handshake;
 mod persistence;

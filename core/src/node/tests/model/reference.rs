@@ -93,6 +93,8 @@ pub(super) struct Peer {
     /// No dial follows the cooldown.
     is_called_off: bool,
     settling: Option<Settling>,
+    /// When an old connection must have answered, that connection, and the one that the peer has dialed since.
+    suspect: Option<(Instant, usize, usize)>,
 }
 
 /// A peer with more than one open connection.
@@ -160,6 +162,7 @@ impl Reference {
             is_lost: false,
             is_called_off: false,
             settling: None,
+            suspect: None,
         };
         Self {
             config: config(),
@@ -406,13 +409,15 @@ impl Reference {
         }
         self.expire_attempts(peer);
         self.expire_settling(peer);
+        self.expire_suspect(peer);
     }
 
     /// When there is next something to do for a peer: between these two.
     pub(super) fn deadline(&self, peer: usize) -> Option<Window> {
         let known = &self.peers[peer];
         let settling = known.settling.map(|settling| Window::at(settling.deadline));
-        [self.effort_deadline(peer), settling].into_iter().flatten().reduce(Window::earliest)
+        let suspect = known.suspect.map(|(deadline, ..)| Window::at(deadline));
+        [self.effort_deadline(peer), settling, suspect].into_iter().flatten().reduce(Window::earliest)
     }
 
     /// When there is next something to do at all.
@@ -462,7 +467,7 @@ impl Reference {
             let known = &mut self.peers[peer];
             if is_idle && known.intent != Some(Intent::Persistent) {
                 (known.intent, known.failures, known.settling) = (None, 0, None);
-                (known.waits, known.is_lost) = (0, false);
+                (known.waits, known.is_lost, known.suspect) = (0, false, None);
             }
         }
     }

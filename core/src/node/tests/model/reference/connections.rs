@@ -31,6 +31,8 @@ pub(in super::super) struct Connection {
     /// How often it was asked whether the peer is alive, and up to which question the peer was.
     asked: u32,
     alive: u32,
+    /// The question that was asked because the peer dialed again.
+    suspected: u32,
     rtt: Duration,
 }
 
@@ -314,8 +316,33 @@ impl Reference {
         }
         self.start_queued_dials();
         self.resume_deferred(peer);
+        self.suspect(peer, number);
         self.settle(peer);
         self.trim();
+    }
+
+    /// A peer that dials again after a second or more may have lost its oldest connection.
+    fn suspect(&mut self, peer: usize, new: usize) {
+        let Some(old) = self.open(peer).first().copied() else { return };
+        let age = self.now.saturating_duration_since(self.connections[&old].since().unwrap());
+        if self.connections[&new].role == Role::Listener && age >= Duration::from_secs(1) {
+            let connection = self.connections.get_mut(&old).unwrap();
+            connection.asked += 1;
+            connection.suspected = connection.asked;
+            let timeout = (connection.rtt * 4).max(Duration::from_secs(3));
+            self.peers[peer].suspect = Some((self.now.saturating_add(timeout), old, new));
+        }
+    }
+
+    pub(super) fn expire_suspect(&mut self, peer: usize) {
+        let now = self.now;
+        let Some((_, old, new)) = self.peers[peer].suspect.take_if(|suspect| suspect.0 <= now) else { return };
+        if self.connections.get(&old).is_some_and(|old| old.alive < old.suspected)
+            && self.connections.get(&new).is_some_and(Connection::is_open)
+        {
+            self.close(old);
+            self.settle(peer);
+        }
     }
 
     /// A sign of life.
@@ -570,6 +597,7 @@ fn new(role: Role, host: u8) -> Connection {
         phase: Phase::Upgrading,
         asked: 0,
         alive: 0,
+        suspected: 0,
         rtt: Duration::ZERO,
     }
 }

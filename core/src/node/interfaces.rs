@@ -1,0 +1,113 @@
+//! Notices that the machine has lost the local address of a connection. TCP does not report that.
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    format,
+    string::String,
+    vec::Vec,
+};
+use core::{mem, net::IpAddr, time::Duration};
+
+use super::{
+    Node,
+    connections::Entry,
+    leading_ip,
+    transition::{DialState, Input},
+};
+use crate::{ConnectionId, Instant, PeerId};
+
+/// How long an address can be missing while the machine has another one. A connection survives a shorter outage.
+const GRACE: Duration = Duration::from_secs(3);
+
+/// The addresses of the machine.
+#[derive(Debug)]
+pub(super) struct Interfaces {
+    listed: Vec<IpAddr>,
+    /// Addresses that were listed and are gone, while a connection uses them, with the end of their [`GRACE`].
+    missing: BTreeMap<IpAddr, Instant>,
+}
+
+impl Node {
+    /// Handles the current addresses of the machine, and returns the connections that have lost theirs.
+    ///
+    /// Call it about once a second. Pass each returned cause to `handle_failure` of the
+    /// [connection](crate::Connection::handle_failure) or the [host](crate::Host::handle_failure). The node then dials
+    /// the peer at once, whatever its intent, because the peer does not know the new address.
+    ///
+    /// An address is lost if an earlier call listed it and a new one has replaced it, or if it has been missing for
+    /// 3 s while the machine had another one. Without any other address the connections stay, since no dial could
+    /// succeed. Each address that appears also ends the backoff of all peers.
+    #[must_use]
+    pub fn handle_interfaces(&mut self, now: Instant, ips: &[IpAddr]) -> Vec<(ConnectionId, String)> {
+        self.advance(now);
+        let (now, mut listed) = (self.now, ips.iter().map(IpAddr::to_canonical).collect::<Vec<_>>());
+        listed.sort_unstable();
+        let first = || Interfaces { listed: listed.clone(), missing: BTreeMap::new() }.into();
+        let interfaces = &mut **self.interfaces.get_or_insert_with(first);
+        let before = mem::replace(&mut interfaces.listed, listed);
+        let Interfaces { listed, missing } = interfaces;
+        let lacks = |list: &[IpAddr], ip: &IpAddr| list.binary_search(ip).is_err();
+
+        let appeared: Vec<IpAddr> = listed.iter().copied().filter(|ip| is_usable(ip) && lacks(&before, ip)).collect();
+        // An address that only returns replaces no other: those of one interface return one by one.
+        let new: Vec<IpAddr> = appeared.iter().copied().filter(|ip| missing.remove(ip).is_none()).collect();
+        missing.extend(before.iter().filter(|ip| lacks(listed, ip)).map(|ip| (*ip, Instant::NEVER)));
+        if !missing.is_empty() {
+            let in_use: BTreeSet<IpAddr> = self.connections.values().filter_map(|entry| entry.exposed_ip()).collect();
+            missing.retain(|ip, _| in_use.contains(ip) && lacks(listed, ip));
+        }
+        let has_other = listed.iter().any(is_usable);
+        for (ip, until) in missing.iter_mut() {
+            *until = match () {
+                () if new.iter().any(|new| new.is_ipv4() == ip.is_ipv4()) => now,
+                () if has_other => now.saturating_add(GRACE).min(*until),
+                () => Instant::NEVER,
+            };
+        }
+
+        let mut lost = Vec::new();
+        if missing.values().any(|until| *until <= now) {
+            for (id, entry) in &mut self.connections {
+                if let Some(ip) = entry.exposed_ip().filter(|ip| missing.get(ip).is_some_and(|until| *until <= now)) {
+                    entry.has_lost_address = true;
+                    lost.push((*id, format!("this machine no longer has the address {ip}")));
+                }
+            }
+        }
+        // Relays first, so that no circuit is dialed again over a dead connection.
+        lost.sort_by_key(|(id, _)| self.is_relayed(*id));
+        if !appeared.is_empty() {
+            self.end_backoffs();
+        }
+        lost
+    }
+
+    /// Dials the peers that are waiting, because their failures happened on another network.
+    fn end_backoffs(&mut self) {
+        let waiting = self.peers.iter_mut().filter(|(_, peer)| peer.dial_state == DialState::Waiting);
+        let restart = |(id, peer): (&PeerId, &mut super::Peer)| {
+            peer.waits = 0;
+            *id
+        };
+        for id in waiting.map(restart).collect::<Vec<_>>() {
+            let _ = self.step(id, Input::NewAddr);
+            self.settle_peer(id);
+        }
+    }
+}
+
+impl Entry {
+    /// The local IP, unless the peer has the same one: such a connection passes no interface that could be down.
+    fn exposed_ip(&self) -> Option<IpAddr> {
+        leading_ip(&self.endpoints.local).filter(|ip| leading_ip(&self.endpoints.remote) != Some(*ip))
+    }
+}
+
+/// Whether other networks can be dialed from `ip`. An interface has a link-local address even without a network.
+fn is_usable(ip: &IpAddr) -> bool {
+    !ip.is_loopback()
+        && match ip {
+            IpAddr::V4(ip) => !ip.is_link_local(),
+            IpAddr::V6(ip) => !ip.is_unicast_link_local(),
+        }
+}
