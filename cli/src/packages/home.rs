@@ -1,7 +1,7 @@
 //! The folder with a user's keys, registries and store.
 
 use std::{
-    fs::DirBuilder,
+    fs::{self, DirBuilder},
     path::{Path, PathBuf},
 };
 
@@ -56,18 +56,46 @@ impl Home {
         whole_file::remove_leftover(&path);
         let saved = path.symlink_metadata().is_ok().then(|| key_file::load(&path)).transpose();
         let Some(given) = given else { return saved };
-        if saved.ok().flatten().is_none_or(|saved| saved.to_hex() != given.to_hex()) {
-            whole_file::replace_with(&path, |temporary| key_file::save(temporary, given))?;
-            warn(format_args!(
-                "from now on, packages are shared only with nodes that have the key in {}",
-                path.display()
-            ));
+        let backup = match saved {
+            Ok(Some(saved)) if saved.to_hex() == given.to_hex() => return Ok(Some(saved)),
+            Ok(None) => None,
+            saved => Some(back_up(&path, saved.ok().flatten())?),
+        };
+        whole_file::replace_with(&path, |temporary| key_file::save(temporary, given))?;
+        let path = path.display();
+        if let Some(backup) = backup {
+            warn(format_args!("the key in {path} was replaced; the old one is kept as {}", backup.display()));
         }
+        warn(format_args!("from now on, packages are shared only with nodes that have the key in {path}"));
         Ok(Some(given.clone()))
     }
 
     /// Whether publishing `path`, which is canonical, would give away a file of this folder.
     pub(super) fn overlaps(&self, path: &Path) -> bool {
         self.0.canonicalize().is_ok_and(|home| home.starts_with(path) || path.parent() == Some(&home) && path.is_file())
+    }
+}
+
+/// Gives the key file at `path` a backup, unless `key` has one, and returns its name. A damaged file has no `key`.
+///
+/// The file stays in place: a crash while it is missing would open the store.
+fn back_up(path: &Path, key: Option<Key>) -> Result<PathBuf, Failure> {
+    let is_copy = |file: &Path| {
+        key.as_ref().is_some_and(|key| key_file::load(file).is_ok_and(|found| found.to_hex() == key.to_hex()))
+    };
+    let mut number = 0_u64;
+    loop {
+        number += 1;
+        let backup = path.with_extension(format!("key.old-{number}"));
+        if backup.symlink_metadata().is_err() {
+            match &key {
+                Some(key) => key_file::save(&backup, key)?,
+                None => fs::hard_link(path, &backup).map_err(|error| whole_file::cannot_write(&backup, error))?,
+            }
+            return Ok(backup);
+        }
+        if is_copy(&backup) {
+            return Ok(backup);
+        }
     }
 }

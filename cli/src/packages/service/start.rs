@@ -68,11 +68,11 @@ impl Service {
         let home = &options.home;
         let book = Arc::new(Book::open(home.book()).map_err(book_failure)?);
         let mut state = State::read(home)?;
-        options.key = home.group_key(options.key.as_ref())?;
         let identity = options.identity.as_deref().map_or_else(|| home.identity(), identity_file::load)?;
         let builder = context.node(identity, None)?.announce(options.announce.clone());
         let node = context.start_node(builder.storage(book.clone())).await?;
         let port = listen(&node, &options.listen, state.port).await?;
+        options.key = home.group_key(options.key.as_ref())?;
         state.change(home, |state| (state.port, state.keep) = (port, options.keep.or(state.keep)))?;
 
         let seeds = options.seeds.iter().chain(state.registries.values().flatten()).cloned();

@@ -1,6 +1,6 @@
 //! The lock file, the manifest, the home folder, and mistakes in them.
 
-use std::{fs, os::unix::fs::PermissionsExt};
+use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt};
 
 use serde_json::{Value, json};
 
@@ -133,6 +133,28 @@ fn the_next_command_deletes_the_keys_that_a_killed_one_has_left() {
     left.iter().for_each(|name| bob.write(name, "secret"));
     bob.ok("follow");
     assert_eq!(left.iter().find(|name| bob.path(name).exists()), None);
+}
+
+#[test]
+fn a_replaced_team_key_is_kept_and_a_node_that_cannot_listen_replaces_none() {
+    let bob = Person::new("bob");
+    let [team, shop] = ["team", "shop"].map(|name| {
+        assert!(bob.run(&format!("key new --out {name}")).status.success());
+        bob.read(name)
+    });
+    bob.ok("follow --key-file team");
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    bob.fails(&format!("node --key-file shop --listen {}", taken.local_addr().unwrap()), "address in use");
+    assert_eq!(bob.read(".septa/group.key"), team);
+
+    for (file, number) in [("shop", 1), (".septa/group.key.old-1", 2), ("shop", 1)] {
+        bob.warns(&format!("follow --key-file {file}"), &format!(".septa/group.key.old-{number}"));
+        assert_eq!(bob.read(".septa/group.key"), bob.read(file));
+    }
+    bob.write(".septa/group.key", "half a key");
+    bob.warns("follow --key-file team", "was replaced; the old one is kept as");
+    assert_eq!([1, 2, 3].map(|n| bob.read(&format!(".septa/group.key.old-{n}"))), [&team, &shop, "half a key"]);
+    assert_eq!(bob.path(".septa/group.key.old-1").metadata().unwrap().permissions().mode() & 0o077, 0);
 }
 
 #[test]
