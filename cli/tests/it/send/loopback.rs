@@ -144,8 +144,7 @@ fn a_changed_file_ends_both_ends() {
     let [code, address] = &sender.offered();
     sender.event("ready");
     File::options().write(true).open(folders.0.file("from/trip/film")).unwrap().write_all_at(b"edit", MIB / 2).unwrap();
-    // On a loaded machine, the sender can leave before it has told why.
-    folders.recv(&[code, address]).fails_with("the sender");
+    folders.recv(&[code, address]).fails_with("files have changed");
     sender.fails_with("has changed");
     assert!(!fs::exists(folders.0.file("to/trip")).unwrap());
 }
