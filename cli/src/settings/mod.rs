@@ -125,7 +125,8 @@ fn check(mut layers: Layers) -> Result<Settings, Failure> {
 
 fn role(layers: &mut Layers) -> Role {
     let serves_packages = packages::are_served(layers);
-    let is_misplaced = |name: &&str| layers.has(name) && !(serves_packages && *name == "key-file");
+    let is_misplaced =
+        |name: &&str| layers.has(name) && !(serves_packages && matches!(*name, "key-file" | "second-key-file"));
     if layers.has("cluster") {
         for name in packages::OF_PACKAGES {
             layers.reject(name, "a member of a cluster serves no packages; run a second node for them");

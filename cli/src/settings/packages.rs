@@ -34,6 +34,7 @@ pub(super) fn options(layers: &mut Layers, is_temporary: bool) -> Options {
         }),
         identity: layers.path("identity", |path| identity_file::check(path).map(|()| path.to_owned())),
         key: layers.path("key-file", key_file::load),
+        second_key: layers.path("second-key-file", key_file::load),
         seeds: layers.list("seed", address::of_seed),
         dht: layers.one("dht", network),
         mdns: !layers.one("no-mdns", switch).unwrap_or(is_local),

@@ -44,6 +44,8 @@ pub(crate) struct Options {
     /// Takes the place of the identity in the home folder.
     pub(crate) identity: Option<PathBuf>,
     pub(crate) key: Option<Key>,
+    /// Another valid key, which is not remembered.
+    pub(crate) second_key: Option<Key>,
     pub(crate) listen: Vec<Multiaddr>,
     pub(crate) announce: Vec<Multiaddr>,
     pub(crate) seeds: Vec<Multiaddr>,
@@ -59,6 +61,14 @@ impl Options {
     /// The hash of the group's key.
     pub(crate) fn group(&self) -> Option<String> {
         self.key.as_ref().map(|key| ContentId::of(key.to_hex().as_bytes()).to_string())
+    }
+
+    fn closed_group(&self) -> Result<Option<Group>, Failure> {
+        match (self.key.clone().map(|key| Group::new(GROUP, key)), self.second_key.clone()) {
+            (Some(group), Some(second)) => Ok(Some(group.with_second_key(second))),
+            (None, Some(_)) => Err(Failure::new("--second-key-file needs a first key", "add --key-file FILE")),
+            (group, None) => Ok(group),
+        }
     }
 }
 
@@ -79,7 +89,7 @@ impl Service {
         let mut mesh = Mesh::builder(&node).mdns(options.mdns).bootstrap(seeds).exchange_config(EXCHANGE);
         let mut files =
             Content::builder(&node).store(home.store()).keep(state.keep.unwrap_or(ContentBuilder::DEFAULT_KEEP));
-        if let Some(group) = options.key.clone().map(|key| Group::new(GROUP, key)) {
+        if let Some(group) = options.closed_group()? {
             (mesh, files) = (mesh.group(group.clone()), files.group(group));
         }
         let files = files.open().await.map_err(content_failure)?;

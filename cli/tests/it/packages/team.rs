@@ -116,6 +116,22 @@ fn a_closed_team_stays_closed_without_the_flag() {
 }
 
 #[test]
+fn a_node_with_a_second_key_serves_the_members_with_either() {
+    let [alice, bob, carol] = ["alice", "bob", "carol"].map(Person::new);
+    for (file, member) in [("old", &bob), ("new", &carol)] {
+        assert!(alice.run(&format!("key new --out {file}")).status.success());
+        fs::copy(alice.path(file), member.path("FILE")).unwrap();
+    }
+    alice.fails("node --second-key-file new", "add --key-file");
+    let _node = alice.node("--key-file old --second-key-file new");
+    let published = alice.publish("secret@1.0.0", "");
+    for member in [bob, carol] {
+        member.follow(&published);
+        assert_eq!(member.list("get secret"), ["alice/secret@1.0.0"]);
+    }
+}
+
+#[test]
 fn no_registry_is_preferred_to_another() {
     let [alice, other] = ["alice", "alice"].map(Person::new);
     let _nodes = [alice.node(""), other.node("")];
