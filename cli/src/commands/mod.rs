@@ -20,6 +20,7 @@ pub(crate) mod ping;
 pub(crate) mod relay;
 mod relays;
 pub(crate) mod sim;
+mod source_path;
 pub(crate) mod transfer;
 
 use std::{future::Future, time::Duration};

@@ -9,6 +9,7 @@ use septa_driver::registry::Name;
 use super::{ServiceClient, read};
 use crate::{
     args::{AdmitArgs, PublishArgs, YankArgs},
+    commands::source_path,
     failure::Failure,
     output::Output,
     packages::{Action, Crate, Listed, Manifest, Publication, Text},
@@ -26,10 +27,7 @@ pub(super) async fn publish(link: &mut ServiceClient<'_>, args: PublishArgs, out
 /// Combines the flags with the manifest.
 fn publication(args: PublishArgs) -> Result<Publication, Failure> {
     let shown = args.path.display();
-    let path = args
-        .path
-        .canonicalize()
-        .map_err(|error| Failure::new(format_args!("cannot read {shown}: {error}"), "check the path"))?;
+    let path = source_path::resolve(&args.path, &shown)?;
     #[cfg(unix)]
     if path.metadata().is_ok_and(|found| found.is_file() && std::os::unix::fs::MetadataExt::mode(&found) & 0o100 != 0) {
         crate::output::warn(format_args!(

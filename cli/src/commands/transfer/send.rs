@@ -9,7 +9,10 @@ use super::{amount, failure, id, showing, start};
 use crate::{
     args::SendArgs,
     bar::Bar,
-    commands::relays::{next_limited, path_events},
+    commands::{
+        relays::{next_limited, path_events},
+        source_path,
+    },
     context::Context,
     failure::Failure,
     output::{Output, warn},
@@ -22,8 +25,7 @@ pub(crate) async fn run(
     context: &Context,
     SendArgs { path, relays, identity, network }: SendArgs,
 ) -> Result<(), Failure> {
-    let real = path.canonicalize();
-    let real = real.map_err(|error| Failure::new(format_args!("cannot read {path:?}: {error}"), "check the path"))?;
+    let real = source_path::resolve(&path, format_args!("{path:?}"))?;
     // A link keeps its own name, and `.` gets that of the folder.
     let name = path.file_name().or(real.file_name()).unwrap_or_default().to_string_lossy();
     let builder = relays.configure(context.node(context.identity(identity.as_deref())?, None)?);

@@ -1,11 +1,14 @@
 //! The lock file, the manifest, the home folder, and mistakes in them.
 
-use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt};
+use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt, process::Stdio};
 
 use serde_json::{Value, json};
 
 use super::person::Person;
-use crate::formats::{CLUSTER_KEY, PEER, unpack};
+use crate::{
+    formats::{CLUSTER_KEY, PEER, unpack},
+    support::{node::refused, stderr},
+};
 
 const LOCK: &str = include_str!("../../formats/lock-1.toml");
 const STATE: &str = include_str!("../../formats/state-1.json");
@@ -187,6 +190,24 @@ fn the_manifest_is_read_as_people_save_it() {
     ] {
         alice.write("x/Septa.toml", saved);
         alice.fails("publish x", words);
+    }
+}
+
+#[test]
+fn a_pipe_or_a_deleted_file_is_refused_with_its_cause() {
+    let alice = Person::new("alice");
+    alice.write("gone", "data");
+    let deleted = fs::File::open(alice.path("gone")).unwrap();
+    fs::remove_file(alice.path("gone")).unwrap();
+    for line in ["send /dev/stdin --no-mdns --listen /ip4/127.0.0.1/tcp/0", "publish /dev/stdin --version 1.0.0"] {
+        let mut inputs = vec![(Stdio::piped(), "but a pipe")];
+        if cfg!(target_os = "linux") {
+            inputs.push((deleted.try_clone().unwrap().into(), "was deleted"));
+        }
+        for (input, cause) in inputs {
+            let error = stderr(&refused(alice.command(line).stdin(input)));
+            assert!(error.contains(cause) && error.contains("save the data in a file"), "{line}: {error}");
+        }
     }
 }
 
