@@ -4,7 +4,7 @@ use std::{cell::RefCell, path::Path, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use septa_core::{Identity, Seed, connection::DialSecurity};
-use septa_driver::{Endpoint, Node, NodeBuilder, node::BuildError, runtime::Runtime};
+use septa_driver::{Endpoint, Node, NodeBuilder, node::BuildError, runtime::Runtime, storage::StorageError};
 use septa_tokio::TokioRuntime;
 
 use crate::{failure::Failure, identity_file, key_log::KeyLogFile, output::Output};
@@ -59,14 +59,21 @@ impl Context {
     }
 
     pub(crate) fn build_node(&self, builder: NodeBuilder) -> Result<Node, Failure> {
-        let node = builder.build(self.runtime.clone()).map_err(cannot_build)?;
+        let node = builder.build(self.runtime.clone()).map_err(Failure::bug)?;
         self.ends.borrow_mut().push(End::Node(node.clone()));
         Ok(node)
     }
 
-    /// Creates a node whose storage may take a while to read.
-    pub(crate) async fn start_node(&self, builder: NodeBuilder) -> Result<Node, Failure> {
-        let node = builder.start(self.runtime.clone()).await.map_err(cannot_build)?;
+    /// Creates a node whose storage may take a while to read. `explain` converts the errors of the storage.
+    pub(crate) async fn start_node(
+        &self,
+        builder: NodeBuilder,
+        explain: fn(StorageError) -> Failure,
+    ) -> Result<Node, Failure> {
+        let node = builder.start(self.runtime.clone()).await.map_err(|error| match error {
+            BuildError::Storage(error) => explain(error),
+            _ => Failure::bug(error),
+        })?;
         self.ends.borrow_mut().push(End::Node(node.clone()));
         Ok(node)
     }
@@ -99,12 +106,4 @@ impl Context {
         });
         join_all(ends).await;
     }
-}
-
-fn cannot_build(error: BuildError) -> Failure {
-    let hint = match &error {
-        BuildError::Storage(_) => "check the file given to --book",
-        _ => "report this as a bug in septa",
-    };
-    Failure::new(error, hint)
 }

@@ -39,6 +39,11 @@ impl Failure {
         Self::new(what, hint.to_owned())
     }
 
+    /// Replaces the advice, for a caller that knows better what works.
+    pub(crate) fn with_hint(self, hint: impl Into<Cow<'static, str>>) -> Self {
+        Self { hint: hint.into(), ..self }
+    }
+
     /// An error that no input should cause.
     pub(crate) fn bug(error: impl fmt::Display) -> Self {
         Self::new(error, "report this as a bug in septa")

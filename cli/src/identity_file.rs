@@ -19,8 +19,15 @@ fn warn_if_readable(file: &Path) {
     }
 }
 
-/// Works like [`load`], but creates the file if there is none.
-pub(crate) fn load_or_create(file: &Path) -> Result<Identity, Failure> {
+/// Works like [`load`], but creates the file if there is none. `cost` tells the user what a new identity changes.
+pub(crate) fn load_or_create(file: &Path, cost: &str) -> Result<Identity, Failure> {
+    let explain = |error| match error {
+        IdentityError::TooLarge { .. } | IdentityError::Invalid { .. } => Failure::new(
+            error,
+            format!("restore it from a backup, or move it away to get a new identity, which {cost}"),
+        ),
+        _ => explain(error),
+    };
     adapter::load_or_create_identity(file).map_err(explain).inspect(|_| warn_if_readable(file))
 }
 
@@ -38,7 +45,7 @@ fn explain(error: IdentityError) -> Failure {
     let hint = match &error {
         IdentityError::Exists { .. } => "choose another name; identities are never overwritten",
         IdentityError::TooLarge { .. } | IdentityError::Invalid { .. } => {
-            "create one with septa id new, or convert a key with septa id import"
+            "restore it, or create another file with septa id new, or convert a key with septa id import"
         }
         _ => "check the path, its permissions and the free space of the disk",
     };

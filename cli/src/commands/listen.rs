@@ -6,6 +6,7 @@ use septa_core::{ConnectionId, Multiaddr, PeerId, ProtocolId};
 use septa_driver::{
     FileStorage, Node, nat,
     node::{Event, InboundStream, IncomingStreams, Recollection, Subscription},
+    storage::StorageError,
 };
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -35,7 +36,7 @@ pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failu
     if let Some(file) = &args.book {
         builder = builder.storage(Arc::new(open_book(file)?));
     }
-    let node = context.start_node(args.relays.configure(builder)).await?;
+    let node = context.start_node(args.relays.configure(builder), book_failure).await?;
     let mut tasks = JoinSet::new();
     begin(&node, args, context.output, &mut tasks).await?;
     tokio::select! {
@@ -55,7 +56,11 @@ pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failu
 }
 
 fn open_book(file: &Path) -> Result<FileStorage, Failure> {
-    FileStorage::open(file).map_err(|error| Failure::new(error, "check the file given to --book"))
+    FileStorage::open(file).map_err(book_failure)
+}
+
+fn book_failure(error: StorageError) -> Failure {
+    Failure::new(error, "check the file given to --book")
 }
 
 /// Starts everything that the arguments ask for.

@@ -16,7 +16,8 @@ use crate::{
 
 /// Prints the addresses to hand out, and relays until told to stop.
 pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failure> {
-    let identity = identity_file::load_or_create(&args.identity.map_or_else(default_identity, Ok)?)?;
+    let file = args.identity.map_or_else(default_identity, Ok)?;
+    let identity = identity_file::load_or_create(&file, "changes the relay's address")?;
     let terms = match args.allow.len() {
         0 => "It serves anyone for hole punching, and cuts a circuit after 2 minutes or 128 KiB.".to_owned(),
         1 => "It serves 1 peer, without limits.".to_owned(),

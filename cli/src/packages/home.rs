@@ -47,7 +47,8 @@ impl Home {
 
     /// The key of the node, which also signs its publications.
     pub(super) fn identity(&self) -> Result<Identity, Failure> {
-        identity_file::load_or_create(&self.0.join("identity.key"))
+        let cost = "owns none of your registries and must be admitted again to publish";
+        identity_file::load_or_create(&self.0.join("identity.key"), cost)
     }
 
     /// Returns the key of the closed group. It is remembered, or one forgotten flag would open the store to strangers.
@@ -55,7 +56,10 @@ impl Home {
         let path = self.0.join("group.key");
         whole_file::remove_leftover(&path);
         let saved = path.symlink_metadata().is_ok().then(|| key_file::load(&path)).transpose();
-        let Some(given) = given else { return saved };
+        let Some(given) = given else {
+            let hint = "pass the team's key with --key-file, or move the file away to share packages with everyone";
+            return saved.map_err(|failure| failure.with_hint(hint));
+        };
         let backup = match saved {
             Ok(Some(saved)) if saved.to_hex() == given.to_hex() => return Ok(Some(saved)),
             Ok(None) => None,

@@ -30,13 +30,12 @@ impl State {
         if !path.exists() {
             return Ok(Self::default());
         }
+        let hint = "move it away and run septa follow again";
         let damaged = |error: serde_json::Error| {
-            Failure::new(
-                format_args!("{} is damaged: {}", path.display(), escape::excerpt(error)),
-                "move it away and run septa follow again",
-            )
+            Failure::new(format_args!("{} is damaged: {}", path.display(), escape::excerpt(error)), hint)
         };
-        let json: Value = serde_json::from_str(&small_file::read_text(&path, MAX_LEN)?).map_err(damaged)?;
+        let text = small_file::read_text(&path, MAX_LEN).map_err(|failure| failure.with_hint(hint))?;
+        let json: Value = serde_json::from_str(&text).map_err(damaged)?;
         if json["version"].as_u64() > Some(VERSION) {
             return Err(Failure::newer_format(&path));
         }

@@ -141,5 +141,17 @@ fn content_failure(error: ContentError) -> Failure {
 }
 
 fn book_failure(error: StorageError) -> Failure {
-    Failure::explain(error, "check the home folder")
+    // The library advises another file, but a home folder has no choice.
+    let (path, what) = match &error {
+        StorageError::NotABook { path } => (path, "is not an address book"),
+        StorageError::NotAFile { path } => (path, "is not a file"),
+        StorageError::TooLarge { path, .. } => (path, "is too large for an address book"),
+        StorageError::Locked { path } => {
+            let what = format_args!("{} is in use by another node", path.display());
+            return Failure::new(what, "stop that one, or choose another --home");
+        }
+        _ => return Failure::explain(error, "check the home folder"),
+    };
+    let hint = "restore it from a backup, or move it away, which loses only the learned addresses and the bans";
+    Failure::new(format_args!("{} {what}", path.display()), hint)
 }

@@ -80,7 +80,7 @@ impl Service {
         let mut state = State::read(home)?;
         let identity = options.identity.as_deref().map_or_else(|| home.identity(), identity_file::load)?;
         let builder = context.node(identity, None)?.announce(options.announce.clone());
-        let node = context.start_node(builder.storage(book.clone())).await?;
+        let node = context.start_node(builder.storage(book.clone()), book_failure).await?;
         let port = listen(&node, &options.listen, state.port).await?;
         options.key = home.group_key(options.key.as_ref())?;
         state.change(home, |state| (state.port, state.keep) = (port, options.keep.or(state.keep)))?;

@@ -161,6 +161,33 @@ fn a_replaced_team_key_is_kept_and_a_node_that_cannot_listen_replaces_none() {
 }
 
 #[test]
+fn the_advice_for_a_damaged_file_of_the_home_folder_works() {
+    let bob = Person::new("bob");
+    bob.publish("tool@1.0.0", "");
+    for (name, start, len, cost) in [
+        ("book", "noise", 5, "loses only the learned addresses"),
+        ("book", "{\"version\":", 1 << 30, "loses only the learned addresses"),
+        ("identity.key", "noise", 5, "must be admitted again"),
+        ("identity.key", "", 1 << 20, "must be admitted again"),
+        ("group.key", "noise", 5, "share packages with everyone"),
+        ("state.json", "", 1 << 20, "run septa follow again"),
+    ] {
+        let file = format!(".septa/{name}");
+        bob.write(&file, start);
+        fs::File::options().write(true).open(bob.path(&file)).unwrap().set_len(len).unwrap();
+        let error = stderr(&bob.run("search"));
+        assert!([name, " away", cost].iter().all(|part| error.contains(part)), "{error}");
+        assert!(!["--book", "another file", " new --out"].iter().any(|part| error.contains(part)), "{error}");
+        fs::rename(bob.path(&file), bob.path("away")).unwrap();
+        if name == "state.json" {
+            bob.ok("follow");
+        } else {
+            assert_eq!(bob.list("search"), ["bob/tool@1.0.0"], "{name}");
+        }
+    }
+}
+
+#[test]
 fn the_latest_eight_addresses_of_a_registry_are_kept() {
     let (bob, absent) = (Person::new("bob"), ["absent"; 9].map(Person::new));
     let key = absent[0].ok("follow")["key"].as_str().unwrap().to_owned();
