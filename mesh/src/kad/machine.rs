@@ -24,7 +24,7 @@ use super::{
     query::{Goal, Origin, Query},
     refresh::Refresh,
     table::Table,
-    wire::{MAX_MESSAGE_LEN, MAX_PROVIDERS, MAX_RECEIVED_LEN},
+    wire::{MAX_PROVIDERS, MAX_RECEIVED_LEN},
 };
 
 /// Time after which an unused stream of a peer is reset, as in go-libp2p.
@@ -291,7 +291,8 @@ impl Protocol for Kademlia {
 
 impl Exchange for Kademlia {
     fn truncates_up_to(&self) -> usize {
-        MAX_MESSAGE_LEN
+        // Older Go servers name all providers of a key, however many. The rest is never read, so it costs nothing.
+        usize::MAX
     }
 
     fn poll_question(&mut self, now: Instant) -> Option<Question> {

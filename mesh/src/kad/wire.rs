@@ -14,8 +14,6 @@ use super::{Contact, contact::reaches};
 
 /// Maximum number of bytes that are read of a message. Bounds the memory of a stream.
 pub(super) const MAX_RECEIVED_LEN: usize = 256 * 1024;
-/// Maximum length of a message, as in go-libp2p and js-libp2p, which name all providers of a key that fit.
-pub(super) const MAX_MESSAGE_LEN: usize = 4 * 1024 * 1024;
 /// Maximum length of a sent message. rust-libp2p reads 16 KiB.
 pub(crate) const MAX_SENT_LEN: usize = 15 * 1024;
 /// Maximum number of closer peers read from a message. Bounds the work for a response with thousands.

@@ -128,15 +128,12 @@ fn put_value_ends_its_stream_and_costs_no_penalty() {
 }
 
 #[test]
-fn a_message_is_read_up_to_256_kib_and_is_a_violation_above_4_mib() {
+fn a_message_is_read_up_to_256_kib_and_no_length_is_a_violation() {
     let mut hosts = Hosts::new(2);
-    // From 2 MiB on, the padding's own length makes the message a byte longer.
-    for (len, records, is_reported) in
-        [(256 * 1024 + 1, 0, false), ((4 << 20) - 1, 0, false), (256 * 1024, 1, false), (4 << 20, 1, true)]
-    {
+    for (len, records) in [(256 * 1024 + 1, 0), (4 << 20, 0), (256 * 1024, 1)] {
         let stream = hosts.open();
         assert_eq!(hosts.send(stream, ADD_PROVIDER, 0, len), records);
-        assert_eq!(hosts.net.hosts[0].node().score(&peer(1)) != 0, is_reported, "{len}");
+        assert_eq!(hosts.net.hosts[0].node().score(&peer(1)), 0, "{len}");
     }
     assert_eq!(hosts.carriers[0].machine().limits().max_answer_len, 256 * 1024);
 }
