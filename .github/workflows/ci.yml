@@ -51,7 +51,7 @@ jobs:
         uses: actions/setup-go@v5
         with:
           go-version-file: interop/go/go.mod
-          cache-dependency-path: interop/go/go.sum
+          cache-dependency-path: interop/go/*.sum
       - if: matrix.stage == 'interop'
         uses: actions/setup-node@v4
         with:

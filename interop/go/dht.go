@@ -19,7 +19,7 @@ type kademlia struct{ *dht.IpfsDHT }
 
 func newKademlia(node host.Host, mode string) (kademlia, error) {
 	modes := map[string]dht.ModeOpt{"client": dht.ModeClient, "server": dht.ModeServer}
-	router, err := dht.New(node, dht.ProtocolPrefix("/septa-interop"), dht.Mode(modes[mode]),
+	router, err := newDHT(node, dht.ProtocolPrefix("/septa-interop"), dht.Mode(modes[mode]),
 		dht.NamespacedValidator("any", anyValue{}))
 	return kademlia{router}, err
 }

@@ -87,11 +87,11 @@ func (g *gossip) Trace(event *pb.TraceEvent) {
 		g.meshes[event.Graft.GetTopic()][peer.ID(event.Graft.PeerID)] = true
 	case event.Prune != nil:
 		delete(g.meshes[event.Prune.GetTopic()], peer.ID(event.Prune.PeerID))
-	case event.OnNewOutboundStream != nil:
-		g.protocols[peer.ID(event.OnNewOutboundStream.PeerID).String()] = event.OnNewOutboundStream.GetProto()
-	case event.OnClosedOutboundStream != nil:
+	case openedStream(event) != nil:
+		g.protocols[peer.ID(openedStream(event).PeerID).String()] = openedStream(event).GetProto()
+	case closedStream(event) != nil:
 		for _, mesh := range g.meshes {
-			delete(mesh, peer.ID(event.OnClosedOutboundStream.PeerID))
+			delete(mesh, peer.ID(closedStream(event).PeerID))
 		}
 	}
 }

@@ -108,11 +108,8 @@ func test(node host.Host, server, addr string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	tester, err := autonatv2.New(dialer)
+	tester, err := startTester(node, dialer)
 	if err != nil {
-		return "", err
-	}
-	if err := tester.Start(node); err != nil {
 		return "", err
 	}
 	if _, err := command(node, []string{"dial", server}); err != nil {
@@ -120,7 +117,7 @@ func test(node host.Host, server, addr string) (string, error) {
 	}
 	for ctx.Err() == nil {
 		result, err := tester.GetReachability(ctx, []autonatv2.Request{{Addr: request, SendDialData: true}})
-		if err != autonatv2.ErrNoPeers {
+		if !hasNoServer(err) {
 			return map[network.Reachability]string{
 				network.ReachabilityPublic:  "reachable",
 				network.ReachabilityPrivate: "unreachable",

@@ -95,8 +95,7 @@ func end(connection network.Conn) string {
 		return ""
 	}
 	_, err := connection.NewStream(context.Background())
-	var closed *network.ConnError
-	if errors.As(err, &closed) && closed.Remote && closed.ErrorCode == network.ConnNoError {
+	if isGraceful(err) {
 		return "graceful"
 	}
 	return fmt.Sprint(err)

@@ -8,9 +8,13 @@ use septa_driver::{
     dht::{Dht, Error, Key},
     nat::RelayConfig,
 };
-use tokio::time::{sleep, timeout};
+use tokio::{
+    process::Command,
+    time::{sleep, timeout},
+};
 
 use crate::{
+    netns::rerun,
     peer::{ANSWER, Peer, Program},
     wait::until_listed,
 };
@@ -67,109 +71,119 @@ mod js {
     }
 }
 
-mod go {
-    use super::*;
+async fn provide_needs_an_address(program: Program) {
+    let _ended = provide_fails_without_an_address(program).await;
+}
 
-    #[tokio::test]
-    async fn provide_needs_an_address() {
-        let _ended = provide_fails_without_an_address(Program::Go).await;
+async fn a_provider_is_reached_through_its_relay(program: Program) {
+    let (go, identity) = (server(program).await, septa_tokio::new_identity().unwrap());
+    let relay = septa_tokio::build_node(builder().serve_relay(RelayConfig::allowing([identity.peer_id()]))).unwrap();
+    let (provider, dht) = join(Node::builder(identity).relays([listen(&relay).await]), &go.addr).await;
+    provider.relay_addrs().await.unwrap();
+    dht.provide(Key::sha256(b"printer")).await.unwrap();
+    // A relay that the user has not named counts as limited, and a provider that does not listen cannot punch.
+    let (node, dht) = join(builder().allow_limited_relays(true), &go.addr).await;
+    assert_eq!(dht.find_holders(Key::sha256(b"printer"), 1).await.unwrap()[0].id, provider.peer_id());
+    node.connect(provider.peer_id()).await.unwrap();
+}
+
+async fn a_peer_is_reached_by_its_name(program: Program) {
+    let (mut go, wanted) = (server(program).await, septa_tokio::build_node(builder()).unwrap());
+    let port = listen(&wanted).await.socket_addr().unwrap().port();
+    go.ask(&format!("record printer {} /dns4/localhost/tcp/{port}", wanted.peer_id())).await;
+    let (_node, dht) = join(builder(), &go.addr).await;
+    assert!(dht.find_peer(wanted.peer_id()).await.unwrap().is_some());
+}
+
+async fn providers_without_an_ip_are_looked_up_and_come_before_those_with_only_quic(program: Program) {
+    let mut go = server(program).await;
+    let (other, _dht) = join(builder(), &go.addr).await;
+    let [named, forgotten] = [(); 2].map(|()| septa_tokio::build_node(builder()).unwrap());
+    let port = listen(&named).await.socket_addr().unwrap().port();
+    // Only the second server knows where this provider is.
+    other.connect_to(&listen(&forgotten).await).await.unwrap();
+    go.ask("invent printer 30 /ip4/127.0.0.1/udp/1/quic-v1").await;
+    go.ask(&format!("record printer {} /dns4/localhost/tcp/{port}", named.peer_id())).await;
+    go.ask(&format!("record printer {}", forgotten.peer_id())).await;
+
+    let (node, dht) = join(builder(), &go.addr).await;
+    node.connect_to(&listen(&other).await).await.unwrap();
+    dht.wait_for_peers(2).await.unwrap();
+    let found = dht.find_holders(Key::sha256(b"printer"), 2).await.unwrap();
+    assert_eq!(found.len(), 2);
+    for provider in found {
+        node.connect(provider.id).await.unwrap();
     }
+}
 
-    #[tokio::test]
-    async fn a_provider_is_reached_through_its_relay() {
-        let (go, identity) = (server(Program::Go).await, septa_tokio::new_identity().unwrap());
-        let relay =
-            septa_tokio::build_node(builder().serve_relay(RelayConfig::allowing([identity.peer_id()]))).unwrap();
-        let (provider, dht) = join(Node::builder(identity).relays([listen(&relay).await]), &go.addr).await;
-        provider.relay_addrs().await.unwrap();
+async fn a_key_whose_providers_exceed_4_mib_is_found(program: Program) {
+    let mut go = server(program).await;
+    let addrs = Vec::from_iter((1..=10).map(|port| format!("/dns4/{}.invalid/udp/{port}/quic-v1", "a".repeat(60))));
+    go.ask(&format!("invent popular 6000 /ip4/127.0.0.1/tcp/1 {}", addrs.join(" "))).await;
+    let (node, dht) = join(builder(), &go.addr).await;
+    for _ in 0..ROUNDS {
+        assert_eq!(dht.find_holders(Key::sha256(b"popular"), 20).await.unwrap().len(), 20);
+    }
+    assert!(node.bans().is_empty());
+}
+
+async fn values_of_any_size_are_refused_without_a_penalty(program: Program) {
+    let mut go = server(program).await;
+    let (node, dht) = join(builder(), &go.addr).await;
+    listen(&node).await;
+    until_listed(&mut go, &format!("knows {}", node.peer_id()), "true").await;
+    for length in [1, 1 << 20].repeat(ROUNDS) {
+        go.ask(&format!("put name {length}")).await;
+    }
+    assert!(node.bans().is_empty() && dht.closest(Key::sha256(b"name")).await.is_ok());
+}
+
+async fn a_node_behind_a_router_is_a_server_and_a_provider_only_with_a_public_address(program: Program) {
+    let mut lab = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/lab/run"));
+    rerun(lab.args(["mapped", "restricted", "nsenter", "--net=/run/netns/a"]), async {
+        let mut go = Peer::start_in_lab("relay", program, 1, "dht server lab").await;
+        let server = format!("/ip4/192.0.0.101/tcp/4001/p2p/{}", go.id());
+        let (hidden, dht) = join(builder(), &server).await;
+        hidden.listen(&"/ip4/10.0.0.2/tcp/4002".parse().unwrap()).await.unwrap();
+        assert_eq!(dht.provide(Key::sha256(b"printer")).await, Err(Error::NoAddress));
+
+        let (mapped, dht) = join(builder().announce(["/ip4/192.0.0.110/tcp/4001".parse().unwrap()]), &server).await;
+        mapped.listen(&"/ip4/10.0.0.2/tcp/4001".parse().unwrap()).await.unwrap();
         dht.provide(Key::sha256(b"printer")).await.unwrap();
-        // A relay that the user has not named counts as limited, and a provider that does not listen cannot punch.
-        let (node, dht) = join(builder().allow_limited_relays(true), &go.addr).await;
-        assert_eq!(dht.find_holders(Key::sha256(b"printer"), 1).await.unwrap()[0].id, provider.peer_id());
-        node.connect(provider.peer_id()).await.unwrap();
-    }
+        until_listed(&mut go, &format!("knows {}", mapped.peer_id()), "true").await;
+        assert_eq!(go.ask(&format!("knows {}", hidden.peer_id())).await, "false");
+    })
+    .await;
+}
 
-    #[tokio::test]
-    async fn a_peer_is_reached_by_its_name() {
-        let (mut go, wanted) = (server(Program::Go).await, septa_tokio::build_node(builder()).unwrap());
-        let port = listen(&wanted).await.socket_addr().unwrap().port();
-        go.ask(&format!("record printer {} /dns4/localhost/tcp/{port}", wanted.peer_id())).await;
-        let (_node, dht) = join(builder(), &go.addr).await;
-        assert!(dht.find_peer(wanted.peer_id()).await.unwrap().is_some());
-    }
+/// Names a test for each case with go-libp2p of today and of two years ago: `dht_edges::old_go::CASE`.
+macro_rules! with_go {
+    ($($case:ident)*) => {
+        with_go! { @peer go Go $($case)* }
+        with_go! { @peer old_go OldGo $($case)* }
+    };
+    (@peer $peer:ident $program:ident $($case:ident)*) => {
+        mod $peer {$(
+            #[tokio::test]
+            async fn $case() {
+                crate::dht_edges::$case(crate::peer::Program::$program).await;
+            }
+        )*}
+    };
+}
 
-    #[tokio::test]
-    async fn providers_without_an_ip_are_looked_up_and_come_before_those_with_only_quic() {
-        let mut go = server(Program::Go).await;
-        let (other, _dht) = join(builder(), &go.addr).await;
-        let [named, forgotten] = [(); 2].map(|()| septa_tokio::build_node(builder()).unwrap());
-        let port = listen(&named).await.socket_addr().unwrap().port();
-        // Only the second server knows where this provider is.
-        other.connect_to(&listen(&forgotten).await).await.unwrap();
-        go.ask("invent printer 30 /ip4/127.0.0.1/udp/1/quic-v1").await;
-        go.ask(&format!("record printer {} /dns4/localhost/tcp/{port}", named.peer_id())).await;
-        go.ask(&format!("record printer {}", forgotten.peer_id())).await;
+with_go! {
+    provide_needs_an_address
+    a_provider_is_reached_through_its_relay
+    a_peer_is_reached_by_its_name
+    providers_without_an_ip_are_looked_up_and_come_before_those_with_only_quic
+    a_key_whose_providers_exceed_4_mib_is_found
+    values_of_any_size_are_refused_without_a_penalty
+}
 
-        let (node, dht) = join(builder(), &go.addr).await;
-        node.connect_to(&listen(&other).await).await.unwrap();
-        dht.wait_for_peers(2).await.unwrap();
-        let found = dht.find_holders(Key::sha256(b"printer"), 2).await.unwrap();
-        assert_eq!(found.len(), 2);
-        for provider in found {
-            node.connect(provider.id).await.unwrap();
-        }
-    }
-
-    mod nat {
-        use tokio::process::Command;
-
-        use super::*;
-        use crate::netns::rerun;
-
-        #[tokio::test]
-        async fn a_node_behind_a_router_is_a_server_and_a_provider_only_with_a_public_address() {
-            let mut lab = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/lab/run"));
-            rerun(lab.args(["mapped", "restricted", "nsenter", "--net=/run/netns/a"]), async {
-                let mut go = Peer::start_in_lab("relay", Program::Go, 1, "dht server lab").await;
-                let server = format!("/ip4/192.0.0.101/tcp/4001/p2p/{}", go.id());
-                let (hidden, dht) = join(builder(), &server).await;
-                hidden.listen(&"/ip4/10.0.0.2/tcp/4002".parse().unwrap()).await.unwrap();
-                assert_eq!(dht.provide(Key::sha256(b"printer")).await, Err(Error::NoAddress));
-
-                let (mapped, dht) =
-                    join(builder().announce(["/ip4/192.0.0.110/tcp/4001".parse().unwrap()]), &server).await;
-                mapped.listen(&"/ip4/10.0.0.2/tcp/4001".parse().unwrap()).await.unwrap();
-                dht.provide(Key::sha256(b"printer")).await.unwrap();
-                until_listed(&mut go, &format!("knows {}", mapped.peer_id()), "true").await;
-                assert_eq!(go.ask(&format!("knows {}", hidden.peer_id())).await, "false");
-            })
-            .await;
-        }
-    }
-
-    #[tokio::test]
-    async fn a_key_whose_providers_fill_4_mib_is_found() {
-        let mut go = server(Program::Go).await;
-        let addrs = Vec::from_iter((1..=10).map(|port| format!("/dns4/{}.invalid/udp/{port}/quic-v1", "a".repeat(60))));
-        go.ask(&format!("invent popular 6000 /ip4/127.0.0.1/tcp/1 {}", addrs.join(" "))).await;
-        let (node, dht) = join(builder(), &go.addr).await;
-        for _ in 0..ROUNDS {
-            assert_eq!(dht.find_holders(Key::sha256(b"popular"), 20).await.unwrap().len(), 20);
-        }
-        assert!(node.bans().is_empty());
-    }
-
-    #[tokio::test]
-    async fn values_of_any_size_are_refused_without_a_penalty() {
-        let mut go = server(Program::Go).await;
-        let (node, dht) = join(builder(), &go.addr).await;
-        listen(&node).await;
-        until_listed(&mut go, &format!("knows {}", node.peer_id()), "true").await;
-        for length in [1, 1 << 20].repeat(ROUNDS) {
-            go.ask(&format!("put name {length}")).await;
-        }
-        assert!(node.bans().is_empty() && dht.closest(Key::sha256(b"name")).await.is_ok());
-    }
+/// The name lets `--skip` leave these out if there is no lab.
+mod nat {
+    with_go! { a_node_behind_a_router_is_a_server_and_a_provider_only_with_a_public_address }
 }
 
 mod kubo {

@@ -49,6 +49,7 @@ table! {
     go: Go
     js: Js
     js2: Js2
+    old_go: OldGo
     py: Py
     rust: Rust
     => [

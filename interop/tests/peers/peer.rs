@@ -24,6 +24,7 @@ pub(crate) enum Program {
     Helia,
     Js,
     Js2,
+    OldGo,
     Py,
     Rust,
     Septa,
@@ -36,9 +37,10 @@ impl Program {
             Ok("go") => Self::Go,
             Ok("js") => Self::Js,
             Ok("js2") => Self::Js2,
+            Ok("old_go") => Self::OldGo,
             Ok("py") => Self::Py,
             Ok("rust") => Self::Rust,
-            Ok(other) => panic!("INSTEAD_OF_SEPTA={other}: there are go, js, js2, py and rust"),
+            Ok(other) => panic!("INSTEAD_OF_SEPTA={other}: there are go, js, js2, old_go, py and rust"),
             Err(_) => Self::Septa,
         }
     }
@@ -46,7 +48,7 @@ impl Program {
     /// Key types that its nodes can have, besides Ed25519.
     pub(crate) fn key_types(self) -> &'static [&'static str] {
         match self {
-            Self::Go | Self::Rust => &["rsa", "ecdsa", "secp256k1"],
+            Self::Go | Self::OldGo | Self::Rust => &["rsa", "ecdsa", "secp256k1"],
             Self::Js | Self::Js2 | Self::Py => &["rsa", "secp256k1"],
             Self::Helia | Self::Septa => &[],
         }
@@ -69,6 +71,7 @@ impl Program {
             Self::Helia => script(Path::new("node"), "helia/peer.js"),
             Self::Js => script(Path::new("node"), "js/peer.js"),
             Self::Js2 => script(Path::new("node"), "js2/peer.js"),
+            Self::OldGo => Command::new(built("old_go")),
             Self::Py => script(&built("py/bin/python"), "py/peer.py"),
             Self::Rust => Command::new(env!("CARGO_BIN_EXE_rust-peer")),
             Self::Septa => Command::new(env!("CARGO_BIN_EXE_septa-peer")),

@@ -168,7 +168,8 @@ async fn cut(holder: &mut Peer, receiver: &mut Peer) {
 async fn introduce(author: &mut Peer, holder: &mut Peer, receiver: &mut Peer) {
     deliver(author, receiver, TOPIC, "first:20").await;
     if holder.program == Program::Septa {
-        let form = if receiver.program == Program::Py { Program::Go } else { receiver.program };
+        let form =
+            if matches!(receiver.program, Program::OldGo | Program::Py) { Program::Go } else { receiver.program };
         until_listed(holder, &format!("id-form {}", receiver.id()), &format!("{form:?}")).await;
     }
 }

@@ -44,3 +44,16 @@ gossip_table! {
         each_quits_and_starts_again
     ]
 }
+
+// The other cases mostly wait for timers.
+gossip_table! {
+    old_go: OldGo
+    => [
+        signed_on_1_1
+        signed_on_1_2
+        unsigned_on_1_2
+        long_frames_each_followed_by_another
+        septa_repairs_by_iwant
+        septa_is_repaired_by_iwant
+    ]
+}
