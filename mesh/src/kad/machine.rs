@@ -36,8 +36,8 @@ const IDLE_STREAM: Duration = Duration::from_secs(60);
 pub struct Kademlia {
     pub(super) config: Config,
     pub(super) local: Contact,
-    /// Whether a public peer has dialed this node through its NAT, since the node last lost an address.
-    pub(super) is_port_open: bool,
+    /// The local address at which a public peer has last dialed this node through its NAT, while the node has it.
+    pub(super) open_port: Option<Multiaddr>,
     pub(super) rng: SeedStream,
     pub(super) neighbours: BTreeMap<PeerId, Neighbour>,
     /// Neighbours that the table may want, once they have answered.
@@ -64,7 +64,7 @@ impl Kademlia {
         Self {
             config,
             local: Contact { id: local, addrs: Vec::new() },
-            is_port_open: false,
+            open_port: None,
             rng: seed.public_stream(),
             neighbours: BTreeMap::new(),
             unprobed: BTreeSet::new(),
@@ -90,7 +90,7 @@ impl Kademlia {
         if local.addrs.iter().any(|addr| !self.local.addrs.contains(addr)) {
             self.own_keys.make_all_due(now);
         }
-        self.is_port_open &= self.local.addrs.iter().all(|addr| local.addrs.contains(addr));
+        self.open_port.take_if(|addr| self.local.addrs.contains(addr) && !local.addrs.contains(addr));
         self.local = local;
     }
 
@@ -241,7 +241,9 @@ impl Protocol for Kademlia {
 
     fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
         let neighbour = Neighbour::new(connection_info);
-        self.is_port_open |= neighbour.crosses_nat && connection_info.role == Role::Listener;
+        if neighbour.crosses_nat && connection_info.role == Role::Listener {
+            self.open_port.clone_from(&connection_info.local);
+        }
         self.neighbours.insert(connection_info.id, neighbour);
         self.update_neighbour(now, connection_info.id, connection_info.info.as_ref());
     }

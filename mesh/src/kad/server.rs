@@ -54,7 +54,7 @@ impl Kademlia {
     fn is_hidden_from(&self, peer: &PeerId) -> bool {
         let has_relay = |contact: &Contact| contact.addrs.iter().any(Multiaddr::is_circuit);
         // With relays, a connection that has come in can be a punched one.
-        let is_reachable = self.is_port_open && !has_relay(&self.local)
+        let is_reachable = self.open_port.is_some() && !has_relay(&self.local)
             || self.local.addrs.iter().any(|addr| !addr.is_circuit() && reaches(addr, Scope::Global));
         // Peers that are all behind NATs have no servers but each other.
         !is_reachable && self.neighbours.get(peer).is_some_and(|peer| peer.crosses_nat && !has_relay(&peer.contact))

@@ -83,6 +83,19 @@ fn behind_nat_public_peers_are_served_only_once_they_can_dial_the_node() {
 }
 
 #[test]
+fn a_forwarded_port_counts_until_its_own_address_is_lost() {
+    let (s, [forwarded, other]) = (&mut Scene::knowing(&[]), [[10, 0, 0, 1], [172, 17, 0, 1]].map(addr));
+    s.node.set_addrs(s.now, &[forwarded.clone(), other.clone()]);
+    let arrival = Arrival::new(peer_id(2), Role::Listener, addr([198, 51, 100, 2]), [0; 32], None);
+    s.node.handle_connected(s.now, &arrival.with_path(forwarded.clone(), Default::default()));
+    let is_served = [forwarded, other].map(|left| {
+        s.node.set_addrs(s.now, &[left]);
+        s.node.answer(s.now, peer_id(2), &wire::encode_bare(Kind::FindNode, b"k")) != Ok(Reply::Never)
+    });
+    assert_eq!(is_served, [true, false]);
+}
+
+#[test]
 fn a_peer_announces_only_itself_and_only_short_keys() {
     let s = &mut Scene::knowing(&[1, 2]);
     s.tell(1, b"k", &contact(2));
