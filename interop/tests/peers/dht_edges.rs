@@ -16,7 +16,7 @@ use tokio::{
 use crate::{
     netns::rerun,
     peer::{ANSWER, Peer, Program},
-    wait::until_listed,
+    wait::{self, until_listed},
 };
 
 /// More violations than it takes to be banned.
@@ -156,6 +156,38 @@ async fn a_node_behind_a_router_is_a_server_and_a_provider_only_with_a_public_ad
     .await;
 }
 
+/// All peers have the public address of the lab's relay.
+async fn peers_at_one_hosting_provider_are_all_kept(program: Program) {
+    /// More than the limits for an IP group allow.
+    const PEERS: u8 = 5;
+    let mut lab = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/lab/run"));
+    rerun(lab.args(["restricted", "restricted", "nsenter", "--net=/run/netns/relay"]), async {
+        let node = septa_tokio::build_node(builder()).unwrap();
+        let dht = Dht::join(&node, "septa-interop").unwrap();
+        let addr = node.listen(&"/ip4/192.0.0.101/tcp/0".parse().unwrap()).await.unwrap();
+        let join = async |seed, options| {
+            let mut go = Peer::start_on(program, "ed25519", seed, 0, options).await;
+            go.ask(&format!("dial {addr}")).await;
+            until_listed(&mut go, &format!("knows {}", node.peer_id()), "true").await;
+            go
+        };
+        // Septa is the only server so far, and no other can make up for a record that it drops.
+        let (mut seeker, mut peers) = (join(1, "dht client lab").await, Vec::new());
+        for seed in 10..10 + PEERS {
+            let mut provider = join(seed, "dht client lab").await;
+            provider.ask("provide printer").await;
+            let is_named = |addrs: &[&str]| addrs.iter().any(|addr| addr.ends_with(provider.id()));
+            wait::until(&mut seeker, "holders printer", provider.id(), is_named).await;
+        }
+        for seed in 20..20 + PEERS {
+            peers.push(join(seed, "dht server lab").await);
+        }
+        timeout(ANSWER, dht.wait_for_peers(PEERS.into())).await.unwrap().unwrap();
+        assert_eq!(dht.provide(Key::sha256(b"scanner")).await.unwrap().servers, peers.len());
+    })
+    .await;
+}
+
 /// Names a test for each case with go-libp2p of today and of two years ago: `dht_edges::old_go::CASE`.
 macro_rules! with_go {
     ($($case:ident)*) => {
@@ -183,7 +215,10 @@ with_go! {
 
 /// The name lets `--skip` leave these out if there is no lab.
 mod nat {
-    with_go! { a_node_behind_a_router_is_a_server_and_a_provider_only_with_a_public_address }
+    with_go! {
+        a_node_behind_a_router_is_a_server_and_a_provider_only_with_a_public_address
+        peers_at_one_hosting_provider_are_all_kept
+    }
 }
 
 mod kubo {

@@ -147,3 +147,25 @@ async fn two_homes_chat() {
     })
     .await;
 }
+
+mod go {
+    use super::*;
+    use crate::peer::{Peer, Program};
+
+    #[tokio::test]
+    async fn dht_provide_fails_behind_a_router_until_it_announces_an_address() {
+        in_lab(["mapped", "restricted"], async |folder| {
+            let mut go = Peer::start_in_lab("relay", Program::Go, 1, "dht server lab").await;
+            let line = format!("dht provide name:printer {RELAY_IP}:4001 --network septa-interop --no-mdns --client");
+            let error = output(&mut typed("a", folder, &line).await).await.unwrap_err();
+            assert!(error.contains("septa: this node has no address") && error.contains("--announce"), "{error}");
+            assert_eq!(go.ask("holders printer").await, "");
+
+            let line = format!("{line} --listen /ip4/0.0.0.0/tcp/4001 --announce 192.0.0.110:4001");
+            let mut provider = Running::start("a", folder, &line).await;
+            assert_eq!(after(&mut provider.out, "servers told: ").await, "1");
+            assert!(go.ask("holders printer").await.contains("/ip4/192.0.0.110/tcp/4001/"));
+        })
+        .await;
+    }
+}
