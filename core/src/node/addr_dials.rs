@@ -98,8 +98,12 @@ impl Node {
             running.reached.push(peer);
         }
         let is_done = running.addr.peer_id().is_some();
-        // Not the name, which can lead to another peer next time. A full book is harmless here.
-        let _ = self.add_addr(now, peer, &ended.candidate.addr, Provenance::Identify);
+        // The book is dialed without a scope, so a stranger could later point its relay's name at a private address.
+        let is_trusted = running.scope == Scope::Machine;
+        if is_trusted || ended.candidate.addr.relay_addr().is_none_or(|relay| Scope::of(&relay).is_some()) {
+            // Not the name, which can lead to another peer next time. A full book is harmless here.
+            let _ = self.add_addr(now, peer, &ended.candidate.addr, Provenance::Identify);
+        }
         self.book.dial_succeeded(&peer, &ended.candidate.addr, now);
         if is_done { self.end_addr_dial(id) } else { self.advance_dial(Target::Addr(id)) }
     }

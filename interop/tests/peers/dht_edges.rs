@@ -87,6 +87,19 @@ async fn a_provider_is_reached_through_its_relay(program: Program) {
     node.connect(provider.peer_id()).await.unwrap();
 }
 
+async fn a_provider_is_reached_through_the_name_of_its_relay(program: Program) {
+    let (mut go, identity) = (server(program).await, septa_tokio::new_identity().unwrap());
+    let relay = septa_tokio::build_node(builder().serve_relay(RelayConfig::allowing([identity.peer_id()]))).unwrap();
+    let provider = septa_tokio::build_node(Node::builder(identity).relays([listen(&relay).await])).unwrap();
+    let circuit = provider.relay_addrs().await.unwrap()[0].without_peer().unwrap().to_string();
+    let named = circuit.replace("/ip4/127.0.0.1", "/dns4/localhost");
+    assert_ne!(named, circuit);
+    go.ask(&format!("record printer {} {named}", provider.peer_id())).await;
+    let (node, dht) = join(builder().allow_limited_relays(true), &go.addr).await;
+    assert_eq!(dht.find_holders(Key::sha256(b"printer"), 1).await.unwrap()[0].id, provider.peer_id());
+    node.connect(provider.peer_id()).await.unwrap();
+}
+
 async fn a_peer_is_reached_by_its_name(program: Program) {
     let (mut go, wanted) = (server(program).await, septa_tokio::build_node(builder()).unwrap());
     let port = listen(&wanted).await.socket_addr().unwrap().port();
@@ -207,6 +220,7 @@ macro_rules! with_go {
 with_go! {
     provide_needs_an_address
     a_provider_is_reached_through_its_relay
+    a_provider_is_reached_through_the_name_of_its_relay
     a_peer_is_reached_by_its_name
     providers_without_an_ip_are_looked_up_and_come_before_those_with_only_quic
     a_key_whose_providers_exceed_4_mib_is_found

@@ -58,9 +58,10 @@ pub(super) fn has_ip(addr: &Multiaddr) -> bool {
     Scope::of(addr).or_else(|| Scope::of(&addr.relay_addr()?)).is_some()
 }
 
-/// Whether `addr` is a TCP address with a DNS name, which could lead anywhere.
+/// Whether `addr` is a TCP address with a DNS name, or a circuit through one. A name could lead anywhere.
 pub(super) fn is_name(addr: &Multiaddr) -> bool {
-    let mut protocols = addr.protocols();
+    let relay = addr.relay_addr().and_then(|relay| relay.without_peer());
+    let mut protocols = relay.as_ref().unwrap_or(addr).protocols();
     matches!(
         [protocols.next(), protocols.next(), protocols.next()],
         [Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)), Some(Protocol::Tcp(_)), None]

@@ -238,3 +238,19 @@ fn a_shutdown_closes_the_connection_to_a_relay_after_its_circuits() {
     }
     assert_eq!(driver.take(relay), close);
 }
+
+#[test]
+fn a_circuit_through_a_name_enters_the_book_only_if_it_was_dialed_without_a_scope() {
+    let named: Multiaddr = format!("/dns4/relay.example/tcp/4001/p2p/{}/p2p-circuit", peer(9)).parse().unwrap();
+    for (addr, scope, kept) in
+        [(&named, Scope::Global, 0), (&named, Scope::Machine, 1), (&through(0), Scope::Global, 1)]
+    {
+        let mut driver = Driver::new(Config::default());
+        driver.call(|node, now| node.dial_addr(now, &addr.with_peer(peer(3)).unwrap(), scope)).unwrap();
+        let (attempt, _) = driver.dials.pop_first().unwrap();
+        let endpoints = Endpoints { local: super::driver::addr(200), remote: through(0) };
+        let link = driver.call(|node, now| node.handle_dialed_circuit(now, attempt, endpoints, circuit()));
+        driver.open(link.unwrap().id().unwrap(), peer(3));
+        assert_eq!(driver.node.book().dial_addrs(&peer(3)).count(), kept, "{addr} {scope:?}");
+    }
+}

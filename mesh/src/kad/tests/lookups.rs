@@ -164,6 +164,16 @@ fn four_names_are_dialed_in_turn_within_the_scope_of_their_source() {
 }
 
 #[test]
+fn a_circuit_through_a_name_is_dialed_like_a_name() {
+    let circuit = format!("/dns4/example.org/tcp/1/p2p/{}/p2p-circuit", peer_id(999));
+    let (s, providers) = (&mut Scene::knowing(&[1]), [with_addr(9, &circuit)]);
+    s.find(Target::Holders(key()), 1);
+    s.run(SECOND, |peer, _| Some(if peer == 1 { Ok(message(&[], &providers)) } else { Err(Failure::Unreachable) }));
+    assert_eq!(s.dials, [(providers[0].addrs[0].with_peer(peer_id(9)).unwrap(), Scope::Network)]);
+    assert_eq!(s.learned, []);
+}
+
+#[test]
 fn at_most_64_names_are_dialed_at_once() {
     let (s, named) = (&mut Scene::knowing(&[1]), Vec::from_iter((2..42).map(|peer| with_addr(peer, "/dns/a/tcp/1"))));
     (0..10).for_each(|_| _ = s.find(Target::Closest(key()), 20));
