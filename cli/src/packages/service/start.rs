@@ -95,7 +95,9 @@ impl Service {
         let files = files.open().await.map_err(content_failure)?;
         if let Some(mut config) = options.dht.clone() {
             // A server that leaves at once would only be a dead entry in the tables of others.
-            config.mode = if options.is_temporary { Mode::Client } else { Mode::Server };
+            if options.is_temporary {
+                config.mode = Mode::Client;
+            }
             files.use_dht(&Dht::with_config(&node, config).map_err(Failure::bug)?);
         }
         let service = Arc::new(Self {

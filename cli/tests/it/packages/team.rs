@@ -6,6 +6,7 @@ use super::person::{Person, at_once, result, text};
 use crate::support::{
     Folder,
     node::{Node, eventually, refused},
+    stdout,
 };
 
 #[test]
@@ -153,6 +154,17 @@ fn a_dht_server_leads_to_a_registry_by_its_key() {
     bob.write("node.toml", format!("dht = 'office'\nseed = '{}'\nno-mdns = true", server.address));
     eventually("the announcement", || Some(bob.run(&follow)).filter(|run| !run.status.success()).map_or(Ok(()), Err));
     assert_eq!(bob.list("get tool"), ["alice/tool@1.0.0"]);
+}
+
+#[test]
+fn a_node_serves_every_dht_but_ipfs() {
+    for (network, is_served) in [("office", true), ("ipfs", false)] {
+        let alice = Person::new("alice");
+        let _node = alice.node(&format!("--dht {network}"));
+        let identified = stdout(&alice.run(&format!("identify {}", alice.address)));
+        assert!(identified.contains("/meshsub/"), "{identified}");
+        assert_eq!(identified.contains(&format!("/{network}/kad/1.0.0")), is_served, "{identified}");
+    }
 }
 
 #[test]
