@@ -102,7 +102,8 @@ impl Sending {
         let lost = async { content.lost(id).await.and(Err(changed())) };
         let outcome = race(self.end.wait(Sender::outcome), race(outdated, lost)).await;
         if outcome.is_err() {
-            content.remove(id).await?;
+            // The first error is the cause.
+            let _ = content.remove(id).await;
         }
         match outcome? {
             Outcome::Delivered => Ok(content.confirm(source).await.map(|_| info)?),

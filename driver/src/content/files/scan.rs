@@ -17,14 +17,15 @@ const NOT_A_FILE: &str = "links, pipes and devices are not transferred; remove i
 
 /// Finds the names and sizes at `path`, which can itself be a link. Reads no file.
 pub(crate) fn scan(path: &Path) -> Result<(Kind, Layout, Body)> {
-    let real = fs::canonicalize(path).at(path)?;
-    let metadata = fs::metadata(&real).at(path)?;
+    // First, because a pipe such as /dev/stdin has no real path.
+    let (metadata, real) = (fs::metadata(path).at(path)?, || fs::canonicalize(path).at(path));
     if metadata.is_dir() {
+        let real = real()?;
         let listing = Listing::new(entries(&real)?).map_err(ContentError::Listing)?;
         Ok((Kind::Folder, listing.layout(), Body::Folder(real, Arc::new(Tree::new(listing)))))
     } else if metadata.is_file() {
         let layout = Layout::new(metadata.len()).ok_or_else(|| unsupported(path, "it is larger than 4 TiB"))?;
-        Ok((Kind::File, layout, Body::File(real)))
+        Ok((Kind::File, layout, Body::File(real()?)))
     } else {
         Err(unsupported(path, "it is neither a file nor a folder"))
     }
