@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use septa_cluster::Problem;
 
-use crate::network::{Network, SECOND, addr_of, scenario};
+use crate::network::{Network, SECOND, addr_of, group, scenario};
 
 /// Starts node 0 without seeds, and the others with its address and peer id. Writes to state and cache.
 fn form_around_one_seed(net: &mut Network, others: u32) {
@@ -56,6 +56,25 @@ fn a_newcomer_whose_seeds_do_not_answer_is_never_ready() {
         assert_kept(net);
         net.wait("the problem ends", 2 * SECOND, |net| net[new].problems().is_empty());
     });
+}
+
+#[test]
+fn newcomers_with_the_same_wrong_name_or_key_start_no_cluster_beside_the_old_one() {
+    for wrong in [group("blog", 1), group("shop", 2)] {
+        scenario(|net| {
+            net.spec.config.seeds = [0, 1, 2].map(addr_of).into();
+            net.form(1);
+            net.spec.group = wrong.clone();
+            let newcomers = [net.start(), net.start()];
+            net.run(60 * SECOND);
+            for new in newcomers {
+                assert!(!net[new].is_ready() && net[new].members().len() == 2, "{net}");
+                assert_eq!(net[new].problems(), [Problem::NotAdmitted { addr: addr_of(0) }]);
+            }
+            net.kill(0);
+            net.wait("they start their own", 30 * SECOND, |net| net.is_cluster(&newcomers));
+        });
+    }
 }
 
 #[test]
