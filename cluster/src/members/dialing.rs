@@ -64,7 +64,9 @@ impl Members {
     }
 
     pub(crate) fn handle_dialed(&mut self, outcome: &Dialed) {
-        self.seeds.handle_dialed(outcome);
+        if !self.is_out() {
+            self.seeds.handle_dialed(outcome, &mut self.commands);
+        }
         self.finish_dial_back(outcome);
     }
 

@@ -16,6 +16,9 @@ use crate::problem::Problem;
 
 /// An IP that leads to a linked member is asked this many times less often. Instances on one host share a rate limit.
 const KNOWN_IP_SLOWDOWN: u32 = 10;
+/// Dials in a row that must lead only to this instance before that counts, because a load balancer may have other
+/// members too. A random choice between two hides the other once in 1,024 times. Fits a node's burst of 16 handshakes.
+const SELF_DIALS: u32 = 10;
 
 #[derive(Debug)]
 struct Seed {
@@ -25,6 +28,8 @@ struct Seed {
     outcome: Option<Dialed>,
     /// Whether it has ever led to this instance.
     is_own: bool,
+    /// Number of dials that have led only to this instance since one has reached another.
+    self_dials: u32,
     /// Whether the outcome is older than [`Seeds::ask_again`].
     is_stale: bool,
 }
@@ -34,7 +39,29 @@ impl Seed {
         // A member can restart with a new identity, and it proves the key anyway. Other addresses need their peer id.
         let is_direct = addr.protocols().any(|part| matches!(part, Protocol::Tcp(_))) && !addr.is_circuit();
         let addr = addr.without_peer().filter(|_| is_direct).unwrap_or_else(|| addr.clone());
-        Self { addr, asked: None, outcome: None, is_own: false, is_stale: false }
+        Self { addr, asked: None, outcome: None, is_own: false, self_dials: 0, is_stale: false }
+    }
+
+    /// Takes the outcome of a dial. Returns false if it proves too little, so that the dial must be repeated.
+    fn accept(&mut self, mut outcome: Dialed) -> bool {
+        let is_self_dial = |attempt: &FailedAttempt| attempt.why == DialFailure::Denied(DenyReason::SelfDial);
+        let is_own = outcome.failed.iter().any(is_self_dial);
+        self.is_own |= is_own;
+        outcome.failed.retain(|attempt| !is_self_dial(attempt));
+        if !outcome.reached.is_empty() {
+            self.self_dials = 0;
+        } else if is_own && outcome.failed.is_empty() {
+            self.self_dials = self.self_dials.saturating_add(1);
+            if self.self_dials < SELF_DIALS {
+                return false;
+            }
+        }
+        (self.outcome, self.is_stale) = (Some(outcome), false);
+        true
+    }
+
+    fn dial(&self) -> Wish {
+        Wish::Dial { addr: self.addr.clone(), scope: Scope::Machine }
     }
 
     /// Whether nothing runs there, or only members without a link. An instance that starts there must be found soon.
@@ -65,7 +92,7 @@ impl Seeds {
             let is_due = |asked: Instant| asked.saturating_add(interval) <= now || seed.is_vacant(roster);
             if seed.asked.is_none_or(|asked| is_due(asked) && !mutant!("seeds-asked-once")) {
                 seed.asked = Some(now);
-                commands.extend([Wish::Dial { addr: seed.addr.clone(), scope: Scope::Machine }]);
+                commands.extend([seed.dial()]);
             }
         }
     }
@@ -86,12 +113,11 @@ impl Seeds {
         self.0.is_empty() || self.0.iter().any(|seed| seed.is_own)
     }
 
-    pub(super) fn handle_dialed(&mut self, outcome: &Dialed) {
+    pub(super) fn handle_dialed(&mut self, outcome: &Dialed, commands: &mut impl Extend<Wish>) {
         for seed in self.0.iter_mut().filter(|seed| seed.addr == outcome.addr) {
-            let failed = &mut seed.outcome.insert(outcome.clone()).failed;
-            failed.retain(|attempt| attempt.why != DialFailure::Denied(DenyReason::SelfDial));
-            seed.is_own |= failed.len() < outcome.failed.len();
-            seed.is_stale = false;
+            if !seed.accept(outcome.clone()) {
+                commands.extend([seed.dial()]);
+            }
         }
     }
 

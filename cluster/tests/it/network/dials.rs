@@ -24,6 +24,11 @@ pub(super) fn service_name() -> Multiaddr {
     "/dns4/shop.test/tcp/4001".parse().unwrap()
 }
 
+/// A load balancer, which passes each connection to a random living process.
+pub(crate) fn balancer() -> Multiaddr {
+    "/dns4/balancer.test/tcp/4001".parse().unwrap()
+}
+
 /// The address of a host, which has the number of its first node.
 pub(crate) fn addr_of(host: usize) -> Multiaddr {
     Multiaddr::from_socket_addr((Ipv4Addr::from_bits(FIRST_IP + host as u32), 4001).into())
@@ -39,6 +44,7 @@ pub(super) enum Target {
     Peer(PeerId),
     Host(usize),
     Service,
+    Balancer,
 }
 
 #[derive(Default)]
@@ -53,6 +59,7 @@ impl Network {
     pub(super) fn grant(&mut self, node: usize, command: Wish) {
         match command {
             Wish::Connect(id) => self.dial(node, Target::Peer(id)),
+            Wish::Dial { addr, .. } if addr == balancer() => self.dial(node, Target::Balancer),
             Wish::Dial { addr, .. } => self.dial(node, host_of(&addr).map_or(Target::Service, Target::Host)),
             Wish::Disconnect(id) => self.close(node, id),
             Wish::Reconnect(id) => {
@@ -72,10 +79,12 @@ impl Network {
         if self.processes[node].dials.contains_key(&target) {
             return;
         }
+        let living = || self.processes.iter().filter(|other| other.is_alive()).map(|other| other.host);
         let pending = match target {
             Target::Peer(id) => self.processes[node].book.get(&id).cloned().unwrap_or_default(),
             Target::Host(host) => [host].into(),
-            Target::Service => self.processes.iter().filter(|other| other.is_alive()).map(|other| other.host).collect(),
+            Target::Service => living().collect(),
+            Target::Balancer => [self.rng.pick(&Vec::from_iter(living()))].into(),
         };
         self.processes[node].dials.insert(target, Dial { pending, ..Dial::default() });
         let handshake = self.max_latency + self.rng.time(4 * self.max_latency);
@@ -109,6 +118,7 @@ impl Network {
             Target::Peer(id) => return process.gate.handle_dial_failed(self.now, &id, &dial.failed),
             Target::Host(host) => addr_of(host),
             Target::Service => service_name(),
+            Target::Balancer => balancer(),
         };
         process.gate.handle_dialed(self.now, &Dialed { addr, reached: dial.reached, failed: dial.failed });
     }

@@ -19,7 +19,7 @@ use std::{
 
 pub(crate) use commands::TAG;
 use dials::Target;
-pub(crate) use dials::addr_of;
+pub(crate) use dials::{addr_of, balancer};
 use links::End;
 use process::{Life, Process};
 pub(crate) use process::{Spec, group};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use septa_cluster::Problem;
 
-use crate::network::{Network, SECOND, addr_of, group, scenario};
+use crate::network::{Network, SECOND, addr_of, balancer, group, scenario};
 
 /// Starts node 0 without seeds, and the others with its address and peer id. Writes to state and cache.
 fn form_around_one_seed(net: &mut Network, others: u32) {
@@ -120,4 +120,32 @@ fn a_member_whose_data_finds_no_successor_says_so() {
             assert!(!net[0].problems().contains(&Problem::LastMember));
         });
     }
+}
+
+#[test]
+fn a_rolling_update_behind_a_load_balancer_keeps_the_data() {
+    scenario(|net| {
+        net.spec.config.seeds = vec![balancer()];
+        net.form(3);
+        net.set_state(0, "flag", "on");
+        net.put(0, "sku", "9.99");
+        for old in 0..12 {
+            stop(net, old);
+            let new = net.start();
+            net.wait("it is ready", 5 * SECOND, |net| net[new].is_ready());
+            assert_eq!(net[new].members().len(), 3, "{net}");
+        }
+        assert_kept(net);
+    });
+}
+
+#[test]
+fn a_newcomer_with_a_wrong_key_behind_a_load_balancer_is_not_ready() {
+    scenario(|net| {
+        net.spec.config.seeds = vec![balancer()];
+        net.form(3);
+        let new = net.start_with(|spec| spec.group = group("shop", 2));
+        net.run(30 * SECOND);
+        assert!(!net[new].is_ready() && net[new].problems() == [Problem::NotAdmitted { addr: balancer() }], "{net}");
+    });
 }
