@@ -16,7 +16,7 @@ use core::{mem, time::Duration};
 
 pub use event::{Event, Stats};
 pub use machine::PROTOCOL;
-use septa_core::{Instant, PeerId, Seed};
+use septa_core::{Instant, Multiaddr, PeerId, Seed};
 
 use crate::{
     cache::Cache,
@@ -96,6 +96,13 @@ impl Instance {
     /// A rolling update with wrong seeds then loses the state and the cache.
     pub fn start_alone(&mut self) {
         self.members.start_alone();
+    }
+
+    /// Notes an address at which others reach this instance, although it may be unable to dial that address itself.
+    ///
+    /// A seed with this address is still dialed. It counts as this instance unless another node answers there.
+    pub fn add_own_addr(&mut self, addr: &Multiaddr) {
+        self.members.add_own_addr(addr);
     }
 
     /// Notes that the gate keeps a peer out. Repeat it while that peer is connected.

@@ -2,7 +2,7 @@
 
 use alloc::{collections::BTreeMap, string::String};
 
-use septa_core::{Instant, machine::Wish};
+use septa_core::{Instant, Multiaddr, machine::Wish};
 
 use super::{MemberEvent, Members};
 use crate::{problem::Problem, view::Status};
@@ -62,6 +62,10 @@ impl Members {
 
     pub(crate) fn start_alone(&mut self) {
         self.starts_alone = true;
+    }
+
+    pub(crate) fn add_own_addr(&mut self, addr: &Multiaddr) {
+        self.seeds.add_own_addr(addr);
     }
 
     pub(crate) fn handle_refusal(&mut self, now: Instant) {

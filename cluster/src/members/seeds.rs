@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use septa_core::{
     Instant, Multiaddr,
-    connection::DenyReason,
+    connection::{CloseReason, DenyReason},
     machine::Wish,
     multiaddr::Protocol,
     node::{DialFailure, Dialed, FailedAttempt, Scope},
@@ -28,6 +28,8 @@ struct Seed {
     outcome: Option<Dialed>,
     /// Whether it has ever led to this instance.
     is_own: bool,
+    /// Whether this instance announces it. Behind a port mapping, it often cannot dial that address.
+    is_announced: bool,
     /// Number of dials that have led only to this instance since one has reached another.
     self_dials: u32,
     /// Whether the outcome is older than [`Seeds::ask_again`].
@@ -39,7 +41,7 @@ impl Seed {
         // A member can restart with a new identity, and it proves the key anyway. Other addresses need their peer id.
         let is_direct = addr.protocols().any(|part| matches!(part, Protocol::Tcp(_))) && !addr.is_circuit();
         let addr = addr.without_peer().filter(|_| is_direct).unwrap_or_else(|| addr.clone());
-        Self { addr, asked: None, outcome: None, is_own: false, self_dials: 0, is_stale: false }
+        Self { addr, asked: None, outcome: None, is_own: false, is_announced: false, self_dials: 0, is_stale: false }
     }
 
     /// Takes the outcome of a dial. Returns false if it proves too little, so that the dial must be repeated.
@@ -55,6 +57,9 @@ impl Seed {
             if self.self_dials < SELF_DIALS {
                 return false;
             }
+        }
+        if self.is_announced {
+            outcome.failed.retain(is_answer);
         }
         (self.outcome, self.is_stale) = (Some(outcome), false);
         true
@@ -76,6 +81,11 @@ impl Seed {
     }
 }
 
+/// Whether the attempt has failed after the handshake with another node.
+fn is_answer(attempt: &FailedAttempt) -> bool {
+    matches!(attempt.why, DialFailure::SharedIdentity | DialFailure::Closed(CloseReason::DeniedByRemote))
+}
+
 #[derive(Debug)]
 pub(super) struct Seeds(Vec<Seed>);
 
@@ -94,6 +104,13 @@ impl Seeds {
                 seed.asked = Some(now);
                 commands.extend([seed.dial()]);
             }
+        }
+    }
+
+    pub(super) fn add_own_addr(&mut self, addr: &Multiaddr) {
+        let own = Seed::new(addr).addr;
+        for seed in self.0.iter_mut().filter(|seed| seed.addr == own) {
+            (seed.is_own, seed.is_announced) = (true, true);
         }
     }
 

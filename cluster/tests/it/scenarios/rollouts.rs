@@ -149,3 +149,18 @@ fn a_newcomer_with_a_wrong_key_behind_a_load_balancer_is_not_ready() {
         assert!(!net[new].is_ready() && net[new].problems() == [Problem::NotAdmitted { addr: balancer() }], "{net}");
     });
 }
+
+#[test]
+fn a_seed_at_the_announced_address_is_the_instance_itself_unless_a_member_answers_there() {
+    for (seed, members) in [(addr_of(0), 2), (addr_of(9), 1)] {
+        scenario(|net| {
+            net.start_with(|spec| spec.config.seeds.clear());
+            net.settle();
+            let new = net.start_with(|spec| spec.config.seeds = vec![seed.clone()]);
+            net.call(new, |instance, _| instance.add_own_addr(&seed));
+            net.wait("it is ready", 3 * SECOND, |net| net[new].is_ready());
+            net.run(15 * SECOND);
+            assert_eq!((net[new].members().len(), net[new].problems()), (members, vec![]));
+        });
+    }
+}
