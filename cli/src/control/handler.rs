@@ -66,7 +66,7 @@ impl Target {
         let mut response = json!({});
         match request {
             Request::Ready if self.cluster.is_none() => {}
-            Request::Ready => _ = self.ready_cluster()?,
+            Request::Ready => response["problems"] = problems(self.ready_cluster()?),
             Request::Leave => self.hand_off().await?,
             Request::Members => response = self.members()?,
             Request::StateGet { key } => response = entry(&key, state()?.get(&key)),
@@ -129,9 +129,13 @@ impl Target {
                 "meta": member.meta,
             })
         };
-        let problems: Value = cluster.problems().iter().map(advice).collect();
-        Ok(json!({ "members": cluster.members().iter().map(describe).collect::<Value>(), "problems": problems }))
+        let members: Value = cluster.members().iter().map(describe).collect();
+        Ok(json!({ "members": members, "problems": problems(cluster) }))
     }
+}
+
+fn problems(cluster: &Cluster) -> Value {
+    cluster.problems().iter().map(advice).collect()
 }
 
 fn entry(key: &str, value: Option<Vec<u8>>) -> Value {

@@ -125,9 +125,9 @@ impl Seeds {
         self.0.iter().all(|seed| !seed.is_stale) && self.outcomes().flat_map(|it| &it.reached).all(has_greeted)
     }
 
-    /// Whether this instance can be the first of its cluster: it has no seeds, or is one of them.
+    /// Whether this instance can be the first of its cluster: it has no seeds, or is one and no other denies it.
     pub(super) fn allow_first_start(&self) -> bool {
-        self.0.is_empty() || self.0.iter().any(|seed| seed.is_own)
+        self.0.is_empty() || (self.0.iter().any(|seed| seed.is_own) && !self.failures().any(is_answer))
     }
 
     pub(super) fn handle_dialed(&mut self, outcome: &Dialed, commands: &mut impl Extend<Wish>) {
@@ -154,7 +154,7 @@ impl Seeds {
     }
 
     pub(super) fn failure(&self, runs_alone: bool) -> Option<Problem> {
-        let FailedAttempt { addr, why: cause } = self.failures().next()?.clone();
+        let FailedAttempt { addr, why: cause } = self.failures().min_by_key(|it| !is_answer(it))?.clone();
         Some(if runs_alone {
             Problem::SeedsUnreachable { addr, cause }
         } else {

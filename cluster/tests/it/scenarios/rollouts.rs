@@ -164,3 +164,17 @@ fn a_seed_at_the_announced_address_is_the_instance_itself_unless_a_member_answer
         });
     }
 }
+
+#[test]
+fn a_seed_starts_no_cluster_while_another_seed_denies_it() {
+    scenario(|net| {
+        net.form(1);
+        net.processes[0].is_full = true;
+        let new = net.start_with(|spec| spec.config.seeds = [9, 1, 0].map(addr_of).into());
+        net.run(30 * SECOND);
+        let names_it = matches!(&net[new].problems()[..], [Problem::NoSeedAnswers { addr, .. }] if *addr == addr_of(0));
+        assert!(!net[new].is_ready() && names_it, "{net}");
+        net.processes[0].is_full = false;
+        net.settle();
+    });
+}
