@@ -113,7 +113,8 @@ pub enum Problem {
          to keep them, stop a member only while another one is ready"
     )]
     LastMember,
-    /// The instance has left with data while it was cut off from the other members.
+    /// The instance is cut off from the other members, so it has left with its data, or
+    /// [waits for one](crate::Instance::hand_off).
     #[error(
         "no other member could be reached, so this instance's state and cache were not handed off; \
          check the network, and whether the others run"

@@ -47,6 +47,8 @@ pub struct Instance {
     state: State,
     cache: Cache,
     is_leaving: bool,
+    /// Whether the instance stays while it is cut off, instead of leaving with its data.
+    awaits_successor: bool,
     has_left: bool,
     /// Why the data has found no successor.
     loss: Option<Problem>,
@@ -80,6 +82,7 @@ impl Instance {
             cache: Cache::new(config.cache, local, Placement::new(name.as_bytes()), hash_key),
             members: Members::new(local, config, rng.next_u64(), now, unix_time),
             is_leaving: false,
+            awaits_successor: false,
             has_left: false,
             loss: None,
             was_state_full: false,
@@ -163,7 +166,23 @@ impl Instance {
     /// If no member takes the data, the instance asks its seeds once more, and then reports [`Problem::LastMember`] or
     /// [`Problem::NotHandedOff`].
     pub fn leave(&mut self, now: Instant) {
+        self.begin_leaving(now, false);
+    }
+
+    /// Works like [`leave`](Self::leave), but an instance that is cut off keeps its data until it reaches a member.
+    ///
+    /// It reports [`Problem::NotHandedOff`] meanwhile. Another call asks the seeds again, and `leave` ends the wait.
+    pub fn hand_off(&mut self, now: Instant) {
+        self.begin_leaving(now, true);
+    }
+
+    fn begin_leaving(&mut self, now: Instant, awaits_successor: bool) {
         self.wake(now);
+        self.awaits_successor = awaits_successor;
+        if self.loss.is_some() && !self.members.is_out() {
+            self.members.reset_search();
+            self.set_loss(now, None);
+        }
         if !mem::replace(&mut self.is_leaving, true) {
             self.members.advance(now, Status::Leaving);
             self.state.leave();
@@ -257,14 +276,23 @@ impl Instance {
 
     fn depart(&mut self, now: Instant) {
         let has_data = self.state.stats().keys > 0 || self.cache.stats().entries > 0;
+        let mut loss = None;
         if has_data && !self.members.has_successor() {
-            let Some(loss) = self.members.search_successor(now) else { return };
-            self.problems.push(loss.clone());
-            self.emit(Event::Problem(loss.clone()));
-            self.loss = Some(loss);
+            let Some(problem) = self.members.search_successor(now) else { return };
+            loss = Some(problem);
         }
-        self.members.depart(now);
-        self.apply_changes(now);
+        self.set_loss(now, loss);
+        if !self.awaits_successor || self.loss != Some(Problem::NotHandedOff) {
+            self.members.depart(now);
+            self.apply_changes(now);
+        }
+    }
+
+    fn set_loss(&mut self, now: Instant, loss: Option<Problem>) {
+        if self.loss != loss {
+            self.loss = loss;
+            self.review_problems(now);
+        }
     }
 
     fn finish_leaving(&mut self) {

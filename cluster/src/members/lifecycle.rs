@@ -93,6 +93,10 @@ impl Members {
         has_ended.then_some(if is_cut_off { Problem::NotHandedOff } else { Problem::LastMember })
     }
 
+    pub(crate) fn reset_search(&mut self) {
+        self.search_deadline = None;
+    }
+
     /// Whether a hand-off has had its time, and could wait for ever for a member that only others hear.
     pub(crate) fn is_held_up(&self, now: Instant) -> bool {
         self.status_since.saturating_add(self.config.loss_timeout) <= now && self.unreachable(now).next().is_some()

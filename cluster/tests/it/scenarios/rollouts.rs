@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use septa_cluster::Problem;
+use septa_cluster::{Instance, Problem};
 
 use crate::network::{Network, SECOND, addr_of, balancer, group, scenario};
 
@@ -177,4 +177,32 @@ fn a_seed_starts_no_cluster_while_another_seed_denies_it() {
         net.processes[0].is_full = false;
         net.settle();
     });
+}
+
+#[test]
+fn a_hand_off_outlasts_a_cut_unless_the_member_leaves() {
+    for (delay, is_repaired) in [(0, true), (14, true), (0, false)] {
+        scenario(|net| {
+            net.form(3);
+            net.partition(&[0, 1], &[2]);
+            net.set_state(2, "flag", "on");
+            net.run(delay * SECOND);
+            net.call(2, Instance::hand_off);
+            let is_stranded = |net: &Network| net[2].problems().contains(&Problem::NotHandedOff);
+            net.wait("it says that it is cut off", 20 * SECOND, is_stranded);
+            net.run(20 * SECOND);
+            assert!(!net[2].has_left());
+            if is_repaired {
+                net.heal();
+                net.call(2, Instance::hand_off);
+                assert!(!is_stranded(net), "it has not searched again");
+                net.wait("it has left", 20 * SECOND, |net| net[2].has_left());
+                net.settle();
+                net.assert_state("flag", Some("on"));
+            } else {
+                stop(net, 2);
+            }
+            assert_eq!(is_stranded(net), !is_repaired);
+        });
+    }
 }
