@@ -67,6 +67,7 @@ impl Target {
         match request {
             Request::Ready if self.cluster.is_none() => {}
             Request::Ready => response["problems"] = problems(self.ready_cluster()?),
+            Request::Leave if self.cluster.is_none() => response["left"] = false.into(),
             Request::Leave => self.hand_off().await?,
             Request::Members => response = self.members()?,
             Request::StateGet { key } => response = entry(&key, state()?.get(&key)),
