@@ -38,7 +38,7 @@ pub(crate) enum ControlCommand {
     },
     /// Make a running node hand its data to the others and leave its cluster. Its process runs on until SIGTERM.
     ///
-    /// Fails if it is the last member and holds data, which it then keeps.
+    /// Fails if it is the last member or is cut off from the others, and holds data, which it then keeps.
     Leave(ControlArgs),
 }
 

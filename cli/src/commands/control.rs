@@ -105,7 +105,13 @@ fn print(request: &Request, response: Value, output: Output) -> Result<(), Failu
             let counters = fields(&response).filter(|(name, _)| *name != "ok");
             output.note(table::format(["NAME", "VALUE"], counters.map(|(name, value)| [name.clone(), cell(value)])));
         }
-        Request::Ready => output.note("ready"),
+        Request::Ready => {
+            output.note("ready");
+            items(&response["problems"]).map(cell).for_each(warn);
+        }
+        Request::Leave if response["left"] == false => {
+            output.note("the node is in no cluster, so nothing has changed; the process runs until it is stopped");
+        }
         Request::Leave => output.note("left; the process runs until it is stopped"),
         // A write that succeeds prints nothing.
         _ => {}

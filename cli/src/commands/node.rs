@@ -129,16 +129,13 @@ fn keep(node: &Node, peers: &[Multiaddr], output: Output) -> Result<(), Failure>
 }
 
 fn join(node: &Node, settings: ClusterSettings, announced: &[Multiaddr]) -> Result<Cluster, Failure> {
-    let ClusterSettings { name, key, second_key, leave_timeout, start_alone, mut config } = settings;
-    // Behind a port mapping, a node often cannot dial its own address to find that it is a seed.
-    let seeds = config.seeds.len();
-    config.seeds.retain(|seed| seed.without_peer().is_none_or(|seed| !announced.contains(&seed)));
-    let start_alone = start_alone || (1..seeds).contains(&config.seeds.len());
+    let ClusterSettings { name, key, second_key, leave_timeout, start_alone, config } = settings;
     signals::extend_grace(leave_timeout);
     let mut options = ClusterOptions::new(&name, key)
         .config(config)
         .version(AGENT)
         .leave_timeout(leave_timeout)
+        .own_addrs(announced.to_vec())
         .start_alone(start_alone);
     if let Some(key) = second_key {
         options = options.second_key(key);

@@ -44,9 +44,10 @@ impl Target {
         }
     }
 
-    /// Works like [`leave`](Self::leave), but a loss is a failure, and the last member keeps its data.
+    /// Works like [`leave`](Self::leave), but a loss is a failure, and a member without a successor keeps its data.
     async fn hand_off(&self) -> Result<(), Failure> {
-        if let Some(cluster) = self.cluster.as_ref().filter(|cluster| cluster.is_ready()) {
+        let cluster = self.cluster()?;
+        if cluster.is_ready() && !cluster.problems().iter().any(|problem| matches!(problem, Problem::Split { .. })) {
             let stats = cluster.stats();
             let staying = cluster.members().iter().filter(|member| member.status != Status::Leaving).count();
             if staying == 1 && (stats.state.keys > 0 || stats.cache.entries > 0) {
@@ -55,6 +56,13 @@ impl Target {
                     "start another member and check its seeds, or stop the process to discard the data",
                 ));
             }
+        }
+        if let Err(error @ (LeaveError::CutOff | LeaveError::TimedOut)) = cluster.hand_off().await {
+            let cause = if error == LeaveError::CutOff { "could be reached" } else { "confirmed the hand-off in time" };
+            return Err(Failure::new(
+                format_args!("no other member {cause}, so this node keeps its data and goes on trying"),
+                "check the network and whether the others run, then repeat septa leave; stopping it loses the data",
+            ));
         }
         self.leave().await?.map_or(Ok(()), |loss| Err(Failure::explain(loss, "see the node's log")))
     }

@@ -24,7 +24,7 @@ pub enum JoinError {
     NotAdmitted(Vec<Problem>),
 }
 
-/// Why an instance has stopped before its hand-off was complete. The others treat it as crashed.
+/// Why a hand-off is incomplete. After [`leave`](super::Cluster::leave), the others treat the instance as crashed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LeaveError {

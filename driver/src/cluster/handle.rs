@@ -173,6 +173,23 @@ impl Cluster {
             None => Err(LeaveError::TimedOut),
         }
     }
+
+    /// Works like [`leave`](Self::leave), but the instance keeps its data if that fails, and leaves once it can.
+    ///
+    /// It is no longer ready in either case. Call this again for the result, or `leave` to stop waiting.
+    ///
+    /// # Errors
+    /// See [`LeaveError`].
+    pub async fn hand_off(&self) -> Result<(), LeaveError> {
+        let runtime = &**self.0.node.runtime();
+        let _ = self.0.write(Instance::hand_off);
+        let is_cut_off = self.0.machine.until(|gate| gate.inner().problems().contains(&Problem::NotHandedOff));
+        match within(runtime, after(runtime, self.0.leave_timeout), is_cut_off).await {
+            Some(true) => Err(LeaveError::CutOff),
+            Some(false) => self.leave().await,
+            None => Err(LeaveError::TimedOut),
+        }
+    }
 }
 
 /// Whether an instance that is not ready will stay so until an operator acts.

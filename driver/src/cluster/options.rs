@@ -22,6 +22,7 @@ pub struct ClusterOptions {
     second_key: Option<Key>,
     pub(super) leave_timeout: Duration,
     pub(super) start_alone: bool,
+    pub(super) own_addrs: Vec<Multiaddr>,
     pub(super) config: Config,
 }
 
@@ -29,7 +30,8 @@ impl ClusterOptions {
     /// Describes the cluster of all instances that have this name and key.
     pub fn new(name: &str, key: Key) -> Self {
         let (leave_timeout, config) = (Duration::from_secs(25), Config::default());
-        Self { name: name.to_owned(), key, second_key: None, leave_timeout, start_alone: false, config }
+        let (name, own_addrs) = (name.to_owned(), Vec::new());
+        Self { name, key, second_key: None, leave_timeout, start_alone: false, own_addrs, config }
     }
 
     /// Sets a key that is as valid as the first, for the time in which the key is changed. Default: none.
@@ -48,6 +50,13 @@ impl ClusterOptions {
     /// though it is not one of its seeds. A rolling update with wrong seeds then loses all data. Default: false.
     pub fn start_alone(mut self, is_allowed: bool) -> Self {
         self.start_alone = is_allowed;
+        self
+    }
+
+    /// Adds addresses at which others reach this instance through a port mapping. A seed among them counts as this
+    /// instance unless another node answers there. Default: none.
+    pub fn own_addrs(mut self, addrs: impl IntoIterator<Item = Multiaddr>) -> Self {
+        self.own_addrs.extend(addrs);
         self
     }
 

@@ -25,12 +25,13 @@ pub(super) struct Shared {
 impl Shared {
     pub(super) fn start(node: &Node, options: ClusterOptions) -> Result<Self, JoinError> {
         let (runtime, group, output) = (node.runtime(), options.group(), SharedOutput::default());
-        let ClusterOptions { config, leave_timeout, start_alone, .. } = options;
+        let ClusterOptions { config, leave_timeout, start_alone, own_addrs, .. } = options;
         let mut instance =
             Instance::new(group.name(), node.peer_id(), config, runtime.seed(), runtime.now(), runtime.unix_time())?;
         if start_alone {
             instance.start_alone();
         }
+        own_addrs.iter().for_each(|addr| instance.add_own_addr(addr));
         let gate = Gate::new(instance, Some(group)).expect("the protocol's name is a short constant");
         let machine = node.run_observed(gate, Some(Box::new(Dispatcher::new(output.clone(), runtime.clone()))))?;
         Ok(Self { node: node.clone(), machine, output, leave_timeout, immediate_calls: AtomicUsize::new(0) })

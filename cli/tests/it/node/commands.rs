@@ -128,6 +128,11 @@ fn a_full_state_is_reported_with_the_setting_that_raises_its_limit() {
     printed(set("a", 60_000));
     assert_fails(set("b", 10_000), 1, "raise --state-memory");
     assert!(node.after("the state is full").contains("raise --state-memory"));
+    let ready = node.run(&["ready"]);
+    assert!(
+        ready.status.success() && String::from_utf8_lossy(&ready.stderr).contains("the state is full"),
+        "{ready:?}"
+    );
     node.ask(&["state", "del", "a"]);
     node.after("resolved");
     printed(set("b", 1));
@@ -153,5 +158,6 @@ fn a_plain_node_answers_pings_and_keeps_its_seeds() {
     printed(septa(&["ping", &node.address, "--count", "1"]));
     printed(node.run(&["ready"]));
     assert_fails(node.run(&["members"]), 1, "--cluster");
+    assert!(printed(node.run(&["leave"])).starts_with("the node is in no cluster"));
     node.stop();
 }

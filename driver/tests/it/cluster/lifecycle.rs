@@ -79,6 +79,8 @@ fn leave_fails_if_the_others_are_cut_off() {
     let [first, _second] = [0, 1].map(|node| site.join(node, options(1)).unwrap());
     site.simulation.cut_network();
     first.state().set("key", "only here").unwrap();
+    assert_eq!(site.run(first.hand_off()), Err(LeaveError::CutOff));
+    assert!(!first.inspect(|instance| instance.has_left()));
     assert_eq!(site.run(first.leave()), Err(LeaveError::CutOff));
 }
 
