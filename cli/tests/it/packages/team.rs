@@ -161,7 +161,8 @@ fn a_node_serves_every_dht_but_ipfs() {
     for (network, is_served) in [("office", true), ("ipfs", false)] {
         let alice = Person::new("alice");
         let _node = alice.node(&format!("--dht {network}"));
-        let identified = stdout(&alice.run(&format!("identify {}", alice.address)));
+        let address = format!("/ip4/{}", alice.address.replace(':', "/tcp/"));
+        let identified = stdout(&alice.run(&format!("identify {address} --any-peer")));
         assert!(identified.contains("/meshsub/"), "{identified}");
         assert_eq!(identified.contains(&format!("/{network}/kad/1.0.0")), is_served, "{identified}");
     }
