@@ -30,7 +30,7 @@ pub enum Problem {
         /// Its failure.
         cause: DialFailure,
     },
-    /// The instance has found no ready member, although a node answers at a seed. A new instance does not become ready.
+    /// The instance is alone, although a node answers at a seed. A new instance does not become ready.
     #[error(
         "the seed {addr} answers but does not admit this instance; check that it runs a cluster with the same name \
          and key, and that no other instance uses this identity file"

@@ -24,30 +24,21 @@ impl Members {
         if !responsive.all(|link| link.heartbeats > 0 && link.missing.iter().all(is_known)) {
             false
         } else if now < self.join_deadline {
-            let is_first =
-                now >= self.first_start && self.seeds.are_exhausted(&self.roster) && !self.knows_of_others(now);
-            self.responsive().count() == self.roster.members().count() && (self.is_established() || is_first)
+            // Newcomers can find each other before any of them finds the cluster.
+            let is_established = self.roster.members().any(|entry| entry.record.member.status != Status::Joining);
+            let is_first = now >= self.first_start
+                && self.seeds.are_exhausted(&self.roster)
+                && !(self.is_alone() && self.knows_of_others(now));
+            self.responsive().count() == self.roster.members().count() && (is_established || is_first)
         } else if self.is_alone() {
             // Otherwise a rolling update with a wrong seed or key would replace the whole cluster with empty instances.
-            self.may_run_alone(now) && self.seeds.twin().is_none() && !self.is_kept_out()
+            self.may_run_alone(now)
+                && self.seeds.twin().is_none()
+                && self.seeds.stranger(&self.roster).is_none()
+                && self.incidents.iter().all(|(problem, _)| *problem != Problem::Full)
         } else {
-            let must_wait = self.is_among_newcomers() && (self.knows_of_others(now) || self.is_kept_out());
-            self.responsive().next().is_some() && !must_wait
+            self.responsive().next().is_some()
         }
-    }
-
-    /// Whether another member has been ready. Newcomers can find each other before any of them finds the cluster.
-    fn is_established(&self) -> bool {
-        self.roster.members().any(|entry| entry.record.member.status != Status::Joining)
-    }
-
-    /// Whether becoming ready would start a new cluster. A rolling update can start several instances with one mistake.
-    pub(super) fn is_among_newcomers(&self) -> bool {
-        !self.starts_alone && !self.is_established()
-    }
-
-    fn is_kept_out(&self) -> bool {
-        self.seeds.stranger(&self.roster).is_some() || self.incidents.iter().any(|(it, _)| *it == Problem::Full)
     }
 
     /// Whether silent seeds are no sign of a cluster that this instance has failed to find.

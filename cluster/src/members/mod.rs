@@ -171,8 +171,6 @@ impl Members {
             of_seeds = of_seeds
                 .or_else(|| self.seeds.stranger(&self.roster))
                 .or_else(|| self.seeds.failure(self.may_run_alone(now)));
-        } else if self.is_among_newcomers() && now >= self.join_deadline {
-            of_seeds = of_seeds.or_else(|| self.seeds.stranger(&self.roster));
         }
         let undialable = match self.reachability {
             Reachability::Failed(peer) => Some(Problem::Undialable { peer }),

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
-use septa_cluster::{Instance, Member, Problem, Stats, Status};
+use septa_cluster::{Instance, Member, Problem, Stats};
 
 use super::{
     cache::Cache,
@@ -41,7 +41,6 @@ impl Cluster {
     pub async fn join(node: &Node, options: ClusterOptions) -> Result<Self, JoinError> {
         let cluster = Self::start(node, options)?;
         let (runtime, machine, mut is_ready) = (&**node.runtime(), &cluster.0.machine, false);
-        let is_established = |member: &Member| member.status != Status::Joining;
         loop {
             let decided = machine.until(|gate| {
                 is_ready = gate.inner().is_ready();
@@ -49,7 +48,7 @@ impl Cluster {
             });
             match within(runtime, after(runtime, JOIN_WAIT), decided).await {
                 Some(false) => return Err(AcceptError::ShutDown.into()),
-                None if cluster.members().iter().any(is_established) || cluster.problems().is_empty() => {}
+                None if cluster.members().len() > 1 || cluster.problems().is_empty() => {}
                 Some(true) | None => break,
             }
         }

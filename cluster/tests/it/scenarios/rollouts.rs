@@ -59,25 +59,6 @@ fn a_newcomer_whose_seeds_do_not_answer_is_never_ready() {
 }
 
 #[test]
-fn newcomers_with_the_same_wrong_name_or_key_start_no_cluster_beside_the_old_one() {
-    for wrong in [group("blog", 1), group("shop", 2)] {
-        scenario(|net| {
-            net.spec.config.seeds = [0, 1, 2].map(addr_of).into();
-            net.form(1);
-            net.spec.group = wrong.clone();
-            let newcomers = [net.start(), net.start()];
-            net.run(60 * SECOND);
-            for new in newcomers {
-                assert!(!net[new].is_ready() && net[new].members().len() == 2, "{net}");
-                assert_eq!(net[new].problems(), [Problem::NotAdmitted { addr: addr_of(0) }]);
-            }
-            net.kill(0);
-            net.wait("they start their own", 30 * SECOND, |net| net.is_cluster(&newcomers));
-        });
-    }
-}
-
-#[test]
 fn a_newcomer_that_is_cut_off_while_it_joins_is_not_ready() {
     scenario(|net| {
         net.form(2);
