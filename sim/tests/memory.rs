@@ -17,7 +17,7 @@ use septa_sim::{
 const NODE: isize = 16 * 1024;
 /// What a connection between two nodes may hold, both of its ends and the network between them.
 const CONNECTION: isize = 6 * 1024;
-/// What all share: buffers in which they read and seal. A world of a thousand nodes must do with an eighth of it.
+/// What all share: buffers in which they read and seal. A world of a thousand nodes must do without it.
 const SHARED: isize = 512 * 1024;
 
 #[global_allocator]
@@ -60,7 +60,7 @@ fn a_world_holds_what_its_nodes_and_connections_may_and_nothing_when_it_is_gone(
     simulation.run_for(Duration::from_secs(10)).unwrap();
     assert_eq!(connections(mesh.outcome().counts), 4000);
     // Not only at the end: all of them begin at once, and handshakes need more than what comes after.
-    check("mesh, at most", ALLOCATOR.peak_usage().cast_signed() - before, SHARED / 8 + allowed(1000, 4000));
+    check("mesh, at most", ALLOCATOR.peak_usage().cast_signed() - before, allowed(1000, 4000));
     drop((mesh, simulation));
 
     let simulation = world();

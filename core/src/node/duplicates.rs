@@ -66,7 +66,7 @@ impl Node {
             return;
         };
         let decides = self.local > id || cfg!(septa_mutant = "tie-break-on-both-sides");
-        let settling = self.peers.get(&id).and_then(|peer| peer.settling);
+        let settling = self.peers.get(&id).and_then(|peer| peer.settling.as_deref().copied());
         match settling.map(|settling| settling.asked) {
             _ if decides && self.role(old) == self.role(new) => self.keep_only(id, new),
             Some(Asked::Alive { old: asked, probe }) if decides && asked == old => {
@@ -96,7 +96,7 @@ impl Node {
         if !present.iter().any(|other| self.is_relayed(*other)) {
             return false;
         }
-        match self.peers.get(&id).and_then(|peer| peer.settling).map(|settling| settling.asked) {
+        match self.peers.get(&id).and_then(|peer| peer.settling.as_deref().copied()).map(|settling| settling.asked) {
             Some(Asked::Direct { direct: asked, probe }) if asked == direct => {
                 if self.connection(&direct).is_some_and(|entry| entry.is_ready() && entry.has_answered(probe)) {
                     self.retire_all(id, |node, other| node.is_relayed(other));
@@ -115,7 +115,7 @@ impl Node {
 
     /// Decides after a timeout: either the probe went unanswered, or the peer did not decide.
     pub(super) fn expire_settling(&mut self, id: PeerId) {
-        let Some(settling) = self.peers.get(&id).and_then(|peer| peer.settling) else { return };
+        let Some(settling) = self.peers.get(&id).and_then(|peer| peer.settling.as_deref().copied()) else { return };
         if settling.deadline > self.now {
             return;
         }
@@ -191,7 +191,7 @@ impl Node {
 
     fn set_settling(&mut self, id: PeerId, settling: Settling) {
         if let Some(peer) = self.peers.get_mut(&id) {
-            peer.settling = Some(settling);
+            peer.settling = Some(settling.into());
         }
     }
 

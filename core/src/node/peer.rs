@@ -28,8 +28,8 @@ pub(crate) struct Peer {
     /// Oldest first. At most [`Config::max_per_peer`](super::Config::max_per_peer), plus outbound connections that are
     /// still in their handshake or were refused.
     pub(crate) connections: Vec<ConnectionId>,
-    pub(crate) settling: Option<Settling>,
-    /// Boxed, because it is rare.
+    /// Boxed like `suspect`, because both are rare.
+    pub(crate) settling: Option<Box<Settling>>,
     pub(crate) suspect: Option<Box<Suspect>>,
     /// The state last reported to the application.
     pub(crate) announced: PeerState,
