@@ -123,6 +123,7 @@ pub mod protocol;
 mod protocol_id;
 mod room;
 mod seed;
+pub mod services;
 pub mod signed_envelope;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -9,6 +9,7 @@ use std::{
     collections::{BTreeMap, VecDeque},
     fmt,
     sync::Arc,
+    time::{Duration, SystemTime},
 };
 
 #[cfg(feature = "aws-lc-rs")]
@@ -56,6 +57,8 @@ pub struct Host {
     /// The index is the protocol's number.
     protocols: Vec<ProtocolId>,
     info: identify::Info,
+    /// The Unix time at the creation, which numbers the signed records. Zero with a seed, so that a test repeats.
+    created: Duration,
     running: Option<Running>,
 }
 
@@ -80,6 +83,7 @@ impl Host {
     ///
     /// Only tests pass a `seed`: it reveals all secrets of the host, and using it twice repeats nonces.
     pub fn new(key: Option<&[u8]>, seed: Option<[u8; 32]>) -> Result<Self> {
+        let created = if seed.is_some() { Duration::ZERO } else { unix_time() };
         let mut seed = seed.map(Seed::from_bytes).map_or_else(system_seed, Ok)?;
         let identity = match key {
             Some(key) => Identity::from_protobuf(key)
@@ -97,6 +101,7 @@ impl Host {
             settings: Settings::default(),
             protocols: Vec::new(),
             info,
+            created,
             running: None,
         })
     }
@@ -162,12 +167,13 @@ impl Host {
         let mut config = self.settings.connection();
         config.protocols = self.protocols.iter().cloned().collect();
         let credentials = Credentials::new(&self.identity, Arc::new(Crypto), self.seed.child("noise"));
-        // The library reads no clock, so the dates of certificates are not checked.
+        // The library follows no clock, so the dates of certificates are not checked.
         let tls = Tls::new(self.identity.clone(), Arc::new(Crypto), self.seed.child("tls"));
         let credentials =
             Arc::new(credentials.with_tls(Arc::new(tls.aes_instructions(septa_tls::has_aes_instructions()))));
-        let core = septa_core::Host::new(node, config, credentials, now, self.seed.child("host"))
+        let mut core = septa_core::Host::new(node, config, credentials, now, self.seed.child("host"))
             .map_err(|errors| ErrorKind::Invalid.because(errors))?;
+        core.sign_addrs(now, self.created, self.identity.clone());
         self.running = Some(Running {
             core,
             now,
@@ -242,4 +248,9 @@ fn system_seed() -> Result<Seed> {
     getrandom::fill(&mut *bytes)
         .map_err(|error| ErrorKind::System.because(format_args!("the system gives no randomness: {error}")))?;
     Ok(Seed::from_bytes(*bytes))
+}
+
+#[allow(clippy::disallowed_methods, reason = "this is the boundary where the date enters")]
+fn unix_time() -> Duration {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
 }

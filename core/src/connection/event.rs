@@ -125,6 +125,19 @@ impl Wake {
     }
 }
 
+impl Event {
+    /// The stream that the event is about.
+    #[inline]
+    pub(crate) fn stream(&self) -> Option<StreamId> {
+        match self {
+            Self::Negotiated { id } | Self::Refused { id, .. } | Self::Readable { id } | Self::Writable { id } => {
+                Some(*id)
+            }
+            _ => None,
+        }
+    }
+}
+
 impl Events {
     pub(super) fn push(&mut self, event: Event) {
         match self.queue.back() {

@@ -1,18 +1,35 @@
-//! Ping, identify and their deadlines, for each connection.
+//! Schedules the [`Services`] of each connection.
 
-use alloc::boxed::Box;
+use alloc::{boxed::Box, sync::Arc};
+use core::{net::IpAddr, time::Duration};
 
-use super::{
-    Event, Host, Output, PingError,
-    services::{ServiceEvent, Services},
-    slots::index_of,
-};
+use super::{Event, Host, Output, PingError, slots::index_of};
 use crate::{
-    Connection, ConnectionId, Instant, PeerId,
-    connection::{OpenError, RefuseReason},
-    protocol::identify::{EncodeError, Info, Listener, Omitted, RemoteInfo},
-    yamux,
+    Connection, ConnectionId, Identity, Instant, PeerId, Seed,
+    connection::{OpenError, ReadError, WriteError},
+    protocol::{
+        identify::{EncodeError, Info, Listener, Omitted, RemoteInfo},
+        ping,
+    },
+    services::{self, Failure, Profile, Services},
 };
+
+/// The state of ping and identify that all connections share.
+#[derive(Debug)]
+pub(super) struct Builtins {
+    seeds: Seed,
+    /// The information that identify sends, with the addresses of the listeners.
+    pub(super) info: Info,
+    profile: Profile,
+    /// A time of the host, and the Unix time at that moment.
+    clock: (Instant, Duration),
+}
+
+impl Builtins {
+    pub(super) fn new(seeds: Seed) -> Self {
+        Self { seeds, info: Info::default(), profile: Profile::default(), clock: (Instant::EPOCH, Duration::ZERO) }
+    }
+}
 
 impl Host {
     /// Measures the round-trip time to a connected peer. [`Event::Pinged`] follows.
@@ -20,10 +37,10 @@ impl Host {
     /// If a ping to the peer is under way, no second one is sent: one event answers both calls.
     ///
     /// # Errors
-    /// No stream can be opened now, and no event follows.
+    /// No stream can be opened, and no event follows.
     pub fn ping(&mut self, now: Instant, peer: &PeerId) -> Result<ConnectionId, PingError> {
         self.advance(now);
-        let seed = self.builtins.as_mut().ok_or(PingError::Bare)?.seeds.child("ping");
+        let (now, seed) = (self.now, self.builtins.as_mut().ok_or(PingError::Bare)?.seeds.child("ping"));
         let id = self.node.connection_to(peer).filter(|id| self.slots.get(*id).is_some()).ok_or(OpenError::NotOpen)?;
         self.with_services(index_of(id), |services, connection| services.ping(connection, now, seed))
             .ok_or(OpenError::NotOpen)??;
@@ -33,7 +50,8 @@ impl Host {
     /// Sets the information that identify sends from now on: addresses, versions and the signed record.
     ///
     /// The host fills in the public key, the observed address and the protocols that it serves, and pushes any change
-    /// to connected peers. A [bare](Self::bare) host sends nothing. Returns the parts that peers would not read.
+    /// to connected peers. In place of `0.0.0.0` or `::`, a peer is told the IP at which it has reached this machine.
+    /// A [bare](Self::bare) host sends nothing. Returns the parts that peers would not read.
     ///
     /// # Errors
     /// The versions are too long. Nothing has changed.
@@ -49,96 +67,115 @@ impl Host {
         Ok(omitted)
     }
 
+    /// Signs the [announced](Self::announce) addresses from now on, and again when they change. Peer exchange passes on
+    /// only nodes that do.
+    ///
+    /// `identity` must be that of the node. `unix_time` is the time since 1970 at `now`. It numbers the records, so that
+    /// peers prefer them to those of an earlier process.
+    pub fn sign_addrs(&mut self, now: Instant, unix_time: Duration, identity: Arc<Identity>) {
+        self.advance(now);
+        if let Some(builtins) = &mut self.builtins {
+            builtins.clock = (now, unix_time);
+            builtins.profile.sign_with(identity, self.credentials.provider().clone());
+            self.push_info();
+        }
+    }
+
+    /// Handles the current addresses of the machine. Call it about once a second.
+    ///
+    /// Connections that have [lost their address](crate::node::Node::handle_interfaces) fail and are dialed again, and
+    /// peers are told the new one.
+    pub fn handle_interfaces(&mut self, now: Instant, ips: &[IpAddr]) {
+        self.advance(now);
+        if self.builtins.as_mut().is_some_and(|builtins| builtins.profile.handle_interfaces(now, ips)) {
+            self.push_info();
+        }
+        for (id, cause) in self.node_mut().handle_interfaces(now, ips) {
+            self.handle_failure(now, id, &cause);
+        }
+    }
+
     /// Returns the identify information of a connection's peer, or `None` if it has sent none yet.
     #[doc(alias = "identify")]
     pub fn remote_info(&self, id: ConnectionId) -> Option<&RemoteInfo> {
-        self.slots.get(id)?.services.as_ref()?.remote()
+        self.services(id)?.remote()
     }
 
-    /// Whether [`Event::IdentifyFailed`] has happened on a connection.
-    pub(crate) fn identify_has_failed(&self, id: ConnectionId) -> bool {
-        self.slots.get(id).and_then(|entry| entry.services.as_ref()).is_some_and(|it| it.has_identify_failed)
-    }
-
-    /// The information that identify sends on a connection.
-    fn info_for(&mut self, index: u32) -> Option<Info> {
-        let observed_addr = self.node.endpoints(self.slots.at(index)?.id).map(|endpoints| endpoints.remote.clone());
-        Some(Info { observed_addr, ..self.builtins.as_ref()?.info.clone() })
-    }
-
-    /// Asks a new peer to identify itself.
-    #[cold]
-    pub(super) fn identify(&mut self, index: u32) {
-        let now = self.now;
-        self.with_services(index, |services, connection| services.identify(connection, now));
-    }
-
-    /// Starts to serve an inbound stream.
-    pub(super) fn accept_service(&mut self, index: u32, id: yamux::StreamId) {
-        let (now, Some(info)) = (self.now, self.info_for(index)) else { return };
-        self.with_services(index, |services, connection| services.accept(connection, now, id, &info));
-        self.advance_service(index, id);
-    }
-
-    /// Continues a service's stream.
-    #[cold]
-    pub(super) fn advance_service(&mut self, index: u32, id: yamux::StreamId) {
-        let now = self.now;
-        let event = self.with_services(index, |services, connection| services.advance(connection, now, id));
-        self.report_service_event(index, event.flatten());
-    }
-
-    /// Ends a service's stream whose protocol the peer has refused.
-    #[cold]
-    pub(super) fn refuse_service(&mut self, index: u32, id: yamux::StreamId, reason: RefuseReason) {
-        let event = self.with_services(index, |services, connection| services.refused(connection, id, reason));
-        self.report_service_event(index, event.flatten());
-    }
-
-    /// Handles the services' deadlines that have passed, and sends the push that is due.
-    pub(super) fn expire_services(&mut self, index: u32) {
-        let now = self.now;
-        let is_due = |services: &Services| services.poll_timeout().is_some_and(|deadline| deadline <= now);
-        if !self.slots.at(index).and_then(|entry| entry.services.as_deref()).is_some_and(is_due) {
-            return;
-        }
-        while let Some(id) = self.slots.at(index).and_then(|entry| entry.services.as_ref()?.overdue(now)) {
-            self.advance_service(index, id);
-        }
-        let Some(info) = self.info_for(index) else { return };
-        self.with_services(index, |services, connection| services.push_if_due(connection, now, &info));
+    pub(crate) fn services(&self, id: ConnectionId) -> Option<&Services> {
+        self.slots.get(id)?.services.as_deref()
     }
 
     /// Tells the peers of all connections that identify has changed.
     fn push_info(&mut self) {
         for id in self.slots.connections() {
-            let Some(entry) = self.touch(id).filter(|entry| entry.connection.is_open()) else { continue };
             // Without services, nothing was sent to the peer yet. It gets the new state when it asks.
-            if let Some(services) = &mut entry.services {
-                services.info_changed();
+            if let Some(entry) = self.touch(id)
+                && let Some(services) = &mut entry.services
+            {
+                services.push(&entry.connection);
             }
         }
     }
 
-    /// Reports a service's result to the application, and the peer's addresses to the node.
-    pub(super) fn report_service_event(&mut self, index: u32, event: Option<ServiceEvent>) {
-        let (Some(event), Some(entry)) = (event, self.slots.at(index)) else { return };
-        let (now, connection, Some(peer)) = (self.now, entry.id, entry.connection.peer()) else { return };
-        let event = match event {
-            ServiceEvent::Identified(received) => {
-                self.node_mut().identified(now, connection, &received);
-                Event::Identified { peer, connection }
-            }
-            ServiceEvent::IdentifyFailed => Event::IdentifyFailed { peer, connection },
-            ServiceEvent::Pinged(outcome) => Event::Pinged { peer, connection, outcome },
-        };
-        self.push(Output::Event(event));
-    }
-
-    /// Calls `f` with a connection and its services, and queues the connection for the next poll.
-    fn with_services<T>(&mut self, index: u32, f: impl FnOnce(&mut Services, &mut Connection) -> T) -> Option<T> {
+    /// Calls `f` with a connection and its services, queues the connection for the next poll, and handles their events.
+    #[cold]
+    pub(super) fn with_services<T>(
+        &mut self,
+        index: u32,
+        f: impl FnOnce(&mut Services, &mut Connection) -> T,
+    ) -> Option<T> {
         let entry = self.slots.at(index)?;
         entry.enqueue(&mut self.queue);
-        Some(f(entry.services.get_or_insert_with(Box::default), &mut entry.connection))
+        let result = f(entry.services.get_or_insert_with(Box::default), &mut entry.connection);
+        while let Some(event) = self.slots.at(index).and_then(|entry| entry.services.as_mut()?.poll_event()) {
+            if let Some(event) = self.handle_service_event(index, event) {
+                self.push(Output::Event(event));
+            }
+        }
+        Some(result)
+    }
+
+    fn handle_service_event(&mut self, index: u32, event: services::Event) -> Option<Event> {
+        let entry = self.slots.at(index)?;
+        let (now, connection, peer, is_open) =
+            (self.now, entry.id, entry.connection.peer()?, entry.connection.is_open());
+        match event {
+            services::Event::Describe(stream) => {
+                let message = self.describe(connection);
+                let entry = self.slots.at(index)?;
+                entry.services.as_mut()?.handle_description(&mut entry.connection, now, stream, message);
+                None
+            }
+            services::Event::Pinged(outcome) => {
+                Some(Event::Pinged { peer, connection, outcome: outcome.map_err(ping_error) })
+            }
+            services::Event::Identified(Ok(received)) | services::Event::Pushed(received) => {
+                self.node_mut().identified(now, connection, &received);
+                Some(Event::Identified { peer, connection })
+            }
+            services::Event::Identified(Err(_)) => is_open.then_some(Event::IdentifyFailed { peer, connection }),
+        }
+    }
+
+    fn describe(&mut self, connection: ConnectionId) -> Option<Listener> {
+        let (Builtins { info, profile, clock, .. }, node) = (&mut **self.builtins.as_mut()?, &self.node);
+        let (endpoints, slots) = (node.endpoints(connection)?, &self.slots);
+        let local_ip = |id| Some(node.endpoints(id)?.local.socket_addr()?.ip());
+        let in_use = || slots.connections().into_iter().filter_map(local_ip).collect();
+        let unix_time = clock.1.saturating_add(self.now.saturating_duration_since(clock.0));
+        let ends = (&endpoints.local, Some(&endpoints.remote));
+        profile.describe(self.now, unix_time, info.clone(), ends, in_use).map(|(message, _)| message)
+    }
+}
+
+fn ping_error(failure: Failure<ping::Error>) -> PingError {
+    match failure {
+        Failure::Open(OpenError::ConnectionLost(_))
+        | Failure::Read(ReadError::ConnectionLost(_))
+        | Failure::Write(WriteError::ConnectionLost(_)) => PingError::Closed,
+        Failure::Open(error) => error.into(),
+        Failure::Read(ReadError::Refused(reason)) => PingError::Refused(reason),
+        Failure::Read(_) | Failure::Write(_) => ping::Error::UnexpectedEof.into(),
+        Failure::Protocol(error) => error.into(),
     }
 }

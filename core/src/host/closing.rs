@@ -1,7 +1,7 @@
 //! The end of a connection: its socket is dropped at once, its state once nothing in it can be read.
 
 use super::{Action, Host, MAX_CLOSED, Output, entry::Socket, slots::index_of};
-use crate::ConnectionId;
+use crate::{ConnectionId, connection::Event};
 
 impl Host {
     /// Drops a closed connection with its unread data, as releasing all its streams would.
@@ -23,10 +23,12 @@ impl Host {
         if let Some(armed) = entry.armed.take() {
             self.deadlines.remove(&(armed, index));
         }
-        let event = entry.services.as_mut().and_then(|services| services.close(&mut entry.connection));
+        let (now, has_services) = (self.now, entry.services.is_some());
         let action = Action::Close { id: entry.id, tag: entry.tag };
         self.push(Output::Action(action));
-        self.report_service_event(index, event);
+        if has_services {
+            self.with_services(index, |services, connection| services.handle_event(connection, now, &Event::Closed));
+        }
     }
 
     /// Reports a closed connection to the node after its last event, and keeps it only if it has streams to read.

@@ -47,7 +47,9 @@ impl Host {
                 entry.connection.handle_timeout(now);
                 fired(entry.id, &entry.connection);
             }
-            self.expire_services(index);
+            if entry.services.as_ref().and_then(|services| services.poll_timeout()).is_some_and(|at| at <= now) {
+                self.with_services(index, |services, connection| services.handle_timeout(connection, now));
+            }
         }
         self.find_next_deadline();
     }

@@ -4,8 +4,8 @@ use alloc::{boxed::Box, collections::VecDeque};
 
 use bytes::Bytes;
 
-use super::{services::Services, slots::index_of};
-use crate::{Connection, ConnectionId, Instant, connection::StreamId};
+use super::slots::index_of;
+use crate::{Connection, ConnectionId, Instant, connection::Event, services::Services};
 
 #[derive(Debug)]
 pub(super) struct Entry {
@@ -79,9 +79,9 @@ impl Entry {
         self.may_accept || self.connection.may_have_event()
     }
 
-    /// Whether a stream belongs to ping or identify, not to the application.
+    /// Whether an event concerns ping or identify. One about a stream is then not for the application.
     #[inline]
-    pub(super) fn is_service(&self, stream: StreamId) -> bool {
-        self.services.as_ref().is_some_and(|services| services.has(stream))
+    pub(super) fn concerns_services(&self, event: &Event) -> bool {
+        self.services.as_ref().is_some_and(|services| services.concerns(event))
     }
 }

@@ -17,7 +17,6 @@ mod entry;
 mod output;
 mod parts;
 mod polling;
-mod services;
 mod slots;
 mod sockets;
 mod streams;
@@ -40,7 +39,9 @@ use crate::{
     node::{AttemptId, Node},
     noise::Credentials,
     protocol::identify::Info,
+    services,
 };
+use builtins::Builtins;
 use entry::Entry;
 use slots::Slots;
 
@@ -107,14 +108,6 @@ pub struct Host {
     shutdown: Shutdown,
 }
 
-/// The state of ping and identify that all connections share.
-#[derive(Debug)]
-struct Builtins {
-    seeds: Seed,
-    /// The information that identify sends.
-    info: Info,
-}
-
 /// Progress of [`Host::shutdown`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Shutdown {
@@ -141,7 +134,7 @@ impl Host {
         config.validate()?;
         config.protocols = with_services(&config.protocols);
         let mut host = Self::bare(node, config, credentials, now);
-        host.builtins = Some(Box::new(Builtins { seeds: seed, info: Info::default() }));
+        host.builtins = Some(Box::new(Builtins::new(seed)));
         // Without versions it is never too long.
         let _ = host.announce(Info::default());
         Ok(host)

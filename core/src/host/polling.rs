@@ -56,7 +56,7 @@ impl Host {
                 } else if let Some(event) = entry.connection.poll_event() {
                     // Nearly every event. Handled here, it needs no second lookup of the entry.
                     if let connection::Event::Readable { id } = event
-                        && !entry.is_service(id)
+                        && !entry.concerns_services(&event)
                     {
                         let stream = StreamId { connection: entry.id, stream: id };
                         return Some(Output::Event(Event::Readable { stream, tag: entry.connection.stream(id).tag() }));

@@ -1,9 +1,10 @@
 //! Streams, and the events about them.
 
-use super::{Event, Host, StreamId, services};
+use super::{Event, Host, StreamId};
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     connection::{self, OpenError, Stream},
+    services,
 };
 
 impl Host {
@@ -42,7 +43,8 @@ impl Host {
         let (stream, peer) = (accepted?, entry.connection.peer()?);
         let protocol = entry.connection.stream(stream).protocol()?.clone();
         if services::PROTOCOLS.contains(&protocol) {
-            self.accept_service(index, stream);
+            let now = self.now;
+            self.with_services(index, |services, connection| services.accept(connection, now, stream));
             return None;
         }
         Some(Event::Accepted { peer, stream: StreamId { connection: entry.id, stream }, protocol })
@@ -51,6 +53,13 @@ impl Host {
     /// Turns an event of a connection into one for the application, unless the host handles it itself.
     #[inline(never)]
     pub(super) fn translate(&mut self, index: u32, event: connection::Event) -> Option<Event> {
+        let now = self.now;
+        if self.slots.at(index)?.concerns_services(&event) {
+            self.with_services(index, |services, connection| services.handle_event(connection, now, &event));
+            if event.stream().is_some() {
+                return None;
+            }
+        }
         let entry = self.slots.at(index)?;
         let connection = entry.id;
         let id = match &event {
@@ -63,7 +72,7 @@ impl Host {
                 return None;
             }
             connection::Event::Open => {
-                self.identify(index);
+                self.with_services(index, |services, connection| services.identify(connection, now));
                 return None;
             }
             connection::Event::OpenUnblocked => return Some(Event::OpenUnblocked { connection }),
@@ -71,13 +80,6 @@ impl Host {
             // The node reports these.
             connection::Event::Secured { .. } | connection::Event::Ready | connection::Event::Closed => return None,
         };
-        if entry.is_service(id) {
-            match event {
-                connection::Event::Refused { reason, .. } => self.refuse_service(index, id, reason),
-                _ => self.advance_service(index, id),
-            }
-            return None;
-        }
         let (tag, stream) = (entry.connection.stream(id).tag(), StreamId { connection, stream: id });
         Some(match event {
             connection::Event::Negotiated { .. } => Event::Negotiated { stream, tag },

@@ -11,6 +11,7 @@ use crate::{
     connection::{Priority, ReadError, WriteError},
     host::{Event, StreamId},
     node::{DialFailure, DialId, Endpoints, Scope},
+    services::Services,
 };
 
 impl<M: Protocol> Carrier<M> {
@@ -56,7 +57,7 @@ impl Transport for Host {
     }
 
     fn has_identify_failed(&mut self, connection: ConnectionId) -> bool {
-        self.identify_has_failed(connection)
+        self.services(connection).is_some_and(Services::has_identify_failed)
     }
 
     fn last_received(&mut self, connection: ConnectionId) -> Option<Instant> {

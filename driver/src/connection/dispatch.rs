@@ -1,10 +1,14 @@
 //! Turns the events of a connection's core into wake-ups and a report to its owner.
 
-use septa_core::connection::{CloseReason, Event, StreamId, codes};
+use septa_core::{
+    connection::{CloseReason, Event, StreamId, codes},
+    protocol::perf,
+    services,
+};
 
 use super::{
     inner::{Inner, StreamState},
-    owner::{Owner, Report, Route},
+    owner::{Owner, Report},
 };
 use crate::waiters::Woken;
 
@@ -21,7 +25,7 @@ pub(super) struct Effects {
 }
 
 impl Effects {
-    fn report(&mut self) -> &mut Report {
+    pub(super) fn report(&mut self) -> &mut Report {
         self.report.get_or_insert_default()
     }
 }
@@ -30,7 +34,12 @@ impl Inner {
     /// Turns the core's events into wake-ups. There are usually none.
     #[inline]
     pub(super) fn dispatch(&mut self, owner: &dyn Owner, effects: &mut Effects) {
-        if self.broken || self.core.may_have_event() || !self.core.takes_streams() || self.node.is_some() {
+        if self.broken
+            || self.has_served
+            || self.core.may_have_event()
+            || !self.core.takes_streams()
+            || self.node.is_some()
+        {
             self.dispatch_all(owner, effects);
         }
         if self.bulk_writers.as_ref().is_some_and(|bulk_writers| bulk_writers.has_waiting()) && !self.broken {
@@ -57,8 +66,14 @@ impl Inner {
             self.ended(CloseReason::Io, effects);
             return self.call_node(effects);
         }
-        while let Some(event) = self.core.poll_event() {
-            self.handle_event(event, owner, effects);
+        loop {
+            while let Some(event) = self.core.poll_event() {
+                self.handle_event(event, owner, effects);
+            }
+            if !self.has_served {
+                break;
+            }
+            self.dispatch_services(owner, effects);
         }
         if !self.core.takes_streams() {
             self.note_end(effects);
@@ -67,6 +82,15 @@ impl Inner {
     }
 
     fn handle_event(&mut self, event: Event, owner: &dyn Owner, effects: &mut Effects) {
+        if self.services().is_some_and(|services| services.concerns(&event))
+            && let Ok((served, core)) = self.served()
+        {
+            // The task's own reading of the clock can be older than the bytes that it has read since.
+            served.core.handle_event(core, owner.now(), &event);
+            if !matches!(event, Event::OpenUnblocked | Event::Closed) {
+                return;
+            }
+        }
         match event {
             Event::Open => {
                 self.opened = true;
@@ -125,18 +149,26 @@ impl Inner {
         }
     }
 
-    /// Routes inbound streams to the owner's services, to the node, or to the connection's own backlog.
+    /// Routes inbound streams to the services, to the node, or to the connection's own backlog.
     fn take_inbound(&mut self, owner: &dyn Owner, effects: &mut Effects) {
         let handshake = self.core.own_handshake_protocol().cloned();
         while let Some(id) = self.core.accept() {
             let mut stream = self.core.stream(id);
             let protocol = stream.protocol();
-            let route = protocol.map_or(Route::Application, |protocol| owner.route(protocol, &mut self.extension));
+            let is_perf = protocol == Some(&perf::PROTOCOL) && owner.serves_perf();
             match protocol {
-                Some(protocol) if route == Route::Service => {
-                    effects.report().service_streams.push((id, protocol.clone()))
+                Some(protocol) if services::PROTOCOLS.contains(protocol) => {
+                    if let Ok((served, core)) = self.served() {
+                        served.core.accept(core, owner.now(), id);
+                    }
                 }
-                _ if route == Route::Refuse || self.inbound.len() >= INBOUND_BACKLOG => {
+                _ if is_perf
+                    && usize::from(self.served.get_or_insert_default().perf_streams) < perf::MAX_INBOUND_STREAMS =>
+                {
+                    self.served.get_or_insert_default().perf_streams += 1;
+                    effects.report().perf_streams.push(id);
+                }
+                _ if is_perf || self.inbound.len() >= INBOUND_BACKLOG => {
                     stream.reset(codes::stream::RESOURCE_LIMIT);
                     stream.release();
                 }

@@ -189,7 +189,7 @@ pub(crate) fn remote_addr(remote: SocketAddr, path: Path) -> Multiaddr {
 }
 
 /// Opens a stream for the first of `protocols` that the peer supports, once the stream limit allows it.
-pub(crate) async fn open(shared: &Arc<Shared>, protocols: &[ProtocolId]) -> Result<StreamId, OpenStreamError> {
+async fn open(shared: &Arc<Shared>, protocols: &[ProtocolId]) -> Result<StreamId, OpenStreamError> {
     let id = shared.wait(
         |inner| &mut inner.opening,
         |inner| {

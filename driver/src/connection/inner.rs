@@ -9,12 +9,13 @@ use septa_core::{
     Connection as Core, Instant, PeerId, ProtocolSet,
     connection::{CloseReason, RefuseReason, StreamId},
     link::{ToConnection, ToNode},
+    services::Services,
 };
 
 use super::{
     bulk_writers::{BulkWriters, Progress},
-    owner::Extension,
     schedule::{Demand, Schedule},
+    services::Served,
 };
 use crate::waiters::{Waiters, Woken, set_waker};
 
@@ -39,13 +40,16 @@ pub(crate) struct Inner {
     /// Created by the first large write.
     pub(super) bulk_writers: Option<Box<BulkWriters<StreamId>>>,
     pub(super) inbound: VecDeque<StreamId>,
-    pub(crate) extension: Extension,
+    /// Created on first use.
+    pub(super) served: Option<Box<Served>>,
+    /// The services were used since the last dispatch.
+    pub(super) has_served: bool,
     /// Tasks that wait for an inbound stream.
     pub(crate) accepting: Waiters,
     /// Tasks that wait until a stream can be opened.
     pub(crate) opening: Waiters,
-    /// Tasks that wait for the connection to open, to be ready or to end, for a handshake message, or for a change of
-    /// the extension. These events are rare, so they share one list to keep idle connections small.
+    /// Tasks that wait for the connection to open, to be ready or to end, for a handshake message, or for a result of
+    /// the services. These events are rare, so they share one list to keep idle connections small.
     pub(crate) phase: Waiters,
 }
 
@@ -77,6 +81,7 @@ pub(super) struct CoreView<'a> {
     core: Option<&'a Core>,
     killed: bool,
     bulk_writers: Option<&'a BulkWriters<StreamId>>,
+    served: Option<&'a Served>,
 }
 
 /// The futures that wait for one stream, and the result of its negotiation.
@@ -104,7 +109,8 @@ impl Inner {
             streams: BTreeMap::new(),
             bulk_writers: None,
             inbound: VecDeque::new(),
-            extension: Extension::default(),
+            served: None,
+            has_served: false,
             accepting: Waiters::default(),
             opening: Waiters::default(),
             phase: Waiters::default(),
@@ -171,7 +177,8 @@ impl Inner {
     /// Reports an event to the schedule.
     pub(super) fn with_schedule<T>(&mut self, event: impl FnOnce(&mut Schedule, &CoreView<'_>) -> T) -> T {
         let core = (!self.broken).then_some(&self.core);
-        event(&mut self.schedule, &CoreView { core, killed: self.killed, bulk_writers: self.bulk_writers.as_deref() })
+        let (bulk_writers, served) = (self.bulk_writers.as_deref(), self.served.as_deref());
+        event(&mut self.schedule, &CoreView { core, killed: self.killed, bulk_writers, served })
     }
 
     /// Notes that the application has set this peer's protocols.
@@ -212,7 +219,7 @@ impl Inner {
         Progress { framed: self.core.stats().bytes_sent, has_output: self.core.wants_transmit() }
     }
 
-    /// Passes the time to the core and the turns, if one of their timers is due.
+    /// Passes the time to the core, the services and the turns, if one of their timers is due.
     pub(crate) fn expire(&mut self, now: Instant) {
         if let Some(bulk_writers) = &mut self.bulk_writers {
             bulk_writers.handle_timeout(now);
@@ -221,6 +228,11 @@ impl Inner {
             && core.poll_timeout().is_some_and(|deadline| deadline <= now)
         {
             core.handle_timeout(now);
+        }
+        if self.services().and_then(Services::poll_timeout).is_some_and(|deadline| deadline <= now)
+            && let Ok((served, core)) = self.served()
+        {
+            served.core.handle_timeout(core, now);
         }
     }
 }
@@ -239,11 +251,9 @@ impl Demand for CoreView<'_> {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let deadline = self.core?.poll_timeout();
-        match self.bulk_writers.and_then(BulkWriters::deadline) {
-            None => deadline,
-            Some(other) => Some(deadline.map_or(other, |deadline| deadline.min(other))),
-        }
+        let others =
+            [self.bulk_writers.and_then(BulkWriters::deadline), self.served.and_then(|it| it.core.poll_timeout())];
+        others.into_iter().flatten().chain(self.core?.poll_timeout()).min()
     }
 }
 

@@ -11,6 +11,7 @@ mod inner;
 mod output;
 mod owner;
 mod schedule;
+mod services;
 mod shared;
 mod stream;
 mod task;
@@ -20,9 +21,9 @@ mod writing;
 
 pub use self::{handle::Connection, stream::Stream};
 pub(crate) use self::{
-    handle::{Handle, open, remote_addr},
+    handle::{Handle, remote_addr},
     inner::{Fetched, Inner},
-    owner::{Extension, Owner, Report, Route},
+    owner::{Owner, Report},
     shared::Shared,
     stream::linger,
     task::ConnectionTask,

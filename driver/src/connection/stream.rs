@@ -241,14 +241,6 @@ impl Stream {
         poll_fn(|cx| self.poll_read_slice(cx, out)).await
     }
 
-    pub(crate) async fn write_all(&mut self, mut data: &[u8]) -> Result<(), WriteError> {
-        while !data.is_empty() {
-            let count = poll_fn(|cx| self.poll_write_slice(cx, data)).await?;
-            data = data.get(count..).unwrap_or_default();
-        }
-        Ok(())
-    }
-
     /// Reads until the peer has finished its half, so that dropping the stream cuts nothing off.
     pub(crate) async fn read_to_end(&mut self) {
         while let Ok(Some(_)) = self.read_chunk().await {}

@@ -16,7 +16,6 @@ use super::{Endpoint, inner::EndpointInner, profile::Profile};
 use crate::{
     error::{ConfigError, ConfigErrors},
     runtime::Runtime,
-    services::Services,
 };
 
 /// Limits of an endpoint.
@@ -176,7 +175,7 @@ impl EndpointBuilder {
         let provider = self.provider.unwrap_or_else(|| runtime.provider());
         let (identity, mut seed) = (Arc::new(self.identity), runtime.seed());
         let tls = Tls::new(identity.clone(), provider.clone(), seed.child("tls"));
-        let mut credentials = Credentials::new(&identity, provider, seed);
+        let mut credentials = Credentials::new(&identity, provider.clone(), seed);
         if self.has_tls {
             let clock = runtime.clone();
             let tls = tls.aes_instructions(runtime.has_aes_instructions()).clock(move || clock.unix_time());
@@ -186,11 +185,10 @@ impl EndpointBuilder {
             Some(log) => credentials.dangerous_key_log(log),
             None => credentials,
         };
-        let services = Services { max_perf_download: self.max_perf_download };
-        let profile = Profile::new(identity, self.agent_version, services.protocols());
+        let profile = Profile::new(identity, provider, self.agent_version, self.max_perf_download);
         profile.serve(self.protocols.into_iter().chain(self.config.protocols.iter().cloned()));
         let config = Config { admission: Admission::Automatic, protocols: profile.protocols(), ..self.config };
-        let inner = EndpointInner::new(runtime, credentials, config, profile, services, self.limits);
+        let inner = EndpointInner::new(runtime, credentials, config, profile, self.limits);
         Ok(Endpoint::new(inner))
     }
 

@@ -8,7 +8,7 @@ use std::{
 };
 
 use septa_core::{
-    Connection as Core, Link, ProtocolId,
+    Connection as Core, Link, Multiaddr, ProtocolId,
     connection::{Config, codes},
     noise::Credentials,
     protocol::identify,
@@ -20,13 +20,12 @@ use super::{
     builder::Limits,
     listener::ListenerShared,
     owner::{Membership, Origin},
-    profile::{Addresses, Profile},
+    profile::Profile,
 };
 use crate::{
     connection::{ConnectionTask, Shared},
     error::ListenError,
     runtime::{Runtime, Socket},
-    services::{self, Services},
     tasks::Tasks,
     time::{after, within},
 };
@@ -38,7 +37,6 @@ pub(crate) struct EndpointInner {
     pub(crate) config: Arc<Config>,
     pub(crate) limits: Limits,
     pub(crate) tasks: Arc<Tasks>,
-    pub(super) services: Services,
     pub(crate) profile: Profile,
     state: Mutex<State>,
 }
@@ -67,7 +65,6 @@ impl EndpointInner {
         credentials: Credentials,
         config: Config,
         profile: Profile,
-        services: Services,
         limits: Limits,
     ) -> Self {
         Self {
@@ -76,7 +73,6 @@ impl EndpointInner {
             credentials: Arc::new(credentials),
             config: Arc::new(config),
             limits,
-            services,
             profile,
             state: Mutex::default(),
         }
@@ -163,21 +159,21 @@ impl EndpointInner {
     pub(super) fn identify_changed(&self) {
         if !self.is_shut_down() {
             for connection in self.live_connections() {
-                services::identify_changed(&connection);
+                connection.with_services(|services, core| services.push(core));
             }
         }
     }
 
     /// Announces these addresses instead of those of the listeners.
     pub(crate) fn announce(&self, announcement: Announcement) {
-        if self.profile.announce(announcement) {
-            self.identify_changed();
-        }
+        self.profile.addrs().set_traversal(Box::new(announcement));
+        self.identify_changed();
     }
 
-    /// Stops announcing the addresses that the machine has lost between two listings, and announces their successors.
-    pub(crate) fn interfaces_listed(&self, before: &[IpAddr], ips: &[IpAddr]) {
-        if before != ips && self.profile.interfaces_listed(self.runtime.now(), before, ips) {
+    /// Stops announcing the addresses that the machine has lost, and announces their successors.
+    pub(crate) fn interfaces_listed(&self, ips: &[IpAddr]) {
+        let has_changed = self.profile.addrs().handle_interfaces(self.runtime.now(), ips);
+        if has_changed {
             self.identify_changed();
         }
     }
@@ -197,18 +193,25 @@ impl EndpointInner {
 
     /// Encodes the identify message for a peer whose connection goes from `local` to `remote`, or through a relay.
     /// `None` if it cannot be encoded.
-    pub(crate) fn identify_message(&self, local: SocketAddr, remote: Option<SocketAddr>) -> Option<identify::Listener> {
-        let listening = self.listen_addrs();
-        let addrs = Addresses { listening: &listening, local, remote };
+    pub(super) fn describe(&self, local: SocketAddr, remote: Option<SocketAddr>) -> Option<identify::Listener> {
+        let (local, remote) = (Multiaddr::from_socket_addr(local), remote.map(Multiaddr::from_socket_addr));
+        let (now, unix_time, info) =
+            (self.runtime.now(), self.runtime.unix_time(), self.profile.info(self.listening()));
         let in_use = || self.live_connections().iter().map(|connection| connection.local.ip()).collect();
-        let provider = &**self.credentials.provider();
-        let (info, unsigned) = self.profile.identify_info(&*self.runtime, provider, &addrs, in_use);
-        let (message, omitted) = identify::Listener::with_omissions(&info).ok()?;
-        // Without a signed record, no address is signed.
-        let unsigned = if omitted.signed_peer_record { info.listen_addrs.len() } else { unsigned };
-        let unannounced = omitted.protocols + omitted.listen_addrs.max(unsigned);
+        let (message, unannounced) =
+            self.profile.addrs().describe(now, unix_time, info, (&local, remote.as_ref()), in_use)?;
         self.state(|state| state.unannounced = unannounced);
         Some(message)
+    }
+
+    /// The addresses for a peer in this node's network.
+    pub(crate) fn announced_addrs(&self) -> Vec<Multiaddr> {
+        let listening = self.listening();
+        self.profile.addrs().addrs(&listening)
+    }
+
+    fn listening(&self) -> Vec<Multiaddr> {
+        self.listen_addrs().into_iter().map(Multiaddr::from_socket_addr).collect()
     }
 
     pub(crate) fn stats(&self) -> EndpointStats {
@@ -228,7 +231,7 @@ impl EndpointInner {
 
     /// Whether the endpoint itself serves the protocol.
     pub(crate) fn serves_itself(&self, protocol: &ProtocolId) -> bool {
-        self.profile.serves_itself(protocol)
+        self.profile.own().any(|own| own == *protocol)
     }
 
     /// See [`super::Endpoint::serve`].

@@ -6,7 +6,6 @@ mod accept;
 mod builder;
 mod dial;
 mod inner;
-mod interfaces;
 mod listener;
 mod listening;
 mod owner;

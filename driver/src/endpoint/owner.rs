@@ -6,15 +6,15 @@ use std::{
 };
 
 use septa_core::{
-    ConnectionId, ProtocolId,
+    ConnectionId, Instant,
     node::{Circuit, Path},
-    protocol::identify,
 };
 
 use super::{inner::Slot, listener::Upgrade};
 use crate::{
-    connection::{Extension, Owner, Report, Route, Shared},
+    connection::{Owner, Report, Shared},
     runtime::Socket,
+    services::answer_perf,
 };
 
 /// The node that manages an endpoint's listeners and connections in place of the application.
@@ -68,13 +68,23 @@ impl Owner for Membership {
         if let Origin::Circuit(origin) = &self.origin { Path::Relayed(origin.2) } else { Path::Direct }
     }
 
-    fn route(&self, protocol: &ProtocolId, extension: &mut Extension) -> Route {
-        self.slot.endpoint.services.route(protocol, extension)
+    fn now(&self) -> Instant {
+        self.slot.endpoint.runtime.now()
+    }
+
+    fn serves_perf(&self) -> bool {
+        self.slot.endpoint.profile.max_perf_download.is_some()
     }
 
     fn notify(&self, connection: &Arc<Shared>, report: Report) {
-        for (id, protocol) in &report.service_streams {
-            self.slot.endpoint.services.answer(connection, *id, protocol);
+        let endpoint = &self.slot.endpoint;
+        for id in &report.to_describe {
+            let remote = Some(connection.remote).filter(|_| self.path() == Path::Direct);
+            let (now, message) = (self.now(), endpoint.describe(connection.local, remote));
+            connection.with_services(|services, core| services.handle_description(core, now, *id, message));
+        }
+        for id in &report.perf_streams {
+            answer_perf(connection, *id, endpoint.profile.max_perf_download.unwrap_or(0));
         }
         match &self.origin {
             Origin::Dialer => {}
@@ -88,10 +98,6 @@ impl Owner for Membership {
             Origin::Node(node, id) => node.notify(*id, connection, report),
             Origin::Circuit(origin) => origin.0.notify(origin.1, connection, report),
         }
-    }
-
-    fn identify_message(&self, local: SocketAddr, remote: SocketAddr) -> Option<identify::Listener> {
-        self.slot.endpoint.identify_message(local, Some(remote).filter(|_| self.path() == Path::Direct))
     }
 
     fn release(&self) {

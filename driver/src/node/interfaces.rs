@@ -18,13 +18,12 @@ pub(super) fn leaves_machine(event: &Event) -> bool {
 
 /// Never ends. The task of the node polls it, and then carries out the core's actions.
 pub(super) async fn watch(node: Arc<NodeShared>) {
-    let (runtime, mut before) = (&node.endpoint.runtime, Vec::new());
+    let runtime = &node.endpoint.runtime;
     loop {
         match runtime.interfaces().await.map(|all| all.iter().map(|own| own.ip).collect::<Vec<IpAddr>>()) {
             Ok(ips) => {
-                node.endpoint.interfaces_listed(&before, &ips);
+                node.endpoint.interfaces_listed(&ips);
                 fail_lost(&node, &ips);
-                before = ips;
             }
             Err(error) if error.kind() == io::ErrorKind::Unsupported => return std::future::pending().await,
             // A failed listing, as when file descriptors run out, says nothing about the addresses.

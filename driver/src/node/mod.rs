@@ -13,7 +13,6 @@ mod connecting;
 mod error;
 mod guard;
 mod health;
-mod identify;
 mod incoming;
 mod interfaces;
 mod known;
@@ -142,7 +141,7 @@ impl Node {
     /// The addresses that identify announces.
     #[cfg(feature = "dht")]
     pub(crate) fn announced_addrs(&self) -> Vec<Multiaddr> {
-        self.shared.endpoint.profile.announced_addrs(&self.shared.endpoint.listen_addrs())
+        self.shared.endpoint.announced_addrs()
     }
 
     /// The addresses that the node listens on.

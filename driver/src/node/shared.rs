@@ -52,7 +52,7 @@ pub(super) struct State {
     pub(super) early: BTreeMap<ConnectionId, Mailbox<ToConnection>>,
     pub(super) attempts: BTreeMap<AttemptId, Arc<Abort>>,
     /// Connections whose peers are to be asked to identify themselves.
-    pub(super) opened: Vec<(ConnectionId, PeerId)>,
+    pub(super) opened: Vec<ConnectionId>,
     pub(super) listeners: Vec<Listener>,
     pub(super) subscribers: Subscribers,
     pub(super) connecting: Connecting,
@@ -300,8 +300,8 @@ impl State {
                 self.announce(&failure, woken);
             }
             self.announce(&event, woken);
-            if let Event::Opened { connection, peer, .. } = &event {
-                self.opened.push((*connection, *peer));
+            if let Event::Opened { connection, .. } = &event {
+                self.opened.push(*connection);
             }
         }
     }

@@ -30,6 +30,10 @@ impl Supervisor for NodeShared {
         if report.has_messages {
             self.called_by(id);
         }
+        for received in &report.identified {
+            // Fails if the node was shut down, which is harmless here.
+            let _ = self.try_update_and_wake(|state, now| state.core.identified(now, id, received));
+        }
         let peer = (!report.streams.is_empty()).then(|| connection.with_lock(|inner| inner.opened())).flatten();
         for (stream, protocol) in report.streams {
             let stream = Stream::new(Handle::new(connection), stream);

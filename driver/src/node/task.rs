@@ -15,12 +15,12 @@ use septa_core::{
 
 use super::{
     attempt::{self, Abort, AttemptStep},
-    identify, interfaces,
+    interfaces,
     persister::Persister,
     shared::{NodeShared, State},
 };
 use crate::{
-    connection::{Connection, Fetched, Handle, Shared},
+    connection::{Fetched, Handle, Shared},
     runtime::{BoxFuture, Timer},
     waiters::Woken,
 };
@@ -53,7 +53,7 @@ enum Todo {
     Attempt(AttemptId, Multiaddr, AttemptStep, Arc<Abort>),
     Abort(Arc<Abort>),
     /// Asks the peer to identify itself.
-    Identify(Connection),
+    Identify(Arc<Shared>),
 }
 
 impl NodeTask {
@@ -141,7 +141,10 @@ impl NodeTask {
                 Todo::Forget(connection) => drop(connection),
                 Todo::Attempt(id, addr, step, abort) => attempt::start(&self.node, id, addr, step, abort),
                 Todo::Abort(attempt) => attempt.abort(),
-                Todo::Identify(connection) => identify::start(&self.node, connection),
+                Todo::Identify(connection) => {
+                    let now = self.node.now();
+                    connection.with_services(|services, core| services.identify(core, now));
+                }
             }
         }
         is_busy
@@ -181,7 +184,7 @@ impl NodeTask {
 impl State {
     fn next_todo(&mut self) -> Vec<Todo> {
         let opened = std::mem::take(&mut self.opened);
-        let connection = |(id, peer)| Some(Connection::new(self.connections.get(&id)?.clone(), peer));
+        let connection = |id| Some(self.connections.get(&id)?.shared().clone());
         let mut todo: Vec<Todo> = opened.into_iter().filter_map(connection).map(Todo::Identify).collect();
         while todo.len() < BATCH {
             let Some(action) = self.core.poll_action() else { break };

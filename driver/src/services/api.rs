@@ -5,6 +5,7 @@ use std::time::Duration;
 use septa_core::{
     connection::CloseReason,
     protocol::{identify, perf},
+    services::Services,
 };
 
 use crate::{
@@ -23,7 +24,7 @@ impl Connection {
     /// # Errors
     /// See [`PingError`].
     pub async fn ping(&self) -> Result<Duration, PingError> {
-        super::pinging::ping(self).await
+        self.handle().shared().ping().await
     }
 
     /// Asks the peer to identify itself.
@@ -37,14 +38,14 @@ impl Connection {
     /// # Errors
     /// See [`IdentifyError`].
     pub async fn identify(&self) -> Result<identify::Received, IdentifyError> {
-        super::identify::identify(self).await
+        self.handle().shared().identify().await
     }
 
     /// Returns what the peer has reported about itself so far. `None` if nothing yet.
     ///
     /// This includes responses to [`identify`](Self::identify) and the changes that the peer has pushed.
     pub fn remote_identify(&self) -> Option<identify::RemoteInfo> {
-        self.handle().shared().update(|inner| inner.services().remote_identify().cloned())
+        self.handle().shared().update(|inner| inner.services()?.remote().cloned())
     }
 
     /// Waits for a newer report of the peer about itself than `revision`.
@@ -57,7 +58,7 @@ impl Connection {
     pub async fn remote_identify_after(&self, revision: u64) -> Result<identify::RemoteInfo, CloseReason> {
         let shared = self.handle().shared();
         let later = |inner: &mut Inner| {
-            let known = inner.services().remote_identify();
+            let known = inner.services()?.remote();
             known.filter(|known| known.revision() > revision).cloned()
         };
         shared.wait(|inner| &mut inner.phase, |inner| later(inner).map(Ok).or_else(|| inner.reason().map(Err))).await
@@ -68,7 +69,7 @@ impl Connection {
     /// [`Endpoint::push_identify`](crate::Endpoint::push_identify) does the same for all peers. False if nothing will
     /// be sent: the peer does not support identify push, or the connection is closing.
     pub fn push_identify(&self) -> bool {
-        super::identify::identify_changed(self.handle().shared())
+        self.handle().shared().with_services(|services, core| services.push(core)) == Some(true)
     }
 
     /// Measures the throughput to and from the peer with the perf protocol.
@@ -86,4 +87,25 @@ impl Connection {
     ) -> Result<perf::Report, PerfError> {
         super::perf::perf(self, upload, download, progress).await
     }
+}
+
+/// How far a peer has identified itself.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct IdentifyProgress {
+    revision: u64,
+    pub(crate) has_failed: bool,
+}
+
+/// Waits until the peer has sent new information, or the first query has failed. `None` if the connection has ended.
+pub(crate) async fn identify_progress_after(
+    connection: Connection,
+    known: IdentifyProgress,
+) -> Option<IdentifyProgress> {
+    let later = |inner: &mut Inner| {
+        let revision = inner.services().and_then(Services::remote).map_or(0, identify::RemoteInfo::revision);
+        let current =
+            IdentifyProgress { revision, has_failed: inner.services().is_some_and(Services::has_identify_failed) };
+        if current == known { inner.reason().map(|_| None) } else { Some(Some(current)) }
+    };
+    connection.handle().shared().wait(|inner| &mut inner.phase, later).await
 }

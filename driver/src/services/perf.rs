@@ -1,17 +1,21 @@
 //! The perf protocol, in both directions.
 
+use std::{sync::Arc, time::Duration};
+
 use septa_core::{
     Instant,
-    connection::{Delivery, WriteError, codes},
+    connection::{Delivery, ReadError, StreamId, WriteError, codes},
     protocol::perf::{Client, Error, PROTOCOL, Progress, Report, STALL_TIMEOUT, Server},
 };
 
-use super::{Answered, GOODBYE, refused_or};
 use crate::{
-    connection::{Connection, Inner, Stream},
+    connection::{Connection, Inner, Shared, Stream},
     error::{OpenStreamError, PerfError},
     time::{Watch, after, within},
 };
+
+/// How long to wait for the peer to finish a stream that is no longer needed.
+const GOODBYE: Duration = Duration::from_secs(1);
 
 /// Sends `upload` bytes and receives `download` bytes.
 pub(crate) async fn perf(
@@ -58,12 +62,30 @@ pub(crate) async fn perf(
                     return Ok(report);
                 }
             }
-            Some(Err(error)) => return Err(refused_or(error, PerfError::Open, PerfError::Read)),
+            Some(Err(ReadError::Refused(reason))) => return Err(OpenStreamError::Refused(reason).into()),
+            Some(Err(error)) => return Err(error.into()),
         }
     }
 }
 
-pub(super) async fn answer(answered: &Answered, max_download: u64, mut stream: Stream) {
+/// Answers an inbound stream in a task of its own.
+pub(crate) fn answer_perf(shared: &Arc<Shared>, id: StreamId, max_download: u64) {
+    let (answered, stream) = (Answered { shared: shared.clone() }, Stream::of_service(shared, id));
+    shared.tasks.spawn("perf", async move { answer(&answered, max_download, stream).await });
+}
+
+/// An inbound stream. Dropping it frees its place, however the task ends.
+struct Answered {
+    shared: Arc<Shared>,
+}
+
+impl Drop for Answered {
+    fn drop(&mut self) {
+        self.shared.update(Inner::perf_ended);
+    }
+}
+
+async fn answer(answered: &Answered, max_download: u64, mut stream: Stream) {
     match serve(answered, max_download, &mut stream).await {
         Some(Ok(())) => {
             let runtime = answered.shared.runtime();

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
-use septa_core::Multiaddr;
+use septa_core::{Multiaddr, services::Traversal};
 
 use crate::public::is_public;
 
@@ -27,5 +27,15 @@ impl Announcement {
     /// Returns the addresses for a near peer, or for any other.
     pub fn addrs(&self, is_near: bool) -> Vec<Multiaddr> {
         self.private.iter().filter(|_| is_near).chain(&self.public).cloned().collect()
+    }
+}
+
+impl Traversal for Announcement {
+    fn is_near(&self, remote: IpAddr) -> bool {
+        Self::is_near(self, remote)
+    }
+
+    fn addrs(&self, is_near: bool) -> Vec<Multiaddr> {
+        Self::addrs(self, is_near)
     }
 }

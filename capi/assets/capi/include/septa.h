@@ -1,7 +1,7 @@
 /* Septa: a libp2p node (TCP, Noise, Yamux, ping, identify) for your own event loop. C99 and C++.
  * SPDX-License-Identifier: MIT OR Apache-2.0
  *
- * The library opens no socket, reads no clock, starts no thread and has no callbacks. Your loop does this:
+ * The library opens no socket, keeps no time, starts no thread and has no callbacks. Your loop does this:
  *
  *     for (;;) {
  *         while (septa_poll(host, now(), buffer, sizeof buffer, &event) > 0) handle(&event);

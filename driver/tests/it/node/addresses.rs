@@ -1,5 +1,7 @@
 //! Addresses as people have them.
 
+use std::time::Duration;
+
 use septa_core::Multiaddr;
 use septa_driver::node::{BookError, DialError, Event, EventFilter, EventKind, Intent, ReachError};
 
@@ -56,6 +58,22 @@ fn an_address_that_is_wrong_is_refused_at_once() {
         let error = alice.connect_to(&quic).await.unwrap_err();
         assert_eq!(error, ReachError::Unsupported { addr: quic });
         assert!(error.to_string().contains("/tcp/<port>"), "{error}");
+    });
+    nodes.end();
+}
+
+#[test]
+fn an_address_that_a_peer_pushes_enters_the_book() {
+    let nodes = Nodes::new(calm(), 2);
+    let (alice, bob) = (nodes.nodes[0].clone(), nodes.nodes[1].clone());
+    nodes.run(async {
+        alice.listen(&nodes.addr(0)).await.unwrap();
+        bob.add_peer(alice.peer_id(), &[nodes.addr(0)], Intent::Persistent).unwrap();
+        nodes.sleep(Duration::from_secs(1)).await;
+        bob.listen(&nodes.addr(1)).await.unwrap();
+        nodes.sleep(Duration::from_secs(1)).await;
+        let addrs = alice.known_peer(&bob.peer_id()).into_iter().flat_map(|known| known.addrs).map(|known| known.addr);
+        assert_eq!(Vec::from_iter(addrs), [nodes.addr(1)]);
     });
     nodes.end();
 }

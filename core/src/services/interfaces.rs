@@ -1,12 +1,13 @@
 //! The local addresses of this machine, learned from its connections.
 
-use std::{collections::BTreeSet, net::IpAddr, time::Duration};
+use alloc::{collections::BTreeSet, vec::Vec};
+use core::{mem, net::IpAddr, time::Duration};
 
-use septa_core::Instant;
+use crate::Instant;
 
 /// Maximum number of remembered addresses; further ones are left out until others expire. A peer that reaches a machine
 /// with a whole network of addresses could otherwise cause a new signed record for each.
-pub(crate) const MAX_INTERFACES: usize = 16;
+const MAX_INTERFACES: usize = 16;
 /// How long an unused address is remembered. A machine that moves to another network gets new ones.
 const KEEP: Duration = Duration::from_secs(3600);
 
@@ -14,11 +15,13 @@ const KEEP: Duration = Duration::from_secs(3600);
 ///
 /// A listener on all addresses does not know them. Peers that connect to different ones must still get the same record.
 #[derive(Debug, Default)]
-pub(crate) struct Interfaces {
+pub(super) struct Interfaces {
     used: Vec<Interface>,
     /// The latest addresses that the machine has lost, at most [`MAX_INTERFACES`]. A listener, a dead connection or NAT
     /// traversal can still name them.
     lost: Vec<IpAddr>,
+    /// The last list of all addresses, if the scheduler supplies them.
+    listed: Vec<IpAddr>,
 }
 
 #[derive(Debug)]
@@ -29,14 +32,15 @@ struct Interface {
 
 impl Interfaces {
     /// Notes that a connection uses `ip`. `in_use` returns the addresses of all connections; called only if one is old.
-    pub(crate) fn note(&mut self, now: Instant, ip: IpAddr, in_use: impl FnOnce() -> BTreeSet<IpAddr>) {
+    pub(super) fn note(&mut self, now: Instant, ip: IpAddr, in_use: impl FnOnce() -> BTreeSet<IpAddr>) {
         if let Some(known) = self.used.iter_mut().find(|known| known.ip == ip) {
             known.last_used = now;
         }
         let is_old = |known: &Interface| now.saturating_duration_since(known.last_used) >= KEEP;
         if self.used.iter().any(is_old) {
             let in_use = in_use();
-            self.used.iter_mut().filter(|known| in_use.contains(&known.ip)).for_each(|known| known.last_used = now);
+            let is_used = |ip: IpAddr| in_use.contains(&ip) || in_use.contains(&ip.to_canonical());
+            self.used.iter_mut().filter(|known| is_used(known.ip)).for_each(|known| known.last_used = now);
             self.used.retain(|known| !is_old(known));
         }
         if self.used.len() < MAX_INTERFACES && !self.is_lost(ip) && self.used.iter().all(|known| known.ip != ip) {
@@ -44,9 +48,9 @@ impl Interfaces {
         }
     }
 
-    /// Handles a change in the list of the machine's addresses. True if it may change those that are announced.
-    pub(crate) fn listed(&mut self, now: Instant, before: &[IpAddr], ips: &[IpAddr]) -> bool {
-        let lost_before = self.lost.clone();
+    /// Handles the list of the machine's addresses. True if it may change those that are announced.
+    pub(super) fn handle_list(&mut self, now: Instant, ips: &[IpAddr]) -> bool {
+        let (before, lost_before) = (mem::replace(&mut self.listed, ips.to_vec()), self.lost.clone());
         self.lost.retain(|ip| !ips.contains(ip));
         self.lost.extend(before.iter().filter(|ip| !ips.contains(ip)));
         self.lost.drain(..self.lost.len().saturating_sub(MAX_INTERFACES));
@@ -62,12 +66,12 @@ impl Interfaces {
         has_changed
     }
 
-    pub(crate) fn is_lost(&self, ip: IpAddr) -> bool {
+    pub(super) fn is_lost(&self, ip: IpAddr) -> bool {
         self.lost.contains(&ip)
     }
 
     /// The remembered addresses, which can include lost ones.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = IpAddr> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = IpAddr> {
         self.used.iter().map(|known| known.ip)
     }
 }
@@ -107,10 +111,10 @@ mod tests {
     fn a_lost_address_returns_or_gives_its_place_to_a_new_one() {
         let mut interfaces = Interfaces::default();
         interfaces.note(at(0), ip(1), BTreeSet::new);
-        assert!(!interfaces.listed(at(0), &[], &[ip(1), ip(2)]));
-        assert!(interfaces.listed(at(1), &[ip(1), ip(2)], &[ip(2)]) && interfaces.is_lost(ip(1)));
-        assert!(interfaces.listed(at(2), &[ip(2)], &[ip(1), ip(2)]) && !interfaces.is_lost(ip(1)));
-        assert!(interfaces.listed(at(3), &[ip(1), ip(2)], &[ip(2), ip(3)]));
+        assert!(!interfaces.handle_list(at(0), &[ip(1), ip(2)]));
+        assert!(interfaces.handle_list(at(1), &[ip(2)]) && interfaces.is_lost(ip(1)));
+        assert!(interfaces.handle_list(at(2), &[ip(1), ip(2)]) && !interfaces.is_lost(ip(1)));
+        assert!(interfaces.handle_list(at(3), &[ip(2), ip(3)]));
         interfaces.note(at(3), ip(1), BTreeSet::new);
         assert_eq!(ips(&interfaces), [ip(3)]);
     }
@@ -118,7 +122,7 @@ mod tests {
     #[test]
     fn the_last_sixteen_lost_addresses_are_remembered() {
         let mut interfaces = Interfaces::default();
-        (0..20).for_each(|last| assert!(interfaces.listed(at(0), &[ip(last)], &[ip(last + 1)])));
+        (0..=20).for_each(|last| assert_eq!(interfaces.handle_list(at(0), &[ip(last)]), last > 0));
         assert_eq!(interfaces.lost, (4..20).map(ip).collect::<Vec<_>>());
     }
 
