@@ -13,7 +13,7 @@ impl Host {
         if self.has_backlog || !self.queue.is_empty() {
             return Some(self.now);
         }
-        self.next_deadline
+        if self.machines.is_some() { earlier(self.next_deadline, self.machines_deadline()) } else { self.next_deadline }
     }
 
     /// Processes everything that is due at `now`. Early, late and repeated calls are harmless.

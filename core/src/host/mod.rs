@@ -4,7 +4,7 @@
 //! [`Action`]s ask for. The parts stay public for programs that spread connections over threads: [`Node`] decides,
 //! [`Connection`] carries streams, and the program carries the messages between them.
 //!
-//! A host has streams, ping and identify, and a [`Carrier`](crate::machine::Carrier) runs protocols on it. It has no
+//! A host has streams, ping and identify, and [runs](Host::run) protocol machines. It has no
 //! circuits through relays, and does not store its address book. For channels and requests, [`channel`](crate::channel)
 //! has only the parts; `septa-driver` assembles them.
 //!
@@ -14,6 +14,7 @@ mod builtins;
 mod closing;
 mod deadlines;
 mod entry;
+mod machines;
 mod output;
 mod parts;
 mod polling;
@@ -30,6 +31,7 @@ use alloc::{
     sync::Arc,
 };
 
+pub use machines::{MachineId, RunError, Running};
 pub use output::{Action, Event, Output, PingError, StreamId, Transmit};
 pub use parts::Parts;
 
@@ -43,6 +45,7 @@ use crate::{
 };
 use builtins::Builtins;
 use entry::Entry;
+use machines::Machines;
 use slots::Slots;
 
 /// Maximum number of closed connections whose streams the application can still read. Beyond it, the oldest is
@@ -64,7 +67,7 @@ pub const MAX_CLOSED: usize = 256;
 ///   [`handle_sent`](Self::handle_sent), [`handle_flushed`](Self::handle_flushed),
 ///   [`handle_timeout`](Self::handle_timeout).
 /// * **Commands**: those of [`node_mut`](Self::node_mut), [`open`](Self::open), [`stream`](Self::stream),
-///   [`ping`](Self::ping), [`announce`](Self::announce), [`shutdown`](Self::shutdown).
+///   [`run`](Self::run), [`ping`](Self::ping), [`announce`](Self::announce), [`shutdown`](Self::shutdown).
 /// * **Outputs**: [`poll`](Self::poll) until it returns `None`, then [`poll_timeout`](Self::poll_timeout).
 ///
 /// Inputs about a socket that has ended change nothing, so a loop can process late readiness.
@@ -105,6 +108,8 @@ pub struct Host {
     next_deadline: Option<Instant>,
     /// `None` in a bare host.
     builtins: Option<Box<Builtins>>,
+    /// `None` until one is run.
+    machines: Option<Box<Machines>>,
     shutdown: Shutdown,
 }
 
@@ -161,6 +166,7 @@ impl Host {
             node_deadline: None,
             next_deadline: None,
             builtins: None,
+            machines: None,
             shutdown: Shutdown::Running,
         }
     }
@@ -177,10 +183,11 @@ impl Host {
         &mut self.node
     }
 
-    /// Replaces the protocols that inbound streams can negotiate, and tells peers about them.
+    /// Replaces the protocols that the application serves, and tells peers about them. Those of machines stay.
     pub fn serve(&mut self, now: Instant, protocols: &ProtocolSet) {
         self.advance(now);
-        let all = if self.builtins.is_some() { with_services(protocols) } else { protocols.clone() };
+        let protocols: ProtocolSet = protocols.iter().chain(self.machine_protocols()).cloned().collect();
+        let all = if self.builtins.is_some() { with_services(&protocols) } else { protocols };
         self.node_mut().serve(now, &all);
         Arc::make_mut(&mut self.config).protocols = all;
         if let Some(builtins) = &self.builtins {
@@ -194,6 +201,7 @@ impl Host {
     pub fn shutdown(&mut self, now: Instant) {
         self.advance(now);
         if self.shutdown == Shutdown::Running {
+            self.flush_machines();
             self.shutdown = Shutdown::Begun;
         }
         self.node_mut().shutdown(now);

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use super::MachineId;
 use crate::{
     ConnectionId, Multiaddr, PeerId, ProtocolId,
     connection::{self, OpenError, RefuseReason},
@@ -169,6 +170,8 @@ pub enum Event {
         /// The connection on which it was asked.
         connection: ConnectionId,
     },
+    /// A machine has events. Take them with [`next_event`](super::Host::next_event) until it returns `None`.
+    Machine(MachineId),
 }
 
 /// Why a ping has failed.

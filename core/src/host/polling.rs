@@ -24,13 +24,22 @@ impl Host {
     #[doc(alias("poll_transmit", "poll_output"))]
     pub fn poll(&mut self, now: Instant, out: &mut [u8]) -> Option<Output> {
         self.advance(now);
+        if self.machines.is_some() {
+            return self.poll_with_machines(now, out);
+        }
+        self.poll_parts(now, out).or_else(|| self.poll_idle())
+    }
+
+    /// Returns the next output of the node or a connection.
+    #[inline(always)]
+    pub(super) fn poll_parts(&mut self, now: Instant, out: &mut [u8]) -> Option<Output> {
         loop {
             if self.has_backlog
                 && let Some(output) = self.poll_backlog()
             {
                 return Some(output);
             }
-            let Some(index) = self.queue.front().copied() else { return self.poll_idle() };
+            let index = self.queue.front().copied()?;
             let Some(entry) = self.slots.at(index) else {
                 // It was forgotten while it was queued.
                 self.queue.pop_front();
@@ -189,7 +198,7 @@ impl Host {
 
     /// Reports the end of a shutdown, once all other outputs are taken.
     #[inline(always)]
-    fn poll_idle(&mut self) -> Option<Output> {
+    pub(super) fn poll_idle(&mut self) -> Option<Output> {
         if self.queue.capacity() > KEPT_CAPACITY {
             self.queue = VecDeque::new();
         }

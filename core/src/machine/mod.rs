@@ -13,7 +13,7 @@
 //! | where | with |
 //! |---|---|
 //! | an async runtime or the simulator | `Node::run` of `septa-driver` |
-//! | your own event loop | a [`Carrier`] on a [`Host`](crate::Host) |
+//! | your own event loop | [`Host::run`](crate::Host::run) |
 //! | a test with thousands of nodes | `testing::swarm::Swarm` |
 //! | a fuzzer | `testing::fuzz::any_machine` |
 //!

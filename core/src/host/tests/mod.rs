@@ -4,6 +4,7 @@ use crate::{Host, Instant, connection, crypto::RustCrypto, host::Output, node, t
 
 mod bare;
 mod chaos;
+mod machines;
 mod scale;
 mod services;
 mod sockets;

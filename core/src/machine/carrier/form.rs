@@ -22,7 +22,7 @@ use crate::{
 pub(super) const OPEN_RETRY: Duration = Duration::from_millis(250);
 
 /// Manages the streams of a machine.
-pub(super) trait Form<M: Protocol>: Send {
+pub(super) trait Form<M: Protocol>: Send + Sync {
     fn handle(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, input: Input);
 
     /// Whether the departure of a peer has to wait, because the machine is still taking its last messages.

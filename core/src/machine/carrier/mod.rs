@@ -32,8 +32,8 @@ const LAST_ROUNDS: usize = 64;
 
 /// Runs a machine of any form: opens its streams, frames its messages and carries out its commands.
 ///
-/// On a [`Host`](crate::Host), first [serve](crate::Host::serve) the machine's [protocols](Protocol::served). Then, in
-/// each round of the event loop:
+/// [`Host::run`](crate::Host::run) does the following for you. To do it by hand, as for a machine that is not `Send` and
+/// `Sync`, first [serve](crate::Host::serve) the machine's [protocols](Protocol::served). Then, in each round of the loop:
 ///
 /// 1. Pass all events of the host to [`handle`](Self::handle).
 /// 2. Use the [machine](Self::machine_mut), and take its [events](Self::poll_event).
@@ -132,6 +132,11 @@ impl<M: Protocol> Carrier<M> {
     /// Returns the next stream that a [`Dialogue`] has handed over. Read it at once: data may already be waiting.
     pub fn poll_handover(&mut self) -> Option<Handover<StreamId>> {
         self.shared.handovers.pop_front()
+    }
+
+    /// Whether an event or a stream waits for the application.
+    pub(crate) fn has_output(&self) -> bool {
+        !self.shared.events.is_empty() || !self.shared.handovers.is_empty()
     }
 
     /// Whether [`max_events`](super::Limits::max_events) is reached. Input resumes in the round after one is taken.

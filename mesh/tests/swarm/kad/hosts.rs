@@ -4,8 +4,8 @@ use std::{iter, time::Duration};
 
 use septa_core::{
     Seed, connection,
-    host::StreamId,
-    machine::{Carrier, Protocol},
+    host::{Running, StreamId},
+    machine::Protocol,
     node,
     protobuf::Writer,
     protocol::identify::Info,
@@ -22,45 +22,40 @@ use crate::network::SECOND;
 
 struct Hosts {
     net: Net,
-    carriers: Vec<Carrier<Kademlia>>,
+    machines: Vec<Running<Kademlia>>,
 }
 
 impl Hosts {
     /// A server, and clients that know only the server.
     fn new(count: usize) -> Self {
         let mut net = Net::new(count, 1, &node::Config::default(), &connection::Config::default(), &providers()[0]);
-        let carriers = Vec::from_iter((0..count).map(|host| {
+        let machines = Vec::from_iter((0..count).map(|host| {
             let mode = if host == 0 { Mode::Server } else { Mode::Client };
             let mut machine =
                 Kademlia::new(Config { mode, ..config() }, peer(host), Seed::from_bytes([host as u8; 32]));
             machine.set_addrs(net.now, &[addr(host)]);
-            net.hosts[host].serve(net.now, &machine.served().iter().cloned().collect());
             net.hosts[host].announce(Info { listen_addrs: vec![addr(host)], ..Info::default() }).unwrap();
-            Carrier::new(machine)
+            net.hosts[host].run(net.now, machine).unwrap()
         }));
         (1..count).for_each(|host| net.keep(host, 0));
-        let mut hosts = Self { net, carriers };
+        let mut hosts = Self { net, machines };
         hosts.run(3 * SECOND);
         hosts
     }
 
     fn run(&mut self, time: Duration) {
-        // `Net` does not know the deadlines of the carriers.
-        for _ in 0..time.as_millis() / 100 {
-            self.net.run(SECOND / 10, |net| {
-                for ((carrier, host), events) in self.carriers.iter_mut().zip(&mut net.hosts).zip(&mut net.events) {
-                    events.drain(..).for_each(|event| drop(carrier.handle(event)));
-                    while carrier.drive(net.now, host) {}
-                }
-                false
-            });
-        }
+        self.net.wait(time);
+    }
+
+    fn at(&mut self, host: usize) -> &mut Kademlia {
+        &mut self.net.hosts[host][self.machines[host]]
     }
 
     fn find(&mut self, host: usize, target: Target) -> Vec<Contact> {
-        let query = self.carriers[host].machine_mut().find(self.net.now, target, 1).unwrap();
+        let now = self.net.now;
+        let query = self.at(host).find(now, target, 1).unwrap();
         self.run(3 * SECOND);
-        let mut events = Vec::from_iter(iter::from_fn(|| self.carriers[host].poll_event()));
+        let mut events = Vec::from_iter(iter::from_fn(|| self.net.hosts[host].next_event(self.machines[host])));
         assert_eq!(events.pop(), Some(Event::Finished { query, complete: true }));
         let found = |event| if let Event::Found { contact, .. } = event { Some(contact) } else { None };
         events.into_iter().filter_map(found).collect()
@@ -84,7 +79,7 @@ impl Hosts {
             let _ = self.net.hosts[1].stream(stream).map(|mut stream| stream.write(part));
             self.run(SECOND);
         }
-        self.carriers[0].machine().records()
+        self.at(0).records()
     }
 }
 
@@ -95,7 +90,7 @@ const FIND_NODE: u64 = 4;
 #[test]
 fn a_host_finds_a_provider_and_a_peer_unless_it_has_banned_that() {
     let (mut hosts, key) = (Hosts::new(4), Key::sha256(b"printer"));
-    hosts.carriers[1].machine_mut().announce(hosts.net.now, &key).unwrap();
+    hosts.net.hosts[1][hosts.machines[1]].announce(hosts.net.now, &key).unwrap();
     hosts.run(SECOND);
     let expected = [Contact { id: peer(1), addrs: vec![addr(1)] }];
     assert_eq!(hosts.find(2, Target::Holders(key)), expected);
@@ -135,5 +130,5 @@ fn a_message_is_read_up_to_256_kib_and_no_length_is_a_violation() {
         assert_eq!(hosts.send(stream, ADD_PROVIDER, 0, len), records);
         assert_eq!(hosts.net.hosts[0].node().score(&peer(1)), 0, "{len}");
     }
-    assert_eq!(hosts.carriers[0].machine().limits().max_answer_len, 256 * 1024);
+    assert_eq!(hosts.at(0).limits().max_answer_len, 256 * 1024);
 }

@@ -1,0 +1,285 @@
+//! Runs protocol machines: passes them their events, gives them turns, and includes their deadlines.
+
+use alloc::{boxed::Box, vec::Vec};
+use core::{
+    any::Any,
+    fmt,
+    marker::PhantomData,
+    mem,
+    ops::{Index, IndexMut},
+};
+
+use super::{Event, Host, Output, StreamId};
+use crate::{
+    Instant, ProtocolId,
+    machine::{Carrier, Handover, Protocol, Runnable},
+};
+
+/// Maximum number of rounds of the machines in one call. Each writes one batch to each peer. Stops a machine that always
+/// has work from keeping the loop away from its sockets.
+const MAX_ROUNDS: usize = 64;
+
+/// Names a machine of a host in [`Event::Machine`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct MachineId(usize);
+
+/// A machine that a host [runs](Host::run). Index the host with it to use the machine.
+///
+/// It is only for that host. Using it with another one, or after [`Host::stop`], panics.
+pub struct Running<M> {
+    id: MachineId,
+    machine: PhantomData<fn() -> M>,
+}
+
+/// Why a host does not run a machine.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RunError {
+    /// The application, another machine or the host itself serves the protocol.
+    #[error("{0} is already served by this host")]
+    Taken(ProtocolId),
+    /// The host is [bare](Host::bare).
+    #[error("a bare host runs no machines")]
+    Bare,
+}
+
+/// The machines of a host, in the order of their ids. Bounded by the application, which adds them.
+#[derive(Default)]
+pub(super) struct Machines {
+    slots: Vec<Slot>,
+    next_id: usize,
+}
+
+struct Slot {
+    id: MachineId,
+    carrier: Box<dyn AnyCarrier>,
+    /// Whether it needs a round before its deadline.
+    is_due: bool,
+    /// Whether the application has been told of events, and has not taken them all since.
+    is_reported: bool,
+}
+
+/// A [`Carrier`] of any machine.
+trait AnyCarrier: Any + Send + Sync {
+    fn served(&self) -> &[ProtocolId];
+    fn handle(&mut self, event: Event) -> Option<Event>;
+    fn drive(&mut self, now: Instant, host: &mut Host) -> bool;
+    fn has_output(&self) -> bool;
+    fn poll_timeout(&self) -> Option<Instant>;
+}
+
+impl<M: Protocol<Event: Send + Sync> + Send + Sync + 'static> AnyCarrier for Carrier<M> {
+    fn served(&self) -> &[ProtocolId] {
+        self.machine().served()
+    }
+
+    fn handle(&mut self, event: Event) -> Option<Event> {
+        Self::handle(self, event)
+    }
+
+    fn drive(&mut self, now: Instant, host: &mut Host) -> bool {
+        Self::drive(self, now, host)
+    }
+
+    fn has_output(&self) -> bool {
+        Self::has_output(self)
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        Self::poll_timeout(self)
+    }
+}
+
+impl Host {
+    /// Serves the protocols of a [machine](crate::machine) of any form, and runs it within [`poll`](Self::poll).
+    ///
+    /// Peers that are already connected arrive, too. `host[running]` is the machine, and [`Event::Machine`] announces
+    /// its events.
+    ///
+    /// # Errors
+    /// See [`RunError`]. The machine is dropped.
+    #[doc(alias = "with_behaviour")]
+    pub fn run<F, M>(&mut self, now: Instant, machine: M) -> Result<Running<M>, RunError>
+    where
+        M: Runnable<F, Event: Send + Sync> + Send + Sync + 'static,
+    {
+        self.builtins.as_ref().ok_or(RunError::Bare)?;
+        let others = self.config.protocols.clone();
+        if let Some(taken) = machine.served().iter().find(|protocol| others.iter().any(|other| other == *protocol)) {
+            return Err(RunError::Taken(taken.clone()));
+        }
+        let machines = self.machines.get_or_insert_default();
+        let id = MachineId(machines.next_id);
+        machines.next_id = machines.next_id.saturating_add(1);
+        machines.slots.push(Slot { id, carrier: Box::new(Carrier::new(machine)), is_due: true, is_reported: false });
+        self.serve(now, &others);
+        Ok(Running { id, machine: PhantomData })
+    }
+
+    /// Returns the next event of a machine. After `None`, [`Event::Machine`] announces the next one.
+    ///
+    /// While [`max_events`](crate::machine::Limits::max_events) wait, the machine receives no messages.
+    pub fn next_event<M: Protocol + 'static>(&mut self, running: Running<M>) -> Option<M::Event> {
+        self.take_output(running, Carrier::poll_event)
+    }
+
+    /// Returns the next stream that a [`Dialogue`](crate::machine::Dialogue) has handed over. It is announced like an
+    /// event. Read it at once: data may already be waiting.
+    pub fn next_stream<M: Protocol + 'static>(&mut self, running: Running<M>) -> Option<Handover<StreamId>> {
+        self.take_output(running, Carrier::poll_handover)
+    }
+
+    /// [Stops](Carrier::stop) a machine and no longer serves its protocols. Returns it with the events that are left.
+    pub fn stop<M: Protocol + 'static>(&mut self, now: Instant, running: Running<M>) -> Carrier<M> {
+        self.advance(now);
+        let place = self.place_of(running.id);
+        let slot = self.machines.as_mut().zip(place).map(|(machines, place)| machines.slots.remove(place));
+        let mut carrier = *known(slot.and_then(|slot| (slot.carrier as Box<dyn Any>).downcast::<Carrier<M>>().ok()));
+        carrier.stop(self.now, self);
+        let others = self.config.protocols.iter().filter(|protocol| !carrier.machine().served().contains(protocol));
+        self.serve(now, &others.cloned().collect());
+        carrier
+    }
+
+    /// The protocols that the machines serve.
+    pub(super) fn machine_protocols(&self) -> impl Iterator<Item = &ProtocolId> {
+        self.slots_of_machines().flat_map(|slot| slot.carrier.served())
+    }
+
+    pub(super) fn machines_deadline(&self) -> Option<Instant> {
+        let deadline = |slot: &Slot| if slot.is_due { Some(self.now) } else { slot.carrier.poll_timeout() };
+        self.slots_of_machines().filter_map(deadline).min()
+    }
+
+    /// Works like [`poll`](Self::poll), for a host with machines.
+    #[inline(never)]
+    pub(super) fn poll_with_machines(&mut self, now: Instant, out: &mut [u8]) -> Option<Output> {
+        let mut rounds = 0..MAX_ROUNDS;
+        loop {
+            match self.poll_parts(now, out) {
+                Some(Output::Event(event)) => {
+                    if let Some(event) = self.machines.as_mut()?.offer(event) {
+                        return Some(Output::Event(event));
+                    }
+                }
+                Some(output) => return Some(output),
+                None if rounds.next().is_some() && self.drive_machines() => {}
+                None => return self.machines.as_mut()?.report().map(Output::Event).or_else(|| self.poll_idle()),
+            }
+        }
+    }
+
+    /// Lets the machines write what the streams take at once.
+    pub(super) fn flush_machines(&mut self) {
+        let _ = (0..MAX_ROUNDS).all(|_| self.drive_machines());
+    }
+
+    /// Gives each machine that is due one round. False if none was.
+    fn drive_machines(&mut self) -> bool {
+        let Some(mut machines) = self.machines.take() else { return false };
+        let (now, mut has_driven) = (self.now, false);
+        for slot in &mut machines.slots {
+            if slot.is_due || slot.carrier.poll_timeout().is_some_and(|deadline| deadline <= now) {
+                slot.is_due = slot.carrier.drive(now, self);
+                // A round that does nothing can still have touched a connection.
+                has_driven |= slot.is_due || self.has_backlog || !self.queue.is_empty();
+            }
+        }
+        self.machines = Some(machines);
+        has_driven
+    }
+
+    fn take_output<M: Protocol + 'static, T>(
+        &mut self,
+        running: Running<M>,
+        take: fn(&mut Carrier<M>) -> Option<T>,
+    ) -> Option<T> {
+        let slot = self.slot_mut(running.id);
+        let carrier = known((&mut *slot.carrier as &mut dyn Any).downcast_mut::<Carrier<M>>());
+        slot.is_due |= carrier.is_full();
+        let output = take(carrier);
+        slot.is_reported &= carrier.has_output();
+        output
+    }
+
+    fn slots_of_machines(&self) -> impl Iterator<Item = &Slot> {
+        self.machines.iter().flat_map(|machines| &machines.slots)
+    }
+
+    fn place_of(&self, id: MachineId) -> Option<usize> {
+        self.slots_of_machines().position(|slot| slot.id == id)
+    }
+
+    fn slot_mut(&mut self, id: MachineId) -> &mut Slot {
+        known(self.machines.iter_mut().flat_map(|machines| &mut machines.slots).find(|slot| slot.id == id))
+    }
+}
+
+impl Machines {
+    /// Passes an event to the machines. Returns it unless it is about a stream of theirs.
+    fn offer(&mut self, mut event: Event) -> Option<Event> {
+        let is_for_all = matches!(event, Event::Node(_) | Event::Identified { .. } | Event::IdentifyFailed { .. });
+        for slot in &mut self.slots {
+            let rest = slot.carrier.handle(event);
+            slot.is_due |= is_for_all || rest.is_none();
+            event = rest?;
+        }
+        Some(event)
+    }
+
+    fn report(&mut self) -> Option<Event> {
+        let is_new = |slot: &mut Slot| slot.carrier.has_output() && !mem::replace(&mut slot.is_reported, true);
+        self.slots.iter_mut().find_map(|slot| is_new(slot).then_some(Event::Machine(slot.id)))
+    }
+}
+
+impl<M: Protocol + 'static> Index<Running<M>> for Host {
+    type Output = M;
+
+    fn index(&self, running: Running<M>) -> &M {
+        let slot = known(self.slots_of_machines().find(|slot| slot.id == running.id));
+        known((&*slot.carrier as &dyn Any).downcast_ref::<Carrier<M>>()).machine()
+    }
+}
+
+/// The next [`poll`](Host::poll) sends what has resulted.
+impl<M: Protocol + 'static> IndexMut<Running<M>> for Host {
+    fn index_mut(&mut self, running: Running<M>) -> &mut M {
+        let slot = self.slot_mut(running.id);
+        slot.is_due = true;
+        known((&mut *slot.carrier as &mut dyn Any).downcast_mut::<Carrier<M>>()).machine_mut()
+    }
+}
+
+#[allow(clippy::expect_used, reason = "a mistake of the program, which no input can cause")]
+#[track_caller]
+fn known<T>(found: Option<T>) -> T {
+    found.expect("the machine was stopped, or belongs to another host")
+}
+
+impl<M> Running<M> {
+    /// The id in the machine's [`Event::Machine`].
+    pub fn id(self) -> MachineId {
+        self.id
+    }
+}
+
+impl<M> Clone for Running<M> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<M> Copy for Running<M> {}
+
+impl<M> fmt::Debug for Running<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Running").field(&self.id).finish()
+    }
+}
+
+impl fmt::Debug for Machines {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.slots.iter().map(|slot| slot.carrier.served())).finish()
+    }
+}
