@@ -56,17 +56,19 @@ pub struct Link {
     pub(crate) expected: ExpectedPeer,
     pub(crate) seed: Seed,
     pub(crate) id: Option<ConnectionId>,
+    /// Whether idle streams keep the connection open after another has replaced it.
+    pub(crate) keeps_streams: bool,
 }
 
 impl Link {
     /// Creates the link of a dialer. Name the peer, or opt out with [`ExpectedPeer::Any`].
     pub fn dialer(expected: ExpectedPeer, seed: Seed) -> Self {
-        Self { role: Role::Dialer, expected, seed, id: None }
+        Self { role: Role::Dialer, expected, seed, id: None, keeps_streams: false }
     }
 
     /// Creates the link of a listener, which learns the peer's identity from the handshake.
     pub fn listener(seed: Seed) -> Self {
-        Self { role: Role::Listener, expected: ExpectedPeer::Any, seed, id: None }
+        Self { role: Role::Listener, expected: ExpectedPeer::Any, seed, id: None, keeps_streams: false }
     }
 
     /// Assigns the connection to a node, which decides on admission and receives its reports.

@@ -104,6 +104,18 @@ pub enum DialBackOutcome {
     Answered,
 }
 
+impl DialBackOutcome {
+    /// The outcome of a socket that could not be connected.
+    #[doc(hidden)]
+    pub fn of_failed_dial(why: &DialFailure) -> Self {
+        match why {
+            DialFailure::Refused | DialFailure::Unreachable | DialFailure::TimedOut => Self::Unreachable,
+            // A fault of this machine says nothing about the client.
+            _ => Self::NotDialed,
+        }
+    }
+}
+
 /// Why a relay has given no reservation or circuit.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]

@@ -19,6 +19,7 @@ pub mod dcutr;
 mod event;
 mod fields;
 mod machine;
+mod on_host;
 mod public;
 mod reachability;
 pub mod relay;

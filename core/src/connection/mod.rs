@@ -159,8 +159,11 @@ impl TimerKey for Timer {
 
 impl Connection {
     /// Creates a connection over a transport that was established at `now`.
-    pub fn new(link: Link, config: Arc<Config>, credentials: Arc<Credentials>, now: Instant) -> Self {
-        let Link { role, expected, mut seed, id } = link;
+    pub fn new(link: Link, mut config: Arc<Config>, credentials: Arc<Credentials>, now: Instant) -> Self {
+        let Link { role, expected, mut seed, id, keeps_streams } = link;
+        if keeps_streams {
+            Arc::make_mut(&mut config).retire_timeout = Duration::MAX;
+        }
         let mut clear_output = Vec::new();
         let local = Local { role, config: &config, credentials: &credentials };
         let (negotiation, prepared) = Prepared::new(local, expected, seed.child("noise handshake"), &mut clear_output);

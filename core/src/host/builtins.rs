@@ -7,6 +7,7 @@ use super::{Event, Host, Output, PingError, slots::index_of};
 use crate::{
     Connection, ConnectionId, Identity, Instant, PeerId, Seed,
     connection::{OpenError, ReadError, WriteError},
+    node::Path,
     protocol::{
         identify::{EncodeError, Info, Listener, Omitted, RemoteInfo},
         ping,
@@ -17,10 +18,10 @@ use crate::{
 /// The state of ping and identify that all connections share.
 #[derive(Debug)]
 pub(super) struct Builtins {
-    seeds: Seed,
+    pub(super) seeds: Seed,
     /// The information that identify sends, with the addresses of the listeners.
     pub(super) info: Info,
-    profile: Profile,
+    pub(super) profile: Profile,
     /// A time of the host, and the Unix time at that moment.
     clock: (Instant, Duration),
 }
@@ -62,6 +63,7 @@ impl Host {
         let (_, omitted) = Listener::with_omissions(&info)?;
         if let Some(builtins) = self.builtins.as_mut().filter(|builtins| builtins.info != info) {
             builtins.info = info;
+            self.wake_machines();
             self.push_info();
         }
         Ok(omitted)
@@ -106,7 +108,7 @@ impl Host {
     }
 
     /// Tells the peers of all connections that identify has changed.
-    fn push_info(&mut self) {
+    pub(super) fn push_info(&mut self) {
         for id in self.slots.connections() {
             // Without services, nothing was sent to the peer yet. It gets the new state when it asks.
             if let Some(entry) = self.touch(id)
@@ -163,7 +165,7 @@ impl Host {
         let local_ip = |id| Some(node.endpoints(id)?.local.socket_addr()?.ip());
         let in_use = || slots.connections().into_iter().filter_map(local_ip).collect();
         let unix_time = clock.1.saturating_add(self.now.saturating_duration_since(clock.0));
-        let ends = (&endpoints.local, Some(&endpoints.remote));
+        let ends = (&endpoints.local, Some(&endpoints.remote).filter(|_| node.path(connection) == Some(Path::Direct)));
         profile.describe(self.now, unix_time, info.clone(), ends, in_use).map(|(message, _)| message)
     }
 }

@@ -9,10 +9,11 @@ use core::{
     ops::{Index, IndexMut},
 };
 
-use super::{Event, Host, Output, StreamId};
+use super::{Event, Host, Output, StreamId, traversal::Companion};
 use crate::{
     Instant, ProtocolId,
     machine::{Carrier, Handover, Protocol, Runnable},
+    time::earlier,
 };
 
 /// Maximum number of rounds of the machines in one call. Each writes one batch to each peer. Stops a machine that always
@@ -52,15 +53,21 @@ pub(super) struct Machines {
 
 struct Slot {
     id: MachineId,
-    carrier: Box<dyn AnyCarrier>,
+    carrier: Box<dyn AnyCarried>,
     /// Whether it needs a round before its deadline.
     is_due: bool,
     /// Whether the application has been told of events, and has not taken them all since.
     is_reported: bool,
 }
 
-/// A [`Carrier`] of any machine.
-trait AnyCarrier: Any + Send + Sync {
+/// A machine on its carrier.
+struct Carried<M: Protocol> {
+    carrier: Carrier<M>,
+    companion: Option<Box<dyn Companion<M>>>,
+}
+
+/// A [`Carried`] of any machine.
+trait AnyCarried: Any + Send + Sync {
     fn served(&self) -> &[ProtocolId];
     fn handle(&mut self, event: Event) -> Option<Event>;
     fn drive(&mut self, now: Instant, host: &mut Host) -> bool;
@@ -68,25 +75,29 @@ trait AnyCarrier: Any + Send + Sync {
     fn poll_timeout(&self) -> Option<Instant>;
 }
 
-impl<M: Protocol<Event: Send + Sync> + Send + Sync + 'static> AnyCarrier for Carrier<M> {
+impl<M: Protocol<Event: Send + Sync> + Send + Sync + 'static> AnyCarried for Carried<M> {
     fn served(&self) -> &[ProtocolId] {
-        self.machine().served()
+        self.carrier.machine().served()
     }
 
     fn handle(&mut self, event: Event) -> Option<Event> {
-        Self::handle(self, event)
+        let event = self.carrier.handle(event)?;
+        match &mut self.companion {
+            Some(companion) => companion.handle(event),
+            None => Some(event),
+        }
     }
 
     fn drive(&mut self, now: Instant, host: &mut Host) -> bool {
-        Self::drive(self, now, host)
+        self.carrier.drive(now, host) | self.companion.as_mut().is_some_and(|it| it.drive(now, &mut self.carrier, host))
     }
 
     fn has_output(&self) -> bool {
-        Self::has_output(self)
+        self.carrier.has_output()
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        Self::poll_timeout(self)
+        earlier(self.carrier.poll_timeout(), self.companion.as_ref().and_then(|companion| companion.poll_timeout()))
     }
 }
 
@@ -103,6 +114,18 @@ impl Host {
     where
         M: Runnable<F, Event: Send + Sync> + Send + Sync + 'static,
     {
+        self.run_with(now, machine, None)
+    }
+
+    pub(super) fn run_with<F, M>(
+        &mut self,
+        now: Instant,
+        machine: M,
+        companion: Option<Box<dyn Companion<M>>>,
+    ) -> Result<Running<M>, RunError>
+    where
+        M: Runnable<F, Event: Send + Sync> + Send + Sync + 'static,
+    {
         self.builtins.as_ref().ok_or(RunError::Bare)?;
         let others = self.config.protocols.clone();
         if let Some(taken) = machine.served().iter().find(|protocol| others.iter().any(|other| other == *protocol)) {
@@ -111,7 +134,8 @@ impl Host {
         let machines = self.machines.get_or_insert_default();
         let id = MachineId(machines.next_id);
         machines.next_id = machines.next_id.saturating_add(1);
-        machines.slots.push(Slot { id, carrier: Box::new(Carrier::new(machine)), is_due: true, is_reported: false });
+        let carrier = Box::new(Carried { carrier: Carrier::new(machine), companion });
+        machines.slots.push(Slot { id, carrier, is_due: true, is_reported: false });
         self.serve(now, &others);
         Ok(Running { id, machine: PhantomData })
     }
@@ -134,7 +158,9 @@ impl Host {
         self.advance(now);
         let place = self.place_of(running.id);
         let slot = self.machines.as_mut().zip(place).map(|(machines, place)| machines.slots.remove(place));
-        let mut carrier = *known(slot.and_then(|slot| (slot.carrier as Box<dyn Any>).downcast::<Carrier<M>>().ok()));
+        let carried = slot.and_then(|slot| (slot.carrier as Box<dyn Any>).downcast::<Carried<M>>().ok());
+        let Carried { mut carrier, companion } = *known(carried);
+        self.traversing.take_if(|_| companion.is_some());
         carrier.stop(self.now, self);
         let others = self.config.protocols.iter().filter(|protocol| !carrier.machine().served().contains(protocol));
         self.serve(now, &others.cloned().collect());
@@ -156,17 +182,23 @@ impl Host {
     pub(super) fn poll_with_machines(&mut self, now: Instant, out: &mut [u8]) -> Option<Output> {
         let mut rounds = 0..MAX_ROUNDS;
         loop {
-            match self.poll_parts(now, out) {
-                Some(Output::Event(event)) => {
+            match self.poll_parts(now, out).map(|output| self.take_for_circuit(output, out)) {
+                Some(Some(Output::Event(event))) => {
                     if let Some(event) = self.machines.as_mut()?.offer(event) {
                         return Some(Output::Event(event));
                     }
                 }
-                Some(output) => return Some(output),
+                Some(Some(output)) => return Some(output),
+                Some(None) => {}
                 None if rounds.next().is_some() && self.drive_machines() => {}
                 None => return self.machines.as_mut()?.report().map(Output::Event).or_else(|| self.poll_idle()),
             }
         }
+    }
+
+    /// Gives every machine a round.
+    pub(super) fn wake_machines(&mut self) {
+        self.machines.iter_mut().flat_map(|machines| &mut machines.slots).for_each(|slot| slot.is_due = true);
     }
 
     /// Lets the machines write what the streams take at once.
@@ -195,7 +227,7 @@ impl Host {
         take: fn(&mut Carrier<M>) -> Option<T>,
     ) -> Option<T> {
         let slot = self.slot_mut(running.id);
-        let carrier = known((&mut *slot.carrier as &mut dyn Any).downcast_mut::<Carrier<M>>());
+        let carrier = &mut known((&mut *slot.carrier as &mut dyn Any).downcast_mut::<Carried<M>>()).carrier;
         slot.is_due |= carrier.is_full();
         let output = take(carrier);
         slot.is_reported &= carrier.has_output();
@@ -238,7 +270,7 @@ impl<M: Protocol + 'static> Index<Running<M>> for Host {
 
     fn index(&self, running: Running<M>) -> &M {
         let slot = known(self.slots_of_machines().find(|slot| slot.id == running.id));
-        known((&*slot.carrier as &dyn Any).downcast_ref::<Carrier<M>>()).machine()
+        known((&*slot.carrier as &dyn Any).downcast_ref::<Carried<M>>()).carrier.machine()
     }
 }
 
@@ -247,7 +279,7 @@ impl<M: Protocol + 'static> IndexMut<Running<M>> for Host {
     fn index_mut(&mut self, running: Running<M>) -> &mut M {
         let slot = self.slot_mut(running.id);
         slot.is_due = true;
-        known((&mut *slot.carrier as &mut dyn Any).downcast_mut::<Carrier<M>>()).machine_mut()
+        known((&mut *slot.carrier as &mut dyn Any).downcast_mut::<Carried<M>>()).carrier.machine_mut()
     }
 }
 

@@ -4,13 +4,14 @@
 //! [`Action`]s ask for. The parts stay public for programs that spread connections over threads: [`Node`] decides,
 //! [`Connection`] carries streams, and the program carries the messages between them.
 //!
-//! A host has streams, ping and identify, and [runs](Host::run) protocol machines. It has no
-//! circuits through relays, and does not store its address book. For channels and requests, [`channel`](crate::channel)
+//! A host has streams, ping and identify, and [runs](Host::run) protocol machines. `septa-nat` adds
+//! relays and hole punching. It does not store its address book. For channels and requests, [`channel`](crate::channel)
 //! has only the parts; `septa-driver` assembles them.
 //!
 //! The [front page](crate#in-your-own-event-loop) shows the loop.
 
 mod builtins;
+mod circuits;
 mod closing;
 mod deadlines;
 mod entry;
@@ -24,6 +25,8 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod transmitting;
+#[doc(hidden)]
+pub mod traversal;
 
 use alloc::{
     boxed::Box,
@@ -44,9 +47,11 @@ use crate::{
     services,
 };
 use builtins::Builtins;
+use circuits::Circuits;
 use entry::Entry;
 use machines::Machines;
 use slots::Slots;
+use traversal::Traversing;
 
 /// Maximum number of closed connections whose streams the application can still read. Beyond it, the oldest is
 /// [forgotten](Host::forget). Stops peers that send data and leave from filling the memory of an application that does
@@ -110,6 +115,11 @@ pub struct Host {
     builtins: Option<Box<Builtins>>,
     /// `None` until one is run.
     machines: Option<Box<Machines>>,
+    /// `None` while there is none.
+    circuits: Option<Box<Circuits>>,
+    /// `None` unless NAT traversal runs.
+    traversing: Option<Box<Traversing>>,
+    shares_ports: bool,
     shutdown: Shutdown,
 }
 
@@ -167,6 +177,9 @@ impl Host {
             next_deadline: None,
             builtins: None,
             machines: None,
+            circuits: None,
+            traversing: None,
+            shares_ports: false,
             shutdown: Shutdown::Running,
         }
     }
@@ -204,6 +217,7 @@ impl Host {
             self.flush_machines();
             self.shutdown = Shutdown::Begun;
         }
+        self.wake_machines();
         self.node_mut().shutdown(now);
     }
 

@@ -1,5 +1,6 @@
 //! The outputs of a host: requests to its event loop, bytes to send, and events for the application.
 
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::MachineId;
@@ -63,6 +64,15 @@ pub enum Action {
         id: ConnectionId,
         /// Its [tag](super::Host::set_tag).
         tag: u64,
+    },
+    /// The same as [`Connect`](Self::Connect), from a chosen port. Only after [`share_ports`](super::Host::share_ports).
+    ConnectFrom {
+        /// The new socket.
+        id: ConnectionId,
+        /// The address to connect to.
+        addr: Multiaddr,
+        /// The local ports, which the socket must share. Use the next if the system refuses one. 0 is any port.
+        ports: Vec<u16>,
     },
 }
 

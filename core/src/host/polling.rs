@@ -2,7 +2,7 @@
 
 use alloc::collections::VecDeque;
 
-use super::{Action, Event, Host, Output, Shutdown, StreamId, Transmit, entry::Socket};
+use super::{Action, Event, Host, Output, Shutdown, StreamId, Transmit, entry::Socket, traversal::Request};
 use crate::{
     Instant, connection, node,
     room::{self, GiveBack},
@@ -47,7 +47,7 @@ impl Host {
             };
             // Events come first, so that the application's answers share a transmission.
             if entry.may_have_event() {
-                if self.builtins.is_none() {
+                if entry.is_bare {
                     // The application looks the peer up in the node when it hears of an open connection.
                     if entry.connection.wants_node() && entry.connection.is_open() {
                         self.report_to_node(index);
@@ -154,7 +154,8 @@ impl Host {
         self.run_node_actions();
         while let Some(output) = self.backlog.pop_front() {
             match output {
-                Output::Action(Action::Connect { id, .. }) if !self.slots.start_dial(id) => {}
+                Output::Action(Action::Connect { id, .. } | Action::ConnectFrom { id, .. })
+                    if !self.slots.start_dial(id) => {}
                 output => return Some(output),
             }
         }
@@ -175,18 +176,11 @@ impl Host {
         while let Some(action) = self.node.poll_action() {
             match action {
                 node::Action::Resolve { id, addr } => self.push(Output::Action(Action::Resolve { id, addr })),
-                node::Action::StartDial { id: attempt, addr } => match self.slots.reserve(Some(attempt)) {
-                    Some(id) => {
-                        self.dialing.insert(attempt, id);
-                        self.push(Output::Action(Action::Connect { id, addr }));
-                    }
-                    None => self.node.handle_dial_failed(now, attempt, node::DialFailure::Other),
+                node::Action::StartDial { id, addr } => self.start_dial(id, addr),
+                node::Action::AbortDial { id } => match self.dialing.remove(&id) {
+                    Some(id) => self.drop_dial(id),
+                    None => self.request(Request::Cancel(id)),
                 },
-                node::Action::AbortDial { id } => {
-                    if let Some(id) = self.dialing.remove(&id) {
-                        self.drop_dial(id);
-                    }
-                }
                 node::Action::Send { to, message } => {
                     if let Some(connection) = self.connection(to) {
                         connection.handle_node(now, message);

@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, vec::Vec};
 
 use super::Entry;
-use crate::{ConnectionId, node::AttemptId};
+use crate::{ConnectionId, PeerId, node::AttemptId};
 
 /// Bits of a [`ConnectionId`] that are the index. The others count up, so that an id is never used twice, and ids are
 /// ordered by age.
@@ -40,6 +40,8 @@ enum Slot {
 pub(super) struct Reserved {
     id: ConnectionId,
     pub(super) attempt: Option<AttemptId>,
+    /// The peer that a guest expects.
+    pub(super) guest_of: Option<PeerId>,
     pub(super) tag: u64,
     /// Whether the caller was told to connect it.
     pub(super) is_started: bool,
@@ -60,7 +62,7 @@ impl Slots {
         self.count = self.count.saturating_add(1);
         let id = ConnectionId(self.count.wrapping_shl(INDEX_BITS) | u64::from(index));
         *self.slots.get_mut(index as usize)? =
-            Slot::Reserved(Box::new(Reserved { id, attempt, tag: 0, is_started: false }));
+            Slot::Reserved(Box::new(Reserved { id, attempt, guest_of: None, tag: 0, is_started: false }));
         Some(id)
     }
 

@@ -2,7 +2,7 @@
 
 use alloc::boxed::Box;
 
-use super::{Action, Entry, Host, Output, slots::index_of};
+use super::{Action, Entry, Host, Output, slots::index_of, traversal::Request};
 use crate::{
     Connection, ConnectionId, Instant, Link, Multiaddr,
     connection::DenyReason,
@@ -29,10 +29,13 @@ impl Host {
         }
     }
 
-    /// Handles a socket that was connected for [`Action::Connect`]. If the node no longer wants it,
+    /// Handles a socket that was connected for [`Action::Connect`] or [`Action::ConnectFrom`]. If the node no longer wants it,
     /// [`Action::Close`] follows.
     pub fn handle_connected(&mut self, now: Instant, id: ConnectionId, endpoints: Endpoints) {
         self.advance(now);
+        if let Some((peer, tag)) = self.slots.reserved(id).and_then(|dial| Some((dial.guest_of?, dial.tag))) {
+            return self.begin_guest(id, peer, tag);
+        }
         let Some(attempt) = self.end_attempt(id) else { return };
         match self.node_mut().handle_dialed_as(now, attempt, endpoints, |_| id) {
             Some(link) => self.begin(id, link),
@@ -43,8 +46,11 @@ impl Host {
     /// Handles a socket that could not be connected. [`Action::Close`] follows.
     pub fn handle_dial_failed(&mut self, now: Instant, id: ConnectionId, why: DialFailure) {
         self.advance(now);
-        let Some(attempt) = self.end_attempt(id) else { return };
-        self.node_mut().handle_dial_failed(now, attempt, why);
+        match self.end_attempt(id) {
+            Some(attempt) => self.node_mut().handle_dial_failed(now, attempt, why),
+            None if self.slots.reserved(id).is_some() => self.request(Request::GuestFailed(id, why)),
+            None => return,
+        }
         self.drop_dial(id);
     }
 
@@ -123,11 +129,12 @@ impl Host {
         }
     }
 
-    fn begin(&mut self, id: ConnectionId, link: Link) {
+    pub(super) fn begin(&mut self, id: ConnectionId, link: Link) {
         let tag = self.slots.reserved(id).map_or(0, |reserved| reserved.tag);
         let connection = Connection::new(link, self.config.clone(), self.credentials.clone(), self.now);
         let serial = self.slots.next_serial();
-        self.slots.fill(Box::new(Entry::new(id, serial, connection, tag)));
+        self.slots
+            .fill(Box::new(Entry { is_bare: self.builtins.is_none(), ..Entry::new(id, serial, connection, tag) }));
         self.touch(id);
     }
 

@@ -49,6 +49,19 @@ pub enum Route {
     },
 }
 
+impl Route {
+    /// The local ports to connect from, each if those before it cannot be used. 0 is any port. Empty if any will do.
+    ///
+    /// `spare` is the port that NAT traversal keeps for the time in which the listener's cannot be used.
+    pub fn local_ports(self, spare: Option<u16>) -> Vec<u16> {
+        match self {
+            Self::Plain | Self::Circuit { .. } => Vec::new(),
+            Self::Preferably(port) => [Some(port), spare, Some(0)].into_iter().flatten().collect(),
+            Self::Punch(port) => [port].into(),
+        }
+    }
+}
+
 impl Node {
     /// Declares that the driver can dial circuits, so that the circuit addresses of peers are learned.
     pub fn enable_circuits(&mut self) {
@@ -105,8 +118,14 @@ impl Node {
         circuit: Circuit,
     ) -> Option<Link> {
         let link = self.handle_dialed(now, id, endpoints)?;
-        self.set_circuit(link.id?, circuit);
-        Some(link)
+        Some(self.over_circuit(link, circuit))
+    }
+
+    /// Marks the connection of a new link as relayed.
+    pub(crate) fn over_circuit(&mut self, link: Link, circuit: Circuit) -> Link {
+        link.id.into_iter().for_each(|id| self.set_circuit(id, circuit));
+        // The application opens its first streams on the circuit, so a punch must not cut them off when they idle.
+        Link { keeps_streams: !circuit.is_restricted, ..link }
     }
 
     /// Works like [`handle_incoming`](Self::handle_incoming), for a circuit whose relay claims that it is from `source`.
@@ -120,14 +139,24 @@ impl Node {
         circuit: Circuit,
         source: PeerId,
     ) -> Result<Link, DenyReason> {
-        let link = self.accept_as(now, endpoints, |node| ConnectionId(node.new_id()))?;
+        self.handle_incoming_circuit_as(now, endpoints, circuit, source, |node| ConnectionId(node.new_id()))
+    }
+
+    pub(crate) fn handle_incoming_circuit_as(
+        &mut self,
+        now: Instant,
+        endpoints: Endpoints,
+        circuit: Circuit,
+        source: PeerId,
+        choose_id: impl FnOnce(&mut Self) -> ConnectionId,
+    ) -> Result<Link, DenyReason> {
+        let link = self.accept_as(now, endpoints, choose_id)?;
         let pending: Vec<ConnectionId> = self.pending.iter().copied().filter(|id| self.is_relayed(*id)).collect();
         if let Some(oldest) = pending.first().filter(|_| pending.len() >= MAX_PENDING_CIRCUITS) {
             self.evict_pending(*oldest);
         }
-        link.id.into_iter().for_each(|id| self.set_circuit(id, circuit));
         let expected = if mutant!("source-not-checked") { ExpectedPeer::Any } else { ExpectedPeer::Exactly(source) };
-        Ok(Link { expected, ..link })
+        Ok(Link { expected, ..self.over_circuit(link, circuit) })
     }
 
     /// Returns the path of a connection.

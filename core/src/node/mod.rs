@@ -572,7 +572,7 @@ impl Node {
         }
     }
 
-    fn tell(&mut self, event: Event) {
+    pub(crate) fn tell(&mut self, event: Event) {
         self.counters.count(&event);
         logging::log_event(&event);
         if self.events.len() >= MAX_EVENTS {

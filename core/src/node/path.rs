@@ -2,7 +2,7 @@
 
 use core::{fmt, time::Duration};
 
-use super::Scope;
+use super::{Endpoints, Scope};
 use crate::PeerId;
 
 /// How a connection reaches its peer.
@@ -39,6 +39,25 @@ pub struct CircuitLimit {
     pub duration: Option<Duration>,
     /// Bytes that it carries in each direction.
     pub bytes: Option<u64>,
+}
+
+impl Circuit {
+    /// The addresses of a connection on the circuit, given those of the connection to its relay.
+    #[doc(hidden)]
+    pub fn endpoints(&self, to_relay: &Endpoints) -> Endpoints {
+        let remote = to_relay.remote.clone().with_peer(self.relay).ok().and_then(|relay| relay.to_circuit());
+        Endpoints { local: to_relay.local.clone(), remote: remote.unwrap_or_else(|| to_relay.remote.clone()) }
+    }
+
+    /// Why the stream of a circuit has failed.
+    #[doc(hidden)]
+    pub fn cause_of_failure(is_relay_lost: bool) -> &'static str {
+        if is_relay_lost {
+            "the connection to the relay was lost"
+        } else {
+            "the relay has cut the circuit, because its limit is reached or the peer has gone"
+        }
+    }
 }
 
 impl Path {

@@ -165,7 +165,7 @@ impl Net {
 
     fn act(&mut self, index: usize, action: Action) {
         match action {
-            Action::Connect { id, addr } => {
+            Action::Connect { id, addr } | Action::ConnectFrom { id, addr, .. } => {
                 let dialer = (index, id);
                 self.sockets.push(dialer);
                 let listener = (0..self.hosts.len()).find(|host| self::addr(*host) == addr);

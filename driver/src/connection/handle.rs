@@ -10,7 +10,7 @@ use std::{
 use septa_core::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Role,
     connection::{CloseReason, OpenError, Security, Stats, StreamId, codes},
-    node::Path,
+    node::{Endpoints, Path},
 };
 
 use super::{shared::Shared, stream::Stream};
@@ -185,7 +185,8 @@ impl Connection {
 /// The address of a connection's peer, given the other end of its socket, which on a circuit is the relay.
 pub(crate) fn remote_addr(remote: SocketAddr, path: Path) -> Multiaddr {
     let addr = Multiaddr::from_socket_addr(remote);
-    path.circuit().and_then(|circuit| addr.with_peer(circuit.relay).ok()?.to_circuit()).unwrap_or(addr)
+    let Some(circuit) = path.circuit() else { return addr };
+    circuit.endpoints(&Endpoints { local: addr.clone(), remote: addr }).remote
 }
 
 /// Opens a stream for the first of `protocols` that the peer supports, once the stream limit allows it.

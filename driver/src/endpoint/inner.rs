@@ -106,14 +106,7 @@ impl EndpointInner {
         register: impl FnOnce(&Arc<Shared>),
     ) -> Arc<Shared> {
         let (key, addrs) = (slot.id, (socket.local, socket.remote));
-        let config = match &origin {
-            // The application opens its first streams on the circuit, so a punch must not cut them off when they idle.
-            Origin::Circuit(origin) if !origin.2.is_restricted => {
-                Arc::new(Config { retire_timeout: Duration::MAX, ..Config::clone(&self.config) })
-            }
-            _ => self.config.clone(),
-        };
-        let core = Core::new(link, config, self.credentials.clone(), self.runtime.now());
+        let core = Core::new(link, self.config.clone(), self.credentials.clone(), self.runtime.now());
         let owner = Box::new(Membership { slot, origin });
         let shared = Shared::new(owner, self.tasks.clone(), addrs, core, socket.writer);
         register(&shared);

@@ -6,7 +6,10 @@ use std::{
     task::{Context, Poll},
 };
 
-use septa_core::connection::{ReadError, WriteError};
+use septa_core::{
+    connection::{ReadError, WriteError},
+    node::Circuit,
+};
 
 use crate::{
     connection::Stream,
@@ -38,9 +41,5 @@ impl SocketWriter for Half {
 }
 
 fn cut(is_relay_lost: bool) -> io::Error {
-    io::Error::other(if is_relay_lost {
-        "the connection to the relay was lost"
-    } else {
-        "the relay has cut the circuit, because its limit is reached or the peer has gone"
-    })
+    io::Error::other(Circuit::cause_of_failure(is_relay_lost))
 }

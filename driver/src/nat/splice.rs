@@ -1,71 +1,55 @@
-//! A relay's copying between the two streams of a circuit.
-//!
-//! It has no queue: a direction reads its next chunk only when the other stream has taken the last one.
+//! Runs a relay's [`Splice`] on two streams.
 
-use std::{future::poll_fn, pin::pin, task::Poll};
+use std::{
+    future::poll_fn,
+    task::{Context, Poll},
+};
 
-use septa_core::{Instant, connection::codes::stream::NO_ERROR};
-use septa_nat::relay::Budget;
+use bytes::Bytes;
+use septa_core::{Instant, connection::codes::stream::NO_ERROR, machine::Failure};
+use septa_nat::relay::{Budget, Ends, Splice, Turn};
 
-use crate::{connection::Stream, runtime::Runtime, tasks::yield_now, time::within};
+use crate::{connection::Stream, runtime::Runtime, time::within};
 
-/// Chunks that one direction copies before other tasks get their turn.
-const CHUNKS_PER_TURN: usize = 64;
-
-/// Copies until both directions have ended, or a limit is reached. Unless both have finished, both streams are reset.
-pub(super) async fn splice(runtime: &dyn Runtime, [source, target]: [Stream; 2], budget: Budget, deadline: Instant) {
-    let (mut there, mut back) = (pin!(copy(&source, &target, budget)), pin!(copy(&target, &source, budget)));
-    let (mut went, mut came) = (None, None);
-    let both = poll_fn(|cx| {
-        for (outcome, direction) in [(&mut went, there.as_mut()), (&mut came, back.as_mut())] {
-            if outcome.is_none()
-                && let Poll::Ready(has_finished) = direction.poll(cx)
-            {
-                *outcome = Some(has_finished);
-            }
+pub(super) async fn splice(runtime: &dyn Runtime, streams: [Stream; 2], budget: Budget, deadline: Instant) {
+    let mut splice = Splice::new(budget, deadline);
+    let mut drive = |cx: &mut Context<'_>, now| match splice.drive(now, &mut Streams(&streams, cx)) {
+        Turn::Waiting => Poll::Pending,
+        Turn::Yielded => {
+            cx.waker().wake_by_ref();
+            Poll::Pending
         }
-        went.zip(came).map_or(Poll::Pending, Poll::Ready)
-    });
-    if within(runtime, deadline, both).await != Some((true, true)) {
-        source.cut_off(NO_ERROR);
-        target.cut_off(NO_ERROR);
+        Turn::Ended => Poll::Ready(()),
+    };
+    if within(runtime, deadline, poll_fn(|cx| drive(cx, runtime.now()))).await.is_none() {
+        poll_fn(|cx| drive(cx, deadline)).await;
     }
 }
 
-/// Copies one direction. True if it has finished.
-async fn copy(from: &Stream, to: &Stream, mut budget: Budget) -> bool {
-    let has_finished = 'copying: loop {
-        for _ in 0..CHUNKS_PER_TURN {
-            // After the end of its own direction, only writing shows that a stream is lost.
-            let read = poll_fn(|cx| match from.poll_read_chunk(cx) {
-                Poll::Pending => to.poll_lost(cx).map(|_| None),
-                Poll::Ready(read) => Poll::Ready(Some(read)),
-            });
-            let mut chunk = match read.await {
-                Some(Ok(Some(chunk))) => chunk,
-                Some(end) => break 'copying end.is_ok(),
-                None => return false,
-            };
-            let (len, allowed) = (chunk.len(), budget.take(chunk.len()));
-            chunk.truncate(allowed);
-            while !chunk.is_empty() {
-                // The other direction goes on, because it may still have the last bytes of the lost stream.
-                if poll_fn(|cx| to.poll_write_chunk(cx, &mut chunk)).await.is_err() {
-                    return false;
-                }
-            }
-            if allowed < len {
-                break 'copying false;
-            }
-        }
-        yield_now().await;
-    };
-    // A reset would discard the bytes that have not left yet.
-    let is_flushed = poll_fn(|cx| to.poll_flushed(cx)).await.is_ok();
-    if has_finished && is_flushed {
-        return to.finish_writing().is_ok();
+struct Streams<'a, 'b>(&'a [Stream; 2], &'a mut Context<'b>);
+
+impl Ends for Streams<'_, '_> {
+    fn poll_read(&mut self, end: usize) -> Poll<Result<Bytes, Failure>> {
+        self.0[end].poll_read_chunk(self.1).map(|read| read?.ok_or(Failure::Closed))
     }
-    to.cut_off(NO_ERROR);
-    from.cut_off(NO_ERROR);
-    false
+
+    fn poll_write(&mut self, end: usize, chunk: &mut Bytes) -> Poll<Result<(), Failure>> {
+        self.0[end].poll_write_chunk(self.1, chunk).map(|written| written.map(drop).map_err(Failure::from))
+    }
+
+    fn poll_flushed(&mut self, end: usize) -> Poll<Result<(), Failure>> {
+        self.0[end].poll_flushed(self.1).map_err(Failure::from)
+    }
+
+    fn is_lost(&mut self, end: usize) -> bool {
+        self.0[end].poll_lost(self.1).is_ready()
+    }
+
+    fn finish(&mut self, end: usize) -> bool {
+        self.0[end].finish_writing().is_ok()
+    }
+
+    fn reset(&mut self) {
+        self.0.iter().for_each(|stream| stream.cut_off(NO_ERROR));
+    }
 }

@@ -103,10 +103,9 @@ async fn dial(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
             let dialed = Box::pin(handle().dial_circuit(id, addr, (peer, scope, is_manual))).await;
             return dialed.unwrap_or_else(|why| node.dial_failed(id, why));
         }
-        (Route::Punch(port), Some(Target::Addr(addr))) => Box::pin(punch(&*node.endpoint.runtime, port, addr)).await,
-        (Route::Preferably(port), Some(Target::Addr(addr))) => {
-            let ports = [Some(port), handle().spare_port()];
-            Box::pin(connect_preferably(&*node.endpoint.runtime, ports, addr)).await
+        (Route::Punch(_) | Route::Preferably(_), Some(Target::Addr(addr))) => {
+            let ports = route.local_ports(handle().spare_port());
+            Box::pin(connect_from(&*node.endpoint.runtime, ports, addr)).await
         }
         (_, Some(Target::Addr(addr))) => node.endpoint.runtime.connect(addr).await,
         _ => return node.dial_failed(id, DialFailure::Unsupported),
@@ -117,20 +116,16 @@ async fn dial(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
     }
 }
 
-async fn punch(runtime: &dyn Runtime, port: u16, remote: SocketAddr) -> io::Result<Socket> {
-    match runtime.connect_from(any_at(port, remote), remote).await {
-        // From another port, a punch still reaches a peer whose port is open.
-        Err(error) if error.kind() == io::ErrorKind::Unsupported => runtime.connect(remote).await,
-        outcome => outcome,
-    }
-}
-
-/// Connects from the first of `ports` that can be used, or else from any.
-async fn connect_preferably(runtime: &dyn Runtime, ports: [Option<u16>; 2], remote: SocketAddr) -> io::Result<Socket> {
+/// Connects from the first of `ports` that can be used.
+async fn connect_from(runtime: &dyn Runtime, ports: Vec<u16>, remote: SocketAddr) -> io::Result<Socket> {
     use io::ErrorKind::{AddrInUse, AddrNotAvailable, PermissionDenied, Unsupported};
-    for port in ports.into_iter().flatten() {
-        match runtime.connect_from(any_at(port, remote), remote).await {
-            Err(error) if [AddrInUse, AddrNotAvailable, PermissionDenied, Unsupported].contains(&error.kind()) => {}
+    for (index, port) in ports.iter().enumerate().filter(|(_, port)| **port != 0) {
+        match runtime.connect_from(any_at(*port, remote), remote).await {
+            // From another port, a punch still reaches a peer whose port is open.
+            Err(error) if error.kind() == Unsupported => break,
+            Err(error)
+                if index + 1 < ports.len()
+                    && [AddrInUse, AddrNotAvailable, PermissionDenied].contains(&error.kind()) => {}
             outcome => return outcome,
         }
     }

@@ -24,7 +24,7 @@ use crate::{
 
 /// NAT traversal for one node.
 ///
-/// Run it on a [`Carrier`](septa_core::machine::Carrier), tell it the node's [listeners](Self::set_listeners), pass it
+/// [`run_on`](Self::run_on) runs it on a host. Another scheduler needs a [`Carrier`](septa_core::machine::Carrier): tell it the node's [listeners](Self::set_listeners), pass it
 /// the node's [dials of circuits](Self::dial), and carry out its [events](crate::Event).
 #[derive(Debug)]
 #[doc(alias("autonat", "dcutr", "circuit relay", "hole punching"))]

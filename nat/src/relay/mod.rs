@@ -15,12 +15,15 @@ pub(crate) mod circuits;
 mod known_relay;
 pub(crate) mod reservations;
 pub(crate) mod server;
+mod splice;
 pub mod wire;
 
 use core::time::Duration;
 
 pub use budget::Budget;
 use septa_core::ProtocolId;
+#[doc(hidden)]
+pub use splice::{Ends, Splice, Turn};
 
 /// The protocol of requests to a relay.
 pub const HOP: ProtocolId = ProtocolId::from_static("/libp2p/circuit/relay/0.2.0/hop");

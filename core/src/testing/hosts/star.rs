@@ -112,7 +112,9 @@ impl Star {
                         self.hosts[other].handle_recv_eof(self.now, id);
                         woken.push_back(other);
                     }
-                    Output::Action(Action::Connect { id, .. }) => self.join(number, id),
+                    Output::Action(Action::Connect { id, .. } | Action::ConnectFrom { id, .. }) => {
+                        self.join(number, id)
+                    }
                     Output::Action(Action::Resolve { .. }) => panic!("all addresses are numeric"),
                 }
             }

@@ -1,9 +1,11 @@
 //! Nodes behind NATs, and their relays, on an Internet with a latency of 20 ms.
 
 mod by_hand;
+mod embedded;
 mod handover;
 mod limited;
 mod memory;
+mod on_hosts;
 mod punching;
 mod reachability;
 mod relay_limits;

@@ -1,0 +1,124 @@
+//! Carries out the events of a [`Nat`] on a [`Host`].
+
+mod dial_backs;
+mod splices;
+
+use alloc::{boxed::Box, collections::BTreeMap, string::ToString, vec::Vec};
+use core::{iter::from_fn, net::SocketAddr};
+
+use septa_core::{
+    Host, Instant, Multiaddr,
+    host::{
+        self, RunError, Running, StreamId,
+        traversal::{Companion, Request},
+    },
+    machine::{Carrier, DialogueId, Transport},
+    node::{self, Component, Route},
+};
+
+use crate::{Event, Nat, RelayError, relay::Splice};
+use dial_backs::DialBacks;
+use splices::Splices;
+
+impl Nat {
+    /// Runs the machine on a host, which then dials and accepts circuits. It must not be [stopped](Host::stop).
+    ///
+    /// The host's [announced](Host::announce) addresses count as its listeners. Hole punching also needs
+    /// [`Host::share_ports`]. The host carries out all [events](Event), and reports relays that fail or recover as
+    /// events of the node.
+    ///
+    /// # Errors
+    /// See [`RunError`].
+    pub fn run_on(self, host: &mut Host, now: Instant) -> Result<Running<Self>, RunError> {
+        let spare_port = self.spare_port();
+        host.run_traversal(now, self, OnHost::default(), spare_port)
+    }
+}
+
+#[derive(Default)]
+struct OnHost {
+    listeners: Vec<SocketAddr>,
+    /// Streams that were handed over, until an event names them. At most one for each circuit that is being opened.
+    streams: BTreeMap<DialogueId, StreamId>,
+    splices: Splices,
+    dial_backs: DialBacks,
+}
+
+impl Companion<Nat> for OnHost {
+    fn handle(&mut self, event: host::Event) -> Option<host::Event> {
+        let is_taken = match &event {
+            host::Event::Readable { stream, .. } | host::Event::Writable { stream, .. } => {
+                self.splices.handle_ready(*stream) || self.streams.values().any(|waiting| waiting == stream)
+            }
+            host::Event::Connection { connection, event } => self.dial_backs.handle_event(*connection, event),
+            _ => false,
+        };
+        (!is_taken).then_some(event)
+    }
+
+    fn drive(&mut self, now: Instant, carrier: &mut Carrier<Nat>, host: &mut Host) -> bool {
+        let mut has_worked = false;
+        let listeners = || host.listen_addrs().iter().filter_map(Multiaddr::socket_addr);
+        if listeners().ne(self.listeners.iter().copied()) {
+            (self.listeners, has_worked) = (listeners().collect(), true);
+            carrier.machine_mut().set_listeners(now, &self.listeners);
+        }
+        while let Some(request) = host.poll_request() {
+            has_worked = true;
+            match request {
+                Request::Dial(attempt, addr, Route::Circuit { peer, scope, is_manual }) => {
+                    carrier.machine_mut().dial(now, attempt, &addr, peer, scope, is_manual);
+                }
+                Request::Dial(attempt, ..) | Request::Cancel(attempt) => carrier.machine_mut().cancel(now, attempt),
+                Request::GuestFailed(connection, why) => self.dial_backs.handle_failed(connection, &why),
+            }
+        }
+        self.streams.extend(from_fn(|| carrier.poll_handover()).map(|handover| (handover.dialogue, handover.stream)));
+        while let Some(event) = carrier.poll_event() {
+            has_worked = true;
+            self.carry_out(now, event, carrier.machine_mut(), host);
+        }
+        has_worked
+            | self.splices.drive(now, carrier.machine_mut(), host)
+            | self.dial_backs.drive(now, carrier.machine_mut(), host)
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        self.splices.poll_timeout().into_iter().chain(self.dial_backs.poll_timeout()).min()
+    }
+}
+
+impl OnHost {
+    fn carry_out(&mut self, now: Instant, event: Event, nat: &mut Nat, host: &mut Host) {
+        match event {
+            Event::Dialed { attempt, stream, circuit } => match self.streams.remove(&stream) {
+                Some(stream) => host.handle_dialed_circuit(attempt, stream, circuit),
+                None => host.node_mut().handle_dial_failed(now, attempt, RelayError::Lost.into()),
+            },
+            Event::DialFailed { attempt, why } => host.node_mut().handle_dial_failed(now, attempt, why.into()),
+            Event::Accepted { source, stream, circuit } => {
+                if let Some(stream) = self.streams.remove(&stream) {
+                    host.handle_incoming_circuit(source, stream, circuit);
+                }
+            }
+            Event::Splice { id, streams, budget, deadline } => match streams.map(|end| self.streams.remove(&end)) {
+                [Some(source), Some(target)] => {
+                    self.splices.insert(id, [source, target], Splice::new(budget, deadline), deadline)
+                }
+                ends => {
+                    ends.into_iter().flatten().for_each(|stream| host.release(stream, None));
+                    nat.handle_spliced(now, id);
+                }
+            },
+            Event::Discard(stream) => {
+                self.streams.remove(&stream).into_iter().for_each(|stream| host.release(stream, None))
+            }
+            Event::DialBack(test) => self.dial_backs.begin(now, test, nat, host),
+            Event::Announce(announcement) => host.set_traversal(Box::new(announcement)),
+            Event::RelayFailing(relay, error) => {
+                host.report(node::Event::Failing { component: Component::Relay(relay), cause: error.to_string() });
+            }
+            Event::RelayRecovered(relay) => host.report(node::Event::Recovered { component: Component::Relay(relay) }),
+        }
+    }
+}
