@@ -9,7 +9,7 @@ use core::{
     ops::{Index, IndexMut},
 };
 
-use super::{Event, Host, Output, StreamId, traversal::Companion};
+use super::{Event, Host, Output, Shutdown, StreamId, traversal::Companion};
 use crate::{
     Instant, ProtocolId,
     machine::{Carrier, Handover, Protocol, Runnable},
@@ -56,8 +56,8 @@ struct Slot {
     carrier: Box<dyn AnyCarried>,
     /// Whether it needs a round before its deadline.
     is_due: bool,
-    /// Whether the application has been told of events, and has not taken them all since.
-    is_reported: bool,
+    /// Whether the application has been told of events and of streams, and has not taken them all since.
+    is_reported: [bool; 2],
 }
 
 /// A machine on its carrier.
@@ -71,7 +71,7 @@ trait AnyCarried: Any + Send + Sync {
     fn served(&self) -> &[ProtocolId];
     fn handle(&mut self, event: Event) -> Option<Event>;
     fn drive(&mut self, now: Instant, host: &mut Host) -> bool;
-    fn has_output(&self) -> bool;
+    fn has_output(&self) -> [bool; 2];
     fn poll_timeout(&self) -> Option<Instant>;
 }
 
@@ -92,7 +92,7 @@ impl<M: Protocol<Event: Send + Sync> + Send + Sync + 'static> AnyCarried for Car
         self.carrier.drive(now, host) | self.companion.as_mut().is_some_and(|it| it.drive(now, &mut self.carrier, host))
     }
 
-    fn has_output(&self) -> bool {
+    fn has_output(&self) -> [bool; 2] {
         self.carrier.has_output()
     }
 
@@ -135,7 +135,7 @@ impl Host {
         let id = MachineId(machines.next_id);
         machines.next_id = machines.next_id.saturating_add(1);
         let carrier = Box::new(Carried { carrier: Carrier::new(machine), companion });
-        machines.slots.push(Slot { id, carrier, is_due: true, is_reported: false });
+        machines.slots.push(Slot { id, carrier, is_due: true, is_reported: [false; 2] });
         self.serve(now, &others);
         Ok(Running { id, machine: PhantomData })
     }
@@ -174,7 +174,7 @@ impl Host {
 
     pub(super) fn machines_deadline(&self) -> Option<Instant> {
         let deadline = |slot: &Slot| if slot.is_due { Some(self.now) } else { slot.carrier.poll_timeout() };
-        self.slots_of_machines().filter_map(deadline).min()
+        self.slots_of_machines().filter_map(deadline).min().filter(|_| self.shutdown != Shutdown::Reported)
     }
 
     /// Works like [`poll`](Self::poll), for a host with machines.
@@ -184,8 +184,13 @@ impl Host {
         loop {
             match self.poll_parts(now, out).map(|output| self.take_for_circuit(output, out)) {
                 Some(Some(Output::Event(event))) => {
+                    let is_of_guest = matches!(event, Event::Connection { .. });
                     if let Some(event) = self.machines.as_mut()?.offer(event) {
                         return Some(Output::Event(event));
+                    }
+                    // A guest's connection is dropped with its unread data after its last event.
+                    if is_of_guest {
+                        self.drive_machines();
                     }
                 }
                 Some(Some(output)) => return Some(output),
@@ -208,7 +213,7 @@ impl Host {
 
     /// Gives each machine that is due one round. False if none was.
     fn drive_machines(&mut self) -> bool {
-        let Some(mut machines) = self.machines.take() else { return false };
+        let Some(mut machines) = self.machines.take_if(|_| self.shutdown != Shutdown::Reported) else { return false };
         let (now, mut has_driven) = (self.now, false);
         for slot in &mut machines.slots {
             if slot.is_due || slot.carrier.poll_timeout().is_some_and(|deadline| deadline <= now) {
@@ -230,7 +235,7 @@ impl Host {
         let carrier = &mut known((&mut *slot.carrier as &mut dyn Any).downcast_mut::<Carried<M>>()).carrier;
         slot.is_due |= carrier.is_full();
         let output = take(carrier);
-        slot.is_reported &= carrier.has_output();
+        slot.is_reported.iter_mut().zip(carrier.has_output()).for_each(|(is_reported, has)| *is_reported &= has);
         output
     }
 
@@ -260,7 +265,10 @@ impl Machines {
     }
 
     fn report(&mut self) -> Option<Event> {
-        let is_new = |slot: &mut Slot| slot.carrier.has_output() && !mem::replace(&mut slot.is_reported, true);
+        let is_new = |slot: &mut Slot| {
+            let has_output = slot.carrier.has_output();
+            has_output.into_iter().zip(mem::replace(&mut slot.is_reported, has_output)).any(|(has, was)| has && !was)
+        };
         self.slots.iter_mut().find_map(|slot| is_new(slot).then_some(Event::Machine(slot.id)))
     }
 }

@@ -24,7 +24,7 @@ struct Test {
     deadline: Instant,
     /// `None` until the connection has opened.
     stream: Option<StreamId>,
-    /// Known if the socket could not be connected.
+    /// Known without an answer: the socket has failed, or the connection is all that was asked for.
     outcome: Option<DialBackOutcome>,
     is_closed: bool,
 }
@@ -52,6 +52,9 @@ impl DialBacks {
     pub(super) fn handle_event(&mut self, id: ConnectionId, event: &Event) -> bool {
         if let Some(test) = self.running.get_mut(&id) {
             test.is_closed |= *event == Event::Closed;
+            if *event == Event::Open && test.request.message.is_empty() {
+                test.outcome = Some(DialBackOutcome::Answered);
+            }
         }
         true
     }
@@ -85,10 +88,7 @@ impl DialBacks {
 
 impl Test {
     fn advance(&mut self, now: Instant, connection: &mut Connection) -> Option<DialBackOutcome> {
-        if self.stream.is_none() && connection.is_open() {
-            if self.request.message.is_empty() {
-                return Some(DialBackOutcome::Answered);
-            }
+        if self.stream.is_none() && connection.is_open() && !self.request.message.is_empty() {
             let id = connection.open(now, &[DIAL_BACK]).ok()?;
             // A new stream has room for the message. If it has failed, reading it returns the error.
             let _ = connection.stream(id).write(&self.request.message).and_then(|_| connection.stream(id).finish());

@@ -4,12 +4,12 @@ use core::{iter::from_fn, mem, time::Duration};
 use super::{outputs, sockets::connected};
 use crate::{
     Instant, ProtocolId, connection,
-    host::{Event, RunError, Running},
-    machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation},
+    host::{Event, Output, RunError, Running},
+    machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Step, Violation},
     protocol::ping,
     testing::{
         hosts::{Net, peer},
-        machines::{Messages, PROBE, Probe, Seen},
+        machines::{Messages, PROBE, Probe, Seen, Steps},
     },
 };
 
@@ -97,6 +97,21 @@ fn a_shutdown_sends_what_machines_have_queued_and_is_the_last_event() {
     assert_eq!(take(net, 0, probes), [Seen::Gone(peer(1))]);
 }
 
+#[test]
+fn events_are_announced_although_a_handed_over_stream_waits() {
+    let net = &mut connected(&connection::Config::default());
+    let form = Steps { script: [Step::HandOver].into(), ..Steps::default() };
+    let probe = net.hosts[0].run(net.now, Probe { form, ..Probe::default() }).unwrap();
+    for _ in 0..2 {
+        net.events[0].clear();
+        net.hosts[1].open(net.now, &peer(0), &[PROBE]).unwrap();
+        net.wait(SECOND);
+        assert!(net.events[0].contains(&Event::Machine(probe.id())));
+        assert_eq!(Vec::from_iter(from_fn(|| net.hosts[0].next_event(probe))), [Seen::Ended(Ok(()))]);
+    }
+    assert_eq!(from_fn(|| net.hosts[0].next_stream(probe)).count(), 2);
+}
+
 /// Has a deadline after each `period`.
 struct Ticker {
     next: Instant,
@@ -155,4 +170,8 @@ fn the_deadline_of_a_machine_is_that_of_its_host_and_cannot_hold_the_loop() {
     (host[ticker].next, host[ticker].period) = (now, Duration::ZERO);
     assert_eq!(outputs(host, now), []);
     assert_eq!((host[ticker].ticks.len(), host.poll_timeout()), (64, Some(now)));
+
+    host.shutdown(now);
+    assert_eq!(outputs(host, now), [Output::Event(Event::ShutDown)]);
+    assert_eq!(host.poll_timeout(), None);
 }

@@ -134,9 +134,9 @@ impl<M: Protocol> Carrier<M> {
         self.shared.handovers.pop_front()
     }
 
-    /// Whether an event or a stream waits for the application.
-    pub(crate) fn has_output(&self) -> bool {
-        !self.shared.events.is_empty() || !self.shared.handovers.is_empty()
+    /// Whether an event waits for the application, and whether a stream does.
+    pub(crate) fn has_output(&self) -> [bool; 2] {
+        [!self.shared.events.is_empty(), !self.shared.handovers.is_empty()]
     }
 
     /// Whether [`max_events`](super::Limits::max_events) is reached. Input resumes in the round after one is taken.
