@@ -125,6 +125,7 @@ mod room;
 mod seed;
 pub mod services;
 pub mod signed_envelope;
+mod stream_id;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod time;

@@ -103,7 +103,7 @@ impl Host {
         self.services(id)?.remote()
     }
 
-    pub(crate) fn services(&self, id: ConnectionId) -> Option<&Services> {
+    pub(super) fn services(&self, id: ConnectionId) -> Option<&Services> {
         self.slots.get(id)?.services.as_deref()
     }
 

@@ -25,6 +25,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod transmitting;
+mod transport;
 #[doc(hidden)]
 pub mod traversal;
 
@@ -35,9 +36,10 @@ use alloc::{
 };
 
 pub use machines::{MachineId, RunError, Running};
-pub use output::{Action, Event, Output, PingError, StreamId, Transmit};
+pub use output::{Action, Event, Output, PingError, Transmit};
 pub use parts::Parts;
 
+pub use crate::stream_id::StreamId;
 use crate::{
     Connection, ConnectionId, Instant, PeerId, ProtocolSet, Seed,
     connection::{self, ConfigErrors},

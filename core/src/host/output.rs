@@ -9,17 +9,8 @@ use crate::{
     connection::{self, OpenError, RefuseReason},
     node::{self, AttemptId},
     protocol::ping,
-    yamux,
+    stream_id::StreamId,
 };
-
-/// One stream of a host.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct StreamId {
-    /// The connection that carries the stream.
-    pub connection: ConnectionId,
-    /// The stream within the connection.
-    pub stream: yamux::StreamId,
-}
 
 /// A result of [`Host::poll`](super::Host::poll).
 #[derive(Clone, PartialEq, Eq, Debug)]

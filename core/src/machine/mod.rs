@@ -26,7 +26,6 @@ mod dialogue;
 mod exchange;
 mod limits;
 mod messages;
-mod on_host;
 mod protocol;
 #[cfg(test)]
 mod tests;

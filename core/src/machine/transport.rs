@@ -9,8 +9,8 @@ use super::{Arrival, Failure, Wish};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
     connection::{Priority, ReadError, RefuseReason, WriteError},
-    host::StreamId,
     node::{DialFailure, DialId, Node, PeerState, Scope},
+    stream_id::StreamId,
 };
 
 /// A node with its connections, as a [`Carrier`](super::Carrier) uses it.

@@ -12,8 +12,8 @@ use super::{form::Context, inbound::Inbound};
 use crate::{
     PeerId, Role,
     channel::message::{MessageReader, grow},
-    host::StreamId,
     machine::{Dialogue, DialogueId, Exchange, Failure, Out, Step, Transport},
+    stream_id::StreamId,
 };
 
 /// How an [`Exchange`] departs from whole messages with a length prefix.

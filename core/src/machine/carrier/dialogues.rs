@@ -14,8 +14,8 @@ use super::{
 use crate::{
     Instant, PeerId, Role,
     connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
-    host::StreamId,
     machine::{Dialogue, DialogueId, Failure, Handover, Wish},
+    stream_id::StreamId,
     time::earlier,
 };
 

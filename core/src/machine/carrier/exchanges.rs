@@ -13,8 +13,8 @@ use super::{
 use crate::{
     Instant, PeerId, ProtocolId,
     connection::Priority,
-    host::StreamId,
     machine::{Dialogue, DialogueId, Exchange, Failure, Inquiry, Opening, Protocol, Reply, Step, Violation},
+    stream_id::StreamId,
 };
 
 #[derive(Default)]

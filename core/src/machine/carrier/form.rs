@@ -14,8 +14,8 @@ use bytes::Bytes;
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     connection::Priority,
-    host::StreamId,
     machine::{Buffers, Failure, Handover, Limits, Protocol, Transport},
+    stream_id::StreamId,
 };
 
 /// Time until the next attempt to open a stream on a connection that has too many.

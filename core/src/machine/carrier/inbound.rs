@@ -11,8 +11,8 @@ use bytes::Bytes;
 
 use crate::{
     channel::message::MessageReader,
-    host::StreamId,
     machine::{Buffers, Failure, Transport},
+    stream_id::StreamId,
 };
 
 /// Maximum number of bytes taken from a stream at once.

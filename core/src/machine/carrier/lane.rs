@@ -14,8 +14,8 @@ use super::{
 };
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
-    host::StreamId,
     machine::{Failure, Limits, Machine, Out, Peer},
+    stream_id::StreamId,
 };
 
 /// Bytes taken from the machine in one turn. Small messages share a write.

@@ -22,8 +22,8 @@ use super::{
 use crate::{
     ConnectionId, Instant, PeerId,
     connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, SUPPLANTED},
-    host::StreamId,
     machine::{Failure, Machine, Out, Peer, Wish},
+    stream_id::StreamId,
     time::earlier,
 };
 

@@ -16,9 +16,9 @@ use core::fmt;
 
 use crate::{
     Instant, PeerId,
-    host::StreamId,
     machine::{Buffers, Dialogue, Exchange, Handover, Machine, Protocol, Transport},
     node,
+    stream_id::StreamId,
     time::earlier,
 };
 use form::{Context, Form, Input, Shared};

@@ -86,7 +86,7 @@ impl Peer {
     fn dial_through(&self, relay: &Self, to: &Self) {
         let addrs = [relay.addr().to_circuit().unwrap()];
         match self {
-            Self::Async(node) => _ = node.add_peer(to.id(), &addrs, Intent::Persistent).unwrap(),
+            Self::Async(node) => node.add_peer(to.id(), &addrs, Intent::Persistent).unwrap(),
             Self::Host { embedded, .. } => {
                 embedded
                     .with(|host, now, _| host.node_mut().add_peer(now, to.id(), &addrs, Intent::Persistent))

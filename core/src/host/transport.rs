@@ -5,11 +5,11 @@ use core::task::Poll;
 
 use bytes::Bytes;
 
-use super::{Arrival, Carrier, Failure, Protocol, Status, Transport, Wish};
+use super::{Event, Host, StreamId};
 use crate::{
-    ConnectionId, Host, Instant, Multiaddr, PeerId, ProtocolId,
+    ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
     connection::{Priority, ReadError, WriteError},
-    host::{Event, StreamId},
+    machine::{Arrival, Carrier, Failure, Protocol, Status, Transport, Wish},
     node::{DialFailure, DialId, Endpoints, Scope},
     services::Services,
 };
