@@ -397,6 +397,12 @@ impl Connection {
         self.streams().is_none_or(|streams| streams.session.is_idle())
     }
 
+    /// Whether it belongs to a node.
+    #[inline]
+    pub(crate) fn has_node(&self) -> bool {
+        self.reporting.is_some()
+    }
+
     /// Whether the application holds streams, or can still accept some.
     pub(crate) fn holds_streams(&self) -> bool {
         self.streams().is_some_and(Streams::has_any)

@@ -44,7 +44,7 @@ impl Host {
         self.report_to_node(index);
         let Some(entry) = self.slots.at(index) else { return };
         let id = entry.id;
-        if entry.is_bare || !entry.connection.holds_streams() {
+        if self.builtins.is_none() || !entry.connection.has_node() || !entry.connection.holds_streams() {
             self.forget(id);
         } else if !core::mem::replace(&mut entry.is_kept, true) {
             self.closed.push_back(id);

@@ -21,8 +21,6 @@ pub(super) struct Entry {
     /// The deadline in the host's table.
     pub(super) armed: Option<Instant>,
     pub(super) services: Option<Box<Services>>,
-    /// Whether its events are passed on as they are, as in a [bare](super::Host::bare) host.
-    pub(super) is_bare: bool,
     /// Whether it is in the queue of connections to poll.
     pub(super) is_queued: bool,
     /// Whether streams may be waiting to be accepted.
@@ -61,7 +59,6 @@ impl Entry {
             unsent: None,
             armed: None,
             services: None,
-            is_bare: false,
             is_queued: false,
             may_accept: false,
             is_kept: false,

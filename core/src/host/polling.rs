@@ -47,7 +47,7 @@ impl Host {
             };
             // Events come first, so that the application's answers share a transmission.
             if entry.may_have_event() {
-                if entry.is_bare {
+                if self.builtins.is_none() || !entry.connection.has_node() {
                     // The application looks the peer up in the node when it hears of an open connection.
                     if entry.connection.wants_node() && entry.connection.is_open() {
                         self.report_to_node(index);

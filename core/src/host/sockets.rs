@@ -133,8 +133,7 @@ impl Host {
         let tag = self.slots.reserved(id).map_or(0, |reserved| reserved.tag);
         let connection = Connection::new(link, self.config.clone(), self.credentials.clone(), self.now);
         let serial = self.slots.next_serial();
-        self.slots
-            .fill(Box::new(Entry { is_bare: self.builtins.is_none(), ..Entry::new(id, serial, connection, tag) }));
+        self.slots.fill(Box::new(Entry::new(id, serial, connection, tag)));
         self.touch(id);
     }
 

@@ -182,7 +182,7 @@ impl Host {
         let link = Link::dialer(ExpectedPeer::Exactly(peer), seed);
         let connection = Connection::new(link, Arc::new(Config::default()), credentials, self.now);
         let serial = self.slots.next_serial();
-        self.slots.fill(Box::new(Entry { is_bare: true, ..Entry::new(id, serial, connection, tag) }));
+        self.slots.fill(Box::new(Entry::new(id, serial, connection, tag)));
         self.touch(id);
     }
 }
