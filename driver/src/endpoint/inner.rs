@@ -198,6 +198,7 @@ impl EndpointInner {
     }
 
     /// The addresses for a peer in this node's network.
+    #[cfg(feature = "dht")]
     pub(crate) fn announced_addrs(&self) -> Vec<Multiaddr> {
         let listening = self.listening();
         self.profile.addrs().addrs(&listening)

@@ -147,7 +147,7 @@ fn book_failure(error: StorageError) -> Failure {
         StorageError::NotAFile { path } => (path, "is not a file"),
         StorageError::TooLarge { path, .. } => (path, "is too large for an address book"),
         StorageError::Locked { path } => {
-            let what = format_args!("{} is in use by another node", path.display());
+            let what = format!("{} is in use by another node", path.display());
             return Failure::new(what, "stop that one, or choose another --home");
         }
         _ => return Failure::explain(error, "check the home folder"),
