@@ -182,9 +182,14 @@ fn topics() {
 
 /// A cluster of one reads its own writes from the state and the cache.
 fn cluster() {
-    let (now, seed) = (Instant::EPOCH, |number: u8| Seed::from_bytes(black_box([number; 32])));
+    let (mut now, seed) = (Instant::EPOCH, |number: u8| Seed::from_bytes(black_box([number; 32])));
     let (local, config) = (Identity::generate(seed(1)).peer_id(), septa_cluster::Config::default());
     let mut instance = Instance::new("shop", local, config, seed(2), now, Duration::ZERO).unwrap();
+    // It waits to be found before it starts a cluster.
+    while !instance.is_ready() {
+        now = instance.poll_timeout().filter(|at| *at < Instant::EPOCH.saturating_add(Duration::from_secs(5))).unwrap();
+        instance.handle_timeout(now);
+    }
     instance.set_state(now, "checkout", black_box(b"on")).unwrap();
     assert!(instance.state().get("checkout").is_some_and(|value| value == "on"));
 
