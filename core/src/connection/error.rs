@@ -82,6 +82,10 @@ pub enum OpenError {
     /// The connection has ended.
     #[error("connection lost: {0}")]
     ConnectionLost(CloseReason),
+    /// The peer's only connection is a [restricted](crate::node::Circuit::is_restricted) circuit. From
+    /// [`Host::open`](crate::Host::open) only.
+    #[error("the connection leads through a limited relay; wait for a direct one, or allow limited relays")]
+    LimitedRelay,
 }
 
 /// Why a step of the application handshake was not taken. The state is unchanged.

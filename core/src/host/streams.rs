@@ -10,13 +10,11 @@ use crate::{
 impl Host {
     /// Opens a stream to a connected peer and proposes `protocols` in this order. See [`Connection::open`].
     ///
-    /// A peer on a [restricted](crate::node::Circuit::is_restricted) circuit is not ready.
-    ///
     /// [`Connection::open`]: crate::Connection::open
     pub fn open(&mut self, now: Instant, peer: &PeerId, protocols: &[ProtocolId]) -> Result<StreamId, OpenError> {
         let connection = self.node.connection_to(peer).ok_or(OpenError::NotOpen)?;
         if self.circuits.is_some() && self.node.restricted_connection(peer).is_some() {
-            return Err(OpenError::NotReady);
+            return Err(OpenError::LimitedRelay);
         }
         self.open_on(now, connection, protocols)
     }

@@ -243,7 +243,7 @@ fn a_host_opens_no_stream_on_a_limited_circuit_which_its_relay_ends_in_time() {
     Internet::run(async |internet| {
         let peers = meet(internet, [Host; 3], SYMMETRIC, RelayConfig::default(), false).await;
         let opened = peers[0].host().with(|host, now, _| host.open(now, &peers[1].id(), &[ECHO]));
-        assert_eq!(opened, Err(OpenError::NotReady));
+        assert_eq!(opened, Err(OpenError::LimitedRelay));
         internet.sleep(RelayConfig::default().circuit_duration.unwrap()).await;
         let is_cut = |event: &Event| matches!(event, Event::Node(node::Event::Closed { reason, .. }) if reason.to_string().contains("cut the circuit"));
         assert!(peers[1].host().with(|_, _, events| events.iter().any(is_cut)));
