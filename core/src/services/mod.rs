@@ -29,7 +29,7 @@ use crate::{
 };
 use identify::{Hear, Tell};
 use ping::Ping;
-use task::{Done, Kind, Task};
+use task::{Done, Task};
 
 /// The protocols that [`Services`] answer.
 pub const PROTOCOLS: [ProtocolId; 3] =
@@ -54,7 +54,7 @@ pub struct Services {
 
 #[derive(Debug, Default)]
 struct Work {
-    /// Bounded by the limit of each [`Kind`].
+    /// Bounded by the limit of each kind.
     tasks: BTreeMap<StreamId, Task>,
     /// Tasks that wait until a stream can be opened, at most one of each kind.
     unopened: VecDeque<Task>,
@@ -111,7 +111,7 @@ impl Services {
             }
             _ => (Task::HearPush(Hear::new(self.ticket())), protocol::identify::MAX_INBOUND_PUSHES),
         };
-        if self.count(task.kind()) < max {
+        if self.tasks().filter(|other| mem::discriminant(*other) == mem::discriminant(&task)).count() < max {
             self.begin(connection, now, id, task);
         } else {
             task::give_up(connection, id, Some(codes::stream::RESOURCE_LIMIT));
@@ -125,7 +125,7 @@ impl Services {
     /// # Errors
     /// The connection takes no streams, and no event follows.
     pub fn ping(&mut self, connection: &mut Connection, now: Instant, seed: Seed) -> Result<(), OpenError> {
-        if self.count(Kind::Ping) == 0 {
+        if !self.tasks().any(|task| matches!(task, Task::Ping(_))) {
             let id = open(connection, now, protocol::ping::PROTOCOL)?;
             self.begin_or_wait(connection, now, id, Task::Ping(Ping::new(seed)));
             return Ok(());
@@ -145,7 +145,7 @@ impl Services {
     ///
     /// There is one query at a time, because js-libp2p resets a second stream.
     pub fn identify(&mut self, connection: &mut Connection, now: Instant) {
-        if self.count(Kind::Ask) == 0 {
+        if !self.tasks().any(|task| matches!(task, Task::Ask(_))) {
             // Drawn before the query is sent, so that pushes from here on count as newer than the response.
             let task = Task::Ask(Hear::new(self.ticket()));
             self.open_or_fail(connection, now, task);
@@ -239,9 +239,8 @@ impl Services {
         self.remote.get_or_insert_default().ticket()
     }
 
-    fn count(&self, kind: Kind) -> usize {
-        let tasks = self.work.iter().flat_map(|work| work.tasks.values().chain(&work.unopened));
-        tasks.filter(|task| task.kind() == kind).count()
+    fn tasks(&self) -> impl Iterator<Item = &Task> {
+        self.work.iter().flat_map(|work| work.tasks.values().chain(&work.unopened))
     }
 
     fn open_or_fail(&mut self, connection: &mut Connection, now: Instant, task: Task) {

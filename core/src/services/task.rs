@@ -36,17 +36,6 @@ pub(super) enum Task {
     HearPush(Hear),
 }
 
-/// The variants of [`Task`].
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
-    Echo,
-    Ping,
-    Answer,
-    Push,
-    Ask,
-    HearPush,
-}
-
 /// The result of a task.
 pub(super) enum Done {
     Nothing,
@@ -59,17 +48,6 @@ pub(super) enum Done {
 }
 
 impl Task {
-    pub(super) fn kind(&self) -> Kind {
-        match self {
-            Self::Echo(_) => Kind::Echo,
-            Self::Ping(_) => Kind::Ping,
-            Self::Answer(_) => Kind::Answer,
-            Self::Push(_) => Kind::Push,
-            Self::Ask(_) => Kind::Ask,
-            Self::HearPush(_) => Kind::HearPush,
-        }
-    }
-
     pub(super) fn protocol(&self) -> ProtocolId {
         match self {
             Self::Echo(_) | Self::Ping(_) => ping::PROTOCOL,
