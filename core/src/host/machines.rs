@@ -26,7 +26,7 @@ pub struct MachineId(usize);
 
 /// A machine that a host [runs](Host::run). Index the host with it to use the machine.
 ///
-/// It is only for that host. Using it with another one, or after [`Host::stop`], panics.
+/// It is only for that host. After [`Host::stop`], using it panics. On another host it panics or names another machine.
 pub struct Running<M> {
     id: MachineId,
     machine: PhantomData<fn() -> M>,
