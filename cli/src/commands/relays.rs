@@ -23,7 +23,13 @@ impl Relays {
         }
         let reserving = async {
             node.relay_addrs().await.map_err(|error| {
-                if error.errors.iter().any(|(_, error)| *error == RelayError::Refused(Status::PERMISSION_DENIED)) {
+                if self.relay.iter().all(|relay| relay.peer_id() == Some(node.peer_id())) {
+                    Failure::new(
+                        "the relay's address has this node's own id",
+                        "use the address that septa relay prints",
+                    )
+                } else if error.errors.iter().any(|(_, error)| *error == RelayError::Refused(Status::PERMISSION_DENIED))
+                {
                     Failure::new("the relay serves only the peers on its list", allow(node.peer_id()))
                 } else if error.errors.iter().all(|(_, error)| matches!(error, RelayError::Refused(_))) {
                     Failure::new("the relay has no room for this peer", "try later, or with another relay")
