@@ -173,7 +173,8 @@ impl Host {
             Arc::new(credentials.with_tls(Arc::new(tls.aes_instructions(septa_tls::has_aes_instructions()))));
         let mut core = septa_core::Host::new(node, config, credentials, now, self.seed.child("host"))
             .map_err(|errors| ErrorKind::Invalid.because(errors))?;
-        core.sign_addrs(now, self.created, self.identity.clone());
+        // The credentials are those of this identity.
+        let _ = core.sign_addrs(now, self.created, self.identity.clone());
         self.running = Some(Running {
             core,
             now,

@@ -72,15 +72,18 @@ impl Host {
     /// Signs the [announced](Self::announce) addresses from now on, and again when they change. Peer exchange passes on
     /// only nodes that do.
     ///
-    /// `identity` must be that of the node. `unix_time` is the time since 1970 at `now`. It numbers the records, so that
-    /// peers prefer them to those of an earlier process.
-    pub fn sign_addrs(&mut self, now: Instant, unix_time: Duration, identity: Arc<Identity>) {
+    /// `unix_time` is the time since 1970 at `now`. It numbers the records, so that peers prefer them to those of an
+    /// earlier process. Returns false, and changes nothing, if `identity` is not that of the node or the host is bare.
+    #[must_use]
+    pub fn sign_addrs(&mut self, now: Instant, unix_time: Duration, identity: Arc<Identity>) -> bool {
         self.advance(now);
-        if let Some(builtins) = &mut self.builtins {
-            builtins.clock = (now, unix_time);
-            builtins.profile.sign_with(identity, self.credentials.provider().clone());
-            self.push_info();
-        }
+        let Some(builtins) = self.builtins.as_mut().filter(|_| identity.peer_id() == self.credentials.peer_id()) else {
+            return false;
+        };
+        builtins.clock = (now, unix_time);
+        builtins.profile.sign_with(identity, self.credentials.provider().clone());
+        self.push_info();
+        true
     }
 
     /// Handles the current addresses of the machine. Call it about once a second.

@@ -11,7 +11,7 @@ use core::{
 
 use super::{Event, Host, Output, Shutdown, StreamId, traversal::Companion};
 use crate::{
-    Instant, ProtocolId,
+    Instant, PeerId, ProtocolId,
     machine::{Carrier, Handover, Protocol, Runnable},
     time::earlier,
 };
@@ -42,6 +42,9 @@ pub enum RunError {
     /// The host is [bare](Host::bare).
     #[error("a bare host runs no machines")]
     Bare,
+    /// The machine was created with this peer id, which is not the host's.
+    #[error("the machine was created for {0}, and this host has another identity")]
+    OtherPeer(PeerId),
 }
 
 /// The machines of a host, in the order of their ids. Bounded by the application, which adds them.
@@ -89,7 +92,10 @@ impl<M: Protocol<Event: Send + Sync> + Send + Sync + 'static> AnyCarried for Car
     }
 
     fn drive(&mut self, now: Instant, host: &mut Host) -> bool {
-        self.carrier.drive(now, host) | self.companion.as_mut().is_some_and(|it| it.drive(now, &mut self.carrier, host))
+        let Self { carrier, companion } = self;
+        let Some(companion) = companion else { return carrier.drive(now, host) };
+        // Also before the round, so that the machine does not act on an outdated view of the host.
+        companion.drive(now, carrier, host) | carrier.drive(now, host) | companion.drive(now, carrier, host)
     }
 
     fn has_output(&self) -> [bool; 2] {

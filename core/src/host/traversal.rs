@@ -17,7 +17,7 @@ pub trait Companion<M: Protocol>: Send + Sync + 'static {
     /// Handles an event that the carrier has not taken. Returns it unless it is the companion's.
     fn handle(&mut self, event: Event) -> Option<Event>;
 
-    /// Runs after each round of the carrier. Returns true if anything has happened.
+    /// Runs before and after each round of the carrier. Returns true if anything has happened.
     fn drive(&mut self, now: Instant, carrier: &mut Carrier<M>, host: &mut Host) -> bool;
 
     /// The earliest instant at which [`drive`](Self::drive) has something to do without further input.
@@ -54,11 +54,14 @@ impl Host {
         now: Instant,
         machine: M,
         companion: impl Companion<M>,
-        spare_port: u16,
+        (local, spare_port): (PeerId, u16),
     ) -> Result<Running<M>, RunError>
     where
         M: Runnable<F, Event: Send + Sync> + Send + Sync + 'static,
     {
+        if local != self.credentials.peer_id() {
+            return Err(RunError::OtherPeer(local));
+        }
         let running = self.run_with(now, machine, Some(Box::new(companion)))?;
         self.node_mut().enable_circuits();
         self.traversing = Some(Box::new(Traversing { requests: VecDeque::new(), spare_port }));
@@ -144,7 +147,7 @@ impl Host {
 impl Host {
     /// Lets the host ask for dials from its listening port, by [`Action::ConnectFrom`]. Hole punching needs them.
     ///
-    /// Your listeners must share their ports: `SO_REUSEPORT`, or `SO_REUSEADDR` on Windows.
+    /// Your listeners and these sockets must share their ports: `SO_REUSEPORT`, or `SO_REUSEADDR` on Windows.
     pub fn share_ports(&mut self) {
         self.shares_ports = true;
     }

@@ -56,7 +56,9 @@ impl Route {
     pub fn local_ports(self, spare: Option<u16>) -> Vec<u16> {
         match self {
             Self::Plain | Self::Circuit { .. } => Vec::new(),
-            Self::Preferably(port) => [Some(port), spare, Some(0)].into_iter().flatten().collect(),
+            Self::Preferably(port) => {
+                [Some(port), spare.filter(|spare| *spare != port), Some(0)].into_iter().flatten().collect()
+            }
             Self::Punch(port) => [port].into(),
         }
     }

@@ -24,11 +24,15 @@ use crate::network::SECOND;
 fn join(host: &mut Host, number: usize, now: Instant) -> Running<Gossip> {
     let (identity, mut seed) = (Arc::new(identity(number as u8 + 1)), Seed::from_bytes([number as u8; 32]));
     host.announce(Info { listen_addrs: vec![addr(number)], ..Info::default() }).unwrap();
-    host.sign_addrs(now, Duration::from_secs(1_800_000_000), identity.clone());
+    // A real program reads the date, or peers would ignore its records and messages after a restart.
+    let unix_time = Duration::from_secs(1_800_000_000);
+    assert!(host.sign_addrs(now, unix_time, identity.clone()));
     let first = Vec::from_iter((number > 0).then(|| addr(0)));
     host.run(now, Bootstrap::new(Default::default(), first, seed.child("bootstrap"))).unwrap();
     host.run(now, PeerExchange::new(Default::default(), peer(number), seed.child("exchange"))).unwrap();
-    let gossip = Gossip::new(Default::default(), identity, providers().remove(0), seed, now, 1).unwrap();
+    let gossip =
+        Gossip::new(Default::default(), identity, providers().remove(0), seed, now, unix_time.as_nanos() as u64)
+            .unwrap();
     let gossip = host.run(now, gossip).unwrap();
     host[gossip].subscribe(now, "news").unwrap();
     gossip

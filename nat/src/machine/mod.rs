@@ -195,6 +195,10 @@ impl Nat {
         })
     }
 
+    pub(crate) fn local(&self) -> PeerId {
+        self.cx.local
+    }
+
     /// Begins every input.
     fn advance(&mut self, now: Instant) {
         (self.cx.now, self.is_dirty) = (self.cx.now.max(now), true);

@@ -30,8 +30,8 @@ impl Nat {
     /// # Errors
     /// See [`RunError`].
     pub fn run_on(self, host: &mut Host, now: Instant) -> Result<Running<Self>, RunError> {
-        let spare_port = self.spare_port();
-        host.run_traversal(now, self, OnHost::default(), spare_port)
+        let own = (self.local(), self.spare_port());
+        host.run_traversal(now, self, OnHost::default(), own)
     }
 }
 

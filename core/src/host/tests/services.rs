@@ -117,7 +117,7 @@ fn announce(net: &mut Net, addr: &str) -> Option<SignedPeerRecord> {
 fn a_host_signs_its_addresses_and_again_when_they_change() {
     let mut net = connected(&connection::Config::default());
     assert_eq!(announce(&mut net, "/ip4/10.0.0.2/tcp/1"), None);
-    net.hosts[1].sign_addrs(net.now, 1000 * SECOND, Arc::new(identity(2)));
+    assert!(net.hosts[1].sign_addrs(net.now, 1000 * SECOND, Arc::new(identity(2))));
     let first = announce(&mut net, "/ip4/10.0.0.2/tcp/1").unwrap();
     assert_eq!((first.peer_id(), first.seq()), (peer(1), 1_000_000_000_000));
     // It stands for the address at which the peer has arrived.

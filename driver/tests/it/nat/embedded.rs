@@ -46,7 +46,7 @@ impl Embedded {
         Arc::make_mut(&mut config.yamux).send_quota = 16 * 1024;
         let mut host = Host::new(node, config, credentials, now, runtime.seed()).unwrap();
         host.announce(Info { listen_addrs: vec![Multiaddr::from_socket_addr(any)], ..Info::default() }).unwrap();
-        host.sign_addrs(now, runtime.unix_time(), Arc::new(identity));
+        assert!(host.sign_addrs(now, runtime.unix_time(), Arc::new(identity)));
         let acceptor = runtime.listen(any).await.unwrap();
         acceptor.share_port().unwrap();
         let (events, dials, sockets, task) = Default::default();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use septa_core::{
     Identity, Multiaddr, PeerId,
     connection::{OpenError, ReadError},
-    host::{Event, Running, StreamId},
+    host::{Event, RunError, Running, StreamId},
     node::{self, Component, Intent, Path},
 };
 use septa_driver::{
@@ -285,5 +285,33 @@ fn a_host_reports_a_relay_that_fails_and_recovers() {
         let reports = home.host().with(|_, _, events| Vec::from_iter(events.iter().filter_map(reports)));
         assert_eq!(reports, [false, true].map(|works| (Component::Relay(relay.id()), works)));
         home.end(internet).await;
+    });
+}
+
+#[test]
+fn a_host_dials_its_relay_from_the_listening_port() {
+    Internet::run(async |internet| {
+        let relay = Peer::relay(internet, Async, RelayConfig::default()).await;
+        let home = Peer::start(internet, Host, Some(HOME), relay.as_relay()).await;
+        internet.sleep(SECOND).await;
+        let local =
+            |host: &septa_core::Host| host.node().endpoints(host.connection_to(&relay.id())?)?.local.socket_addr();
+        assert_eq!(home.host().with(|host, _, _| local(host)).map(|local| local.port()), Some(PORT));
+        home.end(internet).await;
+    });
+}
+
+#[test]
+fn a_host_refuses_the_identity_and_the_machine_of_another_peer() {
+    Internet::run(async |internet| {
+        let runtime = internet.add_host();
+        let embedded = Embedded::start(runtime.clone(), Identity::generate(runtime.seed()), PORT).await;
+        let other = Identity::generate(runtime.seed());
+        let nat = Nat::new(Config::default(), other.peer_id(), runtime.seed(), runtime.now(), runtime.unix_time());
+        embedded.with(|host, now, _| {
+            assert_eq!(nat.unwrap().run_on(host, now).unwrap_err(), RunError::OtherPeer(other.peer_id()));
+            assert!(!host.sign_addrs(now, runtime.unix_time(), other.into()));
+            host.shutdown(now);
+        });
     });
 }
