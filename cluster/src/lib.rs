@@ -13,6 +13,7 @@ extern crate std;
 
 pub mod cache;
 mod clock;
+mod cluster;
 mod config;
 mod instance;
 mod members;
@@ -28,6 +29,12 @@ mod view;
 mod wire;
 
 pub use clock::{ClockSkew, MAX_SKEW, Stamp};
+#[cfg(feature = "json")]
+pub use cluster::Value;
+pub use cluster::{
+    CacheOptions, Closed, Cluster, ClusterOptions, Decode, Encode, Error, LeaveError, LoadError, Lookup, LookupStep,
+    Output, StartError, Tag,
+};
 pub use config::{Config, InvalidConfig, MAX_LABEL_LEN, MAX_META_ENTRIES, MAX_META_LEN, MAX_SEEDS, MetaTooLarge};
 pub use instance::{Event, Instance, PROTOCOL, Stats};
 pub use members::{MemberEvent, MemberStats};

@@ -10,8 +10,8 @@ use crate::{clock::ClockSkew, state, view::MAX_MEMBERS};
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Problem {
-    /// A peer has a wrong key or cluster name. An instance never sees such a peer: the owner of its
-    /// [`Gate`](septa_core::group::Gate) reports this.
+    /// A peer has a wrong key or cluster name. An instance never sees such a peer: its
+    /// [`Cluster`](crate::Cluster) reports this.
     #[error("{peer} is kept out of the cluster: {}", explain(*.reason))]
     Refused {
         /// The peer.

@@ -128,6 +128,7 @@ pub mod signed_envelope;
 mod stream_id;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+pub mod text_file;
 pub mod time;
 pub mod tls;
 #[doc(hidden)]

@@ -51,7 +51,6 @@ mod services;
 pub mod storage;
 mod system_error;
 mod tasks;
-pub mod text_file;
 mod time;
 mod waiters;
 
@@ -66,6 +65,7 @@ pub use node::{Node, NodeBuilder};
 pub use requests::Requests;
 pub use runtime::Runtime;
 pub use septa_core::connection::{CloseReason, Priority, ReadError, RefuseReason, StreamId, WriteError};
+pub use septa_core::text_file;
 pub use storage::{FileStorage, Storage};
 
 #[cfg(doctest)]

@@ -39,6 +39,7 @@ const MAX_EVENTS: usize = 1024;
 /// no member has heard it for the [loss timeout](Config::loss_timeout).
 ///
 /// It trusts every peer that it meets, so always run it inside a [`Gate`](septa_core::group::Gate) with a key.
+/// [`Cluster`](crate::Cluster) does that.
 #[derive(Debug)]
 #[doc(alias("membership", "heartbeat", "failure detector"))]
 pub struct Instance {
@@ -347,7 +348,7 @@ impl Instance {
         self.problems = current;
     }
 
-    fn emit(&mut self, event: Event) {
+    pub(crate) fn emit(&mut self, event: Event) {
         event.log();
         if self.events.len() >= MAX_EVENTS {
             self.events.pop_front();

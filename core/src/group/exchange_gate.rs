@@ -302,6 +302,11 @@ impl<M: Exchange> Protocol for ExchangeGate<M> {
         }
     }
 
+    fn bounds_events(&self) -> bool {
+        // Any stranger causes a verdict.
+        self.group.is_none() && self.inner.bounds_events()
+    }
+
     fn poll_timeout(&self) -> Option<Instant> {
         earlier(self.paused.first().map(|(retry, _)| *retry), self.inner.poll_timeout())
     }

@@ -118,6 +118,14 @@ impl<M: Machine> Gate<M> {
         self.peers.values().filter_map(|candidate| Some((candidate.connection_info.id, candidate.verdict?.err()?)))
     }
 
+    /// Returns the next [`Event::Refused`] or [`Event::Admitted`], and leaves the inner machine its events.
+    pub fn poll_verdict(&mut self) -> Option<Event<M::Event>> {
+        self.verdicts.pop_front().map(|(peer, verdict)| match verdict {
+            Ok(()) => Event::Admitted { peer },
+            Err(reason) => Event::Refused { peer, reason },
+        })
+    }
+
     fn admits(&self, peer: Peer) -> bool {
         self.group.is_none() || self.peers.get(&peer).is_some_and(|candidate| candidate.verdict == Some(Ok(())))
     }
@@ -289,11 +297,12 @@ impl<M: Machine> Protocol for Gate<M> {
     }
 
     fn poll_event(&mut self) -> Option<Self::Event> {
-        match self.verdicts.pop_front() {
-            Some((peer, Ok(()))) => Some(Event::Admitted { peer }),
-            Some((peer, Err(reason))) => Some(Event::Refused { peer, reason }),
-            None => self.inner.poll_event().map(Event::Inner),
-        }
+        self.poll_verdict().or_else(|| self.inner.poll_event().map(Event::Inner))
+    }
+
+    fn bounds_events(&self) -> bool {
+        // Any stranger causes a verdict.
+        self.group.is_none() && self.inner.bounds_events()
     }
 
     fn poll_timeout(&self) -> Option<Instant> {

@@ -123,7 +123,9 @@ impl Host {
         self.run_with(now, machine, None)
     }
 
-    pub(super) fn run_with<F, M>(
+    /// Works like [`run`](Self::run), with a companion.
+    #[doc(hidden)]
+    pub fn run_with<F, M>(
         &mut self,
         now: Instant,
         machine: M,
@@ -165,8 +167,8 @@ impl Host {
         let place = self.place_of(running.id);
         let slot = self.machines.as_mut().zip(place).map(|(machines, place)| machines.slots.remove(place));
         let carried = slot.and_then(|slot| (slot.carrier as Box<dyn Any>).downcast::<Carried<M>>().ok());
-        let Carried { mut carrier, companion } = *known(carried);
-        self.traversing.take_if(|_| companion.is_some());
+        let Carried { mut carrier, .. } = *known(carried);
+        self.traversing.take_if(|traversing| traversing.machine == running.id);
         carrier.stop(self.now, self);
         let others = self.config.protocols.iter().filter(|protocol| !carrier.machine().served().contains(protocol));
         self.serve(now, &others.cloned().collect());

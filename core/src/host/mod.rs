@@ -5,7 +5,7 @@
 //! [`Connection`] carries streams, and the program carries the messages between them.
 //!
 //! A host has streams, ping and identify, and [runs](Host::run) protocol machines. `septa-nat` adds
-//! relays and hole punching. It does not store its address book. For channels and requests, [`channel`](crate::channel)
+//! relays and hole punching. `Snapshot::to_json` encodes its address book. For channels and requests, [`channel`](crate::channel)
 //! has only the parts; `septa-driver` assembles them.
 //!
 //! The [front page](crate#in-your-own-event-loop) shows the loop.

@@ -1,10 +1,10 @@
-//! What `septa-nat` needs of a host. It is not for applications, and can change in any release.
+//! What the other crates of Septa need of a host. It is not for applications, and can change in any release.
 
 use alloc::{boxed::Box, collections::VecDeque, sync::Arc, vec::Vec};
 
-use super::{Action, Entry, Event, Host, Output, RunError, Running, StreamId};
+use super::{Action, Entry, Event, Host, MachineId, Output, RunError, Running, StreamId};
 use crate::{
-    Connection, ConnectionId, ExpectedPeer, Identity, Instant, Link, Multiaddr, PeerId,
+    Connection, ConnectionId, ExpectedPeer, Identity, Instant, Link, Multiaddr, PeerId, Seed,
     connection::{Config, codes},
     machine::{Carrier, Protocol, Runnable},
     node::{self, AttemptId, Circuit, DialFailure, Route},
@@ -41,6 +41,7 @@ pub(super) struct Traversing {
     /// Taken within the same poll. At most two for each attempt.
     requests: VecDeque<Request>,
     spare_port: u16,
+    pub(super) machine: MachineId,
 }
 
 #[doc(hidden)]
@@ -64,7 +65,7 @@ impl Host {
         }
         let running = self.run_with(now, machine, Some(Box::new(companion)))?;
         self.node_mut().enable_circuits();
-        self.traversing = Some(Box::new(Traversing { requests: VecDeque::new(), spare_port }));
+        self.traversing = Some(Box::new(Traversing { requests: VecDeque::new(), spare_port, machine: running.id() }));
         Ok(running)
     }
 
@@ -78,7 +79,20 @@ impl Host {
         self.builtins.as_ref().map_or(&[], |builtins| &builtins.info.listen_addrs)
     }
 
-    /// Replaces those addresses in identify.
+    /// The addresses that identify reports to a peer in this node's network.
+    pub fn announced_addrs(&self) -> Vec<Multiaddr> {
+        self.builtins.as_ref().map_or(Vec::new(), |builtins| builtins.profile.addrs(&builtins.info.listen_addrs))
+    }
+
+    /// Returns the node's peer id and a new seed, to create a machine with.
+    ///
+    /// # Errors
+    /// The host is bare.
+    pub fn id_and_seed(&mut self) -> Result<(PeerId, Seed), RunError> {
+        Ok((self.credentials.peer_id(), self.builtins.as_mut().ok_or(RunError::Bare)?.seeds.child("machine")))
+    }
+
+    /// Replaces the announced addresses in identify.
     pub fn set_traversal(&mut self, traversal: Box<dyn services::Traversal>) {
         if let Some(builtins) = &mut self.builtins {
             builtins.profile.set_traversal(traversal);

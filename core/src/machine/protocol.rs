@@ -77,6 +77,11 @@ pub trait Protocol {
         None
     }
 
+    /// Whether the machine bounds all its events itself, so that input goes on while they wait. Must not change.
+    fn bounds_events(&self) -> bool {
+        false
+    }
+
     /// The earliest instant at which [`handle_timeout`](Self::handle_timeout) has something to do.
     fn poll_timeout(&self) -> Option<Instant> {
         None

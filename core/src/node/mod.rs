@@ -12,6 +12,8 @@ mod ban_record;
 mod banning;
 mod bans;
 pub mod book;
+#[cfg(feature = "json")]
+pub mod book_file;
 mod changed;
 mod changes;
 mod circuits;

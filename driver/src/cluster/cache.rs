@@ -8,15 +8,13 @@ use std::{
     },
 };
 
-use septa_cluster::cache::{self, Bucket, Command, Outcome};
+use septa_cluster::{
+    Decode, Encode, Error, LoadError, Lookup, LookupStep,
+    cache::{Bucket, Command},
+};
 use septa_core::log;
 
-use super::{
-    calls::Call,
-    error::{Error, LoadError},
-    shared::Shared,
-    value::{Decode, Encode},
-};
+use super::{calls::Call, shared::Shared};
 use crate::time::{after, within};
 
 /// A named cache whose entries are spread over the members, two copies of each. Cheap to clone.
@@ -43,10 +41,7 @@ impl Cache {
     /// # Errors
     /// See [`Error`].
     pub async fn get<V: Decode>(&self, key: impl AsRef<[u8]>) -> Result<Option<V>, Error> {
-        match self.call().run(Command::Get { key: key.as_ref(), tag: V::tag().0 }).await? {
-            Outcome::Value(bytes) => Ok(V::decode(bytes)),
-            _ => Ok(None),
-        }
+        self.call().run(Command::Get { key: key.as_ref(), tag: V::tag().number() }).await?.into_value()
     }
 
     /// Writes a key, and waits until the owners that answer have it. Replaces a value of any type.
@@ -55,7 +50,7 @@ impl Cache {
     /// See [`Error`].
     pub async fn put<V: Encode + ?Sized>(&self, key: impl AsRef<[u8]>, value: &V) -> Result<(), Error> {
         let value = value.encode().map_err(Error::Encode)?;
-        self.call().run(Command::Put { key: key.as_ref(), tag: V::tag().0, value: &value }).await.map(drop)
+        self.call().run(Command::Put { key: key.as_ref(), tag: V::tag().number(), value: &value }).await.map(drop)
     }
 
     /// Removes a key. A load that has already begun cannot bring it back.
@@ -93,28 +88,21 @@ impl Cache {
     ) -> Result<V, LoadError<E>> {
         let (runtime, key) = (&**self.0.shared.node.runtime(), key.as_ref());
         let deadline = after(runtime, self.0.bucket.load_timeout);
-        let (mut call, mut has_removed) = (self.call(), false);
-        let stale = loop {
-            match call.run(Command::GetOrLoad { key, tag: V::tag().0 }).await {
-                Ok(Outcome::Value(bytes)) => match V::decode(bytes) {
-                    Some(value) => return Ok(value),
-                    None if has_removed => break None,
-                    None => has_removed = true,
-                },
-                Ok(Outcome::Load { stale }) => break stale,
-                Ok(_) | Err(Error::Closed | Error::Cache(cache::Error::Left)) => break None,
-                Err(Error::Cache(cache::Error::LoadTimedOut)) => return Err(LoadError::TimedOut),
-                Err(error) => return Err(LoadError::Refused(error)),
+        let (mut call, mut lookup) = (self.call(), Lookup::default());
+        loop {
+            let outcome = call.run(lookup.command(key)).await;
+            match lookup.handle::<E>(outcome)? {
+                LookupStep::Request => {}
+                LookupStep::Found(value) => return Ok(value),
+                LookupStep::Load => break,
             }
-            // The type has changed without its tag. The old value would block the key until it expires.
-            let _ = self.remove(key).await;
-        };
+        }
         let value = match within(runtime, deadline, load()).await {
             Some(Ok(value)) => value,
             failure => {
                 call.fail();
                 let error = failure.and_then(Result::err).map_or(LoadError::TimedOut, LoadError::Loader);
-                return stale.and_then(V::decode).ok_or(error);
+                return lookup.into_stale().ok_or(error);
             }
         };
         let stored = match value.encode() {

@@ -2,9 +2,12 @@
 
 use std::{future::poll_fn, sync::atomic::Ordering::Relaxed, task::Poll};
 
-use septa_cluster::cache::{Bucket, Command, Outcome, RequestId};
+use septa_cluster::{
+    Error,
+    cache::{Bucket, Command, Outcome, RequestId},
+};
 
-use super::{error::Error, shared::Shared};
+use super::shared::Shared;
 use crate::{
     tasks::yield_now,
     waiters::{Woken, set_waker},
@@ -49,21 +52,23 @@ impl<'a> Call<'a> {
     /// Reports that the source has failed.
     pub(super) fn fail(self) {
         if let Some(id) = self.id {
-            let _ = self.shared.write(|instance, _| instance.fail_load(id));
+            let _ = self.shared.write(|cluster, _| cluster.instance_mut().fail_load(id));
         }
     }
 
     /// Returns the id of the request, and whether it has already ended.
     fn submit(&self, command: Command<'_>) -> Result<(RequestId, bool), Error> {
         let (mut woken, mut is_local_hit) = (Woken::default(), false);
-        let result = self.shared.machine.without_waking(|gate, now| {
+        let result = self.shared.machine.without_waking(|cluster, now| {
             let mut output = self.shared.output.lock();
             if output.is_closed {
                 return Err(Error::Closed);
             }
-            let id = gate.inner_mut().request(now, self.bucket, command)?;
+            let id = cluster.request(now, self.bucket, command)?;
             output.slots.insert(id, Default::default());
-            output.collect(gate.inner_mut(), &mut woken);
+            while let Some((id, outcome)) = cluster.instance_mut().poll_outcome() {
+                output.deliver(id, outcome, &mut woken);
+            }
             let outcome = &output.slots[&id].outcome;
             is_local_hit = matches!(outcome, Some(Outcome::Value(_)));
             Ok((id, outcome.is_some()))
@@ -93,7 +98,7 @@ impl Drop for Call<'_> {
     fn drop(&mut self) {
         if let Some(id) = self.id {
             self.shared.output.lock().slots.remove(&id);
-            let _ = self.shared.write(|instance, _| instance.cancel(id));
+            let _ = self.shared.write(|cluster, _| cluster.instance_mut().cancel(id));
         }
     }
 }

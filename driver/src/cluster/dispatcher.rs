@@ -9,20 +9,16 @@ use std::{
 };
 
 use septa_cluster::{
-    Instance,
+    Cluster, Event,
     cache::{Outcome, RequestId},
 };
-use septa_core::{
-    Instant,
-    group::{self, Gate},
-    machine::Carrier,
-};
+use septa_core::{Instant, machine::Carrier};
 
-use super::{events::EventLog, refusals::Refusals};
+use super::events::EventLog;
 use crate::{machine::Observer, runtime::Runtime, waiters::Woken};
 
-/// Minimum time between two readings of the wall clock and of the refused peers. Keeps both off the path of a request.
-const REVIEW_INTERVAL: Duration = Duration::from_millis(100);
+/// Minimum time between two readings of the wall clock. Keeps them off the path of a request.
+const CLOCK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Can be locked while the machine is, never the other way round.
 #[derive(Clone, Default)]
@@ -34,7 +30,6 @@ pub(super) struct Output {
     /// One for each future that waits for the cache.
     pub(super) slots: BTreeMap<RequestId, Slot>,
     pub(super) events: EventLog,
-    pub(super) refusals: Refusals,
     pub(super) is_closed: bool,
 }
 
@@ -51,13 +46,11 @@ impl SharedOutput {
 }
 
 impl Output {
-    /// Moves the outcomes of requests to their slots.
-    pub(super) fn collect(&mut self, instance: &mut Instance, woken: &mut Woken) {
-        while let Some((id, outcome)) = instance.poll_outcome() {
-            if let Some(slot) = self.slots.get_mut(&id) {
-                slot.outcome = Some(outcome);
-                woken.extend(slot.waker.take());
-            }
+    /// Moves the outcome of a request to its slot.
+    pub(super) fn deliver(&mut self, id: RequestId, outcome: Outcome, woken: &mut Woken) {
+        if let Some(slot) = self.slots.get_mut(&id) {
+            slot.outcome = Some(outcome);
+            woken.extend(slot.waker.take());
         }
     }
 }
@@ -65,58 +58,37 @@ impl Output {
 pub(super) struct Dispatcher {
     output: SharedOutput,
     runtime: Arc<dyn Runtime>,
-    next_review: Instant,
+    next_reading: Instant,
 }
 
 impl Dispatcher {
     pub(super) fn new(output: SharedOutput, runtime: Arc<dyn Runtime>) -> Self {
-        Self { output, next_review: runtime.now(), runtime }
+        Self { output, next_reading: runtime.now(), runtime }
     }
 }
 
-impl Observer<Gate<Instance>> for Dispatcher {
-    fn before_turn(&mut self, gate: &mut Gate<Instance>, now: Instant) {
-        if self.next_review <= now {
-            if gate.refused().next().is_some() {
-                gate.inner_mut().handle_refusal(now);
-            }
-            gate.inner_mut().set_wall_clock(now, self.runtime.unix_time());
+impl Observer<Cluster> for Dispatcher {
+    fn before_turn(&mut self, cluster: &mut Cluster, now: Instant) {
+        if self.next_reading <= now {
+            self.next_reading = now.saturating_add(CLOCK_INTERVAL);
+            cluster.instance_mut().set_wall_clock(now, self.runtime.unix_time());
         }
     }
 
-    fn after_turn(
-        &mut self,
-        carrier: &mut Carrier<Gate<Instance>>,
-        now: Instant,
-        woken: &mut Woken,
-    ) -> ControlFlow<()> {
-        let mut output = self.output.lock();
-        output.collect(carrier.machine_mut().inner_mut(), woken);
-        let Output { events, refusals, .. } = &mut *output;
-        let mut publish = |event| events.push(event, woken);
-        let mut flow = ControlFlow::Continue(());
-        while let Some(event) = carrier.poll_event() {
-            match event {
-                group::Event::Inner(event) => {
-                    if event == septa_cluster::Event::Left {
-                        flow = ControlFlow::Break(());
-                    }
-                    publish(event);
+    fn after_turn(&mut self, carrier: &mut Carrier<Cluster>, _: Instant, woken: &mut Woken) -> ControlFlow<()> {
+        let (mut output, mut has_left) = (self.output.lock(), false);
+        while let Some(next) = carrier.poll_event() {
+            match next {
+                septa_cluster::Output::Event(event) => {
+                    has_left |= event == Event::Left;
+                    output.events.push(event, woken);
                 }
-                group::Event::Refused { peer, reason } => {
-                    carrier.machine_mut().inner_mut().handle_refusal(now);
-                    refusals.note(now, peer, reason).into_iter().for_each(&mut publish)
-                }
-                group::Event::Admitted { .. } => {}
+                septa_cluster::Output::Outcome(id, outcome) => output.deliver(id, outcome, woken),
+                // Callers that wait for a result ask the machine.
+                _ => {}
             }
         }
-        if self.next_review <= now {
-            self.next_review = now.saturating_add(REVIEW_INTERVAL);
-            let gate = carrier.machine();
-            gate.refused().filter_map(|(peer, reason)| refusals.note(now, peer, reason)).for_each(&mut publish);
-            refusals.resolve(now, |peer| gate.inner().is_linked(peer), publish);
-        }
-        flow
+        if has_left { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 }
 

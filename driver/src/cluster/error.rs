@@ -1,13 +1,8 @@
-//! The errors of a cluster, its state and its caches.
+//! The error of joining a cluster.
 
-use septa_cluster::{InvalidConfig, MetaTooLarge, Problem, cache, state};
+use septa_cluster::{InvalidConfig, Problem};
 
 use crate::node::AcceptError;
-
-/// The instance has left its cluster, or its node was shut down.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("this instance has left the cluster, or its node was shut down")]
-pub struct Closed;
 
 /// Why a cluster was not joined. Nothing keeps running.
 #[derive(Debug, thiserror::Error)]
@@ -22,59 +17,4 @@ pub enum JoinError {
     /// No seed answers, the others have another key or cluster name, this identity is in use, or the cluster is full.
     #[error("cannot join the cluster: {}", .0.iter().map(Problem::to_string).collect::<Vec<_>>().join(". Also, "))]
     NotAdmitted(Vec<Problem>),
-}
-
-/// Why a hand-off is incomplete. After [`leave`](super::Cluster::leave), the others treat the instance as crashed.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum LeaveError {
-    /// The [leave timeout](super::ClusterOptions::leave_timeout) has passed.
-    #[error("the other members did not confirm the hand-off in time; check the network, or raise the leave timeout")]
-    TimedOut,
-    /// The node was shut down, or an earlier call has timed out.
-    #[error("the instance stopped before its hand-off was complete; leave before shutting the node down")]
-    Closed,
-    /// The instance held data, and was cut off from all other members.
-    #[error("{}", Problem::NotHandedOff)]
-    CutOff,
-}
-
-/// Why an operation on a cache, the state or the metadata has failed.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum Error {
-    /// The cache has refused the request, or no owner has answered.
-    #[error(transparent)]
-    Cache(#[from] cache::Error),
-    /// The state has refused the write. Nothing has changed.
-    #[error(transparent)]
-    State(#[from] state::Error),
-    /// The metadata would be too large. Nothing has changed.
-    #[error(transparent)]
-    Meta(#[from] MetaTooLarge),
-    /// The value has no stored form, for this reason. Nothing was written.
-    #[error("the value cannot be encoded: {0}")]
-    Encode(String),
-    /// This option of a cache is zero.
-    #[error("the `{0}` of a cache must not be zero")]
-    ZeroOption(&'static str),
-    /// The instance has left its cluster, or its node was shut down. A write that was running may take effect.
-    #[error("{}", Closed)]
-    Closed,
-}
-
-/// Why [`Cache::get_or_load`](super::Cache::get_or_load) has no value.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum LoadError<E> {
-    /// This caller's loader has failed.
-    // Not a `source`, so that `E` can be a string, a boxed error or `anyhow::Error`.
-    #[error("{0}")]
-    Loader(E),
-    /// This caller's [load timeout](super::CacheOptions::load_timeout) has passed.
-    #[error("the value was not loaded in time; check its source, or raise `load_timeout`")]
-    TimedOut,
-    /// The key is too long, or too many requests are running. The loader was not called.
-    #[error(transparent)]
-    Refused(Error),
 }

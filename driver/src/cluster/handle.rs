@@ -1,24 +1,11 @@
 //! The application's handle to a cluster.
 
-use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
+use std::{fmt, sync::Arc};
 
-use septa_cluster::{Instance, Member, Problem, Stats};
+use septa_cluster::{CacheOptions, Closed, ClusterOptions, Error, Instance, LeaveError, Member, Problem, Stats};
 
-use super::{
-    cache::Cache,
-    error::{Closed, Error, JoinError, LeaveError},
-    events::Events,
-    options::{CacheOptions, ClusterOptions},
-    shared::Shared,
-    state::State,
-};
-use crate::{
-    node::{AcceptError, Node},
-    time::{after, within},
-};
-
-/// Time for which [`Cluster::join`] waits for a problem to pass. Seeds can start later, and resolvers cache a miss.
-const JOIN_WAIT: Duration = Duration::from_secs(60);
+use super::{cache::Cache, error::JoinError, events::Events, shared::Shared, state::State};
+use crate::node::{AcceptError, Node};
 
 /// This process's membership in a cluster. Cheap to clone.
 ///
@@ -39,22 +26,14 @@ impl Cluster {
     /// # Errors
     /// See [`JoinError`].
     pub async fn join(node: &Node, options: ClusterOptions) -> Result<Self, JoinError> {
-        let cluster = Self::start(node, options)?;
-        let (runtime, machine, mut is_ready) = (&**node.runtime(), &cluster.0.machine, false);
-        loop {
-            let decided = machine.until(|gate| {
-                is_ready = gate.inner().is_ready();
-                is_ready || gate.inner().problems().iter().any(prevents_joining)
-            });
-            match within(runtime, after(runtime, JOIN_WAIT), decided).await {
-                Some(false) => return Err(AcceptError::ShutDown.into()),
-                None if cluster.members().len() > 1 || cluster.problems().is_empty() => {}
-                Some(true) | None => break,
-            }
-        }
-        if !is_ready {
-            let problems = cluster.problems();
-            machine.stop().await;
+        let (cluster, mut joined) = (Self::start(node, options)?, None);
+        let is_decided = |machine: &septa_cluster::Cluster| {
+            joined = machine.joined();
+            joined.is_some()
+        };
+        cluster.0.machine.until(is_decided).await;
+        if let Err(problems) = joined.ok_or(AcceptError::ShutDown)? {
+            cluster.0.machine.stop().await;
             return Err(JoinError::NotAdmitted(problems));
         }
         Ok(cluster)
@@ -78,7 +57,7 @@ impl Cluster {
     /// # Errors
     /// It has stopped first.
     pub async fn ready(&self) -> Result<(), Closed> {
-        let is_ready = self.0.machine.until(|gate| gate.inner().is_ready()).await;
+        let is_ready = self.0.machine.until(|machine| machine.instance().is_ready()).await;
         if is_ready && !self.0.is_closed() { Ok(()) } else { Err(Closed) }
     }
 
@@ -93,7 +72,7 @@ impl Cluster {
     /// The labels would be too large, or the instance has stopped. Nothing has changed.
     pub fn set_meta(&self, key: impl Into<String>, value: impl Into<String>) -> Result<(), Error> {
         let (key, value) = (key.into(), value.into());
-        self.change_meta(|meta| _ = meta.insert(key, value))
+        self.0.write(|machine, now| machine.set_meta(now, key, value))?
     }
 
     /// Removes one of this instance's labels, and tells all members.
@@ -101,15 +80,7 @@ impl Cluster {
     /// # Errors
     /// The instance has stopped.
     pub fn remove_meta(&self, key: &str) -> Result<(), Error> {
-        self.change_meta(|meta| _ = meta.remove(key))
-    }
-
-    fn change_meta(&self, change: impl FnOnce(&mut BTreeMap<String, String>)) -> Result<(), Error> {
-        Ok(self.0.write(|instance, now| {
-            let mut meta = instance.local().meta.clone();
-            change(&mut meta);
-            instance.set_meta(now, meta)
-        })??)
+        self.0.write(|machine, now| machine.remove_meta(now, key))
     }
 
     /// Returns a handle to the shared state.
@@ -134,8 +105,7 @@ impl Cluster {
 
     /// Returns the current problems. Each has an [event](Self::events) when it begins and when it ends.
     pub fn problems(&self) -> Vec<Problem> {
-        let own = self.0.read(Instance::problems);
-        self.0.output.lock().refusals.problems().chain(own).collect()
+        self.0.machine.without_waking(|machine, _| machine.problems())
     }
 
     /// Returns this instance's sizes and counters.
@@ -159,18 +129,9 @@ impl Cluster {
     /// # Errors
     /// See [`LeaveError`].
     pub async fn leave(&self) -> Result<(), LeaveError> {
-        let (runtime, machine) = (&**self.0.node.runtime(), &self.0.machine);
-        let _ = self.0.write(Instance::leave);
-        // The dispatcher stops the machine once it has left.
-        let stopped = within(runtime, after(runtime, self.0.leave_timeout), machine.until(|_| false)).await;
-        let has_left = self.0.read(Instance::has_left);
-        machine.stop().await;
-        match stopped {
-            _ if self.problems().contains(&Problem::NotHandedOff) => Err(LeaveError::CutOff),
-            _ if has_left => Ok(()),
-            Some(_) => Err(LeaveError::Closed),
-            None => Err(LeaveError::TimedOut),
-        }
+        let left = self.depart(septa_cluster::Cluster::leave).await;
+        self.0.machine.stop().await;
+        left
     }
 
     /// Works like [`leave`](Self::leave), but the instance keeps its data if that fails, and leaves once it can.
@@ -180,23 +141,21 @@ impl Cluster {
     /// # Errors
     /// See [`LeaveError`].
     pub async fn hand_off(&self) -> Result<(), LeaveError> {
-        let runtime = &**self.0.node.runtime();
-        let _ = self.0.write(Instance::hand_off);
-        let is_cut_off = self.0.machine.until(|gate| gate.inner().problems().contains(&Problem::NotHandedOff));
-        match within(runtime, after(runtime, self.0.leave_timeout), is_cut_off).await {
-            Some(true) => Err(LeaveError::CutOff),
-            Some(false) => self.leave().await,
-            None => Err(LeaveError::TimedOut),
-        }
+        self.depart(septa_cluster::Cluster::hand_off).await?;
+        self.0.machine.stop().await;
+        Ok(())
     }
-}
 
-/// Whether an instance that is not ready will stay so until an operator acts.
-fn prevents_joining(problem: &Problem) -> bool {
-    matches!(
-        problem,
-        Problem::NotAdmitted { .. } | Problem::SeedSharesIdentity { .. } | Problem::IdentityTaken | Problem::Full
-    )
+    async fn depart(&self, begin: fn(&mut septa_cluster::Cluster, septa_core::Instant)) -> Result<(), LeaveError> {
+        let (has_begun, mut left) = (self.0.write(begin).is_ok(), None);
+        let is_decided = |machine: &septa_cluster::Cluster| {
+            // A timeout of an earlier call is not this one's.
+            left = machine.left().filter(|left| has_begun || *left != Err(LeaveError::TimedOut));
+            left.is_some()
+        };
+        self.0.machine.until(is_decided).await;
+        left.unwrap_or(Err(LeaveError::Closed))
+    }
 }
 
 impl fmt::Debug for Cluster {

@@ -31,23 +31,19 @@ mod dispatcher;
 mod error;
 mod events;
 mod handle;
-mod options;
-mod refusals;
 mod shared;
 mod state;
-mod value;
 
 pub use bytes::Bytes;
 pub use cache::Cache;
-pub use error::{Closed, Error, JoinError, LeaveError, LoadError};
+pub use error::JoinError;
 pub use events::Events;
 pub use handle::Cluster;
-pub use options::{CacheOptions, ClusterOptions};
 pub use septa_cluster::{
-    self, Config, Event, InvalidConfig, Member, MemberEvent, MemberStats, Problem, Stats, Status,
+    self, CacheOptions, Closed, ClusterOptions, Config, Decode, Encode, Error, Event, InvalidConfig, LeaveError,
+    LoadError, Member, MemberEvent, MemberStats, Problem, Stats, Status, Tag, Value,
     cache::{Error as CacheError, Stats as CacheStats},
     state::{Error as StateError, Stats as StateStats},
 };
 pub use septa_core::group::{InvalidKey, Key, Refusal};
 pub use state::State;
-pub use value::{Decode, Encode, Tag, Value};

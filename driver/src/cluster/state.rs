@@ -2,11 +2,9 @@
 
 use std::{fmt, sync::Arc};
 
-use super::{
-    error::Error,
-    shared::Shared,
-    value::{Decode, Encode},
-};
+use septa_cluster::{Decode, Encode, Error, Tag};
+
+use super::shared::Shared;
 
 /// A small map of which every member holds a copy. Cheap to clone.
 ///
@@ -18,8 +16,8 @@ pub struct State(pub(super) Arc<Shared>);
 impl State {
     /// Reads a key. `None` if it has no value, or one of another [type or version](super::Tag).
     pub fn get<V: Decode>(&self, key: &str) -> Option<V> {
-        let stored = self.0.read(|instance| instance.state().get(key).cloned())?;
-        V::decode(stored.slice_ref(stored.strip_prefix(&V::tag().0.to_be_bytes())?))
+        // Values are encoded and decoded outside the lock, because that runs code of the application.
+        Tag::detach(&self.0.read(|instance| instance.state().get(key).cloned())?)
     }
 
     /// Writes a key. The tag adds 8 bytes to the value.
@@ -27,8 +25,8 @@ impl State {
     /// # Errors
     /// See [`Error`]. Nothing has changed.
     pub fn set<V: Encode + ?Sized>(&self, key: &str, value: &V) -> Result<(), Error> {
-        let stored = [V::tag().0.to_be_bytes().as_slice(), &value.encode().map_err(Error::Encode)?].concat();
-        Ok(self.0.write(|instance, now| instance.set_state(now, key, &stored))??)
+        let stored = Tag::attach(value)?;
+        Ok(self.0.write(|cluster, now| cluster.instance_mut().set_state(now, key, &stored))??)
     }
 
     /// Removes a key. Its old value never returns while one member lives.
@@ -36,7 +34,7 @@ impl State {
     /// # Errors
     /// See [`Error`]. Nothing has changed.
     pub fn remove(&self, key: &str) -> Result<(), Error> {
-        Ok(self.0.write(|instance, now| instance.delete_state(now, key))??)
+        self.0.write(|cluster, now| cluster.remove_state(now, key))?
     }
 
     /// Returns the keys that begin with `prefix`, in order. It visits all keys.

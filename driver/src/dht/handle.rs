@@ -1,11 +1,11 @@
 //! The application's handle.
 
 use septa_core::{Instant, PeerId};
-use septa_mesh::kad::{self, Config, Contact, K, Kademlia, Key, NotStored, QueryId, Target};
+use septa_mesh::kad::{self, Config, Contact, K, Kademlia, Key, Outcome, Provided, QueryId, Target};
 
 use super::{
     Error, JoinError,
-    results::{Collector, Outcome, Results},
+    results::{Collector, Results},
 };
 use crate::{machine::Running, node::Node};
 
@@ -19,16 +19,6 @@ use crate::{machine::Running, node::Node};
 pub struct Dht {
     running: Running<Kademlia>,
     results: Results,
-}
-
-/// The outcome of [`Dht::provide`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub struct Provided {
-    /// Number of servers that were told an address and have not refused, from 1 to 20. The protocol has no receipt.
-    pub servers: usize,
-    /// Whether these are at least 15, or all that a smaller network has.
-    pub complete: bool,
 }
 
 impl Dht {
@@ -94,16 +84,8 @@ impl Dht {
     /// background.
     #[doc(alias = "start_providing")]
     pub async fn provide(&self, key: Key) -> Result<Provided, Error> {
-        let outcome = self.query(|machine, now| machine.provide(now, key.clone())).await.map_err(|error| match self
-            .running
-            .without_waking(|machine, _| machine.not_stored(&key))
-        {
-            _ if error == Error::Closed => error,
-            Some(NotStored::NoAddress) => Error::NoAddress,
-            Some(_) => Error::Refused,
-            None => error,
-        })?;
-        Ok(Provided { servers: outcome.found.len(), complete: outcome.is_complete })
+        let outcome = self.query(|machine, now| machine.provide(now, key.clone())).await?;
+        self.running.without_waking(|machine, _| outcome.provided(machine, &key))
     }
 
     /// Works like [`provide`](Self::provide) in the background, as soon as a server is known.
@@ -140,7 +122,8 @@ impl Dht {
     }
 
     async fn find(&self, target: Target, enough: usize) -> Result<Vec<Contact>, Error> {
-        Ok(self.query(|machine, now| machine.find(now, target.clone(), enough)).await?.found)
+        let outcome = self.query(|machine, now| machine.find(now, target.clone(), enough)).await?;
+        self.running.without_waking(|machine, _| outcome.found(machine))
     }
 
     async fn query(
@@ -157,14 +140,9 @@ impl Dht {
             }
         };
         let _cancel = CancelOnDrop { dht: self, id };
-        self.running.until(|_| self.results.lock().get(&id).is_some_and(|outcome| outcome.is_finished)).await;
-        let outcome = self.results.lock().remove(&id).unwrap_or_default();
-        match outcome {
-            _ if outcome.is_complete || !outcome.found.is_empty() => Ok(outcome),
-            Outcome { is_finished: false, .. } => Err(Error::Closed),
-            _ if self.peers().is_empty() => Err(Error::NoServers),
-            _ => Err(Error::Incomplete),
-        }
+        self.running.until(|_| self.results.lock().get(&id).is_some_and(Outcome::is_finished)).await;
+        let outcome = self.results.lock().remove(&id);
+        Ok(outcome.unwrap_or_default())
     }
 }
 

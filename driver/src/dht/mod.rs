@@ -18,6 +18,6 @@ mod error;
 mod handle;
 mod results;
 
-pub use error::{Error, JoinError};
-pub use handle::{Dht, Provided};
-pub use septa_mesh::kad::{Config, Contact, InvalidKey, InvalidNetwork, Key, Mode};
+pub use error::JoinError;
+pub use handle::Dht;
+pub use septa_mesh::kad::{Config, Contact, InvalidKey, InvalidNetwork, Key, Mode, Provided, QueryError as Error};

@@ -7,20 +7,13 @@ use std::{
 };
 
 use septa_core::{Instant, machine::Carrier};
-use septa_mesh::kad::{Contact, Event, Kademlia, QueryId};
+use septa_mesh::kad::{Kademlia, Outcome, QueryId};
 
 use crate::{machine::Observer, node::Node, waiters::Woken};
 
 /// One entry for each waiting caller. Locked after the machine.
 #[derive(Clone, Default, Debug)]
 pub(super) struct Results(Arc<Mutex<BTreeMap<QueryId, Outcome>>>);
-
-#[derive(Default, Debug)]
-pub(super) struct Outcome {
-    pub(super) found: Vec<Contact>,
-    pub(super) is_finished: bool,
-    pub(super) is_complete: bool,
-}
 
 impl Results {
     pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<QueryId, Outcome>> {
@@ -40,11 +33,7 @@ impl Observer<Kademlia> for Collector {
 
     fn after_turn(&mut self, carrier: &mut Carrier<Kademlia>, _: Instant, _: &mut Woken) -> ControlFlow<()> {
         while let Some(event) = carrier.poll_event() {
-            let (Event::Found { query, .. } | Event::Finished { query, .. }) = event;
-            self.results.lock().entry(query).and_modify(|outcome| match event {
-                Event::Found { contact, .. } => outcome.found.push(contact),
-                Event::Finished { complete, .. } => (outcome.is_finished, outcome.is_complete) = (true, complete),
-            });
+            self.results.lock().entry(event.query()).and_modify(|outcome| outcome.handle(event));
         }
         ControlFlow::Continue(())
     }

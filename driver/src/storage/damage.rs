@@ -1,32 +1,10 @@
 //! Reports about an address book that could not be read completely.
 
-use std::{fmt, path::PathBuf};
+use std::path::PathBuf;
 
-use septa_core::node::Snapshot;
+use septa_core::node::{Snapshot, book_file::UnreadLines};
 
 use super::Loaded;
-
-/// A range of lines that could not be read.
-#[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub struct UnreadLines {
-    /// The first line, counted from 1.
-    pub first: usize,
-    /// The last line, inclusive.
-    pub last: usize,
-    /// The reason.
-    pub why: String,
-}
-
-impl fmt::Display for UnreadLines {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.first == self.last {
-            write!(f, "line {}: {}", self.first, self.why)
-        } else {
-            write!(f, "lines {} to {}: {}", self.first, self.last, self.why)
-        }
-    }
-}
 
 /// A file that could not be read completely.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]

@@ -2,28 +2,25 @@
 
 use std::{
     fs::{self, File, OpenOptions},
-    io,
+    io::{self, Read},
     path::{Path, PathBuf},
     sync::{Mutex, MutexGuard, PoisonError},
     time::SystemTime,
 };
 
-use septa_core::node::{Changes, Snapshot};
-
-use super::{
-    Damage, Loaded, Recovered, Storage, StorageError, Update,
-    entry::{write_changes, write_snapshot},
-    reader::{self, Book, Refusal},
-    recognition::refuse_foreign,
+use septa_core::node::{
+    Changes, Snapshot,
+    book_file::{self, Contents, Error, MAX_FILE_LEN},
 };
-use crate::disk::{self, Disk, OperatingSystem, beside, directory, mode, private};
 
-/// Longest file that is read or written, in bytes. Stops a file that grew by mistake, or through another program, from
-/// taking all memory of a starting node.
-pub const MAX_FILE_LEN: u64 = 256 * 1024 * 1024;
+use super::{Damage, Loaded, Recovered, Storage, StorageError, Update};
+use crate::disk::{self, Disk, OperatingSystem, beside, directory, mode, private};
 
 /// Maximum number of damaged files that are kept for inspection. Stops repeated damage from filling the disk.
 pub const MAX_SET_ASIDE: u32 = 8;
+
+/// How many bytes of a file are examined to recognize an address book.
+const START: u64 = 4096;
 
 /// Bytes of changes that can follow even a small snapshot, so that small files are rarely rewritten.
 const MIN_CHANGES: u64 = 64 * 1024;
@@ -105,9 +102,16 @@ impl FileStorage {
         StorageError::from_io(&self.path, error)
     }
 
-    fn out_of_memory(&self) -> StorageError {
-        let cause = "its entries exceed the memory limit of this process; raise that limit, or move the file away";
-        StorageError::System { path: self.path.clone(), cause: cause.to_owned() }
+    fn refused(&self, error: &Error, limit: u64) -> StorageError {
+        let cause = match error {
+            Error::TooLong => return StorageError::TooLarge { path: self.path.clone(), limit },
+            Error::OutOfMemory => {
+                "its entries exceed the memory limit of this process; raise that limit, or move the file away"
+                    .to_owned()
+            }
+            _ => error.to_string(),
+        };
+        StorageError::System { path: self.path.clone(), cause }
     }
 
     /// Reads the whole file; `None` if there is none. The length is checked before memory is allocated.
@@ -205,12 +209,7 @@ impl FileStorage {
 
     /// Encodes a snapshot. Refuses one that would be too long to read. `limit` is a parameter for tests.
     pub(super) fn encode(&self, snapshot: &Snapshot, limit: u64) -> Result<Vec<u8>, StorageError> {
-        let mut bytes = Capped { bytes: Vec::new(), limit };
-        write_snapshot(snapshot, &mut bytes).map_err(|error| match error.kind() {
-            io::ErrorKind::FileTooLarge => StorageError::TooLarge { path: self.path.clone(), limit },
-            _ => self.failed(&error),
-        })?;
-        Ok(bytes.bytes)
+        book_file::write_snapshot(snapshot, limit).map_err(|error| self.refused(&error, limit))
     }
 }
 
@@ -219,16 +218,16 @@ impl Storage for FileStorage {
         let Some(bytes) = self.read()? else { return Ok(Loaded::Nothing) };
         let mut written = self.written();
         *written = None;
-        let why = match reader::read(&bytes) {
-            Ok(Book { snapshot, unread, base }) => match unread.first() {
+        let why = match book_file::read(&bytes) {
+            Ok(Contents { snapshot, unread, base, .. }) => match unread.first() {
                 None => {
                     *written = self.note(base);
                     return Ok(Loaded::Snapshot(Box::new(snapshot)));
                 }
                 Some(unread) => unread.to_string(),
             },
-            Err(Refusal::Damaged(why)) => why,
-            Err(Refusal::OutOfMemory) => return Err(self.out_of_memory()),
+            Err(Error::Damaged(why)) => why,
+            Err(error) => return Err(self.refused(&error, MAX_FILE_LEN)),
         };
         Ok(Loaded::Corrupt { set_aside: self.set_aside()?, why })
     }
@@ -237,19 +236,19 @@ impl Storage for FileStorage {
         let Some(bytes) = self.read()? else { return Ok(Recovered::default()) };
         let mut written = self.written();
         *written = None;
-        let (snapshot, damage) = match reader::read(&bytes) {
-            Ok(Book { snapshot, unread, base }) if unread.is_empty() => {
+        let (snapshot, damage) = match book_file::read(&bytes) {
+            Ok(Contents { snapshot, unread, base, .. }) if unread.is_empty() => {
                 *written = self.note(base);
                 (snapshot, None)
             }
-            Ok(Book { snapshot, unread, .. }) => {
+            Ok(Contents { snapshot, unread, .. }) => {
                 let why = unread.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
                 (snapshot, Some(Damage { set_aside: self.keep_copy(&bytes)?, why, unread }))
             }
-            Err(Refusal::OutOfMemory) => return Err(self.out_of_memory()),
-            Err(Refusal::Damaged(why)) => {
+            Err(Error::Damaged(why)) => {
                 (Snapshot::default(), Some(Damage { set_aside: self.set_aside()?, why, unread: Vec::new() }))
             }
+            Err(error) => return Err(self.refused(&error, MAX_FILE_LEN)),
         };
         Ok(Recovered { snapshot, damage })
     }
@@ -273,8 +272,7 @@ impl Storage for FileStorage {
     }
 
     fn store_changes(&self, changes: &Changes) -> Result<Update, StorageError> {
-        let mut bytes = Vec::new();
-        write_changes(changes, &mut bytes).map_err(|error| self.failed(&error))?;
+        let Ok(bytes) = book_file::write_changes(changes, MAX_FILE_LEN) else { return Ok(Update::SnapshotNeeded) };
         let mut written = self.written();
         // If another program has changed, deleted or replaced the file, its content is unknown.
         let is_ours = |last: &Written| {
@@ -291,26 +289,18 @@ impl Storage for FileStorage {
     }
 }
 
-/// A buffer that refuses to grow beyond a limit.
-struct Capped {
-    bytes: Vec<u8>,
-    limit: u64,
-}
-
-impl io::Write for Capped {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let len = self.bytes.len().saturating_add(bytes.len());
-        if u64::try_from(len).is_ok_and(|len| len <= self.limit) {
-            self.bytes.extend_from_slice(bytes);
-            Ok(bytes.len())
-        } else {
-            Err(io::ErrorKind::FileTooLarge.into())
-        }
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+/// Refuses an existing file that is not an address book, intact or damaged. Changes nothing.
+fn refuse_foreign(path: &Path) -> Result<(), StorageError> {
+    let failed = |error: io::Error| StorageError::from_io(path, &error);
+    match fs::metadata(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        // Opening a pipe would wait for its other end.
+        Ok(metadata) if !metadata.is_file() => return Ok(()),
+        metadata => metadata.map_err(failed)?,
+    };
+    let mut start = Vec::new();
+    File::open(path).map_err(failed)?.take(START).read_to_end(&mut start).map_err(failed)?;
+    if book_file::is_book(&start) { Ok(()) } else { Err(StorageError::NotABook { path: path.to_path_buf() }) }
 }
 
 /// Locks the file. Two nodes on one file would undo each other's changes, including bans.

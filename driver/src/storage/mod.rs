@@ -1,15 +1,7 @@
 //! Persistent storage of a node's address book and bans.
 
 mod damage;
-mod entry;
 mod file;
-#[doc(hidden)]
-pub mod fuzz;
-mod headroom;
-mod reader;
-mod recognition;
-mod replay;
-mod salvage;
 #[cfg(test)]
 mod tests;
 
@@ -22,8 +14,12 @@ use septa_core::node::{Changes, Snapshot};
 
 use crate::system_error::{classify, describe};
 
-pub use self::damage::{Damage, Recovered, UnreadLines};
-pub use self::file::{FileStorage, MAX_FILE_LEN, MAX_SET_ASIDE};
+#[doc(hidden)]
+pub use septa_core::node::book_file::fuzz;
+pub use septa_core::node::book_file::{MAX_FILE_LEN, UnreadLines};
+
+pub use self::damage::{Damage, Recovered};
+pub use self::file::{FileStorage, MAX_SET_ASIDE};
 
 /// Stores a node's [`Snapshot`].
 ///

@@ -44,6 +44,14 @@ pub enum Event {
     },
 }
 
+impl Event {
+    /// The query that the event belongs to.
+    pub fn query(&self) -> QueryId {
+        let (Self::Found { query, .. } | Self::Finished { query, .. }) = self;
+        *query
+    }
+}
+
 /// Why a query was not started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]

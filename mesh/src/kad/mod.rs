@@ -1,7 +1,7 @@
 //! Kademlia, the distributed hash table of libp2p: finds a peer by its id, and the providers of a key.
 //!
 //! [`Kademlia`] is an [`Exchange`](septa_core::machine::Exchange). It joins the network through any server to which its
-//! node connects. It stores no values.
+//! node connects. It stores no values. [`Config::run_on`] runs it on a host.
 
 mod announcement;
 #[cfg(feature = "adversary")]
@@ -16,6 +16,8 @@ mod lookup;
 mod machine;
 mod names;
 mod neighbour;
+mod on_host;
+mod outcome;
 mod own_keys;
 mod pending;
 mod providers;
@@ -35,4 +37,5 @@ pub use event::{Error, Event, NotStored, QueryId, Target};
 pub use key::{Distance, InvalidKey, Key};
 pub use lookup::MAX_QUESTIONS_PER_LOOKUP;
 pub use machine::Kademlia;
+pub use outcome::{Outcome, Provided, QueryError};
 pub use table::K;

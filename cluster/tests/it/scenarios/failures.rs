@@ -74,7 +74,7 @@ fn one_way_links_remove_no_member() {
         assert!(net[0].problems().contains(&Problem::MemberUnreachable { peer: net.processes[1].id }));
         net.heal();
         client.assert_recovers(net);
-        assert_eq!(net.lost_by(&net.running()), []);
+        assert_eq!(net.lost_by(&net.running()), [0; 0]);
     });
 }
 
@@ -93,7 +93,7 @@ fn a_third_zone_that_hears_both_sides_keeps_all_members() {
         net.assert_state("flag", Some("on"));
         net.heal();
         client.assert_recovers(net);
-        assert_eq!(net.lost_by(&net.running()), []);
+        assert_eq!(net.lost_by(&net.running()), [0; 0]);
     });
 }
 
@@ -142,7 +142,7 @@ fn a_short_pause_or_a_reset_connection_removes_no_member() {
         }
         client.run(net, net.max_latency);
         client.assert_recovers(net);
-        assert_eq!(net.lost_by(&net.running()), []);
+        assert_eq!(net.lost_by(&net.running()), [0; 0]);
     });
 }
 
@@ -159,7 +159,7 @@ fn a_node_reads_what_arrived_during_a_pause_before_it_removes_a_member() {
         net.run(3 * SECOND / 2);
         net.resume(1);
         net.run(SECOND);
-        assert_eq!(net.lost_by(&[1]), []);
+        assert_eq!(net.lost_by(&[1]), [0; 0]);
     });
 }
 
@@ -171,7 +171,7 @@ fn a_denied_dial_proves_life() {
         net.reset(0, 1);
         net.run(60 * SECOND);
         assert!(!net[0].is_linked(&net.processes[1].id));
-        assert_eq!(net.lost_by(&[0]), []);
+        assert_eq!(net.lost_by(&[0]), [0; 0]);
     });
 }
 
@@ -186,7 +186,7 @@ fn a_full_pipe_is_no_death() {
         net.start();
         net.wait("the newcomer is ready", 90 * SECOND, |net| net[1].is_ready());
         assert_eq!(["a", "b", "c"].map(|key| net.holders(key)), [[0, 1]; 3]);
-        assert_eq!(net.lost_by(&[0, 1]), []);
+        assert_eq!(net.lost_by(&[0, 1]), [0; 0]);
     });
 }
 

@@ -13,7 +13,7 @@ fn roll(nodes: u32, surge: usize) {
         client.roll(net, surge);
         client.assert_flawless(net);
         net.assert_state("flag", Some("on"));
-        assert_eq!(net.lost_by(&net.running()), []);
+        assert_eq!(net.lost_by(&net.running()), [0; 0]);
     });
 }
 

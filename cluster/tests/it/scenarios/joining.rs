@@ -31,7 +31,7 @@ fn all_see_the_same_members_soon() {
         net.wait("all see the metadata", SECOND, |net| net.is_cluster(&nodes));
         net.leave(7);
         net.wait("all see a member leave", 2 * SECOND, |net| net.is_cluster(&nodes[..7]));
-        assert_eq!(net.lost_by(&nodes), []);
+        assert_eq!(net.lost_by(&nodes), [0; 0]);
     });
 }
 
@@ -111,7 +111,7 @@ fn all_restart_at_once() {
         let mut client = Client::new(net, 50);
         client.run(net, 15 * SECOND);
         client.assert_flawless(net);
-        assert_eq!(net.lost_by(&net.running()), []);
+        assert_eq!(net.lost_by(&net.running()), [0; 0]);
     });
 }
 

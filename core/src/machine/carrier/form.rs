@@ -96,7 +96,7 @@ pub(super) struct Context<'a, E> {
 }
 
 impl<E> Context<'_, E> {
-    /// Takes the machine's events. False if there is no room for another, and so none for input.
+    /// Takes the machine's events. False if input must wait for room for them.
     #[inline]
     pub(super) fn collect_events(&mut self, machine: &mut impl Protocol<Event = E>) -> bool {
         while !self.shared.is_full() {
@@ -104,7 +104,7 @@ impl<E> Context<'_, E> {
             self.shared.events.push_back(event);
             self.has_worked = true;
         }
-        false
+        machine.bounds_events()
     }
 
     pub(super) fn after(&self, time: Duration) -> Instant {

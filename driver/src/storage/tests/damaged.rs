@@ -1,10 +1,6 @@
 //! Books of earlier releases, books that people have edited, and what is kept of damaged ones.
 
 use super::*;
-use crate::storage::{
-    headroom::{Headroom, PER_BYTE, STEP},
-    reader::Refusal,
-};
 
 /// As commit 83cbcfa has written it.
 const FIRST: &str = include_str!("../../../tests/data/book-1.json");
@@ -142,49 +138,8 @@ fn a_typing_error_in_the_only_entry_is_told_with_its_line_and_a_short_quotation(
     }
 }
 
-/// In quadratic time, each of these would take minutes.
-#[test]
-fn nested_objects_are_passed_over_in_linear_time() {
-    let entry = format!("{{\"removed_peer\":\"{}\"}}", peer(9));
-    for part in ["{\"a\":", "{\"saved\":[", "{\\\"", &format!("{{\"a\":[{entry},")] {
-        let text = second() + &part.repeat(20_000) + "\ntypo\n";
-        let book = reader::read(text.as_bytes()).unwrap();
-        assert_eq!((book.snapshot, book.unread.is_empty()), (snapshot(3), false), "{part}");
-    }
-}
-
-#[test]
-fn an_entry_of_a_damaged_book_can_have_eight_levels() {
-    for (levels, peers) in [(8, 3), (9, 0)] {
-        let unknown = format!("{}1{},\"last_seen\"", "\"a\":{".repeat(levels - 1) + "\"a\":", "}".repeat(levels - 1));
-        let text = second().replace("\"last_seen\"", &unknown) + "typo\n";
-        assert_eq!(reader::read(text.as_bytes()).unwrap().snapshot.peers.len(), peers);
-    }
-}
-
 #[test]
 fn an_entry_in_the_line_of_the_version_is_read() {
     let (_directory, path) = directory();
     assert_eq!(recovered(&path, second().replacen('\n', " ", 1).as_bytes()).snapshot, snapshot(3));
-}
-
-#[test]
-fn a_book_is_refused_only_if_its_entries_exceed_the_memory() {
-    let read = |text: &str, can_allocate| match reader::read_within(text.as_bytes(), &mut Headroom::new(can_allocate)) {
-        Ok(book) => Some((book.snapshot.peers.len(), book.unread.len())),
-        Err(Refusal::OutOfMemory) => None,
-        Err(Refusal::Damaged(why)) => panic!("{why}"),
-    };
-    let two_steps: fn(usize) -> bool = |len| len < 2 * STEP * PER_BYTE;
-    let padding = " ".repeat(STEP / 2);
-    let entries = (1..=5).map(|number| format!("{{\"peer\":\"{}\",{padding}\"last_seen\":0}}", peer(number)));
-    let entries = Vec::from_iter(entries);
-    let lines = format!("{{\"version\":2}}\n{}\n{}\n", entries.join("\n"), second().lines().last().unwrap());
-    let first = format!("{{\"version\":1,\"peers\":[\n{}]}}", entries.join(",\n"));
-    for (text, unread) in [(&lines, 0), (&first, 0), (&lines.replacen('\n', "\ntypo\n", 1), 1)] {
-        assert_eq!(read(text, two_steps), Some((5, unread)));
-        assert_eq!(read(text, |_| false), None);
-    }
-    assert_eq!(read(&second(), |_| false), Some((3, 0)));
-    assert_eq!(read(&format!("{{\"version\":\"{}\"}}", padding.repeat(4)), two_steps), None);
 }

@@ -50,7 +50,7 @@ impl Splitter {
         {
             let mut step = len;
             if self.within_message > 0 {
-                if number == schema::TOPIC.into() && len <= field_len(MAX_TOPIC_LEN) {
+                if number == u64::from(schema::TOPIC) && len <= field_len(MAX_TOPIC_LEN) {
                     let Some(topic) = rest.get(value_at..len) else { break };
                     entries.too_long.push(topic.into());
                 }
@@ -58,7 +58,7 @@ impl Splitter {
             } else if len <= max_len {
                 let Some(entry) = rest.get(..len) else { break };
                 entries.rpc.extend_from_slice(entry);
-            } else if number == schema::RPC_MESSAGE.into() {
+            } else if number == u64::from(schema::RPC_MESSAGE) {
                 (self.within_message, step) = (len.saturating_sub(value_at), value_at);
             }
             used = used.saturating_add(step);

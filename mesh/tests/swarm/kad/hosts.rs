@@ -3,7 +3,7 @@
 use std::{iter, time::Duration};
 
 use septa_core::{
-    Seed, connection,
+    connection,
     host::{Running, StreamId},
     machine::Protocol,
     node,
@@ -31,11 +31,8 @@ impl Hosts {
         let mut net = Net::new(count, 1, &node::Config::default(), &connection::Config::default(), &providers()[0]);
         let machines = Vec::from_iter((0..count).map(|host| {
             let mode = if host == 0 { Mode::Server } else { Mode::Client };
-            let mut machine =
-                Kademlia::new(Config { mode, ..config() }, peer(host), Seed::from_bytes([host as u8; 32]));
-            machine.set_addrs(net.now, &[addr(host)]);
             net.hosts[host].announce(Info { listen_addrs: vec![addr(host)], ..Info::default() }).unwrap();
-            net.hosts[host].run(net.now, machine).unwrap()
+            Config { mode, ..config() }.run_on(&mut net.hosts[host], net.now).unwrap()
         }));
         (1..count).for_each(|host| net.keep(host, 0));
         let mut hosts = Self { net, machines };

@@ -2,7 +2,10 @@
 //!
 //! No fixed limit can do that: a node with raised limits writes books whose entries take gigabytes.
 
-use std::hint::black_box;
+use alloc::vec::Vec;
+use core::hint::black_box;
+
+use super::damage::Error;
 
 /// Maximum memory that a byte of text takes, as entries or quoted in errors.
 pub(super) const PER_BYTE: usize = 48;
@@ -10,10 +13,6 @@ pub(super) const PER_BYTE: usize = 48;
 const PER_ENTRY: usize = 320;
 /// Bytes of text that are read between two checks. A shorter book needs none.
 pub(super) const STEP: usize = 256 * 1024;
-
-/// The process cannot get the memory for the rest of a book.
-#[derive(Debug)]
-pub(super) struct OutOfMemory;
 
 /// Checks that memory is left.
 pub(super) struct Headroom {
@@ -39,12 +38,12 @@ impl Headroom {
     }
 
     /// Fails unless `len` bytes of text can be parsed, with `entries` in memory already.
-    pub(super) fn take(&mut self, len: usize, entries: usize) -> Result<(), OutOfMemory> {
+    pub(super) fn take(&mut self, len: usize, entries: usize) -> Result<(), Error> {
         if len > self.covered {
             let needed = len.max(STEP).saturating_mul(PER_BYTE).saturating_add(entries.saturating_mul(PER_ENTRY));
-            self.covered = (self.can_allocate)(needed).then_some(len.max(STEP)).ok_or(OutOfMemory)?;
+            self.covered = (self.can_allocate)(needed).then_some(len.max(STEP)).ok_or(Error::OutOfMemory)?;
         }
-        self.covered -= len;
+        self.covered = self.covered.saturating_sub(len);
         Ok(())
     }
 }

@@ -1,44 +1,37 @@
 //! Reads an address book, as far as possible if it is damaged.
 
-use septa_core::node::Snapshot;
+use alloc::{borrow::ToOwned, format, string::ToString, vec::Vec};
 
 use super::{
-    damage::UnreadLines,
+    damage::{Error, UnreadLines},
     entry::{Entry, Header, VERSION, cause, one},
-    headroom::{Headroom, OutOfMemory},
+    headroom::Headroom,
     replay::Replay,
     salvage::{Salvaged, salvage},
 };
-use crate::text_file;
+use crate::{node::Snapshot, text_file};
 
-/// The content of a file.
-pub(super) struct Book {
-    pub(super) snapshot: Snapshot,
-    /// Lines that could not be read. Their entries are missing from the snapshot.
-    pub(super) unread: Vec<UnreadLines>,
+/// The readable part of a file.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Contents {
+    /// The entries that were read.
+    pub snapshot: Snapshot,
+    /// Lines that could not be read. Their entries, which can be bans, are missing from the snapshot.
+    pub unread: Vec<UnreadLines>,
     /// Length of the snapshot that the file begins with, if changes can be appended.
-    pub(super) base: Option<u64>,
+    pub base: Option<u64>,
 }
 
-/// Why no part of a file was read.
-#[derive(Debug)]
-pub(super) enum Refusal {
-    Damaged(String),
-    OutOfMemory,
-}
-
-impl From<OutOfMemory> for Refusal {
-    fn from(_: OutOfMemory) -> Self {
-        Self::OutOfMemory
-    }
-}
-
-/// Reads a file of any version.
-pub(super) fn read(bytes: &[u8]) -> Result<Book, Refusal> {
+/// Reads a file of any version, as far as possible if it is damaged.
+///
+/// # Errors
+/// No part of it was read.
+pub fn read(bytes: &[u8]) -> Result<Contents, Error> {
     read_within(bytes, &mut Headroom::of_process())
 }
 
-pub(super) fn read_within(bytes: &[u8], room: &mut Headroom) -> Result<Book, Refusal> {
+pub(super) fn read_within(bytes: &[u8], room: &mut Headroom) -> Result<Contents, Error> {
     let decoded = text_file::decode(bytes);
     let not_text = decoded.as_ref().err().copied();
     let text = decoded.unwrap_or_else(|_| text_file::decode_lossy(bytes).into());
@@ -53,44 +46,45 @@ pub(super) fn read_within(bytes: &[u8], room: &mut Headroom) -> Result<Book, Ref
         // Entry by entry, it may still fit.
         (Ok(1), _) if room.take(text.len(), 0).is_err() => "it has no entry".to_owned(),
         (Ok(1), _) => match serde_json::from_str(text) {
-            Ok(snapshot) => return Ok(Book { snapshot, unread: Vec::new(), base: None }),
+            Ok(snapshot) => return Ok(Contents { snapshot, unread: Vec::new(), base: None }),
             Err(error) => located(error),
         },
         (Ok(VERSION), _) => match read_lines(text, room) {
-            Err(Refusal::Damaged(why)) => why,
+            Err(Error::Damaged(why)) => why,
             // An editor may have saved the file in another encoding.
-            read => return read.map(|book| Book { base: book.base.filter(|_| text.as_bytes() == bytes), ..book }),
+            read => return read.map(|book| Contents { base: book.base.filter(|_| text.as_bytes() == bytes), ..book }),
         },
         (Ok(version), _) => {
             let why = format!("it has version {version}, and this release reads versions 1 and {VERSION} only");
-            return Err(Refusal::Damaged(why));
+            return Err(Error::Damaged(why));
         }
         (Err(error), _) => located(error),
     };
     let Salvaged { replay, unread } = salvage(text, room)?;
     if replay.len() == 0 {
-        return Err(Refusal::Damaged(why));
+        return Err(Error::Damaged(why));
     }
-    Ok(Book { snapshot: replay.finish().0, unread, base: None })
+    Ok(Contents { snapshot: replay.finish().0, unread, base: None })
 }
 
 /// Reads a file of version 2. An error tells the first thing that is wrong with it.
-fn read_lines(text: &str, room: &mut Headroom) -> Result<Book, Refusal> {
-    let (mut replay, mut base, mut end, mut is_torn) = (Replay::default(), None, 0, false);
+fn read_lines(text: &str, room: &mut Headroom) -> Result<Contents, Error> {
+    let (mut replay, mut base, mut end, mut is_torn) = (Replay::default(), None, 0_usize, false);
     for (index, line) in text.split_inclusive('\n').enumerate() {
-        let damaged = |why: &str| Refusal::Damaged(format!("line {}: {why}", index + 1));
+        let damaged = |why: &str| Error::Damaged(format!("line {}: {why}", index.saturating_add(1)));
         room.take(line.len(), replay.len())?;
-        end += line.len();
+        end = end.saturating_add(line.len());
+        let is_blank = |from: usize| line.get(from..).is_some_and(|rest| rest.trim().is_empty());
         if index == 0 {
             // An entry after the header would be lost.
-            let header = one::<Header>(line).ok().filter(|(_, len)| line[*len..].trim().is_empty());
+            let header = one::<Header>(line).ok().filter(|(_, len)| is_blank(*len));
             header.ok_or_else(|| damaged("it must hold the version and nothing else"))?;
         }
-        if index == 0 || line.trim().is_empty() {
+        if index == 0 || is_blank(0) {
             continue;
         }
         match Entry::read(line) {
-            Ok((entry, len)) if line[len..].trim().is_empty() => {
+            Ok((entry, len)) if is_blank(len) => {
                 if matches!(entry, Entry::Passed(_)) {
                     base.get_or_insert(end);
                 }
@@ -103,7 +97,7 @@ fn read_lines(text: &str, room: &mut Headroom) -> Result<Book, Refusal> {
             Err(error) => return Err(damaged(&cause(&error))),
         }
     }
-    let base = u64::try_from(base.ok_or_else(|| Refusal::Damaged("it ends in the middle".to_owned()))?).ok();
+    let base = u64::try_from(base.ok_or_else(|| Error::Damaged("it ends in the middle".to_owned()))?).ok();
     let (snapshot, are_alike) = replay.finish();
-    Ok(Book { snapshot, unread: Vec::new(), base: base.filter(|_| are_alike && !is_torn && text.ends_with('\n')) })
+    Ok(Contents { snapshot, unread: Vec::new(), base: base.filter(|_| are_alike && !is_torn && text.ends_with('\n')) })
 }

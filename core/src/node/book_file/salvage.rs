@@ -1,9 +1,11 @@
 //! Finds the entries of a damaged address book, for example one with a typing error.
 
+use alloc::{borrow::ToOwned, string::String, vec::Vec};
+
 use super::{
-    damage::UnreadLines,
+    damage::{Error, UnreadLines},
     entry::{Entry, Header, VERSION, cause, one},
-    headroom::{Headroom, OutOfMemory},
+    headroom::Headroom,
     replay::Replay,
 };
 use crate::text_file::SUBSTITUTE;
@@ -34,20 +36,21 @@ struct Scan<'t> {
 }
 
 /// Reads every entry of either version, however a person has arranged the file.
-pub(super) fn salvage(text: &str, room: &mut Headroom) -> Result<Salvaged, OutOfMemory> {
+pub(super) fn salvage(text: &str, room: &mut Headroom) -> Result<Salvaged, Error> {
     let found = Salvaged { replay: Replay::default(), unread: Vec::new() };
     let mut scan = Scan { text, found, line: (0, 1) };
-    let (mut read_to, mut from, mut has_end) = (0, 0, false);
-    while let Some(start) = scan.rest(from).find('{').map(|distance| from + distance) {
+    let (mut read_to, mut from, mut has_end) = (0, 0_usize, false);
+    while let Some(start) = scan.rest(from).find('{').map(|distance| from.saturating_add(distance)) {
         let candidate = object(scan.rest(start)).filter(|found| has_key(found) && !is_frame(found));
         room.take(candidate.map_or(0, str::len), scan.found.replay.len())?;
         let Some(Ok((entry, len))) = candidate.map(Entry::read) else {
             // Either a faulty entry, or the object around all entries.
-            from = start + 1;
+            from = start.saturating_add(1);
             continue;
         };
         scan.skip(read_to, start);
-        (read_to, from) = (start + len, start + len);
+        from = start.saturating_add(len);
+        read_to = from;
         has_end |= matches!(entry, Entry::Passed(_));
         scan.found.replay.add(entry);
     }
@@ -67,14 +70,15 @@ impl<'t> Scan<'t> {
     fn skip(&mut self, from: usize, to: usize) {
         let gap = self.text.get(from..to).unwrap_or_default();
         if let Some((first, last)) = content(gap) {
-            self.tell(from + first, from + last, |text| {
+            self.tell(from.saturating_add(first), from.saturating_add(last), |text| {
                 if gap.contains(SUBSTITUTE) {
                     return "it is not UTF-8 text: save the file as UTF-8".to_owned();
                 }
                 // Parsing the object around the first piece yields the reason.
-                let start = from + gap.get(..first).and_then(|before| before.rfind('{')).unwrap_or(first);
-                let examined =
-                    (start..=text.len().min(start + MAX_EXAMINED)).rev().find_map(|end| text.get(start..end));
+                let start = from.saturating_add(gap.get(..first).and_then(|before| before.rfind('{')).unwrap_or(first));
+                let examined = (start..=text.len().min(start.saturating_add(MAX_EXAMINED)))
+                    .rev()
+                    .find_map(|end| text.get(start..end));
                 let error = Entry::read(examined.unwrap_or_default()).err();
                 error.map_or_else(|| "it belongs to no entry".to_owned(), |error| cause(&error))
             });
@@ -95,41 +99,41 @@ impl<'t> Scan<'t> {
     fn line_at(&mut self, place: usize) -> usize {
         let (from, line) = self.line;
         let passed = self.text.get(from..place).unwrap_or_default();
-        self.line = (from.max(place), line + passed.matches('\n').count());
+        self.line = (from.max(place), line.saturating_add(passed.matches('\n').count()));
         self.line.1
     }
 }
 
 /// Returns the positions of the first and the last piece of a gap that are not part of the frame.
 fn content(gap: &str) -> Option<(usize, usize)> {
-    let (mut from, mut found) = (0, None);
+    let (mut from, mut found) = (0_usize, None);
     while let Some(rest) = gap.get(from..).filter(|rest| !rest.is_empty()) {
         if let Some(frame) = FRAME.iter().find(|frame| rest.starts_with(**frame)) {
-            from += frame.len();
+            from = from.saturating_add(frame.len());
             continue;
         }
         let character = rest.chars().next()?;
         if !(character.is_whitespace() || character.is_ascii_digit() || "{}[]:,\0".contains(character)) {
             found = Some((found.map_or(from, |(first, _)| first), from));
         }
-        from += character.len_utf8();
+        from = from.saturating_add(character.len_utf8());
     }
     found
 }
 
 /// Returns the object that `text` starts with, unless it has no end or exceeds [`MAX_DEPTH`].
 fn object(text: &str) -> Option<&str> {
-    let (mut bytes, mut depth, mut is_quoted) = (text.bytes().enumerate(), 0, false);
+    let (mut bytes, mut depth, mut is_quoted) = (text.bytes().enumerate(), 0_usize, false);
     while let Some((at, byte)) = bytes.next() {
         match byte {
             b'"' => is_quoted = !is_quoted,
             b'\\' if is_quoted => _ = bytes.next(),
             _ if is_quoted => {}
-            b'{' if depth < MAX_DEPTH => depth += 1,
+            b'{' if depth < MAX_DEPTH => depth = depth.saturating_add(1),
             // Past a backslash, searches that began inside strings would join this one, in any number.
             b'{' | b'\\' => return None,
             b'}' if depth == 1 => return text.get(..=at),
-            b'}' => depth -= 1,
+            b'}' => depth = depth.saturating_sub(1),
             _ => {}
         }
     }

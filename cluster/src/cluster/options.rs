@@ -1,17 +1,18 @@
 //! The settings of a cluster and of its caches.
 
-use std::time::Duration;
+use alloc::{borrow::ToOwned, string::String, vec::Vec};
+use core::time::Duration;
 
-use septa_cluster::{
-    Config,
-    cache::{self, Bucket, MAX_BUCKET_LEN},
-};
 use septa_core::{
     Multiaddr,
     group::{Group, Key},
 };
 
 use super::error::Error;
+use crate::{
+    Config,
+    cache::{self, Bucket, MAX_BUCKET_LEN},
+};
 
 /// Configures an instance of a [`Cluster`](super::Cluster).
 #[derive(Clone, Debug)]
@@ -103,7 +104,7 @@ impl ClusterOptions {
     }
 }
 
-/// Configures a handle to a [`Cache`](super::Cache). The default time to live is 1 h.
+/// Configures the use of a cache. The default time to live is 1 h.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct CacheOptions {
@@ -124,13 +125,17 @@ impl CacheOptions {
         self
     }
 
-    /// Sets how long each caller of [`get_or_load`](super::Cache::get_or_load) waits for a load. Default: 30 s.
+    /// Sets how long each caller of `get_or_load` waits for a load. Default: 30 s.
     pub fn load_timeout(mut self, timeout: Duration) -> Self {
         self.bucket.load_timeout = timeout;
         self
     }
 
-    pub(super) fn into_bucket(self, name: &str) -> Result<Bucket, Error> {
+    /// Describes the cache of this name, for [requests](super::Cluster::request).
+    ///
+    /// # Errors
+    /// The name is too long, or the time to live or the load timeout is zero.
+    pub fn into_bucket(self, name: &str) -> Result<Bucket, Error> {
         let mut bucket = self.bucket;
         if name.len() > MAX_BUCKET_LEN {
             return Err(cache::Error::TooLong { what: "cache name", len: name.len(), max: MAX_BUCKET_LEN }.into());

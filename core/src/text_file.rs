@@ -1,6 +1,6 @@
 //! Decodes text files as editors save them: in UTF-8 or UTF-16, with or without a byte-order mark.
 
-use std::borrow::Cow;
+use alloc::{borrow::Cow, string::String};
 
 /// The bytes are not text in UTF-8 or UTF-16.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -29,7 +29,7 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
             NotText { line: line_at(before) }
         }),
         (Encoding::Utf16(unit), text) => {
-            let mut decoded = String::with_capacity(text.len() / 2 * 3);
+            let mut decoded = String::with_capacity(max_len(text));
             for character in char::decode_utf16(units(text, unit)) {
                 decoded.push(character.map_err(|_| NotText { line: line_at(decoded.as_bytes()) })?);
             }
@@ -39,9 +39,11 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
 }
 
 /// Stands for invalid text. It takes one byte, unlike U+FFFD, and JSON allows it nowhere.
+#[cfg(feature = "json")]
 pub(crate) const SUBSTITUTE: char = '\u{1a}';
 
 /// Works like [`decode`], with [`SUBSTITUTE`] in place of invalid text.
+#[cfg(feature = "json")]
 pub(crate) fn decode_lossy(bytes: &[u8]) -> String {
     let mut decoded = String::new();
     match encoding(bytes) {
@@ -53,7 +55,7 @@ pub(crate) fn decode_lossy(bytes: &[u8]) -> String {
             }
         }
         (Encoding::Utf16(unit), text) => {
-            decoded.reserve_exact(text.len() / 2 * 3);
+            decoded.reserve_exact(max_len(text));
             decoded.extend(char::decode_utf16(units(text, unit)).map(|character| character.unwrap_or(SUBSTITUTE)));
         }
     }
@@ -76,12 +78,19 @@ fn units(text: &[u8], unit: fn([u8; 2]) -> u16) -> impl Iterator<Item = u16> {
     text.as_chunks().0.iter().map(move |pair| unit(*pair))
 }
 
+/// Maximum length in UTF-8 of text in UTF-16.
+fn max_len(text: &[u8]) -> usize {
+    (text.len() / 2).saturating_mul(3)
+}
+
 fn line_at(before: &[u8]) -> usize {
-    before.iter().filter(|byte| **byte == b'\n').count() + 1
+    before.iter().filter(|byte| **byte == b'\n').count().saturating_add(1)
 }
 
 #[cfg(test)]
 mod tests {
+    use alloc::{format, vec::Vec};
+
     use super::*;
 
     const TEXT: &str = "seed 3\r\n# caf\u{e9} \u{1f980}\r\n";

@@ -1,13 +1,13 @@
 //! Builds a snapshot from entries in the order in which they were written.
 
-use std::{collections::BTreeMap, time::Duration};
+use alloc::{collections::BTreeMap, vec::Vec};
+use core::time::Duration;
 
-use septa_core::{
+use super::entry::{Entry, Passed, Removal};
+use crate::{
     PeerId,
     node::{BanRecord, BanSubject, KnownPeer, Snapshot, WallTime},
 };
-
-use super::entry::{Entry, Passed, Removal};
 
 /// The state after the entries so far.
 #[derive(Default)]
@@ -38,7 +38,7 @@ impl Replay {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.peers.len() + self.bans.len()
+        self.peers.len().saturating_add(self.bans.len())
     }
 
     /// Returns the snapshot, and whether changes can be appended.

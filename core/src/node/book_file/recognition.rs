@@ -1,37 +1,16 @@
 //! Recognizes address books, so that a wrong path cannot destroy another file.
 
-use std::{
-    fs::{self, File},
-    io::{self, Read},
-    path::Path,
-};
+use alloc::string::String;
 
-use super::StorageError;
 use crate::text_file;
 
-/// How many bytes of a file are examined.
-const START: u64 = 4096;
 /// The start of every file, without spaces.
 const BEGINNING: &str = "{\"version\":";
 /// Keys of a file and its entries, to recognize one that a person has rearranged.
 const KEYS: [&str; 4] = ["\"peers\":", "\"bans\":", "\"peer\":", "\"subject\":"];
 
-/// Refuses an existing file that is not an address book, intact or damaged. Changes nothing.
-pub(super) fn refuse_foreign(path: &Path) -> Result<(), StorageError> {
-    let failed = |error: io::Error| StorageError::from_io(path, &error);
-    match fs::metadata(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        // Opening a pipe would wait for its other end.
-        Ok(metadata) if !metadata.is_file() => return Ok(()),
-        metadata => metadata.map_err(failed)?,
-    };
-    let mut start = Vec::new();
-    File::open(path).map_err(failed)?.take(START).read_to_end(&mut start).map_err(failed)?;
-    if is_book(&start) { Ok(()) } else { Err(StorageError::NotABook { path: path.to_path_buf() }) }
-}
-
-/// Whether a file with this start can be an address book.
-fn is_book(start: &[u8]) -> bool {
+/// Whether a file with this start can be an address book, intact or damaged. Some KiB are enough.
+pub fn is_book(start: &[u8]) -> bool {
     // A power cut can leave an empty file, or zeros in place of text.
     if start.iter().all(|byte| *byte == 0 || byte.is_ascii_whitespace()) {
         return true;
@@ -45,6 +24,8 @@ fn is_book(start: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use alloc::vec::Vec;
+
     use super::*;
 
     #[test]

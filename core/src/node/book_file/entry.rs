@@ -1,12 +1,20 @@
 //! The entries of an address book file, one per line.
 
-use std::{io, time::Duration};
+use alloc::{
+    borrow::ToOwned,
+    format,
+    string::{String, ToString},
+    vec::Vec,
+};
+use core::time::Duration;
 
-use septa_core::{
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use super::damage::Error;
+use crate::{
     PeerId,
     node::{BanRecord, BanSubject, Changes, KnownPeer, Snapshot, WallTime},
 };
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 /// The format version that is written.
 pub(super) const VERSION: u32 = 2;
@@ -83,26 +91,48 @@ pub(super) fn cause(error: &serde_json::Error) -> String {
     .replace('\n', "\\n")
 }
 
-/// Writes a complete address book.
-pub(super) fn write_snapshot(snapshot: &Snapshot, out: &mut impl io::Write) -> io::Result<()> {
-    write_line(&Header { version: VERSION }, out)?;
-    snapshot.peers.iter().try_for_each(|known| write_line(known, out))?;
-    snapshot.bans.iter().try_for_each(|record| write_line(record, out))?;
+/// Returns a complete file.
+///
+/// # Errors
+/// It would be longer than `max_len` bytes.
+pub fn write_snapshot(snapshot: &Snapshot, max_len: u64) -> Result<Vec<u8>, Error> {
+    let mut out = Lines { bytes: Vec::new(), max_len };
+    out.write(&Header { version: VERSION })?;
+    snapshot.peers.iter().try_for_each(|known| out.write(known))?;
+    snapshot.bans.iter().try_for_each(|record| out.write(record))?;
     let saved = snapshot.bans.first().map_or(WallTime::default(), |record| record.saved);
-    write_line(&Passed { passed: Duration::ZERO, saved }, out)
+    out.write(&Passed { passed: Duration::ZERO, saved })?;
+    Ok(out.bytes)
 }
 
-/// Writes the block that is appended to an address book.
-pub(super) fn write_changes(changes: &Changes, out: &mut impl io::Write) -> io::Result<()> {
-    write_line(&Passed { passed: changes.passed, saved: changes.saved }, out)?;
+/// Returns the lines to append to a file that [allows it](super::Contents::base).
+///
+/// # Errors
+/// They would be longer than `max_len` bytes.
+pub fn write_changes(changes: &Changes, max_len: u64) -> Result<Vec<u8>, Error> {
+    let mut out = Lines { bytes: Vec::new(), max_len };
+    out.write(&Passed { passed: changes.passed, saved: changes.saved })?;
     // Bans come first: if the machine crashes midway, losing peers is better than losing bans.
-    changes.bans.iter().try_for_each(|record| write_line(record, out))?;
-    changes.removed_bans.iter().try_for_each(|subject| write_line(&Removal::RemovedBan(*subject), out))?;
-    changes.peers.iter().try_for_each(|known| write_line(known, out))?;
-    changes.removed_peers.iter().try_for_each(|peer| write_line(&Removal::RemovedPeer(*peer), out))
+    changes.bans.iter().try_for_each(|record| out.write(record))?;
+    changes.removed_bans.iter().try_for_each(|subject| out.write(&Removal::RemovedBan(*subject)))?;
+    changes.peers.iter().try_for_each(|known| out.write(known))?;
+    changes.removed_peers.iter().try_for_each(|peer| out.write(&Removal::RemovedPeer(*peer)))?;
+    Ok(out.bytes)
 }
 
-fn write_line(entry: &impl Serialize, out: &mut impl io::Write) -> io::Result<()> {
-    serde_json::to_writer(&mut *out, entry)?;
-    out.write_all(b"\n")
+struct Lines {
+    bytes: Vec<u8>,
+    max_len: u64,
+}
+
+impl Lines {
+    fn write(&mut self, entry: &impl Serialize) -> Result<(), Error> {
+        let line = serde_json::to_vec(entry).map_err(|error| Error::Damaged(cause(&error)))?;
+        if self.bytes.len().saturating_add(line.len()) as u64 >= self.max_len {
+            return Err(Error::TooLong);
+        }
+        self.bytes.extend(line);
+        self.bytes.push(b'\n');
+        Ok(())
+    }
 }

@@ -1,0 +1,116 @@
+//! Passes the carrier's calls to the gate.
+
+use bytes::Bytes;
+use septa_core::{
+    Instant, PeerId, ProtocolId,
+    connection::Priority,
+    machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation, Wish},
+    node::{Dialed, FailedAttempt},
+    protocol::identify::RemoteInfo,
+};
+
+use super::membership::{Cluster, Output};
+
+#[deny(clippy::missing_trait_methods, reason = "a default would hide the gate's method")]
+impl Protocol for Cluster {
+    type Event = Output;
+
+    fn poll_event(&mut self) -> Option<Output> {
+        let instance = self.instance_mut();
+        let outcome = instance.poll_outcome().map(|(id, outcome)| Output::Outcome(id, outcome));
+        outcome.or_else(|| instance.poll_event().map(Output::Event)).or_else(|| self.poll_result())
+    }
+
+    /// An application that takes no events must not look dead to the other members.
+    fn bounds_events(&self) -> bool {
+        true
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        [self.gate.poll_timeout(), self.joining.deadline, self.leaving.deadline].into_iter().flatten().min()
+    }
+
+    fn handle_timeout(&mut self, now: Instant) {
+        self.review_refusals(now);
+        self.gate.handle_timeout(now);
+        self.take_verdicts(now);
+        self.handle_deadlines(now);
+    }
+
+    fn protocols(&self) -> &[ProtocolId] {
+        self.gate.protocols()
+    }
+
+    fn served(&self) -> &[ProtocolId] {
+        self.gate.served()
+    }
+
+    fn limits(&self) -> Limits {
+        self.gate.limits()
+    }
+
+    fn priority(&self) -> Priority {
+        self.gate.priority()
+    }
+
+    fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
+        self.gate.handle_connected(now, connection_info);
+    }
+
+    fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {
+        self.gate.handle_identified(now, peer, info);
+    }
+
+    fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
+        self.gate.handle_disconnected(now, peer);
+    }
+
+    fn handle_dial_failed(&mut self, now: Instant, peer: &PeerId, attempts: &[FailedAttempt]) {
+        self.gate.handle_dial_failed(now, peer, attempts);
+    }
+
+    fn handle_dialed(&mut self, now: Instant, outcome: &Dialed) {
+        self.gate.handle_dialed(now, outcome);
+    }
+
+    fn handle_known_peers(&mut self, now: Instant, peers: &[PeerId]) {
+        self.gate.handle_known_peers(now, peers);
+    }
+
+    fn handle_last_heard(&mut self, now: Instant, peer: &PeerId, at: Option<Instant>) {
+        self.gate.handle_last_heard(now, peer, at);
+    }
+
+    fn poll_wish(&mut self) -> Option<Wish> {
+        self.gate.poll_wish()
+    }
+}
+
+impl Machine for Cluster {
+    fn handle_message(&mut self, now: Instant, peer: Peer, message: Bytes) -> Result<(), Violation> {
+        self.review_refusals(now);
+        let result = self.gate.handle_message(now, peer, message);
+        self.take_verdicts(now);
+        result
+    }
+
+    fn handle_peer(&mut self, now: Instant, peer: Peer, protocol: &ProtocolId, connection_info: &Arrival) {
+        self.gate.handle_peer(now, peer, protocol, connection_info);
+    }
+
+    fn handle_reopened(&mut self, now: Instant, peer: Peer) {
+        self.gate.handle_reopened(now, peer);
+    }
+
+    fn handle_gone(&mut self, now: Instant, peer: Peer) {
+        self.gate.handle_gone(now, peer);
+    }
+
+    fn poll_peer(&mut self) -> Option<Peer> {
+        self.gate.poll_peer()
+    }
+
+    fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out) {
+        self.gate.poll_message(now, peer, out);
+    }
+}

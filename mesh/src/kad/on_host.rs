@@ -1,0 +1,43 @@
+//! Runs the machine on a host.
+
+use alloc::boxed::Box;
+
+use septa_core::{
+    Host, Instant,
+    host::{Event, RunError, Running, traversal::Companion},
+    machine::Carrier,
+};
+
+use super::{Config, Kademlia};
+
+impl Config {
+    /// Joins the network with a host, through any server that it connects to.
+    ///
+    /// Keys are provided with the addresses that the host [announces](Host::announce), or that NAT traversal has
+    /// chosen. An [`Outcome`](super::Outcome) collects the events of a query.
+    ///
+    /// # Errors
+    /// The host already serves this network, or runs no machines.
+    pub fn run_on(self, host: &mut Host, now: Instant) -> Result<Running<Kademlia>, RunError> {
+        let (local, seed) = host.id_and_seed()?;
+        host.run_with(now, Kademlia::new(self, local, seed), Some(Box::new(OwnAddrs)))
+    }
+}
+
+/// Tells the machine the addresses of its host.
+struct OwnAddrs;
+
+impl Companion<Kademlia> for OwnAddrs {
+    fn handle(&mut self, event: Event) -> Option<Event> {
+        Some(event)
+    }
+
+    fn drive(&mut self, now: Instant, carrier: &mut Carrier<Kademlia>, host: &mut Host) -> bool {
+        carrier.machine_mut().set_addrs(now, &host.announced_addrs());
+        false
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        None
+    }
+}

@@ -1,0 +1,93 @@
+//! Turns the events of a query into its result.
+
+use alloc::vec::Vec;
+
+use super::{Contact, Error, Event, Kademlia, Key, NotStored};
+
+/// Collects the events of one query. If it has found anything, its result is that instead of an error.
+#[derive(Clone, Default, Debug)]
+pub struct Outcome {
+    found: Vec<Contact>,
+    /// `None` until the query has finished.
+    is_complete: Option<bool>,
+}
+
+impl Outcome {
+    /// Handles an event of the query.
+    pub fn handle(&mut self, event: Event) {
+        match event {
+            Event::Found { contact, .. } => self.found.push(contact),
+            Event::Finished { complete, .. } => self.is_complete = Some(complete),
+        }
+    }
+
+    /// Whether the last event has arrived.
+    pub fn is_finished(&self) -> bool {
+        self.is_complete.is_some()
+    }
+
+    /// Returns the result of [`Kademlia::find`].
+    ///
+    /// # Errors
+    /// See [`QueryError`]. A query that has not finished counts as closed.
+    pub fn found(self, machine: &Kademlia) -> Result<Vec<Contact>, QueryError> {
+        match self.is_complete {
+            _ if !self.found.is_empty() => Ok(self.found),
+            Some(true) => Ok(self.found),
+            None => Err(QueryError::Closed),
+            Some(false) if machine.peers().len() == 0 => Err(QueryError::NoServers),
+            Some(false) => Err(QueryError::Incomplete),
+        }
+    }
+
+    /// Returns the result of [`Kademlia::provide`] for `key`.
+    ///
+    /// # Errors
+    /// No server can have stored it.
+    pub fn provided(self, machine: &Kademlia, key: &Key) -> Result<Provided, QueryError> {
+        let complete = self.is_complete == Some(true);
+        match (self.found(machine), machine.not_stored(key)) {
+            (Ok(servers), _) => Ok(Provided { servers: servers.len(), complete }),
+            (Err(error @ QueryError::Closed), _) | (Err(error), None) => Err(error),
+            (Err(_), Some(NotStored::NoAddress)) => Err(QueryError::NoAddress),
+            (Err(_), Some(NotStored::Refused)) => Err(QueryError::Refused),
+        }
+    }
+}
+
+/// The outcome of providing a key.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Provided {
+    /// Number of servers that were told an address and have not refused, from 1 to 20. The protocol has no receipt.
+    pub servers: usize,
+    /// Whether these are at least 15, or all that a smaller network has.
+    pub complete: bool,
+}
+
+/// Why a query has no result.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum QueryError {
+    /// The node is connected to no server of this network, and none has come within 5 s or answered within 10 s.
+    #[error("no server of this DHT network has answered")]
+    NoServers,
+    /// The query has used up its 30 s or its requests. Another attempt may succeed.
+    #[error("the DHT query gave up before the closest servers answered")]
+    Incomplete,
+    /// [`max_own_keys`](super::Config::max_own_keys) is reached.
+    #[error(transparent)]
+    Limit(#[from] Error),
+    /// The DHT or its node was shut down.
+    #[error("the DHT or its node was shut down")]
+    Closed,
+    /// No server has stored an announcement, because the node has no address that they could pass on.
+    #[error(
+        "no DHT server has stored the key, because this node has no address at which peers could reach it; it has to \
+         listen, and behind NAT it needs NodeBuilder::announce or NodeBuilder::relays"
+    )]
+    NoAddress,
+    /// The servers have reset an announcement, and do not name this node as a provider.
+    #[error("{}", NotStored::Refused)]
+    Refused,
+}
