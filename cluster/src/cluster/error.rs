@@ -18,7 +18,7 @@ pub enum StartError {
     Config(#[from] InvalidConfig),
     /// The host is already in a cluster, or runs no machines.
     #[error(transparent)]
-    Host(#[from] septa_core::host::RunError),
+    Host(#[from] septa_core::machine::AcceptError),
 }
 
 /// Why a hand-off is incomplete. After [`leave`](super::Cluster::leave), the others treat the instance as crashed.

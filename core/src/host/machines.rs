@@ -11,8 +11,8 @@ use core::{
 
 use super::{Event, Host, Output, Shutdown, StreamId, traversal::Companion};
 use crate::{
-    Instant, PeerId, ProtocolId,
-    machine::{Carrier, Handover, Protocol, Runnable},
+    Instant, ProtocolId,
+    machine::{AcceptError, Carrier, Handover, Protocol, Runnable},
     time::earlier,
 };
 
@@ -30,21 +30,6 @@ pub struct MachineId(usize);
 pub struct Running<M> {
     id: MachineId,
     machine: PhantomData<fn() -> M>,
-}
-
-/// Why a host does not run a machine.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum RunError {
-    /// The application, another machine or the host itself serves the protocol.
-    #[error("{0} is already served by this host")]
-    Taken(ProtocolId),
-    /// The host is [bare](Host::bare).
-    #[error("a bare host runs no machines")]
-    Bare,
-    /// The machine was created with this peer id, which is not the host's.
-    #[error("the machine was created for {0}, and this host has another identity")]
-    OtherPeer(PeerId),
 }
 
 /// The machines of a host, in the order of their ids. Bounded by the application, which adds them.
@@ -114,9 +99,9 @@ impl Host {
     /// its events.
     ///
     /// # Errors
-    /// See [`RunError`]. The machine is dropped.
+    /// See [`AcceptError`]. The machine is dropped.
     #[doc(alias = "with_behaviour")]
-    pub fn run<F, M>(&mut self, now: Instant, machine: M) -> Result<Running<M>, RunError>
+    pub fn run<F, M>(&mut self, now: Instant, machine: M) -> Result<Running<M>, AcceptError>
     where
         M: Runnable<F, Event: Send + Sync> + Send + Sync + 'static,
     {
@@ -130,14 +115,17 @@ impl Host {
         now: Instant,
         machine: M,
         companion: Option<Box<dyn Companion<M>>>,
-    ) -> Result<Running<M>, RunError>
+    ) -> Result<Running<M>, AcceptError>
     where
         M: Runnable<F, Event: Send + Sync> + Send + Sync + 'static,
     {
-        self.builtins.as_ref().ok_or(RunError::Bare)?;
+        self.builtins.as_ref().ok_or(AcceptError::Bare)?;
+        if self.shutdown != Shutdown::Running {
+            return Err(AcceptError::ShutDown);
+        }
         let others = self.config.protocols.clone();
         if let Some(taken) = machine.served().iter().find(|protocol| others.iter().any(|other| other == *protocol)) {
-            return Err(RunError::Taken(taken.clone()));
+            return Err(AcceptError::Taken { protocol: taken.clone() });
         }
         let machines = self.machines.get_or_insert_default();
         let id = MachineId(machines.next_id);

@@ -35,7 +35,7 @@ use alloc::{
     sync::Arc,
 };
 
-pub use machines::{MachineId, RunError, Running};
+pub use machines::{MachineId, Running};
 pub use output::{Action, Event, Output, PingError, Transmit};
 pub use parts::Parts;
 
@@ -184,6 +184,11 @@ impl Host {
             shares_ports: false,
             shutdown: Shutdown::Running,
         }
+    }
+
+    /// Returns the id of this node.
+    pub fn peer_id(&self) -> PeerId {
+        self.credentials.peer_id()
     }
 
     /// Borrows the node, for queries about peers.

@@ -2,11 +2,11 @@
 
 use alloc::{boxed::Box, collections::VecDeque, sync::Arc, vec::Vec};
 
-use super::{Action, Entry, Event, Host, MachineId, Output, RunError, Running, StreamId};
+use super::{Action, Entry, Event, Host, MachineId, Output, Running, StreamId};
 use crate::{
     Connection, ConnectionId, ExpectedPeer, Identity, Instant, Link, Multiaddr, PeerId, Seed,
     connection::{Config, codes},
-    machine::{Carrier, Protocol, Runnable},
+    machine::{AcceptError, Carrier, Protocol, Runnable},
     node::{self, AttemptId, Circuit, DialFailure, Route},
     noise::Credentials,
     services,
@@ -49,19 +49,19 @@ impl Host {
     /// Works like [`run`](Self::run), for the machine that dials the node's circuits.
     ///
     /// # Errors
-    /// See [`RunError`].
+    /// See [`AcceptError`].
     pub fn run_traversal<F, M>(
         &mut self,
         now: Instant,
         machine: M,
         companion: impl Companion<M>,
         (local, spare_port): (PeerId, u16),
-    ) -> Result<Running<M>, RunError>
+    ) -> Result<Running<M>, AcceptError>
     where
         M: Runnable<F, Event: Send + Sync> + Send + Sync + 'static,
     {
         if local != self.credentials.peer_id() {
-            return Err(RunError::OtherPeer(local));
+            return Err(AcceptError::OtherPeer(local));
         }
         let running = self.run_with(now, machine, Some(Box::new(companion)))?;
         self.node_mut().enable_circuits();
@@ -88,8 +88,8 @@ impl Host {
     ///
     /// # Errors
     /// The host is bare.
-    pub fn id_and_seed(&mut self) -> Result<(PeerId, Seed), RunError> {
-        Ok((self.credentials.peer_id(), self.builtins.as_mut().ok_or(RunError::Bare)?.seeds.child("machine")))
+    pub fn id_and_seed(&mut self) -> Result<(PeerId, Seed), AcceptError> {
+        Ok((self.credentials.peer_id(), self.builtins.as_mut().ok_or(AcceptError::Bare)?.seeds.child("machine")))
     }
 
     /// Replaces the announced addresses in identify.

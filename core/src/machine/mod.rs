@@ -38,5 +38,5 @@ pub use dialogue::{Dialogue, DialogueId, Handover, Opening, Step};
 pub use exchange::{Exchange, Inquiry, Question, Reply};
 pub use limits::Limits;
 pub use messages::{Machine, Out, Peer};
-pub use protocol::{Arrival, Failure, Protocol, Violation};
+pub use protocol::{AcceptError, Arrival, Failure, Protocol, Violation};
 pub use transport::{Status, Transport};

@@ -168,3 +168,24 @@ pub enum Failure {
     #[error("the peer has broken the protocol")]
     Violation,
 }
+
+/// The caller does not serve the protocol.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum AcceptError {
+    /// Another part of the program, or the node itself, already serves the protocol.
+    #[error("{protocol} is already served by this node")]
+    Taken {
+        /// The protocol.
+        protocol: ProtocolId,
+    },
+    /// The node was shut down.
+    #[error("the node was shut down")]
+    ShutDown,
+    /// The node is a [bare](crate::Host::bare) host.
+    #[error("a bare host runs no machines")]
+    Bare,
+    /// The machine was created with this peer id, which is not the host's.
+    #[error("the machine was created for {0}, and this host has another identity")]
+    OtherPeer(PeerId),
+}

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use septa_core::{
-    Multiaddr, PeerId, ProtocolId,
+    Multiaddr, PeerId,
     connection::CloseReason,
     node::{BansFull, BookError, DialError, FailedAttempt, PeerState, SetBackoffError},
 };
@@ -117,21 +117,6 @@ pub enum OpenError {
     /// The node was shut down.
     #[error(transparent)]
     ShutDown(#[from] ShutDown),
-}
-
-/// The caller does not serve the protocol.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum AcceptError {
-    /// Another part of the program, or the node itself, already serves the protocol.
-    #[error("{protocol} is already served by this node")]
-    Taken {
-        /// The protocol.
-        protocol: ProtocolId,
-    },
-    /// The node was shut down.
-    #[error("the node was shut down")]
-    ShutDown,
 }
 
 /// The ban was not added.

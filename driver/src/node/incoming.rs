@@ -9,9 +9,9 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use septa_core::{ConnectionId, PeerId, ProtocolId, connection::codes};
+use septa_core::{ConnectionId, PeerId, ProtocolId, connection::codes, machine::AcceptError};
 
-use super::{NodeLimits, error::AcceptError, shared::NodeShared};
+use super::{NodeLimits, shared::NodeShared};
 use crate::connection::Stream;
 
 /// A stream that a peer opened.

@@ -28,12 +28,13 @@ mod task;
 use std::{fmt, future::poll_fn, sync::Arc, task::Poll, time::Duration};
 
 pub use builder::{NodeBuilder, NodeLimits, Recollection};
-pub use error::{AcceptError, BanError, BuildError, OpenError, PeerError, ReachError, ShutDown};
+pub use error::{BanError, BuildError, OpenError, PeerError, ReachError, ShutDown};
 pub use guard::NodeGuard;
 pub use health::{Health, ListenerHealth, MAX_STORE_TIME};
 pub(crate) use incoming::Served;
 pub use incoming::{InboundStream, IncomingStreams};
 pub(crate) use refusals::Refusals;
+pub use septa_core::machine::AcceptError;
 pub use septa_core::node::{
     Backoff, Ban, BanSubject, BookError, Component, Config, DebugSnapshot, DialError, DialFailure, Dialed, Event,
     EventKind, FailedAttempt, Intent, KnownAddr, KnownPeer, NodeStats, PeerInfo, PeerState, Provenance, Scope,

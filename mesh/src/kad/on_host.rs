@@ -4,8 +4,8 @@ use alloc::boxed::Box;
 
 use septa_core::{
     Host, Instant,
-    host::{Event, RunError, Running, traversal::Companion},
-    machine::Carrier,
+    host::{Event, Running, traversal::Companion},
+    machine::{AcceptError, Carrier},
 };
 
 use super::{Config, Kademlia};
@@ -18,7 +18,7 @@ impl Config {
     ///
     /// # Errors
     /// The host already serves this network, or runs no machines.
-    pub fn run_on(self, host: &mut Host, now: Instant) -> Result<Running<Kademlia>, RunError> {
+    pub fn run_on(self, host: &mut Host, now: Instant) -> Result<Running<Kademlia>, AcceptError> {
         let (local, seed) = host.id_and_seed()?;
         host.run_with(now, Kademlia::new(self, local, seed), Some(Box::new(OwnAddrs)))
     }

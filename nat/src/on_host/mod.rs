@@ -9,10 +9,10 @@ use core::{iter::from_fn, net::SocketAddr};
 use septa_core::{
     Host, Instant, Multiaddr,
     host::{
-        self, RunError, Running, StreamId,
+        self, Running, StreamId,
         traversal::{Companion, Request},
     },
-    machine::{Carrier, DialogueId, Transport},
+    machine::{AcceptError, Carrier, DialogueId, Transport},
     node::{self, Component, Route},
 };
 
@@ -28,8 +28,8 @@ impl Nat {
     /// events of the node.
     ///
     /// # Errors
-    /// See [`RunError`].
-    pub fn run_on(self, host: &mut Host, now: Instant) -> Result<Running<Self>, RunError> {
+    /// See [`AcceptError`].
+    pub fn run_on(self, host: &mut Host, now: Instant) -> Result<Running<Self>, AcceptError> {
         let own = (self.local(), self.spare_port());
         host.run_traversal(now, self, OnHost::default(), own)
     }

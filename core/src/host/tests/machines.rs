@@ -4,8 +4,8 @@ use core::{iter::from_fn, mem, time::Duration};
 use super::{outputs, sockets::connected};
 use crate::{
     Instant, ProtocolId, connection,
-    host::{Event, Output, RunError, Running},
-    machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Step, Violation},
+    host::{Event, Output, Running},
+    machine::{AcceptError, Arrival, Limits, Machine, Out, Peer, Protocol, Step, Violation},
     protocol::ping,
     testing::{
         hosts::{Net, peer},
@@ -75,7 +75,7 @@ fn a_protocol_has_one_server_and_is_free_after_a_stop() {
     let probes = run(net, &PROBE, Limits::default());
     for protocol in [PROBE, ping::PROTOCOL] {
         let probe = Probe::<Messages> { protocols: Some([protocol.clone()].into()), ..Probe::default() };
-        assert_eq!(net.hosts[0].run(net.now, probe).unwrap_err(), RunError::Taken(protocol));
+        assert_eq!(net.hosts[0].run(net.now, probe).unwrap_err(), AcceptError::Taken { protocol });
     }
     net.hosts[0][probes[0]].form.broadcast("last");
     let mut stopped = net.hosts[0].stop(net.now, probes[0]);

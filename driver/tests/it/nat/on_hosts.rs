@@ -5,7 +5,8 @@ use std::time::Duration;
 use septa_core::{
     Identity, Multiaddr, PeerId,
     connection::{OpenError, ReadError},
-    host::{Event, RunError, Running, StreamId},
+    host::{Event, Running, StreamId},
+    machine::AcceptError,
     node::{self, Component, Intent, Path},
 };
 use septa_driver::{
@@ -309,7 +310,7 @@ fn a_host_refuses_the_identity_and_the_machine_of_another_peer() {
         let other = Identity::generate(runtime.seed());
         let nat = Nat::new(Config::default(), other.peer_id(), runtime.seed(), runtime.now(), runtime.unix_time());
         embedded.with(|host, now, _| {
-            assert_eq!(nat.unwrap().run_on(host, now).unwrap_err(), RunError::OtherPeer(other.peer_id()));
+            assert_eq!(nat.unwrap().run_on(host, now).unwrap_err(), AcceptError::OtherPeer(other.peer_id()));
             assert!(!host.sign_addrs(now, runtime.unix_time(), other.into()));
             host.shutdown(now);
         });
