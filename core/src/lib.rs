@@ -84,7 +84,8 @@
 //!       time seed varint protobuf multiaddr multibase protocol_id
 //! signed_envelope            data signed by a peer, which other peers can pass on
 //!   peer_record              the signed addresses of a peer
-//! channel                    messages, requests and the application handshake, on streams
+//! requests                   requests and responses, as a machine
+//! channel                    messages as a machine; their parts, those of requests, and the application handshake
 //! protocol                   ping, identify and perf: small state machines, one for each stream
 //! ```
 #![no_std]
@@ -121,6 +122,7 @@ pub mod peer_record;
 pub mod protobuf;
 pub mod protocol;
 mod protocol_id;
+pub mod requests;
 mod room;
 mod seed;
 pub mod services;

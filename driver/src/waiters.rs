@@ -79,6 +79,10 @@ impl Waiters {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.wakers.is_empty()
+    }
+
     /// Moves all wakers to `woken`, to be woken when no lock is held.
     pub(crate) fn wake_into(&mut self, woken: &mut Woken) {
         #[cfg(septa_mutant = "one-waiter-woken")]

@@ -1,6 +1,7 @@
 //! Messages between applications: the application handshake, named channels, and requests with responses.
 //!
-//! These state machines do no I/O: bytes go in, bytes and messages come out.
+//! [`Channel`] is a whole channel, and [`Requests`](crate::requests::Requests) is its like for requests. The rest are
+//! their parts, which do no I/O: bytes go in, bytes and messages come out.
 //!
 //! A channel sends through one [`Outbox`] for each peer. It receives through [`inboxes`], which holds one [`Inbox`] for
 //! each stream. [`rpc`] has requests and responses. In the [`handshake`], two applications accept or reject each other.
@@ -16,6 +17,7 @@ mod gate;
 pub mod handshake;
 mod inbox;
 pub mod inboxes;
+mod machine;
 pub mod message;
 mod name;
 mod outbox;
@@ -23,6 +25,7 @@ mod received_queue;
 pub mod rpc;
 #[cfg(test)]
 mod tests;
+pub(crate) mod transmit;
 
 pub use body::{IntoMessage, MessageBody};
 pub use broadcast::Broadcast;
@@ -33,5 +36,10 @@ pub use encoded_queue::Payload;
 pub use epoch::Epoch;
 pub use gate::Ticket;
 pub use inbox::{Inbox, InboxStats, Message, RecvError};
+pub use machine::{
+    Channel, ChannelError, ChannelOptions, Codec, Encoded, Event, Malformed, Place, Received, SendError, TrySendError,
+};
+#[cfg(feature = "zstd")]
+pub use machine::{CompressionLevel, InvalidCompressionLevel};
 pub use name::{ChannelName, InvalidChannelName, MAX_NAME_LEN, Variant};
 pub use outbox::{Lost, Outbox, OutboxStats, PushError, Pushed};

@@ -9,7 +9,7 @@ use core::{
     ops::{Index, IndexMut},
 };
 
-use super::{Event, Host, Output, Shutdown, StreamId, traversal::Companion};
+use super::{Event, Host, MAX_CLOSED, Output, Shutdown, StreamId, traversal::Companion};
 use crate::{
     Instant, ProtocolId,
     machine::{AcceptError, Carrier, Handover, Protocol, Runnable},
@@ -181,12 +181,15 @@ impl Host {
             match self.poll_parts(now, out).map(|output| self.take_for_circuit(output, out)) {
                 Some(Some(Output::Event(event))) => {
                     let is_of_guest = matches!(event, Event::Connection { .. });
-                    if let Some(event) = self.machines.as_mut()?.offer(event) {
-                        return Some(Output::Event(event));
-                    }
-                    // A guest's connection is dropped with its unread data after its last event.
-                    if is_of_guest {
+                    let is_crowded = self.closed.len() > MAX_CLOSED / 2 && matches!(event, Event::Node(_));
+                    let rest = self.machines.as_mut()?.offer(event);
+                    // A guest's connection is dropped with its unread data after its last event, and so is the oldest
+                    // closed one when many close at once.
+                    if (is_of_guest && rest.is_none()) || is_crowded {
                         self.drive_machines();
+                    }
+                    if let Some(event) = rest {
+                        return Some(Output::Event(event));
                     }
                 }
                 Some(Some(output)) => return Some(output),
@@ -251,7 +254,10 @@ impl Host {
 impl Machines {
     /// Passes an event to the machines. Returns it unless it is about a stream of theirs.
     fn offer(&mut self, mut event: Event) -> Option<Event> {
-        let is_for_all = matches!(event, Event::Node(_) | Event::Identified { .. } | Event::IdentifyFailed { .. });
+        let is_for_all = matches!(
+            event,
+            Event::Node(_) | Event::OpenUnblocked { .. } | Event::Identified { .. } | Event::IdentifyFailed { .. }
+        );
         for slot in &mut self.slots {
             let rest = slot.carrier.handle(event);
             slot.is_due |= is_for_all || rest.is_none();

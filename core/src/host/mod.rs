@@ -4,9 +4,9 @@
 //! [`Action`]s ask for. The parts stay public for programs that spread connections over threads: [`Node`] decides,
 //! [`Connection`] carries streams, and the program carries the messages between them.
 //!
-//! A host has streams, ping and identify, and [runs](Host::run) protocol machines. `septa-nat` adds
-//! relays and hole punching. `Snapshot::to_json` encodes its address book. For channels and requests, [`channel`](crate::channel)
-//! has only the parts; `septa-driver` assembles them.
+//! A host has streams, ping and identify, and [runs](Host::run) protocol machines, such as a
+//! [`Channel`](crate::channel::Channel) or [`Requests`](crate::requests::Requests). `septa-nat` adds relays and hole
+//! punching. `Snapshot::to_json` encodes its address book.
 //!
 //! The [front page](crate#in-your-own-event-loop) shows the loop.
 

@@ -5,12 +5,12 @@ use core::task::Poll;
 
 use bytes::Bytes;
 
-use super::{Event, Host, StreamId};
+use super::{Event, Host, Output, Shutdown, StreamId};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
     connection::{Priority, ReadError, WriteError},
-    machine::{Arrival, Carrier, Failure, Protocol, Status, Transport, Wish},
-    node::{DialFailure, DialId, Endpoints, Scope},
+    machine::{Arrival, Carrier, Failure, MAX_CHUNK, Protocol, Status, Transport, Wish},
+    node::{self, DialFailure, DialId, Endpoints, Scope},
     services::Services,
 };
 
@@ -20,6 +20,7 @@ impl<M: Protocol> Carrier<M> {
         match &event {
             Event::Node(event) => self.handle_node_event(event),
             Event::Identified { peer, .. } | Event::IdentifyFailed { peer, .. } => self.handle_identified(*peer),
+            Event::OpenUnblocked { connection } => self.handle_connection(*connection),
             Event::Accepted { peer, stream, protocol, .. } if self.machine().served().contains(protocol) => {
                 self.handle_accepted(*peer, *stream);
                 return None;
@@ -76,6 +77,18 @@ impl Transport for Host {
         self.node().dial_candidates(max)
     }
 
+    fn is_shutting_down(&mut self) -> bool {
+        self.shutdown != Shutdown::Running
+    }
+
+    fn report(&mut self, event: node::Event) {
+        self.push(Output::Event(Event::Node(event)));
+    }
+
+    fn takes_streams(&mut self, connection: ConnectionId) -> bool {
+        self.connection_ref(connection).is_some_and(|connection| connection.takes_streams())
+    }
+
     fn open_stream(&mut self, now: Instant, connection: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId> {
         self.open_on(now, connection, protocols).ok()
     }
@@ -97,6 +110,31 @@ impl Transport for Host {
         match self.stream(stream).ok_or(Failure::Disconnected)?.read_chunk(max) {
             Err(ReadError::Blocked) => Poll::Pending,
             read => Poll::Ready(read?.ok_or(Failure::Closed)),
+        }
+    }
+
+    fn poll_read_into(&mut self, stream: StreamId, out: &mut [u8]) -> Poll<Result<usize, Failure>> {
+        match self.stream(stream).ok_or(Failure::Disconnected)?.read(out) {
+            Err(ReadError::Blocked) => Poll::Pending,
+            read => Poll::Ready(Some(read?).filter(|len| *len > 0).ok_or(Failure::Closed)),
+        }
+    }
+
+    fn poll_read_chunk(&mut self, stream: StreamId) -> Poll<Result<Option<Bytes>, ReadError>> {
+        match self.stream(stream).ok_or(ReadError::Unknown)?.read_chunk(MAX_CHUNK) {
+            Err(ReadError::Blocked) => Poll::Pending,
+            read => Poll::Ready(read),
+        }
+    }
+
+    fn is_receiving(&mut self, stream: StreamId) -> bool {
+        self.stream(stream).is_some_and(|mut stream| stream.is_receiving())
+    }
+
+    fn poll_write_slice(&mut self, stream: StreamId, data: &[u8]) -> Poll<Result<usize, Failure>> {
+        match self.stream(stream).ok_or(Failure::Disconnected)?.write(data) {
+            Err(WriteError::Blocked) => Poll::Pending,
+            written => Poll::Ready(written.map_err(Failure::from)),
         }
     }
 

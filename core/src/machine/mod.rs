@@ -32,11 +32,13 @@ mod tests;
 mod transport;
 
 pub use buffers::Buffers;
-pub use carrier::{AsDialogue, AsExchange, AsMachine, Carrier, Runnable};
+pub use carrier::{AsDialogue, AsExchange, AsMachine, AsUnmanaged, Carrier, Runnable};
+pub(crate) use carrier::{Deadlines, Io, UniqueQueue, Unmanaged};
 pub use command::Wish;
 pub use dialogue::{Dialogue, DialogueId, Handover, Opening, Step};
 pub use exchange::{Exchange, Inquiry, Question, Reply};
 pub use limits::Limits;
 pub use messages::{Machine, Out, Peer};
 pub use protocol::{AcceptError, Arrival, Failure, Protocol, Violation};
+pub(crate) use transport::MAX_CHUNK;
 pub use transport::{Status, Transport};

@@ -9,9 +9,12 @@ use super::{Arrival, Failure, Wish};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
     connection::{Priority, ReadError, RefuseReason, WriteError},
-    node::{DialFailure, DialId, Node, PeerState, Scope},
+    node::{DialFailure, DialId, Event, Node, PeerState, Scope},
     stream_id::StreamId,
 };
+
+/// Longest chunk that is read at once, in bytes.
+pub(crate) const MAX_CHUNK: usize = 64 * 1024;
 
 /// A node with its connections, as a [`Carrier`](super::Carrier) uses it.
 ///
@@ -55,6 +58,19 @@ pub trait Transport {
     /// Calls [`Node::dial_candidates`].
     fn dial_candidates(&mut self, max: usize) -> Vec<PeerId>;
 
+    /// Whether a shutdown of the node has begun.
+    fn is_shutting_down(&mut self) -> bool {
+        false
+    }
+
+    /// Passes an event on to the application as one of the node.
+    fn report(&mut self, _event: Event) {}
+
+    /// Whether a connection that [`status`](Self::status) returned is neither closing nor being replaced.
+    fn takes_streams(&mut self, connection: ConnectionId) -> bool {
+        self.arrival(connection).is_some()
+    }
+
     /// Opens a stream. `None` if the connection takes none now.
     fn open_stream(&mut self, now: Instant, connection: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId>;
 
@@ -72,6 +88,28 @@ pub trait Transport {
         let chunk = ready!(self.poll_read(stream, out.len()))?;
         out.get_mut(..chunk.len()).ok_or(Failure::Reset)?.copy_from_slice(&chunk);
         Poll::Ready(Ok(chunk.len()))
+    }
+
+    /// Reads up to 64 KiB. Unlike [`poll_read`](Self::poll_read), it tells the code of a reset. `None` is the end.
+    fn poll_read_chunk(&mut self, stream: StreamId) -> Poll<Result<Option<Bytes>, ReadError>> {
+        self.poll_read(stream, MAX_CHUNK).map(|read| match read {
+            Ok(chunk) => Ok(Some(chunk)),
+            Err(Failure::Closed) => Ok(None),
+            Err(Failure::Unsupported) => Err(ReadError::Refused(RefuseReason::Unsupported)),
+            Err(Failure::Reset) => Err(ReadError::Reset(0)),
+            Err(_) => Err(ReadError::Unknown),
+        })
+    }
+
+    /// Whether the peer's half of a stream is still open. Data received earlier may be unread even if not.
+    fn is_receiving(&mut self, _stream: StreamId) -> bool {
+        true
+    }
+
+    /// Copies at least one byte of `data` to a stream, and returns their number.
+    fn poll_write_slice(&mut self, stream: StreamId, data: &[u8]) -> Poll<Result<usize, Failure>> {
+        let mut chunk = Bytes::copy_from_slice(data);
+        self.poll_write(stream, &mut chunk).map_ok(|()| data.len().saturating_sub(chunk.len()))
     }
 
     /// Writes at least one byte, and removes the written ones from `chunk`.

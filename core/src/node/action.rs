@@ -159,8 +159,8 @@ pub enum Event {
         /// The component.
         component: Component,
     },
-    /// A peer has sent a message that is longer than this end accepts, and its stream was reset. Emitted by drivers,
-    /// once for each connection and channel.
+    /// A peer has sent a message that is longer than this end accepts, and its stream was reset. Reported once
+    /// for each connection and channel.
     MessageTooLong {
         /// The peer.
         peer: PeerId,

@@ -1,77 +1,30 @@
 //! Named channels of messages between nodes.
 //!
-//! The state machines of [`septa_core::channel`] queue messages for each peer and parse inbound streams. The tasks here
-//! move their bytes: one for each peer with queued messages, one for each inbound stream, and one that accepts those
-//! streams.
+//! [`septa_core::channel::Channel`] makes every decision. This module gives it a task, and lets futures wait for it.
 
-mod broadcast;
-#[cfg(feature = "zstd")]
-mod compression;
-mod error;
-mod form;
-mod inbound;
-mod listen;
-mod options;
-mod outgoing;
-mod receiving;
-mod send;
-mod sending;
+mod codecs;
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    future::poll_fn,
-    sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
-    },
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
-use bytes::Bytes;
-#[cfg(feature = "zstd")]
-pub use compression::{CompressionLevel, InvalidCompressionLevel};
-pub use error::{ChannelError, SendError, TrySendError};
-pub use options::ChannelOptions;
 pub use septa_core::channel::{
-    ChannelName, Config, DropCounts, DropReason, Epoch, InboxStats, IntoMessage, MESSAGE_OVERHEAD, MessageBody,
-    OutboxStats, Payload, Pushed, Watermarks, WhenFull,
+    ChannelError, ChannelName, ChannelOptions, Config, DropCounts, DropReason, Epoch, InboxStats, IntoMessage,
+    MESSAGE_OVERHEAD, MessageBody, OutboxStats, Payload, Pushed, Received, SendError, TrySendError, Watermarks,
+    WhenFull,
 };
-use septa_core::{PeerId, ProtocolId, channel::inboxes::Inboxes};
+#[cfg(feature = "zstd")]
+pub use septa_core::channel::{CompressionLevel, InvalidCompressionLevel};
+use septa_core::{
+    PeerId, ProtocolId,
+    channel::{Channel as Machine, Encoded, Event, Message, Place, inboxes::Delivery},
+};
 
-use self::{form::Form, inbound::Inbound, outgoing::Outgoing, receiving::Receiving};
+use self::codecs::Codecs;
 use crate::{
     Node,
-    node::{Refusals, Served},
-    waiters::Woken,
+    broadcast::broadcast,
+    machine::{Effect, Handle, HandleOwner, Handled},
+    time::{after, within},
 };
-
-/// An event that a channel delivers.
-#[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub enum Received {
-    /// A message.
-    Message {
-        /// The sender.
-        peer: PeerId,
-        /// The connection that it arrived on. Messages may be missing between two epochs of a peer, and the last ones
-        /// of the older epoch may arrive after the first ones of the newer; see [`Channel`].
-        epoch: Epoch,
-        /// The message.
-        body: Bytes,
-    },
-    /// A message that this node sent was lost, or may have been.
-    ///
-    /// Either its connection was lost while it was being sent: it will not arrive. Or both ends of a [shared
-    /// channel](Node::shared_channel) opened a stream at once, and the peer reset this node's stream unread: messages
-    /// sent on it until then may not have arrived.
-    Lost {
-        /// The intended receiver.
-        peer: PeerId,
-        /// The connection on which sending began.
-        epoch: Epoch,
-    },
-}
 
 /// A named, bounded and ordered flow of messages to and from each peer of a node. Cheap to clone.
 ///
@@ -84,47 +37,47 @@ pub enum Received {
 /// after two peers dialed each other at once, messages move to the new one and may overtake the last ones of the old.
 ///
 /// Dropping the last clone [closes](Self::close) the channel.
+#[derive(Clone)]
 pub struct Channel {
     shared: Arc<ChannelShared>,
 }
 
-/// Which streams carry the messages of a channel.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Mode {
-    /// Each end sends on the stream that it opened. The other end accepts messages by finishing its half at once.
-    Named,
-    /// Each end sends on the stream that it opened, and leaves its half of the other stream alone.
-    OneWay,
-    /// Both ends send on the same stream.
-    Shared,
-}
-
-/// One channel, shared by its handles and its tasks.
-///
-/// No lock is held across an await or a system call. Lock order: `peers`, then one peer, then `inbound`, then a
-/// connection.
 struct ChannelShared {
-    node: Node,
+    machine: HandleOwner<Machine>,
     protocol: ProtocolId,
-    mode: Mode,
-    form: Form,
-    options: ChannelOptions,
-    /// The limits for messages as they are sent, compressed or not.
-    wire: Config,
-    handles: AtomicUsize,
-    is_closed: AtomicBool,
-    streams: Served,
-    refusals: Refusals,
-    peers: Mutex<Peers>,
-    inbound: Mutex<Inbound>,
+    max_message_len: usize,
+    /// `None` if messages are sent as they are.
+    codecs: Option<Codecs>,
 }
 
-/// The peers with queued messages or an open stream to them.
-#[derive(Default)]
-struct Peers {
-    of: BTreeMap<PeerId, Arc<Outgoing>>,
-    /// Counts of the peers that were removed.
-    past: OutboxStats,
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Interest {
+    Message,
+    Room(PeerId),
+    Turn(Place),
+}
+
+impl Handled for Machine {
+    type Interest = Interest;
+
+    fn sort(event: &Event) -> Effect<Interest> {
+        match *event {
+            Event::Readable => Effect::Wakes(Interest::Message),
+            Event::Ready(peer) => Effect::Wakes(Interest::Room(peer)),
+            Event::Turn(place) => Effect::Wakes(Interest::Turn(place)),
+            Event::Closed => Effect::Ends,
+            _ => Effect::None,
+        }
+    }
+
+    fn close(&mut self) {
+        self.close();
+    }
+
+    #[inline]
+    fn is_closed(&self) -> bool {
+        self.is_closed()
+    }
 }
 
 impl Node {
@@ -141,8 +94,7 @@ impl Node {
     /// # Errors
     /// See [`ChannelError`].
     pub fn channel_with(&self, name: &str, options: ChannelOptions) -> Result<Channel, ChannelError> {
-        let (name, form) = (ChannelName::new(name)?, Form::of(&options, Mode::Named)?);
-        self.open_channel(name.protocol(form.variant()), Mode::Named, form, options)
+        self.open_channel(Machine::named(self.peer_id(), name, options.clone())?, options)
     }
 
     /// Opens a channel of a third-party protocol on which both ends share one stream.
@@ -156,8 +108,7 @@ impl Node {
     /// # Errors
     /// See [`ChannelError`].
     pub fn shared_channel(&self, protocol: ProtocolId, options: ChannelOptions) -> Result<Channel, ChannelError> {
-        let form = Form::of(&options, Mode::Shared)?;
-        self.open_channel(protocol, Mode::Shared, form, options)
+        self.open_channel(Machine::shared(self.peer_id(), protocol, options.clone())?, options)
     }
 
     /// Opens a channel of a third-party protocol on which each end sends on a stream of its own.
@@ -171,36 +122,15 @@ impl Node {
     /// # Errors
     /// See [`ChannelError`].
     pub fn one_way_channel(&self, protocol: ProtocolId, options: ChannelOptions) -> Result<Channel, ChannelError> {
-        let form = Form::of(&options, Mode::OneWay)?;
-        self.open_channel(protocol, Mode::OneWay, form, options)
+        self.open_channel(Machine::one_way(self.peer_id(), protocol, options.clone())?, options)
     }
 
-    fn open_channel(
-        &self,
-        protocol: ProtocolId,
-        mode: Mode,
-        form: Form,
-        options: ChannelOptions,
-    ) -> Result<Channel, ChannelError> {
-        options.validate()?;
-        let streams = self.accept(protocol.clone())?;
-        let wire = form.wire_config(&options.config);
-        let shared = Arc::new(ChannelShared {
-            node: self.clone(),
-            protocol,
-            mode,
-            inbound: Mutex::new(Inbound::new(Inboxes::new(&wire, options.limits()))),
-            wire,
-            refusals: Refusals::new(options.max_peers),
-            form,
-            options,
-            handles: AtomicUsize::new(1),
-            is_closed: AtomicBool::new(false),
-            streams: Served::new(streams),
-            peers: Mutex::default(),
-        });
-        self.spawn("channel", listen::run(shared.clone()));
-        Ok(Channel { shared })
+    fn open_channel(&self, machine: Machine, options: ChannelOptions) -> Result<Channel, ChannelError> {
+        let (protocol, max_message_len) = (machine.protocol().clone(), options.config.max_message_len);
+        let machine = HandleOwner::run(self, "channel", machine)?;
+        Ok(Channel {
+            shared: Arc::new(ChannelShared { machine, protocol, max_message_len, codecs: Codecs::new(options) }),
+        })
     }
 }
 
@@ -221,11 +151,36 @@ impl Channel {
     /// See [`SendError`]. Nothing was sent.
     pub async fn send<'m>(&self, peer: PeerId, message: impl IntoMessage<'m>) -> Result<Pushed, SendError> {
         let message = message.into_message();
-        let message = self.shared.encode(message.payload());
-        match send::push_short(&self.shared, &peer, &message) {
-            Some(pushed) => Ok(pushed),
-            None => send::send(&self.shared, peer, &message).await,
+        self.send_encoded(peer, &self.encode(message.payload())).await
+    }
+
+    /// Sends `messages` to a peer in order, and empties the list. Works like [`send`](Self::send) for each, but takes
+    /// the channel's lock once for as many as there is room for. Messages of other senders can come in between.
+    ///
+    /// Returns the number that were queued. Only [`WhenFull::DropNewest`] makes it less than all. After an error, or
+    /// if the future is dropped, the list holds exactly the messages that were not sent. Every message is copied.
+    ///
+    /// # Errors
+    /// See [`SendError`]. It is about the first message that is left.
+    pub async fn send_many<M: AsRef<[u8]>>(&self, peer: PeerId, messages: &mut Vec<M>) -> Result<usize, SendError> {
+        let (mut batch, mut queued) = (Batch { messages, sent: 0 }, 0);
+        while let Some(first) = batch.messages.get(batch.sent).map(M::as_ref) {
+            queued += usize::from(self.send(peer, first).await? == Pushed::Queued);
+            batch.sent += 1;
+            if self.shared.codecs.is_some() {
+                continue;
+            }
+            self.shared.machine.with(|channel| {
+                let rest = batch.messages.iter().skip(batch.sent).map(M::as_ref);
+                // The next `send` reports and counts a message that is too long.
+                for message in rest.take_while(|message| message.len() <= self.shared.max_message_len) {
+                    let Ok(pushed) = channel.enter(peer, &Encoded::plain(message.into()), None) else { break };
+                    queued += usize::from(pushed == Pushed::Queued);
+                    batch.sent += 1;
+                }
+            });
         }
+        Ok(queued)
     }
 
     /// Queues a message for a peer without waiting.
@@ -234,11 +189,8 @@ impl Channel {
     /// See [`TrySendError`]. Nothing was sent.
     pub fn try_send<'m>(&self, peer: PeerId, message: impl IntoMessage<'m>) -> Result<Pushed, TrySendError> {
         let message = message.into_message();
-        let message = self.shared.encode(message.payload());
-        match send::push_short(&self.shared, &peer, &message) {
-            Some(pushed) => Ok(pushed),
-            None => send::try_send(&self.shared, peer, &message),
-        }
+        let message = self.encode(message.payload());
+        self.shared.machine.with(|channel| channel.enter(peer, &message, None))
     }
 
     /// Sends a message to each of `peers` once, and returns the result for each.
@@ -257,16 +209,22 @@ impl Channel {
         max_parallel: usize,
     ) -> BTreeMap<PeerId, Result<Pushed, TrySendError>> {
         let message = message.into_message();
-        broadcast::broadcast(&self.shared, peers, message.payload(), timeout, max_parallel).await
+        let (message, runtime) = (&self.encode(message.payload()), self.shared.machine.runtime());
+        let send_to =
+            async |peer| match within(runtime, after(runtime, timeout), self.send_encoded(peer, message)).await {
+                Some(sent) => Ok(sent?),
+                None => Err(TrySendError::Full { peer, channel: self.protocol().clone() }),
+            };
+        broadcast(peers, max_parallel, send_to).await
     }
 
     /// Waits until [`try_send`](Self::try_send) would accept a message for the peer. Another sender may take the room
     /// first.
     ///
     /// # Errors
-    /// The channel is closed.
+    /// The channel is closed or has too many peers, or the peer is this node.
     pub async fn ready(&self, peer: PeerId) -> Result<(), SendError> {
-        send::ready(&self.shared, peer).await
+        self.shared.machine.wait(|channel| unless_full(channel.check_ready(peer)).ok_or(Interest::Room(peer))).await
     }
 
     /// Waits for the next [`Received`] event, taking messages from each peer in turn.
@@ -274,33 +232,56 @@ impl Channel {
     /// `None` means that the channel is closed or the node has shut down, and that every received message was taken.
     /// Several tasks can call this at once. Dropping the future loses nothing.
     pub async fn recv(&self) -> Option<Received> {
-        let mut receiving = Receiving::new(&self.shared);
-        poll_fn(|cx| receiving.poll(cx)).await
+        match &self.shared.codecs {
+            None => self.take(|channel| channel.recv_encoded().map(Received::from)).await,
+            Some(codecs) => loop {
+                let (key, connection, Message { epoch, body }) = match self.take(Machine::recv_encoded).await? {
+                    Delivery::Message { key, connection, message } => (key, connection, message),
+                    lost @ Delivery::Lost { .. } => return Some(lost.into()),
+                };
+                match codecs.with(|codec| codec.decode(body)) {
+                    Ok(body) => return Some(Received::Message { peer: key.peer(), epoch, body }),
+                    Err(error) => self.shared.machine.with(|channel| channel.reject(&key, connection, &error)),
+                }
+            },
+        }
+    }
+
+    /// Works like [`recv`](Self::recv), but appends up to `limit` events to `events` and returns their number.
+    ///
+    /// It waits only for the first, and takes the channel's lock once. On a compressed channel it takes one event. 0
+    /// means what `None` means for `recv`, or that `limit` is 0. Dropping the future loses nothing.
+    pub async fn recv_many(&self, events: &mut Vec<Received>, limit: usize) -> usize {
+        let before = events.len();
+        if limit > 0 && self.shared.codecs.is_some() {
+            events.extend(self.recv().await);
+        } else if limit > 0 {
+            let take_all = |channel: &mut Machine| {
+                events.extend(std::iter::from_fn(|| channel.recv_encoded().map(Received::from)).take(limit));
+                (events.len() > before).then_some(())
+            };
+            self.take(take_all).await;
+        }
+        events.len() - before
     }
 
     /// Counts the messages queued for a peer, and those sent or dropped since its queue was created.
     ///
     /// `None` if no message is queued and no stream to the peer is open: its queue is removed then.
     pub fn stats(&self, peer: &PeerId) -> Option<OutboxStats> {
-        let outgoing = self.shared.lock_peers().of.get(peer).cloned();
-        outgoing.map(|outgoing| outgoing.stats())
+        self.shared.machine.with(|channel| channel.stats(peer))
     }
 
     /// Counts the messages received on the streams of a peer that are open or hold untaken messages.
     ///
     /// `None` if there is no such stream.
     pub fn received(&self, peer: &PeerId) -> Option<InboxStats> {
-        self.shared.lock_inbound().inboxes.stats(peer)
+        self.shared.machine.with(|channel| channel.received(peer))
     }
 
     /// The messages to and from all peers since the channel was opened. Takes time linear in the number of peers.
     pub fn totals(&self) -> (OutboxStats, InboxStats) {
-        let (past, outgoing) = {
-            let peers = self.shared.lock_peers();
-            (peers.past, peers.of.values().cloned().collect::<Vec<_>>())
-        };
-        let sent = outgoing.iter().fold(past, |sum, outgoing| sum.plus(&outgoing.stats()));
-        (sent, self.shared.lock_inbound().inboxes.totals())
+        self.shared.machine.with(|channel| channel.totals())
     }
 
     /// Closes the channel for all its handles. When this returns, the channel can be opened again.
@@ -308,122 +289,78 @@ impl Channel {
     /// Messages queued for an open stream are still sent; others are dropped. Waiting senders and receivers are woken.
     /// Peers that send are told that their messages are no longer accepted.
     pub fn close(&self) {
-        self.shared.close();
+        self.shared.machine.close();
     }
-}
 
-impl Clone for Channel {
-    fn clone(&self) -> Self {
-        self.shared.handles.fetch_add(1, Ordering::Relaxed);
-        Self { shared: self.shared.clone() }
-    }
-}
-
-impl Drop for Channel {
-    fn drop(&mut self) {
-        if self.shared.handles.fetch_sub(1, Ordering::AcqRel) == 1 {
-            self.shared.close();
+    #[inline]
+    fn encode<'m>(&self, message: Payload<'m>) -> Encoded<'m> {
+        match &self.shared.codecs {
+            None => Encoded::plain(message),
+            Some(codecs) => codecs.with(|codec| codec.encode(message)),
         }
+    }
+
+    #[inline]
+    async fn send_encoded(&self, peer: PeerId, message: &Encoded<'_>) -> Result<Pushed, SendError> {
+        let mut line = InLine { machine: &self.shared.machine, peer, place: None };
+        let enter = |channel: &mut Machine| {
+            let entered = unless_full(channel.enter(peer, message, Some(&mut line.place)));
+            entered.ok_or_else(|| line.place.map_or(Interest::Room(peer), Interest::Turn))
+        };
+        self.shared.machine.wait(enter).await
+    }
+
+    /// Waits until `take` returns something. `None` if the channel is closed first.
+    #[inline]
+    async fn take<T>(&self, mut take: impl FnMut(&mut Machine) -> Option<T>) -> Option<T> {
+        let check = |channel: &mut Machine| match take(channel) {
+            None if !channel.is_closed() => Err(Interest::Message),
+            taken => Ok(taken),
+        };
+        self.shared.machine.wait(check).await
+    }
+}
+
+#[inline]
+fn unless_full<T>(result: Result<T, TrySendError>) -> Option<Result<T, SendError>> {
+    match result {
+        Ok(value) => Some(Ok(value)),
+        Err(TrySendError::Failed(error)) => Some(Err(error)),
+        Err(_) => None,
+    }
+}
+
+/// A sender that leaves the line when it is dropped.
+struct InLine<'a> {
+    machine: &'a Handle<Machine>,
+    peer: PeerId,
+    place: Option<Place>,
+}
+
+#[cfg(not(septa_mutant = "place-in-line-lost"))]
+impl Drop for InLine<'_> {
+    #[inline]
+    fn drop(&mut self) {
+        if let Some(place) = self.place {
+            self.machine.with(|channel| channel.leave(self.peer, place));
+        }
+    }
+}
+
+/// A list that loses its sent messages when this is dropped.
+struct Batch<'a, M> {
+    messages: &'a mut Vec<M>,
+    sent: usize,
+}
+
+impl<M> Drop for Batch<'_, M> {
+    fn drop(&mut self) {
+        self.messages.drain(..self.sent);
     }
 }
 
 impl fmt::Debug for Channel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Channel").field("protocol", self.protocol()).finish_non_exhaustive()
-    }
-}
-
-impl ChannelShared {
-    /// Returns the queue for `peer`, or creates it. It must be [started](Outgoing::start) once it holds a message.
-    fn outgoing(&self, peer: PeerId) -> Result<Arc<Outgoing>, SendError> {
-        let mut peers = self.lock_peers();
-        // Must hold the lock that `close` takes to see all queues.
-        if self.is_closed() {
-            return Err(SendError::Closed { channel: self.protocol.clone() });
-        }
-        if let Some(outgoing) = peers.of.get(&peer) {
-            return Ok(outgoing.clone());
-        }
-        self.check_other(peer)?;
-        self.check_peers(&peers)?;
-        let outgoing = Arc::new(Outgoing::new(peer, &self.wire));
-        peers.of.insert(peer, outgoing.clone());
-        Ok(outgoing)
-    }
-
-    /// Returns the queue for `peer`. `None` if it has none and there is room for one.
-    fn find(&self, peer: PeerId) -> Result<Option<Arc<Outgoing>>, SendError> {
-        let peers = self.lock_peers();
-        match peers.of.get(&peer) {
-            Some(outgoing) => Ok(Some(outgoing.clone())),
-            None => self.check_other(peer).and_then(|()| self.check_peers(&peers)).map(|()| None),
-        }
-    }
-
-    /// A node is never connected to itself.
-    fn check_other(&self, peer: PeerId) -> Result<(), SendError> {
-        if peer == self.node.peer_id() {
-            return Err(SendError::ToSelf { channel: self.protocol.clone() });
-        }
-        Ok(())
-    }
-
-    fn check_peers(&self, peers: &Peers) -> Result<(), SendError> {
-        if self.options.limits().admits_peer(peers.of.len()) {
-            return Ok(());
-        }
-        Err(SendError::TooManyPeers { channel: self.protocol.clone(), max: self.options.max_peers })
-    }
-
-    /// Ends the task of `outgoing` if it has nothing to do, or, given the reason `why`, in any case. False if it goes
-    /// on.
-    fn end_outgoing(&self, outgoing: &Arc<Outgoing>, why: Option<DropReason>) -> bool {
-        let mut woken = Woken::default();
-        let mut peers = self.lock_peers();
-        let ends = match why {
-            None => outgoing.retire(&mut woken),
-            Some(why) => {
-                outgoing.give_up(why, &mut woken);
-                true
-            }
-        };
-        if ends && peers.of.get(&outgoing.peer).is_some_and(|known| Arc::ptr_eq(known, outgoing)) {
-            peers.of.remove(&outgoing.peer);
-            // Waiting senders may not have left yet.
-            let mut past = outgoing.stats();
-            past.waiting = 0;
-            peers.past = peers.past.plus(&past);
-        }
-        drop(peers);
-        woken.wake();
-        ends
-    }
-
-    #[inline]
-    fn is_closed(&self) -> bool {
-        self.is_closed.load(Ordering::Acquire)
-    }
-
-    fn close(&self) {
-        let mut woken = Woken::default();
-        let peers = {
-            let peers = self.lock_peers();
-            self.is_closed.store(true, Ordering::Release);
-            peers.of.clone()
-        };
-        peers.values().for_each(|outgoing| outgoing.close(&mut woken));
-        self.lock_inbound().close(&mut woken);
-        woken.wake();
-        self.streams.stop();
-    }
-
-    #[inline]
-    fn lock_peers(&self) -> MutexGuard<'_, Peers> {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    #[inline]
-    fn lock_inbound(&self) -> MutexGuard<'_, Inbound> {
-        self.inbound.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -172,6 +172,11 @@ impl Connection {
         Some(Stream::new(self.handle.clone(), id))
     }
 
+    /// Never ends. After each poll, it is woken when the stream limit no longer blocks this end.
+    pub(crate) async fn watch_stream_limit(self) {
+        self.handle.shared().wait(|inner| &mut inner.opening, |_| None).await
+    }
+
     /// When authenticated bytes last arrived from the peer.
     pub(crate) fn last_received(&self) -> Option<Instant> {
         self.handle.shared().with_lock(|inner| inner.core().ok()?.last_received())

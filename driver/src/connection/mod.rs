@@ -25,6 +25,5 @@ pub(crate) use self::{
     inner::{Fetched, Inner},
     owner::{Owner, Report},
     shared::Shared,
-    stream::linger,
     task::ConnectionTask,
 };

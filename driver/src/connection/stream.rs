@@ -14,12 +14,12 @@ use std::{
 use bytes::Bytes;
 use futures_io::{AsyncRead, AsyncWrite};
 use septa_core::{
-    Instant, ProtocolId,
+    ProtocolId,
     connection::{self as core, Priority, ReadError, StreamId, WriteError},
 };
 
 use super::{handle::Handle, inner::Inner, shared::Shared, writing::LARGE_WRITE};
-use crate::{error::OpenStreamError, runtime::Runtime};
+use crate::error::OpenStreamError;
 
 /// Longest chunk that [`Stream::read_chunk`] returns, in bytes.
 const MAX_CHUNK: usize = 64 * 1024;
@@ -170,12 +170,6 @@ impl Stream {
         self.shared.with_lock(|inner| inner.core().is_ok_and(|core| core.stream(self.id).is_receiving()))
     }
 
-    /// Whether nothing more can be written, because the stream was reset or the connection lost.
-    pub(crate) fn is_lost(&self) -> bool {
-        self.shared
-            .with_lock(|inner| inner.core().map_or(true, |core| core.stream(self.id).lost() != WriteError::Blocked))
-    }
-
     pub(crate) fn cut_off(&self, code: u32) {
         self.update_and_wake(|mut stream| stream.reset(code));
     }
@@ -199,11 +193,6 @@ impl Stream {
 
     pub(crate) fn poll_read_slice(&self, cx: &mut Context<'_>, out: &mut [u8]) -> Poll<Result<usize, ReadError>> {
         self.poll_read_with(cx, |stream| stream.read(out))
-    }
-
-    /// Reads, and sends the credit that this makes due without waking the connection's task.
-    pub(crate) fn poll_read_and_flush(&self, cx: &Context<'_>, out: &mut [u8]) -> Poll<Result<usize, ReadError>> {
-        self.shared.flush_after(|inner| self.read_or_wait(inner, cx, |stream| stream.read(out))).map_err(|error| *error)
     }
 
     pub(crate) fn poll_read_chunk(&self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, ReadError>> {
@@ -235,10 +224,6 @@ impl Stream {
 
     pub(crate) fn poll_write_slice(&self, cx: &mut Context<'_>, data: &[u8]) -> Poll<Result<usize, WriteError>> {
         self.poll_write_with(cx, |stream| stream.write(data))
-    }
-
-    pub(crate) async fn read(&mut self, out: &mut [u8]) -> Result<usize, ReadError> {
-        poll_fn(|cx| self.poll_read_slice(cx, out)).await
     }
 
     /// Reads until the peer has finished its half, so that dropping the stream cuts nothing off.
@@ -289,29 +274,6 @@ impl Stream {
             }
         });
     }
-}
-
-/// Waits until the peer ends a stream that this end has finished, or until `deadline`.
-///
-/// Without `may_write`, any data from the peer also counts as the end.
-pub(crate) async fn linger(stream: &Stream, runtime: &dyn Runtime, deadline: Instant, may_write: bool) {
-    let mut timer = runtime.timer();
-    timer.reset(Some(deadline));
-    poll_fn(|cx| {
-        if timer.poll_expired(cx).is_ready() {
-            return Poll::Ready(());
-        }
-        match stream.poll_read_chunk(cx) {
-            Poll::Ready(Ok(Some(_))) if may_write => {
-                // One chunk per poll, so that the deadline applies even to a peer that keeps sending.
-                cx.waker().wake_by_ref();
-                Poll::Pending
-            }
-            Poll::Ready(_) => Poll::Ready(()),
-            Poll::Pending => Poll::Pending,
-        }
-    })
-    .await;
 }
 
 impl AsyncRead for Stream {

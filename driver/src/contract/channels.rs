@@ -107,7 +107,7 @@ impl World {
             match self.near.try_send(self.peer(), Message::new(next).to_bytes()) {
                 Ok(_) => next += 1,
                 Err(TrySendError::Full { .. }) => return next,
-                Err(TrySendError::Failed(error)) => panic!("{error}"),
+                Err(error) => panic!("{error}"),
             }
         }
     }

@@ -3,6 +3,7 @@
 //! Implement [`Protocol`] and one of [`Machine`], [`Exchange`] and [`Dialogue`], and pass the machine to [`Node::run`].
 //! [`septa_core::machine`] describes the contract and makes every decision; this module only supplies a task.
 
+mod handle;
 mod observer;
 mod task;
 mod transport;
@@ -20,6 +21,7 @@ use crate::{
     connection::Stream,
     node::{AcceptError, Node},
 };
+pub(crate) use handle::{Effect, Handle, Handled, Owner as HandleOwner};
 pub(crate) use observer::Observer;
 use task::{Shared, State, Task};
 use wakeups::Source;
@@ -49,14 +51,7 @@ impl Node {
     where
         M: Runnable<F, Event: Send> + Send + 'static,
     {
-        // A machine that serves nothing would not notice otherwise.
-        self.command_core(|_, _| ()).map_err(|_| AcceptError::ShutDown)?;
-        let incoming =
-            machine.served().iter().map(|protocol| self.accept(protocol.clone())).collect::<Result<_, _>>()?;
-        let mut task = Task::new(self, Carrier::new(machine), incoming, observer);
-        let owner = Arc::new(Owner(task.shared.clone()));
-        self.spawn("machine", poll_fn(move |cx| task.poll(cx)));
-        Ok(Running { owner })
+        Ok(Running { owner: Arc::new(Owner(Task::spawn(self, "machine", Carrier::new(machine), observer)?)) })
     }
 }
 

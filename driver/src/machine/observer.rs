@@ -18,4 +18,7 @@ pub(crate) trait Observer<M: Protocol>: Send {
 
     /// Takes all events. A break stops the machine.
     fn after_turn(&mut self, carrier: &mut Carrier<M>, now: Instant, woken: &mut Woken) -> ControlFlow<()>;
+
+    /// Sees the machine once more when its task has ended, for whatever reason.
+    fn after_end(&mut self, _: &mut Carrier<M>, _: &mut Woken) {}
 }

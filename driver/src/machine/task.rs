@@ -1,6 +1,7 @@
 //! The task of a machine, and the state that it shares with the application's handles.
 
 use std::{
+    future::poll_fn,
     pin::pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Context, Poll},
@@ -8,7 +9,7 @@ use std::{
 
 use septa_core::{
     Instant,
-    machine::{Carrier, Protocol},
+    machine::{AcceptError, Carrier, Protocol},
     node::EventKind,
 };
 
@@ -42,6 +43,10 @@ pub(super) struct State<M: Protocol> {
     /// Futures of the application that wait for any change.
     pub(super) waiters: Waiters,
     pub(super) should_stop: bool,
+    /// The protocols that are served. Dropping them under the lock frees them for every thread that takes it later.
+    pub(super) incoming: Vec<IncomingStreams>,
+    /// The task has a turn by then, without being woken.
+    pub(super) wakes_at: Instant,
 }
 
 impl<M: Protocol> Shared<M> {
@@ -51,22 +56,26 @@ impl<M: Protocol> Shared<M> {
 }
 
 pub(super) struct Task<M: Protocol> {
-    pub(super) shared: Arc<Shared<M>>,
+    shared: Arc<Shared<M>>,
     events: Subscription,
-    incoming: Vec<IncomingStreams>,
     observer: Option<Box<dyn Observer<M>>>,
     timer: Box<dyn Timer>,
     /// The deadline of `timer`. Never later than the carrier's.
     armed: Option<Instant>,
 }
 
-impl<M: Protocol> Task<M> {
-    pub(super) fn new(
+impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
+    /// Serves the protocols of a machine, and runs it in a task called `name`.
+    pub(super) fn spawn(
         node: &Node,
+        name: &str,
         carrier: Carrier<M>,
-        incoming: Vec<IncomingStreams>,
         observer: Option<Box<dyn Observer<M>>>,
-    ) -> Self {
+    ) -> Result<Arc<Shared<M>>, AcceptError> {
+        // A machine that serves nothing would not notice otherwise.
+        node.command_core(|_, _| ()).map_err(|_| AcceptError::ShutDown)?;
+        let served = carrier.machine().served().iter();
+        let incoming = served.map(|protocol| node.accept(protocol.clone())).collect::<Result<_, _>>()?;
         let kinds = [
             EventKind::State,
             EventKind::Opened,
@@ -81,25 +90,30 @@ impl<M: Protocol> Task<M> {
         wakeups.wake(Source::NodeEvents);
         wakeups.wake(Source::Incoming);
         let transport = Some(NodeTransport::new(node.clone(), wakeups.clone()));
-        let state = Mutex::new(State { carrier, transport, waiters: Waiters::default(), should_stop: false });
+        let (waiters, wakes_at) = (Waiters::default(), Instant::EPOCH);
+        let state = Mutex::new(State { carrier, transport, waiters, should_stop: false, incoming, wakes_at });
         let shared = Arc::new(Shared { state, wakeups, runtime: node.runtime().clone() });
-        Self { shared, events, incoming, observer, timer: node.runtime().timer(), armed: None }
+        let mut task = Self { shared: shared.clone(), events, observer, timer: node.runtime().timer(), armed: None };
+        node.spawn(name, poll_fn(move |cx| task.poll(cx)));
+        Ok(shared)
     }
 
-    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let shared = self.shared.clone();
         let sources = shared.wakeups.take(cx.waker());
         let mut state = shared.lock();
-        let State { carrier, transport: Some(transport), waiters, should_stop } = &mut *state else {
+        let State { carrier, transport: Some(transport), waiters, should_stop, incoming, wakes_at } = &mut *state
+        else {
             return Poll::Ready(());
         };
         for source in sources {
             match source {
                 Source::Application => {}
                 Source::NodeEvents => *should_stop |= self.poll_events(carrier, transport).is_ready(),
-                Source::Incoming => self.accept(carrier, transport),
-                Source::Identify(id) => {
-                    transport.poll_identified(id).into_iter().for_each(|peer| carrier.handle_identified(peer))
+                Source::Incoming => self.accept(incoming, carrier, transport),
+                Source::Connection(id) => {
+                    carrier.handle_connection(id);
+                    transport.poll_identified(id).into_iter().for_each(|peer| carrier.handle_identified(peer));
                 }
                 Source::Stream(id) => _ = carrier.handle_ready(id),
             }
@@ -122,6 +136,8 @@ impl<M: Protocol> Task<M> {
             is_busy |= *should_stop;
         }
         let deadline = carrier.poll_timeout();
+        let deadline = deadline.into_iter().chain(self.armed).min();
+        *wakes_at = if is_busy { Instant::EPOCH } else { deadline.unwrap_or(Instant::NEVER) };
         waiters.wake_into(&mut woken);
         drop(state);
         woken.wake();
@@ -148,13 +164,14 @@ impl<M: Protocol> Task<M> {
         end
     }
 
-    fn accept(&mut self, carrier: &mut Carrier<M>, transport: &mut NodeTransport) {
-        for streams in &mut self.incoming {
+    fn accept(&self, incoming: &mut [IncomingStreams], carrier: &mut Carrier<M>, transport: &mut NodeTransport) {
+        for streams in incoming {
             let next = |cx: &mut Context<'_>| pin!(streams.next()).poll(cx);
             // The streams end when a shutdown begins. The machine runs until it is complete.
-            let _ = drain(&self.shared.wakeups, Source::Incoming, next, |inbound| {
+            let end = drain(&self.shared.wakeups, Source::Incoming, next, |inbound| {
                 carrier.handle_accepted(inbound.peer, transport.insert(inbound.connection, inbound.stream));
             });
+            transport.is_shutting_down |= end.is_ready();
         }
     }
 }
@@ -180,10 +197,15 @@ fn drain<T>(
 /// Also runs if the machine panics or the runtime ends, so that no caller waits forever.
 impl<M: Protocol> Drop for Task<M> {
     fn drop(&mut self) {
-        // First, so that the protocols are free when a caller learns of the end.
-        self.incoming.clear();
-        self.observer = None;
         let mut woken = Woken::default();
+        let mut state = self.shared.lock();
+        // First, so that the protocols are free when a caller learns of the end.
+        state.incoming.clear();
+        if let Some(observer) = &mut self.observer {
+            observer.after_end(&mut state.carrier, &mut woken);
+        }
+        drop(state);
+        self.observer = None;
         let mut state = self.shared.lock();
         let transport = state.transport.take();
         state.waiters.wake_into(&mut woken);

@@ -9,10 +9,10 @@ use std::{
 use bytes::Bytes;
 use septa_core::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId,
-    connection::{DenyReason, Priority, WriteError},
+    connection::{DenyReason, Priority, ReadError, WriteError},
     host::StreamId,
     machine::{Arrival, Failure, Status, Transport, Wish},
-    node::{DialFailure, DialId, Scope},
+    node::{DialFailure, DialId, Event, Scope},
 };
 
 use super::wakeups::{Source, Wakeups};
@@ -28,6 +28,7 @@ pub(super) struct NodeTransport {
     node: Node,
     wakeups: Wakeups,
     pub(super) lost_events: u64,
+    pub(super) is_shutting_down: bool,
     /// The connections that the carrier was told about, until they close.
     connections: BTreeMap<ConnectionId, Watched>,
     /// The streams that the carrier holds.
@@ -39,11 +40,14 @@ struct Watched {
     known: IdentifyProgress,
     /// The next change of `known`; `None` once the connection closes.
     next: BoxFuture<'static, Option<IdentifyProgress>>,
+    /// Waits for the end of the stream limit, after a stream could not be opened.
+    unblocked: Option<BoxFuture<'static, ()>>,
 }
 
 impl NodeTransport {
     pub(super) fn new(node: Node, wakeups: Wakeups) -> Self {
-        Self { node, wakeups, lost_events: 0, connections: BTreeMap::new(), streams: BTreeMap::new() }
+        let (connections, streams) = Default::default();
+        Self { node, wakeups, lost_events: 0, is_shutting_down: false, connections, streams }
     }
 
     pub(super) fn insert(&mut self, connection: ConnectionId, stream: Stream) -> StreamId {
@@ -58,7 +62,7 @@ impl NodeTransport {
 
     /// Returns the peer of a connection if it has sent new identify information, or has refused to.
     pub(super) fn poll_identified(&mut self, id: ConnectionId) -> Option<PeerId> {
-        let waker = self.wakeups.waker(Source::Identify(id));
+        let waker = self.wakeups.waker(Source::Connection(id));
         let polled = self.connections.get_mut(&id)?.next.as_mut().poll(&mut Context::from_waker(&waker));
         let Poll::Ready(progress) = polled else { return None };
         let connection = self.connections.remove(&id)?.connection;
@@ -69,8 +73,8 @@ impl NodeTransport {
 
     fn watch(&mut self, id: ConnectionId, connection: Connection, known: IdentifyProgress) {
         let next = Box::pin(identify_progress_after(connection.clone(), known));
-        self.connections.insert(id, Watched { connection, known, next });
-        self.wakeups.wake(Source::Identify(id));
+        self.connections.insert(id, Watched { connection, known, next, unblocked: None });
+        self.wakeups.wake(Source::Connection(id));
     }
 
     fn stream(&mut self, id: StreamId) -> Result<(&mut Stream, Context<'_>), Failure> {
@@ -130,8 +134,27 @@ impl Transport for NodeTransport {
         self.node.with_core(|core| core.dial_candidates(max))
     }
 
+    fn is_shutting_down(&mut self) -> bool {
+        self.is_shutting_down
+    }
+
+    fn report(&mut self, event: Event) {
+        self.node.announce(&event);
+    }
+
+    fn takes_streams(&mut self, id: ConnectionId) -> bool {
+        self.connections.get(&id).is_some_and(|watched| !watched.connection.is_giving_way())
+    }
+
     fn open_stream(&mut self, now: Instant, id: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId> {
-        let stream = self.connections.get(&id)?.connection.try_open_stream(now, protocols)?;
+        let Watched { connection, unblocked, .. } = self.connections.get_mut(&id)?;
+        let stream = connection.try_open_stream(now, protocols).or_else(|| {
+            let waker = self.wakeups.waker(Source::Connection(id));
+            let waiting = unblocked.insert(Box::pin(connection.clone().watch_stream_limit()));
+            let _ = waiting.as_mut().poll(&mut Context::from_waker(&waker));
+            // The limit may have ended before the waker was registered.
+            connection.try_open_stream(now, protocols)
+        })?;
         Some(self.insert(id, stream))
     }
 
@@ -157,7 +180,21 @@ impl Transport for NodeTransport {
 
     fn poll_read_into(&mut self, id: StreamId, out: &mut [u8]) -> Poll<Result<usize, Failure>> {
         let (stream, mut cx) = self.stream(id)?;
-        pin!(stream.read(out)).poll(&mut cx).map(|read| Some(read?).filter(|len| *len > 0).ok_or(Failure::Closed))
+        stream.poll_read_slice(&mut cx, out).map(|read| Some(read?).filter(|len| *len > 0).ok_or(Failure::Closed))
+    }
+
+    fn poll_read_chunk(&mut self, id: StreamId) -> Poll<Result<Option<Bytes>, ReadError>> {
+        let (stream, mut cx) = self.stream(id).map_err(|_| ReadError::Unknown)?;
+        stream.poll_read_chunk(&mut cx)
+    }
+
+    fn is_receiving(&mut self, id: StreamId) -> bool {
+        self.stream(id).is_ok_and(|(stream, _)| stream.is_receiving())
+    }
+
+    fn poll_write_slice(&mut self, id: StreamId, data: &[u8]) -> Poll<Result<usize, Failure>> {
+        let (stream, mut cx) = self.stream(id)?;
+        stream.poll_write_slice(&mut cx, data).map_err(Failure::from)
     }
 
     fn poll_write(&mut self, id: StreamId, chunk: &mut Bytes) -> Poll<Result<(), Failure>> {

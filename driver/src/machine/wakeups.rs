@@ -14,7 +14,8 @@ pub(super) enum Source {
     Application,
     NodeEvents,
     Incoming,
-    Identify(ConnectionId),
+    /// Its identify information, or whether it takes streams.
+    Connection(ConnectionId),
     Stream(StreamId),
 }
 

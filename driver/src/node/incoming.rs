@@ -4,9 +4,8 @@ use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     fmt,
     future::poll_fn,
-    pin::pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::{Context, Poll, Waker},
+    task::{Poll, Waker},
 };
 
 use septa_core::{ConnectionId, PeerId, ProtocolId, connection::codes, machine::AcceptError};
@@ -79,35 +78,6 @@ impl Drop for IncomingStreams {
 impl fmt::Debug for IncomingStreams {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "IncomingStreams({})", self.protocol)
-    }
-}
-
-/// The inbound streams of a protocol, which another task than the accepting one can stop serving.
-pub(crate) struct Served(Mutex<Option<IncomingStreams>>);
-
-impl Served {
-    pub(crate) fn new(streams: IncomingStreams) -> Self {
-        Self(Mutex::new(Some(streams)))
-    }
-
-    /// Polls for the next stream. `None` once the protocol is no longer served or the node has shut down.
-    pub(crate) fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<InboundStream>> {
-        match &mut *self.lock() {
-            // The future holds no state between polls, so a new one each time is fine.
-            Some(streams) => pin!(streams.next()).poll(cx),
-            None => Poll::Ready(None),
-        }
-    }
-
-    /// Stops serving the protocol. When this returns, it can be served again. Does not wake the task.
-    pub(crate) fn stop(&self) {
-        // Dropped after the lock is released, because the drop updates every connection.
-        let streams = self.lock().take();
-        drop(streams);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<IncomingStreams>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -19,7 +19,6 @@ mod known;
 mod lag;
 mod persister;
 mod reach;
-mod refusals;
 mod shared;
 mod subscription;
 mod supervisor;
@@ -31,9 +30,7 @@ pub use builder::{NodeBuilder, NodeLimits, Recollection};
 pub use error::{BanError, BuildError, OpenError, PeerError, ReachError, ShutDown};
 pub use guard::NodeGuard;
 pub use health::{Health, ListenerHealth, MAX_STORE_TIME};
-pub(crate) use incoming::Served;
 pub use incoming::{InboundStream, IncomingStreams};
-pub(crate) use refusals::Refusals;
 pub use septa_core::machine::AcceptError;
 pub use septa_core::node::{
     Backoff, Ban, BanSubject, BookError, Component, Config, DebugSnapshot, DialError, DialFailure, Dialed, Event,
@@ -270,7 +267,6 @@ impl Node {
     }
 
     /// Calls `hook` before a shutdown closes the connections, unless the result has been dropped.
-    #[cfg(feature = "gossip")]
     pub(crate) fn before_shutdown(&self, hook: impl Fn() + Send + Sync + 'static) -> Arc<dyn Fn() + Send + Sync> {
         let hook: Arc<dyn Fn() + Send + Sync> = Arc::new(hook);
         self.shared.with_lock(|state| {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use septa_core::{
-    ConnectionId, Multiaddr, PeerId,
+    Multiaddr, PeerId,
     node::{
         Backoff, Ban, BanSubject, DialError, DialId, Dialed, Event, EventKind, Intent, PeerState, Provenance, Scope,
     },
@@ -109,30 +109,6 @@ impl Node {
     pub(super) async fn awaited(&self, peer: PeerId) -> Result<(), ReachError> {
         let mut waiting = Reaching::watch(&self.shared, peer);
         poll_fn(|cx| waiting.poll(cx)).await
-    }
-
-    /// Waits until a peer is [established](PeerState::Established) on another connection than `except`.
-    ///
-    /// Does not dial. `None` once the node was shut down.
-    pub(crate) async fn established(&self, peer: PeerId, except: Option<ConnectionId>) -> Option<Connection> {
-        let mut waiting = Reaching::watch(&self.shared, peer);
-        poll_fn(|cx| {
-            let Reaching { shared, key, .. } = &mut waiting;
-            shared.with_lock(|state| {
-                if state.shut_down {
-                    return Poll::Ready(None);
-                }
-                let id = state.core.connection_to(&peer).filter(|_| state.core.state(&peer) == PeerState::Established);
-                match id.filter(|id| Some(*id) != except).and_then(|id| state.connections.get(&id)) {
-                    Some(handle) => Poll::Ready(Some(Connection::new(handle.clone(), peer))),
-                    None => {
-                        state.connecting.wait(peer, key, cx.waker());
-                        Poll::Pending
-                    }
-                }
-            })
-        })
-        .await
     }
 
     /// Calls [`connect`](Self::connect) for the peer that `addr` names, and stores the address.

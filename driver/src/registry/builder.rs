@@ -105,7 +105,7 @@ impl RegistryBuilder {
         let mesh = mesh_of(&node, files.group()).await?;
         let machine = node.run(Gate::new(follower, files.group()).map_err(BuildError::from)?).map_err(|e| match e {
             AcceptError::Taken { .. } => RegistryError::AlreadyFollowed,
-            AcceptError::ShutDown => RegistryError::Closed,
+            _ => RegistryError::Closed,
         })?;
         let judge = machine.clone();
         let options = TopicOptions::new().capacity(1).async_validator(move |message| {

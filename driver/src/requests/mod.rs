@@ -36,41 +36,32 @@
 //! }
 //! ```
 //!
-//! The state machines of [`septa_core::channel::rpc`] track pending requests and parse the streams. The tasks here move
-//! their bytes: one for each stream, and one that accepts streams.
+//! [`septa_core::requests::Requests`] makes every decision. This module gives it a task, and lets futures wait for it.
 
-mod client;
-mod error;
-mod options;
-mod server;
-mod setup;
-mod transmit;
+mod request;
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-pub use error::{Refusal, RequestError, RequestsError, RespondError, Violation};
-pub use options::RequestOptions;
-pub use septa_core::channel::{
-    IntoMessage, Payload, Watermarks,
-    rpc::{ClientStats, Config, ServerStats},
-};
+pub use request::Request;
 use septa_core::{
     PeerId, ProtocolId,
-    channel::{ChannelName, Variant, rpc::answering::Mode},
+    requests::{Event, OutboundId, Requests as Machine},
 };
-pub use server::Request;
+pub use septa_core::{
+    channel::{
+        IntoMessage, Payload, Watermarks,
+        rpc::{ClientStats, Config, ServerStats},
+    },
+    requests::{Refusal, RequestError, RequestOptions, RequestsError, RespondError, Violation},
+};
 
-use self::{client::OutboundRequests, server::InboundRequests, setup::Setup};
-use crate::{Node, broadcast::broadcast, node::Served};
+use self::request::Interest;
+use crate::{
+    Node,
+    broadcast::broadcast,
+    machine::{Handle, HandleOwner},
+};
 
 /// Requests of one protocol to and from each peer of a node. Cheap to clone.
 ///
@@ -80,20 +71,10 @@ use crate::{Node, broadcast::broadcast, node::Served};
 ///
 /// Dropping the last clone [closes](Self::close) it.
 #[doc(alias("request-response", "request_response", "rpc"))]
+#[derive(Clone)]
 pub struct Requests {
-    shared: Arc<RequestsShared>,
-}
-
-/// Requests of one protocol, shared by their handles and their tasks.
-///
-/// No lock is held across an await or a system call. The lock of `peers` can be held while taking that of one peer. The
-/// lock of a peer, of an inbound stream, or of the scheduler can be held while taking that of a connection. Writing
-/// under the locks of peers and streams can wake the task of a connection and notify the node, so a waker must not call
-/// back into requests immediately.
-struct RequestsShared {
-    outbound: Arc<OutboundRequests>,
-    inbound: Arc<InboundRequests>,
-    handles: AtomicUsize,
+    machine: Arc<HandleOwner<Machine>>,
+    protocol: ProtocolId,
 }
 
 impl Node {
@@ -104,8 +85,7 @@ impl Node {
     /// # Errors
     /// See [`RequestsError`].
     pub fn requests(&self, name: &str, options: RequestOptions) -> Result<Requests, RequestsError> {
-        let protocol = ChannelName::new(name)?.protocol(Variant::Requests);
-        Requests::new(Setup { node: self.clone(), protocol, mode: Mode::Multiplexed, has_length_prefix: true, options })
+        Requests::run(self, Machine::named(self.peer_id(), name, options)?)
     }
 
     /// Sends and answers requests of a protocol, each on a stream of its own.
@@ -117,7 +97,7 @@ impl Node {
     /// See [`RequestsError`].
     #[doc(alias("request-response", "request_response"))]
     pub fn exchanges(&self, protocol: ProtocolId, options: RequestOptions) -> Result<Requests, RequestsError> {
-        Requests::new(Setup { node: self.clone(), protocol, mode: Mode::Exchange, has_length_prefix: true, options })
+        Requests::run(self, Machine::exchanges(self.peer_id(), protocol, options)?)
     }
 
     /// Works like [`exchanges`](Self::exchanges) without the length, as rust-libp2p's `cbor` and `json` codecs do.
@@ -133,27 +113,19 @@ impl Node {
         protocol: ProtocolId,
         options: RequestOptions,
     ) -> Result<Requests, RequestsError> {
-        Requests::new(Setup { node: self.clone(), protocol, mode: Mode::Exchange, has_length_prefix: false, options })
+        Requests::run(self, Machine::unprefixed_exchanges(self.peer_id(), protocol, options)?)
     }
 }
 
 impl Requests {
-    fn new(setup: Setup) -> Result<Self, RequestsError> {
-        setup.options.config.validate()?;
-        let node = setup.node.clone();
-        let streams = node.accept(setup.protocol.clone())?;
-        let shared = Arc::new(RequestsShared {
-            outbound: Arc::new(OutboundRequests::new(setup.clone())),
-            inbound: Arc::new(InboundRequests::new(setup, Served::new(streams))),
-            handles: AtomicUsize::new(1),
-        });
-        node.spawn("requests", Listener(shared.clone()).run());
-        Ok(Self { shared })
+    fn run(node: &Node, machine: Machine) -> Result<Self, RequestsError> {
+        let protocol = machine.protocol().clone();
+        Ok(Self { machine: Arc::new(HandleOwner::run(node, "requests", machine)?), protocol })
     }
 
     /// The protocol ID of the streams.
     pub fn protocol(&self) -> &ProtocolId {
-        &self.shared.outbound.setup.protocol
+        &self.protocol
     }
 
     /// Sends a request to a peer and waits for the response.
@@ -161,8 +133,7 @@ impl Requests {
     /// `timeout` covers everything: the wait for room, for a connection, for the stream and for the response. When the
     /// [limits](Config) are reached, callers wait in the order in which their futures are first polled.
     ///
-    /// Dropping the future cancels the request, and the peer is told if it was sent. A future that is neither polled
-    /// nor dropped blocks the callers after it.
+    /// Dropping the future cancels the request, and the peer is told if it was sent.
     ///
     /// # Errors
     /// See [`RequestError`], which tells whether the peer may have acted on the request.
@@ -174,7 +145,15 @@ impl Requests {
         timeout: Duration,
     ) -> Result<Bytes, RequestError> {
         let body = body.into_message();
-        client::request(&self.shared.outbound, peer, body.payload(), timeout).await
+        let id = self.machine.with_round(|requests, now| requests.request(now, peer, body.payload(), timeout))?;
+        let mut call = Call { machine: &self.machine, id: Some(id) };
+        let response = |_: &mut Machine| match self.machine.take_event(Interest::Response(id)) {
+            Some(Event::Response { result, .. }) => Ok(result),
+            _ => Err(Interest::Response(id)),
+        };
+        let result = self.machine.wait(response).await;
+        call.id = None;
+        result
     }
 
     /// Sends a request to each of `peers` once, and returns the response of each.
@@ -202,13 +181,17 @@ impl Requests {
     /// for each peer and in total ([`Config::max_answering`], [`RequestOptions::max_answering_in_all`]). A cancelled
     /// request counts until it is dropped.
     pub async fn next(&self) -> Option<Request> {
-        server::next(&self.shared.inbound).await
+        let next = |requests: &mut Machine| match requests.next_request() {
+            None if !requests.is_closed() => Err(Interest::Request),
+            request => Ok(request),
+        };
+        self.machine.wait(next).await.map(|request| Request::new(Handle::clone(&self.machine), request))
     }
 
     /// Counts the active requests to a peer, and the past ones on the current stream. `None` if no request is active
     /// and no stream is open.
     pub fn stats(&self, peer: &PeerId) -> Option<ClientStats> {
-        self.shared.outbound.stats(peer)
+        self.machine.with(|requests| requests.stats(peer))
     }
 
     /// Counts the requests of a peer on its current streams. `None` if it has no stream.
@@ -217,13 +200,13 @@ impl Requests {
     /// [`exchanges`](Node::exchanges) only these two are counted.
     #[doc(alias = "inbound_stats")]
     pub fn answering_stats(&self, peer: &PeerId) -> Option<ServerStats> {
-        self.shared.inbound.stats(peer)
+        self.machine.with(|requests| requests.answering_stats(peer))
     }
 
     /// Number of requests that the application has taken and not answered.
     #[doc(alias = "inbound_requests")]
     pub fn answering(&self) -> usize {
-        self.shared.inbound.answering()
+        self.machine.with(|requests| requests.answering())
     }
 
     /// Closes all handles. When this returns, the protocol can be served again.
@@ -231,22 +214,7 @@ impl Requests {
     /// Active requests fail, and peers are told that they are cancelled. Responses already given are still sent if the
     /// peer reads them within a second; unanswered requests are refused. All waiting callers are woken.
     pub fn close(&self) {
-        self.shared.close();
-    }
-}
-
-impl Clone for Requests {
-    fn clone(&self) -> Self {
-        self.shared.handles.fetch_add(1, Ordering::Relaxed);
-        Self { shared: self.shared.clone() }
-    }
-}
-
-impl Drop for Requests {
-    fn drop(&mut self) {
-        if self.shared.handles.fetch_sub(1, Ordering::AcqRel) == 1 {
-            self.shared.close();
-        }
+        self.machine.close();
     }
 }
 
@@ -256,24 +224,17 @@ impl fmt::Debug for Requests {
     }
 }
 
-impl RequestsShared {
-    fn close(&self) {
-        self.outbound.close();
-        self.inbound.close();
-    }
+/// Cancels a request when it is dropped before the response is taken.
+struct Call<'a> {
+    machine: &'a Handle<Machine>,
+    id: Option<OutboundId>,
 }
 
-/// The task that accepts streams. Dropping it, even before it has run, closes both sides.
-struct Listener(Arc<RequestsShared>);
-
-impl Listener {
-    async fn run(self) {
-        server::accept(&self.0.inbound).await;
-    }
-}
-
-impl Drop for Listener {
+impl Drop for Call<'_> {
     fn drop(&mut self) {
-        self.0.close();
+        if let Some(id) = self.id {
+            self.machine.with_round(|requests, _| requests.cancel(id));
+            self.machine.take_event(Interest::Response(id));
+        }
     }
 }

@@ -5,6 +5,7 @@ use crate::{Host, Instant, connection, crypto::RustCrypto, host::Output, node, t
 mod bare;
 mod chaos;
 mod machines;
+mod messages;
 mod scale;
 mod services;
 mod sockets;

@@ -53,6 +53,7 @@ impl<M: Dialogue> Form<M> for Dialogues {
                 }
             }
             Input::Accepted(peer, stream) => self.accept(cx, machine, peer, stream),
+            Input::Changed(_) => {}
             Input::Stop => {
                 while let Some(id) = self.running.keys().next().copied() {
                     self.abort(cx, machine, id, NO_ERROR, Err(Failure::Disconnected));
@@ -61,7 +62,7 @@ impl<M: Dialogue> Form<M> for Dialogues {
         }
     }
 
-    fn handle_ready(&mut self, stream: StreamId) -> bool {
+    fn handle_ready(&mut self, _: &mut M, stream: StreamId) -> bool {
         self.by_stream.get(&stream).map(|id| self.ready.push(*id)).is_some()
     }
 

@@ -57,8 +57,8 @@ impl<M: Exchange> Form<M> for Exchanges {
         self.dialogues.handle(cx, &mut Adapter { machine, states: &mut self.states }, input);
     }
 
-    fn handle_ready(&mut self, stream: StreamId) -> bool {
-        Form::<Adapter<'_, M>>::handle_ready(&mut self.dialogues, stream)
+    fn handle_ready(&mut self, machine: &mut M, stream: StreamId) -> bool {
+        self.dialogues.handle_ready(&mut Adapter { machine, states: &mut self.states }, stream)
     }
 
     fn drive(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M) {

@@ -23,6 +23,11 @@ pub(super) const OPEN_RETRY: Duration = Duration::from_millis(250);
 
 /// Manages the streams of a machine.
 pub(super) trait Form<M: Protocol>: Send + Sync {
+    /// Whether the machine is told of every peer. If not, the form gets only [`Input::Changed`].
+    fn tracks_peers(&self) -> bool {
+        true
+    }
+
     fn handle(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, input: Input);
 
     /// Whether the departure of a peer has to wait, because the machine is still taking its last messages.
@@ -31,7 +36,7 @@ pub(super) trait Form<M: Protocol>: Send + Sync {
     }
 
     /// Schedules a turn for a stream. False if the stream is not known.
-    fn handle_ready(&mut self, stream: StreamId) -> bool;
+    fn handle_ready(&mut self, machine: &mut M, stream: StreamId) -> bool;
 
     /// Handles deadlines, and gives each stream that is ready one turn.
     fn drive(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M);
@@ -53,6 +58,8 @@ pub(super) enum Input {
     Disconnected(PeerId),
     /// The peer is neither connected nor being dialed.
     Absent(PeerId),
+    /// The status of this peer may have changed; with `None`, that of any.
+    Changed(Option<PeerId>),
     Accepted(PeerId, StreamId),
     Stop,
 }

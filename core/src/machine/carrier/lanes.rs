@@ -68,6 +68,7 @@ impl<M: Machine> Form<M> for Lanes {
                     self.parked_until.set(*connection, cx.now);
                 }
             }
+            Input::Changed(_) => {}
             Input::Stop => self.expire_parked(cx, Instant::NEVER),
         }
     }
@@ -78,7 +79,7 @@ impl<M: Machine> Form<M> for Lanes {
         lane(&mut self.lanes, peer).is_some_and(|lane| (has_more || lane.awaits_room) && lane.can_drain(cx.now))
     }
 
-    fn handle_ready(&mut self, stream: StreamId) -> bool {
+    fn handle_ready(&mut self, _: &mut M, stream: StreamId) -> bool {
         let Some(lane) = self.by_stream.get(&stream).and_then(|peer| lane(&mut self.lanes, *peer)) else {
             return self.parked.get(&stream.connection).is_some_and(|(_, parked)| *parked == stream);
         };

@@ -10,12 +10,16 @@ mod lane;
 mod lanes;
 mod peers;
 mod schedule;
+mod unmanaged;
 
-use alloc::{boxed::Box, collections::BTreeMap};
+use alloc::{
+    boxed::Box,
+    collections::{BTreeMap, BTreeSet},
+};
 use core::fmt;
 
 use crate::{
-    Instant, PeerId,
+    ConnectionId, Instant, PeerId,
     machine::{Buffers, Dialogue, Exchange, Handover, Machine, Protocol, Transport},
     node,
     stream_id::StreamId,
@@ -23,6 +27,9 @@ use crate::{
 };
 use form::{Context, Form, Input, Shared};
 use peers::Peers;
+pub(crate) use schedule::{Deadlines, UniqueQueue};
+pub use unmanaged::AsUnmanaged;
+pub(crate) use unmanaged::{Io, Unmanaged};
 
 /// Maximum number of buffers of bulk responses that are kept for reuse.
 const MAX_BUFFERS: usize = 64;
@@ -49,6 +56,8 @@ pub struct Carrier<M: Protocol> {
     shared: Shared<M::Event>,
     /// Streams that peers have opened since the last round.
     accepted: BTreeMap<StreamId, PeerId>,
+    /// Connections of which [`handle_connection`](Self::handle_connection) was told since the last round.
+    connections: BTreeSet<ConnectionId>,
 }
 
 impl<M: Protocol> Carrier<M> {
@@ -64,7 +73,7 @@ impl<M: Protocol> Carrier<M> {
         let (connected, events, handovers, dials) = Default::default();
         let buffers = Buffers::new(MAX_BUFFERS);
         let shared = Shared { buffers, limits: machine.limits(), connected, events, handovers, dials };
-        Self { machine, form, peers: Peers::default(), shared, accepted: BTreeMap::new() }
+        Self { machine, form, peers: Peers::default(), shared, accepted: BTreeMap::new(), connections: BTreeSet::new() }
     }
 
     /// The machine.
@@ -87,6 +96,13 @@ impl<M: Protocol> Carrier<M> {
         self.peers.handle_change(peer);
     }
 
+    /// Notes that a connection may take streams again, or no longer.
+    pub fn handle_connection(&mut self, connection: ConnectionId) {
+        if !self.form.tracks_peers() {
+            self.connections.insert(connection);
+        }
+    }
+
     /// Takes over a stream that a peer has opened for a protocol of the machine.
     pub fn handle_accepted(&mut self, peer: PeerId, stream: StreamId) {
         // A stream can overtake the event about its connection.
@@ -98,7 +114,7 @@ impl<M: Protocol> Carrier<M> {
 
     /// Notes that a stream may be able to continue. False if it does not belong to the machine.
     pub fn handle_ready(&mut self, stream: StreamId) -> bool {
-        self.form.handle_ready(stream) || self.accepted.contains_key(&stream)
+        self.form.handle_ready(&mut self.machine, stream) || self.accepted.contains_key(&stream)
     }
 
     /// Runs one round: handles deadlines, peers and commands, and gives each stream one turn.
@@ -106,10 +122,13 @@ impl<M: Protocol> Carrier<M> {
     /// Returns true if anything has happened. Then another round is needed, but other work can go first.
     #[must_use]
     pub fn drive(&mut self, now: Instant, transport: &mut dyn Transport) -> bool {
-        let Self { machine, form, peers, shared, accepted } = self;
+        let Self { machine, form, peers, shared, accepted, connections } = self;
         let cx = &mut Context { now, transport, shared, has_worked: !accepted.is_empty() };
         while let Some((stream, peer)) = accepted.pop_first() {
             form.handle(cx, machine, Input::Accepted(peer, stream));
+        }
+        while let Some(connection) = connections.pop_first() {
+            cx.transport.arrival(connection).into_iter().for_each(|to| peers.handle_change(to.id));
         }
         peers.update(cx, machine, &mut **form);
         form.drive(cx, machine);

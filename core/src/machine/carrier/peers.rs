@@ -104,7 +104,12 @@ impl Peers {
         form: &mut dyn Form<M>,
     ) {
         let lost = cx.transport.lost_events();
-        if self.lost_events.replace(lost) != Some(lost) {
+        let has_lost = self.lost_events.replace(lost) != Some(lost);
+        if !form.tracks_peers() {
+            let changed = mem::take(&mut self.changed).into_iter().map(Some).chain(has_lost.then_some(None));
+            return changed.for_each(|peer| form.handle(cx, machine, Input::Changed(peer)));
+        }
+        if has_lost {
             self.changed.extend(cx.transport.peers());
             self.changed.extend(cx.shared.connected.keys().chain(&self.connecting));
             // Their outcomes may be among the lost events.

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use super::{any_machine::any_machine, input::Input};
+use super::{any_machine::any_machine, input::Input, message_machines};
 use crate::{
     PeerId,
     machine::{Carrier, Limits, Opening, Question, Runnable, Step, Wish},
@@ -20,7 +20,10 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// Whatever peers do, calls come in the contract's order and within the limits, and everything that began ends once.
 pub fn machine_carrier(data: &[u8]) {
     let mut input = Input::new(data);
-    match input.below(4) {
+    let choice = input.byte();
+    match choice % 4 {
+        0 | 1 if choice >= 160 => message_machines::channel(input),
+        _ if choice >= 160 => message_machines::requests(input),
         0 => {
             probe(input, |form: &mut Messages, _, input| match input.below(8) {
                 0 => form.set_full(true),
@@ -99,7 +102,7 @@ where
 #[test]
 fn random_inputs_break_no_promise() {
     let (mut random, mut data) = (crate::Seed::from_bytes([1; 32]).public_stream(), [0; 2048]);
-    for _ in 0..500 {
+    for _ in 0..800 {
         random.fill(&mut data);
         machine_carrier(&data);
     }

@@ -21,6 +21,7 @@ mod host_operations;
 mod identify;
 mod input;
 mod machine_carrier;
+mod message_machines;
 mod multistream;
 mod node_operations;
 mod noise_handshake;

@@ -1,5 +1,6 @@
 //! Channels of messages between nodes.
 
+mod batches;
 mod compressed;
 mod crossing;
 mod hostile;

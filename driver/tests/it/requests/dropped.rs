@@ -14,7 +14,7 @@ use septa_driver::{
 };
 use septa_sim::Simulation;
 
-use super::{ENOUGH, MODES, Mode, ask, connect, serve};
+use super::{ENOUGH, MODES, ask, connect, serve};
 use crate::{host::forward, node::Nodes, world::calm};
 
 /// A host that drops tasks of one name.
@@ -77,9 +77,9 @@ fn nodes(victim: &'static str) -> (Nodes, Arc<Dropping>) {
 }
 
 #[test]
-fn without_the_task_that_reads_a_stream_what_was_asked_on_it_is_cancelled() {
+fn without_the_task_what_a_peer_asked_is_cancelled_and_the_protocol_is_free() {
     for mode in MODES {
-        let (nodes, dropping) = nodes("requests from a peer");
+        let (nodes, dropping) = nodes("requests");
         nodes.run(async {
             let requests = [0, 1].map(|number| mode.open(&nodes, number, RequestOptions::default()).unwrap());
             connect(&nodes, 1).await;
@@ -93,13 +93,8 @@ fn without_the_task_that_reads_a_stream_what_was_asked_on_it_is_cancelled() {
                 matches!(failed, Err(RequestError::Lost { .. } | RequestError::Refused { .. })),
                 "{mode:?} {failed:?}"
             );
-            // One that never runs takes no place.
-            dropping.begin_none(true);
-            for _ in 0..200 {
-                assert!(requests[1].request(near, b"?", ENOUGH).await.is_err());
-            }
-            dropping.begin_none(false);
-            serve(&nodes, &requests[0]);
+            let again = mode.open(&nodes, 0, RequestOptions::default()).unwrap();
+            serve(&nodes, &again);
             assert_eq!(requests[1].request(near, b"ab", ENOUGH).await.unwrap(), "ba");
             drop((asked, requests));
         });
@@ -108,26 +103,7 @@ fn without_the_task_that_reads_a_stream_what_was_asked_on_it_is_cancelled() {
 }
 
 #[test]
-fn without_the_task_of_a_stream_that_was_asked_on_all_that_was_asked_is_lost() {
-    let (nodes, dropping) = nodes("requests to a peer");
-    nodes.run(async {
-        let requests = [0, 1].map(|number| Mode::Many.open(&nodes, number, RequestOptions::default()).unwrap());
-        connect(&nodes, 1).await;
-        let peer = nodes.peer(1);
-        let asking = ask(&nodes, &requests[0], peer, b"?", ENOUGH);
-        let asked = requests[1].next().await.unwrap();
-        dropping.drop_tasks();
-        assert_eq!(asking.await, Err(RequestError::Lost { peer }));
-        asked.cancelled().await;
-        serve(&nodes, &requests[1]);
-        assert_eq!(requests[0].request(peer, b"ab", ENOUGH).await.unwrap(), "ba");
-        drop((asked, requests));
-    });
-    nodes.end();
-}
-
-#[test]
-fn without_the_task_that_takes_streams_in_all_is_closed() {
+fn without_the_task_all_is_closed() {
     for mode in MODES {
         let (nodes, dropping) = nodes("requests");
         nodes.run(async {

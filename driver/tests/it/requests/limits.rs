@@ -105,7 +105,7 @@ fn nobody_overtakes_who_waits() {
             answered.unwrap();
             let third = in_line(&requests[0], peer, b"3", ENOUGH);
             let stats = requests[0].stats(&peer).unwrap();
-            assert_eq!((stats.pending, stats.waiting), (0, 2), "{mode:?}");
+            assert_eq!((stats.pending, stats.waiting), (1, 1), "{mode:?}");
             let response = async {
                 for expected in ["2", "3"] {
                     let asked = requests[1].next().await.unwrap();

@@ -1,12 +1,11 @@
 //! The options of a channel.
 
-use std::time::Duration;
+use core::time::Duration;
 
-use septa_core::channel::{Config, TotalLimits};
-
-use super::ChannelError;
 #[cfg(feature = "zstd")]
-use super::CompressionLevel;
+use super::compression::CompressionLevel;
+use super::error::ChannelError;
+use crate::channel::{Config, TotalLimits};
 
 /// Limits and settings of a channel.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -18,7 +17,7 @@ pub struct ChannelOptions {
     /// separately. Default: 4096.
     pub max_peers: usize,
     /// Maximum number of received bytes that wait for the application, of all peers together. Each message counts for
-    /// [`MESSAGE_OVERHEAD`](super::MESSAGE_OVERHEAD) bytes more. Stops many peers at once from filling memory; one
+    /// [`MESSAGE_OVERHEAD`](crate::channel::MESSAGE_OVERHEAD) bytes more. Stops many peers at once from filling memory; one
     /// alone is limited by [`max_received_bytes`](Config::max_received_bytes) on each stream.
     ///
     /// The limit is checked before each chunk of up to 64 KiB is read, so the messages of that chunk can exceed it. At
@@ -36,8 +35,8 @@ pub struct ChannelOptions {
     /// learns it byte by byte, as in CRIME and BREACH.
     ///
     /// Queued messages count with their compressed length, for the watermarks, too. [`Config::max_message_len`]
-    /// limits the uncompressed length, at both ends. The sending task compresses a message before it is queued: once
-    /// for each call, and once for a whole broadcast. The receiving task inflates it. If a message does not inflate to
+    /// limits the uncompressed length, at both ends. A message is compressed by the call that sends it, once for a
+    /// whole broadcast, and inflated by the call that takes it. If a message does not inflate to
     /// the length that the peer announced, or that length exceeds the limit, the stream is reset with code 0x1004.
     /// Default: none.
     #[cfg(feature = "zstd")]

@@ -1,8 +1,8 @@
 //! The options of requests.
 
-use std::time::Duration;
+use core::time::Duration;
 
-use septa_core::{
+use crate::{
     channel::rpc::{Config, answering::Limits},
     connection::Priority,
 };
@@ -12,7 +12,7 @@ use septa_core::{
 pub struct RequestOptions {
     /// The limits for each stream of requests.
     ///
-    /// With [`exchanges`](crate::Node::exchanges), `max_pending`, `max_waiting` and `max_answering` apply to each peer,
+    /// With [`exchanges`](super::Requests::exchanges), `max_pending`, `max_waiting` and `max_answering` apply to each peer,
     /// and the watermarks and the limits of held requests have no effect.
     ///
     /// In both modes the application holds at most `max_answering` requests of a peer. This includes cancelled ones
@@ -30,7 +30,7 @@ pub struct RequestOptions {
     #[doc(alias = "max_inbound_requests_in_all")]
     pub max_answering_in_all: usize,
     /// Maximum number of request bytes that wait for the application, for each stream. With
-    /// [`exchanges`](crate::Node::exchanges), the limit is for each peer, and a request counts once its length is
+    /// [`exchanges`](super::Requests::exchanges), the limit is for each peer, and a request counts once its length is
     /// known. The request that reaches the limit is still accepted. Stops a peer that sends requests faster than the
     /// application takes them.
     ///
@@ -41,11 +41,11 @@ pub struct RequestOptions {
     /// from filling memory. Default: 64 MiB.
     pub max_received_bytes_in_all: usize,
     /// Maximum number of a peer's streams that wait unread, beyond `max_answering`. Further ones are reset. Applies to
-    /// [`exchanges`](crate::Node::exchanges) only. Stops a peer from filling memory with streams. A peer with the same
+    /// [`exchanges`](super::Requests::exchanges) only. Stops a peer from filling memory with streams. A peer with the same
     /// options never exceeds this: its callers wait instead. Default: 64.
     pub max_waiting_streams: usize,
     /// How long a request can take to arrive completely, including the wait for room. Also how long the peer can go
-    /// without reading any of its response. Applies to [`exchanges`](crate::Node::exchanges) only. Stops a peer that
+    /// without reading any of its response. Applies to [`exchanges`](super::Requests::exchanges) only. Stops a peer that
     /// occupies slots without sending a request or reading its response. Default: 10 s.
     pub read_timeout: Duration,
 }

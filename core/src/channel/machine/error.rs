@@ -1,13 +1,12 @@
 //! Errors of channels, and what to do about them.
 
-use std::time::Duration;
+use core::time::Duration;
 
-use septa_core::{
+use crate::{
     PeerId, ProtocolId,
     channel::{ConfigErrors, InvalidChannelName, message::TooLong},
+    machine::AcceptError,
 };
-
-use crate::node::AcceptError;
 
 /// The channel was not opened.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -49,7 +48,7 @@ pub enum SendError {
         error: TooLong,
     },
     /// Too many senders already wait for this peer; see
-    /// [`Config::max_waiting`](septa_core::channel::Config::max_waiting).
+    /// [`Config::max_waiting`](crate::channel::Config::max_waiting).
     #[error("too many senders are waiting for room in the queue for {peer} on the channel {channel}")]
     TooManyWaiting {
         /// The intended receiver.
@@ -94,7 +93,7 @@ pub enum SendError {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TrySendError {
-    /// The queue is full: wait with [`ready`](super::Channel::ready) or [`send`](super::Channel::send).
+    /// The queue is full: wait until the peer has read some of it.
     #[error("the queue for {peer} on the channel {channel} is full; wait, or raise the high watermark")]
     Full {
         /// The intended receiver.

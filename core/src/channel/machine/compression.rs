@@ -10,11 +10,12 @@
 #[cfg(test)]
 mod tests;
 
-use std::sync::{Mutex, PoisonError};
+use alloc::vec::Vec;
 
 use bytes::Bytes;
-use septa_core::varint;
 use zstd_safe::{CCtx, CParameter, DCtx};
+
+use crate::varint;
 
 /// The first bytes of a frame. Skippable frames and those of old versions begin with others.
 const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
@@ -110,30 +111,29 @@ pub(super) fn max_compressed_len(max: usize) -> usize {
 
 /// Compresses and inflates the messages of one channel.
 ///
-/// Keeps one context of the library each way for the next message. A thread that finds it in use creates another, so no
-/// thread waits. Each thread at work needs the memory that [`CompressionLevel`] states, or 128 KiB to inflate.
+/// Keeps one context of the library each way, from its first use. That takes the memory that [`CompressionLevel`]
+/// states, and 128 KiB to inflate.
 pub(super) struct Codec {
     level: CompressionLevel,
-    compressor: Mutex<Option<CCtx<'static>>>,
-    decompressor: Mutex<Option<DCtx<'static>>>,
+    compressor: Option<CCtx<'static>>,
+    decompressor: Option<DCtx<'static>>,
 }
 
 impl Codec {
     pub(super) fn new(level: CompressionLevel) -> Self {
-        Self { level, compressor: Mutex::default(), decompressor: Mutex::default() }
+        Self { level, compressor: None, decompressor: None }
     }
 
     /// Compresses a message. The result has no spare capacity.
     ///
     /// # Panics
     /// Panics if the library cannot allocate memory.
-    pub(super) fn compress(&self, raw: &[u8]) -> Vec<u8> {
-        let mut context = take(&self.compressor).unwrap_or_else(|| self.new_compressor());
+    pub(super) fn compress(&mut self, raw: &[u8]) -> Vec<u8> {
+        let context = self.compressor.get_or_insert_with(|| new_compressor(self.level));
         let mut frame = Vec::with_capacity(zstd_safe::compress_bound(raw.len()));
         // The buffer is long enough for any input.
         let outcome = context.compress2(&mut frame, raw);
         assert!(outcome.is_ok(), "zstd has no memory to compress {} bytes", raw.len());
-        put(&self.compressor, context);
         let len = u64::try_from(raw.len()).unwrap_or(u64::MAX);
         let mut message = Vec::with_capacity(varint::len(len).saturating_add(frame.len()));
         varint::encode_to(len, &mut message);
@@ -145,35 +145,23 @@ impl Codec {
     ///
     /// # Errors
     /// See [`DecompressError`].
-    pub(super) fn decompress(&self, message: &[u8], max: usize) -> Result<Bytes, DecompressError> {
+    pub(super) fn decompress(&mut self, message: &[u8], max: usize) -> Result<Bytes, DecompressError> {
         let (announced, frame) = split_length(message, max)?;
         check_frame(frame, announced)?;
         let mut raw = Vec::with_capacity(announced);
-        let mut context = take(&self.decompressor).unwrap_or_default();
-        let outcome = context.decompress(&mut raw, frame);
-        put(&self.decompressor, context);
-        match outcome {
+        match self.decompressor.get_or_insert_default().decompress(&mut raw, frame) {
             Ok(len) if len == announced => Ok(raw.into()),
             Ok(_) => Err(DecompressError::WrongLength { announced }),
             Err(code) => Err(DecompressError::Corrupt { why: zstd_safe::get_error_name(code) }),
         }
     }
-
-    fn new_compressor(&self) -> CCtx<'static> {
-        let mut context = CCtx::create();
-        let level = CParameter::CompressionLevel(self.level.0.into());
-        assert!(context.set_parameter(level).is_ok(), "zstd knows level {}", self.level.0);
-        context
-    }
 }
 
-fn take<C>(kept: &Mutex<Option<C>>) -> Option<C> {
-    kept.lock().unwrap_or_else(PoisonError::into_inner).take()
-}
-
-fn put<C>(kept: &Mutex<Option<C>>, context: C) {
-    let other = kept.lock().unwrap_or_else(PoisonError::into_inner).replace(context);
-    drop(other);
+fn new_compressor(level: CompressionLevel) -> CCtx<'static> {
+    let mut context = CCtx::create();
+    let is_known = context.set_parameter(CParameter::CompressionLevel(level.0.into())).is_ok();
+    assert!(is_known, "zstd knows level {}", level.0);
+    context
 }
 
 /// Returns the announced length, which is at most `max`, and the bytes after it.

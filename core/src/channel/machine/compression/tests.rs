@@ -1,3 +1,5 @@
+use alloc::{string::ToString, vec};
+
 use proptest::prelude::*;
 use zstd_safe::ResetDirective;
 
@@ -74,7 +76,7 @@ fn a_message_that_cannot_be_compressed_stays_below_the_bound_of_the_wire() {
 
 #[test]
 fn the_longest_message_passes_and_one_byte_more_is_refused_before_anything_is_allocated() {
-    let codec = codec();
+    let mut codec = codec();
     let longest = codec.compress(&vec![7; MAX]);
     assert_eq!(codec.decompress(&longest, MAX).unwrap().len(), MAX);
     let longer = codec.compress(&vec![7; MAX + 1]);
@@ -91,9 +93,9 @@ fn the_longest_message_passes_and_one_byte_more_is_refused_before_anything_is_al
 fn a_bomb_stops_at_the_announced_length() {
     // 14 bytes that become 128 KiB, announced as 1000.
     let bomb = message(1000, &run_of_zeros(0x38, 128 * 1024));
-    let codec = codec();
+    let mut codec = codec();
     assert!(matches!(codec.decompress(&bomb, MAX), Err(DecompressError::Corrupt { .. })));
-    assert_is_small(&codec);
+    assert_is_small(&mut codec);
     // One that says so itself is not even begun.
     let honest = message(1000, &frame_of(&vec![0; 128 * 1024]));
     assert_eq!(codec.decompress(&honest, MAX), Err(DecompressError::WrongLength { announced: 1000 }));
@@ -109,12 +111,12 @@ fn a_frame_that_holds_less_than_announced_is_refused() {
 #[test]
 fn the_window_that_a_frame_asks_for_costs_nothing() {
     // The largest that the library knows, 2 GiB, and the largest that the format does, almost 4 TiB.
-    let codec = codec();
+    let mut codec = codec();
     assert_eq!(codec.decompress(&message(1000, &run_of_zeros(0xa8, 1000)), MAX).unwrap(), vec![0; 1000]);
-    assert_is_small(&codec);
+    assert_is_small(&mut codec);
     let error = codec.decompress(&message(1000, &run_of_zeros(0xff, 1000)), MAX).unwrap_err();
     assert!(matches!(error, DecompressError::Corrupt { .. }), "{error}");
-    assert_is_small(&codec);
+    assert_is_small(&mut codec);
 }
 
 #[test]
@@ -162,7 +164,7 @@ fn every_truncation_is_refused() {
 
 #[test]
 fn a_context_works_again_behind_a_message_that_was_refused() {
-    let codec = codec();
+    let mut codec = codec();
     let good = codec.compress(b"still here");
     for _ in 0..3 {
         assert!(codec.decompress(&message(1000, &run_of_zeros(0x38, 2000)), MAX).is_err());
@@ -186,21 +188,20 @@ fn levels_are_those_from_1_to_9_and_each_works() {
 fn the_memory_of_the_library_is_what_the_documentation_says() {
     let raw = noise(4 * 1024 * 1024);
     for (level, most) in [(CompressionLevel::default(), 2), (CompressionLevel::MAX, 12)] {
-        let codec = Codec::new(level);
+        let mut codec = Codec::new(level);
         let message = codec.compress(&raw);
         assert_eq!(codec.decompress(&message, raw.len()).unwrap(), raw);
-        assert_is_small(&codec);
-        let compressor = take(&codec.compressor).expect("one is kept").sizeof();
+        assert_is_small(&mut codec);
+        let compressor = codec.compressor.take().expect("one is kept").sizeof();
         assert!(compressor <= most * 1024 * 1024, "{compressor}");
     }
 }
 
-fn assert_is_small(codec: &Codec) {
-    let mut context = take(&codec.decompressor).expect("one is kept");
+fn assert_is_small(codec: &mut Codec) {
+    let context = codec.decompressor.as_mut().expect("one is kept");
     let memory = context.sizeof();
     assert!(memory <= DECOMPRESSOR_MEMORY, "{memory}");
     assert!(context.reset(ResetDirective::SessionOnly).is_ok());
-    put(&codec.decompressor, context);
 }
 
 /// Bytes with many repetitions.
@@ -215,7 +216,7 @@ fn raw() -> impl Strategy<Value = Vec<u8>> {
 proptest! {
     #[test]
     fn every_message_comes_out_as_it_went_in(raw in raw(), level in 1..=9_u8) {
-        let codec = Codec::new(CompressionLevel::new(level).unwrap());
+        let mut codec = Codec::new(CompressionLevel::new(level).unwrap());
         let message = codec.compress(&raw);
         prop_assert!(message.len() <= max_compressed_len(raw.len()));
         prop_assert_eq!(codec.decompress(&message, MAX).unwrap(), raw);
@@ -228,7 +229,7 @@ proptest! {
         damage in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..8),
         cut in any::<prop::sample::Index>(),
     ) {
-        let codec = codec();
+        let mut codec = codec();
         let mut message = codec.compress(&raw);
         for (at, byte) in damage {
             let at = at.index(message.len());
@@ -240,7 +241,7 @@ proptest! {
                 let (announced, _) = split_length(message, MAX).unwrap();
                 prop_assert_eq!(inflated.len(), announced);
             }
-            let kept = take(&codec.decompressor);
+            let kept = codec.decompressor.take();
             prop_assert!(kept.is_none_or(|context| context.sizeof() <= DECOMPRESSOR_MEMORY));
         }
     }
@@ -249,11 +250,11 @@ proptest! {
     fn noise_is_never_worse_than_an_error(frame in prop::collection::vec(any::<u8>(), 0..300), announced in 0..=MAX) {
         let behind_magic = [&MAGIC[..], &frame].concat();
         for frame in [frame, behind_magic] {
-            let codec = codec();
+            let mut codec = codec();
             if let Ok(inflated) = codec.decompress(&message(announced, &frame), MAX) {
                 prop_assert_eq!(inflated.len(), announced);
             }
-            let kept = take(&codec.decompressor);
+            let kept = codec.decompressor.take();
             prop_assert!(kept.is_none_or(|context| context.sizeof() <= DECOMPRESSOR_MEMORY));
         }
     }

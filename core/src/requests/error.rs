@@ -1,14 +1,14 @@
 //! Errors of requests, and what to do about them.
 
-use std::fmt;
+use alloc::boxed::Box;
+use core::fmt;
 
-use septa_core::{
+use crate::{
     PeerId, ProtocolId,
     channel::{ConfigErrors, InvalidChannelName, message::TooLong, rpc},
     connection::ReadError,
+    machine::AcceptError,
 };
-
-use crate::node::AcceptError;
 
 /// The protocol cannot be served.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -38,7 +38,7 @@ pub enum RequestError {
         /// The length and the limit.
         error: TooLong,
     },
-    /// Too many callers already wait for this peer; see [`Config::max_waiting`](super::Config::max_waiting). Nothing
+    /// Too many callers already wait for this peer; see [`Config::max_waiting`](rpc::Config::max_waiting). Nothing
     /// was sent.
     #[error("too many callers are waiting for their turn to send {peer} a request")]
     TooManyWaiting {
@@ -99,7 +99,7 @@ pub enum RequestError {
         /// The rule that it broke.
         error: Violation,
     },
-    /// The handle was closed, or its node has shut down.
+    /// The requests were closed, or their node has shut down.
     #[error("requests of {protocol} are closed")]
     Closed {
         /// The protocol.
@@ -114,7 +114,7 @@ pub enum Refusal {
     /// With a reason: untrusted text of at most [`MAX_REASON_LEN`](rpc::MAX_REASON_LEN) bytes.
     Reason(Box<str>),
     /// By resetting the request's own stream with this code, which is the only way with
-    /// [`exchanges`](crate::Node::exchanges).
+    /// [`exchanges`](super::Requests::exchanges).
     Reset(u32),
 }
 
@@ -146,7 +146,7 @@ pub enum Violation {
 pub enum RespondError {
     /// The response or reason is too long.
     ///
-    /// The limit is [`Config::max_message_len`](super::Config::max_message_len) for a response, and
+    /// The limit is [`Config::max_message_len`](rpc::Config::max_message_len) for a response, and
     /// [`MAX_REASON_LEN`](rpc::MAX_REASON_LEN) for a reason.
     #[error(transparent)]
     TooLong(#[from] TooLong),

@@ -1,0 +1,232 @@
+//! A whole channel as one machine: its queues, its streams and the rules between them.
+
+mod codec;
+#[cfg(feature = "zstd")]
+mod compression;
+mod error;
+mod event;
+mod options;
+mod rounds;
+mod sender;
+mod senders;
+mod setup;
+mod streams;
+
+use alloc::collections::BTreeSet;
+use core::fmt;
+
+pub use codec::{Codec, Encoded, Malformed};
+#[cfg(feature = "zstd")]
+pub use compression::{CompressionLevel, InvalidCompressionLevel};
+pub use error::{ChannelError, SendError, TrySendError};
+pub use event::{Event, Place, Received};
+pub use options::ChannelOptions;
+
+use self::{
+    senders::Senders,
+    setup::{Mode, Setup},
+    streams::Streams,
+};
+use super::{
+    ChannelName, InboxStats, IntoMessage, Message, OutboxStats, Pushed, Variant,
+    inboxes::{Delivery, InboxKey},
+};
+use crate::{ConnectionId, PeerId, ProtocolId};
+
+/// A named, bounded and ordered flow of messages to and from each peer of a node. [`Host::run`](crate::Host::run) runs
+/// it, and the async `Channel` is a handle to one.
+///
+/// Messages are queued until the peer is connected; the channel does not dial. The first message opens a stream. Each
+/// peer has a queue of its own, so a slow peer does not delay the others. Received messages stay within each peer's own
+/// window until [`recv`](Self::recv) takes them.
+///
+/// Delivery is at most once, and in order within each [`Epoch`](super::Epoch). When one connection replaces another,
+/// messages move to the new one and may overtake the last ones of the old.
+pub struct Channel {
+    setup: Setup,
+    codec: Codec,
+    senders: Senders,
+    streams: Streams,
+    /// Connections with a message that was too long to inflate, until the next round. One for each stream at most.
+    too_long: BTreeSet<(PeerId, ConnectionId)>,
+    /// [`Event::Readable`] was returned, and `recv` has not returned `None` since.
+    is_readable_reported: bool,
+    is_closed_reported: bool,
+}
+
+impl Channel {
+    /// Creates the channel `name` for the node `local`.
+    ///
+    /// # Errors
+    /// The name or the options are not valid.
+    pub fn named(local: PeerId, name: &str, options: ChannelOptions) -> Result<Self, ChannelError> {
+        let variant = if Codec::new(&options).is_plain() { Variant::Messages } else { Variant::CompressedMessages };
+        Self::new(local, ChannelName::new(name)?.protocol(variant), Mode::Named, options)
+    }
+
+    /// Creates a channel of a third-party protocol on which both ends share one stream.
+    ///
+    /// The end that has the first message opens the stream. If both open one at once, both send on the dialer's and
+    /// read both. A peer that finishes its half is done with the stream, and the next message opens another.
+    ///
+    /// # Errors
+    /// The options are not valid.
+    pub fn shared(local: PeerId, protocol: ProtocolId, options: ChannelOptions) -> Result<Self, ChannelError> {
+        Self::new(local, protocol, Mode::Shared, options)
+    }
+
+    /// Creates a channel of a third-party protocol on which each end sends on a stream of its own, as in floodsub.
+    ///
+    /// This end neither writes on nor finishes the peer's stream, because programs such as go-libp2p would conclude
+    /// that this node is gone.
+    ///
+    /// # Errors
+    /// The options are not valid.
+    pub fn one_way(local: PeerId, protocol: ProtocolId, options: ChannelOptions) -> Result<Self, ChannelError> {
+        Self::new(local, protocol, Mode::OneWay, options)
+    }
+
+    fn new(local: PeerId, protocol: ProtocolId, mode: Mode, options: ChannelOptions) -> Result<Self, ChannelError> {
+        let codec = Codec::new(&options);
+        #[cfg(feature = "zstd")]
+        if mode != Mode::Named && !codec.is_plain() {
+            return Err(ChannelError::ForeignCompression);
+        }
+        options.validate()?;
+        let setup = Setup { local, protocol, mode, wire: codec.wire_config(&options.config), options };
+        Ok(Self {
+            streams: Streams::new(&setup),
+            setup,
+            codec,
+            senders: Senders::default(),
+            too_long: BTreeSet::new(),
+            is_readable_reported: false,
+            is_closed_reported: false,
+        })
+    }
+
+    /// The protocol ID of the channel's streams.
+    pub fn protocol(&self) -> &ProtocolId {
+        &self.setup.protocol
+    }
+
+    /// Queues a message for a peer. A message is text or bytes, borrowed or owned; see [`IntoMessage`].
+    ///
+    /// # Errors
+    /// See [`TrySendError`]. Nothing was sent. After `Full`, [`Event::Ready`] follows.
+    #[inline]
+    pub fn try_send<'m>(&mut self, peer: PeerId, message: impl IntoMessage<'m>) -> Result<Pushed, TrySendError> {
+        let message = message.into_message();
+        self.senders.push(&self.setup, peer, &self.codec.encode(message.payload()), None)
+    }
+
+    /// Checks whether [`try_send`](Self::try_send) would accept a message for the peer.
+    ///
+    /// # Errors
+    /// Those of `try_send`. After `Full`, [`Event::Ready`] follows.
+    pub fn check_ready(&mut self, peer: PeerId) -> Result<(), TrySendError> {
+        self.senders.check_ready(&self.setup, peer)
+    }
+
+    /// Takes the next message or loss, from each peer in turn. After `None`, [`Event::Readable`] follows.
+    #[inline]
+    pub fn recv(&mut self) -> Option<Received> {
+        if self.codec.is_plain() { self.recv_encoded().map(Received::from) } else { self.recv_compressed() }
+    }
+
+    #[inline(never)]
+    fn recv_compressed(&mut self) -> Option<Received> {
+        loop {
+            match self.recv_encoded()? {
+                Delivery::Message { key, connection, message: Message { epoch, body } } => {
+                    match self.codec.decode(body) {
+                        Ok(body) => return Some(Received::Message { peer: key.peer(), epoch, body }),
+                        Err(error) => self.reject(&key, connection, &error),
+                    }
+                }
+                lost @ Delivery::Lost { .. } => return Some(lost.into()),
+            }
+        }
+    }
+
+    /// Counts the messages queued for a peer, and those sent or dropped since its queue was created.
+    ///
+    /// `None` if no message is queued and no stream to the peer is open: its queue is removed then.
+    pub fn stats(&self, peer: &PeerId) -> Option<OutboxStats> {
+        self.senders.stats(peer)
+    }
+
+    /// Counts the messages received on the streams of a peer that are open or hold untaken messages.
+    ///
+    /// `None` if there is no such stream.
+    pub fn received(&self, peer: &PeerId) -> Option<InboxStats> {
+        self.streams.inboxes.stats(peer)
+    }
+
+    /// The messages to and from all peers since the channel was opened. Takes time linear in the number of peers.
+    pub fn totals(&self) -> (OutboxStats, InboxStats) {
+        (self.senders.totals(), self.streams.inboxes.totals())
+    }
+
+    /// Closes the channel, as a shutdown of the node does. [`Event::Closed`] follows.
+    ///
+    /// Messages queued for an open stream are still sent; others are dropped. Those received can still be taken. Peers
+    /// that send are told that their messages are no longer accepted.
+    pub fn close(&mut self) {
+        if !self.is_closed() {
+            self.streams.inboxes.close(&mut self.streams.readers);
+            self.senders.close();
+        }
+    }
+
+    /// Whether the channel accepts no more messages.
+    #[inline]
+    pub fn is_closed(&self) -> bool {
+        self.streams.inboxes.is_closed()
+    }
+}
+
+/// For a scheduler whose senders wait in line, and which uses a [`Codec`] of its own.
+#[doc(hidden)]
+impl Channel {
+    /// Works like [`try_send`](Self::try_send). With a `place`, `Full` means that the caller waits for [`Event::Turn`].
+    ///
+    /// # Errors
+    /// See [`TrySendError`]. After any other outcome than `Full`, the place is empty.
+    #[inline]
+    pub fn enter(
+        &mut self,
+        peer: PeerId,
+        message: &Encoded<'_>,
+        place: Option<&mut Option<Place>>,
+    ) -> Result<Pushed, TrySendError> {
+        self.senders.push(&self.setup, peer, message, place)
+    }
+
+    /// Removes a sender that gives up. The others keep their places.
+    pub fn leave(&mut self, peer: PeerId, place: Place) {
+        self.senders.leave(peer, place);
+    }
+
+    /// Works like [`recv`](Self::recv), and leaves the decoding to the caller.
+    #[inline]
+    pub fn recv_encoded(&mut self) -> Option<Delivery> {
+        let delivery = self.streams.inboxes.recv(&mut self.streams.readers);
+        if delivery.is_none() {
+            (self.streams.readers.is_readable, self.is_readable_reported) = (false, false);
+        }
+        delivery
+    }
+
+    /// Resets the stream of a message that could not be decoded, and drops its later messages.
+    pub fn reject(&mut self, key: &InboxKey, connection: ConnectionId, error: &Malformed) {
+        self.streams.inboxes.reject(key, error.is_too_long, &mut self.streams.readers);
+        self.too_long.extend(error.is_too_long.then_some((key.peer(), connection)));
+    }
+}
+
+impl fmt::Debug for Channel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Channel").field("protocol", self.protocol()).finish_non_exhaustive()
+    }
+}

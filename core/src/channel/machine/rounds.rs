@@ -1,0 +1,105 @@
+//! Runs a channel on a carrier.
+
+use core::{mem, slice};
+
+use super::{Channel, Event, sender::Turn, streams::report_too_long};
+use crate::{
+    ConnectionId, Instant, PeerId, ProtocolId,
+    channel::Epoch,
+    machine::{AsUnmanaged, Carrier, Io, Protocol, Runnable, Unmanaged},
+    stream_id::StreamId,
+};
+
+impl Runnable<AsUnmanaged> for Channel {
+    fn into_carrier(self) -> Carrier<Self> {
+        Carrier::unmanaged(self)
+    }
+}
+
+impl Protocol for Channel {
+    type Event = Event;
+
+    fn protocols(&self) -> &[ProtocolId] {
+        slice::from_ref(&self.setup.protocol)
+    }
+
+    #[inline]
+    fn poll_event(&mut self) -> Option<Event> {
+        if self.streams.readers.is_readable && !mem::replace(&mut self.is_readable_reported, true) {
+            return Some(Event::Readable);
+        }
+        if !self.senders.events.is_empty() {
+            return self.senders.events.pop_first();
+        }
+        let is_done = self.is_closed() && self.senders.is_empty() && self.streams.is_empty();
+        (is_done && !mem::replace(&mut self.is_closed_reported, true)).then_some(Event::Closed)
+    }
+
+    #[inline]
+    fn poll_timeout(&self) -> Option<Instant> {
+        let is_due = self.streams.readers.due.len() > 0 || !self.too_long.is_empty();
+        if is_due { Some(Instant::EPOCH) } else { self.senders.poll_timeout() }
+    }
+}
+
+impl Unmanaged for Channel {
+    fn handle_accepted(&mut self, io: &mut Io<'_>, peer: PeerId, stream: StreamId) {
+        if self.streams.accept(io, &self.setup, peer, stream)
+            && self.senders.wake(peer).is_some_and(|sender| sender.handle_inbound(io.now, stream.connection))
+        {
+            self.report_unread(peer, stream.connection);
+        }
+    }
+
+    fn handle_ready(&mut self, stream: StreamId) -> bool {
+        let Some((peer, is_sent_on)) = self.streams.handle_ready(stream) else { return false };
+        if is_sent_on {
+            self.senders.wake(peer);
+        }
+        true
+    }
+
+    fn handle_change(&mut self, peer: Option<PeerId>) {
+        match peer {
+            Some(peer) => self.senders.wake(peer).into_iter().for_each(|sender| sender.is_changed = true),
+            None => self.senders.wake_all(|sender| sender.is_changed = true),
+        }
+    }
+
+    fn drive(&mut self, io: &mut Io<'_>) {
+        while let Some(from) = self.too_long.pop_first() {
+            report_too_long(io, &self.setup, from);
+        }
+        for _ in 0..self.streams.readers.due.len() {
+            let Some(stream) = self.streams.readers.due.pop() else { break };
+            let Some(end) = self.streams.read(io, &self.setup, stream) else { continue };
+            // The stream to send on may have changed.
+            let sender = self.senders.wake(end.peer);
+            if !end.was_reset_unanswered {
+                continue;
+            }
+            if self.streams.inboxes.has_remote_stream(&end.peer, stream.connection) {
+                self.report_unread(end.peer, stream.connection);
+            } else if let Some(sender) = sender {
+                sender.handle_unanswered_reset(io.now, stream.connection);
+            }
+        }
+        self.senders.drive(&mut Turn { io, setup: &self.setup, streams: &mut self.streams });
+    }
+
+    fn close(&mut self) {
+        self.close();
+    }
+
+    fn release_all(&mut self, io: &mut Io<'_>) {
+        self.senders.clear();
+        self.streams.release_all(io);
+    }
+}
+
+impl Channel {
+    /// Reports that both ends opened a stream at once, and that the peer uses its own and has not read the other.
+    fn report_unread(&mut self, peer: PeerId, connection: ConnectionId) {
+        self.streams.inboxes.report_lost(peer, Epoch::of(connection), &mut self.streams.readers);
+    }
+}

@@ -1,0 +1,212 @@
+//! The queues of a channel, one for each peer: admits messages, and schedules the queues.
+
+use alloc::collections::{BTreeMap, BTreeSet, btree_map::Entry};
+use core::mem;
+
+use super::{
+    codec::Encoded,
+    error::{SendError, TrySendError},
+    event::{Event, Place},
+    sender::{Gone, Sender, Turn},
+    setup::Setup,
+};
+use crate::{
+    Instant, PeerId,
+    channel::{DropReason, OutboxStats, PushError, Pushed, message::TooLong},
+    machine::{Deadlines, UniqueQueue},
+};
+
+/// The peers with queued messages or an open stream to them. Bounded by `max_peers`.
+#[derive(Default)]
+pub(super) struct Senders {
+    of: BTreeMap<PeerId, Sender>,
+    last_number: u64,
+    /// Counts of the peers that were removed.
+    past: OutboxStats,
+    due: UniqueQueue<PeerId>,
+    deadlines: Deadlines<PeerId>,
+    /// At most two for each peer that the application has sent to, and one for each waiting sender.
+    pub(super) events: BTreeSet<Event>,
+    is_closed: bool,
+}
+
+impl Senders {
+    /// Queues a message. With `place`, the caller joins the line if it cannot.
+    #[inline]
+    pub(super) fn push(
+        &mut self,
+        setup: &Setup,
+        peer: PeerId,
+        message: &Encoded<'_>,
+        place: Option<&mut Option<Place>>,
+    ) -> Result<Pushed, TrySendError> {
+        if place.as_ref().is_none_or(|place| place.is_none())
+            && message.len <= setup.options.config.max_message_len
+            && let Some(sender) = self.of.get_mut(&peer)
+            && let Ok(pushed) = sender.outbox.push(message.payload())
+        {
+            if mem::take(&mut sender.is_idle) {
+                self.due.push(peer);
+            }
+            return Ok(pushed);
+        }
+        self.push_slowly(setup, peer, message, place)
+    }
+
+    #[inline(never)]
+    fn push_slowly(
+        &mut self,
+        setup: &Setup,
+        peer: PeerId,
+        message: &Encoded<'_>,
+        mut place: Option<&mut Option<Place>>,
+    ) -> Result<Pushed, TrySendError> {
+        let channel = || setup.protocol.clone();
+        let (len, max) = (message.len, setup.options.config.max_message_len);
+        if len > max {
+            self.past.dropped.add(DropReason::TooLong, 1);
+            return Err(SendError::TooLong { peer, channel: channel(), error: TooLong { len, max } }.into());
+        }
+        let held = place.as_mut().and_then(|place| place.take());
+        if !self.is_closed && held.is_some_and(|held| self.of.get(&peer).is_none_or(|to| to.number != held.queue)) {
+            return Err(SendError::PeerGone { peer, channel: channel(), kept: setup.options.keep }.into());
+        }
+        self.check(setup, peer)?;
+        let sender = match self.of.entry(peer) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
+                self.last_number = self.last_number.saturating_add(1);
+                entry.insert(Sender::new(peer, self.last_number, &setup.wire))
+            }
+        };
+        let outcome = match place {
+            Some(place) => {
+                let mut ticket = held.map(|held| held.ticket);
+                let outcome = sender.outbox.enter(&mut ticket, message.payload());
+                *place = ticket.map(|ticket| Place { queue: sender.number, ticket });
+                outcome
+            }
+            None => sender.outbox.push(message.payload()).inspect_err(|_| sender.is_watched = true),
+        };
+        if outcome.is_ok() && mem::take(&mut sender.is_idle) {
+            self.due.push(peer);
+        }
+        report_room(sender, &mut self.events);
+        outcome.map_err(|error| match error {
+            PushError::Full => TrySendError::Full { peer, channel: channel() },
+            PushError::TooLong(error) => SendError::TooLong { peer, channel: channel(), error }.into(),
+            PushError::TooManyWaiting => SendError::TooManyWaiting { peer, channel: channel() }.into(),
+            PushError::Closed => SendError::Closed { channel: channel() }.into(),
+        })
+    }
+
+    pub(super) fn leave(&mut self, peer: PeerId, place: Place) {
+        if let Some(sender) = self.of.get_mut(&peer).filter(|sender| sender.number == place.queue) {
+            sender.outbox.leave(place.ticket);
+            report_room(sender, &mut self.events);
+        }
+    }
+
+    pub(super) fn check_ready(&mut self, setup: &Setup, peer: PeerId) -> Result<(), TrySendError> {
+        self.check(setup, peer)?;
+        let Some(sender) = self.of.get_mut(&peer).filter(|sender| !sender.outbox.is_ready()) else { return Ok(()) };
+        sender.is_watched = true;
+        Err(TrySendError::Full { peer, channel: setup.protocol.clone() })
+    }
+
+    /// Whether the peer has a queue or can get one.
+    fn check(&self, setup: &Setup, peer: PeerId) -> Result<(), SendError> {
+        let channel = || setup.protocol.clone();
+        if self.is_closed {
+            return Err(SendError::Closed { channel: channel() });
+        }
+        if peer == setup.local {
+            return Err(SendError::ToSelf { channel: channel() });
+        }
+        if !setup.options.limits().admits_peer(self.of.len()) && !self.of.contains_key(&peer) {
+            return Err(SendError::TooManyPeers { channel: channel(), max: setup.options.max_peers });
+        }
+        Ok(())
+    }
+
+    /// Schedules a turn for the queue of a peer, and returns it.
+    pub(super) fn wake(&mut self, peer: PeerId) -> Option<&mut Sender> {
+        self.of.get_mut(&peer).inspect(|_| self.due.push(peer))
+    }
+
+    pub(super) fn wake_all(&mut self, mut change: impl FnMut(&mut Sender)) {
+        for (peer, sender) in &mut self.of {
+            change(sender);
+            report_room(sender, &mut self.events);
+            self.due.push(*peer);
+        }
+    }
+
+    /// Gives each queue that is due one turn.
+    pub(super) fn drive(&mut self, turn: &mut Turn<'_, '_>) {
+        while let Some(peer) = self.deadlines.pop_due(turn.io.now) {
+            self.due.push(peer);
+        }
+        while let Some(peer) = self.due.pop() {
+            let Some(sender) = self.of.get_mut(&peer) else { continue };
+            let gone = sender.drive(turn);
+            report_room(sender, &mut self.events);
+            match (gone, sender.deadline()) {
+                (Some(Gone::Done), _) => self.remove(peer, DropReason::Closed),
+                (Some(Gone::GivenUp), _) => {
+                    self.remove(peer, DropReason::PeerGone);
+                    self.events.insert(Event::PeerGone(peer));
+                }
+                (None, deadline) => self.deadlines.update(peer, deadline),
+            }
+        }
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        if self.due.len() > 0 { Some(Instant::EPOCH) } else { self.deadlines.next() }
+    }
+
+    pub(super) fn close(&mut self) {
+        self.is_closed = true;
+        self.wake_all(Sender::close);
+    }
+
+    /// Drops every queue, and counts its messages.
+    pub(super) fn clear(&mut self) {
+        while let Some(peer) = self.of.keys().next().copied() {
+            self.remove(peer, DropReason::Closed);
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.of.is_empty()
+    }
+
+    pub(super) fn stats(&self, peer: &PeerId) -> Option<OutboxStats> {
+        self.of.get(peer).map(|sender| sender.outbox.stats())
+    }
+
+    pub(super) fn totals(&self) -> OutboxStats {
+        self.of.values().fold(self.past, |sum, sender| sum.plus(&sender.outbox.stats()))
+    }
+
+    fn remove(&mut self, peer: PeerId, reason: DropReason) {
+        let Some(mut sender) = self.of.remove(&peer) else { return };
+        self.deadlines.stop(peer);
+        sender.outbox.close(reason);
+        report_room(&mut sender, &mut self.events);
+        self.events.extend(sender.is_watched.then_some(Event::Ready(peer)));
+        self.past = self.past.plus(&sender.outbox.stats());
+    }
+}
+
+/// Tells the senders that can go on.
+fn report_room(sender: &mut Sender, events: &mut BTreeSet<Event>) {
+    while let Some(ticket) = sender.outbox.next_to_wake() {
+        events.insert(Event::Turn(Place { queue: sender.number, ticket }));
+    }
+    if sender.is_watched && sender.outbox.is_ready() {
+        sender.is_watched = false;
+        events.insert(Event::Ready(sender.peer));
+    }
+}

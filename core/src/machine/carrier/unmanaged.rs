@@ -1,0 +1,166 @@
+//! The form of channels and requests, which open and read their streams themselves.
+//!
+//! Such a machine hears only that a peer may have changed, so it keeps nothing for peers that it does not talk to.
+
+use alloc::{boxed::Box, collections::BTreeMap};
+use core::{slice, time::Duration};
+
+use super::{
+    Carrier,
+    form::{Context, Form, Input, OPEN_RETRY},
+    schedule::Deadlines,
+};
+use crate::{
+    ConnectionId, Instant, PeerId, ProtocolId,
+    connection::Priority,
+    machine::{Protocol, Status, Transport},
+    node::Event,
+    stream_id::StreamId,
+};
+
+/// How often a peer with several connections is checked. One can take over without an event.
+const DUPLICATE_RECHECK: Duration = Duration::from_millis(500);
+/// How often a peer is checked whose connection takes no more streams, until the node knows that, too.
+const TAKEOVER_RECHECK: Duration = Duration::from_millis(10);
+/// Maximum number of peers whose overlong messages are remembered. Beyond it, those with the lowest ids can be reported
+/// again. Stops many peers from filling memory.
+const MAX_REPORTED: usize = 4096;
+
+/// A machine that manages its streams. Its [deadline](Protocol::poll_timeout) is in the past while it needs a round.
+pub(crate) trait Unmanaged: Protocol {
+    fn handle_accepted(&mut self, io: &mut Io<'_>, peer: PeerId, stream: StreamId);
+
+    /// Schedules a turn for a stream. False if the stream is not known.
+    fn handle_ready(&mut self, stream: StreamId) -> bool;
+
+    /// Notes that the connection for new streams to a peer may have changed; with `None`, that of any peer.
+    fn handle_change(&mut self, peer: Option<PeerId>);
+
+    /// Gives each stream that is ready one turn, and handles deadlines.
+    fn drive(&mut self, io: &mut Io<'_>);
+
+    /// Closes the machine. Later rounds still send what is queued.
+    fn close(&mut self);
+
+    /// Gives up all streams of a closed machine.
+    fn release_all(&mut self, io: &mut Io<'_>);
+}
+
+/// The node, for one round of an [`Unmanaged`] machine.
+pub(crate) struct Io<'a> {
+    pub(crate) now: Instant,
+    pub(crate) transport: &'a mut dyn Transport,
+    form: &'a mut Forwarder,
+}
+
+impl Io<'_> {
+    /// Returns the connection for new streams to a peer. [`Unmanaged::handle_change`] follows when that may change.
+    pub(crate) fn connection_to(&mut self, peer: PeerId) -> Option<ConnectionId> {
+        let Status::Established { connection, has_duplicate } = self.transport.status(&peer) else { return None };
+        if !self.transport.takes_streams(connection) {
+            self.recheck(peer, TAKEOVER_RECHECK);
+            return None;
+        }
+        if has_duplicate {
+            self.recheck(peer, DUPLICATE_RECHECK);
+        }
+        Some(connection)
+    }
+
+    /// Opens a stream. After `None`, [`Unmanaged::handle_change`] follows when it is worth another attempt.
+    pub(crate) fn open(
+        &mut self,
+        (peer, connection): (PeerId, ConnectionId),
+        protocol: &ProtocolId,
+        priority: Priority,
+    ) -> Option<StreamId> {
+        let Some(stream) = self.transport.open_stream(self.now, connection, slice::from_ref(protocol)) else {
+            // For a transport that does not report the end of the stream limit.
+            self.recheck(peer, OPEN_RETRY);
+            return None;
+        };
+        self.transport.set_priority(stream, priority);
+        Some(stream)
+    }
+
+    /// Reports a message that was longer than `max_len` bytes, once for each connection of a peer. Stops a peer that
+    /// sends only such messages from filling the event queues.
+    pub(crate) fn report_too_long(
+        &mut self,
+        (peer, connection): (PeerId, ConnectionId),
+        protocol: &ProtocolId,
+        max_len: usize,
+    ) {
+        let reported = &mut self.form.reported;
+        if reported.len() >= MAX_REPORTED && !reported.contains_key(&peer) {
+            reported.pop_first();
+        }
+        if reported.insert(peer, connection) != Some(connection) {
+            crate::log!(DEBUG, "message too long", peer = peer, protocol = protocol, max_len = max_len);
+            self.transport.report(Event::MessageTooLong { peer, connection, protocol: protocol.clone(), max_len });
+        }
+    }
+
+    fn recheck(&mut self, peer: PeerId, delay: Duration) {
+        self.form.rechecks.set(peer, self.now.saturating_add(delay));
+    }
+}
+
+/// Passes the input of a carrier on to the machine.
+#[derive(Default)]
+struct Forwarder {
+    rechecks: Deadlines<PeerId>,
+    reported: BTreeMap<PeerId, ConnectionId>,
+}
+
+impl<M: Unmanaged> Form<M> for Forwarder {
+    fn tracks_peers(&self) -> bool {
+        false
+    }
+
+    fn handle(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, input: Input) {
+        let io = &mut Io { now: cx.now, transport: cx.transport, form: self };
+        match input {
+            Input::Accepted(peer, stream) => machine.handle_accepted(io, peer, stream),
+            Input::Changed(peer) => machine.handle_change(peer),
+            Input::Stop => {
+                machine.close();
+                machine.drive(io);
+                machine.release_all(io);
+            }
+            Input::Connected(..) | Input::Arrived(_) | Input::Disconnected(_) | Input::Absent(_) => {}
+        }
+    }
+
+    fn handle_ready(&mut self, machine: &mut M, stream: StreamId) -> bool {
+        machine.handle_ready(stream)
+    }
+
+    fn drive(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M) {
+        while let Some(peer) = self.rechecks.pop_due(cx.now) {
+            machine.handle_change(Some(peer));
+        }
+        if cx.transport.is_shutting_down() {
+            machine.close();
+        }
+        machine.drive(&mut Io { now: cx.now, transport: cx.transport, form: self });
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        self.rechecks.next()
+    }
+}
+
+/// The form of channels and requests, for [`Runnable`](super::Runnable).
+#[derive(Debug)]
+#[doc(hidden)]
+pub enum AsUnmanaged {}
+
+impl<M: Protocol> Carrier<M> {
+    pub(crate) fn unmanaged(machine: M) -> Self
+    where
+        M: Unmanaged,
+    {
+        Self::with_form(machine, Box::<Forwarder>::default())
+    }
+}

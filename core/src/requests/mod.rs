@@ -1,0 +1,238 @@
+//! The request-response pattern between nodes, as one machine.
+//!
+//! With [`Requests::named`], all requests to a peer share one stream, on which responses arrive in any order. With
+//! [`Requests::exchanges`], the mode of other libp2p protocols, each request has a stream of its own. The parts of both
+//! are in [`channel::rpc`](crate::channel::rpc).
+
+mod client;
+mod error;
+mod event;
+mod options;
+mod outbound;
+mod server;
+mod setup;
+
+use core::{fmt, mem, slice, time::Duration};
+
+pub use error::{Refusal, RequestError, RequestsError, RespondError, Violation};
+pub use event::{Event, InboundId, OutboundId, Request};
+pub use options::RequestOptions;
+pub use server::DROPPED;
+
+use self::{client::Client, server::Server, setup::Setup};
+use crate::{
+    Instant, PeerId, ProtocolId,
+    channel::{
+        ChannelName, IntoMessage, Variant,
+        rpc::{ClientStats, ServerStats, answering::Mode},
+    },
+    machine::{AsUnmanaged, Carrier, Io, Protocol, Runnable, Unmanaged},
+    stream_id::StreamId,
+    time::earlier,
+};
+
+/// Requests of one protocol to and from each peer of a node. [`Host::run`](crate::Host::run) runs it, and the async
+/// `Requests` is a handle to one.
+///
+/// A request waits until the peer is connected; nothing here dials. Late and duplicate responses are dropped and
+/// counted. An application that only sends requests need not take any: peers' requests then wait, within the limits,
+/// until the peers give up.
+#[doc(alias("request-response", "request_response", "rpc"))]
+pub struct Requests {
+    setup: Setup,
+    client: Client,
+    server: Server,
+    is_closed_reported: bool,
+}
+
+impl Requests {
+    /// Creates the requests `name` for the node `local`, with the protocol ID `/septa/rpc/<name>/1.0.0`.
+    ///
+    /// # Errors
+    /// The name or the options are not valid.
+    pub fn named(local: PeerId, name: &str, options: RequestOptions) -> Result<Self, RequestsError> {
+        let protocol = ChannelName::new(name)?.protocol(Variant::Requests);
+        Self::new(Setup { local, protocol, mode: Mode::Multiplexed, has_length_prefix: true, options })
+    }
+
+    /// Creates requests that each have a stream of their own.
+    ///
+    /// Each direction carries one message, preceded by its length as a varint, and then ends.
+    ///
+    /// # Errors
+    /// The options are not valid.
+    pub fn exchanges(local: PeerId, protocol: ProtocolId, options: RequestOptions) -> Result<Self, RequestsError> {
+        Self::new(Setup { local, protocol, mode: Mode::Exchange, has_length_prefix: true, options })
+    }
+
+    /// Works like [`exchanges`](Self::exchanges) without the length, as rust-libp2p's `cbor` and `json` codecs do.
+    ///
+    /// A message ends with its half of the stream. An empty response counts as [lost](RequestError::Lost), because that
+    /// is how rust-libp2p omits one. While a request arrives, it counts with the maximum length towards the limits.
+    ///
+    /// # Errors
+    /// The options are not valid.
+    pub fn unprefixed_exchanges(
+        local: PeerId,
+        protocol: ProtocolId,
+        options: RequestOptions,
+    ) -> Result<Self, RequestsError> {
+        Self::new(Setup { local, protocol, mode: Mode::Exchange, has_length_prefix: false, options })
+    }
+
+    fn new(setup: Setup) -> Result<Self, RequestsError> {
+        setup.options.config.validate()?;
+        Ok(Self { client: Client::default(), server: Server::new(&setup), setup, is_closed_reported: false })
+    }
+
+    /// The protocol ID of the streams.
+    pub fn protocol(&self) -> &ProtocolId {
+        &self.setup.protocol
+    }
+
+    /// Sends a request to a peer. Exactly one [`Event::Response`] follows, unless the request is cancelled first.
+    ///
+    /// `timeout` covers everything: the wait for room, for a connection, for the stream and for the response. When the
+    /// limits are reached, requests wait in order.
+    ///
+    /// # Errors
+    /// See [`RequestError`]. Nothing was sent, and no event follows.
+    #[doc(alias = "send_request")]
+    pub fn request<'m>(
+        &mut self,
+        now: Instant,
+        peer: PeerId,
+        body: impl IntoMessage<'m>,
+        timeout: Duration,
+    ) -> Result<OutboundId, RequestError> {
+        self.client.request(&self.setup, peer, body.into_message().payload(), now.saturating_add(timeout))
+    }
+
+    /// Cancels a request, and tells the peer if it was sent. Does nothing if it has ended.
+    pub fn cancel(&mut self, id: OutboundId) {
+        self.client.cancel(id);
+    }
+
+    /// Takes the next request of any peer; peers take turns. After `None`, [`Event::Incoming`] follows.
+    ///
+    /// [Answer](Self::respond) or [refuse](Self::refuse) each, even if it is cancelled. Until then it counts towards
+    /// the limits on the requests that the application holds.
+    pub fn next_request(&mut self) -> Option<Request> {
+        self.server.next_request()
+    }
+
+    /// Answers a request. The response is queued, and sent as the peer reads it.
+    ///
+    /// # Errors
+    /// See [`RespondError`]. The request has ended all the same.
+    #[doc(alias = "send_response")]
+    pub fn respond<'m>(&mut self, id: InboundId, body: impl IntoMessage<'m>) -> Result<(), RespondError> {
+        self.server.answer(id, Ok(body.into_message().payload()))
+    }
+
+    /// Refuses a request. With [`exchanges`](Self::exchanges) the peer does not learn the reason: the stream is reset.
+    ///
+    /// # Errors
+    /// See [`RespondError`]. The request has ended all the same.
+    pub fn refuse(&mut self, id: InboundId, reason: &str) -> Result<(), RespondError> {
+        self.server.answer(id, Err(reason))
+    }
+
+    /// Whether the response to a request is no longer awaited.
+    pub fn is_cancelled(&self, id: InboundId) -> bool {
+        !self.server.is_awaited(id)
+    }
+
+    /// Counts the active requests to a peer, and the past ones on the current stream. `None` if no request is active
+    /// and no stream is open.
+    pub fn stats(&self, peer: &PeerId) -> Option<ClientStats> {
+        self.client.stats(&self.setup, peer)
+    }
+
+    /// Counts the requests of a peer on its current streams. `None` if it has no stream.
+    ///
+    /// Requests that the application has taken count as being answered; others as waiting. With
+    /// [`exchanges`](Self::exchanges) only these two are counted.
+    pub fn answering_stats(&self, peer: &PeerId) -> Option<ServerStats> {
+        self.server.stats(peer)
+    }
+
+    /// Number of requests that the application has taken and not answered.
+    pub fn answering(&self) -> usize {
+        self.server.answering()
+    }
+
+    /// Closes both sides, as a shutdown of the node does. [`Event::Closed`] follows.
+    ///
+    /// Active requests fail, and peers are told that they are cancelled. Responses already given are still sent if the
+    /// peer reads them within a second; unanswered requests are refused.
+    pub fn close(&mut self) {
+        if !self.is_closed() {
+            self.client.close(&self.setup);
+            self.server.close();
+        }
+    }
+
+    /// Whether no more requests are sent or taken.
+    pub fn is_closed(&self) -> bool {
+        self.client.is_closed()
+    }
+}
+
+impl fmt::Debug for Requests {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Requests").field("protocol", self.protocol()).finish_non_exhaustive()
+    }
+}
+
+impl Runnable<AsUnmanaged> for Requests {
+    fn into_carrier(self) -> Carrier<Self> {
+        Carrier::unmanaged(self)
+    }
+}
+
+impl Protocol for Requests {
+    type Event = Event;
+
+    fn protocols(&self) -> &[ProtocolId] {
+        slice::from_ref(&self.setup.protocol)
+    }
+
+    fn poll_event(&mut self) -> Option<Event> {
+        self.client.poll_event().or_else(|| self.server.poll_event()).or_else(|| {
+            let is_done = self.is_closed() && self.client.is_empty() && self.server.is_empty();
+            (is_done && !mem::replace(&mut self.is_closed_reported, true)).then_some(Event::Closed)
+        })
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        earlier(self.client.poll_timeout(), self.server.poll_timeout())
+    }
+}
+
+impl Unmanaged for Requests {
+    fn handle_accepted(&mut self, io: &mut Io<'_>, peer: PeerId, stream: StreamId) {
+        self.server.accept(io, &self.setup, peer, stream);
+    }
+
+    fn handle_ready(&mut self, stream: StreamId) -> bool {
+        self.client.handle_ready(stream) || self.server.handle_ready(stream)
+    }
+
+    fn handle_change(&mut self, peer: Option<PeerId>) {
+        self.client.handle_change(peer);
+    }
+
+    fn drive(&mut self, io: &mut Io<'_>) {
+        self.server.drive(io, &self.setup);
+        self.client.drive(io, &self.setup);
+    }
+
+    fn close(&mut self) {
+        self.close();
+    }
+
+    fn release_all(&mut self, io: &mut Io<'_>) {
+        self.server.release_all(io);
+    }
+}

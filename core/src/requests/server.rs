@@ -1,0 +1,355 @@
+//! The answering side: reads peers' requests, lends them to the application, and writes its responses.
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
+use core::{mem, task::Poll, time::Duration};
+
+use super::{
+    error::RespondError,
+    event::{Event, InboundId, Request},
+    setup::{CHUNKS_PER_TURN, Setup},
+};
+use crate::{
+    Instant, PeerId,
+    channel::{
+        Payload,
+        rpc::{
+            AnswerError, RequestId, ServerStats,
+            answering::{Ending, Offer, Permit, RequestStream, Scheduler, Step, Wake},
+        },
+        transmit::Source,
+    },
+    connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
+    machine::{Deadlines, Io, UniqueQueue},
+    stream_id::StreamId,
+};
+
+/// How long a peer has to read the last responses of a stream that has ended.
+const LINGER: Duration = Duration::from_secs(1);
+
+/// The reason sent for a request that the application has not answered.
+#[doc(hidden)]
+pub const DROPPED: &str = "the request was dropped";
+
+/// Every table is bounded by the limits of the scheduler.
+pub(super) struct Server {
+    scheduler: Scheduler<StreamId, StreamId>,
+    streams: BTreeMap<StreamId, Inbound>,
+    /// Streams that wait unread for a slot.
+    parked: BTreeSet<StreamId>,
+    /// The requests that the application holds.
+    taken: BTreeMap<InboundId, Taken>,
+    last_id: u64,
+    /// Taken requests whose cancellation has not been reported.
+    cancelled: BTreeSet<InboundId>,
+    has_request: bool,
+    /// [`Event::Incoming`] was returned, and `next_request` has not returned `None` since.
+    is_request_reported: bool,
+    due: UniqueQueue<StreamId>,
+    deadlines: Deadlines<StreamId>,
+}
+
+struct Inbound {
+    requests: RequestStream,
+    /// The taken requests whose response is awaited.
+    awaited: BTreeMap<RequestId, InboundId>,
+    /// Once the stream has ended gracefully: until when its last responses are written.
+    flush_until: Option<Instant>,
+}
+
+struct Taken {
+    peer: PeerId,
+    stream: StreamId,
+    id: RequestId,
+}
+
+impl Server {
+    pub(super) fn new(setup: &Setup) -> Self {
+        let scheduler = Scheduler::new(setup.mode, &setup.options.config, setup.options.limits());
+        let (streams, parked, taken, cancelled, due, deadlines) = Default::default();
+        Self {
+            scheduler: if setup.has_length_prefix { scheduler } else { scheduler.without_length_prefix() },
+            streams,
+            parked,
+            taken,
+            last_id: 0,
+            cancelled,
+            has_request: false,
+            is_request_reported: false,
+            due,
+            deadlines,
+        }
+    }
+
+    pub(super) fn next_request(&mut self) -> Option<Request> {
+        while let Some(stream) = self.scheduler.next_turn() {
+            // The scheduler gives no turn to a stream that was removed.
+            let inbound = self.streams.get_mut(&stream)?;
+            let (peer, id) = (inbound.requests.key().peer(), InboundId(self.last_id.saturating_add(1)));
+            let request = inbound.requests.take_request().map(|(on_stream, body)| {
+                self.last_id = id.0;
+                inbound.awaited.insert(on_stream, id);
+                self.taken.insert(id, Taken { peer, stream, id: on_stream });
+                Request { id, peer, body }
+            });
+            self.with(stream, |_, _| ());
+            if request.is_some() {
+                return request;
+            }
+            self.scheduler.release(&peer);
+        }
+        (self.has_request, self.is_request_reported) = (false, false);
+        None
+    }
+
+    /// Sends a response, or a refusal with a reason, and ends the request in any case.
+    pub(super) fn answer(&mut self, id: InboundId, answer: Result<Payload<'_>, &str>) -> Result<(), RespondError> {
+        let taken = self.taken.remove(&id).ok_or(RespondError::Cancelled)?;
+        self.cancelled.remove(&id);
+        self.has_request |= self.scheduler.release(&taken.peer);
+        let inbound = self.streams.get_mut(&taken.stream).filter(|inbound| inbound.awaits(&taken, id));
+        inbound.ok_or(RespondError::Cancelled)?.awaited.remove(&taken.id);
+        let answered = self.with(taken.stream, |requests, wake| {
+            let answered = match answer {
+                Ok(body) => requests.respond(taken.id, body),
+                Err(reason) => requests.refuse(taken.id, reason, wake),
+            };
+            answered.inspect_err(|_| _ = requests.refuse(taken.id, DROPPED, wake))
+        });
+        match answered {
+            Some(Ok(())) => Ok(()),
+            Some(Err(AnswerError::TooLong(error))) => Err(error.into()),
+            _ => Err(RespondError::Cancelled),
+        }
+    }
+
+    pub(super) fn is_awaited(&self, id: InboundId) -> bool {
+        let is_awaited = |taken: &Taken| self.streams.get(&taken.stream).is_some_and(|to| to.awaits(taken, id));
+        self.taken.get(&id).is_some_and(is_awaited)
+    }
+
+    pub(super) fn stats(&self, peer: &PeerId) -> Option<ServerStats> {
+        let streams = self.scheduler.streams_of(peer).into_iter().filter_map(|stream| self.streams.get(&stream));
+        streams.map(|inbound| inbound.requests.stats()).reduce(ServerStats::plus)
+    }
+
+    pub(super) fn answering(&self) -> usize {
+        self.taken.len()
+    }
+
+    pub(super) fn poll_event(&mut self) -> Option<Event> {
+        if self.has_request && !mem::replace(&mut self.is_request_reported, true) {
+            return Some(Event::Incoming);
+        }
+        self.cancelled.pop_first().map(Event::Cancelled)
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        if self.due.len() > 0 { Some(Instant::EPOCH) } else { self.deadlines.next() }
+    }
+
+    /// Refuses every unanswered request.
+    pub(super) fn close(&mut self) {
+        let (streams, parked) = self.scheduler.close();
+        parked.into_iter().for_each(|stream| self.due.push(stream));
+        streams.into_iter().for_each(|stream| _ = self.settle(stream, |requests, wake| requests.close(wake)));
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.streams.is_empty() && self.parked.is_empty()
+    }
+
+    pub(super) fn handle_ready(&mut self, stream: StreamId) -> bool {
+        let is_read = self.streams.contains_key(&stream);
+        if is_read {
+            self.due.push(stream);
+        }
+        is_read || self.parked.contains(&stream)
+    }
+
+    pub(super) fn accept(&mut self, io: &mut Io<'_>, setup: &Setup, peer: PeerId, stream: StreamId) {
+        let (offer, lost) = self.scheduler.offer(peer, stream, |parked| io.transport.poll_lost(*parked).is_ready());
+        for stream in lost {
+            self.parked.remove(&stream);
+            io.transport.release(stream, None);
+        }
+        match offer {
+            Offer::Granted(permit, stream) => self.admit(io, setup, permit, stream),
+            Offer::Parked => _ = self.parked.insert(stream),
+            Offer::Refused(_) if self.scheduler.is_closed() => io.transport.release(stream, Some(NO_ERROR)),
+            Offer::Refused(_) => io.transport.release(stream, Some(RESOURCE_LIMIT)),
+        }
+    }
+
+    /// Gives each stream that is due one turn.
+    pub(super) fn drive(&mut self, io: &mut Io<'_>, setup: &Setup) {
+        while let Some(stream) = self.deadlines.pop_due(io.now) {
+            self.due.push(stream);
+        }
+        for _ in 0..self.due.len() {
+            let Some(stream) = self.due.pop() else { break };
+            if self.parked.remove(&stream) {
+                io.transport.release(stream, None);
+            } else if let Some(ending) = self.carry(io, stream) {
+                self.end(io, setup, stream, ending);
+            }
+        }
+        while let Some((permit, stream)) = self.scheduler.next_unparked() {
+            self.parked.remove(&stream);
+            self.admit(io, setup, permit, stream);
+        }
+    }
+
+    /// Gives up every stream. The responses that the streams have taken are still sent.
+    pub(super) fn release_all(&mut self, io: &mut Io<'_>) {
+        mem::take(&mut self.parked).into_iter().for_each(|stream| io.transport.release(stream, None));
+        for stream in self.streams.keys().copied().collect::<Vec<_>>() {
+            io.transport.finish(stream);
+            self.remove(io, stream, None);
+        }
+    }
+
+    fn admit(&mut self, io: &mut Io<'_>, setup: &Setup, permit: Permit, stream: StreamId) {
+        let store = |requests| {
+            self.streams.insert(stream, Inbound { requests, awaited: BTreeMap::new(), flush_until: None });
+            stream
+        };
+        let Some(admitted) = self.scheduler.admit(permit, stream.connection, io.now, store) else {
+            return io.transport.release(stream, None);
+        };
+        if let Some(replaced) = admitted.replaced {
+            self.with(replaced, |requests, wake| requests.end(Ending::Lost, wake));
+        }
+        io.transport.set_priority(stream, setup.options.priority);
+        self.due.push(stream);
+    }
+
+    /// Writes responses and reads requests. Returns how the stream ends, once it does.
+    fn carry(&mut self, io: &mut Io<'_>, stream: StreamId) -> Option<Ending> {
+        if let Some(ending) = self.streams.get(&stream)?.requests.ending() {
+            return Some(ending);
+        }
+        for _ in 0..CHUNKS_PER_TURN {
+            let read = match self.with(stream, |requests, _| write(io, requests, stream))? {
+                Step::End(ending) => return Some(ending),
+                Step::Read => io.transport.poll_read_chunk(stream),
+                Step::Wait if io.transport.poll_lost(stream).is_ready() => return Some(Ending::Lost),
+                Step::Wait => Poll::Pending,
+            };
+            match read {
+                Poll::Ready(Ok(Some(mut chunk))) => self.with(stream, |requests, _| requests.handle_chunk(&mut chunk)),
+                Poll::Ready(Ok(None)) => self.with(stream, |requests, _| requests.handle_eof()),
+                Poll::Ready(Err(_)) => return Some(Ending::Lost),
+                Poll::Pending => {
+                    let deadline = self.streams.get(&stream)?.requests.poll_timeout();
+                    if deadline.is_none_or(|deadline| io.now < deadline) {
+                        self.deadlines.update(stream, deadline);
+                        return None;
+                    }
+                    self.with(stream, |requests, _| requests.handle_timeout(io.now))
+                }
+            };
+        }
+        self.due.push(stream);
+        None
+    }
+
+    fn end(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId, ending: Ending) {
+        if self.streams.get(&stream).is_some_and(|inbound| inbound.flush_until.is_none()) {
+            self.with(stream, |requests, wake| requests.end(ending, wake));
+        }
+        let Some(inbound) = self.streams.get_mut(&stream) else { return };
+        let reset = match ending {
+            Ending::Finished | Ending::Closed => {
+                let until = *inbound.flush_until.get_or_insert(io.now.saturating_add(LINGER));
+                match inbound.requests.write_to(io.transport, stream) {
+                    Poll::Ready(Ok(())) => io.transport.finish(stream),
+                    Poll::Pending if io.now < until => return self.deadlines.set(stream, until),
+                    _ => {}
+                }
+                None
+            }
+            Ending::Lost => None,
+            Ending::Refused => Some(NO_ERROR),
+            Ending::Violation => Some(PROTOCOL_VIOLATION),
+            Ending::TooLong => {
+                let from = (inbound.requests.key().peer(), stream.connection);
+                io.report_too_long(from, &setup.protocol, setup.options.config.max_message_len);
+                Some(PROTOCOL_VIOLATION)
+            }
+        };
+        self.remove(io, stream, reset);
+    }
+
+    fn remove(&mut self, io: &mut Io<'_>, stream: StreamId, reset: Option<u32>) {
+        io.transport.release(stream, reset);
+        self.deadlines.stop(stream);
+        if let Some(inbound) = self.streams.remove(&stream) {
+            self.scheduler.remove(&inbound.requests.key());
+        }
+        self.resume_stalled();
+    }
+
+    /// Changes a stream, and resumes those for which that has made room.
+    fn with<T>(
+        &mut self,
+        stream: StreamId,
+        change: impl FnOnce(&mut RequestStream, &mut dyn FnMut(Wake)) -> T,
+    ) -> Option<T> {
+        let result = self.settle(stream, change);
+        self.resume_stalled();
+        result
+    }
+
+    fn resume_stalled(&mut self) {
+        while let Some(stream) = self.scheduler.next_to_resume() {
+            self.settle(stream, |requests, _| requests.resume());
+        }
+    }
+
+    /// Changes a stream, and passes the results on to the scheduler and the application.
+    fn settle<T>(
+        &mut self,
+        stream: StreamId,
+        change: impl FnOnce(&mut RequestStream, &mut dyn FnMut(Wake)) -> T,
+    ) -> Option<T> {
+        let Inbound { requests, awaited, .. } = self.streams.get_mut(&stream)?;
+        let wake = &mut |wake| match wake {
+            Wake::Stream => self.due.push(stream),
+            Wake::Cancelled(id) => self.cancelled.extend(awaited.remove(&id)),
+        };
+        let (result, changes, key) = (change(requests, wake), requests.settle(wake), requests.key());
+        if changes.has_request {
+            self.has_request |= self.scheduler.announce(&key);
+        }
+        if changes.is_stalled {
+            self.scheduler.stall(&key);
+        }
+        if changes.frees_peer {
+            self.scheduler.streams_of(&key.peer()).into_iter().for_each(|stream| _ = self.settle(stream, unchanged));
+        }
+        Some(result)
+    }
+}
+
+impl Inbound {
+    fn awaits(&self, taken: &Taken, id: InboundId) -> bool {
+        self.awaited.get(&taken.id) == Some(&id)
+    }
+}
+
+fn unchanged(_: &mut RequestStream, _: &mut dyn FnMut(Wake)) {}
+
+/// Writes as much as the stream accepts, and returns the next step.
+fn write(io: &mut Io<'_>, requests: &mut RequestStream, stream: StreamId) -> Step {
+    if let Some(ending) = requests.ending() {
+        return Step::End(ending);
+    }
+    match requests.write_to(io.transport, stream) {
+        Poll::Ready(Ok(())) => requests.next_step(None),
+        Poll::Ready(Err(_)) => Step::End(Ending::Lost),
+        Poll::Pending => requests.next_step(Some(io.now)),
+    }
+}

@@ -1,0 +1,16 @@
+//! The settings that the requesting and the answering side have in common.
+
+use super::options::RequestOptions;
+use crate::{PeerId, ProtocolId, channel::rpc::answering::Mode};
+
+/// Chunks that are read from a stream in one turn. Stops a peer that sends endless data, which is discarded, from
+/// holding up the others.
+pub(super) const CHUNKS_PER_TURN: usize = 32;
+
+pub(super) struct Setup {
+    pub(super) local: PeerId,
+    pub(super) protocol: ProtocolId,
+    pub(super) mode: Mode,
+    pub(super) has_length_prefix: bool,
+    pub(super) options: RequestOptions,
+}

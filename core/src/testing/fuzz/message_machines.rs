@@ -1,0 +1,84 @@
+//! Channels and requests on the carrier, for the target `machine_carrier`.
+
+use alloc::vec::Vec;
+use core::{iter::from_fn, time::Duration};
+
+use super::{any_machine::any_machine, input::Input};
+use crate::{
+    channel::{self, Channel, ChannelOptions, Pushed, Watermarks, rpc},
+    requests::{RequestOptions, Requests},
+    testing::{machines::PROBE, swarm::peer_id},
+};
+
+const WATERMARKS: Watermarks = Watermarks { high_messages: 4, low_messages: 1, high_bytes: 2048, low_bytes: 512 };
+
+/// Whatever peers do, each queued message is counted as sent or as dropped.
+pub(super) fn channel(mut input: Input<'_>) {
+    let config = channel::Config {
+        max_message_len: 700,
+        watermarks: WATERMARKS,
+        max_received_messages: 3,
+        ..channel::Config::default()
+    };
+    let keep = Duration::from_secs(20);
+    let options = ChannelOptions { config, max_peers: 3, max_received_bytes: 2048, keep, ..ChannelOptions::default() };
+    let machine = match input.below(3) {
+        0 => Channel::named(peer_id(9), "fuzz", options),
+        1 => Channel::shared(peer_id(9), PROBE, options),
+        _ => Channel::one_way(peer_id(9), PROBE, options),
+    };
+    let mut queued = 0;
+    let stopped = any_machine(input.rest(), machine.unwrap(), |channel, _, bytes| match bytes {
+        [255, 192..=255, ..] => channel.close(),
+        [to @ 96..=255, body @ ..] => {
+            let pushed = channel.try_send(peer_id(usize::from(to % 5)), body.repeat(40));
+            queued += u64::from(pushed == Ok(Pushed::Queued));
+        }
+        _ => _ = from_fn(|| channel.recv()).take(bytes.len()).count(),
+    });
+    let (sent, _) = stopped.machine().totals();
+    assert_eq!((sent.sent_messages + sent.dropped.total(), sent.messages), (queued, 0));
+}
+
+/// Whatever peers do, the application holds no more requests than allowed, and none of its own stays open.
+pub(super) fn requests(mut input: Input<'_>) {
+    let config = rpc::Config {
+        max_message_len: 700,
+        watermarks: WATERMARKS,
+        max_pending: 2,
+        max_answering: 2,
+        max_held: 2,
+        max_waiting: 2,
+        ..rpc::Config::default()
+    };
+    let options = RequestOptions {
+        config,
+        max_answering_in_all: 3,
+        max_received_bytes: 32,
+        max_received_bytes_in_all: 64,
+        max_waiting_streams: 1,
+        ..RequestOptions::default()
+    };
+    let machine = match input.below(3) {
+        0 => Requests::named(peer_id(9), "fuzz", options),
+        1 => Requests::exchanges(peer_id(9), PROBE, options),
+        _ => Requests::unprefixed_exchanges(peer_id(9), PROBE, options),
+    };
+    let (mut asked, mut taken) = (Vec::new(), Vec::new());
+    let stopped = any_machine(input.rest(), machine.unwrap(), |requests, now, bytes| {
+        match bytes {
+            [255, 192..=255, ..] => requests.close(),
+            [to @ 160..=255, body @ ..] => {
+                let timeout = Duration::from_secs(body.len() as u64);
+                asked.extend(requests.request(now, peer_id(usize::from(to % 5)), body.repeat(40), timeout));
+            }
+            [144..160, ..] => asked.pop().into_iter().for_each(|id| requests.cancel(id)),
+            [112..144, body @ ..] => taken.pop().into_iter().for_each(|id| _ = requests.respond(id, body.repeat(60))),
+            [96..112, ..] => taken.pop().into_iter().for_each(|id| _ = requests.refuse(id, "no")),
+            _ => taken.extend(requests.next_request().map(|request| request.id)),
+        }
+        assert!(taken.len() <= 3 && taken.len() == requests.answering());
+    });
+    assert!((0..5).all(|peer| stopped.machine().stats(&peer_id(peer)).is_none()));
+    assert!(taken.iter().all(|id| stopped.machine().is_cancelled(*id)));
+}

@@ -1,0 +1,254 @@
+//! The part that the handles of channels and of requests share: commands to their machine, and futures that wait for it.
+
+use std::{
+    collections::BTreeMap,
+    future::poll_fn,
+    ops::{ControlFlow, Deref},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    task::Poll,
+};
+
+use septa_core::{
+    Instant,
+    machine::{AcceptError, AsUnmanaged, Carrier, Runnable},
+};
+
+use super::{
+    observer::Observer,
+    task::{Shared, State, Task},
+    wakeups::Source,
+};
+use crate::{
+    node::Node,
+    runtime::Runtime,
+    waiters::{Waiters, Woken},
+};
+
+/// A machine whose events wake the futures of its handles.
+pub(crate) trait Handled: Runnable<AsUnmanaged, Event: Send> + Send + 'static {
+    /// What a future waits for.
+    type Interest: Copy + Ord + Send;
+
+    fn sort(event: &Self::Event) -> Effect<Self::Interest>;
+    fn close(&mut self);
+    fn is_closed(&self) -> bool;
+}
+
+/// What an event means to the futures.
+pub(crate) enum Effect<I> {
+    None,
+    Wakes(I),
+    /// Wakes, and is kept for [`Handle::take_event`].
+    Completes(I),
+    /// The machine is done.
+    Ends,
+}
+
+/// Closes the machine when it is dropped, or when the node shuts down.
+pub(crate) struct Owner<M: Handled> {
+    handle: Handle<M>,
+    _shutdown_hook: Arc<dyn Fn() + Send + Sync>,
+}
+
+/// Access to a machine that runs in a task of its own.
+pub(crate) struct Handle<M: Handled> {
+    shared: Arc<Shared<M>>,
+    futures: Futures<M>,
+}
+
+/// Locked only while the machine is, or alone. Bounded by the futures that exist: each removes its entries.
+struct Futures<M: Handled>(Arc<Mutex<Waiting<M>>>);
+
+struct Waiting<M: Handled> {
+    wakers: BTreeMap<M::Interest, Waiters>,
+    last_key: u64,
+    events: BTreeMap<M::Interest, M::Event>,
+    has_ended: bool,
+}
+
+impl<M: Handled> Owner<M> {
+    /// Serves the protocol of the machine, and runs it in a task called `name`.
+    pub(crate) fn run(node: &Node, name: &str, machine: M) -> Result<Self, AcceptError> {
+        let waiting = Waiting { wakers: BTreeMap::new(), last_key: 0, events: BTreeMap::new(), has_ended: false };
+        let futures = Futures(Arc::new(Mutex::new(waiting)));
+        let shared = Task::spawn(node, name, Carrier::new(machine), Some(Box::new(Futures(futures.0.clone()))))?;
+        let handle = Handle { shared, futures };
+        let closing = handle.clone();
+        Ok(Self { handle, _shutdown_hook: node.before_shutdown(move || closing.close()) })
+    }
+}
+
+impl<M: Handled> Deref for Owner<M> {
+    type Target = Handle<M>;
+
+    fn deref(&self) -> &Handle<M> {
+        &self.handle
+    }
+}
+
+impl<M: Handled> Drop for Owner<M> {
+    fn drop(&mut self) {
+        self.handle.close();
+    }
+}
+
+impl<M: Handled> Clone for Handle<M> {
+    fn clone(&self) -> Self {
+        Self { shared: self.shared.clone(), futures: Futures(self.futures.0.clone()) }
+    }
+}
+
+impl<M: Handled> Handle<M> {
+    pub(crate) fn runtime(&self) -> &dyn Runtime {
+        &*self.shared.runtime
+    }
+
+    /// Gives the machine a command, and leaves what results to its task. Many commands then share one round.
+    #[inline]
+    pub(crate) fn with<T>(&self, command: impl FnOnce(&mut M) -> T) -> T {
+        let mut state = self.shared.lock();
+        let result = command(state.carrier.machine_mut());
+        let deadline = state.carrier.machine().poll_timeout();
+        self.settle(state, deadline);
+        result
+    }
+
+    /// Gives the machine a command and then a round, which saves waking its task.
+    pub(crate) fn with_round<T>(&self, command: impl FnOnce(&mut M, Instant) -> T) -> T {
+        let mut state = self.shared.lock();
+        let State { carrier, transport, .. } = &mut *state;
+        let now = self.shared.runtime.now();
+        let result = command(carrier.machine_mut(), now);
+        if let Some(transport) = transport {
+            // The deadline tells whether another round is needed.
+            let _ = carrier.drive(now, transport);
+        }
+        let deadline = carrier.poll_timeout();
+        self.settle(state, deadline);
+        result
+    }
+
+    /// Waits until `check` succeeds. Its error is what to wait for before the next call. A closed machine must let it
+    /// succeed.
+    #[inline]
+    pub(crate) async fn wait<T>(&self, mut check: impl FnMut(&mut M) -> Result<T, M::Interest>) -> T {
+        let mut entry = Entry { futures: &self.futures, registered: None };
+        poll_fn(|cx| {
+            self.with(|machine| match check(machine) {
+                Ok(result) => Poll::Ready(result),
+                Err(interest) => {
+                    let waiting = &mut *self.futures.lock();
+                    waiting.forget(entry.registered);
+                    waiting.last_key += 1;
+                    entry.registered = Some((interest, waiting.last_key));
+                    waiting.wakers.entry(interest).or_default().wait(&mut Some(waiting.last_key), cx.waker());
+                    Poll::Pending
+                }
+            })
+        })
+        .await
+    }
+
+    /// Takes the event that [completes](Effect::Completes) an interest.
+    pub(crate) fn take_event(&self, interest: M::Interest) -> Option<M::Event> {
+        self.futures.lock().events.remove(&interest)
+    }
+
+    /// Closes the machine, and writes what its streams take at once. Its protocol is free when this returns.
+    pub(crate) fn close(&self) {
+        self.with_round(|machine, _| machine.close());
+        self.shared.lock().incoming.clear();
+    }
+
+    /// Wakes the futures that can go on, and the task if it would sleep past `deadline` or has to end.
+    #[inline]
+    fn settle(&self, mut state: MutexGuard<'_, State<M>>, deadline: Option<Instant>) {
+        let mut woken = Woken::default();
+        let has_ended = self.futures.dispatch(&mut state.carrier, &mut woken);
+        let is_due = has_ended || deadline.is_some_and(|deadline| deadline < state.wakes_at);
+        if is_due {
+            state.wakes_at = Instant::EPOCH;
+        }
+        drop(state);
+        woken.wake();
+        if is_due {
+            self.shared.wakeups.wake(Source::Application);
+        }
+    }
+}
+
+impl<M: Handled> Futures<M> {
+    /// Takes all events. True if the machine is done.
+    #[inline]
+    fn dispatch(&self, carrier: &mut Carrier<M>, woken: &mut Woken) -> bool {
+        let first = next_event(carrier);
+        (first.is_some() || carrier.machine().is_closed()) && self.lock().dispatch(first, carrier, woken)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Waiting<M>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[inline]
+fn next_event<M: Handled>(carrier: &mut Carrier<M>) -> Option<M::Event> {
+    carrier.poll_event().or_else(|| carrier.machine_mut().poll_event())
+}
+
+impl<M: Handled> Waiting<M> {
+    #[inline(never)]
+    fn dispatch(&mut self, first: Option<M::Event>, carrier: &mut Carrier<M>, woken: &mut Woken) -> bool {
+        for event in std::iter::successors(first, |_| next_event(carrier)) {
+            let effect = M::sort(&event);
+            if let Effect::Wakes(interest) | Effect::Completes(interest) = effect {
+                self.wakers.remove(&interest).unwrap_or_default().wake_into(woken);
+            }
+            match effect {
+                Effect::Completes(interest) => _ = self.events.insert(interest, event),
+                Effect::Ends => self.has_ended = true,
+                Effect::None | Effect::Wakes(_) => {}
+            }
+        }
+        if carrier.machine().is_closed() {
+            std::mem::take(&mut self.wakers).into_values().for_each(|mut waiters| waiters.wake_into(woken));
+        }
+        self.has_ended
+    }
+
+    fn forget(&mut self, registered: Option<(M::Interest, u64)>) {
+        let Some((interest, key)) = registered else { return };
+        let Some(waiters) = self.wakers.get_mut(&interest) else { return };
+        waiters.forget(Some(key));
+        if waiters.is_empty() {
+            self.wakers.remove(&interest);
+        }
+    }
+}
+
+impl<M: Handled> Observer<M> for Futures<M> {
+    fn before_turn(&mut self, _: &mut M, _: Instant) {}
+
+    fn after_turn(&mut self, carrier: &mut Carrier<M>, _: Instant, woken: &mut Woken) -> ControlFlow<()> {
+        if self.dispatch(carrier, woken) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
+    fn after_end(&mut self, carrier: &mut Carrier<M>, woken: &mut Woken) {
+        carrier.machine_mut().close();
+        self.dispatch(carrier, woken);
+    }
+}
+
+/// A future's entry among those that wait.
+struct Entry<'a, M: Handled> {
+    futures: &'a Futures<M>,
+    registered: Option<(M::Interest, u64)>,
+}
+
+impl<M: Handled> Drop for Entry<'_, M> {
+    #[inline]
+    fn drop(&mut self) {
+        if self.registered.is_some() {
+            self.futures.lock().forget(self.registered);
+        }
+    }
+}
