@@ -19,6 +19,8 @@
 #![allow(clippy::expect_used, clippy::panic, reason = "an example that goes wrong must not pass")]
 
 mod application;
+#[path = "event_loop/system.rs"]
+mod system;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -35,7 +37,10 @@ use septa_core::{
     host::{Action, Event, Output},
 };
 
-use crate::application::{Application, Clock, endpoints, failure};
+use crate::{
+    application::Application,
+    system::{Clock, endpoints, failure},
+};
 
 /// Messages that can wait for the host. A thread whose message finds no room waits.
 const INBOX: usize = 64;

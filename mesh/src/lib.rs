@@ -13,6 +13,7 @@ extern crate std;
 pub mod adversary;
 pub mod bootstrap;
 pub mod content;
+pub mod discovery;
 pub mod exchange;
 pub mod folder;
 pub mod gossip;
@@ -25,3 +26,4 @@ pub mod registry;
 mod sample;
 #[cfg(feature = "testing")]
 pub mod testing;
+pub mod topics;

@@ -9,23 +9,18 @@ mod command;
 mod node;
 mod streams;
 
-use std::{
-    error::Error,
-    io,
-    net::{SocketAddr, TcpListener},
-    sync::Arc,
-    thread,
-    time::Duration,
-};
+use std::{error::Error, io, net::TcpListener, sync::Arc, thread, time::Duration};
 
 use septa_core::{
-    Host, Identity, Instant, Multiaddr, PeerId, ProtocolId, Seed, connection,
+    Host, Identity, Instant, Multiaddr, PeerId, ProtocolId, connection,
     crypto::AwsLc,
-    node::{Backoff, Config, DialFailure, Endpoints, Node},
+    node::{Backoff, Config, Node},
     noise::Credentials,
 };
 
 pub(crate) use node::Application;
+
+use crate::system::{Clock, seed};
 
 /// A protocol that echoes all data on its stream.
 pub(crate) const ECHO: ProtocolId = ProtocolId::from_static("/example/echo/1.0.0");
@@ -39,20 +34,6 @@ pub(crate) const VISITORS: usize = 2;
 pub(crate) const VISITS: usize = 2;
 /// The first delay before a lost peer is dialed again. Shorter than the default, so that the example ends soon.
 pub(crate) const BACKOFF: Duration = Duration::from_millis(200);
-
-/// The clock of a host and all its connections.
-#[derive(Clone, Copy)]
-pub(crate) struct Clock(std::time::Instant);
-
-impl Clock {
-    fn start() -> Self {
-        Self(std::time::Instant::now())
-    }
-
-    pub(crate) fn now(self) -> Instant {
-        Instant::EPOCH.saturating_add(self.0.elapsed())
-    }
-}
 
 /// An example's loop, which returns once its host has shut down.
 type EventLoop = fn(Clock, Host, &mut Application, TcpListener) -> io::Result<()>;
@@ -95,29 +76,4 @@ fn host(now: Instant) -> Result<(Host, PeerId), Box<dyn Error>> {
     let protocols = [ECHO, HANG_UP].into_iter().collect();
     let connections = connection::Config { protocols, ..connection::Config::default() };
     Ok((Host::new(node, connections, credentials, now, seed()?)?, identity.peer_id()))
-}
-
-/// Reads 32 random bytes from the operating system.
-#[allow(clippy::disallowed_methods, reason = "this is where randomness enters")]
-fn seed() -> io::Result<Seed> {
-    let mut bytes = [0; 32];
-    getrandom::fill(&mut bytes).map_err(io::Error::other)?;
-    Ok(Seed::from_bytes(bytes))
-}
-
-/// The addresses of a socket's two ends.
-pub(crate) fn endpoints(local: SocketAddr, remote: SocketAddr) -> Endpoints {
-    Endpoints { local: Multiaddr::from_socket_addr(local), remote: Multiaddr::from_socket_addr(remote) }
-}
-
-/// Classifies the error of a dial.
-pub(crate) fn failure(error: &io::Error) -> DialFailure {
-    match error.kind() {
-        io::ErrorKind::ConnectionRefused => DialFailure::Refused,
-        io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable | io::ErrorKind::AddrNotAvailable => {
-            DialFailure::Unreachable
-        }
-        io::ErrorKind::TimedOut => DialFailure::TimedOut,
-        _ => DialFailure::Other,
-    }
 }

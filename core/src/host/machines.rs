@@ -69,11 +69,11 @@ impl<M: Protocol<Event: Send + Sync> + Send + Sync + 'static> AnyCarried for Car
     }
 
     fn handle(&mut self, event: Event) -> Option<Event> {
-        let event = self.carrier.handle(event)?;
-        match &mut self.companion {
-            Some(companion) => companion.handle(event),
-            None => Some(event),
-        }
+        let event = match &mut self.companion {
+            Some(companion) => companion.handle(self.carrier.machine_mut(), event)?,
+            None => event,
+        };
+        self.carrier.handle(event)
     }
 
     fn drive(&mut self, now: Instant, host: &mut Host) -> bool {
@@ -155,8 +155,9 @@ impl Host {
         let place = self.place_of(running.id);
         let slot = self.machines.as_mut().zip(place).map(|(machines, place)| machines.slots.remove(place));
         let carried = slot.and_then(|slot| (slot.carrier as Box<dyn Any>).downcast::<Carried<M>>().ok());
-        let Carried { mut carrier, .. } = *known(carried);
+        let Carried { mut carrier, companion } = *known(carried);
         self.traversing.take_if(|traversing| traversing.machine == running.id);
+        companion.into_iter().for_each(|mut companion| companion.stop(self.now, carrier.machine_mut(), self));
         carrier.stop(self.now, self);
         let others = self.config.protocols.iter().filter(|protocol| !carrier.machine().served().contains(protocol));
         self.serve(now, &others.cloned().collect());

@@ -6,6 +6,7 @@ use super::{Action, Entry, Event, Host, MachineId, Output, Running, StreamId};
 use crate::{
     Connection, ConnectionId, ExpectedPeer, Identity, Instant, Link, Multiaddr, PeerId, Seed,
     connection::{Config, codes},
+    crypto::Provider,
     machine::{AcceptError, Carrier, Protocol, Runnable},
     node::{self, AttemptId, Circuit, DialFailure, Route},
     noise::Credentials,
@@ -14,14 +15,17 @@ use crate::{
 
 /// Carries out the events of a machine on its host, in place of the application.
 pub trait Companion<M: Protocol>: Send + Sync + 'static {
-    /// Handles an event that the carrier has not taken. Returns it unless it is the companion's.
-    fn handle(&mut self, event: Event) -> Option<Event>;
+    /// Handles an event before the carrier does. Returns it unless it is the companion's.
+    fn handle(&mut self, machine: &mut M, event: Event) -> Option<Event>;
 
     /// Runs before and after each round of the carrier. Returns true if anything has happened.
     fn drive(&mut self, now: Instant, carrier: &mut Carrier<M>, host: &mut Host) -> bool;
 
     /// The earliest instant at which [`drive`](Self::drive) has something to do without further input.
     fn poll_timeout(&self) -> Option<Instant>;
+
+    /// Runs before the carrier is stopped.
+    fn stop(&mut self, _now: Instant, _machine: &mut M, _host: &mut Host) {}
 }
 
 /// An output of the host for NAT traversal.
@@ -67,6 +71,15 @@ impl Host {
         self.node_mut().enable_circuits();
         self.traversing = Some(Box::new(Traversing { requests: VecDeque::new(), spare_port, machine: running.id() }));
         Ok(running)
+    }
+
+    /// Returns the cryptography and a new seed for a machine that signs as `local`.
+    ///
+    /// # Errors
+    /// The host is bare, or has another identity.
+    pub fn equip(&mut self, local: PeerId) -> Result<(Arc<dyn Provider>, Seed), AcceptError> {
+        let (own, seed) = self.id_and_seed()?;
+        if own == local { Ok((self.credentials.provider().clone(), seed)) } else { Err(AcceptError::OtherPeer(local)) }
     }
 
     /// Returns the next request.

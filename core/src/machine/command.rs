@@ -60,6 +60,8 @@ pub enum Wish {
     Punch(Punch),
     /// Give up the hope for a direct connection; see [`Node::stay_relayed`].
     StayRelayed(PeerId),
+    /// Undo a [`Learn`](Self::Learn) without a source; see [`Node::withdraw_addr`].
+    Withdraw(PeerId, Multiaddr),
 }
 
 impl Wish {
@@ -79,6 +81,7 @@ impl Wish {
             Self::Pin(peer, port) => node.pin(now, *peer, *port),
             Self::Punch(punch) => node.punch(now, punch),
             Self::StayRelayed(peer) => node.stay_relayed(now, *peer),
+            Self::Withdraw(peer, addr) => node.withdraw_addr(now, peer, addr),
             // The carrier handles these itself.
             Self::Keep(_) | Self::Release(_) | Self::LastHeard(_) | Self::Dial { .. } | Self::KnownPeers(_) => {}
         }

@@ -3,15 +3,19 @@
 #[cfg(feature = "discovery")]
 use septa_core::Multiaddr;
 use septa_core::group::{Gate, Group};
-use septa_mesh::gossip::{self, Gossip};
+use septa_mesh::{
+    discovery,
+    gossip::{self, Gossip},
+    topics,
+};
 
 #[cfg(feature = "discovery")]
 use super::{bootstrap, exchange, mdns};
 use super::{
-    discovery::{Discovery, Settings},
+    discovery::Discovery,
     error::BuildError,
     handle::Mesh,
-    shared::Shared,
+    mailboxes::{Dispatcher, Mailboxes},
 };
 use crate::node::Node;
 
@@ -22,7 +26,7 @@ impl Mesh {
             node: node.clone(),
             gossip: gossip::Config::default(),
             group: None,
-            discovery: Settings::default(),
+            discovery: discovery::Config::default(),
         }
     }
 }
@@ -34,7 +38,7 @@ pub struct MeshBuilder {
     node: Node,
     gossip: gossip::Config,
     group: Option<Group>,
-    discovery: Settings,
+    discovery: discovery::Config,
 }
 
 impl MeshBuilder {
@@ -63,9 +67,10 @@ impl MeshBuilder {
         let (runtime, (identity, provider)) = (node.runtime(), node.signer());
         let unix_nanos = u64::try_from(runtime.unix_time().as_nanos()).unwrap_or_default();
         let gossip = Gossip::new(gossip, identity, provider, runtime.seed(), runtime.now(), unix_nanos)?;
-        let machine = node.run(Gate::new(gossip, group)?)?;
+        let (mesh, mailboxes) = (topics::Mesh::new(Gate::new(gossip, group)?), Mailboxes::new());
+        let machine = node.run_observed(mesh, Some(Box::new(Dispatcher(mailboxes.clone()))))?;
         let discovery = Discovery::start(&node, discovery)?;
-        Ok(Mesh::new(Shared::start(node, machine), discovery))
+        Ok(Mesh::new(node, machine, mailboxes, discovery))
     }
 }
 

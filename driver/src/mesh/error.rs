@@ -1,14 +1,9 @@
-//! The errors of a mesh and its topics.
+//! The error of building a mesh.
 
 use septa_core::InvalidProtocolId;
 use septa_mesh::gossip;
 
 use crate::node::AcceptError;
-
-/// The mesh or its node was shut down.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("the mesh or its node was shut down")]
-pub struct Closed;
 
 /// Why a mesh was not built.
 #[derive(Debug, thiserror::Error)]
@@ -23,42 +18,4 @@ pub enum BuildError {
     /// The node already has a mesh, or was shut down. A registry starts a mesh if it finds none.
     #[error(transparent)]
     Node(#[from] AcceptError),
-}
-
-/// Why a topic was not joined.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum SubscribeError {
-    /// A [`Topic`](super::Topic) of this name exists.
-    #[error("already subscribed to this topic; clone its handle, or drop it first")]
-    AlreadySubscribed,
-    /// The name is invalid, or the limit of topics is reached.
-    #[error(transparent)]
-    Refused(#[from] gossip::SubscribeError),
-    /// The mesh or its node was shut down.
-    #[error("{}", Closed)]
-    Closed,
-}
-
-/// Why a message was not published.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum PublishError {
-    /// The message is too long or a duplicate, or the topic's name is invalid.
-    #[error(transparent)]
-    Refused(#[from] gossip::PublishError),
-    /// The mesh or its node was shut down.
-    #[error("{}", Closed)]
-    Closed,
-}
-
-/// Why no message was returned.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum RecvError {
-    /// This many messages were dropped from the full queue. The next call returns the oldest one that is left.
-    #[error("messages dropped because they were not read in time: {0}")]
-    Lagged(u64),
-    /// The mesh or its node was shut down, and the queue is empty.
-    #[error("{}", Closed)]
-    Closed,
 }

@@ -1,71 +1,55 @@
-//! A bounded queue that drops its oldest items, so that a slow reader delays nothing else.
+//! A [`Queue`] whose readers can wait.
 
 use std::{
-    collections::VecDeque,
     future::poll_fn,
-    mem,
     sync::{Mutex, MutexGuard, PoisonError},
     task::Poll,
 };
 
-use super::error::RecvError;
+use septa_mesh::topics::{Queue, RecvError};
+
 use crate::waiters::{Waiters, Woken};
 
-pub(crate) struct Inbox<T> {
-    max_items: usize,
-    max_bytes: usize,
-    state: Mutex<State<T>>,
-}
+pub(crate) struct Inbox<T>(Mutex<(Queue<T>, Waiters)>);
 
-struct State<T> {
-    /// Each with its length in bytes.
-    items: VecDeque<(T, usize)>,
-    bytes: usize,
-    dropped: u64,
-    /// The part of `dropped` that no reader was told of.
-    unreported: u64,
-    is_closed: bool,
-    readers: Waiters,
+impl<T> From<Queue<T>> for Inbox<T> {
+    fn from(queue: Queue<T>) -> Self {
+        Self(Mutex::new((queue, Waiters::default())))
+    }
 }
 
 impl<T> Inbox<T> {
-    /// Creates a queue. One item always fits.
     pub(crate) fn new(max_items: usize, max_bytes: usize) -> Self {
-        let (items, readers) = Default::default();
-        let state = State { items, bytes: 0, dropped: 0, unreported: 0, is_closed: false, readers };
-        Self { max_items, max_bytes, state: Mutex::new(state) }
+        Queue::new(max_items, max_bytes).into()
     }
 
+    #[cfg(feature = "packages")]
     pub(crate) fn push(&self, item: T, len: usize) {
-        self.change(|state| {
-            while (state.items.len() >= self.max_items || state.bytes + len > self.max_bytes) && state.pop().is_some() {
-                state.dropped += 1;
-                state.unreported += 1;
-            }
-            state.bytes += len;
-            state.items.push_back((item, len));
-        });
+        let mut woken = Woken::default();
+        self.change(&mut woken, |queue| queue.push(item, len));
+        woken.wake();
     }
 
-    /// Ends the queue after the items that it holds.
     pub(crate) fn close(&self) {
-        self.change(|state| state.is_closed = true);
+        let mut woken = Woken::default();
+        self.change(&mut woken, Queue::close);
+        woken.wake();
     }
 
     pub(crate) fn dropped(&self) -> u64 {
-        self.lock().dropped
+        self.lock().0.dropped()
     }
 
     pub(crate) fn try_recv(&self) -> Result<Option<T>, RecvError> {
-        self.lock().take()
+        self.lock().0.try_next()
     }
 
     pub(crate) async fn recv(&self) -> Result<T, RecvError> {
         let mut reader = Reader { inbox: self, key: None };
         poll_fn(|cx| {
-            let mut state = self.lock();
-            let Some(result) = state.take().transpose() else {
-                state.readers.wait(&mut reader.key, cx.waker());
+            let (queue, readers) = &mut *self.lock();
+            let Some(result) = queue.try_next().transpose() else {
+                readers.wait(&mut reader.key, cx.waker());
                 return Poll::Pending;
             };
             Poll::Ready(result)
@@ -83,34 +67,15 @@ impl<T> Inbox<T> {
         }
     }
 
-    fn change(&self, change: impl FnOnce(&mut State<T>)) {
-        let (mut state, mut woken) = (self.lock(), Woken::default());
-        if !state.is_closed {
-            change(&mut state);
-            state.readers.wake_into(&mut woken);
-        }
-        drop(state);
-        woken.wake();
+    /// Changes the queue, and adds its readers to `woken`.
+    pub(super) fn change(&self, woken: &mut Woken, change: impl FnOnce(&mut Queue<T>)) {
+        let (queue, readers) = &mut *self.lock();
+        change(queue);
+        readers.wake_into(woken);
     }
 
-    fn lock(&self) -> MutexGuard<'_, State<T>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl<T> State<T> {
-    fn take(&mut self) -> Result<Option<T>, RecvError> {
-        match mem::take(&mut self.unreported) {
-            0 if self.is_closed && self.items.is_empty() => Err(RecvError::Closed),
-            0 => Ok(self.pop()),
-            count => Err(RecvError::Lagged(count)),
-        }
-    }
-
-    fn pop(&mut self) -> Option<T> {
-        let (item, len) = self.items.pop_front()?;
-        self.bytes -= len;
-        Some(item)
+    fn lock(&self) -> MutexGuard<'_, (Queue<T>, Waiters)> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -123,7 +88,7 @@ struct Reader<'a, T> {
 impl<T> Drop for Reader<'_, T> {
     fn drop(&mut self) {
         if self.key.is_some() {
-            self.inbox.lock().readers.forget(self.key);
+            self.inbox.lock().1.forget(self.key);
         }
     }
 }

@@ -19,31 +19,44 @@
 //! # Ok(()) }
 //! ```
 
-#[cfg(feature = "discovery")]
-pub mod bootstrap;
 mod builder;
-mod diagnosis;
 #[cfg_attr(not(feature = "discovery"), path = "no_discovery.rs")]
-mod discovery;
+pub(crate) mod discovery;
 mod error;
-#[cfg(feature = "discovery")]
-pub mod exchange;
 mod handle;
 pub(crate) mod inbox;
+mod mailboxes;
 #[cfg(feature = "discovery")]
-pub mod mdns;
-mod message;
+mod multicast;
 mod options;
-mod shared;
 mod topic;
 mod validation;
 
 pub use builder::MeshBuilder;
-pub use diagnosis::{Diagnosis, Notice, Problem};
-pub use error::{BuildError, Closed, PublishError, RecvError, SubscribeError};
+pub use error::BuildError;
 pub use handle::Mesh;
-pub use message::Message;
 pub use options::TopicOptions;
 pub use septa_core::group::{Group, InvalidKey, Key, Refusal};
-pub use septa_mesh::gossip::{self, Verdict};
+pub use septa_mesh::{
+    gossip::{self, Verdict},
+    topics::{Closed, Diagnosis, Message, Notice, Problem, PublishError, RecvError, SubscribeError},
+};
 pub use topic::Topic;
+
+/// The settings of the [search for the first peers](septa_mesh::bootstrap).
+#[cfg(feature = "discovery")]
+pub mod bootstrap {
+    pub use septa_mesh::bootstrap::Config;
+}
+
+/// The settings of [peer exchange](septa_mesh::exchange).
+#[cfg(feature = "discovery")]
+pub mod exchange {
+    pub use septa_mesh::exchange::Config;
+}
+
+/// The settings of the [search on the local network](septa_mesh::mdns).
+#[cfg(feature = "discovery")]
+pub mod mdns {
+    pub use septa_mesh::mdns::{Config, InvalidService, Service};
+}

@@ -1,20 +1,21 @@
 //! Takes the place of `discovery.rs` without the feature `discovery`: the application connects the node to its peers.
 
-use crate::node::{AcceptError, Node};
+use septa_mesh::discovery::Config;
 
-#[derive(Debug, Default)]
-pub(super) struct Settings {}
+use crate::node::{AcceptError, Node};
 
 pub(super) struct Discovery;
 
 impl Discovery {
-    pub(super) fn start(_: &Node, _: Settings) -> Result<Self, AcceptError> {
+    pub(super) fn start(_: &Node, _: Config) -> Result<Self, AcceptError> {
         Ok(Self)
     }
 
     pub(super) fn problems(&self) -> Vec<String> {
         Vec::new()
     }
+
+    pub(super) fn close(&self) {}
 
     pub(super) async fn stop(&self) {}
 }

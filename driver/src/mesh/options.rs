@@ -2,18 +2,18 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use septa_mesh::gossip::Verdict;
+use septa_mesh::topics::{self, Message, Verdict};
 
-use super::message::Message;
 use crate::runtime::BoxFuture;
+
+/// Maximum number of concurrent calls of an async validator.
+const MAX_CALLS: usize = 32;
 
 /// The settings for [`Mesh::subscribe_with`](super::Mesh::subscribe_with).
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct TopicOptions {
-    pub(super) capacity: usize,
-    pub(super) capacity_bytes: usize,
-    pub(super) expected_interval: Option<Duration>,
+    pub(super) pure: topics::TopicOptions,
     pub(super) validator: Option<Validator>,
 }
 
@@ -26,28 +26,28 @@ pub(super) enum Validator {
 impl TopicOptions {
     /// Returns the defaults.
     pub fn new() -> Self {
-        Self { capacity: 1024, capacity_bytes: 8 << 20, expected_interval: None, validator: None }
+        Self { pure: topics::TopicOptions::new(), validator: None }
     }
 
     /// Sets the maximum number of unread messages. A further one displaces the oldest; one always fits.
     ///
     /// Stops peers from filling memory while the application does not read. Default: 1024.
     pub fn capacity(self, capacity: usize) -> Self {
-        Self { capacity, ..self }
+        Self { pure: self.pure.capacity(capacity), ..self }
     }
 
     /// Sets the maximum size of the data of unread messages. A further one displaces the oldest; one always fits.
     ///
     /// Stops long messages from filling memory while the application does not read. Default: 8 MiB.
     pub fn capacity_bytes(self, capacity_bytes: usize) -> Self {
-        Self { capacity_bytes, ..self }
+        Self { pure: self.pure.capacity_bytes(capacity_bytes), ..self }
     }
 
     /// Sets the average time between two messages, so that peers which forward nothing are replaced.
     ///
     /// See [`TopicConfig::expected_interval`](septa_mesh::gossip::TopicConfig::expected_interval). Default: none.
     pub fn expected_interval(self, interval: Duration) -> Self {
-        Self { expected_interval: Some(interval), ..self }
+        Self { pure: self.pure.expected_interval(interval), ..self }
     }
 
     /// Sets a function that judges each message of other nodes before it is delivered or forwarded.
@@ -61,7 +61,7 @@ impl TopicOptions {
     /// those peers go on. Default: none.
     #[doc(alias("RegisterTopicValidator", "validate_messages"))]
     pub fn validator(self, validator: impl Fn(&Message) -> Verdict + Send + Sync + 'static) -> Self {
-        Self { validator: Some(Validator::Blocking(Arc::new(validator))), ..self }
+        Self { validator: Some(Validator::Blocking(Arc::new(validator))), pure: self.pure.validate(1) }
     }
 
     /// Sets the [validator](Self::validator) to an async function, which must not block.
@@ -71,7 +71,8 @@ impl TopicOptions {
     where
         F: Future<Output = Verdict> + Send + 'static,
     {
-        Self { validator: Some(Validator::Async(Arc::new(move |message| Box::pin(validator(message))))), ..self }
+        let validator = Validator::Async(Arc::new(move |message| Box::pin(validator(message))));
+        Self { validator: Some(validator), pure: self.pure.validate(MAX_CALLS) }
     }
 }
 

@@ -1,22 +1,11 @@
 //! The application's handle to a joined topic.
 
-use std::{
-    fmt,
-    sync::{Arc, atomic::Ordering::Relaxed},
-};
+use std::{fmt, sync::Arc};
 
 use septa_core::PeerId;
-use septa_mesh::gossip::TopicConfig;
+use septa_mesh::topics::{Closed, Diagnosis, Message, PublishError, RecvError, SubscribeError};
 
-use super::{
-    diagnosis::{Diagnosis, Problem},
-    error::{Closed, PublishError, RecvError, SubscribeError},
-    handle::Mesh,
-    message::Message,
-    options::TopicOptions,
-    shared::{Joined, Shared},
-    validation::Validation,
-};
+use super::{handle::Mesh, inbox::Inbox, mailboxes::Joined, options::TopicOptions, validation::Validation};
 
 impl Mesh {
     /// Joins a topic: this node receives its messages and forwards them.
@@ -32,23 +21,17 @@ impl Mesh {
     /// # Errors
     /// See [`SubscribeError`]. Nothing has changed.
     pub fn subscribe_with(&self, name: &str, options: TopicOptions) -> Result<Topic, SubscribeError> {
-        let (shared, name) = (&self.0.shared, Arc::<str>::from(name));
-        let (max_unjudged, timeout) =
-            self.inspect(|gossip| (gossip.config().max_pending_messages, gossip.config().validation_timeout));
-        let joined = Arc::new(Joined::new(&options, max_unjudged));
-        let config =
-            TopicConfig { validate: options.validator.is_some(), expected_interval: options.expected_interval };
-        match &mut *shared.topics() {
-            None => return Err(SubscribeError::Closed),
-            Some(topics) if topics.contains_key(&name) => return Err(SubscribeError::AlreadySubscribed),
-            Some(topics) => {
-                shared.with(|gossip, now| gossip.subscribe_with(now, &name, config))?;
-                topics.insert(name.clone(), joined.clone());
-            }
-        }
+        let (owner, name) = (&self.0, Arc::<str>::from(name));
+        let joined = Arc::new(Joined { messages: options.pure.queue().into(), calls: Inbox::new(usize::MAX, 0) });
+        owner.machine.with(|mesh, now| {
+            // The mailbox has the limits. The machine's queue is emptied into it after each turn.
+            let subscribed =
+                mesh.subscribe_with(now, &name, options.pure.capacity(usize::MAX).capacity_bytes(usize::MAX));
+            subscribed.map(|()| _ = owner.mailboxes.topics().insert(name.clone(), joined.clone()))
+        })?;
         if let Some(validator) = options.validator {
-            let validation = Validation { shared: shared.clone(), topic: joined.clone(), validator, timeout };
-            shared.node.spawn("validator", validation.run());
+            let (runtime, machine) = (owner.node.runtime().clone(), owner.machine.clone());
+            owner.node.spawn("validator", Validation { runtime, machine, validator }.run(joined.clone()));
         }
         Ok(Topic(Arc::new(Membership { mesh: self.clone(), name, joined })))
     }
@@ -121,36 +104,21 @@ impl Topic {
     /// # Errors
     /// The mesh or its node was shut down.
     pub async fn wait_for_peers(&self, count: usize) -> Result<(), Closed> {
-        let shared = self.0.shared();
-        let has_enough =
-            shared.machine.until(|gate| gate.inner().peers(self.name()).take(count).count() == count).await;
-        if has_enough && !shared.is_closed() { Ok(()) } else { Err(Closed) }
+        let (machine, mut result) = (&self.0.mesh.0.machine, Ok(false));
+        machine
+            .until(|mesh| {
+                result = mesh.has_peers(self.name(), count);
+                result != Ok(false)
+            })
+            .await;
+        if result? { Ok(()) } else { Err(Closed) }
     }
 
     /// Explains why messages may not arrive. Print the result.
     pub fn diagnose(&self) -> Diagnosis {
         let Membership { mesh, name, joined } = &*self.0;
-        if self.0.shared().is_closed() {
-            return Diagnosis { problems: vec![Problem::Closed] };
-        }
-        let mut problems: Vec<_> = self.0.shared().machine.with(|gate, _| {
-            let strangers = gate.refused().map(|(peer, reason)| Problem::NotAMember(peer, reason));
-            gate.inner().diagnose(name).into_iter().map(Problem::Gossip).chain(strangers).collect()
-        });
-        if self.peers().is_empty() {
-            problems.extend(mesh.0.discovery.problems().into_iter().map(Problem::Discovery));
-        }
-        let if_any = |count: u64| (count > 0).then_some(count);
-        problems.extend(if_any(joined.messages.dropped()).map(Problem::Lagged));
-        problems.extend(if_any(joined.too_slow.load(Relaxed)).map(Problem::SlowValidator));
-        problems.extend(if_any(joined.panics.load(Relaxed)).map(Problem::ValidatorPanicked));
-        Diagnosis { problems }
-    }
-}
-
-impl Membership {
-    fn shared(&self) -> &Shared {
-        &self.mesh.0.shared
+        let (discovery, lagged) = (mesh.0.discovery.problems(), joined.messages.dropped());
+        mesh.0.machine.without_waking(|mesh, _| mesh.diagnose_with(name, discovery, lagged))
     }
 }
 
@@ -160,11 +128,11 @@ impl Drop for Membership {
         if Arc::strong_count(&self.mesh.0) == 1 {
             return;
         }
-        if let Some(topics) = &mut *self.shared().topics() {
-            topics.remove(&self.name);
-            self.shared().with(|gossip, now| gossip.unsubscribe(now, &self.name));
-        }
-        self.joined.close();
+        self.mesh.0.machine.with(|mesh, now| {
+            self.mesh.0.mailboxes.topics().remove(&self.name);
+            mesh.unsubscribe(now, &self.name);
+        });
+        self.joined.calls.close();
     }
 }
 

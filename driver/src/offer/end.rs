@@ -3,13 +3,13 @@
 use std::{fmt, future::poll_fn, ops::ControlFlow, pin::pin, task::Poll};
 
 use septa_core::{Instant, group::ExchangeGate, machine::Carrier};
-use septa_mesh::offer::Code;
+use septa_mesh::{bootstrap, discovery, mdns, offer::Code};
 
 use crate::{
     blocking::Blocking,
     content::{Content, ContentError},
     machine::{Exchange, Observer, Protocol, Running},
-    mesh::mdns,
+    mesh::discovery::Discovery,
     node::Node,
     waiters::Woken,
 };
@@ -19,7 +19,7 @@ pub(super) struct End<M: Exchange> {
     pub(super) node: Node,
     pub(super) content: Content,
     pub(super) gate: Running<ExchangeGate<M>>,
-    mdns: Option<mdns::Handle>,
+    mdns: Option<Discovery>,
 }
 
 impl<M: Exchange<Event: Send> + Send + 'static> End<M> {
@@ -34,12 +34,16 @@ impl<M: Exchange<Event: Send> + Send + 'static> End<M> {
 
     pub(super) fn start_mdns(&mut self) {
         // Any of the peers can be the other end.
-        let config = mdns::Config { max_connected: usize::MAX, ..mdns::Config::default() };
-        self.mdns = Some(mdns::start(&self.node, config, mdns::Service::default()));
+        let mdns_config = mdns::Config { max_connected: usize::MAX, ..mdns::Config::default() };
+        let bootstrap_config = bootstrap::Config { min_peers: 0, ..bootstrap::Config::default() };
+        let config =
+            discovery::Config { bootstrap_config, exchange: false, mdns: true, mdns_config, ..Default::default() };
+        // It serves no protocol, so it fails only on a node that was shut down.
+        self.mdns = Discovery::start(&self.node, config).ok();
     }
 
     pub(super) fn mdns_problem(&self) -> Option<String> {
-        self.mdns.as_ref()?.problem()
+        self.mdns.as_ref()?.problems().pop()
     }
 
     /// Calls `command`, which must leave the machine nothing to send.

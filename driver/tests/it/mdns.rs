@@ -6,6 +6,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
+    task::{Context, Poll, Waker},
     time::Duration,
 };
 
@@ -14,11 +15,12 @@ use septa_driver::{
     Node, Runtime,
     mesh::{Mesh, mdns::Config},
     node::{Component, Event, Provenance, Subscription},
-    runtime::{BoxFuture, InterfaceAddr, UdpBind, UdpSocket},
+    runtime::{BoxFuture, InterfaceAddr, Transmit, UdpBind, UdpSocket},
 };
+use septa_mesh::{mdns::Interface, topics};
 use septa_sim::{LinkOptions, Simulation};
 
-use crate::host::forward;
+use crate::{host::forward, nat::embedded::Embedded};
 
 struct Lan(Simulation);
 
@@ -46,7 +48,7 @@ impl Lan {
     }
 
     fn tasks(&self) -> usize {
-        self.0.live_tasks().iter().filter(|name| name.ends_with("mdns")).count()
+        self.0.live_tasks().iter().filter(|name| name.ends_with("discovery")).count()
     }
 }
 
@@ -109,6 +111,65 @@ fn a_peer_is_in_the_book_until_its_mesh_is_dropped() {
     drop(mesh);
     lan.run(1);
     assert_eq!((one.known_peer(&other.peer_id()), other.known_peer(&one.peer_id()), lan.tasks()), (None, None, 1));
+}
+
+#[test]
+fn a_host_and_a_node_meet_talk_and_say_goodbye() {
+    // The lower peer id dials.
+    for (of_node, of_host) in [(1, 2), (2, 1)] {
+        let (lan, peer) = (Lan::new(), identity(of_host).peer_id());
+        let (runtime, (node, mesh)): (Arc<dyn Runtime>, _) = (lan.0.host("embedded"), lan.join(of_node));
+        let topic = mesh.subscribe("news").unwrap();
+        let embedded = lan.0.block_on(Embedded::start(runtime.clone(), identity(of_host), 4001)).unwrap();
+        let pure = embedded.with(|host, now, _| {
+            let builder = topics::Mesh::builder().mdns(true);
+            let mesh = builder.run_on(host, now, runtime.unix_time(), Arc::new(identity(of_host))).unwrap();
+            host[mesh].subscribe(now, "news").unwrap();
+            host[mesh].publish(now, "news", b"from the host").unwrap();
+            mesh
+        });
+        let addr =
+            lan.0.block_on(runtime.interfaces()).unwrap().unwrap().into_iter().find(|addr| !addr.ip.is_loopback());
+        let addr = addr.unwrap();
+        let interface = Interface { index: addr.index, ip: addr.ip, prefix_len: addr.prefix_len };
+        let socket = lan.0.block_on(runtime.bind_udp(UdpBind::multicast(interface.group(), addr))).unwrap().unwrap();
+        let run = || {
+            for _ in 0..300 {
+                embedded.with(|host, now, _| {
+                    let (cx, buffer) = (&mut Context::from_waker(Waker::noop()), &mut [0; 1500]);
+                    while let Poll::Ready(Ok(meta)) = socket.poll_recv(cx, buffer) {
+                        host[pure].handle_packet(now, interface, meta.from.ip(), &buffer[..meta.len]);
+                    }
+                    while let Some(event) = host.next_event(pure) {
+                        match event {
+                            topics::Event::Scan => host[pure].handle_interfaces(now, Ok(&[interface])),
+                            topics::Event::Packet { interface, packet } => {
+                                socket.try_send(&Transmit::new(interface.group(), &packet)).unwrap();
+                            }
+                            _ => {}
+                        }
+                    }
+                });
+                lan.0.run_for(Duration::from_millis(10)).unwrap();
+            }
+        };
+        lan.0.block_on(topic.publish("from the node")).unwrap().unwrap();
+        run();
+        let message = topic.try_recv().unwrap().unwrap();
+        assert_eq!((message.from, message.data), (peer, "from the host".into()));
+        let message = embedded.with(|host, _, _| host[pure].try_next("news")).unwrap().unwrap();
+        assert_eq!((message.from, message.data), (node.peer_id(), "from the node".into()));
+
+        // A node that dials no one knows the host only by mDNS.
+        let silent = Node::builder(identity(3)).build(lan.0.host("silent")).unwrap();
+        let config = Config { max_connected: 0, ..Config::default() };
+        let _mesh = Mesh::builder(&silent).mdns(true).mdns_config(config).build().unwrap();
+        run();
+        assert!(silent.known_peer(&peer).is_some());
+        embedded.with(|host, now, _| host[pure].close(now));
+        run();
+        assert_eq!(silent.known_peer(&peer), None);
+    }
 }
 
 /// A host on which another program can hold the port.

@@ -28,7 +28,7 @@ impl Config {
 struct OwnAddrs;
 
 impl Companion<Kademlia> for OwnAddrs {
-    fn handle(&mut self, event: Event) -> Option<Event> {
+    fn handle(&mut self, _: &mut Kademlia, event: Event) -> Option<Event> {
         Some(event)
     }
 

@@ -45,7 +45,7 @@ struct OnHost {
 }
 
 impl Companion<Nat> for OnHost {
-    fn handle(&mut self, event: host::Event) -> Option<host::Event> {
+    fn handle(&mut self, _: &mut Nat, event: host::Event) -> Option<host::Event> {
         let is_taken = match &event {
             host::Event::Readable { stream, .. } | host::Event::Writable { stream, .. } => {
                 self.splices.handle_ready(*stream) || self.streams.values().any(|waiting| waiting == stream)

@@ -327,6 +327,7 @@ impl<M: Protocol> Swarm<M> {
             Wish::Learn { .. }
             | Wish::Pin(..)
             | Wish::Punch(_)
+            | Wish::Withdraw(..)
             | Wish::StayRelayed(_)
             | Wish::Report(_)
             | Wish::ReportForgery(_) => {}

@@ -20,7 +20,7 @@ use septa_core::{
 use septa_driver::runtime::{Acceptor, BoxFuture, Runtime, Socket, Timer};
 
 #[derive(Clone)]
-pub(super) struct Embedded(Arc<Mutex<Loop>>);
+pub(crate) struct Embedded(Arc<Mutex<Loop>>);
 
 struct Loop {
     host: Host,
@@ -37,7 +37,7 @@ struct Loop {
 
 impl Embedded {
     /// Starts a host that listens on `port` of every address.
-    pub(super) async fn start(runtime: Arc<dyn Runtime>, identity: Identity, port: u16) -> Self {
+    pub(crate) async fn start(runtime: Arc<dyn Runtime>, identity: Identity, port: u16) -> Self {
         let (now, any) = (runtime.now(), SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)));
         let node = node::Node::new(node::Config::default(), identity.peer_id(), now, runtime.seed()).unwrap();
         let credentials = Arc::new(Credentials::new(&identity, runtime.provider(), runtime.seed()));
@@ -59,14 +59,14 @@ impl Embedded {
     }
 
     /// Uses the host and the events that it has returned, and wakes its loop.
-    pub(super) fn with<T>(&self, f: impl FnOnce(&mut Host, Instant, &mut Vec<Event>) -> T) -> T {
+    pub(crate) fn with<T>(&self, f: impl FnOnce(&mut Host, Instant, &mut Vec<Event>) -> T) -> T {
         let state = &mut *self.0.lock().unwrap();
         state.task.take().into_iter().for_each(Waker::wake);
         f(&mut state.host, state.runtime.now(), &mut state.events)
     }
 
     /// Whether the host has shut down, and left no socket and no connection.
-    pub(super) fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         let state = self.0.lock().unwrap();
         state.acceptor.is_none() && state.sockets.is_empty() && state.dials.is_empty() && state.host.is_idle()
     }

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use septa_core::PeerId;
-use septa_mesh::gossip;
+
+use crate::gossip;
 
 /// A message that another node has published. Cheap to clone.
 #[derive(Clone, PartialEq, Eq, Debug)]

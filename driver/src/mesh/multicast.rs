@@ -3,14 +3,21 @@
 use std::{
     collections::BTreeMap,
     io,
-    net::SocketAddr,
     sync::Arc,
     task::{Context, Poll},
 };
 
-use septa_mesh::mdns::{Interface, MAX_PACKET_LEN, Mdns};
+use septa_core::Multiaddr;
+use septa_mesh::{
+    discovery::Discovery,
+    mdns::{Interface, MAX_PACKET_LEN},
+};
 
-use crate::runtime::{InterfaceAddr, Runtime, Transmit, UdpBind, UdpSocket};
+use crate::{
+    machine::Running,
+    node::Node,
+    runtime::{InterfaceAddr, Runtime, Transmit, UdpBind, UdpSocket},
+};
 
 /// Packets that one socket delivers in a turn. Stops a flood from starving other sockets and tasks.
 const BATCH: usize = 16;
@@ -27,13 +34,17 @@ impl Sockets {
     }
 
     /// Passes the current interfaces to the machine, and closes the sockets that it no longer needs.
-    pub(super) async fn scan(&mut self, mdns: &mut Mdns, listeners: &[SocketAddr]) -> io::Result<()> {
-        self.addrs = self.runtime.interfaces().await?;
+    pub(super) async fn scan(&mut self, node: &Node, machine: &Running<Discovery>) {
+        let scanned = self.runtime.interfaces().await.map(|addrs| self.addrs = addrs);
         self.addrs.retain(|addr| !addr.is_point_to_point);
         let interfaces: Vec<Interface> = self.addrs.iter().map(interface_of).collect();
-        mdns.handle_interfaces(self.runtime.now(), &interfaces, listeners);
-        self.open.retain(|open, _| mdns.interfaces().any(|needed| needed == *open));
-        Ok(())
+        let interfaces = scanned.map(|()| &*interfaces).map_err(|error| error.to_string());
+        let listeners: Vec<_> = node.listen_addrs().iter().filter_map(Multiaddr::socket_addr).collect();
+        let needed: Vec<_> = machine.with(|machine, now| {
+            machine.handle_interfaces(now, interfaces, &listeners);
+            machine.interfaces().collect()
+        });
+        self.open.retain(|open, _| needed.contains(open));
     }
 
     /// Sends a packet, and opens the socket if necessary. An error closes it.
@@ -56,26 +67,26 @@ impl Sockets {
         }
     }
 
-    /// Passes received packets to the machine. Ready if it got any input.
-    pub(super) fn poll_recv(&mut self, cx: &mut Context<'_>, mdns: &mut Mdns) -> Poll<()> {
+    /// Passes received packets to the machine.
+    pub(super) fn poll_recv(&mut self, cx: &mut Context<'_>, machine: &Running<Discovery>) {
         // One more byte shows the machine that a packet is too long.
         let mut buffer = [0; MAX_PACKET_LEN + 1];
-        let (now, mut progress) = (self.runtime.now(), Poll::Pending);
-        self.open.retain(|interface, socket| {
+        self.open.retain(|&interface, socket| {
             for _ in 0..BATCH {
-                let Poll::Ready(received) = socket.poll_recv(cx, &mut buffer) else { break };
-                progress = Poll::Ready(());
-                match received {
-                    Ok(meta) => mdns.handle_packet(now, *interface, meta.from.ip(), &buffer[..meta.len]),
-                    Err(error) => {
-                        mdns.handle_io(now, *interface, Err(error.to_string()));
+                match socket.poll_recv(cx, &mut buffer) {
+                    Poll::Pending => return true,
+                    Poll::Ready(Ok(meta)) => machine.with(|machine, now| {
+                        machine.handle_packet(now, interface, meta.from.ip(), &buffer[..meta.len])
+                    }),
+                    Poll::Ready(Err(error)) => {
+                        machine.with(|machine, now| machine.handle_socket_error(now, interface, error.to_string()));
                         return false;
                     }
                 }
             }
+            cx.waker().wake_by_ref();
             true
         });
-        progress
     }
 }
 

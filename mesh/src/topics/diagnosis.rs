@@ -1,13 +1,14 @@
 //! Why messages do not arrive, in words for people.
 
-use std::{fmt, sync::Arc};
+use alloc::{string::String, sync::Arc, vec::Vec};
+use core::fmt;
 
 use septa_core::{PeerId, group::Refusal};
-use septa_mesh::gossip::{Loss, Reason};
 
 use super::error::{Closed, RecvError};
+use crate::gossip::{Loss, Reason};
 
-/// The result of [`Topic::diagnose`](super::Topic::diagnose). Displays as one line for each problem.
+/// The reasons why messages of a topic may not arrive. Displays as one line for each problem.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Diagnosis {
@@ -53,7 +54,7 @@ pub enum Problem {
     ValidatorPanicked(u64),
 }
 
-/// The beginning or end of a problem, from [`Mesh::next_notice`](super::Mesh::next_notice). Displays as a line for a log.
+/// The beginning or end of a problem. Displays as a line for a log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Notice {

@@ -1,0 +1,97 @@
+//! The queues that handles read. They are outside the machine's lock, which is held while signatures are checked.
+
+use std::{
+    collections::BTreeMap,
+    mem,
+    ops::ControlFlow,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use septa_core::{Instant, machine::Carrier};
+use septa_mesh::topics::{Event, Mesh, Message, Notice, Queue, Ticket};
+
+use super::inbox::Inbox;
+use crate::{machine::Observer, waiters::Woken};
+
+/// Maximum number of unread notices. Stops strangers that connect in a loop from filling memory.
+const MAX_NOTICES: usize = 256;
+
+/// A message for the validator, with its deadline.
+pub(super) type Call = (Ticket, Message, Instant);
+type Topics = BTreeMap<Arc<str>, Arc<Joined>>;
+
+pub(super) struct Mailboxes {
+    pub(super) notices: Inbox<Notice>,
+    /// Stays empty, and ends with the machine's task.
+    pub(super) ended: Inbox<()>,
+    /// Can be locked while the machine is, never the other way round.
+    topics: Mutex<Topics>,
+}
+
+pub(super) struct Joined {
+    pub(super) messages: Inbox<Message>,
+    /// The machine limits their number.
+    pub(super) calls: Inbox<Call>,
+}
+
+impl Mailboxes {
+    pub(super) fn new() -> Arc<Self> {
+        Arc::new(Self { notices: Inbox::new(MAX_NOTICES, 0), ended: Inbox::new(0, 0), topics: Mutex::default() })
+    }
+
+    pub(super) fn topics(&self) -> MutexGuard<'_, Topics> {
+        self.topics.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Closes the machine, and ends each queue after its last messages. Returns the readers to wake.
+    pub(super) fn close(&self, mesh: &mut Mesh, now: Instant) -> Woken {
+        let mut woken = Woken::default();
+        mesh.close(now);
+        for (name, joined) in mem::take(&mut *self.topics()) {
+            joined.deliver(mesh, &name, &mut woken);
+            joined.messages.change(&mut woken, Queue::close);
+            joined.calls.change(&mut woken, Queue::close);
+        }
+        self.notices.change(&mut woken, Queue::close);
+        woken
+    }
+}
+
+impl Joined {
+    fn deliver(&self, mesh: &mut Mesh, name: &str, woken: &mut Woken) {
+        while let Ok(Some(message)) = mesh.try_next(name) {
+            let len = message.data.len();
+            self.messages.change(woken, |queue| queue.push(message, len));
+        }
+    }
+}
+
+pub(super) struct Dispatcher(pub(super) Arc<Mailboxes>);
+
+impl Observer<Mesh> for Dispatcher {
+    fn before_turn(&mut self, _: &mut Mesh, _: Instant) {}
+
+    fn after_turn(&mut self, carrier: &mut Carrier<Mesh>, _: Instant, woken: &mut Woken) -> ControlFlow<()> {
+        let topics = self.0.topics();
+        while let Some(event) = carrier.poll_event() {
+            match event {
+                Event::Readable(name) => {
+                    topics.get(&name).into_iter().for_each(|joined| joined.deliver(carrier.machine_mut(), &name, woken))
+                }
+                Event::Validate { topic, ticket, message, deadline } => {
+                    let Some(joined) = topics.get(&topic) else { continue };
+                    joined.calls.change(woken, |calls| calls.push((ticket, message, deadline), 0));
+                }
+                Event::Notice(notice) => self.0.notices.change(woken, |notices| notices.push(notice, 0)),
+                _ => {}
+            }
+        }
+        if Mesh::is_finished(carrier) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+}
+
+impl Drop for Dispatcher {
+    fn drop(&mut self) {
+        self.0.ended.close();
+    }
+}

@@ -1,0 +1,227 @@
+//! Passes each input to the ways of discovery that it concerns.
+
+use alloc::{
+    collections::BTreeMap,
+    string::{String, ToString},
+    vec::Vec,
+};
+use core::{
+    iter, mem,
+    net::{IpAddr, SocketAddr},
+};
+
+use bytes::Bytes;
+use septa_core::{
+    Instant, Multiaddr, PeerId, ProtocolId, Seed,
+    machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
+    node::{Component, Dialed, FailedAttempt},
+    protocol::identify::RemoteInfo,
+};
+
+use super::{Config, Event, local::Local};
+use crate::{
+    bootstrap::{self, Bootstrap, LookupId},
+    exchange::PeerExchange,
+    mdns::{Interface, Mdns},
+};
+
+/// The state machine that finds peers; see the [module](super).
+#[derive(Debug)]
+pub struct Discovery {
+    bootstrap: Bootstrap,
+    exchange: Option<PeerExchange>,
+    local: Option<Local>,
+    /// The ways that wait for each dial. Each limits its own dials.
+    dials: BTreeMap<Multiaddr, Vec<Way>>,
+    is_closed: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Way {
+    Bootstrap,
+    Exchange,
+    Mdns,
+}
+
+impl Discovery {
+    /// Creates the machine of the node `local`.
+    pub fn new(config: Config, local: PeerId, mut seed: Seed) -> Self {
+        let mdns = Mdns::new(config.mdns_config, local, seed.child("mdns")).with_service(config.mdns_service);
+        Self {
+            bootstrap: Bootstrap::new(config.bootstrap_config, config.bootstrap, seed.child("bootstrap")),
+            exchange: config.exchange.then(|| PeerExchange::new(config.exchange_config, local, seed.child("exchange"))),
+            local: config.mdns.then(|| Local::new(mdns)),
+            dials: BTreeMap::new(),
+            is_closed: false,
+        }
+    }
+
+    /// Handles the result of an [`Event::Lookup`]: the records, or why there are none. A late one is ignored.
+    pub fn handle_txt(&mut self, now: Instant, id: LookupId, answer: Result<Vec<String>, String>) {
+        self.bootstrap.handle_txt(now, id, answer);
+    }
+
+    /// Handles the answer to [`Event::Scan`]: the interfaces that are not point-to-point, or why they are unknown.
+    ///
+    /// `listeners` are the node's TCP listeners, which can be wildcards.
+    pub fn handle_interfaces(&mut self, now: Instant, scan: Result<&[Interface], String>, listeners: &[SocketAddr]) {
+        if let Some(local) = self.local.as_mut().filter(|_| !self.is_closed) {
+            local.handle_interfaces(now, scan, listeners);
+        }
+    }
+
+    /// The interfaces that need a socket. It is joined to their [group](Interface::group), and receives its own packets.
+    pub fn interfaces(&self) -> impl Iterator<Item = Interface> {
+        self.local.iter().flat_map(|local| local.mdns.interfaces())
+    }
+
+    /// Handles a packet that the socket of `interface` has received.
+    pub fn handle_packet(&mut self, now: Instant, interface: Interface, from: IpAddr, packet: &[u8]) {
+        self.local.iter_mut().for_each(|local| local.mdns.handle_packet(now, interface, from, packet));
+    }
+
+    /// Handles a socket that could not be opened or used. Close it: a new packet follows soon.
+    pub fn handle_socket_error(&mut self, now: Instant, interface: Interface, cause: String) {
+        if let Some(local) = &mut self.local {
+            local.mdns.handle_io(now, interface, Err(cause));
+        }
+    }
+
+    /// Returns a sentence for each way that fails.
+    pub fn problems(&self) -> Vec<String> {
+        let bootstrap = self.bootstrap.problem().map(ToString::to_string);
+        let exchange = self.exchange.as_ref().and_then(PeerExchange::problem).map(ToString::to_string);
+        self.local.iter().filter_map(Local::problem).chain(bootstrap).chain(exchange).collect()
+    }
+
+    /// Stops searching. Returns false if it has already stopped.
+    ///
+    /// The addresses that mDNS has found leave the book, and the last events are its goodbyes.
+    pub fn close(&mut self) -> bool {
+        let was_open = !mem::replace(&mut self.is_closed, true);
+        self.local.iter_mut().filter(|_| was_open).for_each(Local::close);
+        was_open
+    }
+
+    fn next_command(&mut self) -> Option<(Way, Wish)> {
+        let mdns = self.local.as_mut().and_then(Local::poll_wish).map(|command| (Way::Mdns, command));
+        let mut others = iter::from_fn(|| {
+            let bootstrap = self.bootstrap.poll_wish().map(|command| (Way::Bootstrap, command));
+            bootstrap.or_else(|| Some((Way::Exchange, self.exchange.as_mut()?.poll_wish()?)))
+        });
+        mdns.or_else(|| others.find(|_| !self.is_closed))
+    }
+}
+
+impl Protocol for Discovery {
+    type Event = Event;
+
+    fn protocols(&self) -> &[ProtocolId] {
+        self.exchange.as_ref().map_or(&[], Protocol::protocols)
+    }
+
+    fn limits(&self) -> Limits {
+        self.exchange.as_ref().map(Protocol::limits).unwrap_or_default()
+    }
+
+    fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
+        self.bootstrap.handle_connected(now, connection_info);
+        self.exchange.iter_mut().for_each(|exchange| exchange.handle_connected(now, connection_info));
+        self.local.iter_mut().for_each(|local| _ = local.connected.insert(connection_info.id));
+    }
+
+    fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {
+        self.exchange.iter_mut().for_each(|exchange| exchange.handle_identified(now, peer, info));
+    }
+
+    fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
+        self.bootstrap.handle_disconnected(now, peer);
+        self.exchange.iter_mut().for_each(|exchange| exchange.handle_disconnected(now, peer));
+        self.local.iter_mut().for_each(|local| _ = local.connected.remove(peer));
+    }
+
+    fn handle_dial_failed(&mut self, now: Instant, peer: &PeerId, attempts: &[FailedAttempt]) {
+        self.bootstrap.handle_dial_failed(now, peer, attempts);
+    }
+
+    fn handle_dialed(&mut self, now: Instant, outcome: &Dialed) {
+        for way in self.dials.remove(&outcome.addr).unwrap_or_default() {
+            match way {
+                Way::Bootstrap => self.bootstrap.handle_dialed(now, outcome),
+                Way::Exchange => self.exchange.iter_mut().for_each(|exchange| exchange.handle_dialed(now, outcome)),
+                Way::Mdns => self.local.iter_mut().for_each(|local| local.mdns.handle_dialed(now, &outcome.addr)),
+            }
+        }
+    }
+
+    fn handle_known_peers(&mut self, now: Instant, peers: &[PeerId]) {
+        self.bootstrap.handle_known_peers(now, peers);
+    }
+
+    fn poll_wish(&mut self) -> Option<Wish> {
+        let (way, command) = self.next_command()?;
+        if let Wish::Dial { addr, .. } = &command {
+            let ways = self.dials.entry(addr.clone()).or_default();
+            ways.retain(|other| *other != way);
+            ways.push(way);
+        }
+        Some(command)
+    }
+
+    fn poll_event(&mut self) -> Option<Event> {
+        if self.is_closed {
+            return self.local.as_mut()?.poll_packet();
+        }
+        let component = Component::Bootstrap;
+        match self.bootstrap.poll_event() {
+            Some(bootstrap::Event::Lookup { id, name }) => Some(Event::Lookup { id, name }),
+            Some(bootstrap::Event::Alone(problem)) => Some(Event::Failing { component, cause: problem.to_string() }),
+            Some(bootstrap::Event::Joined) => Some(Event::Recovered { component }),
+            None => self.local.as_mut()?.poll_event(),
+        }
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        let exchange = self.exchange.as_ref().and_then(Protocol::poll_timeout);
+        let local = self.local.as_ref().and_then(Local::poll_timeout);
+        [self.bootstrap.poll_timeout(), exchange, local].into_iter().flatten().min().filter(|_| !self.is_closed)
+    }
+
+    fn handle_timeout(&mut self, now: Instant) {
+        if self.bootstrap.poll_timeout().is_some_and(|deadline| deadline <= now) {
+            self.bootstrap.handle_timeout(now);
+        }
+        self.exchange.iter_mut().for_each(|exchange| exchange.handle_timeout(now));
+        self.local.iter_mut().for_each(|local| local.handle_timeout(now));
+    }
+}
+
+impl Exchange for Discovery {
+    fn poll_question(&mut self, now: Instant) -> Option<Question> {
+        self.exchange.as_mut()?.poll_question(now)
+    }
+
+    fn handle_answer(&mut self, now: Instant, id: u64, response: Result<Bytes, Failure>) -> Result<(), Violation> {
+        let exchange = self.exchange.as_mut().filter(|_| !self.is_closed);
+        exchange.map_or(Ok(()), |exchange| exchange.handle_answer(now, id, response))
+    }
+
+    fn handle_question(
+        &mut self,
+        now: Instant,
+        from: &PeerId,
+        id: Inquiry,
+        request: Bytes,
+    ) -> Result<Reply, Violation> {
+        let exchange = self.exchange.as_mut().filter(|_| !self.is_closed);
+        exchange.map_or(Ok(Reply::Never), |exchange| exchange.handle_question(now, from, id, request))
+    }
+
+    fn poll_reply(&mut self) -> Option<(Inquiry, Reply)> {
+        self.exchange.as_mut()?.poll_reply()
+    }
+
+    fn handle_abandoned(&mut self, now: Instant, request_id: Inquiry) {
+        self.exchange.iter_mut().for_each(|exchange| exchange.handle_abandoned(now, request_id));
+    }
+}

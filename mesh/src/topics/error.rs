@@ -1,0 +1,63 @@
+//! The errors of a mesh and its topics.
+
+use septa_core::{InvalidProtocolId, machine::AcceptError};
+
+use crate::gossip;
+
+/// The mesh or its node was shut down.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("the mesh or its node was shut down")]
+pub struct Closed;
+
+/// Why a mesh was not started.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum StartError {
+    /// The settings contradict each other.
+    #[error(transparent)]
+    Config(#[from] gossip::InvalidConfig),
+    /// A configured protocol id is too long for a closed group, which adds a prefix.
+    #[error(transparent)]
+    Protocol(#[from] InvalidProtocolId),
+    /// The host already has a mesh, is bare, or has another identity.
+    #[error(transparent)]
+    Host(#[from] AcceptError),
+}
+
+/// Why a topic was not joined.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SubscribeError {
+    /// The topic is already joined.
+    #[error("already subscribed to this topic; clone its handle, or drop it first")]
+    AlreadySubscribed,
+    /// The name is invalid, or the limit of topics is reached.
+    #[error(transparent)]
+    Refused(#[from] gossip::SubscribeError),
+    /// The mesh or its node was shut down.
+    #[error("{}", Closed)]
+    Closed,
+}
+
+/// Why a message was not published.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum PublishError {
+    /// The message is too long or a duplicate, or the topic's name is invalid. On a host, queues can be full.
+    #[error(transparent)]
+    Refused(#[from] gossip::PublishError),
+    /// The mesh or its node was shut down.
+    #[error("{}", Closed)]
+    Closed,
+}
+
+/// Why no message was returned.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum RecvError {
+    /// This many messages were dropped from the full queue. The next call returns the oldest one that is left.
+    #[error("messages dropped because they were not read in time: {0}")]
+    Lagged(u64),
+    /// The mesh or its node was shut down, and the queue is empty.
+    #[error("{}", Closed)]
+    Closed,
+}

@@ -1,0 +1,353 @@
+//! The state of a mesh, and the commands of the application.
+
+use alloc::{
+    boxed::Box,
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    string::String,
+    sync::Arc,
+    vec,
+    vec::Vec,
+};
+use core::{fmt, mem, net::SocketAddr, time::Duration};
+
+use septa_core::{
+    Instant, PeerId, ProtocolId,
+    group::{self, Gate, Group},
+    machine::{Carrier, Protocol},
+};
+
+use super::{
+    Closed, Diagnosis, Event, Message, Notice, Problem, PublishError, Queue, RecvError, SubscribeError, TopicOptions,
+    validation::Validation,
+};
+use crate::{
+    discovery::Discovery,
+    gossip::{self, Gossip, Ticket, TopicConfig, Verdict},
+};
+
+/// Time that queued messages have to leave when the mesh ends. Stops a peer that does not read from delaying the end.
+const LINGER: Duration = Duration::from_secs(2);
+
+/// Gossipsub and peer discovery on one node; see the [module](super).
+#[doc(alias("gossipsub", "pubsub"))]
+pub struct Mesh {
+    pub(super) gate: Gate<Gossip>,
+    /// `None` if discovery runs apart from the mesh, as in the driver.
+    pub(super) discovery: Option<Box<Carrier<Discovery>>>,
+    /// The protocols of both.
+    pub(super) served: Vec<ProtocolId>,
+    /// The TCP listeners of the host, as of the last scan.
+    pub(super) listeners: Vec<SocketAddr>,
+    /// The time of the latest message.
+    pub(super) now: Instant,
+    pub(super) events: VecDeque<Event>,
+    topics: BTreeMap<Arc<str>, Topic>,
+    /// The topics that can have a message for their validator.
+    unjudged: BTreeSet<Arc<str>>,
+    /// No validator's backlog is due before this.
+    next_shed: Instant,
+    /// The topics and lengths of messages that found no room. Bounded by the application, as is the next.
+    blocked: BTreeSet<(Arc<str>, usize)>,
+    /// The topics and numbers of peers that the application waits for.
+    awaited: BTreeSet<(Arc<str>, usize)>,
+    state: State,
+}
+
+struct Topic {
+    messages: Queue<Message>,
+    validation: Validation,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    Open,
+    /// Closed, and queued messages can leave until then.
+    Lingering(Instant),
+    Finished,
+}
+
+impl Mesh {
+    /// Joins a topic: this node receives its messages and forwards them.
+    ///
+    /// # Errors
+    /// See [`SubscribeError`]. Nothing has changed.
+    pub fn subscribe(&mut self, now: Instant, topic: &str) -> Result<(), SubscribeError> {
+        self.subscribe_with(now, topic, TopicOptions::new())
+    }
+
+    /// Joins a topic with validation or other settings.
+    ///
+    /// # Errors
+    /// See [`SubscribeError`]. Nothing has changed.
+    pub fn subscribe_with(&mut self, now: Instant, topic: &str, options: TopicOptions) -> Result<(), SubscribeError> {
+        if self.is_closed() {
+            return Err(SubscribeError::Closed);
+        } else if self.topics.contains_key(topic) {
+            return Err(SubscribeError::AlreadySubscribed);
+        }
+        let config = TopicConfig { validate: options.validate > 0, expected_interval: options.expected_interval };
+        self.gate.inner_mut().subscribe_with(now, topic, config)?;
+        let validation = Validation::new(options.validate, self.gossip().config().validation_timeout);
+        self.topics.insert(topic.into(), Topic { messages: options.queue(), validation });
+        Ok(())
+    }
+
+    /// Leaves a topic, and drops its unread messages. Returns false if it was not joined, or the mesh is closed.
+    pub fn unsubscribe(&mut self, now: Instant, topic: &str) -> bool {
+        // Otherwise a new subscription, whose validator has not seen them, would get the messages of this one.
+        while self.dispatch() {}
+        let is_closed = self.is_closed();
+        let Some(mut left) = self.topics.remove(topic).filter(|_| !is_closed) else { return false };
+        self.gate.inner_mut().unsubscribe(now, topic);
+        left.validation.abandon(now, self.gate.inner_mut());
+        self.awaited.retain(|(name, _)| **name != *topic);
+        true
+    }
+
+    /// Publishes a message, and returns the number of connected peers for which it was queued. They pass it on.
+    ///
+    /// The topic need not be joined. With 0 peers, the message goes to those that subscribe within
+    /// [`hold_time`](gossip::Config::hold_time). This node does not receive it.
+    ///
+    /// # Errors
+    /// See [`PublishError`]. Nothing was sent. While [subscribers' queues are full](Gossip::can_publish), it is
+    /// [`QueuesFull`](gossip::PublishError::QueuesFull), and [`Event::Writable`] follows.
+    pub fn publish(&mut self, now: Instant, topic: &str, data: &[u8]) -> Result<usize, PublishError> {
+        if self.is_closed() {
+            return Err(PublishError::Closed);
+        } else if !self.gossip().can_publish(topic, data.len()) {
+            self.blocked.insert((topic.into(), data.len()));
+            return Err(gossip::PublishError::QueuesFull.into());
+        }
+        Ok(self.gate.inner_mut().publish(now, topic, data)?)
+    }
+
+    /// Returns the next message of a topic if one is queued.
+    ///
+    /// # Errors
+    /// See [`RecvError`]. After `Lagged`, the topic still works. A topic that is not joined is `Closed`.
+    pub fn try_next(&mut self, topic: &str) -> Result<Option<Message>, RecvError> {
+        self.topics.get_mut(topic).ok_or(RecvError::Closed)?.messages.try_next()
+    }
+
+    /// Gives the verdict that [`Event::Validate`] asked for. Returns false if it is late, or the ticket is used.
+    ///
+    /// Judge every ticket, even late: it counts against [`validate`](TopicOptions::validate) until then.
+    #[doc(alias = "report_message_validation_result")]
+    pub fn judge(&mut self, now: Instant, ticket: Ticket, verdict: Verdict) -> bool {
+        self.end_call(now, ticket).is_some() && self.gate.inner_mut().judge(now, ticket, verdict)
+    }
+
+    /// Ignores a message on which the validator has panicked or raised an exception, and counts it for the diagnosis.
+    pub fn handle_panic(&mut self, now: Instant, ticket: Ticket) {
+        if let Some(validation) = self.end_call(now, ticket) {
+            validation.panics = validation.panics.saturating_add(1);
+            self.gate.inner_mut().judge(now, ticket, Verdict::Ignore);
+        }
+    }
+
+    /// The connected peers that have joined a topic. Messages also reach subscribers beyond them.
+    pub fn peers(&self, topic: &str) -> Vec<PeerId> {
+        self.gossip().peers(topic).collect()
+    }
+
+    /// Returns whether a topic has at least `count` [peers](Self::peers). If not, [`Event::Peers`] follows once it has.
+    ///
+    /// # Errors
+    /// The mesh is closed.
+    pub fn wait_for_peers(&mut self, topic: &str, count: usize) -> Result<bool, Closed> {
+        let has_peers = self.has_peers(topic, count)?;
+        self.awaited.extend((!has_peers).then(|| (topic.into(), count)));
+        Ok(has_peers)
+    }
+
+    /// Explains why messages of a topic may not arrive. Print the result.
+    pub fn diagnose(&self, topic: &str) -> Diagnosis {
+        let discovery = self.discovery.iter().flat_map(|carrier| carrier.machine().problems()).collect();
+        self.diagnose_with(topic, discovery, self.topics.get(topic).map_or(0, |topic| topic.messages.dropped()))
+    }
+
+    /// The state of gossipsub, such as its [counters](Gossip::stats).
+    pub fn gossip(&self) -> &Gossip {
+        self.gate.inner()
+    }
+
+    /// The group to which the topics are closed.
+    pub fn group(&self) -> Option<&Group> {
+        self.gate.group()
+    }
+
+    /// Ends discovery, and each queue after the messages that it holds.
+    ///
+    /// [`Event::Closed`] follows once this node's messages have left, within 2 s. Then stop the mesh or shut the host
+    /// down. No topic is left: a PRUNE would keep a restarted node out of its peers' meshes.
+    pub fn close(&mut self, now: Instant) {
+        if self.is_closed() {
+            return;
+        }
+        while self.dispatch() {}
+        self.state = State::Lingering(now.saturating_add(LINGER));
+        for topic in self.topics.values_mut() {
+            topic.messages.close();
+            topic.validation.abandon(now, self.gate.inner_mut());
+        }
+        (self.blocked, self.awaited) = Default::default();
+        self.discovery.iter_mut().for_each(|carrier| _ = carrier.machine_mut().close());
+    }
+
+    /// Whether the mesh was [closed](Self::close).
+    pub fn is_closed(&self) -> bool {
+        self.state != State::Open
+    }
+}
+
+/// For `septa-driver`, which runs discovery and keeps the queues apart from the mesh.
+#[doc(hidden)]
+impl Mesh {
+    /// Creates a mesh without discovery.
+    pub fn new(gate: Gate<Gossip>) -> Self {
+        let (topics, unjudged, blocked, awaited, events, listeners) = Default::default();
+        let (served, now, next_shed) = (gate.served().to_vec(), Instant::EPOCH, Instant::NEVER);
+        Self {
+            gate,
+            discovery: None,
+            served,
+            listeners,
+            now,
+            events,
+            topics,
+            unjudged,
+            next_shed,
+            blocked,
+            awaited,
+            state: State::Open,
+        }
+    }
+
+    /// Works like [`wait_for_peers`](Self::wait_for_peers), without the event.
+    pub fn has_peers(&self, topic: &str, count: usize) -> Result<bool, Closed> {
+        if self.is_closed() { Err(Closed) } else { Ok(self.gossip().peers(topic).take(count).count() == count) }
+    }
+
+    /// Works like [`diagnose`](Self::diagnose), with the problems of discovery and the number of dropped messages.
+    pub fn diagnose_with(&self, topic: &str, discovery: Vec<String>, lagged: u64) -> Diagnosis {
+        let Ok(has_peers) = self.has_peers(topic, 1) else { return Diagnosis { problems: vec![Problem::Closed] } };
+        let mut problems: Vec<_> = self.gossip().diagnose(topic).into_iter().map(Problem::Gossip).collect();
+        problems.extend(self.gate.refused().map(|(peer, reason)| Problem::NotAMember(peer, reason)));
+        problems.extend(discovery.into_iter().filter(|_| !has_peers).map(Problem::Discovery));
+        let if_any = |count: u64| (count > 0).then_some(count);
+        problems.extend(if_any(lagged).map(Problem::Lagged));
+        if let Some(Topic { validation, .. }) = self.topics.get(topic) {
+            problems.extend(if_any(validation.too_slow).map(Problem::SlowValidator));
+            problems.extend(if_any(validation.panics).map(Problem::ValidatorPanicked));
+        }
+        Diagnosis { problems }
+    }
+
+    /// Whether the mesh is closed, and its messages have left or run out of time.
+    pub fn is_finished(carrier: &Carrier<Self>) -> bool {
+        let mesh = carrier.machine();
+        mesh.state == State::Finished || (mesh.is_closed() && mesh.gossip().is_flushed() && carrier.is_flushed())
+    }
+}
+
+impl Mesh {
+    pub(super) fn next_event(&mut self) -> Option<Event> {
+        while self.events.is_empty() && (self.begin_call() || self.dispatch()) {}
+        if self.events.is_empty() {
+            self.end_waits();
+        }
+        self.events.pop_front()
+    }
+
+    /// The next deadline besides those of gossip.
+    pub(super) fn deadline(&self) -> Instant {
+        if let State::Lingering(until) = self.state { until } else { self.next_shed }
+    }
+
+    pub(super) fn handle_deadline(&mut self, now: Instant) {
+        if self.is_closed() {
+            self.state = State::Finished;
+        }
+        self.topics.values_mut().for_each(|topic| topic.validation.shed(now, self.gate.inner_mut()));
+        self.next_shed =
+            self.topics.values().filter_map(|topic| topic.validation.deadline()).min().unwrap_or(Instant::NEVER);
+    }
+
+    /// Handles the next event of gossip. False if there is none.
+    fn dispatch(&mut self) -> bool {
+        let Some(event) = self.gate.poll_event() else { return false };
+        let notice = match event {
+            group::Event::Inner(gossip::Event::Validate { ticket, message }) if !self.is_closed() => {
+                if let Some(Topic { validation, .. }) = self.topics.get_mut(&message.topic) {
+                    self.unjudged.insert(message.topic.clone());
+                    validation.push(self.now, ticket, message.into());
+                    self.next_shed = validation.deadline().map_or(self.next_shed, |at| at.min(self.next_shed));
+                }
+                return true;
+            }
+            group::Event::Inner(gossip::Event::Message(message)) if !self.is_closed() => {
+                if let Some(topic) = self.topics.get_mut(&message.topic) {
+                    self.events.push_back(Event::Readable(message.topic.clone()));
+                    let len = message.data.len();
+                    topic.messages.push(message.into(), len);
+                }
+                return true;
+            }
+            group::Event::Inner(gossip::Event::LossBegan { topic, cause, peer }) => {
+                Notice::LossBegan(topic, cause, peer)
+            }
+            group::Event::Inner(gossip::Event::LossEnded { topic, cause, count }) => {
+                Notice::LossEnded(topic, cause, count)
+            }
+            group::Event::Refused { peer, reason } => Notice::Refused(peer, reason),
+            group::Event::Admitted { peer } => Notice::Admitted(peer),
+            group::Event::Inner(_) => return true,
+        };
+        if !self.is_closed() {
+            self.events.push_back(Event::Notice(notice));
+        }
+        true
+    }
+
+    /// Passes a message to a validator if one is free. False if no topic is left to look at.
+    fn begin_call(&mut self) -> bool {
+        let Some(topic) = self.unjudged.first().cloned() else { return false };
+        match self.topics.get_mut(&topic).and_then(|topic| topic.validation.begin_call()) {
+            Some((ticket, message, deadline)) => {
+                self.events.push_back(Event::Validate { topic, ticket, message, deadline })
+            }
+            None => _ = self.unjudged.pop_first(),
+        }
+        true
+    }
+
+    fn end_call(&mut self, now: Instant, ticket: Ticket) -> Option<&mut Validation> {
+        let (name, validation) = self.topics.iter_mut().find_map(|(name, Topic { validation, .. })| {
+            validation.end_call(now, ticket).then_some((name, validation))
+        })?;
+        self.unjudged.insert(name.clone());
+        Some(validation)
+    }
+
+    fn end_waits(&mut self) {
+        let (mut blocked, mut awaited) = (mem::take(&mut self.blocked), mem::take(&mut self.awaited));
+        blocked.retain(|(topic, len)| {
+            let has_room = self.gossip().can_publish(topic, *len);
+            self.events.extend(has_room.then(|| Event::Writable(topic.clone())));
+            !has_room
+        });
+        awaited.retain(|(topic, count)| {
+            let has_peers = self.has_peers(topic, *count) == Ok(true);
+            self.events.extend(has_peers.then(|| Event::Peers(topic.clone())));
+            !has_peers
+        });
+        (self.blocked, self.awaited) = (blocked, awaited);
+    }
+}
+
+impl fmt::Debug for Mesh {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Mesh").field("topics", &self.topics.keys()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,206 @@
+//! Starts a mesh on a host, and runs its discovery there.
+
+use alloc::{boxed::Box, string::String, sync::Arc, vec::Vec};
+use core::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
+
+use septa_core::{
+    Host, Identity, Instant, Multiaddr,
+    group::{Gate, Group},
+    host::{self, Running, traversal::Companion},
+    machine::{Carrier, Protocol},
+    node,
+};
+
+use super::{Event, Mesh, StartError, machine::MAX_EVENTS};
+use crate::{
+    bootstrap::LookupId,
+    discovery::{self, Discovery},
+    gossip::{self, Gossip},
+    mdns::Interface,
+};
+
+/// Configures a [`Mesh`].
+#[derive(Debug, Default)]
+#[must_use]
+pub struct MeshBuilder {
+    gossip: gossip::Config,
+    group: Option<Group>,
+    discovery: discovery::Config,
+}
+
+impl MeshBuilder {
+    /// Sets the settings and limits of gossipsub. Default: [`gossip::Config::default`].
+    pub fn gossip(self, gossip: gossip::Config) -> Self {
+        Self { gossip, ..self }
+    }
+
+    /// Closes all topics to peers that cannot prove the group's key. They learn no topic and no message.
+    ///
+    /// Strangers can still connect, use the host's other protocols, and take part in discovery. Default: none.
+    pub fn group(self, group: Group) -> Self {
+        Self { group: Some(group), ..self }
+    }
+
+    /// Replaces all settings of discovery. Default: [`discovery::Config::default`].
+    pub fn discovery(self, discovery: discovery::Config) -> Self {
+        Self { discovery, ..self }
+    }
+
+    /// Adds addresses to dial while the host has few connections. A `/dnsaddr` list needs [`Event::Lookup`].
+    ///
+    /// At an address without `/p2p`, any peer is accepted. Default: none.
+    pub fn bootstrap(mut self, addrs: impl IntoIterator<Item = Multiaddr>) -> Self {
+        self.discovery.bootstrap.extend(addrs);
+        self
+    }
+
+    /// Sets whether the host dials the peers on the local network, and tells them what it [announces](Host::announce).
+    ///
+    /// It needs [`Event::Scan`] and [`Event::Packet`]. Default: false.
+    pub fn mdns(mut self, enabled: bool) -> Self {
+        self.discovery.mdns = enabled;
+        self
+    }
+
+    /// Sets whether the host asks its peers for further peers, and tells them its own. Default: true.
+    #[doc(alias("peer_exchange", "pex"))]
+    pub fn exchange(mut self, enabled: bool) -> Self {
+        self.discovery.exchange = enabled;
+        self
+    }
+
+    /// Starts the mesh, and lets the host [sign its addresses](Host::sign_addrs), which peer exchange needs.
+    ///
+    /// `unix_time` is the wall clock at `now`. If a restarted node repeats it, peers drop its messages. Failures of
+    /// discovery are [events of the node](node::Event::Failing).
+    ///
+    /// # Errors
+    /// See [`StartError`]. Nothing keeps running.
+    pub fn run_on(
+        self,
+        host: &mut Host,
+        now: Instant,
+        unix_time: Duration,
+        identity: Arc<Identity>,
+    ) -> Result<Running<Mesh>, StartError> {
+        let (provider, mut seed) = host.equip(identity.peer_id())?;
+        let discovery = Discovery::new(self.discovery, identity.peer_id(), seed.child("discovery"));
+        let unix_nanos = u64::try_from(unix_time.as_nanos()).unwrap_or_default();
+        let gossip = Gossip::new(self.gossip, identity.clone(), provider, seed, now, unix_nanos)?;
+        let mut mesh = Mesh::new(Gate::new(gossip, self.group)?);
+        mesh.served.extend_from_slice(discovery.served());
+        mesh.discovery = Some(Box::new(Carrier::new(discovery)));
+        let running = host.run_with(now, mesh, Some(Box::new(OnHost::default())))?;
+        // The identity is the host's, as `equip` has checked.
+        let _ = host.sign_addrs(now, unix_time, identity);
+        Ok(running)
+    }
+}
+
+impl Mesh {
+    /// Starts configuring a mesh for a host.
+    pub fn builder() -> MeshBuilder {
+        MeshBuilder::default()
+    }
+
+    /// Handles the result of an [`Event::Lookup`]: the records, or why there are none. A late one is ignored.
+    pub fn handle_txt(&mut self, now: Instant, id: LookupId, answer: Result<Vec<String>, String>) {
+        self.discover(|discovery, _| discovery.handle_txt(now, id, answer));
+    }
+
+    /// Handles the answer to [`Event::Scan`]: the interfaces that are not point-to-point, or why they are unknown.
+    ///
+    /// Afterwards, close the sockets that are not among [`interfaces`](Self::interfaces).
+    pub fn handle_interfaces(&mut self, now: Instant, scan: Result<&[Interface], String>) {
+        self.discover(|discovery, listeners| discovery.handle_interfaces(now, scan, listeners));
+    }
+
+    /// The interfaces on which mDNS needs a socket.
+    pub fn interfaces(&self) -> impl Iterator<Item = Interface> {
+        self.discovery.iter().flat_map(|carrier| carrier.machine().interfaces())
+    }
+
+    /// Handles a packet that the socket of `interface` has received.
+    pub fn handle_packet(&mut self, now: Instant, interface: Interface, from: IpAddr, packet: &[u8]) {
+        self.discover(|discovery, _| discovery.handle_packet(now, interface, from, packet));
+    }
+
+    /// Handles a socket of mDNS that could not be opened or used. Close it: a new packet follows soon.
+    pub fn handle_socket_error(&mut self, now: Instant, interface: Interface, cause: String) {
+        self.discover(|discovery, _| discovery.handle_socket_error(now, interface, cause));
+    }
+
+    fn discover(&mut self, command: impl FnOnce(&mut Discovery, &[SocketAddr])) {
+        if let Some(carrier) = &mut self.discovery {
+            command(carrier.machine_mut(), &self.listeners);
+        }
+    }
+}
+
+#[derive(Default)]
+struct OnHost {
+    deadline: Option<Instant>,
+    has_reported_closed: bool,
+}
+
+impl OnHost {
+    /// Passes the events of discovery to the application. Returns true if there were any.
+    fn forward(mesh: &mut Mesh, host: &mut Host, max_events: usize) -> bool {
+        let mut has_worked = false;
+        while mesh.events.len() < max_events
+            && let Some(event) = mesh.discovery.as_mut().and_then(|carrier| carrier.poll_event())
+        {
+            has_worked = true;
+            match event {
+                discovery::Event::Lookup { id, name } => mesh.events.push_back(Event::Lookup { id, name }),
+                discovery::Event::Scan => {
+                    mesh.listeners = host.listen_addrs().iter().filter_map(Multiaddr::socket_addr).collect();
+                    mesh.events.push_back(Event::Scan);
+                }
+                discovery::Event::Packet { interface, packet } => {
+                    mesh.events.push_back(Event::Packet { interface, packet })
+                }
+                discovery::Event::Failing { component, cause } => {
+                    host.report(node::Event::Failing { component, cause })
+                }
+                discovery::Event::Recovered { component } => host.report(node::Event::Recovered { component }),
+            }
+        }
+        has_worked
+    }
+}
+
+impl Companion<Mesh> for OnHost {
+    fn handle(&mut self, mesh: &mut Mesh, event: host::Event) -> Option<host::Event> {
+        mesh.discovery.as_mut()?.handle(event)
+    }
+
+    fn drive(&mut self, now: Instant, carrier: &mut Carrier<Mesh>, host: &mut Host) -> bool {
+        if host.is_shutting_down() {
+            carrier.machine_mut().close(now);
+        }
+        let has_finished = !self.has_reported_closed && Mesh::is_finished(carrier);
+        let mesh = carrier.machine_mut();
+        let Some(discovery) = &mut mesh.discovery else { return false };
+        let has_worked = discovery.drive(now, host);
+        self.deadline = discovery.poll_timeout();
+        // The goodbyes of mDNS come before the last event.
+        let has_events = Self::forward(mesh, host, if has_finished { usize::MAX } else { MAX_EVENTS });
+        self.has_reported_closed |= has_finished;
+        mesh.events.extend(has_finished.then_some(Event::Closed));
+        has_worked | has_events | has_finished
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        self.deadline
+    }
+
+    fn stop(&mut self, now: Instant, mesh: &mut Mesh, host: &mut Host) {
+        mesh.close(now);
+        mesh.discovery.iter_mut().for_each(|discovery| discovery.stop(now, host));
+        Self::forward(mesh, host, usize::MAX);
+    }
+}

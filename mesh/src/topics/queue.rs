@@ -1,0 +1,71 @@
+//! The queue of a topic.
+
+use alloc::collections::VecDeque;
+use core::mem;
+
+use super::RecvError;
+
+/// A bounded queue that drops its oldest items, so that a slow reader delays nothing else. Public for `septa-driver`.
+#[derive(Debug)]
+#[doc(hidden)]
+pub struct Queue<T> {
+    max_items: usize,
+    max_bytes: usize,
+    /// Each with its length in bytes.
+    items: VecDeque<(T, usize)>,
+    bytes: usize,
+    dropped: u64,
+    /// The part of `dropped` that no reader was told of.
+    unreported: u64,
+    is_closed: bool,
+}
+
+impl<T> Queue<T> {
+    /// Creates a queue. One item always fits.
+    pub fn new(max_items: usize, max_bytes: usize) -> Self {
+        Self { max_items, max_bytes, items: VecDeque::new(), bytes: 0, dropped: 0, unreported: 0, is_closed: false }
+    }
+
+    /// Adds an item of `len` bytes, unless the queue is closed.
+    pub fn push(&mut self, item: T, len: usize) {
+        if self.is_closed {
+            return;
+        }
+        while (self.items.len() >= self.max_items || self.bytes.saturating_add(len) > self.max_bytes)
+            && self.pop().is_some()
+        {
+            self.dropped = self.dropped.saturating_add(1);
+            self.unreported = self.unreported.saturating_add(1);
+        }
+        self.bytes = self.bytes.saturating_add(len);
+        self.items.push_back((item, len));
+    }
+
+    /// Returns the oldest item.
+    ///
+    /// # Errors
+    /// Items were dropped before it, or the queue is closed and empty.
+    pub fn try_next(&mut self) -> Result<Option<T>, RecvError> {
+        match mem::take(&mut self.unreported) {
+            0 if self.is_closed && self.items.is_empty() => Err(RecvError::Closed),
+            0 => Ok(self.pop()),
+            count => Err(RecvError::Lagged(count)),
+        }
+    }
+
+    /// Ends the queue after the items that it holds.
+    pub fn close(&mut self) {
+        self.is_closed = true;
+    }
+
+    /// The number of items that were ever dropped.
+    pub fn dropped(&self) -> u64 {
+        self.dropped
+    }
+
+    fn pop(&mut self) -> Option<T> {
+        let (item, len) = self.items.pop_front()?;
+        self.bytes = self.bytes.saturating_sub(len);
+        Some(item)
+    }
+}
