@@ -97,9 +97,7 @@ impl<N: Network> Client<N> {
         let started = Instant::now();
         let mut sent: u64 = 0;
         while started.elapsed() < length {
-            for _ in 0..MESSAGES_PER_LOOK {
-                messages.send(&[7; MESSAGE_LEN]).await?;
-            }
+            messages.send_copies(&[7; MESSAGE_LEN], MESSAGES_PER_LOOK).await?;
             sent += MESSAGES_PER_LOOK as u64;
         }
         let received = messages.finish().await?;

@@ -12,6 +12,16 @@ pub trait Messages: Send + Sized + 'static {
     /// Sends one message.
     fn send(&mut self, message: &[u8]) -> impl Future<Output = Result<(), Failure>> + Send;
 
+    /// Sends a message `count` times. Variants with a call for many messages override this.
+    fn send_copies(&mut self, message: &[u8], count: usize) -> impl Future<Output = Result<(), Failure>> + Send {
+        async move {
+            for _ in 0..count {
+                self.send(message).await?;
+            }
+            Ok(())
+        }
+    }
+
     /// Ends the flow, and returns the number of messages that the other node reports having received.
     fn finish(self) -> impl Future<Output = Result<u64, Failure>> + Send;
 }

@@ -9,6 +9,7 @@ mod plot;
 mod process;
 mod scale;
 mod septa;
+mod septa_host;
 mod septa_node;
 mod table;
 mod tcp;

@@ -45,7 +45,7 @@ impl Axis {
     }
 
     pub(crate) fn takes(self, variant: Variant) -> bool {
-        variant.is_septa() || (variant == Variant::Tcp && self == Self::Connections)
+        matches!(variant, Variant::Septa | Variant::SeptaTls) || (variant == Variant::Tcp && self == Self::Connections)
     }
 }
 

@@ -11,13 +11,17 @@ use crate::septa::{Septa, Setup};
 
 const PROTOCOL: ProtocolId = ProtocolId::from_static("/race/1");
 
-pub(crate) struct SeptaNode<S> {
+/// Maximum number of messages that the receiver takes at once.
+const BATCH: usize = 256;
+
+/// With `IS_BATCHED`, it uses `send_many` and `recv_many`.
+pub(crate) struct SeptaNode<S, const IS_BATCHED: bool> {
     node: Node,
     channel: Channel,
     setup: PhantomData<S>,
 }
 
-impl<S: Setup> Network for SeptaNode<S> {
+impl<S: Setup, const IS_BATCHED: bool> Network for SeptaNode<S, IS_BATCHED> {
     type Connection = Connection;
     type Stream = Stream;
     type Messages = ChannelMessages;
@@ -30,7 +34,7 @@ impl<S: Setup> Network for SeptaNode<S> {
 
     async fn listen(&self, server: Arc<Server>) -> Result<String, Failure> {
         let address = self.node.listen(&"/ip4/127.0.0.1/tcp/0".parse()?).await?;
-        tokio::spawn(count(self.channel.clone(), server));
+        tokio::spawn(count(self.channel.clone(), server, IS_BATCHED));
         Ok(address.to_string())
     }
 
@@ -44,7 +48,7 @@ impl<S: Setup> Network for SeptaNode<S> {
 
     async fn messages(&self, address: &str) -> Result<ChannelMessages, Failure> {
         let peer = self.dial(address).await?.peer_id();
-        Ok(ChannelMessages { channel: self.channel.clone(), peer })
+        Ok(ChannelMessages { channel: self.channel.clone(), peer, is_batched: IS_BATCHED })
     }
 
     async fn close(connection: Connection) -> Result<(), Failure> {
@@ -56,11 +60,23 @@ impl<S: Setup> Network for SeptaNode<S> {
 pub(crate) struct ChannelMessages {
     channel: Channel,
     peer: PeerId,
+    is_batched: bool,
 }
 
 impl Messages for ChannelMessages {
     async fn send(&mut self, message: &[u8]) -> Result<(), Failure> {
         self.channel.send(self.peer, message).await?;
+        Ok(())
+    }
+
+    async fn send_copies(&mut self, message: &[u8], count: usize) -> Result<(), Failure> {
+        if self.is_batched {
+            self.channel.send_many(self.peer, &mut vec![message; count]).await?;
+        } else {
+            for _ in 0..count {
+                self.send(message).await?;
+            }
+        }
         Ok(())
     }
 
@@ -73,19 +89,21 @@ impl Messages for ChannelMessages {
     }
 }
 
-async fn count(channel: Channel, server: Arc<Server>) {
-    let mut count: u64 = 0;
-    loop {
-        match channel.recv().await {
-            Some(Received::Message { peer, body, .. }) if body.is_empty() => {
-                if let Err(error) = channel.send(peer, &count.to_be_bytes()).await {
-                    server.failed(error);
-                }
-                count = 0;
+async fn count(channel: Channel, server: Arc<Server>, is_batched: bool) {
+    let (mut count, mut batch) = (0_u64, Vec::new());
+    let mut handle = |received| match received {
+        Received::Message { peer, body, .. } if body.is_empty() => {
+            if let Err(error) = channel.try_send(peer, std::mem::take(&mut count).to_be_bytes()) {
+                server.failed(error);
             }
-            Some(Received::Message { .. }) => count += 1,
-            Some(other) => server.failed(format_args!("{other:?}")),
-            None => return,
         }
+        Received::Message { .. } => count += 1,
+        other => server.failed(format_args!("{other:?}")),
+    };
+    while is_batched && channel.recv_many(&mut batch, BATCH).await > 0 {
+        batch.drain(..).for_each(&mut handle);
+    }
+    while let Some(received) = channel.recv().await {
+        handle(received);
     }
 }

@@ -8,6 +8,7 @@ use septa_race_scenarios::{Scenario, node};
 use crate::{
     noise_loop::NoiseLoop,
     septa::{Defaults, Septa, Setup, WithTls},
+    septa_host::SeptaHost,
     septa_node::SeptaNode,
     tcp::Tcp,
 };
@@ -15,6 +16,8 @@ use crate::{
 /// An implementation that takes part in a race. A variant of Septa is divided by each variant after it in this list.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum Variant {
+    SeptaBatch,
+    SeptaHost,
     SeptaTls,
     Septa,
     RustLibp2p,
@@ -51,6 +54,7 @@ impl Variant {
 
     pub(crate) fn runs(self, scenario: Scenario) -> bool {
         match self {
+            Self::SeptaBatch | Self::SeptaHost => scenario == Scenario::Channel,
             // It keeps at most two connections to a peer.
             Self::Litep2p => !matches!(scenario, Scenario::Connections | Scenario::Idle),
             // Elsewhere the datagrams are small anyway.
@@ -68,6 +72,8 @@ impl Variant {
         match self {
             Self::Septa => Some(run_septa::<Defaults>(arguments)),
             Self::SeptaTls => Some(run_septa::<WithTls>(arguments)),
+            Self::SeptaBatch => Some(node::main::<SeptaNode<Defaults, true>>(arguments)),
+            Self::SeptaHost => Some(node::main::<SeptaHost>(arguments)),
             Self::NoiseLoop => Some(node::main::<NoiseLoop>(arguments)),
             Self::Tcp => Some(node::main::<Tcp>(arguments)),
             _ => None,
@@ -77,7 +83,7 @@ impl Variant {
 
 fn run_septa<S: Setup>(arguments: &[String]) -> ExitCode {
     if arguments.iter().any(|argument| argument == Scenario::Channel.name()) {
-        node::main::<SeptaNode<S>>(arguments)
+        node::main::<SeptaNode<S, false>>(arguments)
     } else {
         node::main::<Septa<S>>(arguments)
     }
