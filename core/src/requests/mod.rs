@@ -233,6 +233,6 @@ impl Unmanaged for Requests {
     }
 
     fn release_all(&mut self, io: &mut Io<'_>) {
-        self.server.release_all(io);
+        self.server.release_all(io, &self.setup);
     }
 }

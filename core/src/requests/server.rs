@@ -203,10 +203,13 @@ impl Server {
     }
 
     /// Gives up every stream. The responses that the streams have taken are still sent.
-    pub(super) fn release_all(&mut self, io: &mut Io<'_>) {
+    pub(super) fn release_all(&mut self, io: &mut Io<'_>, setup: &Setup) {
         mem::take(&mut self.parked).into_iter().for_each(|stream| io.transport.release(stream, None));
         for stream in self.streams.keys().copied().collect::<Vec<_>>() {
-            io.transport.finish(stream);
+            // Without a length, the peer would take the part that was written for the whole response.
+            if setup.has_length_prefix || self.streams.get(&stream).is_some_and(|to| !to.requests.wants_transmit()) {
+                io.transport.finish(stream);
+            }
             self.remove(io, stream, None);
         }
     }

@@ -38,6 +38,8 @@ struct Entry {
     is_sent_on: bool,
     /// The peer has finished its half, and all of it was read.
     is_at_end: bool,
+    /// The channel is closed and still sends on the stream. A peer that does the same waits until its input is read.
+    is_discarding: bool,
     /// The last chunk was a full block.
     is_busy: bool,
 }
@@ -111,7 +113,7 @@ impl Streams {
     /// Schedules a turn for the reader of a stream. Returns its peer, and whether this end sends on it.
     pub(super) fn handle_ready(&mut self, stream: StreamId) -> Option<(PeerId, bool)> {
         let entry = self.table.get(&stream)?;
-        if entry.inbox.is_some() {
+        if entry.inbox.is_some() || entry.is_discarding {
             self.readers.due.push(stream);
         }
         Some((entry.peer, entry.is_sent_on))
@@ -175,7 +177,11 @@ impl Streams {
 
     /// Gives the reader of a stream one turn.
     pub(super) fn read(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId) -> Option<ReadEnd> {
-        let key = self.table.get(&stream)?.inbox?;
+        let entry = self.table.get(&stream)?;
+        if entry.is_discarding && matches!(io.transport.poll_read(stream, MAX_CHUNK), Poll::Ready(Ok(_))) {
+            self.readers.due.push(stream);
+        }
+        let key = entry.inbox?;
         for _ in 0..CHUNKS_PER_TURN {
             match self.read_chunk(io, &key, stream) {
                 Ok(true) => {}
@@ -236,12 +242,13 @@ impl Streams {
     fn end_reading(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId, end: End) -> Option<ReadEnd> {
         let entry = self.table.get_mut(&stream)?;
         let (key, peer, is_sent_on) = (entry.inbox.take()?, entry.peer, entry.is_sent_on);
-        entry.is_at_end = end == End::Finished;
+        (entry.is_at_end, entry.is_discarding) = (end == End::Finished, end == End::Closed);
         let ended = self.inboxes.end(&key, &mut self.readers);
         self.readers.ended.remove(&stream);
         self.by_peer.remove(&(peer, stream));
         match end {
             End::Violation => self.release(io, stream, Some(PROTOCOL_VIOLATION)),
+            End::Closed if is_sent_on => self.readers.due.push(stream),
             _ if is_sent_on => {}
             // Tells the peer at once that its messages are no longer accepted.
             End::Closed => self.release(io, stream, Some(NO_ERROR)),
@@ -262,7 +269,8 @@ impl Streams {
     }
 
     fn entry(&mut self, peer: PeerId, stream: StreamId) -> &mut Entry {
-        let new = Entry { peer, inbox: None, is_sent_on: false, is_at_end: false, is_busy: false };
+        let new =
+            Entry { peer, inbox: None, is_sent_on: false, is_at_end: false, is_discarding: false, is_busy: false };
         self.table.entry(stream).or_insert(new)
     }
 }

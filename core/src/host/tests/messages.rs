@@ -133,13 +133,23 @@ fn a_shutdown_sends_what_is_queued_and_closes_the_machines() {
 }
 
 #[test]
-fn requests_at_the_stream_limit_go_on_as_soon_as_a_stream_ends() {
-    let mut config = connection::Config::default();
+fn a_request_at_the_stream_limit_goes_on_as_soon_as_another_stream_ends() {
+    const HELD: ProtocolId = ProtocolId::from_static("/held/1");
+    let mut config = connection::Config { protocols: [HELD].into_iter().collect(), ..connection::Config::default() };
     alloc::sync::Arc::make_mut(&mut config.yamux).max_streams = 8;
     let net = &mut connected(&config);
     let asking = exchanges(net);
     net.wait(SECOND);
-    (0..40).for_each(|_| _ = net.hosts[0][asking[0]].request(net.now, peer(1), "?", SECOND / 2).unwrap());
+    let held: Vec<_> = from_fn(|| net.hosts[0].open(net.now, &peer(1), &[HELD]).ok()).collect();
+    net.hosts[0][asking[0]].request(net.now, peer(1), "?", SECOND / 5).unwrap();
+    net.wait(SECOND / 20);
+    assert_eq!(net.hosts[1][asking[1]].answering_stats(&peer(0)), None);
+    held.into_iter().for_each(|stream| net.hosts[0].stream(stream).unwrap().release());
+    for event in net.events[1].clone() {
+        if let Event::Accepted { stream, .. } = event {
+            net.hosts[1].stream(stream).unwrap().release();
+        }
+    }
     net.run(SECOND, |net| {
         while let Some(request) = net.hosts[1][asking[1]].next_request() {
             net.hosts[1][asking[1]].respond(request.id, "!").unwrap();
@@ -148,7 +158,7 @@ fn requests_at_the_stream_limit_go_on_as_soon_as_a_stream_ends() {
     });
     let result = |event| if let requests::Event::Response { result, .. } = event { Some(result) } else { None };
     let results: Vec<_> = events(net, 0, asking).into_iter().filter_map(result).collect();
-    assert_eq!(results, vec![Ok(Bytes::from("!")); 40]);
+    assert_eq!(results, [Ok(Bytes::from("!"))]);
 }
 
 #[test]
@@ -165,4 +175,35 @@ fn a_cancelled_request_is_held_until_it_is_answered() {
     assert_eq!((server.is_cancelled(request.id), server.answering()), (true, 1));
     assert_eq!((server.respond(request.id, "!"), server.answering()), (Err(RespondError::Cancelled), 0));
     assert_eq!(events(net, 0, asking), []);
+}
+
+#[test]
+fn a_stop_does_not_end_an_unprefixed_response_early() {
+    let net = &mut connected(&connection::Config::default());
+    let create = |at| Requests::unprefixed_exchanges(peer(at), ASK, RequestOptions::default()).unwrap();
+    let asking = [0, 1].map(|at| net.hosts[at].run(net.now, create(at)).unwrap());
+    let id = net.hosts[0][asking[0]].request(net.now, peer(1), "?", 60 * SECOND).unwrap();
+    net.wait(SECOND);
+    let request = net.hosts[1][asking[1]].next_request().unwrap();
+    net.hosts[1][asking[1]].respond(request.id, vec![7; 1 << 20]).unwrap();
+    net.hosts[1].stop(net.now, asking[1]);
+    net.wait(SECOND);
+    assert!(matches!(events(net, 0, asking)[..], [requests::Event::Response { id: of, result: Err(_) }] if of == id));
+}
+
+#[test]
+fn two_ends_of_a_shared_channel_that_close_with_full_queues_both_end() {
+    let net = &mut connected(&connection::Config::default());
+    let create = |at| Channel::shared(peer(at), ASK, ChannelOptions::default()).unwrap();
+    let chat = [0, 1].map(|at| net.hosts[at].run(net.now, create(at)).unwrap());
+    net.hosts[0][chat[0]].try_send(peer(1), "hello").unwrap();
+    net.wait(SECOND);
+    net.hosts[1][chat[1]].try_send(peer(0), "hello").unwrap();
+    net.wait(SECOND);
+    for at in 0..2 {
+        net.hosts[at][chat[at]].try_send(peer(1 - at), vec![7; 1 << 20]).unwrap();
+        net.hosts[at][chat[at]].close();
+    }
+    net.wait(SECOND);
+    assert!((0..2).all(|at| events(net, at, chat).contains(&channel::Event::Closed)));
 }
