@@ -3,6 +3,7 @@
 use std::{fmt::Display, net::IpAddr, str::FromStr};
 
 use septa_core::{Multiaddr, PeerId, multiaddr::Protocol};
+use septa_mesh::mdns::Interface;
 
 use crate::{ErrorKind, Result};
 
@@ -48,6 +49,22 @@ pub(crate) fn parse_target(text: &str) -> Result<(PeerId, Option<Multiaddr>)> {
     }
 }
 
+/// Parses addresses.
+pub(crate) fn parse_list(addresses: impl IntoIterator<Item: AsRef<str>>) -> Result<Vec<Multiaddr>> {
+    addresses.into_iter().map(|address| parse(address.as_ref().trim(), "an address")).collect()
+}
+
+/// Parses an address of an interface with its index and the length of its prefix, as in RFC 4007, section 11.7.
+pub(crate) fn parse_interface(text: &str) -> Result<Interface> {
+    let Some((ip, (index, prefix_len))) = text.split_once('%').and_then(|(ip, rest)| Some((ip, rest.split_once('/')?)))
+    else {
+        return Err(ErrorKind::Invalid.because("an interface must look like 192.0.2.1%2/24: IP%INDEX/PREFIX"));
+    };
+    let (index, prefix_len) =
+        (parse(index, "the index of an interface")?, parse(prefix_len, "the length of a prefix")?);
+    Ok(Interface { index, ip: parse(ip, "an IP address")?, prefix_len })
+}
+
 /// The parts of a TCP address with a DNS name.
 pub(crate) struct Named<'a> {
     pub(crate) name: &'a str,
@@ -74,4 +91,16 @@ impl<'a> Named<'a> {
 /// Whether an address is plain TCP.
 pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
     address.without_peer().is_some_and(|address| address.socket_addr().is_some() || Named::of(&address).is_some())
+}
+
+/// Whether an address is plain TCP, or a circuit through a relay at such an address.
+pub(crate) fn is_reachable(address: &Multiaddr) -> bool {
+    is_dialable(address) || address.relay_addr().is_some_and(|relay| is_dialable(&relay))
+}
+
+pub(crate) fn check_reachable(address: &Multiaddr) -> Result<()> {
+    if is_reachable(address) {
+        return Ok(());
+    }
+    Err(ErrorKind::Invalid.because(format_args!("{address} cannot be dialed; only plain TCP can, or a relay on it")))
 }

@@ -3,9 +3,16 @@
 use std::{ffi::CStr, fmt};
 
 use septa_core::{
-    connection::{OpenError, ReadError, RefuseReason, WriteError},
+    channel::{SendError, TrySendError},
+    connection::{OpenError, ReadError, RefuseReason, WriteError, codes},
     host::PingError,
+    machine::AcceptError,
     node::DialError,
+    requests::{Refusal, RequestError, RespondError},
+};
+use septa_mesh::{
+    gossip,
+    topics::{PublishError, SubscribeError},
 };
 
 /// The result of a call.
@@ -180,6 +187,7 @@ impl From<OpenError> for Error {
         match error {
             OpenError::Blocked | OpenError::NotReady => ErrorKind::Blocked.into(),
             OpenError::NotOpen => ErrorKind::NotConnected.into(),
+            OpenError::LimitedRelay => ErrorKind::NotConnected.because(error),
             OpenError::InvalidProposals(_) => ErrorKind::Invalid.because(error),
             OpenError::IdsExhausted => ErrorKind::Limit.because(error),
             _ => ErrorKind::Lost.because(error),
@@ -205,5 +213,70 @@ impl From<DialError> for Error {
             _ => ErrorKind::Denied,
         }
         .because(error)
+    }
+}
+
+impl From<AcceptError> for Error {
+    fn from(error: AcceptError) -> Self {
+        ErrorKind::Invalid.because(error)
+    }
+}
+
+impl From<TrySendError> for Error {
+    fn from(error: TrySendError) -> Self {
+        match error {
+            TrySendError::Full { .. } => return ErrorKind::Blocked.into(),
+            TrySendError::Failed(SendError::TooLong { .. } | SendError::ToSelf { .. }) => ErrorKind::Invalid,
+            TrySendError::Failed(SendError::Closed { .. }) => ErrorKind::Ended,
+            TrySendError::Failed(SendError::PeerGone { .. }) => ErrorKind::Lost,
+            _ => ErrorKind::Limit,
+        }
+        .because(error)
+    }
+}
+
+impl From<RequestError> for Error {
+    fn from(error: RequestError) -> Self {
+        match error {
+            RequestError::Refused { why: Refusal::Reason(reason), .. } => {
+                return ErrorKind::Refused.because(reason.replace(char::is_control, "\u{fffd}"));
+            }
+            RequestError::Unsupported { .. } => {
+                return ErrorKind::Refused.because(error).with_code(codes::stream::NEGOTIATION_FAILED);
+            }
+            RequestError::TooLong { .. } | RequestError::ToSelf { .. } => ErrorKind::Invalid,
+            RequestError::TooManyWaiting { .. } | RequestError::TooManyPeers { .. } => ErrorKind::Limit,
+            RequestError::NotConnected { .. } => ErrorKind::NotConnected,
+            RequestError::Closed { .. } => ErrorKind::Ended,
+            _ => ErrorKind::Lost,
+        }
+        .because(error)
+    }
+}
+
+impl From<RespondError> for Error {
+    fn from(error: RespondError) -> Self {
+        if let RespondError::TooLong(_) = error { ErrorKind::Limit } else { ErrorKind::Lost }.because(error)
+    }
+}
+
+impl From<SubscribeError> for Error {
+    fn from(error: SubscribeError) -> Self {
+        match error {
+            SubscribeError::Refused(gossip::SubscribeError::TooManyTopics { .. }) => ErrorKind::Limit,
+            SubscribeError::Closed => ErrorKind::Denied,
+            _ => ErrorKind::Invalid,
+        }
+        .because(error)
+    }
+}
+
+impl From<PublishError> for Error {
+    fn from(error: PublishError) -> Self {
+        match error {
+            PublishError::Refused(gossip::PublishError::QueuesFull) => ErrorKind::Blocked.into(),
+            PublishError::Closed => ErrorKind::Ended.because(error),
+            _ => ErrorKind::Invalid.because(error),
+        }
     }
 }

@@ -24,6 +24,7 @@ pub mod ffi;
 mod fork;
 mod guard;
 mod host;
+mod output;
 mod settings;
 
 pub use address::{parse_ip, parse_peer};
@@ -31,6 +32,7 @@ pub use error::{Error, ErrorKind, Result};
 pub use event::Event;
 pub use guard::Guard;
 pub use host::{Host, InfoField, MAX_ANNOUNCED, MAX_LOOKUPS, MAX_PROTOCOLS};
+pub use output::{Message, Output};
 pub use septa_core::{
     PeerId,
     connection::{MIN_TRANSMIT as MIN_BUFFER, TRANSMIT_BUFFER as BUFFER},

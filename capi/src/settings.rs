@@ -15,6 +15,8 @@ pub(crate) struct Settings {
     /// Maximum number of streams that the program has not closed. Stops peers that connect again and again from filling
     /// the memory of a program that forgets streams. Default: all streams of all connections at their default limits.
     pub(crate) max_held_streams: usize,
+    pub(crate) nat: septa_nat::Config,
+    serve_relay: bool,
 }
 
 /// The place of a setting.
@@ -23,13 +25,15 @@ enum Field<'a> {
     OptionalSize(&'a mut Option<usize>),
     Count(&'a mut u32),
     Millis(&'a mut Duration),
+    Switch(&'a mut bool),
 }
 
 impl Default for Settings {
     fn default() -> Self {
         let (node, yamux) = (node::Config::default(), yamux::Config::default());
         let max_held_streams = node.max_connections * yamux.max_streams;
-        Self { node, connection: connection::Config::default(), yamux, max_inbound: None, max_held_streams }
+        let (connection, nat) = Default::default();
+        Self { node, connection, yamux, max_inbound: None, max_held_streams, nat, serve_relay: false }
     }
 }
 
@@ -37,7 +41,7 @@ impl Settings {
     // Inlined, the search by name is unrolled, and LLVM's constraint elimination then takes minutes at opt-level 3.
     #[inline(never)]
     fn fields(&mut self) -> Vec<(&'static str, Field<'_>)> {
-        let Self { node, connection, yamux, max_inbound, max_held_streams } = self;
+        let Self { node, connection, yamux, max_inbound, max_held_streams, nat, serve_relay } = self;
         vec![
             ("max_connections", Field::Size(&mut node.max_connections)),
             ("max_inbound", Field::OptionalSize(max_inbound)),
@@ -59,6 +63,9 @@ impl Settings {
             ("send_quota", Field::Size(&mut yamux.send_quota)),
             ("max_window", Field::Count(&mut yamux.max_window)),
             ("memory_budget", Field::Size(&mut yamux.memory_budget)),
+            ("hole_punching", Field::Switch(&mut nat.hole_punching)),
+            ("allow_limited_relays", Field::Switch(&mut nat.allow_limited_relays)),
+            ("serve_relay", Field::Switch(serve_relay)),
         ]
     }
 
@@ -74,6 +81,8 @@ impl Settings {
             Field::OptionalSize(size) => **size = Some(value.try_into().map_err(too_large)?),
             Field::Count(count) => **count = value.try_into().map_err(too_large)?,
             Field::Millis(time) => **time = Duration::from_millis(value),
+            Field::Switch(_) if value > 1 => return Err(ErrorKind::Invalid.because(format_args!("{name} is 0 or 1"))),
+            Field::Switch(is_on) => **is_on = value == 1,
         }
         Ok(())
     }
@@ -90,6 +99,10 @@ impl Settings {
             rates.overall.interval = rates.overall.interval.min(rates.prefix.interval);
         }
         node
+    }
+
+    pub(crate) fn nat(&self) -> septa_nat::Config {
+        septa_nat::Config { serve_relay: self.serve_relay.then(Default::default), ..self.nat.clone() }
     }
 
     pub(crate) fn connection(&self) -> connection::Config {
@@ -117,6 +130,7 @@ mod tests {
             Field::OptionalSize(size) => (name, size.unwrap().to_string()),
             Field::Count(count) => (name, count.to_string()),
             Field::Millis(time) => (name, time.as_millis().to_string()),
+            Field::Switch(is_on) => (name, u8::from(*is_on).to_string()),
         });
         assert_eq!(listed.collect::<Vec<_>>(), defaults.collect::<Vec<_>>());
     }

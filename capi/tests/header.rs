@@ -64,7 +64,7 @@ fn c_type(rust: &str) -> String {
             "isize" => "ptrdiff_t".to_owned(),
             name @ ("u8" | "u16" | "u32" | "u64") => format!("uint{}_t", &name[1..]),
             name @ ("c_int" | "c_char" | "c_void") => name[2..].to_owned(),
-            name @ ("septa_host" | "septa_event") => name.to_owned(),
+            name @ ("septa_host" | "septa_event" | "septa_message") => name.to_owned(),
             other => format!("<no C type for {other}>"),
         },
     }

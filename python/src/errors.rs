@@ -11,6 +11,7 @@ import_exception!(septa.errors, ClosedError);
 import_exception!(septa.errors, ConnectionLostError);
 import_exception!(septa.errors, DialError);
 import_exception!(septa.errors, Error);
+import_exception!(septa.errors, RequestRefusedError);
 import_exception!(septa.errors, StreamRefusedError);
 import_exception!(septa.errors, StreamResetError);
 
@@ -33,6 +34,14 @@ pub(crate) fn exception(error: septa_capi::Error) -> PyErr {
         ErrorKind::Invalid | ErrorKind::Unknown => PyValueError::new_err(text),
         ErrorKind::Busy | ErrorKind::Broken | ErrorKind::State | ErrorKind::Forked => PyRuntimeError::new_err(text),
         ErrorKind::System => PyOSError::new_err(text),
+    }
+}
+
+/// Works like [`exception`] for the outcome of a request, whose refusal without a code has the peer's reason.
+pub(crate) fn request_exception(error: septa_capi::Error) -> PyErr {
+    match (error.kind(), error.reset_code()) {
+        (ErrorKind::Refused, None) => RequestRefusedError::new_err(error.to_string()),
+        _ => exception(error),
     }
 }
 

@@ -5,14 +5,14 @@ use pyo3::{
     sync::PyOnceLock,
     types::{PyBytes, PyType},
 };
-use septa_capi::{Event, InfoField};
+use septa_capi::{Event, InfoField, Output};
 
 use crate::errors::exception;
 
-/// Converts an event. `data` is the output of a `Send`, and `info` lists a field of the peer on a socket.
+/// Converts an event. `data` is that of a `Send` or a `Multicast`, and `info` lists a field of the peer on a socket.
 pub(crate) fn convert<'py>(
     py: Python<'py>,
-    event: Event,
+    output: Output,
     data: Option<Bound<'py, PyBytes>>,
     info: impl Fn(u64, InfoField) -> PyResult<Vec<String>>,
 ) -> PyResult<Bound<'py, PyAny>> {
@@ -22,6 +22,20 @@ pub(crate) fn convert<'py>(
             CLASS.import(py, "septa.events", stringify!($class))?.call1(($($field,)*))
         }};
     }
+    let event = match output {
+        Output::Event(event) => event,
+        Output::Multicast { interface, .. } => return new!(Multicast, interface, data),
+        Output::Receivable { handle, .. } => return new!(Receivable, handle),
+        Output::Sendable { handle, peer, .. } => return new!(Sendable, handle, peer.map(|peer| peer.to_string())),
+        Output::Dropped { handle, peer, error, .. } => {
+            return new!(Dropped, handle, peer.map(|peer| peer.to_string()), error.to_string());
+        }
+        Output::Cancelled { request, .. } => return new!(Cancelled, request),
+        Output::Reserved => return new!(Reserved),
+        Output::Failing { part, cause } => return new!(Failing, part, cause),
+        Output::Recovered { part } => return new!(Recovered, part),
+        _ => return new!(Event),
+    };
     match event {
         Event::Connect { socket, address } => new!(Connect, socket, address.ip().to_string(), address.port()),
         Event::Resolve { lookup, name } => new!(Resolve, lookup, name),

@@ -1,6 +1,6 @@
 //! The class `septa.Host`.
 
-use std::io;
+use std::{io, net::SocketAddr};
 
 use pyo3::{
     PyTraverseError, PyVisit,
@@ -9,11 +9,11 @@ use pyo3::{
     prelude::*,
     types::{PyBytes, PyDict},
 };
-use septa_capi::{BUFFER, Event, Guard, Result, parse_ip};
+use septa_capi::{BUFFER, Event, Guard, Output, Result, parse_ip};
 
 use crate::{
     clock::{Clock, duration},
-    errors::{exception, unless_blocked},
+    errors::{exception, request_exception, unless_blocked},
     events,
 };
 
@@ -25,12 +25,16 @@ const SCRATCH: usize = 4 * BUFFER;
 /// Handle the events of `poll` until it returns None, wait for your sockets for at most `timeout()`, report what they
 /// did, and repeat. Any call can create events, even `read`. Set TCP_NODELAY on each socket.
 ///
-/// Sockets, lookups and streams are numbers; a stale one raises ValueError. A `peer` is a peer id or an address that
-/// ends in one. Any thread can use a host, one at a time. In a forked child, every call raises RuntimeError.
+/// Sockets, lookups, streams, channels, topics and requests are numbers; a stale one raises ValueError. A `peer` is a
+/// peer id or an address that ends in one. Any thread can use a host, one at a time. In a forked child, every call
+/// raises RuntimeError.
 ///
 /// Args:
 ///     key: The private key, from `load_or_create_key` or `Host.key`. Default: a new one.
 ///     clock: Returns seconds, and never goes back. Default: the system's monotonic clock.
+///     relays: The addresses of relays through which peers can reach this node. Default: none.
+///     bootstrap: Addresses to dial while the node has few connections. Default: none.
+///     mdns: Whether to find peers on the local network; see `Host.mdns`. Default: False.
 ///     settings: Limits and timeouts, such as max_connections, max_streams, max_window and dial_timeout_ms. An unknown
 ///         name raises a ValueError that lists them all.
 #[pyclass(frozen, module = "septa")]
@@ -48,9 +52,19 @@ struct State {
 #[pymethods]
 impl Host {
     #[new]
-    #[pyo3(signature = (*, key = None, clock = None, **settings))]
-    fn new(key: Option<&[u8]>, clock: Option<Py<PyAny>>, settings: Option<&Bound<'_, PyDict>>) -> PyResult<Self> {
+    #[pyo3(signature = (*, key = None, clock = None, relays = None, bootstrap = None, mdns = false, **settings))]
+    fn new(
+        key: Option<&[u8]>,
+        clock: Option<Py<PyAny>>,
+        relays: Option<Vec<String>>,
+        bootstrap: Option<Vec<String>>,
+        mdns: bool,
+        settings: Option<&Bound<'_, PyDict>>,
+    ) -> PyResult<Self> {
         let mut host = septa_capi::Host::new(key, None).map_err(exception)?;
+        relays.map(|addresses| host.relays(addresses)).transpose().map_err(exception)?;
+        bootstrap.map(|addresses| host.bootstrap(addresses)).transpose().map_err(exception)?;
+        mdns.then(|| host.mdns([""; 0])).transpose().map_err(exception)?;
         for (name, value) in settings.into_iter().flatten() {
             let Ok(value) = value.extract() else {
                 return Err(PyValueError::new_err(format!("{name} is not a setting, or {value:?} is not an int >= 0")));
@@ -89,8 +103,8 @@ impl Host {
     fn poll<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         let (now, mut data) = (self.clock.now()?, None);
         let event = self.with(|host, scratch| {
-            let event = host.poll(now, &mut scratch[..BUFFER])?;
-            if let Some(Event::Send { len, .. }) = event {
+            let event = host.poll_output(now, &mut scratch[..BUFFER])?;
+            if let Some(Output::Event(Event::Send { len, .. }) | Output::Multicast { len, .. }) = event {
                 data = Some(PyBytes::new(py, &scratch[..len]));
             }
             Ok(event)
@@ -112,13 +126,30 @@ impl Host {
     }
 
     /// Report a socket that was accepted, and return its number. If this raises Error, close the socket yourself.
-    fn accepted(&self, ip: &str, port: u16) -> PyResult<u64> {
-        self.timed(|host, now| host.accepted(now, (parse_ip(ip)?, port).into()))
+    ///
+    /// `local` is the IP address and the port of this end. Hole punching needs it, and so does announcing 0.0.0.0.
+    #[pyo3(signature = (ip, port, local = None))]
+    fn accepted(&self, ip: &str, port: u16, local: Option<(String, u16)>) -> PyResult<u64> {
+        self.timed(|host, now| match local {
+            Some((local_ip, local_port)) => host.accepted_at(now, address(ip, port)?, address(&local_ip, local_port)?),
+            None => host.accepted(now, address(ip, port)?),
+        })
     }
 
-    /// Report that the socket of `Connect` is connected.
-    fn connected(&self, socket: u64) -> PyResult<()> {
-        self.timed(|host, now| host.connected(now, socket))
+    /// Return the local ports for the socket of `Connect`, each if those before it cannot be used. 0 is any port.
+    ///
+    /// Hole punching needs you to bind one, with SO_REUSEPORT on this socket and on your listener.
+    fn local_ports(&self, socket: u64) -> PyResult<Vec<u16>> {
+        self.with(|host, _| host.local_ports(socket).map(<[u16]>::to_vec))
+    }
+
+    /// Report that the socket of `Connect` is connected. `local` is as for `accepted`.
+    #[pyo3(signature = (socket, local = None))]
+    fn connected(&self, socket: u64, local: Option<(String, u16)>) -> PyResult<()> {
+        self.timed(|host, now| match local {
+            Some((ip, port)) => host.connected_from(now, socket, address(&ip, port)?),
+            None => host.connected(now, socket),
+        })
     }
 
     /// Report that connecting, reading or writing has failed, with the `errno` of the OSError. `Close` follows.
@@ -161,6 +192,22 @@ impl Host {
     /// Report that a socket has room. If it has a rest, `Send` follows.
     fn writable(&self, socket: u64) -> PyResult<()> {
         self.timed(|host, now| host.writable(now, socket))
+    }
+
+    /// Set the interfaces for mDNS, each as IP%INDEX/PREFIX, such as "192.0.2.1%2/24". `Multicast` events follow.
+    fn mdns(&self, interfaces: Vec<String>) -> PyResult<()> {
+        self.with(|host, _| host.mdns(interfaces))
+    }
+
+    /// Pass in a packet from `ip` that the mDNS socket of `interface` has received.
+    fn multicast_recv(&self, interface: &str, ip: &str, data: &[u8]) -> PyResult<()> {
+        self.timed(|host, now| host.multicast_recv(now, interface, parse_ip(ip)?, data))
+    }
+
+    /// Return this node's addresses through its relays, or None until `Reserved`. Raise Error if no relay works.
+    fn relay_addresses(&self) -> PyResult<Option<Vec<String>>> {
+        let addresses = self.with(|host, _| unless_blocked(host.relay_addresses()))?;
+        Ok(addresses.map(|addresses| addresses.iter().map(ToString::to_string).collect()))
     }
 
     /// Return True if a peer is connected. Otherwise dial it once: `Opened` or `DialFailed` follows.
@@ -230,8 +277,66 @@ impl Host {
     }
 
     /// Give up a stream, however it ended. After `finish`, queued data is still sent; without it, the stream is reset.
+    ///
+    /// This also leaves a topic, gives up a request of yours, and refuses one of a peer.
     fn close(&self, stream: u64) -> PyResult<()> {
         self.with(|host, _| host.close(stream))
+    }
+
+    /// Return the number of the channel `name`, which the first call opens.
+    fn channel(&self, name: &str) -> PyResult<u64> {
+        self.timed(|host, now| host.channel(now, name))
+    }
+
+    /// Queue a message for a peer, without dialing it. Return False if its queue is full: `Sendable` follows.
+    fn send(&self, channel: u64, peer: &str, data: &[u8]) -> PyResult<bool> {
+        Ok(self.timed(|host, now| unless_blocked(host.send(now, channel, peer, data)))?.is_some())
+    }
+
+    /// Return the number of the topic `name`, which the first call joins. `close` leaves it.
+    fn subscribe(&self, name: &str) -> PyResult<u64> {
+        self.timed(|host, now| host.subscribe(now, name))
+    }
+
+    /// Queue a message and return for how many peers, or None if their queues are full: `Sendable` follows.
+    fn publish(&self, topic: u64, data: &[u8]) -> PyResult<Option<usize>> {
+        self.timed(|host, now| unless_blocked(host.publish(now, topic, data)))
+    }
+
+    /// Return the connected peers that have joined a topic, or None if fewer than `at_least` have: `Sendable` follows.
+    #[pyo3(signature = (topic, at_least = 0))]
+    fn subscribers(&self, topic: u64, at_least: usize) -> PyResult<Option<Vec<String>>> {
+        let peers = self.with(|host, _| unless_blocked(host.subscribers(topic, at_least)))?;
+        Ok(peers.map(|peers| peers.iter().map(ToString::to_string).collect()))
+    }
+
+    /// Return the number for sending and receiving the requests called `name`.
+    fn requests(&self, name: &str) -> PyResult<u64> {
+        self.timed(|host, now| host.requests(now, name))
+    }
+
+    /// Send a request, without dialing. Return its number, which gets `Receivable` within `seconds` and needs `close`.
+    fn request(&self, requests: u64, peer: &str, data: &[u8], seconds: f64) -> PyResult<u64> {
+        let timeout = duration(seconds)?;
+        self.timed(|host, now| host.request(now, requests, peer, data, timeout))
+    }
+
+    /// Answer the request of a peer, and close its number. Raise Error if the peer no longer waits.
+    fn respond(&self, request: u64, data: &[u8]) -> PyResult<()> {
+        self.with(|host, _| host.respond(request, data))
+    }
+
+    /// Refuse the request of a peer with a short reason, and close its number. Raise Error if the peer no longer waits.
+    fn refuse(&self, request: u64, reason: &str) -> PyResult<()> {
+        self.with(|host, _| host.refuse(request, reason))
+    }
+
+    /// Return the next message of a channel or a topic, the next request of a peer, or the response to a request.
+    ///
+    /// The result is (sender, data, the number of a peer's request or 0). After None, `Receivable` follows.
+    fn receive<'py>(&self, py: Python<'py>, handle: u64) -> PyResult<Option<(String, Bound<'py, PyBytes>, u64)>> {
+        let message = self.with(|host, _| Ok(unless_blocked(host.receive(handle))))?.map_err(request_exception)?;
+        Ok(message.map(|message| (message.peer.to_string(), PyBytes::new(py, &message.data), message.request)))
     }
 
     fn __traverse__(&self, visit: PyVisit<'_>) -> std::result::Result<(), PyTraverseError> {
@@ -250,4 +355,8 @@ impl Host {
         let now = self.clock.now()?;
         self.with(|host, _| f(host, now))
     }
+}
+
+fn address(ip: &str, port: u16) -> Result<SocketAddr> {
+    Ok((parse_ip(ip)?, port).into())
 }

@@ -4,6 +4,7 @@ mod clock;
 mod errors;
 mod events;
 mod host;
+mod interfaces;
 
 use pyo3::prelude::*;
 
@@ -18,5 +19,6 @@ fn peer_id_of(peer: &str) -> PyResult<String> {
 fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("__version__", env!("CARGO_PKG_VERSION"))?;
     module.add_function(wrap_pyfunction!(peer_id_of, module)?)?;
+    module.add_function(wrap_pyfunction!(interfaces::interfaces, module)?)?;
     module.add_class::<host::Host>()
 }

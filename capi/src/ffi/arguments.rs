@@ -33,6 +33,11 @@ fn start(data: *mut u8, len: usize) -> Result<*mut u8> {
     }
 }
 
+/// Checks an output buffer. Call it first, so that a wrong one is reported even if there is nothing to write.
+pub(super) fn check_buffer(out: *mut u8, len: usize) -> Result<()> {
+    start(out, len).map(drop)
+}
+
 #[inline]
 pub(super) unsafe fn bytes<'a>(data: *const u8, len: usize) -> Result<&'a [u8]> {
     // SAFETY: `start` rules out null and a length above `isize::MAX`. By the contract, the bytes do not change.

@@ -11,7 +11,7 @@ use super::{
     constants::*,
     entry::{enter, number, septa_host},
 };
-use crate::{Error, Event, PeerId, Result};
+use crate::{Error, Event, Output, PeerId, Result};
 
 /// Marks text that did not fit.
 const ELLIPSIS: &str = "...";
@@ -31,7 +31,7 @@ pub struct septa_event {
     pub text: [c_char; SEPTA_TEXT_SIZE],
 }
 
-/// See [`Host::poll`](crate::Host::poll).
+/// See [`Host::poll_output`](crate::Host::poll_output).
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn septa_poll(
     host: *mut septa_host,
@@ -44,7 +44,7 @@ pub unsafe extern "C" fn septa_poll(
     number(unsafe {
         enter(host, |host| {
             let event = place(event)?;
-            host.poll(now, bytes_mut(buffer, len)?)?.map_or_else(Fields::default, Fields::from).store(event)
+            host.poll_output(now, bytes_mut(buffer, len)?)?.map_or_else(Fields::default, Fields::from).store(event)
         })
     })
 }
@@ -122,6 +122,26 @@ impl Fields {
             }
         }
         Ok(self.kind)
+    }
+}
+
+impl From<Output> for Fields {
+    #[inline]
+    fn from(output: Output) -> Self {
+        let of_handle = |kind, stream, user| Self { stream, user, ..Self::new(kind, 0) };
+        match output {
+            Output::Event(event) => event.into(),
+            Output::Multicast { interface, len } => Self::new(SEPTA_MULTICAST, 0).text(interface).value(len),
+            Output::Receivable { handle, user } => of_handle(SEPTA_RECEIVABLE, handle, user),
+            Output::Sendable { handle, user, peer } => of_handle(SEPTA_SENDABLE, handle, user).peer(peer),
+            Output::Dropped { handle, user, peer, error } => {
+                of_handle(SEPTA_DROPPED, handle, user).peer(peer).error(&error)
+            }
+            Output::Cancelled { request, user } => of_handle(SEPTA_CANCELLED, request, user),
+            Output::Reserved => Self::new(SEPTA_RESERVED, 0),
+            Output::Failing { part, cause } => Self::new(SEPTA_FAILING, 0).text(format_args!("{part}: {cause}")),
+            Output::Recovered { part } => Self::new(SEPTA_RECOVERED, 0).text(part),
+        }
     }
 }
 

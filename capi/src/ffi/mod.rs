@@ -18,17 +18,21 @@
 
 mod arguments;
 mod constants;
+mod discovery;
 mod entry;
 mod event;
 mod host;
+mod messages;
 mod peers;
 mod sockets;
 mod streams;
 
 pub use constants::*;
+pub use discovery::*;
 pub use entry::septa_host;
 pub use event::*;
 pub use host::*;
+pub use messages::*;
 pub use peers::*;
 pub use sockets::*;
 pub use streams::*;

@@ -7,9 +7,9 @@ use std::{
 
 use super::{
     arguments::{bytes, bytes_mut, place, text, user_bits},
-    entry::{enter, septa_host, status},
+    entry::{enter, number, septa_host, status},
 };
-use crate::{Result, parse_ip};
+use crate::{ErrorKind, Result, parse_ip};
 
 /// See [`Host::accepted`](crate::Host::accepted).
 #[unsafe(no_mangle)]
@@ -27,6 +27,50 @@ pub unsafe extern "C" fn septa_accepted(
             socket.write(host.accepted(now, (parse_ip(text(ip)?)?, port).into())?);
             Ok(())
         })
+    })
+}
+
+/// See [`Host::accepted_at`](crate::Host::accepted_at).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_accepted_at(
+    host: *mut septa_host,
+    now: u64,
+    ip: *const c_char,
+    port: u16,
+    local_ip: *const c_char,
+    local_port: u16,
+    socket: *mut u64,
+) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live, the texts are terminated and `socket` is writable.
+    status(unsafe {
+        enter(host, |host| {
+            let (socket, local) = (place(socket)?, (parse_ip(text(local_ip)?)?, local_port).into());
+            socket.write(host.accepted_at(now, (parse_ip(text(ip)?)?, port).into(), local)?);
+            Ok(())
+        })
+    })
+}
+
+/// See [`Host::local_ports`](crate::Host::local_ports).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_local_port(host: *mut septa_host, socket: u64, index: usize) -> c_int {
+    let ended = || ErrorKind::Unknown.because("the socket has no further port");
+    // SAFETY: by the contract, unless null, `host` is live.
+    number(unsafe { enter(host, |host| Ok(c_int::from(*host.local_ports(socket)?.get(index).ok_or_else(ended)?))) })
+}
+
+/// See [`Host::connected_from`](crate::Host::connected_from).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_connected_from(
+    host: *mut septa_host,
+    now: u64,
+    socket: u64,
+    local_ip: *const c_char,
+    local_port: u16,
+) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live and `local_ip` is terminated.
+    status(unsafe {
+        enter(host, |host| host.connected_from(now, socket, (parse_ip(text(local_ip)?)?, local_port).into()))
     })
 }
 

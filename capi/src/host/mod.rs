@@ -1,9 +1,16 @@
 //! A host in the types that every language has, and its life from creation to shutdown.
 
+mod channels;
+mod machines;
+mod mailboxes;
+mod messages;
 mod peers;
 mod polling;
+mod relays;
+mod requests;
 mod sockets;
 mod streams;
+mod topics;
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -18,22 +25,25 @@ use septa_core::crypto::AwsLc as Crypto;
 use septa_core::crypto::RustCrypto as Crypto;
 use septa_core::{
     Identity, Instant, Multiaddr, PeerId, ProtocolId, Seed,
+    host::{self, MachineId},
     node::{AttemptId, Node},
     noise::Credentials,
     protocol::{identify, ping},
 };
+use septa_mesh::topics::Mesh;
 use septa_tls::Tls;
 use zeroize::Zeroizing;
 
 pub use peers::InfoField;
 
 use crate::{
-    ErrorKind, Result,
+    ErrorKind, Output, Result,
     address::{is_dialable, parse},
     settings::Settings,
 };
 
-/// Maximum number of served protocols. Bounds the size of identify, which any peer can request.
+/// Maximum number of served protocols, and of names of channels and requests. Bounds the size of identify, which any
+/// peer can request.
 pub const MAX_PROTOCOLS: usize = 128;
 /// Maximum number of announced addresses. Bounds the size of identify, which any peer can request.
 pub const MAX_ANNOUNCED: usize = 32;
@@ -54,6 +64,7 @@ pub struct Host {
     identity: Arc<Identity>,
     seed: Seed,
     settings: Settings,
+    discovery: topics::Discovery,
     /// The index is the protocol's number.
     protocols: Vec<ProtocolId>,
     info: identify::Info,
@@ -76,6 +87,23 @@ struct Running {
     streams: BTreeMap<u64, streams::Held>,
     max_held_streams: usize,
     last_handle: u64,
+    identity: Arc<Identity>,
+    /// For the machines that start later.
+    seed: Seed,
+    /// The time of the start, and the Unix time that stands for it.
+    started: (Instant, Duration),
+    nat: septa_nat::Config,
+    relays: Option<relays::Relays>,
+    discovery: topics::Discovery,
+    mesh: Option<host::Running<Mesh>>,
+    /// The handles of channels and of names of requests.
+    named: Vec<(ProtocolId, u64)>,
+    mailboxes: mailboxes::Mailboxes,
+    /// The machine whose events are being taken.
+    announcing: Option<MachineId>,
+    /// Outputs that come before any other: one for each event of the core, and one for each loss that a call has met.
+    pending: VecDeque<Output>,
+    phase: machines::Phase,
 }
 
 impl Host {
@@ -99,6 +127,7 @@ impl Host {
             identity: Arc::new(identity),
             seed,
             settings: Settings::default(),
+            discovery: topics::Discovery::default(),
             protocols: Vec::new(),
             info,
             created,
@@ -130,6 +159,9 @@ impl Host {
         }
         if let Some(number) = self.protocols.iter().position(|served| *served == protocol) {
             return Ok(number);
+        }
+        if self.running.as_ref().is_some_and(|running| running.is_served_by_machine(&protocol)) {
+            return Err(ErrorKind::Invalid.because(format_args!("the host serves {protocol} itself")));
         }
         let number = self.protocols.len();
         if number == MAX_PROTOCOLS {
@@ -175,7 +207,7 @@ impl Host {
             .map_err(|errors| ErrorKind::Invalid.because(errors))?;
         // The credentials are those of this identity.
         let _ = core.sign_addrs(now, self.created, self.identity.clone());
-        self.running = Some(Running {
+        let mut running = Running {
             core,
             now,
             sockets: BTreeMap::new(),
@@ -184,14 +216,32 @@ impl Host {
             streams: BTreeMap::new(),
             max_held_streams: self.settings.max_held_streams,
             last_handle: 0,
-        });
+            identity: self.identity.clone(),
+            seed: self.seed.child("machines"),
+            started: (now, self.created),
+            nat: self.settings.nat(),
+            relays: None,
+            discovery: self.discovery.clone(),
+            mesh: None,
+            named: Vec::new(),
+            mailboxes: mailboxes::Mailboxes::default(),
+            announcing: None,
+            pending: VecDeque::new(),
+            phase: machines::Phase::Running,
+        };
+        if running.nat.relays.is_some() || running.nat.serve_relay.is_some() {
+            running.start_nat()?;
+        }
+        if self.discovery.bootstrap.is_some() || self.discovery.interfaces.is_some() {
+            running.start_mesh()?;
+        }
+        self.running = Some(running);
         self.publish_info()
     }
 
     /// Closes all connections after their data was sent. [`Stopped`](crate::Event::Stopped) follows.
     pub fn shutdown(&mut self, now: u64) -> Result<()> {
-        let (running, now) = self.at(now)?;
-        running.core.shutdown(now);
+        self.at(now)?.0.begin_shutdown();
         Ok(())
     }
 
@@ -231,6 +281,10 @@ impl Running {
     fn new_handle(&mut self) -> u64 {
         self.last_handle += 1;
         self.last_handle
+    }
+
+    fn unix_time(&self) -> Duration {
+        self.started.1.saturating_add(self.now.saturating_duration_since(self.started.0))
     }
 }
 

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use septa_core::{
-    ConnectionId, PeerId,
+    ConnectionId, Multiaddr, PeerId,
     node::{BanSubject, DialError, Intent},
 };
 
 use super::{Host, Running};
 use crate::{
     ErrorKind, Result,
-    address::{is_dialable, parse_target},
+    address::{check_reachable, parse_target},
     parse_peer,
 };
 
@@ -35,10 +35,11 @@ impl Host {
     pub fn connect(&mut self, now: u64, address: &str) -> Result<bool> {
         let (running, now) = self.at(now)?;
         let peer = running.add_peer(address, Intent::Dormant)?;
-        if running.core.connection_to(&peer).is_some() {
-            return Ok(true);
+        match running.core.connection_to(&peer) {
+            Some(connection) if running.is_restricted(connection) => running.await_punch(peer)?,
+            Some(_) => return Ok(true),
+            None => _ = running.core.node_mut().connect(now, peer)?,
         }
-        running.core.node_mut().connect(now, peer)?;
         Ok(false)
     }
 
@@ -98,15 +99,13 @@ impl Running {
     /// Puts a peer and its address into the book. A kept peer stays kept.
     fn add_peer(&mut self, target: &str, intent: Intent) -> Result<PeerId> {
         let (peer, address) = parse_target(target)?;
+        address.iter().try_for_each(check_reachable)?;
+        if address.as_ref().is_some_and(Multiaddr::is_circuit) {
+            self.start_nat()?;
+        }
         let node = self.core.node_mut();
-        match &address {
-            Some(address) if !is_dialable(address) => {
-                return Err(ErrorKind::Invalid.because(format_args!("{address} cannot be dialed; only plain TCP can")));
-            }
-            None if node.connection_to(&peer).is_none() && node.book().dial_addrs(&peer).next().is_none() => {
-                return Err(DialError::NoAddresses.into());
-            }
-            _ => {}
+        if address.is_none() && node.connection_to(&peer).is_none() && node.book().dial_addrs(&peer).next().is_none() {
+            return Err(DialError::NoAddresses.into());
         }
         let intent = node.book().intent(&peer).filter(|old| *old == Intent::Persistent).unwrap_or(intent);
         node.add_peer(self.now, peer, address.as_slice(), intent)?;

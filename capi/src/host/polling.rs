@@ -3,20 +3,33 @@
 use std::time::Duration;
 
 use septa_core::{
-    Role,
-    host::{self, Output},
-    node,
+    Role, host,
+    node::{self, Component},
 };
 
-use super::{Host, InfoField};
-use crate::{Error, ErrorKind, Event, MIN_BUFFER, Result};
+use super::{Host, InfoField, Running, machines::Phase};
+use crate::{Error, ErrorKind, Event, MIN_BUFFER, Output, Result};
 
 impl Host {
     /// Runs the timers that are due and returns the next event.
     ///
     /// `buffer` receives the bytes of [`Event::Send`]. It needs [`MIN_BUFFER`] bytes, and [`BUFFER`](crate::BUFFER) is best.
+    ///
+    /// With channels, topics, requests or relays, call [`poll_output`](Self::poll_output): this skips their events.
     #[inline]
     pub fn poll(&mut self, now: u64, buffer: &mut [u8]) -> Result<Option<Event>> {
+        loop {
+            match self.poll_output(now, buffer)? {
+                Some(Output::Event(event)) => return Ok(Some(event)),
+                Some(_) => {}
+                None => return Ok(None),
+            }
+        }
+    }
+
+    /// Works like [`poll`](Self::poll), and also returns the events of channels, topics, requests and relays.
+    #[inline]
+    pub fn poll_output(&mut self, now: u64, buffer: &mut [u8]) -> Result<Option<Output>> {
         if buffer.len() < MIN_BUFFER {
             return Err(ErrorKind::Invalid.because(format_args!("the buffer needs at least {MIN_BUFFER} bytes")));
         }
@@ -24,20 +37,24 @@ impl Host {
         // Before the timers, so that a socket that has room again does not count as stalled.
         while let Some(socket) = running.flushable.pop_front() {
             if let Some(event) = running.flush(socket, buffer) {
-                return Ok(Some(event));
+                return Ok(Some(Output::Event(event)));
             }
         }
         running.core.handle_timeout(now);
         loop {
             let running = self.running()?;
+            if let Some(output) = running.poll_machines(buffer) {
+                return Ok(Some(output));
+            }
             let event = match running.core.poll(now, buffer) {
-                None => return Ok(None),
-                Some(Output::Transmit(transmit)) => running.send(transmit.id.to_bits(), transmit.len, false),
-                Some(Output::Action(action)) => running.request(action),
-                Some(Output::Event(event)) => self.translate(event),
+                None if running.end_lingering() => continue,
+                None => return Ok(running.poll_reservations()),
+                Some(host::Output::Transmit(transmit)) => running.send(transmit.id.to_bits(), transmit.len, false),
+                Some(host::Output::Action(action)) => running.request(action),
+                Some(host::Output::Event(event)) => self.translate(event),
             };
-            if event.is_some() {
-                return Ok(event);
+            if let Some(event) = event {
+                return Ok(Some(Output::Event(event)));
             }
         }
     }
@@ -47,6 +64,10 @@ impl Host {
     pub fn timeout(&mut self, now: u64) -> Result<Option<Duration>> {
         let (running, now) = self.at(now)?;
         let deadline = if running.flushable.is_empty() { running.core.poll_timeout() } else { Some(now) };
+        let deadline = match running.phase {
+            Phase::Lingering { until, .. } => Some(deadline.map_or(until, |deadline| deadline.min(until))),
+            _ => deadline,
+        };
         Ok(deadline.map(|deadline| deadline.saturating_duration_since(now)))
     }
 
@@ -78,7 +99,7 @@ impl Host {
                 let peer = running.core.connection_ref(connection)?.peer()?;
                 Event::OpenUnblocked { socket: connection.to_bits(), peer }
             }
-            host::Event::Identified { peer, connection } => {
+            host::Event::Identified { peer, connection } if !running.is_restricted(connection) => {
                 let socket = connection.to_bits();
                 let agent = self.peer_info(socket, InfoField::Agent, 0).ok()?.unwrap_or_default();
                 Event::Identified { socket, peer, agent }
@@ -86,15 +107,37 @@ impl Host {
             host::Event::Pinged { peer, connection, outcome } => {
                 Event::Pong { socket: connection.to_bits(), peer, outcome: outcome.map_err(Error::from) }
             }
-            host::Event::Node(event) => return translate_node(event),
-            host::Event::ShutDown => Event::Stopped,
+            host::Event::Node(event) => return running.translate_node(event),
+            host::Event::Machine(id) => {
+                running.announcing = Some(id);
+                return None;
+            }
+            host::Event::ShutDown => {
+                running.phase = Phase::Stopped;
+                Event::Stopped
+            }
             _ => return None,
         })
     }
 }
 
-#[cold]
-fn translate_node(event: node::Event) -> Option<Event> {
+impl Running {
+    #[cold]
+    fn translate_node(&mut self, event: node::Event) -> Option<Event> {
+        let has_bootstrap = self.discovery.bootstrap.as_ref().is_some_and(|addresses| !addresses.is_empty());
+        // Without addresses, being alone is no failure.
+        let name = |part: Component| (has_bootstrap || part != Component::Bootstrap).then(|| part.to_string());
+        let output = match event {
+            node::Event::Failing { component, cause } => Output::Failing { part: name(component)?, cause },
+            node::Event::Recovered { component } => Output::Recovered { part: name(component)? },
+            event => return self.screen(&event).then_some(event).and_then(translate_peer),
+        };
+        self.pending.push_back(output);
+        None
+    }
+}
+
+fn translate_peer(event: node::Event) -> Option<Event> {
     Some(match event {
         node::Event::Opened { peer, connection, role, endpoints } => {
             let is_dialer = role == Role::Dialer;

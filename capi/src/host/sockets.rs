@@ -14,9 +14,14 @@ use septa_core::{
 use super::{Host, MAX_LOOKUPS, Running};
 use crate::{ErrorKind, Event, Result, address::Named};
 
+/// Stands for the local address of a program that does not report it.
+const UNREPORTED: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
+
 pub(super) struct Socket {
     user: u64,
     state: State,
+    /// The local ports to dial from. Empty if any will do.
+    ports: Box<[u16]>,
 }
 
 #[derive(Clone, Copy)]
@@ -38,21 +43,40 @@ enum State {
 impl Host {
     /// Reports an accepted socket and returns its number. After an error, the caller closes the socket.
     pub fn accepted(&mut self, now: u64, remote: SocketAddr) -> Result<u64> {
+        self.accepted_at(now, remote, UNREPORTED)
+    }
+
+    /// Works like [`accepted`](Self::accepted), and reports the address of this end.
+    pub fn accepted_at(&mut self, now: u64, remote: SocketAddr, local: SocketAddr) -> Result<u64> {
         let (running, now) = self.at(now)?;
-        let id = running.core.handle_accepted(now, endpoints(remote)).map_err(|why| ErrorKind::Denied.because(why))?;
-        running.sockets.insert(id.to_bits(), Socket { user: 0, state: State::Idle });
+        let id = running
+            .core
+            .handle_accepted(now, endpoints(local, remote))
+            .map_err(|why| ErrorKind::Denied.because(why))?;
+        running.sockets.insert(id.to_bits(), Socket { user: 0, state: State::Idle, ports: Box::default() });
         Ok(id.to_bits())
+    }
+
+    /// Returns the local ports for the socket of [`Event::Connect`], each if those before it cannot be used. 0 is any.
+    pub fn local_ports(&mut self, socket: u64) -> Result<&[u16]> {
+        let ports = &self.running()?.socket(socket)?.ports;
+        Ok(if ports.is_empty() { &[0] } else { ports })
     }
 
     /// Reports that the socket of [`Event::Connect`] is connected.
     pub fn connected(&mut self, now: u64, socket: u64) -> Result<()> {
+        self.connected_from(now, socket, UNREPORTED)
+    }
+
+    /// Works like [`connected`](Self::connected), and reports the address of this end.
+    pub fn connected_from(&mut self, now: u64, socket: u64, local: SocketAddr) -> Result<()> {
         let (running, now) = self.at(now)?;
         let state = &mut running.socket(socket)?.state;
         let State::Connecting(remote) = *state else {
             return Err(ErrorKind::State.because("the socket is connected already"));
         };
         *state = State::Idle;
-        running.core.handle_connected(now, ConnectionId::from_bits(socket), endpoints(remote));
+        running.core.handle_connected(now, ConnectionId::from_bits(socket), endpoints(local, remote));
         Ok(())
     }
 
@@ -160,11 +184,8 @@ impl Running {
     /// Records a request of the core and passes it on. The node only has addresses that can be dialed.
     pub(super) fn request(&mut self, action: Action) -> Option<Event> {
         Some(match action {
-            Action::Connect { id, addr } => {
-                let (socket, address) = (id.to_bits(), addr.socket_addr()?);
-                self.sockets.insert(socket, Socket { user: 0, state: State::Connecting(address) });
-                Event::Connect { socket, address }
-            }
+            Action::Connect { id, addr } => self.dial(id, addr.socket_addr()?, Vec::new()),
+            Action::ConnectFrom { id, addr, ports } => self.dial(id, addr.socket_addr()?, ports),
             Action::Resolve { id, addr } => {
                 let (lookup, name) = (self.new_handle(), Named::of(&addr)?.name.to_owned());
                 if self.lookups.len() == MAX_LOOKUPS {
@@ -182,10 +203,13 @@ impl Running {
             _ => return None,
         })
     }
+
+    fn dial(&mut self, id: ConnectionId, address: SocketAddr, ports: Vec<u16>) -> Event {
+        self.sockets.insert(id.to_bits(), Socket { user: 0, state: State::Connecting(address), ports: ports.into() });
+        Event::Connect { socket: id.to_bits(), address }
+    }
 }
 
-/// The node decides by the remote address alone, so programs are not asked for the local one.
-fn endpoints(remote: SocketAddr) -> Endpoints {
-    let local = Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, 0).into());
-    Endpoints { local, remote: Multiaddr::from_socket_addr(remote) }
+fn endpoints(local: SocketAddr, remote: SocketAddr) -> Endpoints {
+    Endpoints { local: Multiaddr::from_socket_addr(local), remote: Multiaddr::from_socket_addr(remote) }
 }

@@ -31,9 +31,12 @@ impl Host {
         Ok(running.hold(id, user))
     }
 
-    /// Sets the value that events about a stream return.
+    /// Sets the value that events about a stream return, or those about a channel, a topic or a request.
     pub fn set_user(&mut self, stream: u64, user: u64) -> Result<()> {
-        self.held(stream)?.user = user;
+        match self.running()?.mailboxes.find_handle(stream) {
+            Some(mailbox) => mailbox.user = user,
+            None => self.held(stream)?.user = user,
+        }
         Ok(())
     }
 
@@ -71,9 +74,11 @@ impl Host {
     }
 
     /// Gives up a stream, which no later event names. It is reset unless it was [finished](Self::finish).
+    ///
+    /// It also leaves a topic, cancels a request of this node, and refuses that of a peer.
     pub fn close(&mut self, stream: u64) -> Result<()> {
         let running = self.running()?;
-        let held = running.streams.remove(&stream).ok_or_else(unknown)?;
+        let Some(held) = running.streams.remove(&stream) else { return running.close_mailbox(stream) };
         if let Some(stream) = held.id.and_then(|id| running.core.stream(id)) {
             stream.release();
         }

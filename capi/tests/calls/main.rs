@@ -15,6 +15,7 @@ macro_rules! take {
 
 #[cfg(feature = "capi")]
 mod ffi;
+mod messages;
 mod pair;
 mod peers;
 mod setup;

@@ -2,7 +2,7 @@
 
 use std::{fmt::Debug, net::SocketAddr, time::Duration};
 
-use septa_capi::{BUFFER, ErrorKind, Event, Host, Result};
+use septa_capi::{BUFFER, ErrorKind, Event, Host, Output, Result};
 
 pub(crate) const ECHO: &str = "/echo/1";
 pub(crate) const SECOND: u64 = 1_000_000_000;
@@ -26,6 +26,8 @@ pub(crate) struct End {
     pub(crate) id: String,
     pub(crate) socket: u64,
     pub(crate) events: Vec<Event>,
+    /// The outputs that are not events.
+    pub(crate) others: Vec<Output>,
     /// Bytes that the socket takes before it is full.
     pub(crate) room: usize,
     pub(crate) buffer: Vec<u8>,
@@ -38,13 +40,18 @@ impl End {
         host.serve(ECHO).unwrap();
         host.start(0).unwrap();
         let id = host.peer_id().to_string();
-        Self { host, id, socket: 0, events: Vec::new(), room: usize::MAX, buffer: vec![0; BUFFER] }
+        Self { host, id, socket: 0, events: Vec::new(), others: Vec::new(), room: usize::MAX, buffer: vec![0; BUFFER] }
     }
 
     /// Handles one event, and returns false if a loop would wait now.
     fn step(&mut self, now: u64, other: &mut Self) -> bool {
-        let Some(event) = self.host.poll(now, &mut self.buffer).unwrap() else {
-            return self.host.timeout(now) == Ok(Some(Duration::ZERO));
+        let event = match self.host.poll_output(now, &mut self.buffer).unwrap() {
+            Some(Output::Event(event)) => event,
+            Some(other) => {
+                self.others.push(other);
+                return true;
+            }
+            None => return self.host.timeout(now) == Ok(Some(Duration::ZERO)),
         };
         // The other end may have closed its socket, so its errors are ignored.
         if let Event::Send { socket, len, .. } = event {

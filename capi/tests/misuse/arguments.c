@@ -21,12 +21,16 @@ static const size_t LENGTHS[] = {100,
                                  5000,
                                  5000,
                                  SEPTA_BUFFER + 1};
-static const char *const PEER_PREFIXES[] = {"",
-                                            "/ip4/192.0.2.2/tcp/4001/p2p/",
-                                            "/ip6/2001:db8::2/tcp/1/p2p/",
-                                            "/dns/example.com/tcp/4001/p2p/",
-                                            "/dns4/example.org/tcp/1/p2p/",
-                                            "/ip4/192.0.2.2/udp/1/quic-v1/p2p/"};
+static const char *const PEER_PREFIXES[] = {
+    "",
+    "/ip4/192.0.2.2/tcp/4001/p2p/",
+    "/ip6/2001:db8::2/tcp/1/p2p/",
+    "/dns/example.com/tcp/4001/p2p/",
+    "/dns4/example.org/tcp/1/p2p/",
+    "/ip4/192.0.2.2/udp/1/quic-v1/p2p/",
+    "/ip4/192.0.2.3/tcp/1/p2p/QmYyQSo1c1Ym7orWxLYvCrM2EmxFTANf8wXmmE7DWjhx5N/p2p-circuit/p2p/"};
+static const char *const NAMES[] = {"chat", "chat", "chat", "other"};
+static const char *const INTERFACES[] = {"192.0.2.1%2/24", "2001:db8::1%2/64", "192.0.2.1%0/255 ::%1/0", ""};
 static const char *const PROTOCOLS[] = {
     PROTOCOL,   PROTOCOL,        PROTOCOL,           PROTOCOL,         PROTOCOL,
     "/other/1", "/\xe2\x82\xac", "/ipfs/ping/1.0.0", "/ipfs/id/1.0.0", "/ipfs/id/push/1.0.0"};
@@ -52,7 +56,10 @@ static const char *const SETTINGS[] = {"max_connections",
                                        "max_held_streams",
                                        "send_quota",
                                        "max_window",
-                                       "memory_budget"};
+                                       "memory_budget",
+                                       "hole_punching",
+                                       "allow_limited_relays",
+                                       "serve_relay"};
 
 /* Most arguments are right, or few calls would get past the first check. */
 static bool rarely(struct world *world) { return choose(world, 32) == 31; }
@@ -63,6 +70,8 @@ static const char *plausible_text(struct world *world, enum text_type type) {
     case PROTOCOL_NAME: return PICK(world, PROTOCOLS);
     case IPS: return PICK(world, IP_LISTS);
     case ADDRESSES: return PICK(world, ADDRESS_LISTS);
+    case NAME: return PICK(world, NAMES);
+    case INTERFACE: return PICK(world, INTERFACES);
     default: return PICK(world, SETTINGS);
     }
 }
@@ -105,7 +114,7 @@ static char *choose_text(struct world *world, const struct side *side, enum text
 }
 
 /* Usually a recent handle. Otherwise a stale one, one of another type or host, or an invented one. */
-static uint64_t choose_number(struct world *world, const struct side *side, enum handle_type type) {
+static uint64_t choose_number(struct world *world, const struct side *side, enum handle_type type, enum role role) {
     size_t mistake = choose(world, 24);
     if (mistake == 1) return PICK(world, VALUES);
     if (mistake == 2) side = side->other;
@@ -113,6 +122,7 @@ static uint64_t choose_number(struct world *world, const struct side *side, enum
     uint64_t number = 0;
     for (const struct handle *handle = side->handles; handle; handle = handle->older) {
         if ((handle->type != type) != (mistake == 3) || handle->stale != (mistake == 4)) continue;
+        if (role && handle->role != role && mistake != 3 && mistake != 6) continue;
         number = handle->number;
         if (age-- == 0) break;
     }
@@ -153,8 +163,10 @@ struct arguments choose_arguments(struct world *world, const struct side *side, 
     /* NOLINTNEXTLINE(performance-no-int-to-ptr): a wild pointer, so that following it crashes. */
     arguments.user = (void *)(uintptr_t)arguments.value;
     if (signature->handle) {
-        arguments.number = choose_number(world, side, signature->handle);
+        arguments.number = choose_number(world, side, signature->handle, signature->role);
         arguments.handle = find_handle(side, signature->handle, arguments.number);
+        if (!arguments.handle) arguments.handle = find_handle(side, signature->other_handle, arguments.number);
+        if (arguments.handle && signature->role && arguments.handle->role != signature->role) arguments.handle = NULL;
     }
     for (int i = 0; i < 2 && signature->texts[i]; i++)
         arguments.texts[i] = choose_text(world, side, signature->texts[i], &arguments.invalid);

@@ -4,13 +4,15 @@
 
 #include "world.h"
 
-enum text_type { NO_TEXT, PEER, PROTOCOL_NAME, IPS, ADDRESSES, SETTING };
+enum text_type { NO_TEXT, PEER, PROTOCOL_NAME, IPS, ADDRESSES, NAME, INTERFACE, SETTING };
 enum buffer_type { NO_BUFFER, BYTES_OUT, TEXT_OUT, BYTES_IN, PATTERN_IN };
 
 /* What a function takes, apart from the host, the time and plain numbers. */
 struct signature {
     const char *name;
     enum handle_type handle;
+    enum handle_type other_handle; /* also valid */
+    enum role role;
     enum text_type texts[2];
     enum buffer_type buffer;
     size_t min_len;

@@ -6,6 +6,8 @@
 
 #include "arguments.h"
 
+enum { MAX_PUBLISHED = 56000 };
+
 /* In the order of septa.h: those after START need a started host. */
 enum function {
     LAST_ERROR,
@@ -14,18 +16,25 @@ enum function {
     SET,
     SERVE,
     ANNOUNCE,
+    RELAYS,
+    BOOTSTRAP,
+    MDNS,
     START,
     POLL,
     TIMEOUT_MS,
     SHUTDOWN,
     ACCEPTED,
     CONNECTED,
+    ACCEPTED_AT,
+    CONNECTED_FROM,
+    LOCAL_PORT,
     FAILED,
     RESOLVED,
     RECV,
     SENT,
     WRITABLE,
     SET_SOCKET_USER,
+    MULTICAST_RECV,
     CONNECT,
     KEEP,
     DISCONNECT,
@@ -33,6 +42,7 @@ enum function {
     UNBAN,
     PING,
     PEER_INFO,
+    RELAY_ADDRESSES,
     OPEN,
     SET_USER,
     READ,
@@ -41,6 +51,18 @@ enum function {
     RESET,
     RESET_CODE,
     CLOSE,
+    CHANNEL,
+    SEND,
+    SUBSCRIBE,
+    PUBLISH,
+    SUBSCRIBERS,
+    REQUESTS,
+    REQUEST,
+    RESPOND,
+    REFUSE,
+    RECEIVE,
+    SET_MAILBOX_USER,
+    CLOSE_MAILBOX,
     FUNCTIONS
 };
 
@@ -71,13 +93,38 @@ static const struct signature SIGNATURES[FUNCTIONS] = {
     [PING] = {.name = "septa_ping", .texts = {PEER}},
     [PEER_INFO] = {.name = "septa_peer_info", .handle = SOCKET, .buffer = TEXT_OUT},
     [OPEN] = {.name = "septa_open", .texts = {PEER, PROTOCOL_NAME}, .out_size = sizeof(uint64_t)},
-    [SET_USER] = {.name = "septa_set_user", .handle = STREAM},
+    [SET_USER] = {.name = "septa_set_user", .handle = STREAM, .other_handle = MAILBOX},
     [READ] = {.name = "septa_read", .handle = STREAM, .buffer = BYTES_OUT, .min_len = 1},
     [WRITE] = {.name = "septa_write", .handle = STREAM, .buffer = PATTERN_IN},
     [FINISH] = {.name = "septa_finish", .handle = STREAM},
     [RESET] = {.name = "septa_reset", .handle = STREAM},
     [RESET_CODE] = {.name = "septa_reset_code", .handle = STREAM, .out_size = sizeof(uint32_t)},
-    [CLOSE] = {.name = "septa_close", .handle = STREAM},
+    [CLOSE] = {.name = "septa_close", .handle = STREAM, .other_handle = MAILBOX},
+    [RELAYS] = {.name = "septa_relays", .texts = {PEER}},
+    [BOOTSTRAP] = {.name = "septa_bootstrap", .texts = {ADDRESSES}},
+    [MDNS] = {.name = "septa_mdns", .texts = {INTERFACE}},
+    [ACCEPTED_AT] = {.name = "septa_accepted_at", .texts = {IPS, IPS}, .out_size = sizeof(uint64_t)},
+    [CONNECTED_FROM] = {.name = "septa_connected_from", .handle = SOCKET, .texts = {IPS}},
+    [LOCAL_PORT] = {.name = "septa_local_port", .handle = SOCKET},
+    [MULTICAST_RECV] = {.name = "septa_multicast_recv", .texts = {INTERFACE, IPS}, .buffer = BYTES_IN},
+    [RELAY_ADDRESSES] = {.name = "septa_relay_addresses", .buffer = TEXT_OUT},
+    [CHANNEL] = {.name = "septa_channel", .texts = {NAME}, .out_size = sizeof(uint64_t)},
+    [SEND] = {.name = "septa_send", .handle = MAILBOX, .role = A_CHANNEL, .texts = {PEER}, .buffer = PATTERN_IN},
+    [SUBSCRIBE] = {.name = "septa_subscribe", .texts = {NAME}, .out_size = sizeof(uint64_t)},
+    [PUBLISH] = {.name = "septa_publish", .handle = MAILBOX, .role = A_TOPIC, .buffer = PATTERN_IN},
+    [SUBSCRIBERS] = {.name = "septa_subscribers", .handle = MAILBOX, .role = A_TOPIC},
+    [REQUESTS] = {.name = "septa_requests", .texts = {NAME}, .out_size = sizeof(uint64_t)},
+    [REQUEST] = {.name = "septa_request",
+                 .handle = MAILBOX,
+                 .role = A_NAME_OF_REQUESTS,
+                 .texts = {PEER},
+                 .buffer = PATTERN_IN,
+                 .out_size = sizeof(uint64_t)},
+    [RESPOND] = {.name = "septa_respond", .handle = MAILBOX, .role = REQUEST_OF_PEER, .buffer = PATTERN_IN},
+    [REFUSE] = {.name = "septa_refuse", .handle = MAILBOX, .role = REQUEST_OF_PEER, .texts = {NAME}},
+    [RECEIVE] = {.name = "septa_receive", .handle = MAILBOX, .buffer = BYTES_OUT, .out_size = sizeof(septa_message)},
+    [SET_MAILBOX_USER] = {.name = "septa_set_user of a mailbox", .handle = MAILBOX, .other_handle = STREAM},
+    [CLOSE_MAILBOX] = {.name = "septa_close of a mailbox", .handle = MAILBOX, .other_handle = STREAM},
 };
 
 static ptrdiff_t invoke(struct world *world, enum function function, const struct arguments *a) {
@@ -108,13 +155,34 @@ static ptrdiff_t invoke(struct world *world, enum function function, const struc
     case PING: return septa_ping(a->host, a->now, a->texts[0]);
     case PEER_INFO: return septa_peer_info(a->host, a->number, (int)choose(world, 8) - 1, a->value, a->buffer, a->len);
     case OPEN: return septa_open(a->host, a->now, a->texts[0], a->texts[1], a->user, a->out);
+    case SET_MAILBOX_USER:
     case SET_USER: return septa_set_user(a->host, a->number, a->user);
     case READ: return septa_read(a->host, a->number, a->buffer, a->len);
     case WRITE: return septa_write(a->host, a->number, a->buffer, a->len);
     case FINISH: return septa_finish(a->host, a->number);
     case RESET: return septa_reset(a->host, a->number, (uint32_t)a->value);
     case RESET_CODE: return septa_reset_code(a->host, a->number, a->out);
+    case CLOSE_MAILBOX:
     case CLOSE: return septa_close(a->host, a->number);
+    case RELAYS: return septa_relays(a->host, a->texts[0]);
+    case BOOTSTRAP: return septa_bootstrap(a->host, a->texts[0]);
+    case MDNS: return septa_mdns(a->host, a->texts[0]);
+    case ACCEPTED_AT:
+        return septa_accepted_at(a->host, a->now, a->texts[0], 1, a->texts[1], (uint16_t)a->value, a->out);
+    case CONNECTED_FROM: return septa_connected_from(a->host, a->now, a->number, a->texts[0], (uint16_t)a->value);
+    case LOCAL_PORT: return septa_local_port(a->host, a->number, a->value);
+    case MULTICAST_RECV: return septa_multicast_recv(a->host, a->now, a->texts[0], a->texts[1], a->buffer, a->len);
+    case RELAY_ADDRESSES: return septa_relay_addresses(a->host, a->buffer, a->len);
+    case CHANNEL: return septa_channel(a->host, a->now, a->texts[0], a->out);
+    case SEND: return septa_send(a->host, a->now, a->number, a->texts[0], a->buffer, a->len);
+    case SUBSCRIBE: return septa_subscribe(a->host, a->now, a->texts[0], a->out);
+    case PUBLISH: return septa_publish(a->host, a->now, a->number, a->buffer, a->len);
+    case SUBSCRIBERS: return septa_subscribers(a->host, a->number, a->value);
+    case REQUESTS: return septa_requests(a->host, a->now, a->texts[0], a->out);
+    case REQUEST: return septa_request(a->host, a->now, a->number, a->texts[0], a->buffer, a->len, a->value, a->out);
+    case RESPOND: return septa_respond(a->host, a->number, a->buffer, a->len);
+    case REFUSE: return septa_refuse(a->host, a->number, a->texts[0]);
+    case RECEIVE: return septa_receive(a->host, a->number, a->buffer, a->len, a->out);
     default: abort();
     }
 }
@@ -122,7 +190,7 @@ static ptrdiff_t invoke(struct world *world, enum function function, const struc
 /* A call with several mistakes can report any of them. */
 static bool is_allowed(const struct side *side, enum function function, const struct arguments *a, ptrdiff_t result) {
     bool early = function > START && !side->started;
-    bool late = (function == SET || function == START) && side->started;
+    bool late = (function == SET || function == RELAYS || function == BOOTSTRAP || function == START) && side->started;
     bool unknown = SIGNATURES[function].handle && (!a->handle || a->handle->stale);
     if (function == TIMEOUT_MS) return a->invalid || early || side->disabled ? result == 0 : result >= -1;
     if (!a->host) return result == SEPTA_INVALID;
@@ -134,10 +202,16 @@ static bool is_allowed(const struct side *side, enum function function, const st
     case SEPTA_BROKEN:
     case SEPTA_FORKED: return false;
     case SEPTA_INVALID:
-        return a->invalid || a->texts[0] || function == START || function == SENT || function == PEER_INFO;
+        return a->invalid || a->texts[0] || (function == PUBLISH && a->len > MAX_PUBLISHED) || function == START ||
+               function == SENT || function == PEER_INFO;
     case SEPTA_STATE:
-        return early || late || function == CONNECTED || function == RECV || function == SENT || function == RESET_CODE;
-    case SEPTA_UNKNOWN: return unknown || function == SET || function == RESOLVED || function == PEER_INFO;
+        if (a->handle && a->handle->role && !unknown && !early) /* a wrong kind of mailbox */
+            return function == RECEIVE ? a->handle->role == REQUEST_OF_PEER
+                                       : a->handle->role == A_CHANNEL || a->handle->role == A_NAME_OF_REQUESTS;
+        return early || late || function == CONNECTED || function == CONNECTED_FROM || function == RECV ||
+               function == SENT || function == RESET_CODE || function == MDNS;
+    case SEPTA_UNKNOWN:
+        return unknown || function == SET || function == RESOLVED || function == PEER_INFO || function == LOCAL_PORT;
     default: return result > SEPTA_SYSTEM && !a->invalid && !early && !late && !unknown;
     }
 }
@@ -159,6 +233,7 @@ static void record_on_handle(struct coverage *coverage, enum function function, 
         handle->full |= a->len > 0;
         break;
     case SET_SOCKET_USER:
+    case SET_MAILBOX_USER:
     case SET_USER: handle->user = a->user; break;
     case READ:
         CHECK(result <= a->len);
@@ -177,9 +252,28 @@ static void record_on_handle(struct coverage *coverage, enum function function, 
     case FINISH: handle->finished = true; break;
     case RESET: handle->aborted = true; break;
     case RESOLVED:
+    case RESPOND:
+    case REFUSE:
+    case CLOSE_MAILBOX:
     case CLOSE: handle->stale = true; break;
     default: break;
     }
+}
+
+/* The same name gives the same handle. */
+static void record_name(struct side *side, enum role role, const struct arguments *a) {
+    const struct handle *known = find_handle(side, MAILBOX, *(uint64_t *)a->out);
+    if (known) CHECK(known->role == role && !known->stale);
+    else add_mailbox(side, role, *(uint64_t *)a->out);
+}
+
+static void record_message(struct world *world, struct side *side, const struct arguments *a) {
+    const septa_message *message = a->out;
+    CHECK(message->len <= a->len && strcmp(message->peer, side->other->peer) == 0);
+    for (size_t i = 0; i < message->len; i++) CHECK(((const uint8_t *)a->buffer)[i] == pattern(i));
+    CHECK(a->handle && (message->request != 0) == (a->handle->role == A_NAME_OF_REQUESTS));
+    if (message->request) add_mailbox(side, REQUEST_OF_PEER, message->request);
+    world->coverage->messages++;
 }
 
 static void record_success(struct world *world, struct side *side, enum function function, const struct arguments *a,
@@ -190,6 +284,12 @@ static void record_success(struct world *world, struct side *side, enum function
     case KEY: CHECK(result == SEPTA_KEY_SIZE); break;
     case START: side->started = true; break;
     case PING: side->awaits_pong = true; break;
+    case CHANNEL: record_name(side, A_CHANNEL, a); break;
+    case SUBSCRIBE: record_name(side, A_TOPIC, a); break;
+    case REQUESTS: record_name(side, A_NAME_OF_REQUESTS, a); break;
+    case REQUEST: add_mailbox(side, OWN_REQUEST, *(uint64_t *)a->out); break;
+    case RECEIVE: record_message(world, side, a); break;
+    case ACCEPTED_AT:
     case ACCEPTED: add_handle(side, SOCKET, *(uint64_t *)a->out); break;
     case OPEN: {
         struct handle *stream = add_handle(side, STREAM, *(uint64_t *)a->out);
@@ -200,7 +300,8 @@ static void record_success(struct world *world, struct side *side, enum function
     case POLL: {
         const septa_event *event = a->out;
         if (result == 0) break;
-        CHECK(event->kind == (int)result && (result != SEPTA_SEND || event->value <= a->len));
+        CHECK(event->kind == (int)result &&
+              ((result != SEPTA_SEND && result != SEPTA_MULTICAST) || event->value <= a->len));
         handle_event(world, side, event, a->buffer, (enum answer)choose(world, ANSWERS));
         break;
     }
@@ -223,7 +324,10 @@ static void call(struct world *world, struct side *side, enum function function)
         world->coverage->errors[-result]++;
         if (a.handle && !a.invalid && function == READ) a.handle->awaits_readable = result == SEPTA_BLOCKED;
         if (a.handle && !a.invalid && function == WRITE) a.handle->awaits_writable = result == SEPTA_BLOCKED;
+        if (a.handle && (function == RESPOND || function == REFUSE))
+            a.handle->stale |= result == SEPTA_LIMIT || result == SEPTA_LOST;
     }
+    if (a.handle && !a.invalid && function == RECEIVE) a.handle->awaits_receivable = result == SEPTA_BLOCKED;
     free_arguments(&a);
 }
 
@@ -259,9 +363,9 @@ static void call_without_host(struct world *world, const struct side *side) {
 static void poll_and_answer(struct world *world, struct side *side) {
     call(world, side, POLL);
     const struct handle *handle = side->handles;
-    while (handle && (handle->stale || handle->type == STREAM)) handle = handle->older;
+    while (handle && (handle->stale || handle->type >= STREAM)) handle = handle->older;
     if (!handle || (handle->remote && !handle->unanswered)) return;
-    enum function answer = handle->type == LOOKUP ? RESOLVED : CONNECTED;
+    enum function answer = handle->type == LOOKUP ? RESOLVED : world->input_len % 2 ? CONNECTED : CONNECTED_FROM;
     /* The answers do not consume the input, so a change in the number of requests does not shift all later calls. */
     const uint8_t *input = world->input;
     size_t input_len = world->input_len;
@@ -270,13 +374,30 @@ static void poll_and_answer(struct world *world, struct side *side) {
     world->input_len = input_len;
 }
 
+/* By chance alone, a request would rarely reach a peer that has its name, and be received before it is cancelled. */
+static void exchange_message(struct world *world, struct side *side) {
+    static const enum function OPENING[] = {CHANNEL, SUBSCRIBE, REQUESTS, REQUESTS};
+    static const enum function SENDING[] = {SEND, PUBLISH, REQUEST, REQUEST};
+    static const enum function ANSWERING[] = {RECEIVE, SUBSCRIBERS, RESPOND, REFUSE};
+    size_t kind = choose(world, COUNT(OPENING));
+    call(world, side, OPENING[kind]);
+    call(world, side->other, OPENING[kind]);
+    call(world, side, SENDING[kind]);
+    world_settle(world);
+    for (int i = 0; i < 3; i++) call(world, side->other, RECEIVE);
+    call(world, side->other, ANSWERING[kind]);
+    call(world, side, RECEIVE);
+}
+
 /* Favours calls on streams, because most of the others soon end a connection. */
 static void step(struct world *world) {
     static const enum function COMMON[] = {OPEN,  OPEN,  READ,   READ,  READ,       WRITE,
                                            WRITE, WRITE, FINISH, CLOSE, RESET_CODE, PEER_INFO};
     struct side *side = &world->sides[choose(world, 2)];
     size_t action = choose(world, 128);
-    if (action < 56) {
+    if (action < 4) {
+        exchange_message(world, side);
+    } else if (action < 56) {
         call(world, side, COMMON[choose(world, COUNT(COMMON))]);
     } else if (action < 96) {
         enum function function = (enum function)choose(world, FUNCTIONS);
@@ -301,6 +422,8 @@ void misuse_run(const uint8_t *input, size_t len, struct coverage *coverage) {
     world.now = (uint64_t)choose(&world, 4) << 61;
     size_t ending = choose(&world, 4);
     for (size_t i = choose(&world, 4); i > 0; i--) call(&world, &world.sides[i % 2], SET);
+    size_t extra = choose(&world, 8);
+    if (extra < 3) call(&world, &world.sides[0], (enum function)(RELAYS + extra));
     if (choose(&world, 2) == 0) world_connect(&world);
     while (world.input_len > 0) step(&world);
     if (ending == 0) { /* the latest time that a host accepts */
@@ -321,9 +444,12 @@ static bool occurred(size_t count, const char *situation, const char *name) {
 void check_coverage(const struct coverage *coverage) {
     bool complete = occurred(coverage->bytes_read, "data of", PROTOCOL);
     complete &= occurred(coverage->ends_read, "end of", PROTOCOL);
+    complete &= occurred(coverage->messages, "data of", "a message");
     size_t calls = 0;
     for (int function = 0; function < FUNCTIONS; function++) {
-        complete &= occurred(coverage->succeeded[function], "success of", SIGNATURES[function].name);
+        /* That takes a relay, which is a third host. */
+        if (function != RELAY_ADDRESSES)
+            complete &= occurred(coverage->succeeded[function], "success of", SIGNATURES[function].name);
         complete &= occurred(coverage->failed[function], "failure of", SIGNATURES[function].name);
         calls += coverage->succeeded[function] + coverage->failed[function];
     }
@@ -331,8 +457,9 @@ void check_coverage(const struct coverage *coverage) {
         if (error == SEPTA_BUSY || error == SEPTA_BROKEN || error == SEPTA_FORKED) continue;
         complete &= occurred(coverage->errors[-error], "error", septa_strerror(error));
     }
-    for (int kind = SEPTA_CONNECT; kind <= SEPTA_NEGOTIATED; kind++) {
-        if ((kind > SEPTA_CLOSE && kind < SEPTA_OPENED) || (kind > SEPTA_PONG && kind < SEPTA_ACCEPTED)) continue;
+    static const int LAST_OF_TEN[] = {SEPTA_MULTICAST, SEPTA_PONG, SEPTA_NEGOTIATED, SEPTA_CANCELLED, SEPTA_RECOVERED};
+    for (int kind = SEPTA_CONNECT; kind <= SEPTA_RECOVERED; kind++) {
+        if (kind > LAST_OF_TEN[kind / 10]) continue;
         char number[16];
         (void)snprintf(number, sizeof number, "%d", kind);
         complete &= occurred(coverage->events[kind], "event", number);

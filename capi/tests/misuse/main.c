@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -138,6 +139,40 @@ static void forked_child(void) {
     tear_down(&fixture, 1);
 }
 
+static void pass_seconds(struct world *world, uint64_t seconds) {
+    world->now += seconds * 1000 * MILLISECOND;
+    world_settle(world);
+}
+
+/* Events that need minutes and a certain order, and a buffer that is too short. */
+static void late_peer(struct coverage *coverage) {
+    struct world world = {.coverage = coverage};
+    world_create(&world);
+    struct side *side = &world.sides[0], *late = &world.sides[1];
+    CHECK(septa_bootstrap(side->host, "/ip4/192.0.2.2/tcp/4001") == SEPTA_OK);
+    CHECK(septa_mdns(side->host, "192.0.2.1%2/24") == SEPTA_OK);
+    side->started = septa_start(side->host, 0) == SEPTA_OK;
+    uint64_t channel, theirs;
+    CHECK(septa_channel(side->host, 0, "chat", &channel) == SEPTA_OK);
+    add_mailbox(side, A_CHANNEL, channel);
+    CHECK(septa_send(side->host, 0, channel, late->peer, (const uint8_t *)"lost", 4) == SEPTA_OK);
+    for (int i = 0; i < 12; i++) pass_seconds(&world, 60);
+    late->started = septa_start(late->host, world.now) == SEPTA_OK;
+    CHECK(septa_channel(late->host, world.now, "chat", &theirs) == SEPTA_OK);
+    add_mailbox(late, A_CHANNEL, theirs);
+    CHECK(septa_send(side->host, world.now, channel, late->peer, (const uint8_t *)"hello", 5) == SEPTA_OK);
+    for (int i = 0; i < 8; i++) pass_seconds(&world, 60);
+    septa_message message;
+    uint8_t *data = allocate(5);
+    CHECK(septa_receive(late->host, theirs, NULL, 5, &message) == SEPTA_INVALID);
+    CHECK(septa_receive(late->host, theirs, data + 1, 4, &message) == SEPTA_LIMIT && message.len == 5);
+    CHECK(septa_receive(late->host, theirs, data, 5, &message) == SEPTA_OK && memcmp(data, "hello", 5) == 0);
+    CHECK(septa_receive(late->host, theirs, data, 5, &message) == SEPTA_BLOCKED);
+    free(data);
+    world_stop(&world);
+    world_free(&world);
+}
+
 int main(int argc, char **argv) {
     uint64_t runs = argc > 1 ? strtoull(argv[1], NULL, 10) : 0;
     if (runs == 0) {
@@ -148,6 +183,7 @@ int main(int argc, char **argv) {
     forced_panic();
     two_threads();
     struct coverage coverage = {0};
+    late_peer(&coverage);
     for (uint64_t seed = 0; seed < runs; seed++) run_seed(seed, &coverage);
     for (int i = 2; i < argc; i++) run_file(argv[i], &coverage);
     check_coverage(&coverage);

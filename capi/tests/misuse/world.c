@@ -52,9 +52,17 @@ struct handle *add_handle(struct side *side, enum handle_type type, uint64_t num
     return handle;
 }
 
-/* Returns the socket or stream of an event, which must be in use and have the latest `user`. */
+struct handle *add_mailbox(struct side *side, enum role role, uint64_t number) {
+    CHECK(!find_handle(side, STREAM, number));
+    struct handle *handle = add_handle(side, MAILBOX, number);
+    handle->role = role;
+    handle->awaits_receivable = role != REQUEST_OF_PEER;
+    return handle;
+}
+
+/* Returns the subject of an event, which must be in use and have the latest `user`. */
 static struct handle *subject(const struct side *side, enum handle_type type, const septa_event *event) {
-    struct handle *handle = find_handle(side, type, type == STREAM ? event->stream : event->socket);
+    struct handle *handle = find_handle(side, type, type == SOCKET ? event->socket : event->stream);
     CHECK(handle && !handle->stale);
     CHECK(handle->user == event->user);
     return handle;
@@ -96,12 +104,14 @@ void handle_event(struct world *world, struct side *side, const septa_event *eve
     world->coverage->events[event->kind]++;
     check_text(event->peer, sizeof event->peer);
     check_text(event->text, sizeof event->text);
-    bool failure =
-        event->kind == SEPTA_DIAL_FAILED || event->kind == SEPTA_PEER_DENIED || event->kind == SEPTA_STREAM_REFUSED;
+    bool failure = event->kind == SEPTA_DIAL_FAILED || event->kind == SEPTA_PEER_DENIED ||
+                   event->kind == SEPTA_STREAM_REFUSED || event->kind == SEPTA_DROPPED;
     if (event->kind != SEPTA_PONG) CHECK(failure ? event->error < 0 : event->error == 0);
     if (event->error || event->kind == SEPTA_CLOSED) CHECK(event->text[0]);
     if (event->kind >= SEPTA_OPENED && event->kind <= SEPTA_ACCEPTED) CHECK(!event->user);
-    CHECK(event->kind < SEPTA_ACCEPTED ? !event->stream : find_handle(side, SOCKET, event->socket) != NULL);
+    if (event->kind < SEPTA_ACCEPTED || event->kind >= SEPTA_RESERVED) CHECK(!event->stream);
+    if (event->kind >= SEPTA_ACCEPTED && event->kind <= SEPTA_NEGOTIATED)
+        CHECK(find_handle(side, SOCKET, event->socket));
 
     struct handle *handle;
     switch (event->kind) {
@@ -130,6 +140,10 @@ void handle_event(struct world *world, struct side *side, const septa_event *eve
     case SEPTA_WRITABLE: subject(side, STREAM, event)->awaits_writable = false; break;
     case SEPTA_STREAM_REFUSED: subject(side, STREAM, event)->aborted = true; break;
     case SEPTA_NEGOTIATED: subject(side, STREAM, event); break;
+    case SEPTA_RECEIVABLE: subject(side, MAILBOX, event)->awaits_receivable = false; break;
+    case SEPTA_SENDABLE:
+    case SEPTA_DROPPED: CHECK((subject(side, MAILBOX, event)->role == A_CHANNEL) == (event->peer[0] != 0)); break;
+    case SEPTA_CANCELLED: CHECK(subject(side, MAILBOX, event)->role == REQUEST_OF_PEER); break;
     default: break;
     }
 }
@@ -162,11 +176,27 @@ static void check_readers(const struct side *side) {
     }
 }
 
-void world_settle(struct world *world) {
+static void check_receivers(const struct side *side) {
+    for (const struct handle *mailbox = side->handles; mailbox; mailbox = mailbox->older) {
+        if (mailbox->stale || !mailbox->awaits_receivable) continue;
+        septa_message message;
+        int result = septa_receive(side->host, mailbox->number, NULL, 0, &message);
+        CHECK(result == SEPTA_BLOCKED || (result == SEPTA_ENDED && mailbox->role != OWN_REQUEST));
+    }
+}
+
+static void run_loops(struct world *world) {
     for (int turn = 0; run_loop(world, &world->sides[0]) || run_loop(world, &world->sides[1]); turn++)
         CHECK(turn < MAX_TURNS);
+}
+
+void world_settle(struct world *world) {
+    run_loops(world);
     check_readers(&world->sides[0]);
     check_readers(&world->sides[1]);
+    check_receivers(&world->sides[0]);
+    check_receivers(&world->sides[1]);
+    run_loops(world); /* Even a blocked call needs a poll before the next wait. */
 }
 
 void world_create(struct world *world) {
@@ -209,6 +239,7 @@ static void stop(struct world *world, struct side *side) {
         if (handle->stale || handle->aborted) continue;
         CHECK(handle->type != SOCKET);
         CHECK(!handle->awaits_readable);
+        CHECK(!handle->awaits_receivable || handle->role != OWN_REQUEST);
         CHECK(!handle->awaits_writable || handle->finished);
     }
 }

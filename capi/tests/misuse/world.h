@@ -10,7 +10,10 @@
 #define MILLISECOND UINT64_C(1000000)
 #define PROTOCOL "/pattern/1"
 
-enum handle_type { NO_HANDLE, SOCKET, LOOKUP, STREAM };
+enum handle_type { NO_HANDLE, SOCKET, LOOKUP, STREAM, MAILBOX };
+
+/* What a MAILBOX is. */
+enum role { ANY_ROLE, A_CHANNEL, A_TOPIC, A_NAME_OF_REQUESTS, OWN_REQUEST, REQUEST_OF_PEER };
 
 /* A number that a host has issued. The record outlives it, so that stale numbers are tried and reuse is noticed. */
 struct handle {
@@ -28,6 +31,9 @@ struct handle {
     bool foreign;         /* not PROTOCOL, so the peer need not send the pattern */
     bool finished, aborted;
     bool awaits_readable, awaits_writable;
+
+    enum role role;
+    bool awaits_receivable;
 };
 
 struct side {
@@ -43,8 +49,8 @@ struct side {
 struct coverage {
     size_t succeeded[64], failed[64]; /* by function */
     size_t errors[1 - SEPTA_SYSTEM];
-    size_t events[SEPTA_NEGOTIATED + 1];
-    size_t bytes_read, ends_read;
+    size_t events[SEPTA_RECOVERED + 1];
+    size_t bytes_read, ends_read, messages;
 };
 
 struct world {
@@ -70,6 +76,7 @@ size_t choose(struct world *world, size_t bound);
 void check_text(const char *text, size_t size);
 
 struct handle *add_handle(struct side *side, enum handle_type type, uint64_t number);
+struct handle *add_mailbox(struct side *side, enum role role, uint64_t number);
 struct handle *find_handle(const struct side *side, enum handle_type type, uint64_t number);
 
 /* Checks an event against the model, and answers it if it is a request. */

@@ -1,32 +1,52 @@
-"""A libp2p node (TCP, Noise, Yamux, ping, identify) that runs in your event loop and starts no runtime of its own.
+"""A libp2p node with streams, channels, topics, requests and relays. It runs in your own event loop.
 
     async with septa.Node() as node:
         stream = await node.open(address, "/echo/1")
         await stream.write(b"hello")
         print(await stream.read())
 
-`Node` and `Stream` are for asyncio and uvloop. `Host` is the same node without I/O, for any other loop.
+`Node` is for asyncio and uvloop. `Host` is the same node without I/O, for any other loop.
 """
 
 from . import events
+from ._channel import Channel
 from ._handlers import Handler
 from ._keys import load_or_create_key
+from ._mailboxes import Message
 from ._native import Host, __version__
 from ._node import Node
+from ._requests import RequestHandler, Requests
 from ._stream import Stream
-from .errors import ClosedError, ConnectionLostError, DialError, Error, StreamRefusedError, StreamResetError
+from ._topic import Topic
+from .errors import (
+    ClosedError,
+    ConnectionLostError,
+    DialError,
+    Error,
+    RequestRefusedError,
+    RequestTimeoutError,
+    StreamRefusedError,
+    StreamResetError,
+)
 
 __all__ = [
+    "Channel",
     "ClosedError",
     "ConnectionLostError",
     "DialError",
     "Error",
     "Handler",
     "Host",
+    "Message",
     "Node",
+    "RequestHandler",
+    "RequestRefusedError",
+    "RequestTimeoutError",
+    "Requests",
     "Stream",
     "StreamRefusedError",
     "StreamResetError",
+    "Topic",
     "__version__",
     "events",
     "load_or_create_key",

@@ -18,6 +18,10 @@ def parse_listen(address: str | tuple[str, int]) -> tuple[str, int]:
 
 
 def multiaddr(ip: str, port: int) -> str:
-    """Return a socket's address as libp2p writes it. Nothing can dial a wildcard, so loopback stands for it."""
-    ip = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(ip, ip.partition("%")[0])
-    return f"/{'ip6' if ':' in ip else 'ip4'}/{ip}/tcp/{port}"
+    """Return a socket's address as libp2p writes it."""
+    return f"/{'ip6' if ':' in ip else 'ip4'}/{ip.partition('%')[0]}/tcp/{port}"
+
+
+def dialable(ip: str, port: int) -> str:
+    """Return an address that reaches a listener. Nothing can dial a wildcard, so loopback stands for it."""
+    return multiaddr({"0.0.0.0": "127.0.0.1", "::": "::1"}.get(ip, ip), port)

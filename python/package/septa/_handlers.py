@@ -47,11 +47,7 @@ class Handlers:
             async with stream:
                 await self.by_protocol[stream.protocol](stream)
         except Exception as error:
-            if _is_caused_by_peer(error):
-                log.info("the handler of %r has ended: %s", stream, error)
-            else:
-                message = f"the handler of {stream!r} has raised an exception"
-                asyncio.get_running_loop().call_exception_handler({"message": message, "exception": error})
+            report(stream, error)
 
     def _end(self, task: asyncio.Task[None]) -> None:
         # The stream is still open if the task was cancelled before it began.
@@ -59,6 +55,15 @@ class Handlers:
         if self._refused and len(self.tasks) <= self._limit // 2:
             log.warning("new streams are served again; %d were reset", self._refused)
             self._refused = 0
+
+
+def report(subject: object, error: Exception) -> None:
+    """Report the exception of a handler."""
+    if _is_caused_by_peer(error):
+        log.info("the handler of %r has ended: %s", subject, error)
+    else:
+        message = f"the handler of {subject!r} has raised an exception"
+        asyncio.get_running_loop().call_exception_handler({"message": message, "exception": error})
 
 
 def _is_caused_by_peer(error: Exception) -> bool:

@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import logging
 import os
 from collections.abc import Callable, Mapping, Sequence
 from contextvars import copy_context
@@ -9,13 +10,19 @@ from typing import Self
 from weakref import WeakSet
 
 from . import events
-from ._addresses import multiaddr, parse_listen
+from ._addresses import dialable, multiaddr, parse_listen
+from ._channel import Channel
 from ._driver import Driver
 from ._handlers import MAX_HANDLERS, RESOURCE_LIMIT, Handler, Handlers, log
+from ._mailboxes import Mailboxes
+from ._multicast import Multicast
+from ._named import Named
 from ._native import Host, peer_id_of
 from ._peers import News, Peers
-from ._sockets import Socket
+from ._requests import Requests
+from ._sockets import Socket, share_port
 from ._stream import Stream
+from ._topic import Topic
 from .errors import ClosedError, ConnectionLostError, DialError, Error, StreamResetError
 
 # Seconds. A peer need not answer identify at all.
@@ -35,6 +42,9 @@ class Node:
         listen: (host, port), "/ip4/0.0.0.0/tcp/4001", or None to only dial. Default: a free port on loopback.
         serve: A handler for each protocol; see `Node.serve`. Default: only ping and identify.
         announce: The addresses that peers are told, without "/p2p/...". Default: those of `listen`.
+        relays: The addresses of relays through which peers can reach this node. Default: none.
+        bootstrap: Addresses to dial while the node has few connections. Default: none.
+        mdns: Whether to find peers on the local network. To be found, listen on "0.0.0.0". Default: False.
         on_event: A plain function that is called with each `events.PeerEvent`. Default: they are only logged.
         max_handlers: The most handlers that run at once. Further streams are reset. Default: 16384.
         settings: Limits and timeouts, such as max_streams=512; see `Host`.
@@ -48,13 +58,20 @@ class Node:
         listen: str | tuple[str, int] | None = ("127.0.0.1", 0),
         serve: Mapping[str, Handler] | None = None,
         announce: Sequence[str] | None = None,
+        relays: Sequence[str] | None = None,
+        bootstrap: Sequence[str] | None = None,
+        mdns: bool = False,
         on_event: Callable[[events.PeerEvent], object] | None = None,
         max_handlers: int = MAX_HANDLERS,
         **settings: int,
     ) -> None:
         if on_event is not None and (not callable(on_event) or inspect.iscoroutinefunction(on_event)):
             raise TypeError("on_event must be a plain function; it can create a task")
-        self._host = Host(key=key, clock=None, **settings)
+        self._host = Host(key=key, clock=None, relays=relays, bootstrap=bootstrap, mdns=mdns, **settings)
+        self._has_relays, self._has_mdns = relays is not None, mdns
+        self._multicast: Multicast | None = None
+        self._mailboxes = Mailboxes(self._command, self._reach)
+        self._named = Named(self._host, self._mailboxes)
         self._listen = None if listen is None else parse_listen(listen)
         self._announced = announce
         self._on_event = on_event
@@ -106,8 +123,33 @@ class Node:
         if self._driver:
             self._driver.poll_soon()
 
+    def channel(self, name: str) -> Channel:
+        """Return the channel `name`. The first call opens it, and it lasts as long as the node."""
+        self._prepare()
+        return self._named.channel(name)
+
+    def subscribe(self, name: str) -> Topic:
+        """Return the topic `name`. The first call joins it, until `Topic.close`.
+
+        From then on, the node asks its peers for further peers, and dials those while it has few.
+        """
+        self._prepare()
+        return self._named.topic(name)
+
+    def requests(self, name: str) -> Requests:
+        """Return the object that sends and serves the requests called `name`. It lasts as long as the node."""
+        self._prepare()
+        return self._named.requests(name)
+
+    async def relay_addresses(self) -> list[str]:
+        """Wait for a relay, and return the addresses that reach this node through it. Raise Error if none works."""
+        return await self._mailboxes.retry(events.Reserved, Host.relay_addresses)
+
     async def connect(self, peer: str) -> str:
-        """Dial a peer unless it is connected, and return its id. Raise DialError with the cause."""
+        """Dial a peer unless it is connected, and return its id. Raise DialError with the cause.
+
+        Through a relay that limits its circuits, this returns once a hole is punched.
+        """
         peer_id = peer_id_of(peer)
         try:
             connected = self._command().connect(peer)
@@ -207,10 +249,18 @@ class Node:
             raise RuntimeError("a node starts only once; create another with the same key")
         driver = self._driver = Driver(self._host, self._handle)
         try:
+            listeners = []
             if self._listen:
                 self._server = await driver.loop.create_server(lambda: Socket(driver.sockets), *self._listen)
-                self._addresses = [multiaddr(*socket.getsockname()[:2]) for socket in self._server.sockets]
-            self._command().announce(self._addresses if self._announced is None else self._announced)
+                for socket in self._server.sockets:
+                    ip, port = socket.getsockname()[:2]
+                    listeners.append(multiaddr(ip, port))
+                    self._addresses.append(dialable(ip, port))
+                    if self._has_relays:
+                        share_port(socket)
+            self._command().announce(listeners if self._announced is None else self._announced)
+            if self._has_mdns:
+                self._multicast = Multicast(self._host, driver.poll_soon)
         except BaseException:
             if self._server:
                 self._server.close()
@@ -220,11 +270,11 @@ class Node:
     async def aclose(self) -> None:
         """Stop the node, as the end of `async with` does.
 
-        This cancels the handlers, closes all streams, and gives queued data `drain_timeout_ms` to leave. If it is
-        cancelled, it drops the connections at once.
+        This cancels the handlers, closes all streams, and gives queued messages 2 seconds and then queued data
+        `drain_timeout_ms` to leave. If it is cancelled, it drops the connections at once.
         """
         if self._closing or not self._driver:
-            if self._driver and asyncio.current_task() not in self._handlers.tasks:
+            if self._driver and asyncio.current_task() not in self._handler_tasks():
                 await self._stopped.wait()
             return
         driver = self._running()
@@ -232,13 +282,14 @@ class Node:
             # Closing would take the sockets out of a selector that the parent shares.
             raise RuntimeError("the node was created before fork(); create a new one in the child")
         self._closing = True
-        handlers = [task for task in self._handlers.tasks if task is not asyncio.current_task()]
+        handlers = [task for task in self._handler_tasks() if task is not asyncio.current_task()]
         try:
             if self._server:
                 self._server.close()
             for task in handlers:
                 task.cancel()
             self._peers.close()
+            self._mailboxes.wake_all()
             if handlers:
                 # A cancelled `gather` would continue to wait, even for a handler that waits for this task.
                 await asyncio.wait(handlers)
@@ -253,6 +304,8 @@ class Node:
             for task in handlers:
                 task.cancel()
             driver.abort()
+            if self._multicast:
+                self._multicast.close()
             self._stopped.set()
             for stream in list(self._streams):
                 stream.reset()
@@ -286,6 +339,18 @@ class Node:
         self._running().poll_soon()
         return self._host
 
+    def _prepare(self) -> None:
+        """Work like `_command`, for a call that is also allowed before the start."""
+        if self._driver:
+            self._command()
+
+    async def _reach(self, peer: str) -> str:
+        """Work like `connect`, but faster for the id of a connected peer."""
+        return peer if peer in self._peers.connections else await self.connect(peer)
+
+    def _handler_tasks(self) -> list[asyncio.Task[None]]:
+        return [*self._handlers.tasks, *self._named.tasks()]
+
     def _new_stream(self, handle: int, peer: str, protocol: str) -> Stream:
         stream = Stream(self._running(), handle, peer, protocol)
         self._streams.add(stream)
@@ -315,7 +380,10 @@ class Node:
             self._stopped.set()
         elif isinstance(event, News):
             self._peers.handle(event)
+        elif isinstance(event, events.Multicast) and self._multicast:
+            self._multicast.send(event.interface, event.data)
+        self._named.handle(event)
         if isinstance(event, events.PeerEvent):
-            log.info("%r", event)
+            log.log(logging.WARNING if isinstance(event, events.Failing) else logging.INFO, "%r", event)
             if self._on_event:
                 asyncio.get_running_loop().call_soon(self._on_event, event, context=self._context)

@@ -1,7 +1,9 @@
 """The sockets and DNS lookups of a host, on asyncio's transports."""
 
 import asyncio
+import errno
 import socket
+from asyncio.trsock import TransportSocket
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import cast
@@ -11,6 +13,13 @@ from ._native import Host
 from .errors import Error
 
 RECEIVE_BUFFER = 256 * 1024
+# The errors by which the system refuses a local port.
+PORT_REFUSED = errno.EADDRINUSE, errno.EADDRNOTAVAIL, errno.EACCES
+
+
+def share_port(tcp: socket.socket | TransportSocket) -> None:
+    """Let sockets dial from the port of `tcp`. On a bound socket, this admits no listener that does not ask for it."""
+    tcp.setsockopt(socket.SOL_SOCKET, getattr(socket, "SO_REUSEPORT", socket.SO_REUSEADDR), 1)
 
 
 class Sockets:
@@ -30,7 +39,7 @@ class Sockets:
         match event:
             case events.Connect(handle, ip, port):
                 new = self.by_handle[handle] = Socket(self, handle)
-                new.dial = self._spawn(self._dial(new, ip, port))
+                new.dial = self._spawn(self._dial(new, ip, port, self.host.local_ports(handle)))
             case events.Resolve(lookup, name):
                 self._spawn(self._resolve(lookup, name))
             case events.Shutdown(handle):
@@ -52,11 +61,31 @@ class Sockets:
         task.add_done_callback(self.tasks.discard)
         return task
 
-    async def _dial(self, new: "Socket", ip: str, port: int) -> None:
+    async def _dial(self, new: "Socket", ip: str, port: int, local_ports: list[int]) -> None:
+        for left, local_port in enumerate(local_ports, 1 - len(local_ports)):
+            try:
+                if local_port:
+                    await self._loop.create_connection(lambda: new, sock=await self._connect_from(local_port, ip, port))
+                else:
+                    await self._loop.create_connection(lambda: new, ip, port)
+            except OSError as error:
+                if left and error.errno in PORT_REFUSED:
+                    continue
+                new.connection_lost(error)
+            return
+
+    async def _connect_from(self, local_port: int, ip: str, port: int) -> socket.socket:
+        # With the protocol named, asyncio sets TCP_NODELAY.
+        tcp = socket.socket(socket.AF_INET6 if ":" in ip else socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP)
         try:
-            await self._loop.create_connection(lambda: new, ip, port)
-        except OSError as error:
-            new.connection_lost(error)
+            tcp.setblocking(False)
+            share_port(tcp)
+            tcp.bind(("", local_port))
+            await self._loop.sock_connect(tcp, (ip, port))
+        except BaseException:
+            tcp.close()
+            raise
+        return tcp
 
     async def _resolve(self, lookup: int, name: str) -> None:
         ips = []
@@ -108,17 +137,18 @@ class Socket(asyncio.BufferedProtocol):
             return
         # Unsent data then stays in the host, which limits it.
         self._transport.set_write_buffer_limits(0)
+        local = name[:2] if (name := transport.get_extra_info("sockname")) else None
         if self._handle:
-            self._host.connected(self._handle)
+            self._host.connected(self._handle, local)
         else:
-            self._admit(transport.get_extra_info("peername"))
+            self._admit(transport.get_extra_info("peername"), local)
         self._sockets.poll_soon()
 
-    def _admit(self, remote: tuple[str, int] | None) -> None:
+    def _admit(self, remote: tuple[str, int] | None, local: tuple[str, int] | None) -> None:
         # A socket that was reset in the backlog has no address. The host reports a denial as an event.
         if remote:
             with suppress(Error):
-                self._handle = self._host.accepted(remote[0].partition("%")[0], remote[1])
+                self._handle = self._host.accepted(remote[0].partition("%")[0], remote[1], local)
                 self._sockets.by_handle[self._handle] = self
                 return
         self.close()

@@ -1,6 +1,15 @@
 """Failures of peers and of the network. Wrong calls raise ValueError, TypeError or RuntimeError instead."""
 
-__all__ = ["ClosedError", "ConnectionLostError", "DialError", "Error", "StreamRefusedError", "StreamResetError"]
+__all__ = [
+    "ClosedError",
+    "ConnectionLostError",
+    "DialError",
+    "Error",
+    "RequestRefusedError",
+    "RequestTimeoutError",
+    "StreamRefusedError",
+    "StreamResetError",
+]
 
 
 class Error(ConnectionError):
@@ -16,11 +25,11 @@ class ConnectionLostError(Error):
 
 
 class ClosedError(Error, BrokenPipeError):
-    """The program has finished or closed the stream, or has closed the node."""
+    """The program has finished or closed the stream, left the topic, or closed the node."""
 
 
 class StreamRefusedError(Error, ConnectionRefusedError):
-    """The peer did not agree on the protocol of a stream, usually because it does not serve it."""
+    """The peer did not agree on the protocol of a stream or a request, usually because it does not serve it."""
 
 
 class StreamResetError(Error, ConnectionResetError):
@@ -29,3 +38,11 @@ class StreamResetError(Error, ConnectionResetError):
     def __init__(self, message: str, code: int = 0) -> None:
         super().__init__(message)
         self.code = code
+
+
+class RequestRefusedError(Error):
+    """The peer has refused a request, and the text is its reason. A handler raises this to refuse one."""
+
+
+class RequestTimeoutError(Error, TimeoutError):
+    """The peer has not answered a request in time. It may or may not have acted on it."""

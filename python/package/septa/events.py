@@ -51,6 +51,14 @@ class Close(Event):
 
 
 @dataclass(slots=True)
+class Multicast(Event):
+    """Send `data` to the mDNS group on `interface`. Pass the packets that arrive there to `Host.multicast_recv`."""
+
+    interface: str
+    data: bytes
+
+
+@dataclass(slots=True)
 class Stopped(Event):
     """`Host.shutdown` is complete. The last event."""
 
@@ -166,4 +174,55 @@ class Writable(Event):
     stream: int
 
 
-PeerEvent = Opened | Closed | DialFailed | Denied | Identified
+@dataclass(slots=True)
+class Receivable(Event):
+    """`Host.receive` has a result. Comes once at first, and once after each None."""
+
+    handle: int
+
+
+@dataclass(slots=True)
+class Sendable(Event):
+    """`Host.send` was blocked for `peer`, or `Host.publish` or `Host.subscribers` for a topic. Try again."""
+
+    handle: int
+    peer: str | None
+
+
+@dataclass(slots=True)
+class Dropped(Event):
+    """Messages of a channel to `peer` were lost, or some of a topic, usually to a slow reader."""
+
+    handle: int
+    peer: str | None
+    reason: str
+
+
+@dataclass(slots=True)
+class Cancelled(Event):
+    """The peer no longer waits for the response to its request. You must still answer or close it."""
+
+    request: int
+
+
+@dataclass(slots=True)
+class Reserved(Event):
+    """The result of `Host.relay_addresses` has changed."""
+
+
+@dataclass(slots=True)
+class Failing(Event):
+    """A relay, mDNS or the bootstrap addresses do not work. The node keeps trying."""
+
+    part: str
+    reason: str
+
+
+@dataclass(slots=True)
+class Recovered(Event):
+    """A part that was failing works again."""
+
+    part: str
+
+
+PeerEvent = Opened | Closed | DialFailed | Denied | Identified | Dropped | Failing | Recovered

@@ -1,4 +1,4 @@
-/* Septa: a libp2p node (TCP, Noise, Yamux, ping, identify) for your own event loop. C99 and C++.
+/* Septa: a libp2p node for your own event loop, with streams, channels, topics, requests and relays. C99 and C++.
  * SPDX-License-Identifier: MIT OR Apache-2.0
  *
  * The library opens no socket, keeps no time, starts no thread and has no callbacks. Your loop does this:
@@ -16,8 +16,8 @@
  * Memory    Only the host must be freed. No pointer is used after the call that it was passed to. `user` pointers are
  *           returned in events and never followed. NULL gets SEPTA_INVALID, except for a buffer of length 0 and where
  *           stated. The arguments of one call must not overlap.
- * Handles   Sockets, lookups and streams are numbers of one host. They are never 0 and never used twice. A stale one
- *           gets SEPTA_UNKNOWN.
+ * Handles   Sockets, lookups, streams, channels, topics and requests are numbers of one host. They are never 0 and
+ *           never used twice. A stale one gets SEPTA_UNKNOWN.
  * Text      UTF-8 that ends in a zero byte; other bytes get SEPTA_INVALID. A function that writes text to `out` works
  *           like snprintf: it returns the full length, and if that is `len` or more, the text was cut between two
  *           characters. Control characters in text from peers are replaced.
@@ -84,8 +84,10 @@ enum {
     SEPTA_SHUTDOWN = 4,
     /* Close `socket`, connected or not. Comes once for each socket, and is the last event with its `user`. */
     SEPTA_CLOSE = 5,
+    /* Send the first `value` bytes of the buffer to the mDNS group on the interface `text`. Only after septa_mdns. */
+    SEPTA_MULTICAST = 6,
 
-    /* Peers. `user` is NULL. */
+    /* Peers. `user` is NULL. The `socket` of a connection through a relay is a number without a socket of yours. */
 
     /* A connection to `peer` is open on `socket`. `text` is the remote address. `value` is 1 if this node dialed. */
     SEPTA_OPENED = 10,
@@ -117,7 +119,27 @@ enum {
     /* The peer did not agree on the protocol of septa_open, and `text` says why. Call septa_close. */
     SEPTA_STREAM_REFUSED = 23,
     /* The peer has agreed on the protocol of septa_open. There is no need to wait for this. */
-    SEPTA_NEGOTIATED = 24
+    SEPTA_NEGOTIATED = 24,
+
+    /* Messages. `stream` is the handle of a channel, a topic, a name of requests or a request; `user` is its own. */
+
+    /* septa_receive has a result. Comes once at first, and then once after each SEPTA_BLOCKED. */
+    SEPTA_RECEIVABLE = 30,
+    /* septa_send was blocked for `peer`, or septa_publish or septa_subscribers for the topic. Try again. */
+    SEPTA_SENDABLE = 31,
+    /* Messages to `peer` were lost, or some of a topic, usually to a slow reader. `text` has the details. */
+    SEPTA_DROPPED = 32,
+    /* The peer no longer waits for the response to its request. You must still answer or close it. */
+    SEPTA_CANCELLED = 33,
+
+    /* Relays and discovery. Only after septa_relays, septa_bootstrap or septa_mdns. */
+
+    /* The result of septa_relay_addresses has changed. */
+    SEPTA_RESERVED = 40,
+    /* A relay, mDNS or the bootstrap addresses do not work. `text` says which and why. The host keeps trying. */
+    SEPTA_FAILING = 41,
+    /* The part that `text` names works again. */
+    SEPTA_RECOVERED = 42
 };
 
 /* Fields of septa_peer_info. They are the peer's claims, which nothing proves. */
@@ -135,7 +157,7 @@ typedef struct septa_host septa_host;
 /* A result of septa_poll. Fields that its kind does not mention are 0, NULL or "". */
 typedef struct septa_event {
     int kind;
-    int error; /* negative in SEPTA_DIAL_FAILED, SEPTA_PEER_DENIED, SEPTA_STREAM_REFUSED and a failed SEPTA_PONG */
+    int error; /* negative in SEPTA_DIAL_FAILED, _PEER_DENIED, _STREAM_REFUSED, _DROPPED and a failed _PONG */
     uint64_t socket;
     uint64_t stream;
     void *user;
@@ -143,6 +165,13 @@ typedef struct septa_event {
     char peer[SEPTA_PEER_SIZE];
     char text[SEPTA_TEXT_SIZE]; /* a reason that does not fit ends in "..." */
 } septa_event;
+
+/* A result of septa_receive. */
+typedef struct septa_message {
+    uint64_t request;           /* for septa_respond if the message is a request; otherwise 0 */
+    size_t len;                 /* the length of the data */
+    char peer[SEPTA_PEER_SIZE]; /* the sender; on a topic, the author, proven by its signature */
+} septa_message;
 
 /* ---- The host. Only the functions of this part work before septa_start. ---- */
 
@@ -191,10 +220,13 @@ int septa_peer_id(septa_host *host, char *out, size_t len);
  *   write_stall_timeout_ms  30000      for a full socket to take data again
  *   drain_timeout_ms        1000       to send what is left when a connection closes; at most 10000
  *   max_streams             256        streams of one connection
- *   max_held_streams        262144     streams of the host that you have not closed; peers' further ones are reset
+ *   max_held_streams        262144     streams that you have not closed, and requests; peers' further streams are reset
  *   send_quota              262144     unsent bytes of one stream
  *   max_window              33554432   unread bytes of one stream; at least 262144
  *   memory_budget           134217728  unread bytes of one connection; needs 262144 for each stream, plus max_window
+ *   hole_punching           1          replace circuits by direct connections, which tells the peer your IP address
+ *   allow_limited_relays    0          use circuits that their relay cuts after some time or bytes
+ *   serve_relay             0          be a relay for any peer; it cuts a circuit after 2 minutes or 128 KiB
  */
 int septa_set(septa_host *host, const char *name, uint64_t value);
 
@@ -206,6 +238,20 @@ int septa_serve(septa_host *host, const char *protocol);
 /* Sets the listen addresses that identify tells peers, before or after septa_start. Spaces separate them:
  * "/ip4/192.0.2.1/tcp/4001 /dns/example.com/tcp/4001". SEPTA_LIMIT: there are more than 32. */
 int septa_announce(septa_host *host, const char *addresses);
+
+/* Makes the host reachable through relays, before septa_start. Spaces separate at most 32 addresses, each ending in the
+ * relay's id. The host holds reservations at the first two that work. */
+int septa_relays(septa_host *host, const char *addresses);
+
+/* Turns discovery on, before septa_start. While the host has few connections, it dials these addresses, which spaces
+ * separate, and the peers that its peers name. At an address without a peer id, any peer is accepted. */
+int septa_bootstrap(septa_host *host, const char *addresses);
+
+/* Turns discovery on the local network on, before septa_start. Call it again when the interfaces change. Spaces
+ * separate their addresses, each with the interface's index and the length of its prefix: "192.0.2.1%2/24". Leave out
+ * point-to-point interfaces. At the first SEPTA_MULTICAST of an interface, open a UDP socket that has joined
+ * 224.0.0.251 or ff02::fb there, on port 5353. Peers are told the addresses of septa_announce. */
+int septa_mdns(septa_host *host, const char *interfaces);
 
 /* Starts the host, once. SEPTA_INVALID: the settings cannot work; septa_last_error names them, and you can retry. */
 int septa_start(septa_host *host, uint64_t now);
@@ -220,7 +266,9 @@ int septa_poll(septa_host *host, uint64_t now, uint8_t *buffer, size_t len, sept
  * error it returns 0, so that septa_poll reports the error. */
 int septa_timeout_ms(septa_host *host, uint64_t now);
 
-/* Closes all connections after their data was sent, and admits no more. Run the loop until SEPTA_STOPPED. */
+/* Closes all connections after their data was sent, and admits no more. Run the loop until SEPTA_STOPPED.
+ * Before that, the queued messages of channels and topics get up to 2 seconds. No event need follow an earlier
+ * SEPTA_BLOCKED of theirs. */
 int septa_shutdown(septa_host *host, uint64_t now);
 
 /* ---- Sockets. Make them non-blocking, and set TCP_NODELAY. ---- */
@@ -231,6 +279,17 @@ int septa_accepted(septa_host *host, uint64_t now, const char *ip, uint16_t port
 
 /* Reports that the socket of SEPTA_CONNECT is connected. */
 int septa_connected(septa_host *host, uint64_t now, uint64_t socket);
+
+/* Work like septa_accepted and septa_connected, and report this end's address, from getsockname(). Hole punching needs
+ * it. So does announcing 0.0.0.0 or ::, in whose place a peer is told the address at which it has reached you. */
+int septa_accepted_at(septa_host *host, uint64_t now, const char *ip, uint16_t port, const char *local_ip,
+                      uint16_t local_port, uint64_t *socket);
+int septa_connected_from(septa_host *host, uint64_t now, uint64_t socket, const char *local_ip, uint16_t local_port);
+
+/* Returns a local port for the socket of SEPTA_CONNECT; 0 is any. Hole punching needs you to bind it, with SO_REUSEPORT
+ * on this socket and on your listener. `index` counts from 0: try the next if the system refuses to bind or to connect.
+ * SEPTA_UNKNOWN: there is no further port. */
+int septa_local_port(septa_host *host, uint64_t socket, size_t index);
 
 /* Reports that connecting, reading or writing has failed. `error` is errno, or 0 if there is none. SEPTA_CLOSE follows.
  */
@@ -254,7 +313,14 @@ int septa_writable(septa_host *host, uint64_t now, uint64_t socket);
 /* Sets the `user` of a socket's SEPTA_SEND, SEPTA_SHUTDOWN and SEPTA_CLOSE. It can be NULL, as it is at first. */
 int septa_set_socket_user(septa_host *host, uint64_t socket, void *user);
 
+/* Passes in a packet from `ip` that the mDNS socket of the interface `local` has received. `local` is the `text` of its
+ * SEPTA_MULTICAST. */
+int septa_multicast_recv(septa_host *host, uint64_t now, const char *local, const char *ip, const uint8_t *data,
+                         size_t len);
+
 /* ---- Peers. An `address` is "/ip4/192.0.2.1/tcp/4001/p2p/12D3KooW...", or the same with ip6, dns, dns4 or dns6.
+ * Through a relay it is the relay's address, "/p2p-circuit/p2p/" and the peer's id. If the relay limits circuits, the
+ * peer counts as connected only once a hole is punched; if that fails, both ends get SEPTA_DIAL_FAILED.
  * A `peer` is a peer id, or an address that ends in one. ---- */
 
 /* Dials a peer once. Returns 1 if it is connected already. Otherwise returns 0, and SEPTA_OPENED or SEPTA_DIAL_FAILED
@@ -283,13 +349,18 @@ int septa_ping(septa_host *host, uint64_t now, const char *peer);
  * After SEPTA_CLOSE, the fields last only while streams of the connection do. */
 int septa_peer_info(septa_host *host, uint64_t socket, int field, size_t index, char *out, size_t len);
 
+/* Writes the host's addresses through its relays as text. Spaces separate them. SEPTA_BLOCKED: no relay has answered
+ * yet, and SEPTA_RESERVED follows. SEPTA_NOT_CONNECTED: none holds a reservation; septa_last_error has the reasons. */
+int septa_relay_addresses(septa_host *host, char *out, size_t len);
+
 /* ---- Streams ---- */
 
 /* Opens a stream to a connected peer and stores its number. You can write at once. `user` can be NULL.
  * SEPTA_BLOCKED: the connection has too many streams. Try again at the peer's SEPTA_OPEN_UNBLOCKED or SEPTA_CLOSED. */
 int septa_open(septa_host *host, uint64_t now, const char *peer, const char *protocol, void *user, uint64_t *stream);
 
-/* Sets the `user` of a stream's events. It can be NULL, as it is for an accepted stream. */
+/* Sets the `user` of a stream's events. It can be NULL, as it is for an accepted stream. Also takes the handles of
+ * channels, topics and requests. */
 int septa_set_user(septa_host *host, uint64_t stream, void *user);
 
 /* Reads at most `len` bytes, which must not be 0. Returns their number, or 0 once the peer has finished. Read until
@@ -311,8 +382,56 @@ int septa_reset(septa_host *host, uint64_t stream, uint32_t code);
 int septa_reset_code(septa_host *host, uint64_t stream, uint32_t *code);
 
 /* Gives up a stream. Call it once for each, however it ended. No later event has its number or its `user`.
- * After septa_finish, written data is still sent. Without it, the stream is reset with code 0. */
+ * After septa_finish, written data is still sent. Without it, the stream is reset with code 0.
+ * It also leaves a topic, gives up a request of yours, and refuses one of a peer. */
 int septa_close(septa_host *host, uint64_t stream);
+
+/* ---- Messages. Each has at most 1 MiB, or 56000 bytes on a topic, and arrives whole. No function here dials. ---- */
+
+/* Stores the handle of the channel `name`, which is the same if the call is repeated. It lasts as long as the host.
+ * SEPTA_LIMIT: the host has 128 names of channels and requests already. */
+int septa_channel(septa_host *host, uint64_t now, const char *name, uint64_t *channel);
+
+/* Queues a copy of a message for a peer. It waits there until the peer is connected and has opened the channel, and
+ * arrives in order. SEPTA_BLOCKED: the peer's queue is full; wait for SEPTA_SENDABLE. */
+int septa_send(septa_host *host, uint64_t now, uint64_t channel, const char *peer, const uint8_t *data, size_t len);
+
+/* Joins a topic of gossipsub and stores its handle, which is the same if the call is repeated before septa_close.
+ * From the first call on, the host asks its peers for further peers, and dials those while it has few. */
+int septa_subscribe(septa_host *host, uint64_t now, const char *name, uint64_t *topic);
+
+/* Sends a message to all other subscribers, and returns the number of connected peers for which it was queued. With 0,
+ * it reaches only those that join within 10 seconds. SEPTA_BLOCKED: the queues are full; wait for SEPTA_SENDABLE. */
+int septa_publish(septa_host *host, uint64_t now, uint64_t topic, const uint8_t *data, size_t len);
+
+/* Returns the number of connected peers that have joined a topic. SEPTA_BLOCKED: it is below `at_least`; wait for
+ * SEPTA_SENDABLE. */
+int septa_subscribers(septa_host *host, uint64_t topic, size_t at_least);
+
+/* Stores the handle for sending and receiving the requests called `name`. It behaves like that of septa_channel. */
+int septa_requests(septa_host *host, uint64_t now, const char *name, uint64_t *requests);
+
+/* Sends a request and stores its handle, which gets SEPTA_RECEIVABLE within `ms` milliseconds. Call septa_close once
+ * for each; before the response, that cancels it. SEPTA_LIMIT: too many requests wait for their turn. */
+int septa_request(septa_host *host, uint64_t now, uint64_t requests, const char *peer, const uint8_t *data, size_t len,
+                  uint64_t ms, uint64_t *request);
+
+/* Answer the request of a peer, or refuse it with a short reason. This closes its handle, also with SEPTA_LIMIT (the
+ * answer is too long, and the request is refused instead) and SEPTA_LOST (the peer no longer waits). */
+int septa_respond(septa_host *host, uint64_t request, const uint8_t *data, size_t len);
+int septa_refuse(septa_host *host, uint64_t request, const char *reason);
+
+/* Takes the next message of a channel or a topic, the next request of a peer, or the response to a request of yours,
+ * and copies its data to `buffer`. Receive until SEPTA_BLOCKED to get the next SEPTA_RECEIVABLE. While you do not, the
+ * peers of a channel and of requests have to wait, and a topic drops all but its latest 1024 messages or 8 MiB.
+ *
+ * SEPTA_LIMIT with a `message->len` above `len`: the buffer is too short, and the next call returns the same message.
+ * SEPTA_ENDED: the host is shutting down, or you have received the response already.
+ * A request of yours can also end with:
+ *   SEPTA_REFUSED        the peer does not serve the name, or has refused; septa_last_error is then its reason
+ *   SEPTA_NOT_CONNECTED  the peer did not connect in time, and nothing was sent
+ *   SEPTA_LOST           the time is over or the connection was lost; the peer may have acted on the request */
+int septa_receive(septa_host *host, uint64_t handle, uint8_t *buffer, size_t len, septa_message *message);
 
 #ifdef __cplusplus
 }

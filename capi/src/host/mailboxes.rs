@@ -1,0 +1,125 @@
+//! The handles of channels, topics and requests. They share their numbers with streams.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use bytes::Bytes;
+use septa_core::{
+    PeerId,
+    channel::Channel,
+    host::{self, MachineId},
+    requests::{InboundId, OutboundId, Requests},
+};
+
+use super::Running;
+use crate::{Error, ErrorKind, Message, Output, Result};
+
+/// What a handle stands for.
+#[derive(Clone)]
+pub(super) enum Kind {
+    Channel(host::Running<Channel>),
+    Requests(host::Running<Requests>),
+    Topic(Arc<str>),
+    /// A request of this node to a peer.
+    Outbound(host::Running<Requests>, OutboundId, PeerId),
+    /// A request of a peer that the program has received.
+    Inbound(host::Running<Requests>, InboundId),
+}
+
+/// How machines name the subject of an event.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Key {
+    Machine(MachineId),
+    Topic(Arc<str>),
+    Outbound(MachineId, u64),
+    Inbound(MachineId, u64),
+}
+
+pub(super) struct Mailbox {
+    pub(super) kind: Kind,
+    pub(super) user: u64,
+    /// Whether the program waits for [`Output::Receivable`].
+    pub(super) is_armed: bool,
+    /// The next result of receiving: the outcome of a request, or a message for which the program had no room. The
+    /// request of a peer has the machine's id here, because it gets its handle only when the program learns it.
+    pub(super) next: Option<Result<Message>>,
+}
+
+/// `max_held_streams` bounds the requests of this node, and the machines bound the rest.
+#[derive(Default)]
+pub(super) struct Mailboxes {
+    by_handle: BTreeMap<u64, Mailbox>,
+    by_key: BTreeMap<Key, u64>,
+}
+
+impl Kind {
+    fn key(&self) -> Key {
+        match self {
+            Self::Channel(channel) => Key::Machine(channel.id()),
+            Self::Requests(requests) => Key::Machine(requests.id()),
+            Self::Topic(name) => Key::Topic(name.clone()),
+            Self::Outbound(requests, id, _) => Key::Outbound(requests.id(), id.0),
+            Self::Inbound(requests, id) => Key::Inbound(requests.id(), id.0),
+        }
+    }
+}
+
+impl Mailboxes {
+    pub(super) fn len(&self) -> usize {
+        self.by_handle.len()
+    }
+
+    pub(super) fn get(&mut self, handle: u64) -> Result<&mut Mailbox> {
+        self.find_handle(handle).ok_or_else(|| unknown("channel, topic or request"))
+    }
+
+    pub(super) fn find_handle(&mut self, handle: u64) -> Option<&mut Mailbox> {
+        self.by_handle.get_mut(&handle)
+    }
+
+    pub(super) fn find(&mut self, key: &Key) -> Option<(u64, &mut Mailbox)> {
+        let handle = *self.by_key.get(key)?;
+        Some((handle, self.by_handle.get_mut(&handle)?))
+    }
+
+    pub(super) fn remove(&mut self, handle: u64) {
+        if let Some(mailbox) = self.by_handle.remove(&handle) {
+            self.by_key.remove(&mailbox.kind.key());
+        }
+    }
+
+    /// Tells the program that it can receive, unless it knows.
+    pub(super) fn receivable(&mut self, key: &Key) -> Option<Output> {
+        let (handle, mailbox) = self.find(key)?;
+        std::mem::take(&mut mailbox.is_armed).then_some(Output::Receivable { handle, user: mailbox.user })
+    }
+
+    pub(super) fn sendable(&mut self, key: &Key, peer: Option<PeerId>) -> Option<Output> {
+        self.find(key).map(|(handle, mailbox)| Output::Sendable { handle, user: mailbox.user, peer })
+    }
+
+    pub(super) fn dropped(&mut self, key: &Key, peer: Option<PeerId>, cause: String) -> Option<Output> {
+        let error = ErrorKind::Lost.because(cause);
+        self.find(key).map(|(handle, mailbox)| Output::Dropped { handle, user: mailbox.user, peer, error })
+    }
+}
+
+impl Running {
+    pub(super) fn add_mailbox(&mut self, kind: Kind) -> u64 {
+        let handle = self.new_handle();
+        self.mailboxes.by_key.insert(kind.key(), handle);
+        self.mailboxes.by_handle.insert(handle, Mailbox { kind, user: 0, is_armed: true, next: None });
+        handle
+    }
+
+    pub(super) fn kind(&self, handle: u64) -> Option<Kind> {
+        self.mailboxes.by_handle.get(&handle).map(|mailbox| mailbox.kind.clone())
+    }
+}
+
+pub(super) fn message(peer: PeerId, data: Bytes) -> Message {
+    Message { peer, data, request: 0 }
+}
+
+pub(super) fn unknown(name: &str) -> Error {
+    ErrorKind::Unknown.because(format_args!("there is no such {name}; it may have been closed"))
+}

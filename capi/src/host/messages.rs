@@ -1,0 +1,67 @@
+//! Receiving and closing, which are the same calls for channels, topics and requests.
+
+use septa_core::requests::InboundId;
+
+use super::{
+    Host, Running,
+    mailboxes::{Kind, unknown},
+};
+use crate::{ErrorKind, Message, Result};
+
+impl Host {
+    /// Takes the next message of a channel or a topic, the next request of a peer, or the response to a request.
+    ///
+    /// If this is blocked, [`Receivable`](crate::Output::Receivable) follows.
+    pub fn receive(&mut self, handle: u64) -> Result<Message> {
+        self.next_len(handle)?;
+        let running = self.running()?;
+        let mailbox = running.mailboxes.get(handle)?;
+        let mut message = mailbox.next.take().ok_or(ErrorKind::Blocked)??;
+        match mailbox.kind {
+            Kind::Requests(requests) => {
+                message.request = running.add_mailbox(Kind::Inbound(requests, InboundId(message.request)));
+            }
+            Kind::Outbound(..) => {
+                mailbox.next = Some(Err(ErrorKind::Ended.because("the response was received already")))
+            }
+            _ => {}
+        }
+        Ok(message)
+    }
+
+    /// Returns the length of the message that [`receive`](Self::receive) would return, or its error.
+    pub(crate) fn next_len(&mut self, handle: u64) -> Result<usize> {
+        let running = self.running()?;
+        let mailbox = running.mailboxes.get(handle)?;
+        let next = match (mailbox.next.take(), mailbox.kind.clone()) {
+            (Some(next), _) => Some(next),
+            (None, Kind::Channel(channel)) => running.next_of_channel(channel)?.map(Ok),
+            (None, Kind::Requests(requests)) => running.next_request(requests)?.map(Ok),
+            (None, Kind::Topic(name)) => running.next_of_topic(name)?.map(Ok),
+            (None, Kind::Outbound(..)) => None,
+            (None, Kind::Inbound(..)) => {
+                return Err(ErrorKind::State.because("respond to the request of a peer, or refuse it"));
+            }
+        };
+        let mailbox = running.mailboxes.get(handle)?;
+        (mailbox.is_armed, mailbox.next) = (next.is_none(), next);
+        mailbox.next.as_ref().ok_or(ErrorKind::Blocked)?.as_ref().map(|next| next.data.len()).map_err(Clone::clone)
+    }
+}
+
+impl Running {
+    /// Leaves a topic, cancels a request of this node, or refuses that of a peer.
+    pub(super) fn close_mailbox(&mut self, handle: u64) -> Result<()> {
+        match self.kind(handle).ok_or_else(|| unknown("stream, topic or request"))? {
+            Kind::Channel(_) | Kind::Requests(_) => {
+                return Err(ErrorKind::State.because("a channel and a name of requests last as long as their host"));
+            }
+            Kind::Topic(name) => self.unsubscribe(&name),
+            Kind::Outbound(requests, id, _) => self.core[requests].cancel(id),
+            // It fails only if the peer no longer waits.
+            Kind::Inbound(requests, id) => _ = self.core[requests].refuse(id, "the request was not answered"),
+        }
+        self.mailboxes.remove(handle);
+        Ok(())
+    }
+}

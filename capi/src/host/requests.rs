@@ -1,0 +1,86 @@
+//! Requests to peers, and from them.
+
+use std::time::Duration;
+
+use septa_core::{
+    host,
+    requests::{Event, InboundId, RequestOptions, Requests, RespondError},
+};
+
+use super::{
+    Host, Running,
+    mailboxes::{Key, Kind, message, unknown},
+};
+use crate::{Error, ErrorKind, Message, Output, Result, parse_peer};
+
+impl Host {
+    /// Returns the handle of the requests called `name`, which the first call begins to serve.
+    pub fn requests(&mut self, now: u64, name: &str) -> Result<u64> {
+        let (running, now) = self.at(now)?;
+        let requests = Requests::named(running.identity.peer_id(), name, RequestOptions::default())
+            .map_err(|error| ErrorKind::Invalid.because(error))?;
+        running.name(requests.protocol().clone(), |core| Ok(Kind::Requests(core.run(now, requests)?)))
+    }
+
+    /// Sends a request, without dialing. Returns a handle from which to [receive](Self::receive) the response, and which
+    /// must be [closed](Self::close).
+    pub fn request(&mut self, now: u64, requests: u64, peer: &str, data: &[u8], timeout: Duration) -> Result<u64> {
+        let (running, now) = self.at(now)?;
+        let Some(Kind::Requests(requests)) = running.kind(requests) else { return Err(unknown("name of requests")) };
+        let peer = parse_peer(peer)?;
+        if running.mailboxes.len() >= running.max_held_streams {
+            return Err(ErrorKind::Limit.because("max_held_streams is reached; close requests that have ended"));
+        }
+        let id = running.core[requests].request(now, peer, data, timeout)?;
+        Ok(running.add_mailbox(Kind::Outbound(requests, id, peer)))
+    }
+
+    /// Answers the request of a peer. Its handle is closed, even if this fails.
+    pub fn respond(&mut self, request: u64, data: &[u8]) -> Result<()> {
+        self.answer(request, |requests, id| requests.respond(id, data))
+    }
+
+    /// Refuses the request of a peer, and tells it why. Its handle is closed, even if this fails.
+    pub fn refuse(&mut self, request: u64, reason: &str) -> Result<()> {
+        self.answer(request, |requests, id| requests.refuse(id, reason))
+    }
+
+    fn answer(
+        &mut self,
+        request: u64,
+        answer: impl FnOnce(&mut Requests, InboundId) -> std::result::Result<(), RespondError>,
+    ) -> Result<()> {
+        let running = self.running()?;
+        let Some(Kind::Inbound(requests, id)) = running.kind(request) else { return Err(unknown("request of a peer")) };
+        running.mailboxes.remove(request);
+        Ok(answer(&mut running.core[requests], id)?)
+    }
+}
+
+impl Running {
+    pub(super) fn next_request(&mut self, requests: host::Running<Requests>) -> Result<Option<Message>> {
+        let Some(next) = self.core[requests].next_request() else {
+            let is_closed = self.core[requests].is_closed();
+            return if is_closed { Err(ErrorKind::Ended.because("the requests are closed")) } else { Ok(None) };
+        };
+        Ok(Some(Message { request: next.id.0, ..message(next.peer, next.body) }))
+    }
+
+    pub(super) fn handle_requests(&mut self, requests: host::Running<Requests>, event: Event) -> Option<Output> {
+        match event {
+            Event::Incoming => self.mailboxes.receivable(&Key::Machine(requests.id())),
+            Event::Response { id, result } => {
+                let key = Key::Outbound(requests.id(), id.0);
+                let (_, mailbox) = self.mailboxes.find(&key)?;
+                let Kind::Outbound(.., peer) = mailbox.kind else { return None };
+                mailbox.next = Some(result.map(|data| message(peer, data)).map_err(Error::from));
+                self.mailboxes.receivable(&key)
+            }
+            Event::Cancelled(id) => {
+                let (request, mailbox) = self.mailboxes.find(&Key::Inbound(requests.id(), id.0))?;
+                Some(Output::Cancelled { request, user: mailbox.user })
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Topics, and the discovery of peers. A host runs them from its first subscription, or its start if it has a way to
+//! discover peers.
+
+use std::{net::IpAddr, sync::Arc};
+
+use septa_core::{Multiaddr, PeerId, host};
+use septa_mesh::{
+    mdns::Interface,
+    topics::{Event, Mesh, Notice, RecvError},
+};
+
+use super::{
+    Host, Running,
+    machines::Phase,
+    mailboxes::{Key, Kind, message, unknown},
+};
+use crate::{
+    ErrorKind, Message, Output, Result,
+    address::{check_reachable, parse_interface, parse_list},
+};
+
+/// The program's settings for finding peers.
+#[derive(Clone, Default)]
+pub(super) struct Discovery {
+    pub(super) bootstrap: Option<Vec<Multiaddr>>,
+    /// `None` without mDNS.
+    pub(super) interfaces: Option<Vec<Interface>>,
+}
+
+impl Host {
+    /// Sets the addresses that are dialed while the host has few connections, before the start.
+    pub fn bootstrap(&mut self, addresses: impl IntoIterator<Item: AsRef<str>>) -> Result<()> {
+        self.check_not_started()?;
+        let addresses = parse_list(addresses)?;
+        addresses.iter().try_for_each(check_reachable)?;
+        self.discovery.bootstrap = Some(addresses);
+        Ok(())
+    }
+
+    /// Turns mDNS on, before the start. Later calls replace the interfaces, which look like `192.0.2.1%2/24`.
+    pub fn mdns(&mut self, interfaces: impl IntoIterator<Item: AsRef<str>>) -> Result<()> {
+        let discovery = match &mut self.running {
+            Some(running) if running.discovery.interfaces.is_some() => &mut running.discovery,
+            Some(_) => return Err(ErrorKind::State.because("the host was started without mDNS")),
+            None => &mut self.discovery,
+        };
+        let interfaces = interfaces.into_iter().map(|interface| parse_interface(interface.as_ref()));
+        discovery.interfaces = Some(interfaces.collect::<Result<_>>()?);
+        Ok(())
+    }
+
+    /// Passes in a packet from `remote` that the socket of an [`Output::Multicast`] has received.
+    pub fn multicast_recv(&mut self, now: u64, interface: &str, remote: IpAddr, data: &[u8]) -> Result<()> {
+        let (running, now) = self.at(now)?;
+        let interface = parse_interface(interface)?;
+        if let Some(mesh) = running.mesh {
+            running.core[mesh].handle_packet(now, interface, remote, data);
+        }
+        Ok(())
+    }
+
+    /// Returns the handle of the topic `name`, which the first call joins. [`close`](Self::close) leaves it.
+    pub fn subscribe(&mut self, now: u64, name: &str) -> Result<u64> {
+        let (running, now) = self.at(now)?;
+        if let Some((handle, _)) = running.mailboxes.find(&Key::Topic(name.into())) {
+            return Ok(handle);
+        }
+        let mesh = running.start_mesh()?;
+        running.core[mesh].subscribe(now, name)?;
+        Ok(running.add_mailbox(Kind::Topic(name.into())))
+    }
+
+    /// Publishes a message, and returns the number of peers for which it was queued. If this is blocked,
+    /// [`Output::Sendable`] follows.
+    pub fn publish(&mut self, now: u64, topic: u64, data: &[u8]) -> Result<usize> {
+        let (running, now) = self.at(now)?;
+        let (mesh, name) = running.topic(topic)?;
+        Ok(mesh.publish(now, &name, data)?)
+    }
+
+    /// Returns the connected peers that have joined a topic. It is blocked while they are fewer than `at_least`, and
+    /// [`Output::Sendable`] follows.
+    pub fn subscribers(&mut self, topic: u64, at_least: usize) -> Result<Vec<PeerId>> {
+        let (mesh, name) = self.running()?.topic(topic)?;
+        let has_enough = mesh.wait_for_peers(&name, at_least).map_err(|error| ErrorKind::Ended.because(error))?;
+        if has_enough { Ok(mesh.peers(&name)) } else { Err(ErrorKind::Blocked.into()) }
+    }
+}
+
+impl Running {
+    /// Returns the mesh, which the first call starts.
+    pub(super) fn start_mesh(&mut self) -> Result<host::Running<Mesh>> {
+        if let Some(mesh) = self.mesh {
+            return Ok(mesh);
+        }
+        self.check_not_stopping()?;
+        let bootstrap = self.discovery.bootstrap.clone().unwrap_or_default();
+        if bootstrap.iter().any(Multiaddr::is_circuit) {
+            self.start_nat()?;
+        }
+        let builder = Mesh::builder().bootstrap(bootstrap).mdns(self.discovery.interfaces.is_some());
+        let unix_time = self.unix_time();
+        let mesh = builder.run_on(&mut self.core, self.now, unix_time, self.identity.clone());
+        Ok(*self.mesh.insert(mesh.map_err(|error| ErrorKind::Invalid.because(error))?))
+    }
+
+    pub(super) fn unsubscribe(&mut self, name: &str) {
+        if let Some(mesh) = self.mesh {
+            self.core[mesh].unsubscribe(self.now, name);
+        }
+    }
+
+    pub(super) fn next_of_topic(&mut self, name: Arc<str>) -> Result<Option<Message>> {
+        let mesh = self.start_mesh()?;
+        loop {
+            match self.core[mesh].try_next(&name) {
+                Ok(next) => return Ok(next.map(|next| message(next.from, next.data))),
+                Err(error @ RecvError::Lagged(_)) => {
+                    let cause = format!("topic {name:?}: {error}");
+                    self.pending.extend(self.mailboxes.dropped(&Key::Topic(name.clone()), None, cause));
+                }
+                Err(error) => return Err(ErrorKind::Ended.because(error)),
+            }
+        }
+    }
+
+    /// `buffer` receives the packet of an [`Output::Multicast`].
+    pub(super) fn handle_mesh(&mut self, mesh: host::Running<Mesh>, event: Event, buffer: &mut [u8]) -> Option<Output> {
+        match event {
+            Event::Readable(name) => return self.mailboxes.receivable(&Key::Topic(name)),
+            Event::Writable(name) | Event::Peers(name) => return self.mailboxes.sendable(&Key::Topic(name), None),
+            Event::Scan => {
+                let interfaces = self.discovery.interfaces.as_deref().unwrap_or_default();
+                self.core[mesh].handle_interfaces(self.now, Ok(interfaces));
+            }
+            Event::Packet { interface, packet } => match buffer.get_mut(..packet.len()) {
+                Some(front) => {
+                    front.copy_from_slice(&packet);
+                    let Interface { ip, index, prefix_len } = interface;
+                    let interface = format!("{ip}%{index}/{prefix_len}");
+                    return Some(Output::Multicast { interface, len: packet.len() });
+                }
+                None => {
+                    let cause = format!("the buffer of the poll needs {} bytes", packet.len());
+                    self.core[mesh].handle_socket_error(self.now, interface, cause);
+                }
+            },
+            Event::Notice(ref notice @ Notice::LossBegan(ref name, ..)) => {
+                return self.mailboxes.dropped(&Key::Topic(name.clone()), None, notice.to_string());
+            }
+            Event::Closed => {
+                if let Phase::Lingering { is_mesh_busy, .. } = &mut self.phase {
+                    *is_mesh_busy = false;
+                }
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn topic(&mut self, handle: u64) -> Result<(&mut Mesh, Arc<str>)> {
+        match (self.kind(handle), self.mesh) {
+            (Some(Kind::Topic(name)), Some(mesh)) => Ok((&mut self.core[mesh], name)),
+            _ => Err(unknown("topic")),
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Channels, topics and requests: their limits, their losses and their end.
+
+use std::{iter::from_fn, time::Duration};
+
+use septa_capi::{ErrorKind, Event, MAX_PROTOCOLS, Output};
+
+use crate::pair::{Pair, SECOND, assert_fails};
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+#[test]
+fn a_host_without_them_announces_none_of_their_protocols() {
+    let mut pair = Pair::joined(&[]);
+    let protocol = |index| pair.a.host.peer_info(pair.a.socket, septa_capi::InfoField::Protocol, index).unwrap();
+    let own: Vec<_> = (0..).map_while(protocol).filter(|name| !name.starts_with("/ipfs/")).collect();
+    assert_eq!(own, ["/echo/1"]);
+    pair.settle_at(600 * SECOND);
+    assert_eq!((pair.a.others, pair.b.others), (vec![], vec![]));
+}
+
+#[test]
+fn names_are_limited_and_belong_to_their_machine() {
+    let host = &mut Pair::apart(&[]).a.host;
+    let handles: Vec<_> = (0..MAX_PROTOCOLS).map(|index| host.channel(0, &format!("c{index}")).unwrap()).collect();
+    assert_eq!(host.channel(0, "c0"), Ok(handles[0]));
+    assert_fails(host.requests(0, "c0"), ErrorKind::Limit, "at most 128");
+    assert_fails(host.close(handles[0]), ErrorKind::State, "as long as");
+    host.subscribe(0, "news").unwrap();
+    assert_fails(host.serve("/meshsub/1.1.0"), ErrorKind::Invalid, "itself");
+}
+
+#[test]
+fn requests_that_are_not_closed_are_limited() {
+    let Pair { a, mut b } = Pair::apart(&[("max_held_streams", 3)]);
+    let requests = b.host.requests(0, "length").unwrap();
+    let held = [(); 2].map(|()| b.host.request(0, requests, &a.id, b"", TIMEOUT).unwrap());
+    assert_fails(b.host.request(0, requests, &a.id, b"", TIMEOUT), ErrorKind::Limit, "max_held_streams");
+    b.host.close(held[0]).unwrap();
+    b.host.request(0, requests, &a.id, b"", TIMEOUT).unwrap();
+}
+
+#[test]
+fn a_request_that_times_out_is_cancelled_at_the_peer() {
+    let mut pair = Pair::joined(&[]);
+    let (client, server) = (pair.a.host.requests(0, "length").unwrap(), pair.b.host.requests(0, "length").unwrap());
+    pair.settle();
+    let asked = pair.a.host.request(0, client, &pair.b.id, b"septum", TIMEOUT).unwrap();
+    pair.a.host.set_user(asked, 7).unwrap();
+    pair.settle();
+    let request = pair.b.host.receive(server).unwrap().request;
+    pair.settle_at(5 * SECOND);
+    assert_eq!(pair.a.others, [Output::Receivable { handle: asked, user: 7 }]);
+    assert_fails(pair.a.host.receive(asked), ErrorKind::Lost, "in time");
+    assert_eq!(pair.b.others.last(), Some(&Output::Cancelled { request, user: 0 }));
+    assert_fails(pair.b.host.respond(request, b"6"), ErrorKind::Lost, "cancelled");
+    assert_fails(pair.b.host.close(request), ErrorKind::Unknown, "no such");
+}
+
+#[test]
+fn a_topic_that_is_not_read_reports_its_loss() {
+    let mut pair = Pair::joined(&[]);
+    let (writer, reader) = (pair.a.host.subscribe(0, "news").unwrap(), pair.b.host.subscribe(0, "news").unwrap());
+    pair.settle();
+    for number in 0..169 {
+        assert_eq!(pair.a.host.publish(0, writer, &vec![number; 50_000]), Ok(1));
+        pair.settle();
+    }
+    assert_eq!(pair.b.others, [Output::Receivable { handle: reader, user: 0 }]);
+    let numbers: Vec<_> = from_fn(|| pair.b.host.receive(reader).ok()).map(|message| message.data[0]).collect();
+    assert_eq!(numbers, Vec::from_iter(2..169));
+    pair.settle();
+    assert!(matches!(&pair.b.others[1..], [Output::Dropped { error, .. }] if error.to_string().ends_with(": 2")));
+}
+
+#[test]
+fn a_shutdown_sends_the_first_message_of_a_channel() {
+    let mut pair = Pair::joined(&[]);
+    let (writer, reader) = (pair.a.host.channel(0, "chat").unwrap(), pair.b.host.channel(0, "chat").unwrap());
+    pair.settle();
+    pair.a.host.send(0, writer, &pair.b.id, b"bye").unwrap();
+    pair.a.host.shutdown(0).unwrap();
+    pair.settle();
+    take!(pair.a, Event::Stopped => ());
+    assert_eq!(pair.b.host.receive(reader).unwrap().data, &b"bye"[..]);
+}
+
+#[test]
+fn a_peer_that_does_not_read_delays_a_shutdown_by_two_seconds() {
+    let mut pair = Pair::joined(&[]);
+    let (writer, _) = (pair.a.host.channel(0, "chat").unwrap(), pair.b.host.channel(0, "chat").unwrap());
+    pair.settle();
+    while pair.a.host.send(0, writer, &pair.b.id, &[0; 100_000]).is_ok() {
+        pair.settle();
+    }
+    pair.a.host.shutdown(0).unwrap();
+    pair.settle();
+    assert_eq!(pair.a.host.timeout(0), Ok(Some(Duration::from_secs(2))));
+    pair.settle_at(2 * SECOND);
+    pair.settle_at(3 * SECOND);
+    take!(pair.a, Event::Stopped => ());
+}

@@ -1,0 +1,68 @@
+"""The channels, topics and requests of a node, by name."""
+
+import asyncio
+from contextlib import suppress
+
+from . import events
+from ._channel import Channel
+from ._mailboxes import Mailboxes
+from ._native import Host
+from ._requests import Requests
+from ._topic import Topic
+from .errors import ClosedError
+
+
+class Named:
+    """Keeps one object for each name, and passes it the events of the host."""
+
+    def __init__(self, host: Host, mailboxes: Mailboxes) -> None:
+        self._host, self._mailboxes = host, mailboxes
+        self._channels: dict[str, Channel] = {}
+        self._topics: dict[str, Topic] = {}
+        self._requests: dict[int, Requests] = {}
+
+    def channel(self, name: str) -> Channel:
+        """Return the channel `name`."""
+        if name not in self._channels:
+            self._channels[name] = Channel(self._mailboxes, self._host.channel(name), name)
+        return self._channels[name]
+
+    def topic(self, name: str) -> Topic:
+        """Return the topic `name`. One that was left is joined again."""
+        self._topics = {name: topic for name, topic in self._topics.items() if not topic._closed}
+        if name not in self._topics:
+            self._topics[name] = Topic(self._mailboxes, self._host.subscribe(name), name)
+        return self._topics[name]
+
+    def requests(self, name: str) -> Requests:
+        """Return the requests called `name`."""
+        if (handle := self._host.requests(name)) not in self._requests:
+            self._requests[handle] = Requests(self._mailboxes, self._host, handle, name)
+        return self._requests[handle]
+
+    def tasks(self) -> list[asyncio.Task[None]]:
+        """Return the running handlers of requests."""
+        return [task for requests in self._requests.values() for task in requests._tasks.values()]
+
+    def handle(self, event: events.Event) -> None:
+        """Resume the tasks that an event concerns."""
+        match event:
+            case events.Receivable(handle) if handle in self._requests:
+                with suppress(ClosedError):
+                    self._mailboxes.command()
+                    self._requests[handle]._start_handlers()
+            case events.Receivable(handle):
+                self._mailboxes.wake(handle)
+            case events.Sendable(handle, peer):
+                self._mailboxes.wake((handle, peer))
+            case events.Cancelled(request):
+                for requests in self._requests.values():
+                    if task := requests._tasks.get(request):
+                        task.cancel()
+            case events.Closed(peer=str(peer)):
+                for channel in self._channels.values():
+                    channel._handle_closed(peer)
+            case events.Reserved():
+                self._mailboxes.wake(events.Reserved)
+            case events.Stopped():
+                self._mailboxes.wake_all()

@@ -1,0 +1,106 @@
+"""The requests of a node, for asyncio."""
+
+import asyncio
+import math
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from contextvars import copy_context
+from functools import partial
+
+from ._handlers import report
+from ._mailboxes import Mailboxes, Message, as_bytes
+from ._native import Host
+from .errors import ClosedError, ConnectionLostError, RequestRefusedError, RequestTimeoutError
+
+RequestHandler = Callable[[Message], Awaitable[bytes | bytearray | memoryview]]
+
+# Seconds. The timeout of the event loop ends a request instead, because it also covers the dial.
+NO_TIMEOUT = 1e9
+
+
+class Requests:
+    """Requests to and from each peer that has the same name for them, from `Node.requests`."""
+
+    def __init__(self, mailboxes: Mailboxes, host: Host, handle: int, name: str) -> None:
+        self._mailboxes, self._host, self._handle, self._name = mailboxes, host, handle, name
+        self._handler: RequestHandler | None = None
+        self._context = copy_context()
+        # By request. The host limits those that are not answered.
+        self._tasks: dict[int, asyncio.Task[None]] = {}
+
+    @property
+    def name(self) -> str:
+        """The name that all peers use for them."""
+        return self._name
+
+    async def request(
+        self,
+        peer: str,
+        data: bytes | bytearray | memoryview,
+        *,
+        timeout: float | None = 30,  # noqa: ASYNC109 - without a default, a silent peer would hang the caller
+    ) -> bytes:
+        """Connect to a peer, send it a request and return its response. Each has at most 1 MiB.
+
+        Cancelling the call cancels the peer's handler. Raise RequestRefusedError if that refuses or fails, and
+        StreamRefusedError if the peer does not know the name. After RequestTimeoutError or ConnectionLostError, the
+        peer may or may not have acted on the request.
+        """
+        data = as_bytes(data)
+        try:
+            async with asyncio.timeout(None if timeout == math.inf else timeout):
+                peer = await self._mailboxes.connect(peer)
+                request = self._mailboxes.command().request(self._handle, peer, data, NO_TIMEOUT)
+                try:
+                    return (await self._mailboxes.retry(request, lambda host: host.receive(request)))[1]
+                finally:
+                    with suppress(ClosedError):
+                        self._mailboxes.command().close(request)
+        except TimeoutError:
+            raise RequestTimeoutError(f"{peer} has not answered {self._name!r} in {timeout} s") from None
+
+    def serve(self, handler: RequestHandler) -> None:
+        """Answer each request with the result of `await handler(request)`, which runs in a task of its own.
+
+        To refuse, raise `RequestRefusedError("the reason")`. Any other exception refuses without its text, and goes to
+        the loop's exception handler. The task is cancelled if the peer stops waiting. At most 1024 run at once, and
+        further requests wait, as they do before this call.
+        """
+        if not callable(handler):
+            raise TypeError(f"the handler of {self._name!r} must be an async function that takes a request")
+        self._handler, self._context = handler, copy_context()
+        # A node that is not running has no requests.
+        with suppress(RuntimeError, ClosedError):
+            self._mailboxes.command()
+            self._start_handlers()
+
+    def __repr__(self) -> str:
+        return f"<septa.Requests {self._name!r}>"
+
+    def _start_handlers(self) -> None:
+        while self._handler and (received := self._host.receive(self._handle)):
+            sender, data, request = received
+            work = self._answer(self._handler, request, Message(sender, data))
+            # Not by the loop's task factory: an eager one would run the handler in the middle of a poll.
+            task = self._tasks[request] = asyncio.Task(work, name=f"septa {self._name}", context=self._context.copy())
+            task.add_done_callback(partial(self._end, request))
+
+    async def _answer(self, handler: RequestHandler, request: int, message: Message) -> None:
+        try:
+            try:
+                answer = partial(self._host.respond, request, as_bytes(await handler(message)))
+            except RequestRefusedError as refusal:
+                answer = partial(self._host.refuse, request, str(refusal))
+            # The peer may have stopped waiting.
+            with suppress(ConnectionLostError):
+                answer()
+        except Exception as error:
+            report(self, error)
+
+    def _end(self, request: int, _: object) -> None:
+        del self._tasks[request]
+        # This refuses the request unless it was answered. The task may have been cancelled before it began.
+        with suppress(ValueError):
+            self._host.close(request)
+        with suppress(ClosedError):
+            self._mailboxes.command()

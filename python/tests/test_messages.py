@@ -1,0 +1,226 @@
+"""Channels, topics and requests."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Any
+
+import pytest
+import septa
+from nodes import KIB, MIB, cancel, settle, until, waiting
+from septa import events
+
+
+@asynccontextmanager
+async def pair() -> AsyncIterator[tuple[septa.Node, septa.Node]]:
+    async with septa.Node() as far, septa.Node() as near:
+        await near.connect(far.addresses[0])
+        yield near, far
+
+
+async def fill(near: septa.Node, far: septa.Node) -> tuple[int, asyncio.Task[None]]:
+    """Send numbered messages that are not read. Return how many were queued, and the call that waits."""
+    far.channel("chat")
+    for number in range(200):
+        task = asyncio.create_task(near.channel("chat").send(far.peer_id, bytes([number]) * 256 * KIB))
+        await asyncio.sleep(0)
+        if not task.done():
+            await settle(near, far.peer_id)
+        if not task.done():
+            return number, task
+        await task
+    pytest.fail("the sender never had to wait")
+
+
+async def length(request: septa.Message) -> bytes:
+    return str(len(request.data)).encode()
+
+
+async def test_a_name_is_one_object() -> None:
+    async with septa.Node() as node:
+        for get in node.channel, node.requests, node.subscribe:
+            assert get("a") is get("a") is not get("b")
+            with pytest.raises(ValueError, match="name"):
+                get("")
+    with pytest.raises(septa.ClosedError):
+        node.channel("a")
+
+
+async def test_a_channel_dials_and_keeps_the_order_of_concurrent_senders() -> None:
+    async with septa.Node() as far, septa.Node() as near:
+        channel = far.channel("chat")
+        sizes = [MIB, 0, MIB, 1, MIB, MIB, 2, MIB, 3]
+        sends = asyncio.gather(*(near.channel("chat").send(far.addresses[0], bytearray(size)) for size in sizes))
+        assert [await channel.recv() for _ in sizes] == [septa.Message(near.peer_id, bytes(size)) for size in sizes]
+        await sends
+        with pytest.raises(ValueError, match="too long"):
+            await near.channel("chat").send(far.peer_id, bytes(MIB + 1))
+        with pytest.raises(septa.DialError):
+            await near.channel("chat").send(septa.Host().peer_id, b"")
+
+
+async def test_a_sender_waits_for_the_reader_and_a_cancelled_one_sends_nothing() -> None:
+    async with pair() as (near, far):
+        count, blocked = await fill(near, far)
+        last = await waiting(near.channel("chat").send(far.peer_id, b"\xff"))
+        await cancel(blocked)
+        assert [(await far.channel("chat").recv()).data[0] for _ in range(count + 1)] == [*range(count), 255]
+        await last
+
+
+async def test_a_waiting_sender_learns_that_the_peer_has_left() -> None:
+    async with pair() as (near, far):
+        _, blocked = await fill(near, far)
+        await far.aclose()
+        with pytest.raises(septa.DialError):
+            await blocked
+
+
+async def test_a_cancelled_receiver_leaves_the_message_to_another() -> None:
+    async with pair() as (near, far):
+        first, second = [await waiting(far.channel("chat").recv()) for _ in range(2)]
+        await cancel(first)
+        await near.channel("chat").send(far.peer_id, b"hi")
+        assert (await second).data == b"hi"
+
+
+async def test_the_last_messages_leave_before_the_node_closes() -> None:
+    async with septa.Node() as far:
+        channel, topic = far.channel("chat"), far.subscribe("news")
+        async with septa.Node(bootstrap=far.addresses) as near:
+            await near.subscribe("news").wait_for_peers()
+            await near.subscribe("news").publish(b"all")
+            await near.channel("chat").send(far.peer_id, b"one")
+        assert [(await channel.recv()).data, (await topic.recv()).data] == [b"one", b"all"]
+
+
+async def test_closing_the_node_ends_every_wait() -> None:
+    async with pair() as (near, far):
+        far.requests("length")
+        topic = near.subscribe("news")
+        calls = near.channel("chat").recv(), topic.wait_for_peers(), near.requests("length").request(far.peer_id, b"")
+        tasks: list[asyncio.Task[Any]] = [await waiting(call) for call in calls]
+        iteration = await waiting(anext(topic, None))
+        await near.aclose()
+        assert {type(error) for error in await asyncio.gather(*tasks, return_exceptions=True)} == {septa.ClosedError}
+        assert await iteration is None
+
+
+async def test_peers_of_one_bootstrap_node_meet_on_a_topic() -> None:
+    async with septa.Node(bootstrap=[]) as hub, septa.Node(listen=("0.0.0.0", 0), bootstrap=hub.addresses) as first:
+        topic = first.subscribe("news")
+        await hub.identify(first.addresses[0])
+        async with septa.Node(listen=None, bootstrap=hub.addresses) as second:
+            await second.subscribe("news").wait_for_peers(1)
+            assert second.subscribe("news").peers == {first.peer_id}
+            assert await second.subscribe("news").publish(b"hello") == 1
+            assert await topic.recv() == septa.Message(second.peer_id, b"hello")
+
+
+async def test_a_topic_can_be_left_and_joined_again() -> None:
+    async with pair() as (near, far):
+        left, topic = near.subscribe("news"), far.subscribe("news")
+        await topic.wait_for_peers(1)
+        reader = await waiting(anext(left, None))
+        left.close()
+        assert await reader is None
+        await until(lambda: not topic.peers)
+        with pytest.raises(septa.ClosedError, match="left the topic"):
+            await left.publish(b"")
+        again = near.subscribe("news")
+        left.close()
+        await again.wait_for_peers(1)
+
+
+async def test_a_publisher_waits_and_a_slow_reader_is_told_of_its_loss() -> None:
+    seen: list[events.PeerEvent] = []
+    async with septa.Node(on_event=seen.append) as far, septa.Node(bootstrap=far.addresses) as near:
+        reader, writer = far.subscribe("news"), near.subscribe("news")
+        await writer.wait_for_peers(1)
+        # No turn of the loop comes between them unless a call waits, so the reader gets none of them meanwhile.
+        for number in range(250):
+            assert await writer.publish(bytes([number]) * 56_000) == 1
+        numbers = []
+        async for message in reader:
+            numbers.append(message.data[0])
+            if numbers[-1] == 249:
+                break
+        await settle(near, far.peer_id)
+    lost = [int(event.reason.split()[-1]) for event in seen if isinstance(event, events.Dropped)]
+    assert len(numbers) + sum(lost) == 250 > len(numbers)
+
+
+async def test_requests_are_answered_in_any_order() -> None:
+    release = asyncio.Event()
+
+    async def handler(request: septa.Message) -> bytes:
+        if request.data == b"slow":
+            await release.wait()
+        return request.sender.encode() + request.data
+
+    far = septa.Node()
+    far.requests("who").serve(handler)
+    async with far, septa.Node() as near:
+        slow = await waiting(near.requests("who").request(far.addresses[0], b"slow"))
+        assert await near.requests("who").request(far.addresses[0], b"!") == f"{near.peer_id}!".encode()
+        release.set()
+        assert (await slow).endswith(b"slow")
+
+
+async def test_requests_wait_for_a_handler_and_for_their_turn() -> None:
+    async with pair() as (near, far):
+        requests = far.requests("length")
+        calls = asyncio.gather(*(near.requests("length").request(far.peer_id, bytes(size)) for size in range(500)))
+        await settle(near, far.peer_id)
+        requests.serve(length)
+        assert [int(answer) for answer in await calls] == list(range(500))
+
+
+async def test_each_failure_of_a_request_has_its_exception() -> None:
+    async def handler(request: septa.Message) -> bytes:
+        if request.data == b"bug":
+            raise KeyError("secret")
+        if request.data == b"long":
+            return bytes(MIB + 1)
+        raise septa.RequestRefusedError("no\x1b")
+
+    reported: list[object] = []
+    asyncio.get_running_loop().set_exception_handler(lambda _, context: reported.append(type(context["exception"])))
+    async with pair() as (near, far):
+        with pytest.raises(septa.StreamRefusedError):
+            await near.requests("unknown").request(far.peer_id, b"")
+        far.requests("fail").serve(handler)
+        for data, reason in (b"", "^no\ufffd$"), (b"bug", "^the request was not answered$"), (b"long", "."):
+            with pytest.raises(septa.RequestRefusedError, match=reason):
+                await near.requests("fail").request(far.peer_id, data)
+        assert reported == [KeyError, septa.Error]
+        far.requests("silent")
+        with pytest.raises(septa.RequestTimeoutError):
+            await near.requests("silent").request(far.peer_id, b"", timeout=0.01)
+        call = await waiting(near.requests("silent").request(far.peer_id, b""))
+        await settle(near, far.peer_id)
+        far.disconnect(near.peer_id)
+        with pytest.raises(septa.ConnectionLostError):
+            await call
+
+
+async def test_a_handler_ends_with_its_caller_or_its_node() -> None:
+    running: asyncio.Queue[asyncio.Task[Any] | None] = asyncio.Queue()
+
+    async def handler(_: septa.Message) -> bytes:
+        running.put_nowait(asyncio.current_task())
+        return await asyncio.Future()
+
+    async with pair() as (near, far):
+        far.requests("wait").serve(handler)
+        calls = [await waiting(near.requests("wait").request(far.peer_id, b"")) for _ in range(2)]
+        first, second = await running.get(), await running.get()
+        assert first
+        assert second
+        await cancel(calls[0])
+        await until(first.cancelled)
+        assert not second.done()
+        await far.aclose()
+        assert second.cancelled()
+        with pytest.raises(septa.Error):
+            await calls[1]
