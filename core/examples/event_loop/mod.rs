@@ -1,8 +1,10 @@
 //! The sockets of a [`Host`]: one thread, non-blocking sockets, and `mio` to wait for them.
 //!
 //! Call [`EventLoop::next_event`] until it returns `None`, then [`EventLoop::wait`], and repeat.
+#![allow(clippy::disallowed_methods, reason = "this is the boundary where clocks and threads are real")]
 #![allow(dead_code, reason = "each program uses a part")]
 
+mod input;
 pub(crate) mod system;
 
 use std::{
@@ -70,6 +72,11 @@ impl EventLoop {
     /// Creates the one waker with which other threads end a wait.
     pub(crate) fn waker(&self) -> io::Result<Waker> {
         Waker::new(self.poll.registry(), WAKER)
+    }
+
+    /// Reads standard input, whose lines end a wait. It takes the [waker](Self::waker).
+    pub(crate) fn stdin(&self) -> io::Result<input::Lines> {
+        self.waker().map(input::Lines::new)
     }
 
     /// Carries out the host's actions and writes its data, until it has an event or nothing more to do.

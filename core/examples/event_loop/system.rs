@@ -1,6 +1,10 @@
 //! What a host needs of the operating system besides sockets: the time, randomness, addresses and errors.
 
-use std::{io, net::SocketAddr};
+use std::{
+    io,
+    net::SocketAddr,
+    time::{Duration, SystemTime},
+};
 
 use septa_core::{
     Instant, Multiaddr, Seed,
@@ -19,6 +23,12 @@ impl Clock {
     pub(crate) fn now(self) -> Instant {
         Instant::EPOCH.saturating_add(self.0.elapsed())
     }
+}
+
+/// Reads the wall clock.
+#[allow(dead_code, reason = "only programs that sign addresses or messages need it")]
+pub(crate) fn unix_time() -> Duration {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
 }
 
 /// Reads 32 random bytes from the operating system.

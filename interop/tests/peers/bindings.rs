@@ -26,7 +26,7 @@ fn repository() -> &'static Path {
 }
 
 /// A program that `script` has installed below the product's target folder.
-fn installed(program: &str, script: &str) -> Command {
+pub(crate) fn installed(program: &str, script: &str) -> Command {
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or(PathBuf::from("target"), PathBuf::from);
     let program = repository().join(target).join(program);
     assert!(program.exists(), "{} is missing: run `{script} --install` first", program.display());
@@ -36,7 +36,7 @@ fn installed(program: &str, script: &str) -> Command {
     command
 }
 
-fn python(script: &str) -> Command {
+pub(crate) fn python(script: &str) -> Command {
     let mut command = installed("python/venv/bin/python", "python/check");
     // Isolated, so that `septa` can only come from the wheel.
     command.arg("-I").arg(repository().join(script));

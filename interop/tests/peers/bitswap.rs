@@ -22,7 +22,7 @@ const SIZES: [usize; 3] = [1, 70_000, 2 << 20];
 const ABSENT: &str = "bafkreifzjut3te2nhyekklss27nh3k72ysco7y32koao5eei66wof36n5e";
 
 async fn example() -> PathBuf {
-    cli::program(VARIABLE, "bitswap").await
+    cli::program(VARIABLE, &["-p", "bitswap"]).await
 }
 
 /// Builds the example first, as nothing can be downloaded in the namespace.

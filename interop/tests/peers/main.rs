@@ -7,6 +7,7 @@ mod b3sum;
 mod bindings;
 mod bitswap;
 mod cases;
+mod chats;
 #[path = "../cli/mod.rs"]
 mod cli;
 mod dht;
