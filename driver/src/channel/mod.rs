@@ -45,7 +45,6 @@ pub struct Channel {
 struct ChannelShared {
     machine: HandleOwner<Machine>,
     protocol: ProtocolId,
-    max_message_len: usize,
     /// `None` if messages are sent as they are.
     codecs: Option<Codecs>,
 }
@@ -126,11 +125,9 @@ impl Node {
     }
 
     fn open_channel(&self, machine: Machine, options: ChannelOptions) -> Result<Channel, ChannelError> {
-        let (protocol, max_message_len) = (machine.protocol().clone(), options.config.max_message_len);
+        let (protocol, codecs) = (machine.protocol().clone(), Codecs::new(options));
         let machine = HandleOwner::run(self, "channel", machine)?;
-        Ok(Channel {
-            shared: Arc::new(ChannelShared { machine, protocol, max_message_len, codecs: Codecs::new(options) }),
-        })
+        Ok(Channel { shared: Arc::new(ChannelShared { machine, protocol, codecs }) })
     }
 }
 
@@ -167,18 +164,14 @@ impl Channel {
         while let Some(first) = batch.messages.get(batch.sent).map(M::as_ref) {
             queued += usize::from(self.send(peer, first).await? == Pushed::Queued);
             batch.sent += 1;
-            if self.shared.codecs.is_some() {
-                continue;
-            }
-            self.shared.machine.with(|channel| {
-                let rest = batch.messages.iter().skip(batch.sent).map(M::as_ref);
-                // The next `send` reports and counts a message that is too long.
-                for message in rest.take_while(|message| message.len() <= self.shared.max_message_len) {
-                    let Ok(pushed) = channel.enter(peer, &Encoded::plain(message.into()), None) else { break };
+            if self.shared.codecs.is_none() {
+                let rest = batch.messages.get(batch.sent..).unwrap_or_default();
+                let count = |pushed| {
                     queued += usize::from(pushed == Pushed::Queued);
                     batch.sent += 1;
-                }
-            });
+                };
+                self.shared.machine.with(|channel| channel.enter_many(peer, rest, count));
+            }
         }
         Ok(queued)
     }
@@ -257,7 +250,7 @@ impl Channel {
             events.extend(self.recv().await);
         } else if limit > 0 {
             let take_all = |channel: &mut Machine| {
-                events.extend(std::iter::from_fn(|| channel.recv_encoded().map(Received::from)).take(limit));
+                channel.recv_many(events, limit);
                 (events.len() > before).then_some(())
             };
             self.take(take_all).await;

@@ -46,7 +46,7 @@ pub use interface::{AddError, Delivery, Ended, InboxKey, Opener, ReadStep, Reade
 
 use self::peer::{Entry, Next, Peer};
 use super::{
-    Config, Epoch, Inbox, InboxStats, TotalLimits,
+    Config, Epoch, Inbox, InboxStats, Message, TotalLimits,
     capacity::{Capacity, Resume},
     message,
 };
@@ -228,6 +228,20 @@ impl<S> Inboxes<S> {
             }
         }
         None
+    }
+
+    /// Takes up to `max` messages if only one peer has any, with one lookup for all. Call [`recv`](Self::recv) next: a
+    /// message is left for it, so that it wakes the readers.
+    #[inline]
+    pub(super) fn recv_run(&mut self, max: usize, mut take: impl FnMut(PeerId, Message)) {
+        let Some(&id) = self.ready.front().filter(|_| self.ready.len() == 1 && self.lost.is_empty()) else { return };
+        let Some(entry) = self.peers.get_mut(&id).and_then(|peer| peer.entries.front_mut()) else { return };
+        let before = entry.cost();
+        for _ in 0..max.min(entry.inbox.level().0.saturating_sub(1)) {
+            let Ok(message) = entry.inbox.recv() else { break };
+            take(id, message);
+        }
+        self.capacity.update(before, entry.cost());
     }
 
     /// Rejects a message that the caller could not decode: drops the later ones of its stream, and stops the reader.

@@ -12,7 +12,7 @@ mod senders;
 mod setup;
 mod streams;
 
-use alloc::collections::BTreeSet;
+use alloc::{collections::BTreeSet, vec::Vec};
 use core::fmt;
 
 pub use codec::{Codec, Encoded, Malformed};
@@ -203,6 +203,12 @@ impl Channel {
         self.senders.push(&self.setup, peer, message, place)
     }
 
+    /// Adds messages to the queue that a peer has, until one is refused. Only for a plain channel.
+    #[inline]
+    pub fn enter_many<M: AsRef<[u8]>>(&mut self, peer: PeerId, messages: &[M], accepted: impl FnMut(Pushed)) {
+        self.senders.push_many(&self.setup, peer, messages, accepted);
+    }
+
     /// Removes a sender that gives up. The others keep their places.
     pub fn leave(&mut self, peer: PeerId, place: Place) {
         self.senders.leave(peer, place);
@@ -216,6 +222,18 @@ impl Channel {
             (self.streams.readers.is_readable, self.is_readable_reported) = (false, false);
         }
         delivery
+    }
+
+    /// Appends up to `limit` results of [`recv`](Self::recv) to `events`. Only for a plain channel.
+    #[inline]
+    pub fn recv_many(&mut self, events: &mut Vec<Received>, limit: usize) {
+        let end = events.len().saturating_add(limit);
+        while let Some(run) = end.saturating_sub(events.len()).checked_sub(1) {
+            let take = |peer, Message { epoch, body }| events.push(Received::Message { peer, epoch, body });
+            self.streams.inboxes.recv_run(run, take);
+            let Some(delivery) = self.recv_encoded() else { return };
+            events.push(delivery.into());
+        }
     }
 
     /// Resets the stream of a message that could not be decoded, and drops its later messages.

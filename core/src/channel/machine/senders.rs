@@ -53,6 +53,23 @@ impl Senders {
         self.push_slowly(setup, peer, message, place)
     }
 
+    #[inline]
+    pub(super) fn push_many<M: AsRef<[u8]>>(
+        &mut self,
+        setup: &Setup,
+        peer: PeerId,
+        messages: &[M],
+        accepted: impl FnMut(Pushed),
+    ) {
+        let Some(sender) = self.of.get_mut(&peer) else { return };
+        // `push` reports and counts a message that is too long.
+        let messages = messages.iter().map(M::as_ref).take_while(|message| message.len() <= setup.wire.max_message_len);
+        messages.map_while(|message| sender.outbox.push(message).ok()).for_each(accepted);
+        if mem::take(&mut sender.is_idle) {
+            self.due.push(peer);
+        }
+    }
+
     #[inline(never)]
     fn push_slowly(
         &mut self,
