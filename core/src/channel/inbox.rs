@@ -150,7 +150,7 @@ impl Inbox {
     ///
     /// # Errors
     /// There is no message; see [`RecvError`].
-    #[inline]
+    #[inline(always)]
     pub fn recv(&mut self) -> Result<Message, RecvError> {
         let Some(body) = self.queue.pop() else {
             return Err(match self.state {

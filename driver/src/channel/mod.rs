@@ -148,7 +148,11 @@ impl Channel {
     /// See [`SendError`]. Nothing was sent.
     pub async fn send<'m>(&self, peer: PeerId, message: impl IntoMessage<'m>) -> Result<Pushed, SendError> {
         let message = message.into_message();
-        self.send_encoded(peer, &self.encode(message.payload())).await
+        let message = self.encode(message.payload());
+        match self.shared.machine.without_events(|channel| channel.push_now(&peer, &message)) {
+            Some(pushed) => Ok(pushed),
+            None => self.send_encoded(peer, &message).await,
+        }
     }
 
     /// Sends `messages` to a peer in order, and empties the list. Works like [`send`](Self::send) for each, but takes
@@ -183,7 +187,10 @@ impl Channel {
     pub fn try_send<'m>(&self, peer: PeerId, message: impl IntoMessage<'m>) -> Result<Pushed, TrySendError> {
         let message = message.into_message();
         let message = self.encode(message.payload());
-        self.shared.machine.with(|channel| channel.enter(peer, &message, None))
+        match self.shared.machine.without_events(|channel| channel.push_now(&peer, &message)) {
+            Some(pushed) => Ok(pushed),
+            None => self.shared.machine.with(|channel| channel.enter(peer, &message, None)),
+        }
     }
 
     /// Sends a message to each of `peers` once, and returns the result for each.
@@ -225,8 +232,18 @@ impl Channel {
     /// `None` means that the channel is closed or the node has shut down, and that every received message was taken.
     /// Several tasks can call this at once. Dropping the future loses nothing.
     pub async fn recv(&self) -> Option<Received> {
+        if self.shared.codecs.is_none()
+            && let received @ Some(_) =
+                self.shared.machine.without_events(|channel| channel.recv_encoded().map(Received::from))
+        {
+            return received;
+        }
+        self.wait_and_recv().await
+    }
+
+    async fn wait_and_recv(&self) -> Option<Received> {
         match &self.shared.codecs {
-            None => self.take(|channel| channel.recv_encoded().map(Received::from)).await,
+            None => self.take(Machine::recv_encoded).await.map(Received::from),
             Some(codecs) => loop {
                 let (key, connection, Message { epoch, body }) = match self.take(Machine::recv_encoded).await? {
                     Delivery::Message { key, connection, message } => (key, connection, message),

@@ -113,6 +113,17 @@ impl<M: Handled> Handle<M> {
         result
     }
 
+    /// Works like [`with`](Self::with), for a command that causes no event. It is the path of a single message.
+    #[inline(always)]
+    pub(crate) fn without_events<T>(&self, command: impl FnOnce(&mut M) -> T) -> T {
+        let mut state = self.shared.lock();
+        let result = command(state.carrier.machine_mut());
+        if state.wakes_at != Instant::EPOCH && state.carrier.machine().poll_timeout() == Some(Instant::EPOCH) {
+            self.settle(state, Some(Instant::EPOCH));
+        }
+        result
+    }
+
     /// Gives the machine a command and then a round, which saves waking its task.
     pub(crate) fn with_round<T>(&self, command: impl FnOnce(&mut M, Instant) -> T) -> T {
         let mut state = self.shared.lock();
@@ -161,7 +172,7 @@ impl<M: Handled> Handle<M> {
     }
 
     /// Wakes the futures that can go on, and the task if it would sleep past `deadline` or has to end.
-    #[inline]
+    #[inline(never)]
     fn settle(&self, mut state: MutexGuard<'_, State<M>>, deadline: Option<Instant>) {
         let mut woken = Woken::default();
         let has_ended = self.futures.dispatch(&mut state.carrier, &mut woken);

@@ -50,6 +50,7 @@ pub(super) struct State<M: Protocol> {
 }
 
 impl<M: Protocol> Shared<M> {
+    #[inline]
     pub(super) fn lock(&self) -> MutexGuard<'_, State<M>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -117,7 +117,8 @@ impl Channel {
     #[inline]
     pub fn try_send<'m>(&mut self, peer: PeerId, message: impl IntoMessage<'m>) -> Result<Pushed, TrySendError> {
         let message = message.into_message();
-        self.senders.push(&self.setup, peer, &self.codec.encode(message.payload()), None)
+        let message = self.codec.encode(message.payload());
+        self.push_now(&peer, &message).map_or_else(|| self.enter(peer, &message, None), Ok)
     }
 
     /// Checks whether [`try_send`](Self::try_send) would accept a message for the peer.
@@ -189,6 +190,12 @@ impl Channel {
 /// For a scheduler whose senders wait in line, and which uses a [`Codec`] of its own.
 #[doc(hidden)]
 impl Channel {
+    /// Queues a message if the peer has a queue with room, which causes no event. `None` changes nothing.
+    #[inline(always)]
+    pub fn push_now(&mut self, peer: &PeerId, message: &Encoded<'_>) -> Option<Pushed> {
+        self.senders.push_now(&self.setup, peer, message)
+    }
+
     /// Works like [`try_send`](Self::try_send). With a `place`, `Full` means that the caller waits for [`Event::Turn`].
     ///
     /// # Errors
@@ -214,7 +221,7 @@ impl Channel {
         self.senders.leave(peer, place);
     }
 
-    /// Works like [`recv`](Self::recv), and leaves the decoding to the caller.
+    /// Works like [`recv`](Self::recv), and leaves the decoding to the caller. It causes no event.
     #[inline]
     pub fn recv_encoded(&mut self) -> Option<Delivery> {
         let delivery = self.streams.inboxes.recv(&mut self.streams.readers);

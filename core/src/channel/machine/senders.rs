@@ -31,26 +31,15 @@ pub(super) struct Senders {
 }
 
 impl Senders {
-    /// Queues a message. With `place`, the caller joins the line if it cannot.
-    #[inline]
-    pub(super) fn push(
-        &mut self,
-        setup: &Setup,
-        peer: PeerId,
-        message: &Encoded<'_>,
-        place: Option<&mut Option<Place>>,
-    ) -> Result<Pushed, TrySendError> {
-        if place.as_ref().is_none_or(|place| place.is_none())
-            && message.len <= setup.options.config.max_message_len
-            && let Some(sender) = self.of.get_mut(&peer)
-            && let Ok(pushed) = sender.outbox.push(message.payload())
-        {
-            if mem::take(&mut sender.is_idle) {
-                self.due.push(peer);
-            }
-            return Ok(pushed);
+    /// Queues a message in the usual case: the peer has a queue with room. `None` changes nothing.
+    #[inline(always)]
+    pub(super) fn push_now(&mut self, setup: &Setup, peer: &PeerId, message: &Encoded<'_>) -> Option<Pushed> {
+        let sender = self.of.get_mut(peer).filter(|_| message.len <= setup.options.config.max_message_len)?;
+        let pushed = sender.outbox.push(message.payload()).ok()?;
+        if mem::take(&mut sender.is_idle) {
+            self.due.push(*peer);
         }
-        self.push_slowly(setup, peer, message, place)
+        Some(pushed)
     }
 
     #[inline]
@@ -70,8 +59,9 @@ impl Senders {
         }
     }
 
+    /// Queues a message in any case. With `place`, the caller joins the line if it cannot.
     #[inline(never)]
-    fn push_slowly(
+    pub(super) fn push(
         &mut self,
         setup: &Setup,
         peer: PeerId,
@@ -179,6 +169,7 @@ impl Senders {
         }
     }
 
+    #[inline]
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         if self.due.len() > 0 { Some(Instant::EPOCH) } else { self.deadlines.next() }
     }
