@@ -200,7 +200,7 @@ fn two_ends_of_a_shared_channel_that_close_with_full_queues_both_end() {
     net.wait(SECOND);
     net.hosts[1][chat[1]].try_send(peer(0), "hello").unwrap();
     net.wait(SECOND);
-    for at in 0..2 {
+    for at in [0, 1] {
         net.hosts[at][chat[at]].try_send(peer(1 - at), vec![7; 1 << 20]).unwrap();
         net.hosts[at][chat[at]].close();
     }
