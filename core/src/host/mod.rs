@@ -151,6 +151,7 @@ impl Host {
         config.validate()?;
         config.protocols = with_services(&config.protocols);
         let mut host = Self::bare(node, config, credentials, now);
+        host.node.report_failed_handshakes();
         host.builtins = Some(Box::new(Builtins::new(seed)));
         // Without versions it is never too long.
         let _ = host.announce(Info::default());

@@ -82,7 +82,7 @@ pub enum Event {
     },
     /// A connection's handshake failed for a reason other than a [denial](Self::Denied) by this node.
     ///
-    /// [`Closed`](Self::Closed) follows. Emitted by drivers, not by the core.
+    /// [`Closed`](Self::Closed) follows. Emitted only [on request](super::Node::report_failed_handshakes).
     #[doc(alias = "IncomingConnectionError")]
     HandshakeFailed {
         /// The peer, if it was known.

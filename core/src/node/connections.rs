@@ -234,6 +234,13 @@ impl Node {
             self.pending.remove(&id);
         }
         let was_open = entry.since().is_some();
+        // This node has turned the peer away or closed the connection, or the peer has after a complete handshake.
+        let is_deliberate =
+            matches!(reported, CloseReason::Denied(_) | CloseReason::Local | CloseReason::Remote { .. });
+        if self.reports_handshakes && !was_open && !is_deliberate {
+            let (remote, reason) = (entry.endpoints.remote.clone(), reported.clone());
+            self.tell(Event::HandshakeFailed { peer: entry.peer, connection: id, role: entry.role, remote, reason });
+        }
         #[cfg(septa_mutant = "closed-told-twice")]
         if let Phase::Retiring { .. } = entry.phase {
             self.tell(Event::Closed { peer: entry.peer, connection: id, was_open, reason: reported.clone() });

@@ -249,6 +249,7 @@ pub struct Node {
     /// Whether the driver can dial an address.
     is_dialable: fn(&Multiaddr) -> bool,
     dials_circuits: bool,
+    reports_handshakes: bool,
     shutting_down: bool,
 }
 
@@ -296,6 +297,7 @@ impl Node {
             served: None,
             is_dialable: |_| true,
             dials_circuits: false,
+            reports_handshakes: false,
             shutting_down: false,
         })
     }
@@ -366,6 +368,11 @@ impl Node {
         }
         self.release_memory();
         None
+    }
+
+    /// Emits [`Event::HandshakeFailed`] from now on. Async nodes and hosts that are not bare call this.
+    pub fn report_failed_handshakes(&mut self) {
+        self.reports_handshakes = true;
     }
 
     /// Returns the next event for the application.

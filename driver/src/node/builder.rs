@@ -252,6 +252,7 @@ impl NodeBuilder {
         let (mut core, recollection) = restore(config, &endpoint, &*runtime, recovered)?;
         core.set_dialable(is_dialable);
         core.enable_circuits();
+        core.report_failed_handshakes();
         let is_whole = recollection.set_aside.is_none()
             && recollection.restored == Restored { peers: recollection.restored.peers, ..Restored::default() };
         let persister = Persister::new(self.storage, limits.store_interval, runtime.now(), core.revision(), is_whole);

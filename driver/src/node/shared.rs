@@ -8,7 +8,6 @@ use std::{
 
 use septa_core::{
     ConnectionId, Instant, Link, Multiaddr, PeerId,
-    connection::CloseReason,
     link::{Mailbox, ToConnection, ToNode},
     node::{AttemptId, Circuit, DialFailure, Endpoints, Event, Node as Core, Path, PeerState},
 };
@@ -296,9 +295,6 @@ impl State {
         while let Some(event) = self.core.poll_event() {
             self.connecting.note(&event, woken);
             self.uses_network = self.uses_network || leaves_machine(&event);
-            if let Some(failure) = failed_handshake(&self.connections, &event) {
-                self.announce(&failure, woken);
-            }
             self.announce(&event, woken);
             if let Event::Opened { connection, .. } = &event {
                 self.opened.push(*connection);
@@ -323,14 +319,4 @@ impl State {
         self.connecting.wake_all(woken);
         self.handshaking.wake_into(woken);
     }
-}
-
-/// The additional event for a connection that ended before it opened.
-fn failed_handshake(connections: &BTreeMap<ConnectionId, Handle>, event: &Event) -> Option<Event> {
-    let Event::Closed { peer, connection, was_open: false, reason } = event else { return None };
-    // This node has turned the peer away or closed the connection, or the peer has after a complete handshake.
-    let is_other = matches!(reason, CloseReason::Denied(_) | CloseReason::Local | CloseReason::Remote { .. });
-    let handle = connections.get(connection).filter(|_| !is_other)?;
-    let (role, remote) = (handle.shared().role, remote_addr(handle.shared().remote, handle.shared().owner.path()));
-    Some(Event::HandshakeFailed { peer: *peer, connection: *connection, role, remote, reason: reason.clone() })
 }
