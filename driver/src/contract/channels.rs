@@ -19,11 +19,11 @@ use septa_core::{
 use super::{
     ends::{Ends, any_addr},
     polled::{at_every_poll, polled},
-    world::{LONG, identity, pattern},
+    world::{LONG, identity},
 };
 use crate::{
     channel::{Channel, ChannelOptions, Epoch, Received, SendError, TrySendError, Watermarks},
-    node::{EventFilter, EventKind, Intent, Node, PeerState},
+    node::{Intent, Node},
 };
 
 const NAME: &str = "contract";
@@ -149,54 +149,6 @@ async fn waits<F: Future>(mut future: Pin<&mut F>) -> bool {
     poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx).is_pending())).await
 }
 
-/// Both ends send and receive at the same time.
-pub async fn messages_arrive_whole_and_in_order_both_ways(ends: &Ends) {
-    let world = World::with(ends, ChannelOptions::default()).await;
-    let sizes = [0, 1, 127, 128, 20_000, 300_000, 5, 1024 * 1024];
-    let messages: Vec<Vec<u8>> = sizes.iter().cycle().take(40).map(|size| pattern(*size)).collect();
-    let send = async |channel: &Channel, to: PeerId| {
-        for message in &messages {
-            channel.send(to, &message[..]).await.unwrap();
-        }
-    };
-    let take = async |channel: &Channel, from: PeerId| {
-        for message in &messages {
-            let (peer, _, body) = next(channel).await;
-            assert!(peer == from && body == *message, "{} bytes instead of {}", body.len(), message.len());
-        }
-    };
-    let (alice, bob) = (world.alice.peer_id(), world.bob.peer_id());
-    join4(send(&world.near, bob), take(&world.near, bob), send(&world.far, alice), take(&world.far, alice)).await;
-    world.end().await;
-}
-
-/// A message at the length limit is sent; a longer one is refused immediately.
-pub async fn a_message_is_as_long_as_may_be_or_refused(ends: &Ends) {
-    let world = World::with(ends, ChannelOptions::default()).await;
-    let longest = pattern(ChannelOptions::default().config.max_message_len);
-    let longer = [&longest[..], b"!"].concat();
-    let refused = world.near.send(world.peer(), &longer[..]).await;
-    assert!(matches!(refused, Err(SendError::TooLong { .. })), "{refused:?}");
-    world.near.send(world.peer(), &longest[..]).await.unwrap();
-    assert!(next(&world.far).await.2 == longest);
-    world.end().await;
-}
-
-/// A full channel blocks the sender until the receiver reads.
-pub async fn a_sender_waits_until_the_receiver_reads(ends: &Ends) {
-    let world = World::new(ends).await;
-    let full = world.fill(0);
-    let stats = world.near.stats(&world.peer()).unwrap();
-    assert!(stats.messages > LOW && stats.messages <= HIGH, "{stats:?}");
-    let message = Message::new(full).to_bytes();
-    let (mut send, mut ready) = (pin!(world.near.send(world.peer(), &message)), pin!(world.near.ready(world.peer())));
-    assert!(waits(send.as_mut()).await && waits(ready.as_mut()).await);
-    let (sent, is_ready, ()) = join3(send, ready, world.take(0..full + 1)).await;
-    sent.unwrap();
-    is_ready.unwrap();
-    world.end().await;
-}
-
 /// A cancelled send sends nothing and blocks no other sender.
 pub async fn cancelled_sends(ends: &Ends) {
     let world = World::new(ends).await;
@@ -239,25 +191,6 @@ pub async fn cancelled_receives(ends: &Ends) {
         is_done
     })
     .await;
-    world.end().await;
-}
-
-/// Messages for a disconnected peer arrive after it reconnects, in a later epoch.
-pub async fn messages_wait_for_a_lost_peer(ends: &Ends) {
-    let world = World::new(ends).await;
-    let peer = world.peer();
-    world.near.send(peer, &Message::new(0).to_bytes()).await.unwrap();
-    let (_, before, _) = next(&world.far).await;
-    let mut events = world.alice.subscribe(EventFilter::new().kind(EventKind::State).peer(peer));
-    world.alice.connection(&peer).unwrap().close(0);
-    // Until the connection has closed, messages may still be sent on it and lost.
-    while world.alice.state(&peer) == PeerState::Established || world.alice.state(&peer) == PeerState::Draining {
-        assert!(events.next().await.is_some());
-    }
-    world.near.send(peer, &Message::new(1).to_bytes()).await.unwrap();
-    let (_, after, body) = next(&world.far).await;
-    assert_eq!(Message::from_bytes(&body), Message::new(1));
-    assert!(after > before, "{after:?} is not later than {before:?}");
     world.end().await;
 }
 

@@ -27,9 +27,15 @@ use crate::{
 #[doc(hidden)]
 macro_rules! cluster_contract {
     ($ends:expr) => {
+        $crate::contract! { @nodes $ends, cluster_nodes,
+            cluster {
+                members_read_each_others_typed_values
+                replacing_every_instance_loses_nothing
+                a_wrong_key_keeps_an_instance_out
+            }
+        }
         $crate::contract! { @cases $ends,
             cluster {
-                replacing_every_instance_loses_nothing
                 fifty_tasks_share_one_load
                 a_loader_that_fails_hangs_or_panics_frees_its_key
                 calls_can_be_dropped_at_any_poll
@@ -85,31 +91,6 @@ type Loaded = Result<u32, &'static str>;
 
 fn found(value: u32) -> Ready<Loaded> {
     ready(Ok(value))
-}
-
-/// Cache and state survive a rolling update.
-pub async fn replacing_every_instance_loses_nothing(ends: &Ends) {
-    let mut all = three(ends).await;
-    for number in 0..50_u32 {
-        all[0].cache.put(number.to_string(), &number).await.unwrap();
-    }
-    all[0].cluster.state().set("feature/checkout", "on").unwrap();
-    for number in 4..=6 {
-        all.push(service(&ends.dialer, number, all.last()).await);
-        let old = all.remove(0);
-        old.cluster.leave().await.unwrap();
-        assert!(!old.cluster.is_ready());
-        end(&[old]).await;
-    }
-    for Service { cluster, cache, .. } in &all {
-        ends.eventually(|| cluster.members().len() == 3).await;
-        for number in 0..50_u32 {
-            assert_eq!(cache.get(number.to_string()).await, Ok(Some(number)));
-        }
-        assert_eq!(cluster.state().get::<String>("feature/checkout").unwrap(), "on");
-        assert_eq!((cluster.stats().cache.hits, cluster.stats().members.lost), (50, 0));
-    }
-    end(&all).await;
 }
 
 /// Each loader would return another value, and all callers get the same.

@@ -35,35 +35,6 @@ async fn end(nodes: &[Node]) {
     }
 }
 
-/// Clients are in no table, so only the queries can bring them together.
-pub async fn clients_find_each_other_by_id_and_by_key(ends: &Ends) {
-    let (first, server) = member(&ends.listener, 1, Mode::Server, None).await;
-    let (second, _server) = member(&ends.listener, 2, Mode::Server, Some(&first)).await;
-    let (alice, provider) = member(&ends.dialer, 3, Mode::Client, Some(&first)).await;
-    let (bob, seeker) = member(&ends.dialer, 4, Mode::Client, Some(&second)).await;
-    let (carol, _client) = member(&ends.dialer, 5, Mode::Client, Some(&first)).await;
-    let key = Key::sha256(b"printer");
-    server.wait_for_peers(1).await.unwrap();
-    assert_eq!(seeker.find_holders(key.clone(), 1).await, Ok(Vec::new()));
-    assert_eq!(
-        provider.provide(key.clone()).await.map(|provided| (provided.servers, provided.complete)),
-        Ok((2, true))
-    );
-
-    // Neither an announcement nor identify has a receipt.
-    while seeker.find_holders(key.clone(), 1).await.unwrap().is_empty() {
-        ends.pause().await;
-    }
-    bob.connect(alice.peer_id()).await.unwrap();
-    while seeker.find_peer(carol.peer_id()).await.unwrap().is_none() {
-        ends.pause().await;
-    }
-    bob.connect(carol.peer_id()).await.unwrap();
-    assert_eq!(seeker.find_peer(identity(9).peer_id()).await, Ok(None));
-    assert_eq!(server.peers().len(), 1);
-    end(&[first, second, alice, bob, carol]).await;
-}
-
 /// Only two queries can run at a time.
 pub async fn queries_wait_for_a_place_and_cancelled_ones_free_theirs(ends: &Ends) {
     let (bob, _server) = member(&ends.listener, 1, Mode::Server, None).await;

@@ -2,6 +2,8 @@
 //!
 //! [`contract!`](crate::contract!) generates a test for each case, given an expression for the [`Ends`]. Cases wait for
 //! events instead of sleeping. Where time must pass, they use the runtime's timer.
+//!
+//! The cases in [`nodes`] also run on a `Host`. The others are about runtimes, endpoints, futures and files.
 
 pub mod cancelled_connections;
 pub mod cancelled_nodes;
@@ -15,7 +17,9 @@ pub mod content;
 mod descriptors;
 #[cfg(feature = "mesh")]
 pub mod dht;
+mod embedded;
 mod ends;
+pub mod nodes;
 pub mod panics;
 mod polled;
 pub mod pressure;
@@ -34,6 +38,7 @@ pub mod udp;
 pub mod world;
 
 pub use descriptors::descriptors_run_out;
+pub use embedded::Embedded;
 pub use ends::Ends;
 
 /// Generates a test for each case of the [contract], in submodules of the caller.
@@ -45,6 +50,50 @@ pub use ends::Ends;
 #[doc(hidden)]
 macro_rules! contract {
     ($ends:expr) => {
+        $crate::contract! { @nodes $ends, nodes,
+            connections {
+                both_ends_know_each_other
+                the_dialer_chooses_the_security
+                identify_reports_the_peer_and_its_changes
+                a_name_leads_to_a_peer
+                a_dial_fails_with_its_reason
+                a_silent_peer_is_given_up
+                a_lost_peer_is_dialed_again
+                a_shutdown_sends_the_written_data_first
+            }
+            streams {
+                every_byte_arrives_both_ways_on_many_streams
+                each_half_ends_by_itself
+                a_reset_reaches_the_other_end
+                a_protocol_that_is_not_served_is_refused
+            }
+            book {
+                a_restart_keeps_peers_and_bans
+            }
+            relays {
+                streams_and_channels_pass_through_a_relay
+                a_relayed_connection_becomes_direct
+            }
+            channels {
+                messages_arrive_whole_and_in_order_both_ways
+                impossible_messages_are_refused
+                a_sender_waits_until_the_receiver_reads
+                compression_shrinks_messages
+                a_reset_stream_is_opened_again
+                messages_wait_for_a_peer_that_refuses
+                messages_wait_for_a_lost_peer
+                messages_for_an_absent_peer_are_dropped_in_time
+                a_closed_channel_sends_its_queue
+            }
+            requests {
+                every_request_has_its_response
+                a_request_can_be_refused
+                a_request_needs_a_peer_with_the_protocol
+                a_request_has_its_deadline
+                a_request_can_be_cancelled
+                a_request_is_lost_with_its_connection
+            }
+        }
         $crate::contract! { @cases $ends,
             runtime {
                 timers_fire_from_their_deadline_on
@@ -59,54 +108,36 @@ macro_rules! contract {
                 dropped_waits_for_sockets_lose_nothing
             }
             connecting {
-                both_ends_know_each_other
                 the_dialer_chooses_between_noise_and_tls
-                a_name_leads_to_a_peer
-                a_connect_that_cannot_be_fails
-                a_peer_that_says_nothing_is_given_up
                 both_applications_make_a_handshake
                 two_hundred_connections_at_once
             }
             streams {
-                every_byte_arrives_both_ways_on_many_streams
                 chunks_and_messages_arrive
-                each_half_ends_by_itself
-                a_reset_reaches_the_other_end
-                a_protocol_that_nobody_serves_is_refused
             }
             pressure {
                 a_writer_stops_at_the_windows_and_goes_on_when_the_reader_does
                 a_slow_reader_holds_up_nobody_else
             }
             channels {
-                messages_arrive_whole_and_in_order_both_ways
-                a_message_is_as_long_as_may_be_or_refused
-                a_sender_waits_until_the_receiver_reads
                 cancelled_sends
                 cancelled_receives
-                messages_wait_for_a_lost_peer
                 close_wakes_everybody
                 a_shutdown_ends_channels
             }
             requests {
-                every_request_has_its_answer
-                a_request_has_its_deadline
                 cancelled_requests
                 close_wakes_who_asks_and_who_answers
                 a_broadcast_has_a_result_for_each
             }
             reconnecting {
                 a_listener_that_comes_back_is_reached_again
-                a_node_dials_a_lost_peer_again
             }
             relays {
                 sockets_connect_from_a_shared_listening_port
-                a_stream_passes_through_a_relay
-                a_relayed_connection_becomes_direct
             }
             shutting_down {
                 a_shutdown_ends_everything
-                what_was_written_leaves_first
                 a_deadline_cuts_off_what_does_not_end
                 a_node_ends_with_all_its_tasks
                 an_address_is_free_when_listening_has_stopped
@@ -137,6 +168,18 @@ macro_rules! contract {
                 a_storage_that_panics_costs_a_store_alone
                 a_task_of_the_application_that_panics_costs_its_streams_alone
             }
+        }
+    };
+    (@nodes $ends:expr, $outer:ident, $($module:ident { $($case:ident)* })*) => {
+        mod $outer {
+            $(mod $module {
+                $(
+                    #[test]
+                    fn $case() {
+                        $crate::contract::nodes::$module::$case(&$ends);
+                    }
+                )*
+            })*
         }
     };
     (@cases $ends:expr, $($module:ident { $($case:ident)* })*) => {

@@ -1,9 +1,9 @@
 //! Requests and their responses between nodes, in both modes.
 
-use std::{collections::BTreeMap, pin::pin, time::Duration};
+use std::{collections::BTreeMap, pin::pin};
 
 use bytes::Bytes;
-use futures_util::future::{Either, join, join_all, join3, select};
+use futures_util::future::{Either, join, join3, select};
 use septa_core::{
     PeerId, ProtocolId,
     node::{Config, RateLimits},
@@ -16,12 +16,10 @@ use super::{
 };
 use crate::{
     node::{Node, NodeBuilder},
-    requests::{RequestError, RequestOptions, Requests, RespondError},
+    requests::{RequestError, RequestOptions, Requests},
 };
 
 const EXCHANGE: ProtocolId = ProtocolId::from_static("/test/exchange/1");
-/// A timeout that working requests meet and that failing ones reach quickly.
-const MOMENT: Duration = Duration::from_millis(50);
 
 /// Alice is connected to bob, and both ask and answer.
 struct World {
@@ -91,47 +89,6 @@ async fn ask(requests: &Requests, peer: PeerId, size: usize) {
     let body = pattern(size);
     let got = requests.request(peer, &body, LONG).await.unwrap();
     assert!(got == backwards(&body), "{} bytes came for {size}", got.len());
-}
-
-/// Both ends ask and answer at the same time, beyond the limit of pending requests.
-pub async fn every_request_has_its_answer(ends: &Ends) {
-    for world in World::both(ends).await {
-        let (alice, bob) = (world.alice.peer_id(), world.bob.peer_id());
-        let sizes = [0, 1, 127, 128, 20_000, 300_000, 5, 1024 * 1024];
-        let asks = |requests, peer| join_all(sizes.iter().cycle().take(24).map(move |size| ask(requests, peer, *size)));
-        let asking = join(asks(&world.near, bob), asks(&world.far, alice));
-        match select(pin!(asking), pin!(join(answer(&world.near), answer(&world.far)))).await {
-            Either::Left(_) => {}
-            Either::Right(_) => panic!("the answerers have ended"),
-        }
-        world.end().await;
-    }
-}
-
-/// An unanswered request times out, and the responder is notified.
-pub async fn a_request_has_its_deadline(ends: &Ends) {
-    for world in World::both(ends).await {
-        let peer = world.bob.peer_id();
-        let hold = async {
-            let request = world.far.next().await.unwrap();
-            request.cancelled().await;
-            assert_eq!(request.respond(b"late"), Err(RespondError::Cancelled));
-        };
-        // It may take longer than the deadline until the first one is sent.
-        let give_up = async {
-            let mut timeout = MOMENT;
-            loop {
-                let failed = world.near.request(peer, b"?", timeout).await;
-                assert_eq!(failed, Err(RequestError::TimedOut { peer }));
-                timeout *= 2;
-            }
-        };
-        if let Either::Right(((), _)) = select(pin!(hold), pin!(give_up)).await {
-            panic!("it was answered");
-        }
-        world.answered(ask(&world.near, peer, 100)).await;
-        world.end().await;
-    }
 }
 
 /// A dropped request frees its slot.

@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{
-    AsyncWriteExt,
-    future::{join, join5},
-};
+use futures_util::future::{join, join5};
 use septa_core::{
     ExpectedPeer, Identity,
     connection::{CloseReason, codes},
@@ -14,7 +11,7 @@ use septa_core::{
 
 use super::{
     ends::{Ends, any_addr},
-    world::{ECHO, LONG, OTHER, World, identity, pattern, read_to_end, write_all},
+    world::{ECHO, LONG, OTHER, World, identity, pattern, write_all},
 };
 use crate::{
     error::{AcceptError, ConnectError, ListenError},
@@ -42,19 +39,6 @@ pub async fn a_shutdown_ends_everything(ends: &Ends) {
     assert_eq!(world.bob.connect(&listener.local_addr(), ExpectedPeer::Any).await.unwrap_err(), ConnectError::ShutDown);
     // Again, and by several at once.
     join(world.bob.shutdown(LONG), world.bob.shutdown(Duration::ZERO)).await;
-    world.end().await;
-}
-
-/// A shutdown waits until the peer has read the written data.
-pub async fn what_was_written_leaves_first(ends: &Ends) {
-    let world = World::new(ends);
-    let (near, far, _listener) = world.connected().await;
-    let (mut stream, mut inbound) = world.stream(&near, &far).await;
-    let data = pattern(200_000);
-    write_all(&mut stream, &data).await.unwrap();
-    stream.close().await.unwrap();
-    let (received, ()) = join(read_to_end(&mut inbound), world.alice.shutdown(LONG)).await;
-    assert!(received.unwrap() == data);
     world.end().await;
 }
 

@@ -1,6 +1,6 @@
 //! Meshes and their topics.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use futures_util::future::{join, join_all, join3};
 use septa_core::Multiaddr;
@@ -21,6 +21,15 @@ use crate::{
 #[doc(hidden)]
 macro_rules! mesh_contract {
     ($ends:expr) => {
+        $crate::contract! { @nodes $ends, mesh_nodes,
+            dht {
+                clients_find_each_other_by_id_and_by_key
+            }
+            topics {
+                nodes_that_know_one_address_find_each_other_and_publish
+                a_validator_keeps_messages_out
+            }
+        }
         $crate::contract! { @cases $ends,
             content {
                 files_and_folders_are_saved_and_passed_on
@@ -29,7 +38,6 @@ macro_rules! mesh_contract {
                 a_shutdown_ends_every_call_and_unlocks_the_store
             }
             dht {
-                clients_find_each_other_by_id_and_by_key
                 queries_wait_for_a_place_and_cancelled_ones_free_theirs
                 a_shutdown_ends_every_query
             }
@@ -38,7 +46,6 @@ macro_rules! mesh_contract {
                 the_catalogue_outlasts_a_shutdown_that_wakes_every_caller
             }
             topics {
-                ten_nodes_that_know_one_address_publish_to_all
                 a_validator_can_use_the_mesh_and_panic
                 cancelled_calls_lose_and_repeat_nothing
                 a_shutdown_of_the_node_wakes_every_caller
@@ -74,28 +81,6 @@ async fn end(members: &[Member]) {
     for Member { node, .. } in members {
         assert_eq!((node.live_tasks(), node.health().panicked_tasks), (0, 0));
     }
-}
-
-/// Each node receives the message of each other node, once.
-pub async fn ten_nodes_that_know_one_address_publish_to_all(ends: &Ends) {
-    let mut members = vec![member(&ends.listener, 1, Vec::new()).await];
-    for seed in 2..=10 {
-        members.push(member(&ends.dialer, seed, members[0].node.listen_addrs()).await);
-    }
-    members[0].topic.wait_for_peers(9).await.unwrap();
-    for Member { node, topic, .. } in &members {
-        topic.wait_for_peers(1).await.unwrap();
-        assert!(topic.publish(node.peer_id().to_string()).await.unwrap() > 0);
-    }
-    for Member { node, topic, .. } in &members {
-        let mut authors = BTreeSet::from([node.peer_id()]);
-        while authors.len() < 10 {
-            let message = topic.recv().await.unwrap();
-            assert_eq!(message.data, message.from.to_string());
-            assert!(authors.insert(message.from));
-        }
-    }
-    end(&members).await;
 }
 
 /// Only accepted messages arrive, and a panic costs one message.

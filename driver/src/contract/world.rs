@@ -2,10 +2,7 @@
 
 use std::{io, sync::Arc, time::Duration};
 
-use futures_util::{
-    AsyncReadExt, AsyncWriteExt,
-    future::{join, join_all},
-};
+use futures_util::{AsyncReadExt, AsyncWriteExt, future::join};
 use septa_core::{ExpectedPeer, Identity, Multiaddr, ProtocolId};
 
 use super::ends::{Ends, any_addr};
@@ -176,11 +173,6 @@ pub(super) async fn echoed(stream: Stream, data: &[u8]) {
     let (read, ()) = join(reader.read_to_end(&mut back), write).await;
     read.unwrap();
     assert!(back == data, "{} bytes were sent, {} came back", data.len(), back.len());
-}
-
-/// Several exchanges at once, all different.
-pub(super) async fn exchanges(connection: &Connection, count: usize, length: usize) {
-    join_all((0..count).map(|number| async move { exchange(connection, &pattern(length + number)).await })).await;
 }
 
 /// Returns pseudo-random bytes, the same on each call.

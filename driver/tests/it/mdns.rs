@@ -13,6 +13,7 @@ use std::{
 use septa_core::testing::identity;
 use septa_driver::{
     Node, Runtime,
+    contract::Embedded,
     mesh::{Mesh, mdns::Config},
     node::{Component, Event, Provenance, Subscription},
     runtime::{BoxFuture, InterfaceAddr, Transmit, UdpBind, UdpSocket},
@@ -20,7 +21,7 @@ use septa_driver::{
 use septa_mesh::{mdns::Interface, topics};
 use septa_sim::{LinkOptions, Simulation};
 
-use crate::{host::forward, nat::embedded::Embedded};
+use crate::host::forward;
 
 struct Lan(Simulation);
 

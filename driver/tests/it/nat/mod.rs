@@ -1,7 +1,6 @@
 //! Nodes behind NATs, and their relays, on an Internet with a latency of 20 ms.
 
 mod by_hand;
-pub(crate) mod embedded;
 mod handover;
 mod limited;
 mod memory;

@@ -10,13 +10,13 @@ use septa_core::{
     node::{self, Component, Intent, Path},
 };
 use septa_driver::{
-    contract::world::ECHO,
+    contract::{Embedded, world::ECHO},
     nat::{Reachability, Reason, RelayConfig},
 };
 use septa_nat::{Config, Nat};
 use septa_sim::NatOptions;
 
-use super::{FORWARDED, HOME, Internet, PORT, SECOND, SYMMETRIC, TestNode, embedded::Embedded, tcp, unlimited};
+use super::{FORWARDED, HOME, Internet, PORT, SECOND, SYMMETRIC, TestNode, tcp, unlimited};
 
 const STEP: Duration = Duration::from_millis(50);
 

@@ -1,0 +1,29 @@
+//! The stored address book.
+
+use super::{
+    pair::{each_pair, end},
+    subject::Setup,
+};
+use crate::{contract::ends::Ends, node::Event};
+
+/// A node of either kind continues with the file of the other: it dials the kept peer, and denies the banned one.
+pub fn a_restart_keeps_peers_and_bans(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        let folder = tempfile::tempdir().unwrap();
+        let stored = Setup { book: Some(folder.path().join("book")), ..Setup::default() };
+        let (friend, enemy) =
+            (pair.start_listener(2, Setup::default()).await, pair.start_dialer(3, Setup::default()).await);
+        let before = pair.start_dialer(1, stored.clone()).await;
+        before.keep(&friend);
+        before.ban(enemy.id);
+        before.shutdown().await;
+        // It holds the lock of the file.
+        drop(before);
+
+        let after = pair.start_listener(1, stored).await;
+        pair.eventually(|| after.link(&friend).is_some()).await;
+        enemy.keep(&after);
+        after.event(|event| matches!(event, Event::Denied { peer, .. } if peer == Some(enemy.id)).then_some(())).await;
+        end([&after, &friend, &enemy]).await;
+    });
+}

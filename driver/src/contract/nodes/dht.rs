@@ -1,0 +1,46 @@
+//! Kademlia. The servers are of the listener's kind, and clients are of both.
+
+use super::{
+    pair::{Pair, each_pair, end},
+    subject::{Dht, Setup, Subject},
+};
+use crate::{
+    contract::{ends::Ends, world::identity},
+    dht::{Config, Key, Mode},
+};
+
+async fn join(pair: &Pair<'_>, node: &Subject, mode: Mode, known: Option<&Subject>) -> Dht {
+    let dht = node.dht(Config { mode, ..Config::new("test").unwrap() });
+    if let Some(known) = known {
+        node.connect(&known.addr).await.unwrap();
+        pair.eventually(|| dht.peers() > 0).await;
+    }
+    dht
+}
+
+/// Clients are in no table, so only the queries can bring them together.
+pub fn clients_find_each_other_by_id_and_by_key(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        let listener = async |number| pair.start_listener(number, Setup::default()).await;
+        let (first, second, carol) = (listener(3).await, listener(4).await, listener(5).await);
+        let [alice, bob] = pair.apart(Setup::default()).await;
+        let server = join(pair, &first, Mode::Server, None).await;
+        let _server = join(pair, &second, Mode::Server, Some(&first)).await;
+        pair.eventually(|| server.peers() == 1).await;
+        let provider = join(pair, &alice, Mode::Client, Some(&first)).await;
+        let seeker = join(pair, &bob, Mode::Client, Some(&second)).await;
+        let _client = join(pair, &carol, Mode::Client, Some(&first)).await;
+
+        let key = Key::sha256(b"printer");
+        assert_eq!(seeker.find_provider(&key).await, Ok(None));
+        assert_eq!(provider.provide(&key).await.map(|provided| (provided.servers, provided.complete)), Ok((2, true)));
+        // Neither an announcement nor identify has a receipt.
+        let found = pair.until_answered(async || seeker.find_provider(&key).await.unwrap().ok_or(())).await;
+        assert_eq!((found.id, found.addrs), (alice.id, vec![alice.addr.clone().without_peer().unwrap()]));
+        pair.until_answered(async || provider.find_peer(carol.id).await.unwrap().ok_or(())).await;
+        alice.ping(&carol).await;
+        assert_eq!(provider.find_peer(identity(9).peer_id()).await, Ok(None));
+        assert_eq!(server.peers(), 1);
+        end([&first, &second, &alice, &bob, &carol]).await;
+    });
+}

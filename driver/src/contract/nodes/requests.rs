@@ -1,0 +1,160 @@
+//! Requests and their responses, in both modes.
+
+use std::{pin::pin, time::Duration};
+
+use bytes::Bytes;
+use futures_util::future::{Either, join, join_all, select};
+
+use super::{
+    pair::{each_pair, end},
+    subject::{Mode, Requests, Setup, Subject},
+};
+use crate::{
+    contract::{
+        ends::Ends,
+        world::{LONG, pattern},
+    },
+    requests::{Refusal, RequestError, RequestOptions, RespondError},
+};
+
+const MODES: [Mode; 2] = [Mode::Multiplexed, Mode::Exchanges];
+/// So few that a request which is left over blocks later ones.
+const MAX_PENDING: usize = 2;
+/// A timeout that failing requests reach quickly.
+const MOMENT: Duration = Duration::from_millis(20);
+
+/// Alice is connected to bob, and both ask and answer.
+struct World {
+    mode: Mode,
+    alice: Subject,
+    bob: Subject,
+    near: Requests,
+    far: Requests,
+}
+
+/// Runs a case in both modes for each pair, and checks that requests work afterwards.
+fn each_world(ends: &Ends, case: impl AsyncFn(&World)) {
+    each_pair(ends, async |pair| {
+        for mode in MODES {
+            println!("{mode:?}");
+            let mut options = RequestOptions::default();
+            options.config.max_pending = MAX_PENDING;
+            let [alice, bob] = pair.connected(Setup::default()).await;
+            let (near, far) = (alice.requests(mode, options.clone()), bob.requests(mode, options));
+            let world = World { mode, alice, bob, near, far };
+            case(&world).await;
+            select(pin!(ask(&world.near, &world.bob, 100)), pin!(answer(&world.far, &world.alice))).await;
+            end([&world.alice, &world.bob]).await;
+        }
+    });
+}
+
+fn backwards(body: &[u8]) -> Bytes {
+    body.iter().rev().copied().collect()
+}
+
+/// Answers each request with its reversed body, for ever. The peer may have cancelled it.
+async fn answer(requests: &Requests, from: &Subject) {
+    loop {
+        let request = requests.next().await;
+        let (peer, body) = request.parts();
+        assert_eq!(peer, from.id);
+        let _ = request.respond(&backwards(&body));
+    }
+}
+
+async fn ask(requests: &Requests, to: &Subject, len: usize) {
+    let body = pattern(len);
+    let response = requests.request(to, &body, LONG).await.unwrap();
+    assert!(response == backwards(&body), "{} bytes came for {len}", response.len());
+}
+
+/// Both ends ask and answer at the same time, beyond the limit of pending requests.
+pub fn every_request_has_its_response(ends: &Ends) {
+    each_world(ends, async |World { alice, bob, near, far, .. }| {
+        let lens = [0, 1, 127, 128, 20_000, 5, 300_000, 2, 3, 4];
+        let asks = |requests, to| join_all(lens.map(|len| ask(requests, to, len)));
+        select(pin!(join(asks(near, bob), asks(far, alice))), pin!(join(answer(near, bob), answer(far, alice)))).await;
+    });
+}
+
+/// A refusal has its reason where the mode can carry one. Impossible requests are not sent.
+pub fn a_request_can_be_refused(ends: &Ends) {
+    each_world(ends, async |World { mode, alice, bob, near, far }| {
+        let refuse = async { far.next().await.refuse("not today").unwrap() };
+        let why = if *mode == Mode::Multiplexed { Refusal::Reason("not today".into()) } else { Refusal::Reset(0) };
+        assert_eq!(
+            join(near.request(bob, b"?", LONG), refuse).await.0,
+            Err(RequestError::Refused { peer: bob.id, why })
+        );
+
+        let longer = vec![0; RequestOptions::default().config.max_message_len + 1];
+        assert!(matches!(near.request(bob, &longer, LONG).await, Err(RequestError::TooLong { .. })));
+        assert!(matches!(near.request(alice, b"?", LONG).await, Err(RequestError::ToSelf { .. })));
+    });
+}
+
+/// A request fails with the reason if its peer is not connected or lacks the protocol, and works once it has it.
+pub fn a_request_needs_a_peer_with_the_protocol(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        for mode in MODES {
+            let [alice, bob] = pair.apart(Setup::default()).await;
+            let near = alice.requests(mode, RequestOptions::default());
+            assert_eq!(near.request(&bob, b"?", MOMENT).await, Err(RequestError::NotConnected { peer: bob.id }));
+            let (unsupported, connected) = join(near.request(&bob, b"?", LONG), alice.connect(&bob.addr)).await;
+            assert_eq!((unsupported, connected), (Err(RequestError::Unsupported { peer: bob.id }), Ok(())));
+            let far = bob.requests(mode, RequestOptions::default());
+            select(pin!(ask(&near, &bob, 100)), pin!(answer(&far, &alice))).await;
+            end([&alice, &bob]).await;
+        }
+    });
+}
+
+/// An unanswered request times out, and the responder is told.
+pub fn a_request_has_its_deadline(ends: &Ends) {
+    each_world(ends, async |World { bob, near, far, .. }| {
+        let hold = async {
+            let request = far.next().await;
+            request.cancelled().await;
+            assert_eq!(request.respond(b"late"), Err(RespondError::Cancelled));
+        };
+        // It may take longer than the deadline until the first one is sent.
+        let give_up = async {
+            for doublings in 0.. {
+                let failed = near.request(bob, b"?", MOMENT * (1 << doublings)).await;
+                assert_eq!(failed, Err(RequestError::TimedOut { peer: bob.id }));
+            }
+        };
+        select(pin!(hold), pin!(give_up)).await;
+    });
+}
+
+/// A cancelled request frees its place, and the responder is told.
+pub fn a_request_can_be_cancelled(ends: &Ends) {
+    each_world(ends, async |World { bob, near, far, .. }| {
+        for _ in 0..=MAX_PENDING {
+            let asking = Box::pin(near.request(bob, b"?", 100 * LONG));
+            let Either::Right((request, asking)) = select(asking, Box::pin(far.next())).await else {
+                panic!("it has ended")
+            };
+            drop(asking);
+            request.cancelled().await;
+            assert_eq!(request.respond(b"late"), Err(RespondError::Cancelled));
+        }
+    });
+}
+
+/// A request ends with its connection, at both ends.
+pub fn a_request_is_lost_with_its_connection(ends: &Ends) {
+    each_world(ends, async |World { alice, bob, near, far, .. }| {
+        alice.keep(bob);
+        let close = async {
+            let request = far.next().await;
+            bob.close(alice, 0);
+            request.cancelled().await;
+            assert_eq!(request.respond(b"late"), Err(RespondError::Cancelled));
+        };
+        assert_eq!(join(near.request(bob, b"?", LONG), close).await.0, Err(RequestError::Lost { peer: bob.id }));
+        alice.until_state(bob, crate::node::PeerState::Backoff).await;
+    });
+}

@@ -1,0 +1,139 @@
+//! Streams of a node under test.
+
+use std::{future::poll_fn, pin::pin};
+
+use bytes::Bytes;
+use septa_core::{
+    PeerId, ProtocolId,
+    connection::{self, ReadError, RefuseReason, WriteError},
+    host::{Event, StreamId},
+};
+
+use super::node::{Inner, Subject};
+use crate::{contract::embedded::Embedded, error::OpenStreamError, node::OpenError};
+
+/// Dropping it releases the stream.
+pub(in crate::contract::nodes) enum Stream {
+    Async(crate::connection::Stream),
+    Host(Embedded, StreamId),
+}
+
+impl Subject {
+    /// Opens a stream. With several protocols, it waits for the peer's choice.
+    pub(in crate::contract::nodes) async fn open(
+        &self,
+        other: &Self,
+        protocols: &[ProtocolId],
+    ) -> Result<Stream, RefuseReason> {
+        match &self.inner {
+            Inner::Async { node, .. } => match node.open_stream(&other.id, protocols).await {
+                Ok(stream) => Ok(Stream::Async(stream)),
+                Err(OpenError::Stream { error: OpenStreamError::Refused(reason), .. }) => Err(reason),
+                Err(error) => panic!("{error}"),
+            },
+            Inner::Host { embedded, .. } => {
+                let id = embedded.with(|host, now, _| host.open(now, &other.id, protocols)).unwrap();
+                let opened = Stream::Host(embedded.clone(), id);
+                let negotiated = embedded.event(|event| match event {
+                    Event::Negotiated { stream, .. } if *stream == id => Some(Ok(())),
+                    Event::Refused { stream, reason, .. } if *stream == id => Some(Err(reason.clone())),
+                    _ => None,
+                });
+                if protocols.len() > 1 { negotiated.await.map(|()| opened) } else { Ok(opened) }
+            }
+        }
+    }
+
+    /// Waits for a stream of the protocol that the node [serves](super::Setup::serves).
+    pub(in crate::contract::nodes) async fn accept(&self) -> (PeerId, Stream) {
+        match &self.inner {
+            Inner::Async { streams, .. } => {
+                let inbound = poll_fn(|cx| pin!(streams.borrow_mut().next()).poll(cx)).await.unwrap();
+                (inbound.peer, Stream::Async(inbound.stream))
+            }
+            Inner::Host { embedded, .. } => {
+                let accepted = embedded.event(|event| match event {
+                    Event::Accepted { peer, stream, .. } => Some((*peer, *stream)),
+                    _ => None,
+                });
+                let (peer, id) = accepted.await;
+                (peer, Stream::Host(embedded.clone(), id))
+            }
+        }
+    }
+}
+
+impl Stream {
+    pub(in crate::contract::nodes) fn protocol(&self) -> Option<ProtocolId> {
+        match self {
+            Self::Async(stream) => stream.protocol(),
+            Self::Host(embedded, id) => with(embedded, *id, |stream| stream.protocol().cloned()),
+        }
+    }
+
+    /// `None` at the end of the input.
+    pub(in crate::contract::nodes) async fn read(&mut self) -> Result<Option<Bytes>, ReadError> {
+        match self {
+            Self::Async(stream) => stream.read_chunk().await,
+            Self::Host(embedded, id) => loop {
+                match with(embedded, *id, |mut stream| stream.read_chunk(usize::MAX)) {
+                    Err(ReadError::Blocked) => {}
+                    read => return read,
+                }
+                let is_ready = |event: &Event| matches!(event, Event::Readable { stream, .. } | Event::Refused { stream, .. } if stream == id);
+                embedded.event(|event| is_ready(event).then_some(())).await;
+            },
+        }
+    }
+
+    pub(in crate::contract::nodes) async fn read_to_end(&mut self) -> Vec<u8> {
+        let mut all = Vec::new();
+        while let Some(chunk) = self.read().await.unwrap() {
+            all.extend_from_slice(&chunk);
+        }
+        all
+    }
+
+    pub(in crate::contract::nodes) async fn write(&mut self, mut data: &[u8]) -> Result<(), WriteError> {
+        match self {
+            Self::Async(stream) => stream.send(data).await,
+            Self::Host(embedded, id) => {
+                while !data.is_empty() {
+                    let is_ready = |event: &Event| matches!(event, Event::Writable { stream, .. } if stream == id);
+                    match with(embedded, *id, |mut stream| stream.write(data)) {
+                        Err(WriteError::Blocked) => embedded.event(|event| is_ready(event).then_some(())).await,
+                        written => data = &data[written?..],
+                    }
+                }
+                Ok(())
+            }
+        }
+    }
+
+    pub(in crate::contract::nodes) fn finish(&mut self) {
+        match self {
+            Self::Async(stream) => stream.finish().unwrap(),
+            Self::Host(embedded, id) => with(embedded, *id, |mut stream| stream.finish()).unwrap(),
+        }
+    }
+
+    pub(in crate::contract::nodes) fn reset(&mut self, code: u32) {
+        match self {
+            Self::Async(stream) => stream.reset(code),
+            Self::Host(embedded, id) => with(embedded, *id, |mut stream| stream.reset(code)),
+        }
+    }
+}
+
+impl Drop for Stream {
+    fn drop(&mut self) {
+        // After a panic, the lock may be poisoned.
+        if let (Self::Host(embedded, id), false) = (self, std::thread::panicking()) {
+            embedded.with(|host, _, _| host.stream(*id).map(connection::Stream::release));
+        }
+    }
+}
+
+fn with<T>(embedded: &Embedded, id: StreamId, f: impl FnOnce(connection::Stream<'_>) -> T) -> T {
+    embedded.with(|host, _, _| f(host.stream(id).expect("a stream stays until it is released")))
+}

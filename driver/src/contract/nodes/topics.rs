@@ -1,0 +1,62 @@
+//! Topics, and the discovery of their peers.
+
+use std::collections::BTreeSet;
+
+use super::{
+    pair::{each_pair, end},
+    subject::Setup,
+};
+use crate::{contract::ends::Ends, mesh::Verdict, node::Event};
+
+/// Nodes of both kinds know one address, find each other by peer exchange, and go on without the first.
+pub fn nodes_that_know_one_address_find_each_other_and_publish(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        let first = pair.start_listener(9, Setup::default()).await;
+        let (hub, mut members) = (first.subscribe(None, None), Vec::new());
+        for number in 1..=4 {
+            let setup = Setup::default();
+            let node = if number % 2 == 1 {
+                pair.start_dialer(number, setup).await
+            } else {
+                pair.start_listener(number, setup).await
+            };
+            let topic = node.subscribe(Some(first.addr.clone()), None);
+            // The first node passes an address on once it has dialed it back. A node that asks earlier waits 30 s.
+            node.event(|event| matches!(event, Event::HandshakeFailed { .. }).then_some(())).await;
+            members.push((topic, node));
+            hub.wait_for_peers(members.len()).await;
+        }
+        for (topic, _) in &members {
+            topic.wait_for_peers(4).await;
+        }
+        first.shutdown().await;
+        for (topic, node) in &members {
+            assert!(topic.publish(node.id.to_string().as_bytes()).await >= 3);
+        }
+        for (topic, node) in &members {
+            let mut authors = BTreeSet::from([node.id]);
+            while authors.len() < members.len() {
+                let message = topic.recv().await;
+                assert_eq!(message.data, message.from.to_string());
+                assert!(authors.insert(message.from));
+            }
+        }
+        end(members.iter().map(|(_, node)| node)).await;
+    });
+}
+
+/// Only the messages that the validator accepts arrive.
+pub fn a_validator_keeps_messages_out(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        let [alice, bob] = pair.apart(Setup::default()).await;
+        let far = bob.subscribe(None, Some(|data| if data == b"good" { Verdict::Accept } else { Verdict::Ignore }));
+        let near = alice.subscribe(Some(bob.addr.clone()), None);
+        near.wait_for_peers(1).await;
+        for data in ["bad", "worse", "good"] {
+            assert_eq!(near.publish(data.as_bytes()).await, 1);
+        }
+        let message = far.recv().await;
+        assert_eq!((message.from, message.via, message.data), (alice.id, alice.id, "good".into()));
+        end([&alice, &bob]).await;
+    });
+}
