@@ -1,0 +1,101 @@
+//! One end of a conversation between two releases. `.ci/released --full` builds it against each, so it uses only the
+//! older API.
+//!
+//! Without an argument it listens and prints its address. With that address it dials. Both ends check what they get.
+
+use std::{env, error::Error, time::Duration};
+
+use septa_core::ProtocolId;
+use septa_driver::{
+    Node,
+    channel::{ChannelOptions, CompressionLevel, Received},
+    cluster::{CacheOptions, Cluster, ClusterOptions, Key},
+    node::Event,
+    requests::{RequestError, RequestOptions, Requests},
+};
+
+const LONG: Duration = Duration::from_secs(60);
+const LENS: [usize; 6] = [0, 1, 128, 20_000, 300_000, 5];
+
+fn main() -> Result<(), Box<dyn Error>> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(converse())
+}
+
+async fn converse() -> Result<(), Box<dyn Error>> {
+    let seed = env::args().nth(1).map(|addr| addr.parse()).transpose()?;
+    let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity()?))?;
+    let compressed = ChannelOptions { compression: Some(CompressionLevel::new(1)?), ..ChannelOptions::default() };
+    let channels = [
+        node.channel("plain")?,
+        node.channel_with("compressed", compressed)?,
+        node.shared_channel(ProtocolId::new("/test/shared/1")?, ChannelOptions::default())?,
+        node.one_way_channel(ProtocolId::new("/test/one-way/1")?, ChannelOptions::default())?,
+    ];
+    let requests = [
+        node.requests("length", RequestOptions::default())?,
+        node.exchanges(ProtocolId::new("/test/length/1")?, RequestOptions::default())?,
+    ];
+    requests.iter().for_each(|requests| drop(tokio::spawn(answer(requests.clone()))));
+    let mut events = node.events();
+    let addr = node.listen(&"/ip4/127.0.0.1/tcp/0".parse()?).await?;
+    let options = ClusterOptions::new("shop", Key::from_bytes([7; 32])).seeds(seed.clone());
+    let cluster = Cluster::join(&node, options).await?;
+    println!("{addr}");
+    let peer = loop {
+        if let Event::Opened { peer, .. } = events.next().await.ok_or("the node has ended")? {
+            break peer;
+        }
+    };
+
+    let is_dialer = seed.is_some();
+    for channel in &channels {
+        for is_sending in [is_dialer, !is_dialer] {
+            for (number, len) in (0..).zip(LENS) {
+                if is_sending {
+                    channel.send(peer, vec![number; len]).await?;
+                } else {
+                    let is_next = matches!(channel.recv().await, Some(Received::Message { body, .. }) if body == vec![number; len]);
+                    assert!(is_next, "message {number} of {}", channel.protocol());
+                }
+            }
+        }
+    }
+
+    for requests in &requests {
+        for len in LENS {
+            assert_eq!(requests.request(peer, vec![0; len], LONG).await?, len.to_string());
+        }
+        let refused = requests.request(peer, b"refuse", LONG).await;
+        assert!(matches!(refused, Err(RequestError::Refused { .. })), "{refused:?}");
+    }
+
+    let (state, cache) = (cluster.state(), cluster.cache("prices", CacheOptions::default())?);
+    let (own, other) = (node.peer_id().to_string(), peer.to_string());
+    cache.put(&own, &vec![7_u64, 8]).await?;
+    state.set(&own, &7_u64)?;
+    until(|| state.get::<u64>(&other) == Some(7)).await;
+    assert_eq!(cache.get(&other).await?, Some(vec![7_u64, 8]));
+    if is_dialer {
+        until(|| state.get::<String>("listener").is_some_and(|text| text == "done")).await;
+        cluster.leave().await?;
+    } else {
+        state.set("listener", "done")?;
+        until(|| cluster.members().len() == 1).await;
+        assert_eq!((cluster.stats().members.lost, cache.get(&other).await?), (0, Some(vec![7_u64, 8])));
+    }
+    node.shutdown(LONG).await;
+    Ok(())
+}
+
+async fn answer(requests: Requests) {
+    while let Some(request) = requests.next().await {
+        let len = request.body().len().to_string();
+        let _ = if request.body() == "refuse" { request.refuse("no") } else { request.respond(len.as_bytes()) };
+    }
+}
+
+async fn until(condition: impl Fn() -> bool) {
+    while !condition() {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
