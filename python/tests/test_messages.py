@@ -190,7 +190,7 @@ async def test_each_failure_of_a_request_has_its_exception() -> None:
         with pytest.raises(septa.StreamRefusedError):
             await near.requests("unknown").request(far.peer_id, b"")
         far.requests("fail").serve(handler)
-        for data, reason in (b"", "^no\ufffd$"), (b"bug", "^the request was not answered$"), (b"long", "."):
+        for data, reason in (b"", "^no\ufffd$"), (b"bug", "^the handler failed or was stopped$"), (b"long", "."):
             with pytest.raises(septa.RequestRefusedError, match=reason):
                 await near.requests("fail").request(far.peer_id, data)
         assert reported == [KeyError, septa.Error]
@@ -224,3 +224,32 @@ async def test_a_handler_ends_with_its_caller_or_its_node() -> None:
         assert second.cancelled()
         with pytest.raises(septa.Error):
             await calls[1]
+
+
+async def test_a_long_reason_is_cut_between_two_characters() -> None:
+    async def handler(_: septa.Message) -> bytes:
+        raise septa.RequestRefusedError("€" * 400)
+
+    async with pair() as (near, far):
+        far.requests("fail").serve(handler)
+        with pytest.raises(septa.RequestRefusedError, match="^€{341}$"):
+            await near.requests("fail").request(far.peer_id, b"")
+
+
+async def test_a_message_just_before_a_disconnect_arrives() -> None:
+    async with pair() as (near, far):
+        channel = far.channel("chat")
+        await near.channel("chat").send(far.peer_id, b"first")
+        await channel.recv()
+        await near.channel("chat").send(far.peer_id, b"last")
+        near.disconnect(far.peer_id)
+        assert (await asyncio.wait_for(channel.recv(), 10)).data == b"last"
+
+
+async def test_messages_that_are_left_at_the_end_are_reported(caplog: pytest.LogCaptureFixture) -> None:
+    seen: list[events.Event] = []
+    async with septa.Node() as far, septa.Node(on_event=seen.append) as near:
+        for _ in range(3):
+            await near.channel("unopened").send(far.addresses[0], b"")
+    assert [event.reason.split()[-1] for event in seen if isinstance(event, events.Dropped)] == ["3"]
+    assert [record.levelname for record in caplog.records if "unopened" in record.getMessage()] == ["WARNING"]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use septa_core::{Instant, ProtocolId, machine::Protocol};
+use septa_core::{Instant, ProtocolId, channel::Channel, host, machine::Protocol};
 
 use super::{
     MAX_PROTOCOLS, Running,
@@ -105,16 +105,26 @@ impl Running {
     pub(super) fn end_lingering(&mut self) -> bool {
         let Phase::Lingering { until, is_mesh_busy } = self.phase else { return false };
         // Closing a channel would drop the messages whose stream the peer has not accepted yet.
-        let is_busy = |(_, handle): &(_, u64)| match self.kind(*handle) {
-            Some(Kind::Channel(channel)) => self.core[channel].totals().0.messages > 0,
-            _ => false,
-        };
-        if self.now < until && (is_mesh_busy || self.named.iter().any(is_busy)) {
+        let queued = |running: &Self, channel: host::Running<Channel>| running.core[channel].totals().0.messages;
+        if self.now < until && (is_mesh_busy || self.channels().any(|channel| queued(self, channel) > 0)) {
             return false;
         }
         self.phase = Phase::Closing;
         self.core.shutdown(self.now);
+        for channel in self.channels().filter(|channel| queued(self, *channel) > 0).collect::<Vec<_>>() {
+            let (count, protocol) = (queued(self, channel), self.core[channel].protocol());
+            let cause =
+                format!("the node has shut down before its peers took the last messages on {protocol}: {count}");
+            self.pending.extend(self.mailboxes.dropped(&Key::Machine(channel.id()), None, cause));
+        }
         true
+    }
+
+    pub(super) fn channels(&self) -> impl Iterator<Item = host::Running<Channel>> {
+        self.named.iter().filter_map(|(_, handle)| match self.kind(*handle)? {
+            Kind::Channel(channel) => Some(channel),
+            _ => None,
+        })
     }
 
     pub(super) fn check_not_stopping(&self) -> Result<()> {

@@ -59,7 +59,7 @@ impl Running {
             Kind::Topic(name) => self.unsubscribe(&name),
             Kind::Outbound(requests, id, _) => self.core[requests].cancel(id),
             // It fails only if the peer no longer waits.
-            Kind::Inbound(requests, id) => _ = self.core[requests].refuse(id, "the request was not answered"),
+            Kind::Inbound(requests, id) => _ = self.core[requests].refuse(id, "the handler failed or was stopped"),
         }
         self.mailboxes.remove(handle);
         Ok(())

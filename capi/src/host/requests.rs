@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use septa_core::{
+    channel::rpc::MAX_REASON_LEN,
     host,
     requests::{Event, InboundId, RequestOptions, Requests, RespondError},
 };
@@ -18,7 +19,7 @@ impl Host {
     pub fn requests(&mut self, now: u64, name: &str) -> Result<u64> {
         let (running, now) = self.at(now)?;
         let requests = Requests::named(running.identity.peer_id(), name, RequestOptions::default())
-            .map_err(|error| ErrorKind::Invalid.because(error))?;
+            .map_err(|_| ErrorKind::Invalid.because("a name of requests has 1 to 64 of A-Z, a-z, 0-9, '_' and '-'"))?;
         running.name(requests.protocol().clone(), |core| Ok(Kind::Requests(core.run(now, requests)?)))
     }
 
@@ -40,9 +41,10 @@ impl Host {
         self.answer(request, |requests, id| requests.respond(id, data))
     }
 
-    /// Refuses the request of a peer, and tells it why. Its handle is closed, even if this fails.
+    /// Refuses the request of a peer, and tells it why in up to 1,024 bytes. Its handle is closed, even if this fails.
     pub fn refuse(&mut self, request: u64, reason: &str) -> Result<()> {
-        self.answer(request, |requests, id| requests.refuse(id, reason))
+        let end = (0..=MAX_REASON_LEN).rfind(|end| reason.is_char_boundary(*end)).unwrap_or(0);
+        self.answer(request, |requests, id| requests.refuse(id, &reason[..end]))
     }
 
     fn answer(

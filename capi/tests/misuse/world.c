@@ -141,8 +141,8 @@ void handle_event(struct world *world, struct side *side, const septa_event *eve
     case SEPTA_STREAM_REFUSED: subject(side, STREAM, event)->aborted = true; break;
     case SEPTA_NEGOTIATED: subject(side, STREAM, event); break;
     case SEPTA_RECEIVABLE: subject(side, MAILBOX, event)->awaits_receivable = false; break;
-    case SEPTA_SENDABLE:
-    case SEPTA_DROPPED: CHECK((subject(side, MAILBOX, event)->role == A_CHANNEL) == (event->peer[0] != 0)); break;
+    case SEPTA_SENDABLE: CHECK((subject(side, MAILBOX, event)->role == A_CHANNEL) == (event->peer[0] != 0)); break;
+    case SEPTA_DROPPED: CHECK(subject(side, MAILBOX, event)->role == A_CHANNEL || !event->peer[0]); break;
     case SEPTA_CANCELLED: CHECK(subject(side, MAILBOX, event)->role == REQUEST_OF_PEER); break;
     default: break;
     }

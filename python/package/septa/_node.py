@@ -384,6 +384,7 @@ class Node:
             self._multicast.send(event.interface, event.data)
         self._named.handle(event)
         if isinstance(event, events.PeerEvent):
-            log.log(logging.WARNING if isinstance(event, events.Failing) else logging.INFO, "%r", event)
+            is_bad = isinstance(event, events.Failing | events.Dropped)
+            log.log(logging.WARNING if is_bad else logging.INFO, "%r", event)
             if self._on_event:
                 asyncio.get_running_loop().call_soon(self._on_event, event, context=self._context)

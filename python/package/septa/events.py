@@ -191,7 +191,7 @@ class Sendable(Event):
 
 @dataclass(slots=True)
 class Dropped(Event):
-    """Messages of a channel to `peer` were lost, or some of a topic, usually to a slow reader."""
+    """Messages of a channel to `peer` were lost, or to any at a shutdown, or some of a topic to a slow reader."""
 
     handle: int
     peer: str | None

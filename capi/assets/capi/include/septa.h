@@ -127,7 +127,7 @@ enum {
     SEPTA_RECEIVABLE = 30,
     /* septa_send was blocked for `peer`, or septa_publish or septa_subscribers for the topic. Try again. */
     SEPTA_SENDABLE = 31,
-    /* Messages to `peer` were lost, or some of a topic, usually to a slow reader. `text` has the details. */
+    /* Messages to `peer` were lost, or to any at a shutdown, or some of a topic. `text` has the details. */
     SEPTA_DROPPED = 32,
     /* The peer no longer waits for the response to its request. You must still answer or close it. */
     SEPTA_CANCELLED = 33,
@@ -389,6 +389,7 @@ int septa_close(septa_host *host, uint64_t stream);
 /* ---- Messages. Each has at most 1 MiB, or 56000 bytes on a topic, and arrives whole. No function here dials. ---- */
 
 /* Stores the handle of the channel `name`, which is the same if the call is repeated. It lasts as long as the host.
+ * A name has 1 to 64 of A-Z, a-z, 0-9, '_' and '-'.
  * SEPTA_LIMIT: the host has 128 names of channels and requests already. */
 int septa_channel(septa_host *host, uint64_t now, const char *name, uint64_t *channel);
 
@@ -416,8 +417,8 @@ int septa_requests(septa_host *host, uint64_t now, const char *name, uint64_t *r
 int septa_request(septa_host *host, uint64_t now, uint64_t requests, const char *peer, const uint8_t *data, size_t len,
                   uint64_t ms, uint64_t *request);
 
-/* Answer the request of a peer, or refuse it with a short reason. This closes its handle, also with SEPTA_LIMIT (the
- * answer is too long, and the request is refused instead) and SEPTA_LOST (the peer no longer waits). */
+/* Answer the request of a peer, or refuse it with a reason, which is cut to 1024 bytes. This closes its handle, also
+ * with SEPTA_LIMIT (the answer is too long, and the request is refused) and SEPTA_LOST (the peer no longer waits). */
 int septa_respond(septa_host *host, uint64_t request, const uint8_t *data, size_t len);
 int septa_refuse(septa_host *host, uint64_t request, const char *reason);
 
