@@ -232,7 +232,7 @@ async def test_a_long_reason_is_cut_between_two_characters() -> None:
 
     async with pair() as (near, far):
         far.requests("fail").serve(handler)
-        with pytest.raises(septa.RequestRefusedError, match="^€{341}$"):
+        with pytest.raises(septa.RequestRefusedError, match=r"^€{341}$"):
             await near.requests("fail").request(far.peer_id, b"")
 
 
