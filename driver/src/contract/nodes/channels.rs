@@ -139,7 +139,8 @@ pub fn a_sender_waits_until_the_receiver_reads(ends: &Ends) {
                 alice.ping(bob).await;
                 assert_eq!(send.as_mut().now_or_never(), None);
             }
-            assert!((3..=HIGH).contains(&near.stats().messages), "{:?}", near.stats());
+            // A borrowed range in an async closure crashes Rust 1.88.
+            assert!(matches!(near.stats().messages, 3..=HIGH), "{:?}", near.stats());
             assert_eq!(join(send, world.take(count + 1)).await.0, Ok(()));
             world.end().await;
         }
