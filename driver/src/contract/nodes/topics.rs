@@ -21,7 +21,7 @@ pub fn nodes_that_know_one_address_find_each_other_and_publish(ends: &Ends) {
                 pair.start_listener(number, setup).await
             };
             let topic = node.subscribe(Some(first.addr.clone()), None);
-            // The first node passes an address on once it has dialed it back. A node that asks earlier waits 30 s.
+            // The first node passes an address on once it has dialed it back.
             node.event(|event| matches!(event, Event::HandshakeFailed { .. }).then_some(())).await;
             members.push((topic, node));
             hub.wait_for_peers(members.len()).await;

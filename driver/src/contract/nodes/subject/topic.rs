@@ -1,9 +1,10 @@
 //! A topic of a node under test.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use septa_core::Multiaddr;
 use septa_mesh::{
+    discovery, exchange,
     gossip::{self, Verdict},
     topics::{Event, Mesh, Message, TopicOptions},
 };
@@ -33,17 +34,21 @@ impl Subject {
     ) -> Topic {
         // A busy machine must not look like a slow validator.
         let config = gossip::Config { validation_timeout: LONG, ..gossip::Config::default() };
+        // A response leads to two dials at most, and the next one would take half a minute.
+        let exchange_config = exchange::Config { interval: Duration::from_secs(1), ..exchange::Config::default() };
         match &self.inner {
             Inner::Async { node, .. } => {
-                let mesh = crate::mesh::Mesh::builder(node).gossip(config).bootstrap(bootstrap).build().unwrap();
+                let builder = crate::mesh::Mesh::builder(node).gossip(config).exchange_config(exchange_config);
+                let mesh = builder.bootstrap(bootstrap).build().unwrap();
                 let options = validator.into_iter().fold(crate::mesh::TopicOptions::new(), |options, judge| {
                     options.validator(move |message| judge(&message.data))
                 });
                 Topic::Async(mesh.subscribe_with(NAME, options).unwrap())
             }
             Inner::Host { embedded, .. } => {
-                let (builder, identity) =
-                    (Mesh::builder().gossip(config).bootstrap(bootstrap), Arc::new(identity(self.number)));
+                let discovery = discovery::Config { exchange_config, ..discovery::Config::default() };
+                let builder = Mesh::builder().gossip(config).discovery(discovery).bootstrap(bootstrap);
+                let identity = Arc::new(identity(self.number));
                 let hosted = Hosted::run(embedded, |host, now| {
                     builder.run_on(host, now, self.runtime.unix_time(), identity).unwrap()
                 });
