@@ -6,8 +6,6 @@
 )]
 
 extern crate alloc;
-#[macro_use(mutant)]
-extern crate septa_core;
 #[cfg(any(test, feature = "testing"))]
 extern crate std;
 

@@ -115,7 +115,6 @@ pub mod machine;
 pub mod multiaddr;
 mod multibase;
 pub mod multistream;
-mod mutant;
 pub mod node;
 pub mod noise;
 pub mod peer_record;

@@ -85,10 +85,6 @@ impl Waiters {
 
     /// Moves all wakers to `woken`, to be woken when no lock is held.
     pub(crate) fn wake_into(&mut self, woken: &mut Woken) {
-        #[cfg(septa_mutant = "one-waiter-woken")]
-        while self.wakers.len() > 1 {
-            self.wakers.pop_last();
-        }
         // Usually no future waits, and even an empty map takes time to iterate and drop.
         if !self.wakers.is_empty() {
             woken.extend(std::mem::take(&mut self.wakers).into_values());

@@ -73,7 +73,7 @@ impl Cache {
 
     /// Fails the running reads and writes. Must come before the links end, or this instance alone would answer them.
     pub(crate) fn handle_departure(&mut self, now: Instant, clock: &mut Clock) {
-        if !mutant!("answers-after-departure") && !mem::replace(&mut self.is_out, true) {
+        if !mem::replace(&mut self.is_out, true) {
             self.advance_all(now, clock);
         }
     }
@@ -116,7 +116,7 @@ impl Cache {
                 self.end_load(now, clock, &request, is_checked);
                 Some(Outcome::Done)
             }
-            Stage::Writing(Writing { exceeded: Some(limit), .. }) if !mutant!("too-large-acknowledged") => {
+            Stage::Writing(Writing { exceeded: Some(limit), .. }) => {
                 Some(Outcome::Failed(Error::TooLarge { max_bytes: limit.get() }))
             }
             Stage::Writing(_) => Some(if is_complete { Outcome::Done } else { Outcome::Failed(Error::Unavailable) }),
@@ -133,7 +133,7 @@ impl Cache {
         if request.round.asked == 0 {
             let owners = self.reachable(bits(self.placement.owners(request.segment).iter()));
             // Both owners must see reads, or one evicts the hot keys. The hash breaks up regular patterns of keys.
-            let coin = id.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 63 == 1 && !mutant!("reads-not-spread");
+            let coin = id.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 63 == 1;
             let remote = if coin { positions(owners).last() } else { positions(owners).next() };
             self.ask(now, clock, id, request, if owners & self.this != 0 { self.this } else { bits(remote) });
         }
@@ -206,7 +206,7 @@ impl Cache {
                 break;
             }
             let skipped = round.skipped | targets & !round.answered;
-            if let Some(greater) = writing.overruled.filter(|_| !is_checked && !mutant!("write-not-restamped")) {
+            if let Some(greater) = writing.overruled.filter(|_| !is_checked) {
                 clock.observe(now, greater);
                 (writing.version, writing.is_checked) = (clock.tick(now), true);
                 if matches!(kind, Kind::Clear) {

@@ -1,7 +1,6 @@
 //! Copies that follow changes of members and connections.
 
 use alloc::vec::Vec;
-use core::mem;
 
 use septa_core::{
     Instant, PeerId,
@@ -55,9 +54,7 @@ impl Cache {
         self.has_strays = true;
 
         for (segment, supplied) in supplied {
-            if !mutant!("no-copy-to-new-holder") {
-                self.pass_on(segment, Stamp::ZERO, !supplied);
-            }
+            self.pass_on(segment, Stamp::ZERO, !supplied);
         }
         self.drop_strays();
         self.restart_all(now, clock);
@@ -69,10 +66,8 @@ impl Cache {
         self.links.open(member, peer);
         // An earlier instance on this node can have used the connection, and responses to it may still arrive.
         self.serial = self.serial.max(now.as_nanos());
-        if !mutant!("no-copy-on-link") {
-            for segment in self.replica.segments().collect::<Vec<_>>() {
-                self.pass_on(segment, Stamp::ZERO, bits([member]));
-            }
+        for segment in self.replica.segments().collect::<Vec<_>>() {
+            self.pass_on(segment, Stamp::ZERO, bits([member]));
         }
         self.restart_all(now, clock);
     }
@@ -87,12 +82,12 @@ impl Cache {
     /// Ends a link, and completes the writes and copies with which the member may have reached only this holder.
     fn close(&mut self, member: usize) {
         let Some(link) = self.links.close(member) else { return };
-        for segment in link.copied.into_iter().filter(|_| !mutant!("half-copy-stays")) {
+        for segment in link.copied {
             self.pass_on(segment, Stamp::ZERO, u64::MAX);
         }
         let last = link.writes.values().map(|(_, at)| *at).max();
         for (segment, (since, at)) in link.writes {
-            if Some(at.saturating_add(self.config.request_timeout)) >= last && !mutant!("half-write-stays") {
+            if Some(at.saturating_add(self.config.request_timeout)) >= last {
                 self.pass_on(segment, since, u64::MAX);
             }
         }
@@ -132,7 +127,8 @@ impl Cache {
 
     /// Drops the segments of which this instance is no holder, once their holders have them.
     pub(super) fn drop_strays(&mut self) {
-        if (self.has_strays && self.is_confirmed() || mutant!("drop-unconfirmed")) && mem::take(&mut self.has_strays) {
+        if self.has_strays && self.is_confirmed() {
+            self.has_strays = false;
             let strays: Vec<_> = self.replica.segments().filter(|it| self.holders(*it) & self.this == 0).collect();
             strays.iter().for_each(|segment| self.replica.store.drop_segment(*segment));
             septa_core::log!(DEBUG, "cache hand-off ended", dropped_segments = strays.len());

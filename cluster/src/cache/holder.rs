@@ -24,7 +24,7 @@ impl Cache {
         for member in positions(holders & !self.this) {
             is_current &= self.links.use_lease(now, member);
         }
-        is_current || mutant!("read-without-lease")
+        is_current
     }
 
     pub(super) fn serve_write(&mut self, now: Instant, clock: &mut Clock, from: usize, write: Write<'_>) -> Written {
@@ -38,16 +38,11 @@ impl Cache {
             let has_ended = now.saturating_duration_since(*at) > self.config.request_timeout;
             (*least, *at) = (if has_ended { entry.version } else { entry.version.min(*least) }, now);
         }
-        let lacking = match self.shares_view(from) {
-            true if mutant!("skipped-not-repaired") => 0,
-            true => skipped,
-            false if mutant!("write-not-passed-on") => 0,
-            false => u64::MAX,
-        };
+        let lacking = if self.shares_view(from) { skipped } else { u64::MAX };
         let mut lacking = self.pass_on(segment, entry.version, lacking);
         // An owner that has not heard of its replacement gets no writes, but still answers reads.
         let lagging = self.links.lagging(self.view.digest()) & !self.this;
-        if lagging != 0 && !mutant!("lease-outlives-view") {
+        if lagging != 0 {
             lacking |= lagging & !self.holders(segment);
         }
         let wait = positions(lacking).map(|member| self.links.granted_for(now, member)).max().unwrap_or_default();

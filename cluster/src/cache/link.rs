@@ -76,7 +76,7 @@ pub(super) struct CacheLink {
 
 impl CacheLink {
     pub(super) fn is_silent(&self) -> bool {
-        self.unanswered_ticks >= FAILOVER_TICKS && !mutant!("no-failover")
+        self.unanswered_ticks >= FAILOVER_TICKS
     }
 
     pub(super) fn owe(&mut self, segment: Segment, since: Stamp) {
@@ -185,8 +185,7 @@ impl Links {
     /// Grants the lease that the member has asked for, unless it is owed copies. Returns the request's serial number.
     pub(super) fn grant_lease(&mut self, now: Instant, member: usize, view: u64) -> Option<u64> {
         let slot = self.slots.get_mut(member)?;
-        let (_, link) =
-            slot.link.as_mut().filter(|(_, link)| link.is_supplied(view) || mutant!("lease-before-copies"))?;
+        let (_, link) = slot.link.as_mut().filter(|(_, link)| link.is_supplied(view))?;
         let serial = link.lease_wanted.take()?;
         (slot.granted_at, slot.granted_under) = (Some(now), view);
         Some(serial)

@@ -41,7 +41,6 @@ impl Cache {
         match request.stage {
             Stage::Reading(_) => {}
             Stage::Waiting(_) => self.stop_waiting(id, &request),
-            Stage::Loading(_) if mutant!("load-never-freed") => {}
             Stage::Loading(_) => self.replace_loader(&request, serves_stale),
             Stage::Writing(_) => _ = self.requests.insert(id, request),
         }
@@ -71,7 +70,7 @@ impl Cache {
     /// Makes a request that has missed load the key, or wait for the running load.
     pub(super) fn join_load(&mut self, id: RequestId, request: &mut Request, reading: Reading) {
         let key = load_key(request);
-        if let Some(load) = self.loads.get_mut(&key).filter(|_| !mutant!("every-caller-loads")) {
+        if let Some(load) = self.loads.get_mut(&key) {
             load.waiters.insert(id);
             request.stage = Stage::Waiting(reading);
         } else {
@@ -111,9 +110,8 @@ impl Cache {
             self.end_load(now, clock, &request, false);
             return fits.map(|()| self.outcomes.push_back((id, Outcome::Done)));
         };
-        let version = if mutant!("fill-stamped-late") { clock.tick(now) } else { miss.stamp };
         request.stage =
-            Stage::Writing(Writing::new(now, bucket, Kind::Fill(miss), version, Some((request.tag, value))));
+            Stage::Writing(Writing::new(now, bucket, Kind::Fill(miss), miss.stamp, Some((request.tag, value))));
         self.start(now, clock, id, request);
         Ok(())
     }
@@ -125,7 +123,7 @@ impl Cache {
         else {
             return;
         };
-        let last_served = if is_accepted || mutant!("waiter-gets-outdated") { ended_after } else { began_after };
+        let last_served = if is_accepted { ended_after } else { began_after };
         for id in waiters {
             let Some(mut waiter) = self.requests.remove(&id) else { continue };
             if id <= last_served {

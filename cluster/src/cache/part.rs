@@ -171,7 +171,7 @@ impl Cache {
     }
 
     pub(super) fn is_recovering(&self, now: Instant) -> bool {
-        (self.was_paused(now) || self.recovered_at > Some(now)) && !mutant!("skips-after-pause")
+        self.was_paused(now) || self.recovered_at > Some(now)
     }
 
     fn was_paused(&self, now: Instant) -> bool {

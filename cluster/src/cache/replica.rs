@@ -61,14 +61,14 @@ impl Replica {
     pub(super) fn write(&mut self, now: Instant, segment: Segment, entry: Entry<'_>) -> Put {
         let beats_loads = self.misses.get(&segment).is_none_or(|miss| *miss < entry.version);
         match self.accept(now, segment, entry) {
-            Put::Stored if !beats_loads && !mutant!("write-below-miss") => Put::Superseded,
+            Put::Stored if !beats_loads => Put::Superseded,
             put => put,
         }
     }
 
     /// Applies a fill. It is superseded if the key may have been written since the miss.
     pub(super) fn fill(&mut self, now: Instant, segment: Segment, entry: Entry<'_>) -> Put {
-        let may_be_outdated = self.store.forgotten(segment) > Some(entry.version) && !mutant!("fill-after-eviction");
+        let may_be_outdated = self.store.forgotten(segment) > Some(entry.version);
         if may_be_outdated && self.store.peek(now, segment, entry.key).is_none() {
             return Put::Superseded;
         }

@@ -143,7 +143,7 @@ impl Request {
         self.round.answered |= bits([member]);
         writing.overruled = writing.overruled.max(written.overruled);
         writing.exceeded = writing.exceeded.or(written.exceeded);
-        if !written.wait.is_zero() && !mutant!("write-ignores-lease") {
+        if !written.wait.is_zero() {
             writing.not_before = writing.not_before.max(Some(now.saturating_add(written.wait.min(LEASE))));
         }
     }

@@ -181,7 +181,7 @@ impl Clock {
         self.follow(now, reading.hybrid);
         let wall = self.wall.time_at(now);
         // Otherwise a write here would lose to an earlier, unseen write of a peer that is a few seconds ahead.
-        if self.skew.is_none() && distance(wall, reading.wall) <= MAX_SKEW && !mutant!("clock-ignores-small-skew") {
+        if self.skew.is_none() && distance(wall, reading.wall) <= MAX_SKEW {
             self.follow(now, wall.max(reading.wall));
         }
     }
@@ -206,7 +206,7 @@ impl Clock {
         let times = self.peers.values().map(|sample| sample.time_at(now));
         let mut far: Vec<u64> = times.filter(|&time| distance(wall, time) > MAX_SKEW).collect();
         far.sort_unstable();
-        let is_outvoted = far.len() > peers / 2 && !mutant!("clock-never-refuses");
+        let is_outvoted = far.len() > peers / 2;
         self.skew = far.get(far.len() / 2).filter(|_| is_outvoted).map(|&median| ClockSkew {
             offset: distance(wall, median),
             is_ahead: wall > median,

@@ -43,7 +43,7 @@ impl Members {
         }
         let heartbeat = self.config.beat_interval;
         for entry in self.roster.iter_mut().filter(|entry| entry.link.is_none() && entry.next_dial <= now) {
-            if entry.record.has_left || (!entry.is_member && mutant!("lost-not-dialed")) {
+            if entry.record.has_left {
                 continue;
             }
             let longest =

@@ -30,14 +30,14 @@ impl Members {
 
     fn handle_delay(&mut self, now: Instant) {
         let silence = now.saturating_duration_since(self.next_heartbeat).saturating_add(self.config.beat_interval);
-        if silence < self.config.suspect_timeout() || self.is_out() || mutant!("pause-unnoticed") {
+        if silence < self.config.suspect_timeout() || self.is_out() {
             return;
         }
         // The others seem silent only because this instance was not listening.
         self.next_heartbeat = now;
         self.detector_paused_until =
             self.detector_paused_until.max(now.saturating_add(silence.min(self.config.loss_timeout)));
-        if silence >= self.config.loss_timeout && !self.is_alone() && !mutant!("no-rejoin-after-pause") {
+        if silence >= self.config.loss_timeout && !self.is_alone() {
             self.rejoin(now, self.local.member.incarnation);
         }
     }
@@ -96,7 +96,7 @@ impl Members {
         // After a pause too short to notice, a heartbeat that vouches for the member can be waiting unread. So the
         // decision is left to an early extra round.
         self.is_loss_pending = !self.is_loss_pending && self.roster.members().any(|entry| entry.expires <= now);
-        if self.is_loss_pending && !mutant!("lost-before-reading") {
+        if self.is_loss_pending {
             self.next_heartbeat = now.saturating_add(self.config.beat_interval.checked_div(20).unwrap_or_default());
             return;
         }
@@ -147,7 +147,7 @@ impl Members {
             let is_needed = match (entry.is_member || entry.record.has_left).then(|| take(entry.record.run)).flatten() {
                 None => is_heard,
                 Some(seen) => {
-                    if seen.silence < loss_timeout && !mutant!("no-witness") {
+                    if seen.silence < loss_timeout {
                         entry.keep(now, loss_timeout.saturating_sub(seen.silence));
                     }
                     let needs_addrs =
@@ -155,7 +155,7 @@ impl Members {
                     seen.revision < entry.record.revision || needs_addrs
                 }
             };
-            if is_needed && !mutant!("no-introductions") {
+            if is_needed {
                 link.unsent.insert(entry.id());
                 self.writable.insert(peer);
             }

@@ -16,9 +16,6 @@ const LAST_SEARCH_HEARTBEATS: u32 = 5;
 impl Members {
     /// Whether a joiner has found the members that it can expect to find.
     pub(crate) fn has_found_cluster(&self, now: Instant) -> bool {
-        if mutant!("ready-without-seeds") {
-            return true;
-        }
         let is_known = |run: &u64| self.roster.members().any(|entry| entry.record.run == *run);
         let mut responsive = self.links.values().filter(|link| link.is_responsive());
         if !responsive.all(|link| link.heartbeats > 0 && link.missing.iter().all(is_known)) {
@@ -133,9 +130,7 @@ impl Members {
         self.local.has_left = true;
         self.next_heartbeat = now.saturating_add(self.config.beat_interval);
         self.peers().into_iter().for_each(|peer| self.unlink(now, peer));
-        if !mutant!("no-farewell") {
-            self.announce();
-        }
+        self.announce();
     }
 
     /// Whether the instance has departed or withdrawn.

@@ -55,7 +55,7 @@ impl Members {
 
     /// Sends one heartbeat to a peer for which there is no room. It shows a full view without that peer.
     fn tell_full(&mut self, peer: Peer) {
-        if let Some(link) = self.links.get_mut(&peer).filter(|_| !mutant!("full-not-told")) {
+        if let Some(link) = self.links.get_mut(&peer) {
             link.is_heartbeat_due = true;
             self.writable.insert(peer);
         }
@@ -63,7 +63,7 @@ impl Members {
 
     /// Sends a peer the higher incarnation that is known of its identity.
     fn tell_outdated(&mut self, peer: Peer) {
-        if let Some(link) = self.links.get_mut(&peer).filter(|_| !mutant!("outdated-not-told")) {
+        if let Some(link) = self.links.get_mut(&peer) {
             link.unsent.insert(link.id);
             self.writable.insert(peer);
         }

@@ -100,7 +100,7 @@ impl Seeds {
             let is_known = seed.addr.socket_addr().is_some() && seed.is_exhausted(roster);
             let interval = interval.saturating_mul(if is_known { KNOWN_IP_SLOWDOWN } else { 1 });
             let is_due = |asked: Instant| asked.saturating_add(interval) <= now || seed.is_vacant(roster);
-            if seed.asked.is_none_or(|asked| is_due(asked) && !mutant!("seeds-asked-once")) {
+            if seed.asked.is_none_or(is_due) {
                 seed.asked = Some(now);
                 commands.extend([seed.dial()]);
             }

@@ -134,7 +134,7 @@ impl Links {
         while self.asked.is_none()
             && let Some((peer, digest)) = self.waiting.pop_front()
         {
-            if digest != map.digest() && !mutant!("state-never-compares") {
+            if digest != map.digest() {
                 self.asked = Some(peer);
                 self.update(peer, |link| link.is_ask_due = true);
             } else if let Some(link) = self.links.get_mut(&peer) {

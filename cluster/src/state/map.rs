@@ -122,7 +122,6 @@ impl Map {
     pub(super) fn merge(&mut self, stamp: Stamp, write: Write<'_>) -> Option<Change> {
         let id = write.id();
         match self.stamp(id) {
-            Some(_) if mutant!("state-forgets-deletes") && self.write(id) == Write::Delete(id) => {}
             Some(held) if held >= stamp => return None,
             Some(_) => {}
             None => self.entries = self.entries.saturating_add(1),

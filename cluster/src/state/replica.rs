@@ -122,7 +122,7 @@ impl State {
 
     /// Whether this instance has everything that the peer had when the link began.
     pub(crate) fn is_synced_with(&self, peer: Peer) -> bool {
-        self.links.get(peer).is_some_and(|link| link.is_synced) || mutant!("ready-without-state")
+        self.links.get(peer).is_some_and(|link| link.is_synced)
     }
 
     /// Asks all peers, including later ones, to fetch what they lack and to confirm it.
@@ -133,7 +133,6 @@ impl State {
     /// Whether the peer has all writes from before [`leave`](Self::leave), and later ones have been sent.
     pub(crate) fn is_confirmed_by(&self, peer: Peer) -> bool {
         self.links.get(peer).is_some_and(|link| link.is_confirmed && link.backlog.is_empty())
-            || mutant!("leave-without-state")
     }
 
     pub(crate) fn handle_peer(&mut self, peer: Peer) {
@@ -188,9 +187,7 @@ impl State {
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
         if now >= self.next_round {
             self.next_round = now.saturating_add(self.config.compare_interval);
-            if !mutant!("state-compares-only-once") {
-                self.links.begin_round(&self.map);
-            }
+            self.links.begin_round(&self.map);
         }
     }
 

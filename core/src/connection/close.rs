@@ -71,7 +71,7 @@ impl Connection {
             let code = retiring.code;
             return self.drain(code);
         }
-        retiring.is_due = !cfg!(septa_mutant = "retires-for-ever");
+        retiring.is_due = true;
         let pause = self.config.retire_timeout.checked_div(RETIRE_CHECKS).unwrap_or_default();
         // A timeout of a few nanoseconds would leave no pause at all.
         self.timers.set(Timer::Retire, self.now.saturating_add(pause.max(Duration::from_nanos(1))));
@@ -148,7 +148,6 @@ impl Connection {
     pub fn handle_transmitted(&mut self, now: Instant) {
         self.advance(now);
         self.blocked_at = self.last_blocked();
-        #[cfg(not(septa_mutant = "write-stall-timer-left"))]
         self.timers.stop(Timer::WriteStall);
     }
 

@@ -339,7 +339,6 @@ impl Connection {
     /// Completes the handshake: both ends have accepted each other on the stream `id`, or this end has in a protocol
     /// of the application.
     fn become_ready(&mut self, id: Option<StreamId>) {
-        #[cfg(not(septa_mutant = "handshake-timer-left"))]
         self.timers.stop(Timer::Handshake);
         if let Some(handshake) = &mut self.handshake {
             if let Some(prepared) = handshake.prepared.take() {

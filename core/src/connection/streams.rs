@@ -146,10 +146,6 @@ impl Streams {
     /// Whether everything written and finished was sent, including data that waits for an answer of the peer. Looks at
     /// every stream.
     pub(super) fn is_flushed(&self) -> bool {
-        #[cfg(septa_mutant = "go-away-before-flush")]
-        if self.draining.is_some() {
-            return true;
-        }
         self.session.is_flushed() && !self.entries.values().any(|entry| entry.finish_when_agreed)
     }
 

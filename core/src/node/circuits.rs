@@ -10,7 +10,6 @@ use super::{
 use crate::{
     ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId,
     connection::{DenyReason, codes},
-    mutant,
 };
 
 /// Maximum number of inbound circuits that are not open yet; a further one replaces the oldest. Stops a relay from
@@ -157,8 +156,7 @@ impl Node {
         if let Some(oldest) = pending.first().filter(|_| pending.len() >= MAX_PENDING_CIRCUITS) {
             self.evict_pending(*oldest);
         }
-        let expected = if mutant!("source-not-checked") { ExpectedPeer::Any } else { ExpectedPeer::Exactly(source) };
-        Ok(Link { expected, ..self.over_circuit(link, circuit) })
+        Ok(Link { expected: ExpectedPeer::Exactly(source), ..self.over_circuit(link, circuit) })
     }
 
     /// Returns the path of a connection.

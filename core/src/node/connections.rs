@@ -230,9 +230,7 @@ impl Node {
         if entry.role == Role::Listener {
             self.inbound = self.inbound.saturating_sub(1);
         }
-        if !cfg!(septa_mutant = "inbound-place-lost") || entry.peer.is_some() {
-            self.pending.remove(&id);
-        }
+        self.pending.remove(&id);
         let was_open = entry.since().is_some();
         // This node has turned the peer away or closed the connection, or the peer has after a complete handshake.
         let is_deliberate =
@@ -240,10 +238,6 @@ impl Node {
         if self.reports_handshakes && !was_open && !is_deliberate {
             let (remote, reason) = (entry.endpoints.remote.clone(), reported.clone());
             self.tell(Event::HandshakeFailed { peer: entry.peer, connection: id, role: entry.role, remote, reason });
-        }
-        #[cfg(septa_mutant = "closed-told-twice")]
-        if let Phase::Retiring { .. } = entry.phase {
-            self.tell(Event::Closed { peer: entry.peer, connection: id, was_open, reason: reported.clone() });
         }
         self.tell(Event::Closed { peer: entry.peer, connection: id, was_open, reason: reported });
         if let Some(known) = entry.peer.and_then(|peer| self.peers.get_mut(&peer)) {

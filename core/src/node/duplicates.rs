@@ -7,7 +7,6 @@ use crate::{
     ConnectionId, Instant, PeerId, Role,
     connection::codes,
     link::{ConnectionMessage, Query, ToConnection},
-    mutant,
 };
 
 /// A pending decision between duplicate connections.
@@ -42,8 +41,7 @@ impl Node {
             let is_ready = |id: ConnectionId| self.connection(&id).is_some_and(super::Entry::is_ready);
             if self.is_relayed(old) != self.is_relayed(new) {
                 let (direct, relayed) = if self.is_relayed(old) { (new, old) } else { (old, new) };
-                let takes_over = (is_ready(direct) || !is_ready(relayed)) && !mutant!("circuit-preferred");
-                return if takes_over { direct } else { relayed };
+                return if is_ready(direct) || !is_ready(relayed) { direct } else { relayed };
             }
             // A side that dialed twice has abandoned the older connection.
             if self.role(old) == self.role(new) && is_ready(old) == is_ready(new) { new } else { self.better(old, new) }
@@ -65,7 +63,7 @@ impl Node {
             }
             return;
         };
-        let decides = self.local > id || cfg!(septa_mutant = "tie-break-on-both-sides");
+        let decides = self.local > id;
         let settling = self.peers.get(&id).and_then(|peer| peer.settling.as_deref().copied());
         match settling.map(|settling| settling.asked) {
             _ if decides && self.role(old) == self.role(new) => self.keep_only(id, new),
@@ -88,7 +86,7 @@ impl Node {
     ///
     /// The direct one is probed first, because a peer comes through a relay if it has lost the direct path.
     fn settle_paths(&mut self, id: PeerId) -> bool {
-        if self.relaying.is_none() || mutant!("circuit-preferred") {
+        if self.relaying.is_none() {
             return false;
         }
         let present = self.present(&id);
@@ -162,7 +160,7 @@ impl Node {
         let dialed_by_decider = |id: ConnectionId| {
             let ours = self.role(id) == Some(Role::Dialer);
             let decides = self.connections.get(&id).and_then(|entry| entry.peer).is_some_and(|peer| self.local > peer);
-            ours == (decides || cfg!(septa_mutant = "tie-break-on-both-sides"))
+            ours == decides
         };
         match (is_ready(old), is_ready(new)) {
             (true, false) => old,

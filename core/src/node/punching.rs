@@ -4,7 +4,7 @@ use alloc::{boxed::Box, vec::Vec};
 use core::{net::SocketAddr, time::Duration};
 
 use super::{Action, AttemptId, Endpoints, Node, connections::Entry};
-use crate::{ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId, Role, connection::DenyReason, mutant};
+use crate::{ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId, Role, connection::DenyReason};
 
 /// Maximum number of addresses of one punch; the rest is ignored. Stops a peer from aiming many packets at others.
 pub const MAX_PUNCH_ADDRS: usize = 8;
@@ -49,7 +49,7 @@ impl Node {
         let Some(circuit) = path.as_ref().and_then(|path| path.circuit()) else { return };
         let is_allowed = |addr: &SocketAddr| {
             let addr = Multiaddr::from_socket_addr(*addr);
-            circuit.scope.allows(&addr) && (!self.is_banned_addr(&addr) || mutant!("banned-address-punched"))
+            circuit.scope.allows(&addr) && !self.is_banned_addr(&addr)
         };
         let addrs: Vec<SocketAddr> = punch.addrs.iter().copied().filter(is_allowed).take(MAX_PUNCH_ADDRS).collect();
         let last = self.relaying.get_or_insert_default().punches.remove(&punch.peer);
@@ -102,7 +102,7 @@ impl Node {
     ///
     /// If the peer's packet arrives first, the listener gets the connection, and both ends would wait for each other.
     pub(super) fn claim_accepted(&mut self, remote: &Multiaddr) -> Option<PeerId> {
-        self.relaying.as_ref().filter(|_| !mutant!("role-of-acceptor"))?;
+        self.relaying.as_ref()?;
         let (now, remote) = (self.now, remote.socket_addr()?);
         let claims = |known: &Punching, is_exact: bool| {
             // A symmetric NAT uses another port than the peer has named, and its packet can overtake the relayed SYNC.

@@ -35,10 +35,6 @@ impl CipherState {
     /// Frees the expanded key, which is rebuilt on next use.
     pub(super) fn rest(&mut self) {
         self.expanded = None;
-        #[cfg(septa_mutant = "nonce-lost-at-rest")]
-        {
-            self.nonce = 0;
-        }
     }
 
     fn expanded(&mut self) -> &dyn AeadKey {

@@ -173,8 +173,6 @@ impl Session {
             return Ok(());
         }
         let Some(stream) = self.live_stream(id) else { return self.flood.empty_frame(&self.config) };
-        #[cfg(septa_mutant = "fin-behind-window")]
-        let delta = if stream.send_half == SendHalf::Finishing { 0 } else { delta };
         stream.send_window.grant(delta, stream.send_half == SendHalf::Finished)?;
         if delta > 0 && stream.stats.bytes_sent > 0 {
             self.last_granted = self.now;

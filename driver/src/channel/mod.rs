@@ -347,7 +347,6 @@ struct InLine<'a> {
     place: Option<Place>,
 }
 
-#[cfg(not(septa_mutant = "place-in-line-lost"))]
 impl Drop for InLine<'_> {
     #[inline]
     fn drop(&mut self) {

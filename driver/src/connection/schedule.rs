@@ -116,7 +116,6 @@ impl Schedule {
     /// A handle has stopped flushing before it reached [`TaskStep::Sleep`].
     pub(super) fn flushed(&mut self, core: &impl Demand, woken: &mut Woken) {
         // The socket does not have the task's waker yet.
-        #[cfg(not(septa_mutant = "wake-up-lost"))]
         if self.writer == Writer::Blocked {
             return self.wake(woken);
         }

@@ -3,7 +3,7 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
 
-use septa_core::{Instant, PeerId, machine::Inquiry, mutant};
+use septa_core::{Instant, PeerId, machine::Inquiry};
 
 use super::{
     config::Config,
@@ -53,7 +53,7 @@ impl Uploads {
     /// A whole copy may be the only source of some pieces, and the crowd cannot finish before it has sent each once.
     /// So it does not repeat a piece that is already spreading, unless it has nothing else to do.
     pub(super) fn turns_away(&mut self, now: Instant, peer: &PeerId, query: &Query, is_whole: bool) -> bool {
-        if query.insists || !matches!(query.part, Part::Piece(_)) || mutant!("crowd-served-at-once") {
+        if query.insists || !matches!(query.part, Part::Piece(_)) {
             return false;
         }
         let has_slot = self.peers.contains_key(peer);
@@ -65,7 +65,7 @@ impl Uploads {
             return false;
         }
         let piece = (query.content, query.part);
-        if has_slot || (is_whole && self.in_memory > 0 && self.recent.contains(&piece) && !mutant!("piece-repeated")) {
+        if has_slot || (is_whole && self.in_memory > 0 && self.recent.contains(&piece)) {
             return true;
         }
         self.recent.push_front(piece);

@@ -85,12 +85,7 @@ impl Fetch {
                 self.note_delivery(now, peer);
                 piece.map(Verdict::Write)
             }
-            Part::Top | Part::Hashes(_) if pieces.add_hashes(part, data) => {
-                if septa_core::mutant!("list-believed-early") {
-                    self.prove(layout);
-                }
-                None
-            }
+            Part::Top | Part::Hashes(_) if pieces.add_hashes(part, data) => None,
             Part::Top | Part::Hashes(_) => {
                 self.exclude(peer, FetchError::Corrupt(peer));
                 Some(Verdict::Forged)

@@ -86,9 +86,7 @@ impl Candidate {
     fn can_be_asked(&self) -> bool {
         self.state == State::New
             || self.state == State::Unreachable
-                && (self.addrs.len() > self.tried
-                    || self.names.len() > self.names_tried
-                    || septa_core::mutant!("dead-peer-asked-again"))
+                && (self.addrs.len() > self.tried || self.names.len() > self.names_tried)
     }
 
     fn has_answered(&self) -> bool {

@@ -234,7 +234,7 @@ impl Protocol for Kademlia {
             max_answer_len: MAX_RECEIVED_LEN,
             max_outbound: self.config.max_questions.max(1),
             inbound_timeout: IDLE_STREAM,
-            reuse_inbound: !septa_core::mutant!("one-request-per-stream"),
+            reuse_inbound: true,
             ..Limits::default()
         }
     }

@@ -78,7 +78,6 @@ impl Pending {
     pub(super) fn insert(&mut self, now: Instant, peer: PeerId, purpose: Purpose, needs_dial: bool) -> u64 {
         let dial = if needs_dial { self.first_contacts.median } else { Some(Duration::ZERO) };
         let soft_deadline = now.saturating_add(match (purpose, self.round_trips.median.zip(dial)) {
-            _ if septa_core::mutant!("silent-peer-awaited") => HARD_DEADLINE,
             (Purpose::Announce(_), _) | (_, None) => MAX_SOFT_DEADLINE,
             (_, Some((median, dial))) => {
                 median.saturating_mul(4).saturating_add(dial).clamp(MIN_SOFT_DEADLINE, MAX_SOFT_DEADLINE)

@@ -53,9 +53,7 @@ impl Providers {
     ) -> bool {
         let (peer, expires) = (provider.id, now.saturating_add(LIFETIME));
         // First, so that a full store still renews its records.
-        if !(septa_core::mutant!("full-store-renews-nothing") && self.len() >= config.max_records) {
-            self.remove(key, peer);
-        }
+        self.remove(key, peer);
         let others = self.by_key.get(&key).map_or(&[][..], Vec::as_slice);
         let held = self.by_peer.get(&peer).map_or(0, |(_, held)| *held);
         let fits = self.len() < config.max_records

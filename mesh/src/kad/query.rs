@@ -138,7 +138,7 @@ impl Query {
             || self.lookup.answered().take(BETA).any(|peer| peer.state == State::Answered { knows_providers: true });
         let (width, min_responses) = match self.goal {
             Goal::Closest | Goal::Provide => (self.enough.max(BETA), BETA),
-            Goal::Providers if septa_core::mutant!("three-closest-believed") || closest_know_providers() => (BETA, 1),
+            Goal::Providers if closest_know_providers() => (BETA, 1),
             Goal::Providers if !self.found.is_empty() => (K, 1),
             // A few censors next to the key must not hide it. In a small network, a slow peer may be the only one to
             // know.

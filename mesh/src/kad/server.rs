@@ -63,8 +63,7 @@ impl Kademlia {
     /// Returns whether the record was stored.
     fn store(&mut self, now: Instant, from: PeerId, key: &[u8], providers: Vec<Contact>) -> bool {
         // Records are unsigned, so a peer can only speak for itself.
-        if let Some(provider) =
-            providers.into_iter().find(|provider| provider.id == from || septa_core::mutant!("holder-spoofed"))
+        if let Some(provider) = providers.into_iter().find(|provider| provider.id == from)
             && let Some(neighbour) = self.neighbours.get(&from)
         {
             // rust-libp2p sends no address until one is confirmed as external.

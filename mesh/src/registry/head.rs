@@ -45,7 +45,6 @@ impl Head {
 
     pub(super) fn is_signed_for(&self, owner: &PeerId) -> bool {
         signing_key(&self.key).is_ok_and(|key| key.verify(&self.signed_bytes(owner), &self.signature).is_ok())
-            || septa_core::mutant!("head-unverified")
     }
 
     pub(super) fn names(&self, index: &[u8]) -> bool {

@@ -59,7 +59,7 @@ pub(crate) fn join(entries: &[Entry<'_>]) -> Vec<u8> {
 pub(crate) fn merge(higher: &[Entry<'_>], lower: &[Entry<'_>], lower_first: bool) -> Option<Vec<u8>> {
     let known = BTreeSet::from_iter(higher);
     // Two computers with one key would otherwise restore each other's dropped releases forever.
-    let dropped = match Load::of(higher).exceeds(NEARLY_FULL) && !septa_core::mutant!("dropped-restored") {
+    let dropped = match Load::of(higher).exceeds(NEARLY_FULL) {
         true => lower.iter().position(|entry| entry.is_release() && known.contains(entry)).unwrap_or(lower.len()),
         false => 0,
     };

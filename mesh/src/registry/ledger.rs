@@ -63,10 +63,7 @@ impl Ledger {
     /// Returns bytes of the index `id`. The current index stands in for an unknown one, which it usually continues.
     pub(super) fn read(&self, key: &PeerId, id: &ContentId, range: Range<usize>) -> Option<&[u8]> {
         let held = self.held.get(key)?;
-        let replaced = held
-            .replaced
-            .as_ref()
-            .filter(|(replaced, _)| replaced == id && !septa_core::mutant!("replaced-index-gone"));
+        let replaced = held.replaced.as_ref().filter(|(replaced, _)| replaced == id);
         replaced.map_or(&held.saved.index, |(_, index)| index).get(range)
     }
 
@@ -137,7 +134,7 @@ impl Ledger {
             self.adopt(head, index)?;
         }
         // If this fails, the key was stolen, and the next publication reports that it is exhausted.
-        merged.filter(|_| !septa_core::mutant!("fork-not-merged")).and_then(|merged| self.sign(time, merged));
+        merged.and_then(|merged| self.sign(time, merged));
         Ok(())
     }
 

@@ -169,9 +169,8 @@ impl Addresses {
         if !self.announce.is_empty() {
             return (self.announce.clone(), Reason::Announced);
         }
-        let is_reachable = |(addr, verdict): &(&SocketAddr, &Verdict)| {
-            verdict.is_reachable().unwrap_or(self.is_own_ip(addr.ip()) || mutant!("observers-believed"))
-        };
+        let is_reachable =
+            |(addr, verdict): &(&SocketAddr, &Verdict)| verdict.is_reachable().unwrap_or(self.is_own_ip(addr.ip()));
         let addrs: Vec<_> = self.candidates.iter().filter(is_reachable).map(|(addr, _)| *addr).collect();
         let has = |wanted| self.candidates.values().any(|verdict| verdict.is_reachable() == Some(wanted));
         let reason = match () {

@@ -78,11 +78,11 @@ impl Verdict {
 
     pub(crate) fn expire(&mut self, now: Instant) {
         self.tests.retain(|_, test| test.until().is_none_or(|until| now < until));
-        self.decided.take_if(|(_, until)| *until <= now && !mutant!("verdict-never-expires"));
+        self.decided.take_if(|(_, until)| *until <= now);
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let decided = self.decided.map(|(_, until)| until).filter(|_| !mutant!("verdict-never-expires"));
+        let decided = self.decided.map(|(_, until)| until);
         self.tests.values().filter_map(Test::until).chain(decided).min()
     }
 
@@ -102,5 +102,5 @@ impl Test {
 }
 
 fn quorum(networks: usize) -> usize {
-    if mutant!("one-answer-decides") { 1 } else { networks.clamp(1, QUORUM) }
+    networks.clamp(1, QUORUM)
 }

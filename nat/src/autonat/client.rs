@@ -133,7 +133,6 @@ impl Client {
                 cx.streams.then(key, data.into_iter().chain([Step::Receive]));
             }
             Message::Response { status, index: 0, dial_status } => {
-                test.is_proven |= dial_status == wire::OK && mutant!("server-believed");
                 cx.streams.then(key, [Step::Close]);
                 self.end(cx, own, key, (status, dial_status) == (wire::OK, wire::DIAL_ERROR));
             }

@@ -120,10 +120,8 @@ impl Server {
     ) -> Result<(), u64> {
         let client = cx.direct(&peer).and_then(|link| link.remote).ok_or(wire::REQUEST_REJECTED)?.ip();
         // A dial of the server's own IP would pass its firewall.
-        let is_allowed = |addr: &SocketAddr| {
-            (allows(Scope::Global, *addr) && (addr.ip() == client || !own.is_own_ip(addr.ip())))
-                || mutant!("private-dialed-back")
-        };
+        let is_allowed =
+            |addr: &SocketAddr| allows(Scope::Global, *addr) && (addr.ip() == client || !own.is_own_ip(addr.ip()));
         let chosen = (0..).zip(addrs).find_map(|(index, addr)| Some((index, addr.filter(is_allowed)?)));
         let (index, addr) = chosen.ok_or(wire::DIAL_REFUSED)?;
         let is_foreign = addr.ip() != client;
@@ -134,13 +132,13 @@ impl Server {
             || self.taken.iter().filter(|(.., was_foreign)| is_foreign && *was_foreign).count()
                 >= MAX_REQUESTS_PER_PEER
             || self.requests.values().filter(|request| request.peer == peer).count() >= MAX_RUNNING;
-        if is_over && !mutant!("dial-backs-unbounded") {
+        if is_over {
             return Err(wire::REQUEST_REJECTED);
         }
         self.taken.push_back((cx.now, peer, is_foreign));
 
         let mut state = State::Pausing { until: cx.now };
-        if is_foreign && !mutant!("dial-back-for-free") {
+        if is_foreign {
             let extra = cx.rng.next_u64().checked_rem(MAX_DIAL_DATA.saturating_sub(MIN_DIAL_DATA)).unwrap_or(0);
             let bytes = MIN_DIAL_DATA.saturating_add(extra);
             cx.streams.then(key, [Step::Send(Message::DataRequest { index, bytes }.encode()), Step::Receive]);

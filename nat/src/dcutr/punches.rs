@@ -46,11 +46,7 @@ impl Punches {
     }
 
     fn running(&self) -> usize {
-        if mutant!("punches-unbounded") {
-            0
-        } else {
-            self.upgrades.values().filter(|upgrade| upgrade.is_running()).count()
-        }
+        self.upgrades.values().filter(|upgrade| upgrade.is_running()).count()
     }
 
     pub(crate) fn handle_inbound(&mut self, cx: &mut Context, key: Key, peer: &PeerId) {

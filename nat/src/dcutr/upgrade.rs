@@ -217,11 +217,9 @@ impl Upgrade {
     /// Returns those of the peer's addresses that can be dialed. Stops it from aiming this node's packets at others.
     fn admit(&mut self, own: &Addresses, mut addrs: Vec<SocketAddr>) -> Vec<SocketAddr> {
         let mut admitted = Vec::new();
-        addrs.retain(|addr| {
-            (allows(self.circuit.scope, *addr) || mutant!("private-address-punched")) && !own.is_own(*addr)
-        });
+        addrs.retain(|addr| allows(self.circuit.scope, *addr) && !own.is_own(*addr));
         for addr in addrs {
-            if !self.named.contains(&addr) && (self.named.len() < MAX_PUNCH_ADDRS || mutant!("addresses-unbounded")) {
+            if !self.named.contains(&addr) && self.named.len() < MAX_PUNCH_ADDRS {
                 self.named.push(addr);
             }
             if self.named.contains(&addr) && !admitted.contains(&addr) {

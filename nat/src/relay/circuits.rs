@@ -177,8 +177,7 @@ impl Circuits {
         (key, relay): (Key, PeerId),
         message: &[u8],
     ) {
-        let is_reserved =
-            (reservations.limit_at(&relay).is_some() || mutant!("any-relay-accepted")) && cx.direct(&relay).is_some();
+        let is_reserved = reservations.limit_at(&relay).is_some() && cx.direct(&relay).is_some();
         let refusal = match Stop::decode(message) {
             _ if !is_reserved => Status::PERMISSION_DENIED,
             _ if self.accepted.len() >= MAX_PENDING_CIRCUITS => Status::RESOURCE_LIMIT_EXCEEDED,
@@ -222,7 +221,7 @@ impl Circuits {
         limit: Option<CircuitLimit>,
         peer: Option<&Peer>,
     ) -> Circuit {
-        let is_trusted = reservations.is_listed(&relay) || self.named.contains(&relay) || mutant!("any-relay-trusted");
+        let is_trusted = reservations.is_listed(&relay) || self.named.contains(&relay);
         // Older relays of rust-libp2p do not name the limit of a circuit.
         let limit = limit.or(reservations.limit_at(&relay).flatten()).or((!is_trusted).then(CircuitLimit::default));
         let seen = peer.and_then(|peer| peer.addrs.first()).filter(|_| is_trusted);

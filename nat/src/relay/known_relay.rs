@@ -100,9 +100,6 @@ impl Relay {
     pub(super) fn begin(&mut self, cx: &mut Context) {
         let has_not_arrived = core::mem::take(&mut self.is_arriving);
         if cx.direct(&self.id).is_some() {
-            if mutant!("withdrawn-before-renewal") {
-                self.reservation = None;
-            }
             self.state = State::Asking(cx.streams.ask(self.id, Kind::Reserve, ANSWER_TIMEOUT, Hop::Reserve.encode()));
         } else if has_not_arrived {
             self.fail(cx, RelayError::Lost);

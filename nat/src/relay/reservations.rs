@@ -138,8 +138,7 @@ impl Reservations {
             return Ok(());
         }
         let reservation = reservation.ok_or(Violation)?;
-        let term = Duration::from_secs(reservation.expire).saturating_sub(cx.unix_time());
-        let term = if mutant!("expire-believed") { term } else { term.clamp(TERM.0, TERM.1) };
+        let term = Duration::from_secs(reservation.expire).saturating_sub(cx.unix_time()).clamp(TERM.0, TERM.1);
         let circuits = relay.circuits(&reservation.addrs);
         if relay.reservation.replace(Reservation { circuits, limit, expires: cx.after(term) }).is_none() {
             relay.granted = cx.now;

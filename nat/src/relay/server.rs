@@ -82,7 +82,7 @@ impl Server {
     }
 
     pub(crate) fn handle_disconnected(&mut self, cx: &Context, peer: &PeerId) {
-        if let Some(reservation) = self.reservations.get_mut(peer).filter(|_| !mutant!("reservation-outlives-peer")) {
+        if let Some(reservation) = self.reservations.get_mut(peer) {
             reservation.left.get_or_insert(cx.now);
         }
     }
@@ -109,7 +109,7 @@ impl Server {
 
     fn reserve(&mut self, cx: &Context, own: &Addresses, peer: PeerId) -> Result<Answer, Status> {
         let (config, link) = (&self.config, cx.direct(&peer));
-        if config.allow.as_ref().is_some_and(|allowed| !allowed.contains(&peer)) && !mutant!("anyone-allowed") {
+        if config.allow.as_ref().is_some_and(|allowed| !allowed.contains(&peer)) {
             return Err(Status::PERMISSION_DENIED);
         }
         let network = link.and_then(|link| link.remote).map(|remote| Prefix::host(remote.ip()));
@@ -122,7 +122,7 @@ impl Server {
         if is_full(&self.reservations) {
             self.reservations.retain(|_, reservation| reservation.is_held(cx.now));
         }
-        if is_full(&self.reservations) && !mutant!("reservations-unbounded") {
+        if is_full(&self.reservations) {
             return Err(Status::RESERVATION_REFUSED);
         }
         self.reservations
@@ -151,8 +151,7 @@ impl Server {
             let circuits = self.circuits.values().filter(|circuit| circuit.source == peer || circuit.target == peer);
             circuits.count() >= self.config.max_circuits_per_peer
         };
-        let is_full = self.circuits.len() >= self.config.max_circuits || is_busy(source) || is_busy(target);
-        if is_full && !mutant!("circuits-unbounded") {
+        if self.circuits.len() >= self.config.max_circuits || is_busy(source) || is_busy(target) {
             return Err(Status::RESOURCE_LIMIT_EXCEEDED);
         }
         let offer = Stop::Connect(Peer { id: source, addrs: if_near(cx, &source, &target) }, self.config.limit());
@@ -191,7 +190,7 @@ impl Server {
             (State::Confirmed { stop }, End::HandedOver(source)) => {
                 circuit.state = State::Running;
                 self.circuits.insert(hop, circuit);
-                let duration = self.config.circuit_duration.filter(|_| !mutant!("seconds-past-limit"));
+                let duration = self.config.circuit_duration;
                 cx.events.push_back(Event::Splice {
                     id: CircuitId(hop),
                     streams: [source, stop],

@@ -136,14 +136,6 @@ impl Gossip {
         }
 
         let expiry = self.after(self.config.seen_time);
-        if cfg!(septa_mutant = "seen-before-verified") && self.verify(slot, message).is_err() {
-            self.seen.insert(expiry, key, forwarder, FirstCopy { fingerprint, outcome: Outcome::Accepted(None) });
-            return Err(Loss::Invalid);
-        }
-        if cfg!(septa_mutant = "idontwant-too-early") {
-            let envelope = Envelope { frame: Bytes::new(), topic, key, origin, custom_id: custom_id.clone() };
-            self.decline(slot, &envelope, message.data.len());
-        }
         self.verify(slot, message)?;
         match origin {
             // From before a restart.

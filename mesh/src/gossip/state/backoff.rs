@@ -46,8 +46,7 @@ impl Backoffs {
     /// Whether this node can send the peer a GRAFT.
     pub(crate) fn allow_graft(&self, now: Instant, peer: &PeerId, topic: TopicKey) -> bool {
         let end = self.end(peer, topic).max(self.unrecorded);
-        cfg!(septa_mutant = "backoff-ignored")
-            || (self.len < self.max && end.is_none_or(|end| end.saturating_add(self.slack) <= now))
+        self.len < self.max && end.is_none_or(|end| end.saturating_add(self.slack) <= now)
     }
 
     /// Begins or extends a backoff. It is never shortened.

@@ -183,9 +183,7 @@ impl Catalogue {
                 refused.push(release.clone());
                 self.conflicts.push(Conflict { kept, refused: release.clone() });
             }
-            if !septa_core::mutant!("version-replaced") {
-                return false;
-            }
+            return false;
         } else if known.is_some() && self.history(&release.name).is_some_and(|history| history.has(&release)) {
             return false;
         }

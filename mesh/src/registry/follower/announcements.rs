@@ -88,7 +88,7 @@ impl Follower {
             && let Some((_, key)) = self.announcements.checks.pop_first()
         {
             if self.head(&key) < self.announcements.gossiped.get(&key).map(|gossiped| &gossiped.head) {
-                self.watch(key, |_| !septa_core::mutant!("forwarder-trusted"));
+                self.watch(key, |_| true);
             } else if key == self.key() && !self.is_announced() {
                 self.neighbours.values_mut().for_each(|neighbour| _ = neighbour.unsent.insert(key));
                 self.ready.extend(self.neighbours.keys());
