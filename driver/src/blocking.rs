@@ -26,9 +26,14 @@ struct Report<T> {
 impl<T: Send + 'static> Blocking<T> {
     /// Starts the work.
     pub(crate) fn new(runtime: &dyn Runtime, work: impl FnOnce() -> T + Send + 'static) -> Self {
+        Self::on(|work| runtime.spawn_blocking(work), work)
+    }
+
+    /// Starts the work by passing it to `spawn`.
+    pub(crate) fn on(spawn: impl FnOnce(Box<dyn FnOnce() + Send>), work: impl FnOnce() -> T + Send + 'static) -> Self {
         let outcome = Arc::new(Mutex::new(Outcome::Waiting(None)));
         let report = Report { outcome: outcome.clone(), done: None };
-        runtime.spawn_blocking(Box::new(move || {
+        spawn(Box::new(move || {
             let mut report = report;
             report.done = Some(work());
         }));

@@ -13,7 +13,7 @@ use std::{
 };
 
 /// The operations that change the disk.
-pub(crate) trait Disk: Send + Sync {
+pub(crate) trait Steps: Send + Sync {
     /// Creates a file that only this user can read. Fails if it exists, because an existing one could be a link planted
     /// by another user.
     fn create(&self, path: &Path) -> io::Result<File>;
@@ -38,7 +38,7 @@ pub(crate) trait Disk: Send + Sync {
 /// The real disk.
 pub(crate) struct OperatingSystem;
 
-impl Disk for OperatingSystem {
+impl Steps for OperatingSystem {
     fn create(&self, path: &Path) -> io::Result<File> {
         private(OpenOptions::new().write(true).create_new(true)).open(path)
     }

@@ -35,6 +35,7 @@ pub mod dht;
 mod disk;
 mod endpoint;
 mod error;
+mod files;
 pub mod machine;
 #[cfg(feature = "gossip")]
 pub mod mesh;
@@ -61,6 +62,7 @@ pub use error::{
     AcceptError, ConfigError, ConfigErrors, ConnectError, IdentifyError, ListenError, OpenStreamError, PerfError,
     PingError,
 };
+pub use files::Disk;
 pub use node::{Node, NodeBuilder};
 pub use requests::Requests;
 pub use runtime::Runtime;

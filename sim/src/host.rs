@@ -27,11 +27,11 @@ pub(crate) type Program = Arc<dyn Fn(Boot) -> BoxFuture<'static, ()> + Send + Sy
 
 /// The environment that a program receives when its host starts.
 pub struct Boot {
-    /// The runtime of the host. After a crash, it cannot spawn, connect or listen.
+    /// The runtime of the host. After a crash, it cannot spawn, connect, listen or use the disk.
     pub runtime: Arc<dyn Runtime>,
     /// The key pair of the host.
     pub identity: Identity,
-    /// The disk of the host, with the data of earlier lives.
+    /// The state of the host's node, from earlier lives. For files, use a [`Disk`](septa_driver::Disk).
     pub storage: Arc<dyn Storage>,
     /// The IPv4 address of the host.
     pub ip: IpAddr,
@@ -141,6 +141,7 @@ impl SimHost {
         if was_up {
             world.sink.emit(Event::Crash { host: self.id });
             world.executor.end_host(self.id);
+            world.disks.crash(self.id);
         }
         was_up
     }
@@ -156,6 +157,7 @@ impl SimHost {
             if std::mem::take(&mut state.is_new) {
                 state.identity = draw_identity(&mut state.seed);
                 self.storage.erase();
+                world.disks.erase(self.id);
             }
             true
         });

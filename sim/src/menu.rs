@@ -133,6 +133,8 @@ impl Menu {
                 host.map(|host| Fault::LateTimers { host, by })
             }
             FaultKind::SpuriousWakes => host.map(|host| Fault::SpuriousWakes { host }),
+            FaultKind::DiskFull => host.map(|host| Fault::DiskFull { host }),
+            FaultKind::SlowDisk => host.map(|host| Fault::SlowDisk { host, by: rng.length(Duration::from_secs(2)) }),
         }
     }
 }

@@ -172,6 +172,7 @@ fn begin(world: &Arc<World>, number: u64, timed: &Timed) {
         Fault::ClockDrift { host, ppm } => world.host(host.get()).clock.drift(number, ppm),
         Fault::LateTimers { host, by } => world.host(host.get()).clock.start_lateness(by),
         Fault::SpuriousWakes { .. } => {}
+        Fault::DiskFull { .. } | Fault::SlowDisk { .. } => world.disks.begin_fault(number, timed.fault),
     }
 }
 
@@ -184,6 +185,7 @@ fn end(world: &Arc<World>, number: u64, fault: Fault) {
         Fault::ClockPause { host } => world.host(host.get()).clock.resume(number),
         Fault::ClockDrift { host, ppm } => world.host(host.get()).clock.stop_drift(number, ppm),
         Fault::LateTimers { host, by } => world.host(host.get()).clock.stop_lateness(by),
+        Fault::DiskFull { .. } | Fault::SlowDisk { .. } => world.disks.end_fault(number),
         Fault::TornStore { .. }
         | Fault::Reset { .. }
         | Fault::Fin { .. }

@@ -26,6 +26,11 @@ impl LazyRng {
             State::Unused(_) => unreachable!("initialised above"),
         }
     }
+
+    /// Draws a number below `bound`, or 0 if that is 0.
+    pub(crate) fn below(&mut self, bound: usize) -> usize {
+        (self.next_u64() % bound.max(1) as u64) as usize
+    }
 }
 
 #[cfg(test)]

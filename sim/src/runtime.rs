@@ -3,9 +3,13 @@
 use std::{fmt, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use septa_core::{Instant, Seed, crypto::Provider};
-use septa_driver::runtime::{Acceptor, BoxFuture, InterfaceAddr, Runtime, Socket, Timer, UdpBind, UdpSocket};
+use septa_driver::runtime::{
+    Acceptor, BoxFuture, FileSystem, InterfaceAddr, Runtime, Socket, Timer, UdpBind, UdpSocket,
+};
 
-use crate::{dial::dial, event::Event, host::SimHost, nat, timer::SimTimer, udp, world::World};
+use crate::{
+    dial::dial, event::Event, file_system::SimFileSystem, host::SimHost, nat, timer::SimTimer, udp, world::World,
+};
 
 /// The runtime of one life of a host. After a crash, it cannot spawn, connect or listen.
 pub(crate) struct SimRuntime {
@@ -33,6 +37,10 @@ impl SimRuntime {
             };
             dialed.inspect_err(|error| network.sink.emit(Event::DialFailed { dialer: host, remote, why: error.kind() }))
         })
+    }
+
+    fn files(&self) -> SimFileSystem {
+        SimFileSystem { world: self.world.clone(), host: self.host.clone(), life: self.life }
     }
 
     fn is_alive(&self) -> bool {
@@ -64,11 +72,20 @@ impl Runtime for SimRuntime {
         }
     }
 
-    /// Runs the work in zero virtual time. A panic is kept like that of a task.
+    /// Runs the work in zero virtual time, unless the disk is slow. A panic is kept like that of a task.
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {
-        if self.is_alive() {
-            self.world.executor.contain(|| format!("{}: blocking work", self.host.name), work);
+        if !self.is_alive() {
+            return;
         }
+        let files = self.files();
+        match files.slowdown() {
+            Some(time) => files.run_after(time, "blocking work", work),
+            None => self.world.executor.contain(|| format!("{}: blocking work", self.host.name), work),
+        }
+    }
+
+    fn file_system(&self) -> Option<Arc<dyn FileSystem>> {
+        Some(Arc::new(self.files()))
     }
 
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {

@@ -15,6 +15,7 @@ use septa_driver::runtime::Timer as _;
 
 use crate::{
     clock::Clock,
+    disk::Disks,
     event::Event,
     executor::Executor,
     host::SimHost,
@@ -37,6 +38,7 @@ pub(crate) struct World {
     pub(crate) network: Arc<Network>,
     pub(crate) udp: Arc<Udp>,
     pub(crate) executor: Executor,
+    pub(crate) disks: Disks,
     state: Mutex<State>,
 }
 
@@ -77,7 +79,7 @@ impl World {
         let executor = Executor::new(schedule.clone());
         let network = Arc::new(network);
         let udp = Arc::new(Udp::new(network.clone(), clock.clone()));
-        Self { schedule, clock, sink, network, udp, executor, state: Mutex::new(state) }
+        Self { schedule, clock, sink, network, udp, executor, disks: Disks::default(), state: Mutex::new(state) }
     }
 
     /// Adds a host.
@@ -186,7 +188,17 @@ impl World {
         down.into_values().for_each(|(host, restart)| self.host(host).start(self, restart));
     }
 
-    fn on_torn_store(&self, host: HostId) {
+    /// Whether the next store of a host will be interrupted.
+    pub(crate) fn is_to_tear(&self, host: HostId) -> bool {
+        self.lock(|state| state.tears.contains_key(&host))
+    }
+
+    /// Whether a torn store crashes a host at the end of this step.
+    pub(crate) fn is_crashing(&self, host: HostId) -> bool {
+        self.lock(|state| state.pending_crashes.contains(&host))
+    }
+
+    pub(crate) fn on_torn_store(&self, host: HostId) {
         self.sink.fired(FaultKind::TornStore, host);
         self.lock(|state| state.pending_crashes.push(host));
     }

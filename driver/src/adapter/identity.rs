@@ -16,7 +16,7 @@ use septa_core::{Identity, identity};
 use zeroize::Zeroizing;
 
 use super::OsSeeds;
-use crate::disk::{Disk, OperatingSystem, beside, directory, mode};
+use crate::disk::{OperatingSystem, Steps, beside, directory, mode};
 
 /// Longest identity file that is read, in bytes; an Ed25519 key takes 68.
 const MAX_LEN: u64 = 4096;
@@ -137,7 +137,7 @@ pub fn is_readable_by_others(path: impl AsRef<Path>) -> io::Result<bool> {
     Ok(metadata.is_file() && mode(&metadata) & 0o044 != 0)
 }
 
-fn save_on(disk: &dyn Disk, path: &Path, identity: &Identity) -> Result<(), IdentityError> {
+fn save_on(disk: &dyn Steps, path: &Path, identity: &Identity) -> Result<(), IdentityError> {
     let failed = |error: io::Error| match error.kind() {
         ErrorKind::AlreadyExists => IdentityError::Exists { path: path.to_path_buf() },
         _ => IdentityError::Write { path: path.to_path_buf(), error },
@@ -159,7 +159,7 @@ fn save_on(disk: &dyn Disk, path: &Path, identity: &Identity) -> Result<(), Iden
 /// Deletes the keys that killed processes have left beside `path`.
 ///
 /// That file must exist. Then a process that is still writing one of them has lost the race for the name anyway.
-fn remove_leftovers(disk: &dyn Disk, path: &Path) {
+fn remove_leftovers(disk: &dyn Steps, path: &Path) {
     let start = format!("{}.", path.file_name().unwrap_or_default().to_string_lossy());
     let is_temporary = |name: &str| {
         let numbers = name.strip_prefix(&start).and_then(|rest| rest.strip_suffix(".tmp")?.split_once('-'));
@@ -173,7 +173,7 @@ fn remove_leftovers(disk: &dyn Disk, path: &Path) {
     }
 }
 
-fn create_temporary(disk: &dyn Disk, path: &Path) -> io::Result<(PathBuf, File)> {
+fn create_temporary(disk: &dyn Steps, path: &Path) -> io::Result<(PathBuf, File)> {
     let mut last = ErrorKind::NotFound.into();
     for number in 0..TEMPORARY_NAMES {
         let temporary = beside(path, &format!(".{}-{number}.tmp", process::id()));
@@ -189,7 +189,7 @@ fn create_temporary(disk: &dyn Disk, path: &Path) -> io::Result<(PathBuf, File)>
 }
 
 /// Gives the file its name, unless that is taken. A rename would replace an existing file.
-fn name(disk: &dyn Disk, temporary: &Path, path: &Path) -> io::Result<()> {
+fn name(disk: &dyn Steps, temporary: &Path, path: &Path) -> io::Result<()> {
     match disk.link(temporary, path) {
         Err(error) if error.kind() != ErrorKind::AlreadyExists => {
             // File systems without links, such as FAT: claim the name with an empty file, then replace that.

@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use super::{Disk, OperatingSystem};
+use super::{OperatingSystem, Steps};
 
 /// A disk that fails, or with a machine that stops, at a chosen operation.
 #[derive(Clone, Default)]
@@ -52,7 +52,7 @@ impl FailingDisk {
     }
 }
 
-impl Disk for FailingDisk {
+impl Steps for FailingDisk {
     fn create(&self, path: &Path) -> io::Result<File> {
         self.step("create")?;
         OperatingSystem.create(path)

@@ -10,7 +10,7 @@ use septa_core::PeerId;
 use septa_mesh::registry::Saved;
 
 use super::error::RegistryError;
-use crate::disk::{self, Disk, OperatingSystem, beside};
+use crate::disk::{self, OperatingSystem, Steps, beside};
 
 const EXTENSION: &str = "index";
 /// Bytes by which a file can exceed `max_kept_len`. They hold the index, and what a higher setting has kept earlier.

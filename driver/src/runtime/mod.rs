@@ -1,5 +1,6 @@
 //! The interface of async runtimes and their networks.
 
+mod file_system;
 mod udp;
 
 use std::{
@@ -13,6 +14,7 @@ use std::{
     time::Duration,
 };
 
+pub use file_system::{FileSystem, FileWrite};
 use septa_core::{
     Instant, Seed,
     crypto::{Provider, RustCrypto},
@@ -105,6 +107,11 @@ pub trait Runtime: Send + Sync + fmt::Debug + 'static {
     /// forever. Any other must end the wait once a second for a few seconds after a change.
     fn interfaces_changed(&self) -> BoxFuture<'static, ()> {
         self.sleep(Duration::from_secs(1))
+    }
+
+    /// The files behind a [`Disk`](crate::Disk). The default, `None`, stands for those of the machine.
+    fn file_system(&self) -> Option<Arc<dyn FileSystem>> {
+        None
     }
 
     /// Returns an unpredictable seed, a different one each time. A simulator derives them from its root seed.

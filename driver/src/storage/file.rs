@@ -14,7 +14,7 @@ use septa_core::node::{
 };
 
 use super::{Damage, Loaded, Recovered, Storage, StorageError, Update};
-use crate::disk::{self, Disk, OperatingSystem, beside, directory, mode, private};
+use crate::disk::{self, OperatingSystem, Steps, beside, directory, mode, private};
 
 /// Maximum number of damaged files that are kept for inspection. Stops repeated damage from filling the disk.
 pub const MAX_SET_ASIDE: u32 = 8;
@@ -40,7 +40,7 @@ const MIN_CHANGES: u64 = 64 * 1024;
 /// * On Unix, only this user can read the files (mode 0600).
 pub struct FileStorage {
     path: PathBuf,
-    disk: Box<dyn Disk>,
+    disk: Box<dyn Steps>,
     /// The file as it was last left, if changes can be appended. Locked during a store.
     written: Mutex<Option<Written>>,
     // Holds the lock until it is closed.
@@ -68,7 +68,7 @@ impl FileStorage {
         Self::open_on(path.into(), Box::new(OperatingSystem))
     }
 
-    pub(super) fn open_on(path: PathBuf, disk: Box<dyn Disk>) -> Result<Self, StorageError> {
+    pub(super) fn open_on(path: PathBuf, disk: Box<dyn Steps>) -> Result<Self, StorageError> {
         if path.file_name().is_none() || path.is_dir() {
             return Err(StorageError::NotAFile { path });
         }

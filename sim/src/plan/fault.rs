@@ -69,7 +69,8 @@ pub enum Fault {
     },
     /// Crashes a host during its next store, so that only part of the data is written. Lasting.
     ///
-    /// The fault's length is the downtime after the crash.
+    /// On a [`Disk`](septa_driver::Disk) it strikes at the end of the next sync, before that takes effect. If no sync
+    /// ends within 100 ms of the next write, it strikes then. The fault's length is the downtime after the crash.
     TornStore {
         /// The host that crashes.
         host: NonZeroU32,
@@ -106,6 +107,18 @@ pub enum Fault {
     SpuriousWakes {
         /// The affected host.
         host: NonZeroU32,
+    },
+    /// Makes the writes to a host's [`Disk`](septa_driver::Disk) that need space fail, possibly after a part. Lasting.
+    DiskFull {
+        /// The affected host.
+        host: NonZeroU32,
+    },
+    /// Delays each operation of a host's [`Disk`](septa_driver::Disk), and its blocking work, at random. Lasting.
+    SlowDisk {
+        /// The affected host.
+        host: NonZeroU32,
+        /// The maximum delay.
+        by: Duration,
     },
 }
 
@@ -192,10 +205,14 @@ pub enum FaultKind {
     LateTimers,
     /// [`Fault::SpuriousWakes`].
     SpuriousWakes,
+    /// [`Fault::DiskFull`].
+    DiskFull,
+    /// [`Fault::SlowDisk`].
+    SlowDisk,
 }
 
 impl FaultKind {
-    /// All kinds of faults.
+    /// The first 20 kinds of faults. Its type fixes its length, so it lacks [`Self::DiskFull`] and later ones.
     pub const ALL: [Self; 20] = [
         Self::Stall,
         Self::Partition,
@@ -246,6 +263,8 @@ impl Fault {
             Self::ClockDrift { .. } => FaultKind::ClockDrift,
             Self::LateTimers { .. } => FaultKind::LateTimers,
             Self::SpuriousWakes { .. } => FaultKind::SpuriousWakes,
+            Self::DiskFull { .. } => FaultKind::DiskFull,
+            Self::SlowDisk { .. } => FaultKind::SlowDisk,
         }
     }
 
@@ -261,6 +280,8 @@ impl Fault {
             | Self::ClockPause { .. }
             | Self::ClockDrift { .. }
             | Self::LateTimers { .. }
+            | Self::DiskFull { .. }
+            | Self::SlowDisk { .. }
             | Self::SpuriousWakes { .. } => true,
         }
     }
@@ -270,7 +291,9 @@ impl Fault {
         match self {
             Self::CalendarJump { seconds: 0, .. } => Some("a jump of 0 seconds has no effect"),
             Self::ClockDrift { ppm: 0, .. } => Some("a drift of 0 ppm has no effect"),
-            Self::LateTimers { by, .. } if by.is_zero() => Some("a delay of 0s has no effect"),
+            Self::LateTimers { by, .. } | Self::SlowDisk { by, .. } if by.is_zero() => {
+                Some("a delay of 0s has no effect")
+            }
             // A crash has an effect even if the host restarts immediately.
             Self::Crash { .. } | Self::TornStore { .. } => None,
             fault if fault.lasts() && length.is_zero() => Some("this fault needs a duration, such as 'for 3s'"),
@@ -290,6 +313,8 @@ impl Fault {
             | Self::CalendarJump { host, .. }
             | Self::ClockDrift { host, .. }
             | Self::LateTimers { host, .. }
+            | Self::DiskFull { host }
+            | Self::SlowDisk { host, .. }
             | Self::SpuriousWakes { host } => (host, None),
         };
         std::iter::once(one).chain(other)
@@ -329,6 +354,8 @@ impl Fault {
             }
             "late-timers" => Self::LateTimers { host: words.host()?, by: duration(words.named("by")?)? },
             "spurious-wakes" => Self::SpuriousWakes { host: words.host()? },
+            "disk-full" => Self::DiskFull { host: words.host()? },
+            "slow-disk" => Self::SlowDisk { host: words.host()?, by: duration(words.named("by")?)? },
             other => return Err(format!("unknown fault '{other}'")),
         })
     }
@@ -404,6 +431,8 @@ impl fmt::Display for FaultKind {
             Self::ClockDrift => "clock-drift",
             Self::LateTimers => "late-timers",
             Self::SpuriousWakes => "spurious-wakes",
+            Self::DiskFull => "disk-full",
+            Self::SlowDisk => "slow-disk",
         })
     }
 }
@@ -424,6 +453,8 @@ impl fmt::Display for Fault {
             Self::ClockDrift { host, ppm } => write!(f, "clock-drift {host} ppm={ppm}"),
             Self::LateTimers { host, by } => write!(f, "late-timers {host} by={}", Written(by)),
             Self::SpuriousWakes { host } => write!(f, "spurious-wakes {host}"),
+            Self::DiskFull { host } => write!(f, "disk-full {host}"),
+            Self::SlowDisk { host, by } => write!(f, "slow-disk {host} by={}", Written(by)),
         }
     }
 }

@@ -4,6 +4,7 @@ mod campaign;
 mod content;
 mod contract;
 mod direct;
+mod disk;
 mod export;
 mod faults;
 mod golden;

@@ -11,7 +11,7 @@ use std::{
 use super::system;
 use crate::{
     content::error::{At, ContentError, Result},
-    disk::{Disk, OperatingSystem, directory},
+    disk::{OperatingSystem, Steps, directory},
 };
 
 type Faults = dyn Fn(&Path) -> io::Result<()> + Send + Sync;

@@ -15,7 +15,7 @@ use septa_core::{Identity, Instant, Multiaddr, PeerId, Seed, crypto::Provider, v
 use septa_driver::{
     Node, NodeBuilder, Stream,
     nat::RelayConfig,
-    runtime::{Acceptor, BoxFuture, Runtime, Socket, Timer},
+    runtime::{Acceptor, BoxFuture, FileSystem, Runtime, Socket, Timer},
 };
 
 use super::super::setup::{PORT, lock};
@@ -147,6 +147,10 @@ impl Runtime for Wiretap {
 
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {
         self.host.spawn_blocking(work);
+    }
+
+    fn file_system(&self) -> Option<Arc<dyn FileSystem>> {
+        self.host.file_system()
     }
 
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Socket>> {

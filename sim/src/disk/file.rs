@@ -1,0 +1,72 @@
+//! The content of one file: what a program reads, and what would survive a crash.
+
+use crate::rng::LazyRng;
+
+#[derive(Default)]
+pub(super) struct File {
+    pub(super) bytes: Vec<u8>,
+    synced: Vec<u8>,
+    /// The changes that lead from `synced` to `bytes`.
+    unsynced: Vec<Change>,
+}
+
+pub(super) enum Change {
+    Write { offset: usize, bytes: Vec<u8> },
+    SetLen(usize),
+}
+
+impl File {
+    pub(super) fn change(&mut self, change: Change) {
+        change.apply(&mut self.bytes);
+        self.unsynced.push(change);
+    }
+
+    pub(super) fn sync(&mut self) {
+        std::mem::take(&mut self.unsynced).iter().for_each(|change| change.apply(&mut self.synced));
+    }
+
+    /// Keeps, loses or tears each unsynced change, or loses them all.
+    pub(super) fn crash(&mut self, loses_all: bool, rng: &mut LazyRng) {
+        if self.unsynced.is_empty() {
+            return;
+        }
+        // Changes are intact up to some point. A disk that writes in order damages one more, and loses the rest.
+        let (intact, damaged) =
+            if loses_all { (0, 0) } else { (rng.below(self.unsynced.len()), [1, usize::MAX][rng.below(2)]) };
+        let rest = self.unsynced.split_off(intact);
+        self.unsynced.extend(rest.into_iter().take(damaged).filter_map(|change| change.damage(rng)));
+        self.sync();
+        self.bytes.clone_from(&self.synced);
+    }
+}
+
+impl Change {
+    fn apply(&self, content: &mut Vec<u8>) {
+        match self {
+            Self::SetLen(len) => {
+                content.resize(*len, 0);
+                content.shrink_to_fit();
+            }
+            Self::Write { offset, bytes } => {
+                content.resize(content.len().max(*offset), 0);
+                let (over, beyond) = bytes.split_at(bytes.len().min(content.len() - offset));
+                content[*offset..][..over.len()].copy_from_slice(over);
+                content.extend_from_slice(beyond);
+            }
+        }
+    }
+
+    fn damage(mut self, rng: &mut LazyRng) -> Option<Self> {
+        match (rng.below(4), &mut self) {
+            (0, _) => return None,
+            (1, Self::Write { bytes, .. }) => bytes.truncate(rng.below(bytes.len())),
+            (2, Self::Write { bytes, .. }) => {
+                let start = rng.below(bytes.len());
+                let len = 1 + rng.below(bytes.len() - start);
+                bytes[start..][..len].fill(0);
+            }
+            _ => {}
+        }
+        Some(self)
+    }
+}

@@ -1,0 +1,66 @@
+//! The disks of the hosts, and their faults.
+
+mod file;
+#[cfg(test)]
+mod tests;
+mod tree;
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use septa_core::Seed;
+pub use tree::DISK_SIZE;
+pub(crate) use tree::Tree;
+
+use crate::{ids::HostId, plan::Fault, rng::LazyRng};
+
+/// A host has a disk, and draws a seed for it, only once it uses one.
+#[derive(Default)]
+pub(crate) struct Disks {
+    trees: Mutex<BTreeMap<HostId, Tree>>,
+    /// The active faults, by their IDs.
+    faults: Mutex<BTreeMap<u64, Fault>>,
+}
+
+impl Disks {
+    /// Calls `work` with the disk of a host.
+    pub(crate) fn with<T>(&self, host: HostId, seed: impl FnOnce() -> Seed, work: impl FnOnce(&mut Tree) -> T) -> T {
+        let mut trees = lock(&self.trees);
+        let tree = trees.entry(host).or_insert_with(|| Tree::new(LazyRng::new(seed())));
+        let is_full = |fault: &Fault| matches!(fault, Fault::DiskFull { host: full } if full.get() == host);
+        tree.is_full = lock(&self.faults).values().any(is_full);
+        work(tree)
+    }
+
+    /// The maximum time that the faults of a host add to an operation.
+    pub(crate) fn slowness(&self, host: HostId) -> Option<Duration> {
+        let by = |fault: &Fault| match *fault {
+            Fault::SlowDisk { host: slow, by } if slow.get() == host => Some(by),
+            _ => None,
+        };
+        lock(&self.faults).values().filter_map(by).max()
+    }
+
+    pub(crate) fn begin_fault(&self, id: u64, fault: Fault) {
+        lock(&self.faults).insert(id, fault);
+    }
+
+    pub(crate) fn end_fault(&self, id: u64) {
+        lock(&self.faults).remove(&id);
+    }
+
+    pub(crate) fn crash(&self, host: HostId) {
+        lock(&self.trees).get_mut(&host).into_iter().for_each(Tree::crash);
+    }
+
+    pub(crate) fn erase(&self, host: HostId) {
+        lock(&self.trees).remove(&host);
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,276 @@
+//! A file system in memory, with a journal of names as ext4 has. Its errors are those of Linux.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ffi::OsString,
+    io::{self, ErrorKind},
+    path::{Component, Path},
+};
+
+use septa_driver::runtime::FileWrite;
+
+use super::file::{Change, File};
+use crate::rng::LazyRng;
+
+/// The size of a host's disk: 256 MiB. Each file and folder takes 256 bytes more than its content.
+///
+/// Beyond it writes fail with `StorageFull`, so that a program that writes without end cannot exhaust the memory.
+pub const DISK_SIZE: usize = 256 << 20;
+/// The space that a file or folder takes without its content, and the memory that a change takes without its bytes.
+pub(super) const OVERHEAD: usize = 256;
+/// After changes of this many bytes everything is synced, as a kernel would. It bounds the memory for undoing them.
+pub(super) const MAX_UNSYNCED: usize = 64 << 20;
+
+type Inode = u64;
+/// A folder, and a name in it.
+type Name = (Inode, OsString);
+
+const ROOT: Inode = 0;
+
+pub(crate) struct Tree {
+    pub(crate) rng: LazyRng,
+    /// Whether no more space can be taken.
+    pub(crate) is_full: bool,
+    names: BTreeMap<Name, Inode>,
+    /// All other inodes are folders.
+    files: BTreeMap<Inode, File>,
+    /// The changes of names that a crash can undo, oldest first.
+    journal: VecDeque<Entry>,
+    last_inode: Inode,
+    /// Includes deleted files until their deletion is synced.
+    used: usize,
+    unsynced: usize,
+}
+
+/// A creation, a removal or a rename.
+struct Entry {
+    inode: Inode,
+    from: Option<Name>,
+    to: Option<Name>,
+    /// The previous owner of `to`.
+    replaced: Option<Inode>,
+}
+
+/// The place that a path leads to.
+struct Place {
+    /// The folders above it.
+    above: Vec<Inode>,
+    /// `None` for the root, and for a path that ends with `..`.
+    name: Option<Name>,
+    inode: Option<Inode>,
+}
+
+impl Tree {
+    pub(super) fn new(rng: LazyRng) -> Self {
+        let (names, files, journal) = Default::default();
+        Self { rng, is_full: false, names, files, journal, last_inode: ROOT, used: 0, unsynced: 0 }
+    }
+
+    pub(crate) fn read(&self, path: &Path) -> io::Result<&[u8]> {
+        Ok(&self.files.get(&self.inode(path)?).ok_or(ErrorKind::IsADirectory)?.bytes)
+    }
+
+    pub(crate) fn write(&mut self, path: &Path, write: FileWrite<'_>) -> io::Result<()> {
+        let inode = match self.find(path)? {
+            Place { inode: Some(inode), .. } => inode,
+            Place { name, .. } => self.create(name, Some(File::default()))?,
+        };
+        let len = self.files.get(&inode).ok_or(ErrorKind::IsADirectory)?.bytes.len();
+        match write {
+            FileWrite::Replace(bytes) => {
+                if len > 0 {
+                    self.change(inode, Change::SetLen(0));
+                }
+                self.write_at(inode, 0, bytes)
+            }
+            FileWrite::Append(bytes) => self.write_at(inode, len, bytes),
+        }
+    }
+
+    pub(crate) fn sync(&mut self, path: &Path) -> io::Result<()> {
+        let inode = self.inode(path)?;
+        self.files.get_mut(&inode).into_iter().for_each(File::sync);
+        let is_needed = |entry: &Entry| {
+            let is_inside = [&entry.from, &entry.to].into_iter().flatten().any(|(folder, _)| *folder == inode);
+            is_inside || (entry.inode == inode && entry.from.is_none())
+        };
+        self.commit(self.journal.iter().rposition(is_needed).map_or(0, |last| last + 1));
+        Ok(())
+    }
+
+    pub(crate) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
+        let (from, to) = (self.find(from)?, self.find(to)?);
+        let inode = from.inode.ok_or(ErrorKind::NotFound)?;
+        let is_file = |inode| self.files.contains_key(&inode);
+        let error = match to.inode {
+            _ if from.name.is_none() || to.name.is_none() => ErrorKind::ResourceBusy,
+            _ if to.above.contains(&inode) => ErrorKind::InvalidInput,
+            Some(old) if old == inode => return Ok(()),
+            Some(old) if from.above.contains(&old) => ErrorKind::DirectoryNotEmpty,
+            Some(old) if is_file(inode) && !is_file(old) => ErrorKind::IsADirectory,
+            Some(old) if !is_file(inode) && is_file(old) => ErrorKind::NotADirectory,
+            Some(old) if self.children(old).next().is_some() => ErrorKind::DirectoryNotEmpty,
+            replaced => {
+                self.record(Entry { inode, from: from.name, to: to.name, replaced });
+                return Ok(());
+            }
+        };
+        Err(error.into())
+    }
+
+    pub(crate) fn remove(&mut self, path: &Path) -> io::Result<()> {
+        let place = self.find(path)?;
+        let inode = place.inode.ok_or(ErrorKind::NotFound)?;
+        if self.children(inode).next().is_some() {
+            return Err(ErrorKind::DirectoryNotEmpty.into());
+        }
+        self.record(Entry { inode, from: Some(place.name.ok_or(ErrorKind::ResourceBusy)?), to: None, replaced: None });
+        Ok(())
+    }
+
+    pub(crate) fn create_dir_all(&mut self, path: &Path) -> io::Result<()> {
+        let folders: Vec<_> = path.ancestors().filter(|folder| !folder.as_os_str().is_empty()).collect();
+        for folder in folders.into_iter().rev() {
+            match self.find(folder)? {
+                Place { inode: None, .. } if self.is_full => return Err(ErrorKind::StorageFull.into()),
+                Place { inode: None, name, .. } => _ = self.create(name, None)?,
+                Place { inode: Some(inode), .. } if folder == path && self.files.contains_key(&inode) => {
+                    return Err(ErrorKind::AlreadyExists.into());
+                }
+                Place { .. } => {}
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn list(&self, folder: &Path) -> io::Result<Vec<OsString>> {
+        Ok(self.children(self.folder(Some(self.inode(folder)?))?).cloned().collect())
+    }
+
+    /// Undoes the newest changes of names, and damages unsynced content. A third of crashes lose all of that content.
+    pub(super) fn crash(&mut self) {
+        let kept = [0, self.journal.len(), self.rng.below(self.journal.len() + 1)][self.rng.below(3)];
+        for Entry { inode, from, to, replaced } in self.journal.split_off(kept).into_iter().rev() {
+            if let Some(to) = to {
+                self.names.remove(&to);
+                self.names.extend(replaced.map(|replaced| (to, replaced)));
+            }
+            match from {
+                Some(from) => _ = self.names.insert(from, inode),
+                None => self.free(inode),
+            }
+        }
+        self.commit(kept);
+        let loses_all = self.rng.below(3) == 0;
+        self.files.values_mut().for_each(|file| file.crash(loses_all, &mut self.rng));
+        self.used = self.names.len() * OVERHEAD + self.files.values().map(|file| file.bytes.len()).sum::<usize>();
+        self.unsynced = 0;
+    }
+
+    /// Relative paths start at the root.
+    fn find(&self, path: &Path) -> io::Result<Place> {
+        let mut place = Place { above: Vec::new(), name: None, inode: Some(ROOT) };
+        if path.as_os_str().is_empty() {
+            return Err(ErrorKind::NotFound.into());
+        }
+        for component in path.components() {
+            let folder = self.folder(place.inode)?;
+            match component {
+                Component::Normal(name) => {
+                    let name = (folder, name.to_owned());
+                    place.above.push(folder);
+                    (place.inode, place.name) = (self.names.get(&name).copied(), Some(name));
+                }
+                Component::ParentDir => (place.inode, place.name) = (Some(place.above.pop().unwrap_or(ROOT)), None),
+                Component::Prefix(_) | Component::RootDir | Component::CurDir => {}
+            }
+        }
+        Ok(place)
+    }
+
+    fn inode(&self, path: &Path) -> io::Result<Inode> {
+        Ok(self.find(path)?.inode.ok_or(ErrorKind::NotFound)?)
+    }
+
+    fn folder(&self, inode: Option<Inode>) -> io::Result<Inode> {
+        let inode = inode.ok_or(ErrorKind::NotFound)?;
+        if self.files.contains_key(&inode) { Err(ErrorKind::NotADirectory.into()) } else { Ok(inode) }
+    }
+
+    fn children(&self, folder: Inode) -> impl Iterator<Item = &OsString> {
+        self.names.range((folder, OsString::new())..(folder + 1, OsString::new())).map(|((_, name), _)| name)
+    }
+
+    /// Creates a file, or else a folder.
+    fn create(&mut self, name: Option<Name>, file: Option<File>) -> io::Result<Inode> {
+        if self.room(OVERHEAD) < OVERHEAD {
+            return Err(ErrorKind::StorageFull.into());
+        }
+        self.used += OVERHEAD;
+        self.last_inode += 1;
+        let inode = self.last_inode;
+        self.files.extend(file.map(|file| (inode, file)));
+        self.record(Entry { inode, from: None, to: name, replaced: None });
+        Ok(inode)
+    }
+
+    /// Writes as much as fits.
+    fn write_at(&mut self, inode: Inode, offset: usize, bytes: &[u8]) -> io::Result<()> {
+        let len = self.files[&inode].bytes.len();
+        let needed = offset.saturating_add(bytes.len()).saturating_sub(len);
+        let mut room = self.room(needed);
+        if self.is_full {
+            // The last block of a file can have some room.
+            room = room.min(self.rng.below(2) * self.rng.below(needed));
+        }
+        let part = &bytes[..bytes.len().min((len + room).saturating_sub(offset))];
+        if !part.is_empty() {
+            self.change(inode, Change::Write { offset, bytes: part.to_vec() });
+        }
+        if part.len() == bytes.len() { Ok(()) } else { Err(ErrorKind::StorageFull.into()) }
+    }
+
+    /// Returns the free space. If that is less than `needed`, it first frees that of deleted files.
+    fn room(&mut self, needed: usize) -> usize {
+        if self.used.saturating_add(needed) > DISK_SIZE {
+            self.commit(self.journal.len());
+        }
+        DISK_SIZE.saturating_sub(self.used)
+    }
+
+    fn change(&mut self, inode: Inode, change: Change) {
+        let Some(file) = self.files.get_mut(&inode) else { return };
+        let (before, size) =
+            (file.bytes.len(), if let Change::Write { bytes, .. } = &change { bytes.len() } else { 0 });
+        file.change(change);
+        self.used = self.used + file.bytes.len() - before;
+        self.count_unsynced(size);
+    }
+
+    fn record(&mut self, entry: Entry) {
+        entry.from.iter().for_each(|from| _ = self.names.remove(from));
+        self.names.extend(entry.to.clone().map(|to| (to, entry.inode)));
+        self.journal.push_back(entry);
+        self.count_unsynced(0);
+    }
+
+    fn count_unsynced(&mut self, bytes: usize) {
+        self.unsynced += bytes + OVERHEAD;
+        if self.unsynced > MAX_UNSYNCED {
+            self.files.values_mut().for_each(File::sync);
+            self.commit(self.journal.len());
+            self.unsynced = 0;
+        }
+    }
+
+    /// Makes the oldest `count` entries of the journal survive a crash.
+    fn commit(&mut self, count: usize) {
+        let deleted = |entry: Entry| if entry.to.is_none() { Some(entry.inode) } else { entry.replaced };
+        let deleted: Vec<_> = self.journal.drain(..count).filter_map(deleted).collect();
+        deleted.into_iter().for_each(|inode| self.free(inode));
+    }
+
+    fn free(&mut self, inode: Inode) {
+        self.used -= OVERHEAD + self.files.remove(&inode).map_or(0, |file| file.bytes.len());
+    }
+}
