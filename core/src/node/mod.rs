@@ -39,6 +39,8 @@ mod loss;
 mod pace;
 mod path;
 mod peer;
+mod peer_state;
+mod polling;
 mod prefix;
 mod prefix_count;
 mod punching;
@@ -49,6 +51,8 @@ mod score;
 mod silence;
 mod snapshot;
 mod stats;
+mod stepping;
+mod storing;
 #[cfg(test)]
 mod tests;
 #[cfg(feature = "serde")]
@@ -62,7 +66,6 @@ use alloc::{
     boxed::Box,
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
-    vec::Vec,
 };
 
 pub use action::{Action, DialError, DialFailure, Event, FailedAttempt};
@@ -85,6 +88,8 @@ pub use intent::Intent;
 pub use invalid_value::{InvalidValue, InvalidValues};
 pub use limits::{LimitName, LimitNear};
 pub use path::{Circuit, CircuitLimit, Path};
+pub use peer_state::PeerState;
+pub use polling::MAX_EVENTS;
 pub use prefix::{InvalidPrefix, Prefix, leading_ip};
 pub use prefix_count::PrefixFull;
 pub use punching::{MAX_PUNCH_ADDRS, Punch};
@@ -96,7 +101,7 @@ pub use stats::{Counters, NodeStats, Refusals};
 pub use token_bucket::{MAX_FILL_TIME, Rate};
 pub use wall::WallTime;
 
-use crate::{ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet, Seed, SeedStream, room::GiveBack};
+use crate::{ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet, Seed, SeedStream};
 use addr_dials::AddrDials;
 use banning::Scores;
 use bans::Bans;
@@ -108,13 +113,6 @@ use interfaces::Interfaces;
 use peer::Peer;
 use prefix_count::PrefixCounts;
 use rate_limit::RateLimiter;
-use transition::{Cell, DialState, Effect, Input, Presence, Refusal, State};
-
-/// Maximum number of events queued for the application.
-///
-/// At the limit, the oldest event is dropped and [counted](Node::lost_events). The latest state of each peer is kept
-/// separately and is never lost.
-pub const MAX_EVENTS: usize = 4096;
 
 /// Identifies a dial of a peer or an address.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -132,29 +130,6 @@ pub struct Endpoints {
     pub local: Multiaddr,
     /// The address of the other end.
     pub remote: Multiaddr,
-}
-
-/// The state of a peer, derived from its connections and its dial state; see [`Node`].
-///
-/// If several states apply, the order of precedence is established, connected, connecting, draining, then the rest.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(rename_all = "snake_case"))]
-#[non_exhaustive]
-pub enum PeerState {
-    /// There is no connection, and none is being made.
-    Disconnected,
-    /// A connection is being made, by either end.
-    Connecting,
-    /// A connection is open, but the application's handshake is not done, or it is a [restricted](Circuit) circuit.
-    Connected,
-    /// A connection is open and ready for streams.
-    Established,
-    /// The node is waiting before it dials again.
-    Backoff,
-    /// The application handshake has failed, and no connection is made until the cooldown ends.
-    Cooldown,
-    /// The connections are being closed.
-    Draining,
 }
 
 /// The state machine that manages a node's peers, dials and connections.
@@ -302,162 +277,9 @@ impl Node {
         })
     }
 
-    /// Creates a node from a [`snapshot`](Self::snapshot), and reports how much of it could be used. `wall` is the
-    /// current time.
-    ///
-    /// Persistent peers are dialed at once, or spread over [`Config::dial_spread`].
-    ///
-    /// # Errors
-    /// Returns the invalid values of `config`.
-    pub fn restored(
-        config: Config,
-        local: PeerId,
-        now: Instant,
-        seed: Seed,
-        snapshot: Snapshot,
-        wall: WallTime,
-    ) -> Result<(Self, Restored), InvalidValues> {
-        let mut node = Self::new(config, local, now, seed)?;
-        node.ban_age = BanAge::restored(&snapshot, now, wall);
-        let (book, restored) = Book::restore(node.config.book, snapshot.peers, now, wall);
-        node.book = book;
-        for record in &snapshot.bans {
-            // If there is no room, the earlier bans stay.
-            let _ = node.bans.restore(now, wall, record);
-        }
-        let persistent: Vec<PeerId> =
-            node.book.peers().filter(|peer| node.book.intent(peer) == Some(Intent::Persistent)).copied().collect();
-        persistent.into_iter().for_each(|peer| node.resume(peer));
-        // Everything so far is in the snapshot.
-        node.book.changed.begin();
-        node.bans.changed.begin();
-        Ok((node, restored))
-    }
-
-    /// Returns the state to store: the book and the bans. `wall` is the current time.
-    pub fn snapshot(&self, now: Instant, wall: WallTime) -> Snapshot {
-        let now = now.max(self.now);
-        Snapshot { peers: self.book.snapshot(now, wall), bans: self.bans.to_records(now, wall).collect() }
-    }
-
-    /// A counter that increases when the content of [`snapshot`](Self::snapshot) may have changed, apart from the
-    /// passing of time.
-    ///
-    /// Store a new snapshot when the value has changed since the last one. It never decreases, and values from
-    /// different nodes cannot be compared.
-    pub fn revision(&self) -> u64 {
-        self.book.revision().saturating_add(self.bans.revision())
-    }
-
     /// The known peers, with their addresses and the application's metadata.
     pub fn book(&self) -> &Book {
         &self.book
-    }
-
-    /// Returns the next action for the driver.
-    #[must_use]
-    pub fn poll_action(&mut self) -> Option<Action> {
-        if let Some(action) = self.actions.pop_front() {
-            return Some(action);
-        }
-        while let Some(to) = self.pending_outboxes.first().copied() {
-            if let Some(message) = self.connections.get_mut(&to).and_then(|entry| entry.outbox.take()) {
-                return Some(Action::Send { to, message });
-            }
-            self.pending_outboxes.pop_first();
-        }
-        self.release_memory();
-        None
-    }
-
-    /// Emits [`Event::HandshakeFailed`] from now on. Async nodes and hosts that are not bare call this.
-    pub fn report_failed_handshakes(&mut self) {
-        self.reports_handshakes = true;
-    }
-
-    /// Returns the next event for the application.
-    ///
-    /// State changes come after all other events and are coalesced: each peer gets one event with its current state.
-    #[must_use]
-    pub fn poll_event(&mut self) -> Option<Event> {
-        self.events.pop_front().or_else(|| {
-            let Some(peer) = self.changed.pop_first() else {
-                self.events.give_back_if_empty();
-                self.changed.give_back_if_empty();
-                return None;
-            };
-            Some(Event::State { peer, state: self.state(&peer) })
-        })
-    }
-
-    /// Frees unused memory once no action is left. The queues of the application are freed in
-    /// [`poll_event`](Self::poll_event).
-    fn release_memory(&mut self) {
-        self.actions.give_back_if_empty();
-        self.pending_outboxes.give_back_if_empty();
-        self.pending.give_back_if_empty();
-        self.attempts.give_back_if_empty();
-        self.dial_queue.give_back_if_empty();
-        self.timers.give_back_if_empty();
-        self.cooling.give_back_if_empty();
-    }
-
-    /// Number of events that were dropped because [`MAX_EVENTS`] were queued.
-    pub fn lost_events(&self) -> u64 {
-        self.counters.lost_events
-    }
-
-    /// The earliest instant at which [`handle_timeout`](Self::handle_timeout) has something to do.
-    #[must_use]
-    pub fn poll_timeout(&self) -> Option<Instant> {
-        let peers = self.timers.first().map(|(deadline, _)| *deadline);
-        let addrs = self.next_addr_deadline().map(|(deadline, _)| deadline);
-        peers
-            .into_iter()
-            .chain(addrs)
-            .chain(self.bans.next_expiry())
-            .chain(self.next_trim())
-            .chain(self.next_turn())
-            .chain(self.next_punch_deadline())
-            .min()
-    }
-
-    /// Processes everything that is due at `now`. Early, late and repeated calls are harmless.
-    pub fn handle_timeout(&mut self, now: Instant) {
-        self.advance(now);
-        self.start_queued_dials();
-        self.expire_bans();
-        self.expire_punches();
-        self.forget_rates();
-        while let Some((_, peer)) = self.timers.first().copied().filter(|(deadline, _)| *deadline <= self.now) {
-            self.expire(peer);
-            // Everything due is done, so this removes the deadline.
-            self.settle_peer(peer);
-        }
-        while let Some((_, id)) = self.next_addr_deadline().filter(|(deadline, _)| *deadline <= self.now) {
-            self.expire_dial(Target::Addr(id));
-        }
-        self.trim();
-    }
-
-    /// Drops rate-limit buckets that have refilled, if the node has no connections.
-    fn forget_rates(&mut self) {
-        if self.connections.is_empty() {
-            self.connects.drop_full(self.now);
-            self.handshakes.drop_full(self.now);
-        }
-    }
-
-    /// Iterates over the tracked peers and their states, in linear time.
-    ///
-    /// A peer is tracked while it is persistent, connected, being dialed, or in backoff or cooldown.
-    pub fn tracked(&self) -> impl Iterator<Item = (PeerId, PeerState)> {
-        self.peers.iter().map(|(id, peer)| (*id, self.derive(peer)))
-    }
-
-    /// Returns the state of a peer.
-    pub fn state(&self, peer: &PeerId) -> PeerState {
-        self.peers.get(peer).map_or(PeerState::Disconnected, |entry| self.derive(entry))
     }
 
     fn advance(&mut self, now: Instant) {
@@ -470,154 +292,7 @@ impl Node {
         self.last_id
     }
 
-    /// Processes everything that is due for one peer.
-    fn expire(&mut self, id: PeerId) {
-        let now = self.now;
-        let Some(peer) = self.peers.get_mut(&id) else { return };
-        if peer.until.is_some_and(|until| until <= now) {
-            (peer.until, peer.waits) = (None, peer.waits.saturating_add(1));
-            let _ = self.step(id, Input::TimerExpired);
-        }
-        self.expire_dial(Target::Peer(id));
-        self.expire_settling(id);
-        self.expire_suspect(id);
-    }
-
-    /// Looks up an input in the transition table and applies the result.
-    fn step(&mut self, id: PeerId, input: Input) -> Result<(), Refusal> {
-        let presence = self.presence(&id);
-        let Some(peer) = self.peers.get_mut(&id) else { return Ok(()) };
-        let state = State { dial_state: peer.dial_state, presence, retries: peer.retries(&self.config) };
-        match transition::step(state, input) {
-            Cell::Ignored => Ok(()),
-            Cell::Refused(refusal) => Err(refusal),
-            Cell::Next(dial_state, effects) => {
-                peer.dial_state = dial_state;
-                effects.iter().for_each(|effect| self.apply(id, *effect));
-                Ok(())
-            }
-        }
-    }
-
-    fn apply(&mut self, id: PeerId, effect: Effect) {
-        match effect {
-            Effect::Dial => self.begin_dial(id),
-            Effect::AbortAttempts => self.abort_dial(id),
-            Effect::EndDial => drop(self.end_dial(id)),
-            Effect::ArmBackoff => self.arm_backoff(id),
-            Effect::ArmCooldown => {
-                self.set_until(id, self.now.saturating_add(self.config.cooldown));
-                self.set_retry_cancelled(id, false);
-            }
-            Effect::CancelRetry => self.set_retry_cancelled(id, true),
-            Effect::AllowRetry => self.set_retry_cancelled(id, false),
-            Effect::DisarmTimer => {
-                if let Some(peer) = self.peers.get_mut(&id) {
-                    peer.until = None;
-                }
-            }
-            Effect::Drain => self.drain_peer(id),
-        }
-    }
-
-    fn set_until(&mut self, id: PeerId, until: Instant) {
-        if let Some(peer) = self.peers.get_mut(&id) {
-            peer.until = Some(until);
-        }
-    }
-
-    fn set_retry_cancelled(&mut self, id: PeerId, is_retry_cancelled: bool) {
-        if let Some(peer) = self.peers.get_mut(&id) {
-            peer.is_retry_cancelled = is_retry_cancelled;
-        }
-    }
-
-    /// Finishes any change to a peer: rearms its timer, queues a state event, and stops tracking it if it is idle.
-    fn settle_peer(&mut self, id: PeerId) {
-        self.note_path(id);
-        let Some(peer) = self.peers.get(&id) else { return };
-        let deadline = peer.poll_timeout(self.config.max_dials_per_peer).filter(|deadline| *deadline != Instant::NEVER);
-        let (state, cooling) = (self.derive(peer), self.cools_until(&id, peer));
-        let Some(peer) = self.peers.get_mut(&id) else { return };
-        if peer.armed != deadline {
-            peer.armed.map(|armed| self.timers.remove(&(armed, id)));
-            peer.armed = deadline;
-            deadline.map(|deadline| self.timers.insert((deadline, id)));
-        }
-        if peer.cooling != cooling {
-            peer.cooling.map(|until| self.cooling.remove(&(until, id)));
-            peer.cooling = cooling;
-            cooling.map(|until| self.cooling.insert((until, id)));
-        }
-        let changed = core::mem::replace(&mut peer.announced, state) != state;
-        if peer.is_forgettable() {
-            peer.armed.map(|armed| self.timers.remove(&(armed, id)));
-            self.peers.remove(&id);
-            self.book.unpin(&id);
-        }
-        if changed {
-            self.changed.insert(id);
-        }
-        self.forget_cooldowns();
-    }
-
-    /// When the cooldown of an unwanted peer ends. A persistent peer does not count, even while it is banned: it is
-    /// wanted again after the ban.
-    fn cools_until(&self, id: &PeerId, peer: &Peer) -> Option<Instant> {
-        peer.cools_until().filter(|_| self.book.intent(id) != Some(Intent::Persistent))
-    }
-
-    /// Ends the oldest cooldowns early if there are too many.
-    fn forget_cooldowns(&mut self) {
-        while self.cooling.len() > self.config.max_cooling
-            && let Some((_, id)) = self.cooling.pop_first()
-        {
-            self.limit_reached(LimitName::Cooling);
-            if let Some(peer) = self.peers.get_mut(&id) {
-                (peer.cooling, peer.until) = (None, None);
-            }
-            let _ = self.step(id, Input::TimerExpired);
-            self.settle_peer(id);
-        }
-    }
-
-    pub(crate) fn tell(&mut self, event: Event) {
-        self.counters.count(&event);
-        logging::log_event(&event);
-        if self.events.len() >= MAX_EVENTS {
-            self.events.pop_front();
-            stats::increase(&mut self.counters.lost_events);
-        }
-        self.events.push_back(event);
-    }
-
-    fn derive(&self, peer: &Peer) -> PeerState {
-        let has = |wanted: fn(&Entry) -> bool| peer.connections.iter().filter_map(|id| self.connection(id)).any(wanted);
-        match peer.dial_state {
-            _ if has(Entry::is_ready) => PeerState::Established,
-            _ if has(Entry::is_present) => PeerState::Connected,
-            DialState::Dialing => PeerState::Connecting,
-            _ if has(Entry::is_arriving) => PeerState::Connecting,
-            _ if has(Entry::is_leaving) => PeerState::Draining,
-            DialState::Waiting => PeerState::Backoff,
-            DialState::Cooldown => PeerState::Cooldown,
-            DialState::Idle => PeerState::Disconnected,
-        }
-    }
-
     fn connection(&self, id: &ConnectionId) -> Option<&Entry> {
         self.connections.get(id).map(|entry| &**entry)
-    }
-
-    fn presence(&self, id: &PeerId) -> Presence {
-        let connections = self.peers.get(id).map(|peer| peer.connections.as_slice()).unwrap_or_default();
-        let entries = || connections.iter().filter_map(|id| self.connection(id));
-        if entries().any(Entry::is_present) {
-            Presence::Present
-        } else if entries().any(|entry| entry.is_leaving() && entry.since().is_some()) {
-            Presence::Leaving
-        } else {
-            Presence::Absent
-        }
     }
 }

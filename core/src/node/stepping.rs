@@ -1,0 +1,108 @@
+//! Applies the [transition table](transition) to a peer, and keeps its timers.
+
+use super::{
+    Intent, LimitName, Node,
+    peer::Peer,
+    transition::{self, Cell, Effect, Input, Refusal, State},
+};
+use crate::{Instant, PeerId};
+
+impl Node {
+    /// Looks up an input in the transition table and applies the result.
+    pub(super) fn step(&mut self, id: PeerId, input: Input) -> Result<(), Refusal> {
+        let presence = self.presence(&id);
+        let Some(peer) = self.peers.get_mut(&id) else { return Ok(()) };
+        let state = State { dial_state: peer.dial_state, presence, retries: peer.retries(&self.config) };
+        match transition::step(state, input) {
+            Cell::Ignored => Ok(()),
+            Cell::Refused(refusal) => Err(refusal),
+            Cell::Next(dial_state, effects) => {
+                peer.dial_state = dial_state;
+                effects.iter().for_each(|effect| self.apply(id, *effect));
+                Ok(())
+            }
+        }
+    }
+
+    fn apply(&mut self, id: PeerId, effect: Effect) {
+        match effect {
+            Effect::Dial => self.begin_dial(id),
+            Effect::AbortAttempts => self.abort_dial(id),
+            Effect::EndDial => drop(self.end_dial(id)),
+            Effect::ArmBackoff => self.arm_backoff(id),
+            Effect::ArmCooldown => {
+                self.set_until(id, self.now.saturating_add(self.config.cooldown));
+                self.set_retry_cancelled(id, false);
+            }
+            Effect::CancelRetry => self.set_retry_cancelled(id, true),
+            Effect::AllowRetry => self.set_retry_cancelled(id, false),
+            Effect::DisarmTimer => {
+                if let Some(peer) = self.peers.get_mut(&id) {
+                    peer.until = None;
+                }
+            }
+            Effect::Drain => self.drain_peer(id),
+        }
+    }
+
+    fn set_until(&mut self, id: PeerId, until: Instant) {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.until = Some(until);
+        }
+    }
+
+    fn set_retry_cancelled(&mut self, id: PeerId, is_retry_cancelled: bool) {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.is_retry_cancelled = is_retry_cancelled;
+        }
+    }
+
+    /// Finishes any change to a peer: rearms its timer, queues a state event, and stops tracking it if it is idle.
+    pub(super) fn settle_peer(&mut self, id: PeerId) {
+        self.note_path(id);
+        let Some(peer) = self.peers.get(&id) else { return };
+        let deadline = peer.poll_timeout(self.config.max_dials_per_peer).filter(|deadline| *deadline != Instant::NEVER);
+        let (state, cooling) = (self.derive(peer), self.cools_until(&id, peer));
+        let Some(peer) = self.peers.get_mut(&id) else { return };
+        if peer.armed != deadline {
+            peer.armed.map(|armed| self.timers.remove(&(armed, id)));
+            peer.armed = deadline;
+            deadline.map(|deadline| self.timers.insert((deadline, id)));
+        }
+        if peer.cooling != cooling {
+            peer.cooling.map(|until| self.cooling.remove(&(until, id)));
+            peer.cooling = cooling;
+            cooling.map(|until| self.cooling.insert((until, id)));
+        }
+        let changed = core::mem::replace(&mut peer.announced, state) != state;
+        if peer.is_forgettable() {
+            peer.armed.map(|armed| self.timers.remove(&(armed, id)));
+            self.peers.remove(&id);
+            self.book.unpin(&id);
+        }
+        if changed {
+            self.changed.insert(id);
+        }
+        self.forget_cooldowns();
+    }
+
+    /// When the cooldown of an unwanted peer ends. A persistent peer does not count, even while it is banned: it is
+    /// wanted again after the ban.
+    pub(super) fn cools_until(&self, id: &PeerId, peer: &Peer) -> Option<Instant> {
+        peer.cools_until().filter(|_| self.book.intent(id) != Some(Intent::Persistent))
+    }
+
+    /// Ends the oldest cooldowns early if there are too many.
+    fn forget_cooldowns(&mut self) {
+        while self.cooling.len() > self.config.max_cooling
+            && let Some((_, id)) = self.cooling.pop_first()
+        {
+            self.limit_reached(LimitName::Cooling);
+            if let Some(peer) = self.peers.get_mut(&id) {
+                (peer.cooling, peer.until) = (None, None);
+            }
+            let _ = self.step(id, Input::TimerExpired);
+            self.settle_peer(id);
+        }
+    }
+}
