@@ -2,11 +2,8 @@
 
 use bytes::Bytes;
 use septa_core::{
-    Instant, PeerId, ProtocolId,
-    connection::Priority,
-    machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation, Wish},
-    node::{Dialed, FailedAttempt},
-    protocol::identify::RemoteInfo,
+    Instant, ProtocolId,
+    machine::{Arrival, Machine, Out, Peer, Protocol, Violation},
 };
 
 use super::membership::{Cluster, Output};
@@ -14,6 +11,8 @@ use super::membership::{Cluster, Output};
 #[deny(clippy::missing_trait_methods, reason = "a default would hide the gate's method")]
 impl Protocol for Cluster {
     type Event = Output;
+
+    septa_core::forward_protocol!(gate: protocols served limits handle_connected handle_identified handle_disconnected);
 
     fn poll_event(&mut self) -> Option<Output> {
         let instance = self.instance_mut();
@@ -35,54 +34,6 @@ impl Protocol for Cluster {
         self.gate.handle_timeout(now);
         self.take_verdicts(now);
         self.handle_deadlines(now);
-    }
-
-    fn protocols(&self) -> &[ProtocolId] {
-        self.gate.protocols()
-    }
-
-    fn served(&self) -> &[ProtocolId] {
-        self.gate.served()
-    }
-
-    fn limits(&self) -> Limits {
-        self.gate.limits()
-    }
-
-    fn priority(&self) -> Priority {
-        self.gate.priority()
-    }
-
-    fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
-        self.gate.handle_connected(now, connection_info);
-    }
-
-    fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {
-        self.gate.handle_identified(now, peer, info);
-    }
-
-    fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
-        self.gate.handle_disconnected(now, peer);
-    }
-
-    fn handle_dial_failed(&mut self, now: Instant, peer: &PeerId, attempts: &[FailedAttempt]) {
-        self.gate.handle_dial_failed(now, peer, attempts);
-    }
-
-    fn handle_dialed(&mut self, now: Instant, outcome: &Dialed) {
-        self.gate.handle_dialed(now, outcome);
-    }
-
-    fn handle_known_peers(&mut self, now: Instant, peers: &[PeerId]) {
-        self.gate.handle_known_peers(now, peers);
-    }
-
-    fn handle_last_heard(&mut self, now: Instant, peer: &PeerId, at: Option<Instant>) {
-        self.gate.handle_last_heard(now, peer, at);
-    }
-
-    fn poll_wish(&mut self) -> Option<Wish> {
-        self.gate.poll_wish()
     }
 }
 

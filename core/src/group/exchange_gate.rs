@@ -14,10 +14,7 @@ use super::{
 };
 use crate::{
     Instant, InvalidProtocolId, PeerId, ProtocolId, Role,
-    connection::Priority,
-    machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
-    node::{Dialed, FailedAttempt},
-    protocol::identify::RemoteInfo,
+    machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation},
     time::earlier,
 };
 
@@ -235,6 +232,8 @@ impl<M: Exchange> Exchange for ExchangeGate<M> {
 impl<M: Exchange> Protocol for ExchangeGate<M> {
     type Event = Event<M::Event>;
 
+    crate::forward_protocol!(inner: handle_identified);
+
     fn protocols(&self) -> &[ProtocolId] {
         &self.protocols
     }
@@ -252,10 +251,6 @@ impl<M: Exchange> Protocol for ExchangeGate<M> {
         limits
     }
 
-    fn priority(&self) -> Priority {
-        self.inner.priority()
-    }
-
     fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
         if let Some(group) = &self.group {
             let (binding, role) = (connection_info.channel_binding, connection_info.role);
@@ -265,33 +260,9 @@ impl<M: Exchange> Protocol for ExchangeGate<M> {
         self.inner.handle_connected(now, connection_info);
     }
 
-    fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {
-        self.inner.handle_identified(now, peer, info);
-    }
-
     fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
         self.links.remove(peer);
         self.inner.handle_disconnected(now, peer);
-    }
-
-    fn handle_dial_failed(&mut self, now: Instant, peer: &PeerId, attempts: &[FailedAttempt]) {
-        self.inner.handle_dial_failed(now, peer, attempts);
-    }
-
-    fn handle_dialed(&mut self, now: Instant, outcome: &Dialed) {
-        self.inner.handle_dialed(now, outcome);
-    }
-
-    fn handle_known_peers(&mut self, now: Instant, peers: &[PeerId]) {
-        self.inner.handle_known_peers(now, peers);
-    }
-
-    fn handle_last_heard(&mut self, now: Instant, peer: &PeerId, at: Option<Instant>) {
-        self.inner.handle_last_heard(now, peer, at);
-    }
-
-    fn poll_wish(&mut self) -> Option<Wish> {
-        self.inner.poll_wish()
     }
 
     fn poll_event(&mut self) -> Option<Self::Event> {

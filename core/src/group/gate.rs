@@ -12,9 +12,7 @@ use bytes::Bytes;
 use super::{Group, PROOF_LEN, Refusal};
 use crate::{
     Instant, InvalidProtocolId, PeerId, ProtocolId,
-    connection::Priority,
-    machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation, Wish},
-    node::{Dialed, FailedAttempt},
+    machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation},
     protocol::identify::RemoteInfo,
     time::earlier,
 };
@@ -244,6 +242,8 @@ impl<M: Machine> Machine for Gate<M> {
 impl<M: Machine> Protocol for Gate<M> {
     type Event = Event<M::Event>;
 
+    crate::forward_protocol!(inner: handle_connected handle_disconnected);
+
     fn protocols(&self) -> &[ProtocolId] {
         &self.protocols
     }
@@ -257,43 +257,11 @@ impl<M: Machine> Protocol for Gate<M> {
         Limits { max_message_len: limits.max_message_len.max(needed), ..limits }
     }
 
-    fn priority(&self) -> Priority {
-        self.inner.priority()
-    }
-
-    fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
-        self.inner.handle_connected(now, connection_info);
-    }
-
     fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {
         if let Some(candidate) = self.by_id.get(peer).and_then(|peer| self.peers.get_mut(peer)) {
             candidate.connection_info.info = Some(info.clone());
         }
         self.inner.handle_identified(now, peer, info);
-    }
-
-    fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
-        self.inner.handle_disconnected(now, peer);
-    }
-
-    fn handle_dial_failed(&mut self, now: Instant, peer: &PeerId, attempts: &[FailedAttempt]) {
-        self.inner.handle_dial_failed(now, peer, attempts);
-    }
-
-    fn handle_dialed(&mut self, now: Instant, outcome: &Dialed) {
-        self.inner.handle_dialed(now, outcome);
-    }
-
-    fn handle_known_peers(&mut self, now: Instant, peers: &[PeerId]) {
-        self.inner.handle_known_peers(now, peers);
-    }
-
-    fn handle_last_heard(&mut self, now: Instant, peer: &PeerId, at: Option<Instant>) {
-        self.inner.handle_last_heard(now, peer, at);
-    }
-
-    fn poll_wish(&mut self) -> Option<Wish> {
-        self.inner.poll_wish()
     }
 
     fn poll_event(&mut self) -> Option<Self::Event> {

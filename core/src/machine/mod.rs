@@ -24,6 +24,7 @@ mod carrier;
 mod command;
 mod dialogue;
 mod exchange;
+mod forward;
 mod limits;
 mod messages;
 mod protocol;

@@ -2,11 +2,8 @@
 
 use bytes::Bytes;
 use septa_core::{
-    Instant, PeerId, ProtocolId,
-    connection::Priority,
-    machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation, Wish},
-    node::{Dialed, FailedAttempt},
-    protocol::identify::RemoteInfo,
+    Instant, ProtocolId,
+    machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation},
 };
 
 use super::{Event, Mesh};
@@ -18,9 +15,7 @@ pub(super) const MAX_EVENTS: usize = 32;
 impl Protocol for Mesh {
     type Event = Event;
 
-    fn protocols(&self) -> &[ProtocolId] {
-        self.gate.protocols()
-    }
+    septa_core::forward_protocol!(gate: protocols handle_connected handle_identified handle_disconnected);
 
     fn served(&self) -> &[ProtocolId] {
         &self.served
@@ -32,42 +27,6 @@ impl Protocol for Mesh {
 
     fn bounds_events(&self) -> bool {
         false
-    }
-
-    fn priority(&self) -> Priority {
-        self.gate.priority()
-    }
-
-    fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
-        self.gate.handle_connected(now, connection_info);
-    }
-
-    fn handle_identified(&mut self, now: Instant, peer: &PeerId, info: &RemoteInfo) {
-        self.gate.handle_identified(now, peer, info);
-    }
-
-    fn handle_disconnected(&mut self, now: Instant, peer: &PeerId) {
-        self.gate.handle_disconnected(now, peer);
-    }
-
-    fn handle_dial_failed(&mut self, now: Instant, peer: &PeerId, attempts: &[FailedAttempt]) {
-        self.gate.handle_dial_failed(now, peer, attempts);
-    }
-
-    fn handle_dialed(&mut self, now: Instant, outcome: &Dialed) {
-        self.gate.handle_dialed(now, outcome);
-    }
-
-    fn handle_known_peers(&mut self, now: Instant, peers: &[PeerId]) {
-        self.gate.handle_known_peers(now, peers);
-    }
-
-    fn handle_last_heard(&mut self, now: Instant, peer: &PeerId, at: Option<Instant>) {
-        self.gate.handle_last_heard(now, peer, at);
-    }
-
-    fn poll_wish(&mut self) -> Option<Wish> {
-        self.gate.poll_wish()
     }
 
     fn poll_event(&mut self) -> Option<Event> {

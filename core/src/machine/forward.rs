@@ -1,0 +1,47 @@
+//! Passes the methods of [`Protocol`](super::Protocol) on to a machine inside another.
+
+/// Implements the methods that no wrapper changes, and those named after the colon, by calling the field `$inner`.
+///
+/// Add a new method of the trait to the first rule, and every wrapper passes it on.
+#[macro_export]
+#[doc(hidden)]
+macro_rules! forward_protocol {
+    ($inner:ident $(: $($method:ident)*)?) => {
+        $($($crate::forward_protocol!(@$method $inner);)*)?
+        $crate::forward_protocol! { @mut $inner
+            handle_dial_failed(peer: &$crate::PeerId, attempts: &[$crate::node::FailedAttempt])
+            handle_dialed(outcome: &$crate::node::Dialed)
+            handle_known_peers(peers: &[$crate::PeerId])
+            handle_last_heard(peer: &$crate::PeerId, at: Option<$crate::Instant>)
+        }
+        $crate::forward_protocol!(@get $inner priority -> $crate::connection::Priority);
+
+        fn poll_wish(&mut self) -> Option<$crate::machine::Wish> {
+            self.$inner.poll_wish()
+        }
+    };
+    (@protocols $inner:ident) => { $crate::forward_protocol!(@get $inner protocols -> &[$crate::ProtocolId]); };
+    (@served $inner:ident) => { $crate::forward_protocol!(@get $inner served -> &[$crate::ProtocolId]); };
+    (@limits $inner:ident) => { $crate::forward_protocol!(@get $inner limits -> $crate::machine::Limits); };
+    (@handle_connected $inner:ident) => {
+        $crate::forward_protocol!(@mut $inner handle_connected(connection_info: &$crate::machine::Arrival));
+    };
+    (@handle_identified $inner:ident) => {
+        $crate::forward_protocol! { @mut $inner
+            handle_identified(peer: &$crate::PeerId, info: &$crate::protocol::identify::RemoteInfo)
+        }
+    };
+    (@handle_disconnected $inner:ident) => {
+        $crate::forward_protocol!(@mut $inner handle_disconnected(peer: &$crate::PeerId));
+    };
+    (@get $inner:ident $method:ident -> $result:ty) => {
+        fn $method(&self) -> $result {
+            self.$inner.$method()
+        }
+    };
+    (@mut $inner:ident $($method:ident($($name:ident: $type:ty),*))*) => {$(
+        fn $method(&mut self, now: $crate::Instant, $($name: $type),*) {
+            self.$inner.$method(now, $($name),*);
+        }
+    )*};
+}
