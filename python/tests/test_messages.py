@@ -132,12 +132,19 @@ async def test_a_topic_can_be_left_and_joined_again() -> None:
         await again.wait_for_peers(1)
 
 
+async def test_a_loop_of_publishing_lets_other_tasks_run() -> None:
+    async with septa.Node() as node:
+        topic, other = node.subscribe("news"), asyncio.create_task(asyncio.sleep(0))
+        for number in range(100):
+            await topic.publish(bytes([number]))
+        assert other.done()
+
+
 async def test_a_publisher_waits_and_a_slow_reader_is_told_of_its_loss() -> None:
     seen: list[events.PeerEvent] = []
     async with septa.Node(on_event=seen.append) as far, septa.Node(bootstrap=far.addresses) as near:
         reader, writer = far.subscribe("news"), near.subscribe("news")
         await writer.wait_for_peers(1)
-        # No turn of the loop comes between them unless a call waits, so the reader gets none of them meanwhile.
         for number in range(250):
             assert await writer.publish(bytes([number]) * 56_000) == 1
         numbers = []
