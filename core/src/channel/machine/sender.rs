@@ -39,6 +39,8 @@ pub(super) struct Sender {
     pub(super) is_changed: bool,
     /// The peer has opened a stream of the channel since this end last tried to.
     has_inbound: bool,
+    /// The peer served the protocol when this end last learned of that, from a stream or from identify.
+    is_served: bool,
     /// When and on which connection the peer last reset a stream on which it had sent nothing.
     unread: Option<(ConnectionId, Instant)>,
 }
@@ -110,6 +112,7 @@ impl Sender {
             is_watched: false,
             is_changed: false,
             has_inbound: false,
+            is_served: false,
             unread: None,
         }
     }
@@ -179,8 +182,9 @@ impl Sender {
                     Poll::Pending => return None,
                 },
                 State::Paused { until, connection } => {
-                    // After either, the peer may support the protocol.
-                    if self.has_inbound || turn.io.connection_to(self.peer).is_some_and(|other| other != connection) {
+                    // After each of these, the peer may support the protocol.
+                    let has_moved = turn.io.connection_to(self.peer).is_some_and(|other| other != connection);
+                    if self.is_newly_listed(turn, connection) || self.has_inbound || has_moved {
                         self.retry = RETRY.0;
                     } else if until <= now {
                         self.retry = self.retry.saturating_mul(2).min(RETRY.1);
@@ -191,6 +195,13 @@ impl Sender {
                 }
             };
         }
+    }
+
+    /// Whether identify has begun to list the protocol. A peer that lists it and refuses it ends only one pause.
+    fn is_newly_listed(&mut self, turn: &mut Turn<'_, '_>, connection: ConnectionId) -> bool {
+        let Some(remote) = turn.io.transport.arrival(connection).and_then(|to| to.info) else { return false };
+        let is_listed = remote.info().protocols.contains(&turn.setup.protocol);
+        !mem::replace(&mut self.is_served, is_listed) && is_listed
     }
 
     /// Takes the stream that both ends share, or opens one. `None` if the connection takes none now.
@@ -209,9 +220,10 @@ impl Sender {
     }
 
     /// `None` if the peer has refused the stream.
-    fn poll_accepted(&self, turn: &mut Turn<'_, '_>, attempt: Attempt) -> Poll<Option<Attempt>> {
+    fn poll_accepted(&mut self, turn: &mut Turn<'_, '_>, attempt: Attempt) -> Poll<Option<Attempt>> {
         let Turn { io, setup, streams } = turn;
         let Poll::Ready(agreed) = io.transport.poll_protocol(attempt.stream) else { return Poll::Pending };
+        self.is_served |= agreed != Err(Failure::Unsupported);
         match setup.mode {
             _ if agreed.is_err() => Poll::Ready(None),
             // A peer that accepts messages finishes its own half at once.
@@ -227,6 +239,7 @@ impl Sender {
     }
 
     fn start_sending(&mut self, attempt: Attempt) -> State {
+        self.is_served = true;
         self.outbox.stream_opened(Epoch::of(attempt.stream.connection));
         State::Sending(attempt)
     }
