@@ -265,7 +265,7 @@ pub enum DialError {
     #[error("the peer is banned; lift the ban first")]
     Banned,
     /// The peer is neither connected nor being dialed, and no address of it is known outside banned networks.
-    #[error("the peer has no known address outside banned networks; add one")]
+    #[error("the peer has no known address that can be dialed; add one")]
     NoAddresses,
     /// The peer is already connected.
     #[error("the peer is already connected")]
