@@ -77,8 +77,8 @@ pub struct DialBackId(pub(crate) u64);
 /// A test of a peer's address, by an AutoNAT server.
 ///
 /// Connect from a new port, because the peer's NAT may let the listening one in. Use a new identity, or the peer would
-/// close one of two connections as a duplicate. Then send the message on a stream of
-/// [`DIAL_BACK`](crate::autonat::DIAL_BACK), and wait for the answer.
+/// close one of two connections as a duplicate. A [`DialBackRun`](crate::autonat::DialBackRun) then sends the message
+/// on a stream of [`DIAL_BACK`](crate::autonat::DIAL_BACK), and waits for the answer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DialBack {
     /// The test.
@@ -102,18 +102,6 @@ pub enum DialBackOutcome {
     Unanswered,
     /// The peer has answered.
     Answered,
-}
-
-impl DialBackOutcome {
-    /// The outcome of a socket that could not be connected.
-    #[doc(hidden)]
-    pub fn of_failed_dial(why: &DialFailure) -> Self {
-        match why {
-            DialFailure::Refused | DialFailure::Unreachable | DialFailure::TimedOut => Self::Unreachable,
-            // A fault of this machine says nothing about the client.
-            _ => Self::NotDialed,
-        }
-    }
 }
 
 /// Why a relay has given no reservation or circuit.

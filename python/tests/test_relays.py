@@ -93,6 +93,18 @@ async def test_a_limited_circuit_carries_data_only_if_that_is_allowed(allowed: b
         assert (far.peer_id in near.peers) == allowed
 
 
+async def test_a_peer_that_was_dialed_through_a_relay_hears_of_no_failed_dial() -> None:
+    seen: list[events.PeerEvent] = []
+    async with (
+        septa.Node(serve_relay=True) as relay,
+        septa.Node(relays=relay.addresses, hole_punching=False, on_event=seen.append) as far,
+        septa.Node(allow_limited_relays=True) as near,
+    ):
+        far.requests("length").serve(length)
+        assert await near.requests("length").request((await far.relay_addresses())[0], b"septum") == b"6"
+    assert not [event for event in seen if isinstance(event, events.DialFailed)]
+
+
 async def test_a_relay_that_does_not_work_is_reported() -> None:
     seen: list[events.PeerEvent] = []
     async with septa.Node() as other, septa.Node(relays=other.addresses, on_event=seen.append) as node:

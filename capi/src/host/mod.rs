@@ -13,7 +13,7 @@ mod streams;
 mod topics;
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, VecDeque},
     fmt,
     sync::Arc,
     time::{Duration, SystemTime},
@@ -101,8 +101,6 @@ struct Running {
     mailboxes: mailboxes::Mailboxes,
     /// The machine whose events are being taken.
     announcing: Option<MachineId>,
-    /// Peers to disconnect in the next poll, once channels have written their messages. Each has a queue in one.
-    leaving: BTreeSet<PeerId>,
     /// Outputs that come before any other: one for each event of the core, and one for each loss that a call has met.
     pending: VecDeque<Output>,
     phase: machines::Phase,
@@ -228,7 +226,6 @@ impl Host {
             named: Vec::new(),
             mailboxes: mailboxes::Mailboxes::default(),
             announcing: None,
-            leaving: BTreeSet::new(),
             pending: VecDeque::new(),
             phase: machines::Phase::Running,
         };

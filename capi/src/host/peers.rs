@@ -38,7 +38,10 @@ impl Host {
         match running.core.connection_to(&peer) {
             Some(connection) if running.is_restricted(connection) => running.await_punch(peer)?,
             Some(_) => return Ok(true),
-            None => _ = running.core.node_mut().connect(now, peer)?,
+            None => {
+                running.core.node_mut().connect(now, peer)?;
+                running.relays.iter_mut().for_each(|relays| _ = relays.dialing.insert(peer));
+            }
         }
         Ok(false)
     }
@@ -51,12 +54,7 @@ impl Host {
     /// Closes the connections to a peer gracefully, and stops dialing it.
     pub fn disconnect(&mut self, now: u64, peer: &str) -> Result<()> {
         let (running, now) = self.at(now)?;
-        let peer = parse_peer(peer)?;
-        if running.channels().any(|channel| running.core[channel].stats(&peer).is_some_and(|to| to.messages > 0)) {
-            running.leaving.insert(peer);
-        } else {
-            running.core.node_mut().disconnect(now, peer);
-        }
+        running.core.node_mut().disconnect(now, parse_peer(peer)?);
         Ok(())
     }
 
@@ -101,22 +99,9 @@ impl Host {
 }
 
 impl Running {
-    /// Disconnects the peers that were waiting for that. Returns whether there were any.
-    #[inline]
-    pub(super) fn disconnect_leaving(&mut self) -> bool {
-        let has_any = !self.leaving.is_empty();
-        while let Some(peer) = self.leaving.pop_first() {
-            self.core.node_mut().disconnect(self.now, peer);
-        }
-        has_any
-    }
-
     /// Puts a peer and its address into the book. A kept peer stays kept.
     fn add_peer(&mut self, target: &str, intent: Intent) -> Result<PeerId> {
         let (peer, address) = parse_target(target)?;
-        if self.leaving.remove(&peer) {
-            self.core.node_mut().disconnect(self.now, peer);
-        }
         address.iter().try_for_each(check_reachable)?;
         if address.as_ref().is_some_and(Multiaddr::is_circuit) {
             self.start_nat()?;

@@ -47,7 +47,7 @@ impl Host {
                 return Ok(Some(output));
             }
             let event = match running.core.poll(now, buffer) {
-                None if running.disconnect_leaving() || running.end_lingering() => continue,
+                None if running.end_lingering() => continue,
                 None => return Ok(running.poll_reservations()),
                 Some(host::Output::Transmit(transmit)) => running.send(transmit.id.to_bits(), transmit.len, false),
                 Some(host::Output::Action(action)) => running.request(action),

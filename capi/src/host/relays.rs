@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use septa_core::{
-    ConnectionId, Multiaddr, PeerId, host,
+    ConnectionId, Multiaddr, PeerId, Role, host,
     node::{self, PeerState},
 };
 use septa_nat::{Config, Nat};
@@ -23,6 +23,8 @@ pub(super) struct Relays {
     restricted: BTreeSet<ConnectionId>,
     /// The peers of those whose outcome is not reported yet.
     punching: BTreeSet<PeerId>,
+    /// The peers whose dial the program waits for. A circuit that such a peer opens ends the dial.
+    pub(super) dialing: BTreeSet<PeerId>,
 }
 
 impl Host {
@@ -65,7 +67,8 @@ impl Running {
         self.core.share_ports();
         self.core.node_mut().set_dialable(is_reachable);
         let reported = self.nat.relays.is_none().then(Vec::new);
-        self.relays = Some(Relays { nat, reported, restricted: BTreeSet::new(), punching: BTreeSet::new() });
+        let (restricted, punching, dialing) = Default::default();
+        self.relays = Some(Relays { nat, reported, restricted, punching, dialing });
         Ok(())
     }
 
@@ -97,9 +100,15 @@ impl Running {
         let is_restricted = matches!(event, node::Event::Opened { connection, .. } if self.is_restricted(*connection));
         let Some(relays) = &mut self.relays else { return true };
         let is_hidden = match *event {
-            node::Event::Opened { peer, connection, .. } if is_restricted => {
-                relays.punching.insert(peer);
-                relays.restricted.insert(connection)
+            node::Event::Opened { peer, connection, role, .. } => {
+                // A program that has not dialed must not be told that a dial has failed.
+                let is_dialed = relays.dialing.remove(&peer) || role == Role::Dialer;
+                relays.punching.extend((is_restricted && is_dialed).then_some(peer));
+                is_restricted && relays.restricted.insert(connection)
+            }
+            node::Event::DialFailed { peer, .. } | node::Event::State { peer, state: PeerState::Disconnected } => {
+                relays.dialing.remove(&peer);
+                false
             }
             node::Event::Closed { connection, .. } => relays.restricted.remove(&connection),
             _ => false,

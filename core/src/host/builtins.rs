@@ -22,13 +22,21 @@ pub(super) struct Builtins {
     /// The information that identify sends, with the addresses of the listeners.
     pub(super) info: Info,
     pub(super) profile: Profile,
+    /// `None` if perf is not served.
+    pub(super) max_perf_download: Option<u64>,
     /// A time of the host, and the Unix time at that moment.
     clock: (Instant, Duration),
 }
 
 impl Builtins {
     pub(super) fn new(seeds: Seed) -> Self {
-        Self { seeds, info: Info::default(), profile: Profile::default(), clock: (Instant::EPOCH, Duration::ZERO) }
+        Self {
+            seeds,
+            info: Info::default(),
+            profile: Profile::default(),
+            max_perf_download: None,
+            clock: (Instant::EPOCH, Duration::ZERO),
+        }
     }
 }
 
@@ -46,6 +54,18 @@ impl Host {
         self.with_services(index_of(id), |services, connection| services.ping(connection, now, seed))
             .ok_or(OpenError::NotOpen)??;
         Ok(id)
+    }
+
+    /// Serves [perf](crate::protocol::perf), with downloads of at most `max_download` bytes. A bare host does not.
+    ///
+    /// This lets any peer use up the bandwidth. To measure, use a [`Measurement`](services::Measurement).
+    pub fn serve_perf(&mut self, now: Instant, max_download: u64) {
+        self.builtins.iter_mut().for_each(|builtins| builtins.max_perf_download = Some(max_download));
+        self.serve(now, &self.config.protocols.clone());
+    }
+
+    pub(super) fn max_perf_download(&self) -> Option<u64> {
+        self.builtins.as_ref()?.max_perf_download
     }
 
     /// Sets the information that identify sends from now on: addresses, versions and the signed record.

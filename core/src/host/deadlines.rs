@@ -38,6 +38,9 @@ impl Host {
         if node_deadline.is_some_and(|deadline| deadline <= now) {
             self.node_mut().handle_timeout(now);
         }
+        if self.cut_at.take_if(|at| *at <= now).is_some() {
+            self.slots.connections().into_iter().for_each(|id| self.handle_reset(now, id));
+        }
         while let Some((_, index)) = self.deadlines.first().copied().filter(|(deadline, _)| *deadline <= now) {
             self.deadlines.pop_first();
             let Some(entry) = self.slots.at(index) else { continue };

@@ -34,6 +34,7 @@ use alloc::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
 };
+use core::time::Duration;
 
 pub use machines::{MachineId, Running};
 pub use output::{Action, Event, Output, PingError, Transmit};
@@ -45,8 +46,9 @@ use crate::{
     connection::{self, ConfigErrors},
     node::{AttemptId, Node},
     noise::Credentials,
-    protocol::identify::Info,
+    protocol::{identify::Info, perf},
     services,
+    time::earlier,
 };
 use builtins::Builtins;
 use circuits::Circuits;
@@ -109,7 +111,7 @@ pub struct Host {
     backlog: VecDeque<Output>,
     /// Whether the backlog or the node may have an output. Keeps both off the path of a message.
     has_backlog: bool,
-    /// The node's deadline, unless `has_backlog` is set.
+    /// The earlier of the node's deadline and `cut_at`, unless `has_backlog` is set.
     node_deadline: Option<Instant>,
     /// The earliest of `deadlines` and `node_deadline`, unless `has_backlog` is set.
     next_deadline: Option<Instant>,
@@ -123,6 +125,8 @@ pub struct Host {
     traversing: Option<Box<Traversing>>,
     shares_ports: bool,
     shutdown: Shutdown,
+    /// When a shutdown cuts off the connections that are left.
+    cut_at: Option<Instant>,
 }
 
 /// Progress of [`Host::shutdown`].
@@ -184,6 +188,7 @@ impl Host {
             traversing: None,
             shares_ports: false,
             shutdown: Shutdown::Running,
+            cut_at: None,
         }
     }
 
@@ -207,7 +212,8 @@ impl Host {
     /// Replaces the protocols that the application serves, and tells peers about them. Those of machines stay.
     pub fn serve(&mut self, now: Instant, protocols: &ProtocolSet) {
         self.advance(now);
-        let protocols: ProtocolSet = protocols.iter().chain(self.machine_protocols()).cloned().collect();
+        let perf = self.max_perf_download().map(|_| perf::PROTOCOL);
+        let protocols: ProtocolSet = protocols.iter().chain(self.machine_protocols()).chain(&perf).cloned().collect();
         let all = if self.builtins.is_some() { with_services(&protocols) } else { protocols };
         self.node_mut().serve(now, &all);
         Arc::make_mut(&mut self.config).protocols = all;
@@ -227,6 +233,14 @@ impl Host {
         }
         self.wake_machines();
         self.node_mut().shutdown(now);
+    }
+
+    /// Works like [`shutdown`](Self::shutdown), and cuts off the connections that are left after `deadline`.
+    ///
+    /// Their unsent data is lost. Of several calls, the earliest deadline counts.
+    pub fn shutdown_within(&mut self, now: Instant, deadline: Duration) {
+        self.shutdown(now);
+        self.cut_at = earlier(self.cut_at, Some(self.now.saturating_add(deadline)));
     }
 
     /// Whether no socket exists and none is being connected.

@@ -4,7 +4,9 @@ use alloc::collections::VecDeque;
 
 use super::{Action, Event, Host, Output, Shutdown, StreamId, Transmit, entry::Socket, traversal::Request};
 use crate::{
-    Instant, connection, node,
+    Instant, connection,
+    link::ConnectionMessage,
+    node,
     room::{self, GiveBack},
     time::earlier,
 };
@@ -166,7 +168,7 @@ impl Host {
         }
         self.backlog.give_back_if_empty();
         self.dialing.give_back_if_empty();
-        (self.has_backlog, self.node_deadline) = (false, self.node.poll_timeout());
+        (self.has_backlog, self.node_deadline) = (false, earlier(self.node.poll_timeout(), self.cut_at));
         self.find_next_deadline();
         None
     }
@@ -182,6 +184,10 @@ impl Host {
                     None => self.request(Request::Cancel(id)),
                 },
                 node::Action::Send { to, message } => {
+                    // Otherwise a message that was queued just before a disconnect would stay queued.
+                    if matches!(message.0, ConnectionMessage::Close { .. }) && self.shutdown == Shutdown::Running {
+                        self.flush_machines();
+                    }
                     if let Some(connection) = self.connection(to) {
                         connection.handle_node(now, message);
                     }
@@ -199,7 +205,8 @@ impl Host {
         if self.shutdown != Shutdown::Begun || !self.is_idle() {
             return None;
         }
-        self.shutdown = Shutdown::Reported;
+        (self.shutdown, self.cut_at, self.node_deadline) = (Shutdown::Reported, None, self.node.poll_timeout());
+        self.find_next_deadline();
         Some(Output::Event(Event::ShutDown))
     }
 }

@@ -4,6 +4,7 @@ use super::{Event, Host, StreamId};
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     connection::{self, OpenError, Stream},
+    protocol::perf,
     services,
 };
 
@@ -40,14 +41,18 @@ impl Host {
     /// Accepts the next inbound stream. Returns an event if it is for the application.
     #[inline(never)]
     pub(super) fn accept(&mut self, index: u32) -> Option<Event> {
+        let (now, max_download) = (self.now, self.max_perf_download());
         let entry = self.slots.at(index)?;
         let accepted = entry.connection.accept();
         entry.may_accept = accepted.is_some();
         let (stream, peer) = (accepted?, entry.connection.peer()?);
         let protocol = entry.connection.stream(stream).protocol()?.clone();
         if services::PROTOCOLS.contains(&protocol) {
-            let now = self.now;
             self.with_services(index, |services, connection| services.accept(connection, now, stream));
+            return None;
+        }
+        if let Some(max) = max_download.filter(|_| protocol == perf::PROTOCOL) {
+            self.with_services(index, |services, connection| services.accept_perf(connection, now, stream, max));
             return None;
         }
         Some(Event::Accepted { peer, stream: StreamId { connection: entry.id, stream }, protocol })

@@ -1,10 +1,11 @@
-//! Ping and identify, which every node serves.
+//! Ping and identify, which every node serves, and perf.
 //!
 //! [`Host`](crate::Host) and the async driver keep [`Services`] for each connection, and one [`Profile`]. Only another
 //! scheduler needs these types.
 
 mod identify;
 mod interfaces;
+mod perf;
 mod ping;
 mod profile;
 mod task;
@@ -15,6 +16,7 @@ use alloc::{
 };
 use core::{mem, time::Duration};
 
+pub use perf::{Measured, Measurement};
 pub use profile::{Profile, Traversal};
 
 use crate::{
@@ -28,6 +30,7 @@ use crate::{
     time::earlier,
 };
 use identify::{Hear, Tell};
+use perf::Serve;
 use ping::Ping;
 use task::{Done, Task};
 
@@ -76,7 +79,7 @@ pub enum Event {
     Pushed(Box<Received>),
 }
 
-/// Why a ping or an identify query has failed.
+/// Why a ping, an identify query or a [`Measurement`] has failed.
 #[derive(Clone, Debug)]
 pub enum Failure<E> {
     /// No stream could be opened.
@@ -111,6 +114,17 @@ impl Services {
             }
             _ => (Task::HearPush(Hear::new(self.ticket())), protocol::identify::MAX_INBOUND_PUSHES),
         };
+        self.admit(connection, now, id, task, max);
+    }
+
+    /// Takes over an accepted stream of [perf](protocol::perf), or resets it if the peer has too many.
+    ///
+    /// A request for more than `max_download` bytes is refused.
+    pub fn accept_perf(&mut self, connection: &mut Connection, now: Instant, id: StreamId, max_download: u64) {
+        self.admit(connection, now, id, Task::Perf(Serve::new(max_download, now)), protocol::perf::MAX_INBOUND_STREAMS);
+    }
+
+    fn admit(&mut self, connection: &mut Connection, now: Instant, id: StreamId, task: Task, max: usize) {
         if self.tasks().filter(|other| mem::discriminant(*other) == mem::discriminant(&task)).count() < max {
             self.begin(connection, now, id, task);
         } else {
@@ -262,7 +276,7 @@ impl Services {
             Task::Answer(_) | Task::Push(_) => self.report(Event::Describe(id)),
             // Nothing is sent. If the stream cannot be finished, reading it returns the error.
             Task::Ask(_) => _ = connection.stream(id).finish(),
-            Task::Echo(_) | Task::HearPush(_) | Task::Ping(_) => {}
+            Task::Echo(_) | Task::HearPush(_) | Task::Ping(_) | Task::Perf(_) => {}
         }
         self.work.get_or_insert_default().tasks.insert(id, task);
         self.advance(connection, now, id);

@@ -6,6 +6,7 @@ use core::time::Duration;
 use super::{
     Failure,
     identify::{Hear, Tell},
+    perf::Serve,
     ping::{Echo, Ping},
 };
 use crate::{
@@ -16,7 +17,7 @@ use crate::{
     },
     protocol::{
         identify::{self, PushOutcome, Received, Ticket},
-        ping,
+        perf, ping,
     },
 };
 
@@ -34,6 +35,8 @@ pub(super) enum Task {
     Ask(Hear),
     /// The peer says what has changed.
     HearPush(Hear),
+    /// The peer measures the throughput.
+    Perf(Box<Serve>),
 }
 
 /// The result of a task.
@@ -53,6 +56,7 @@ impl Task {
             Self::Echo(_) | Self::Ping(_) => ping::PROTOCOL,
             Self::Answer(_) | Self::Ask(_) => identify::PROTOCOL,
             Self::Push(_) | Self::HearPush(_) => identify::PUSH_PROTOCOL,
+            Self::Perf(_) => perf::PROTOCOL,
         }
     }
 
@@ -62,6 +66,7 @@ impl Task {
             Self::Ping(ping) => ping.deadline,
             Self::Answer(tell) | Self::Push(tell) => tell.deadline,
             Self::Ask(hear) | Self::HearPush(hear) => hear.poll_timeout(),
+            Self::Perf(serve) => Some(serve.deadline).filter(|deadline| *deadline != Instant::NEVER),
         }
     }
 
@@ -71,7 +76,7 @@ impl Task {
             Self::Ping(ping) if ping.is_wanted() => Done::Pinged(Err(Failure::Open(error))),
             Self::Ask(hear) => Done::Asked(hear.ticket, Err(Failure::Open(error))),
             Self::Push(_) => Done::Pushed(PushOutcome::Failed),
-            Self::Echo(_) | Self::Ping(_) | Self::Answer(_) | Self::HearPush(_) => Done::Nothing,
+            Self::Echo(_) | Self::Ping(_) | Self::Answer(_) | Self::HearPush(_) | Self::Perf(_) => Done::Nothing,
         }
     }
 
@@ -103,6 +108,7 @@ impl Task {
                 Ok(received) => (Done::HeardPush(hear.ticket, received), None),
                 Err(_) => (Done::Nothing, Some(PROTOCOL_VIOLATION)),
             },
+            Self::Perf(serve) => (Done::Nothing, serve.advance(&mut connection.stream(id), now)?.err()),
         };
         give_up(connection, id, reset);
         Some(done)

@@ -155,20 +155,19 @@ impl Inner {
         while let Some(id) = self.core.accept() {
             let mut stream = self.core.stream(id);
             let protocol = stream.protocol();
-            let is_perf = protocol == Some(&perf::PROTOCOL) && owner.serves_perf();
+            let max_download = owner.max_perf_download().filter(|_| protocol == Some(&perf::PROTOCOL));
             match protocol {
                 Some(protocol) if services::PROTOCOLS.contains(protocol) => {
                     if let Ok((served, core)) = self.served() {
                         served.core.accept(core, owner.now(), id);
                     }
                 }
-                _ if is_perf
-                    && usize::from(self.served.get_or_insert_default().perf_streams) < perf::MAX_INBOUND_STREAMS =>
-                {
-                    self.served.get_or_insert_default().perf_streams += 1;
-                    effects.report().perf_streams.push(id);
+                _ if max_download.is_some() => {
+                    if let (Ok((served, core)), Some(max)) = (self.served(), max_download) {
+                        served.core.accept_perf(core, owner.now(), id, max);
+                    }
                 }
-                _ if is_perf || self.inbound.len() >= INBOUND_BACKLOG => {
+                _ if self.inbound.len() >= INBOUND_BACKLOG => {
                     stream.reset(codes::stream::RESOURCE_LIMIT);
                     stream.release();
                 }

@@ -19,11 +19,11 @@ pub(crate) trait Owner: Send + Sync {
     /// Whether the connection is direct or relayed.
     fn path(&self) -> Path;
 
-    /// The current time. Like [`serves_perf`](Self::serves_perf), this runs under the connection's lock.
+    /// The current time. Like [`max_perf_download`](Self::max_perf_download), this runs under the connection's lock.
     fn now(&self) -> Instant;
 
-    /// Whether the owner takes [streams of perf](Report::perf_streams).
-    fn serves_perf(&self) -> bool;
+    /// `None` if perf is not served.
+    fn max_perf_download(&self) -> Option<u64>;
 
     /// Handles the results of an operation on the connection.
     fn notify(&self, connection: &Arc<Shared>, report: Report);
@@ -41,8 +41,6 @@ pub(crate) struct Report {
     pub(crate) to_describe: Vec<StreamId>,
     /// What the peer has said about itself.
     pub(crate) identified: Vec<Received>,
-    /// Inbound streams of perf. Each counts until [`perf_ended`](super::Inner::perf_ended).
-    pub(crate) perf_streams: Vec<StreamId>,
     /// Inbound streams for the application of a node. Without a node, they wait on the connection.
     pub(crate) streams: Vec<(StreamId, ProtocolId)>,
     /// The node has messages to [fetch](super::Inner::fetch).

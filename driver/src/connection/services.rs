@@ -3,12 +3,13 @@
 use std::{
     collections::VecDeque,
     sync::{Arc, OnceLock},
+    task::{Context, Poll},
     time::Duration,
 };
 
 use septa_core::{
     Connection as Core, Instant, Seed,
-    connection::{CloseReason, ReadError, RefuseReason},
+    connection::{CloseReason, ReadError, RefuseReason, StreamId},
     protocol::{identify::Received, ping},
     services::{Event, Failure, Services},
 };
@@ -30,7 +31,6 @@ pub(super) struct Served {
     /// Boxed, because usually there are none.
     pings: Option<Box<Pings>>,
     query: Option<Response<Received, IdentifyError>>,
-    pub(super) perf_streams: u8,
 }
 
 /// Callers take turns, so that each gets the round trip of a ping of its own.
@@ -76,6 +76,25 @@ impl Shared {
         self.update_and_wake(|inner| inner.served().ok().map(|(served, core)| f(&mut served.core, core)))
     }
 
+    /// Lends the core to a pure part, which also returns its stream. If it is pending, an event of that wakes `cx`.
+    ///
+    /// An error means that the core has panicked.
+    pub(crate) fn poll_core<T>(
+        self: &Arc<Self>,
+        cx: &Context<'_>,
+        poll: impl FnOnce(&mut Core, Instant) -> (Poll<T>, Option<StreamId>),
+    ) -> Poll<Result<T, CloseReason>> {
+        let now = self.now();
+        self.update_and_wake(|inner| {
+            let (polled, stream) = poll(inner.core()?, now);
+            if let Some(state) = stream.filter(|_| polled.is_pending()).map(|id| inner.stream_state(id)) {
+                state.wait_to_read(cx.waker());
+                state.wait_to_write(cx.waker());
+            }
+            polled.map(Ok)
+        })
+    }
+
     async fn await_response<T: Clone, E: Clone + From<OpenStreamError>>(
         self: &Arc<Self>,
         response: &Response<T, E>,
@@ -88,10 +107,6 @@ impl Shared {
 impl Inner {
     pub(crate) fn services(&self) -> Option<&Services> {
         self.served.as_ref().map(|served| &served.core)
-    }
-
-    pub(crate) fn perf_ended(&mut self) {
-        self.served.iter_mut().for_each(|served| served.perf_streams -= 1);
     }
 
     /// Borrows the services for a change. The next dispatch handles its results.

@@ -44,17 +44,12 @@ pub struct Stream {
     shared: Arc<Shared>,
     id: StreamId,
     priority: Priority,
-    /// `None` on streams of the endpoint's own services, which do not keep a connection open.
-    _keeps_open: Option<Handle>,
+    _keeps_open: Handle,
 }
 
 impl Stream {
     pub(crate) fn new(handle: Handle, id: StreamId) -> Self {
-        Self { shared: handle.shared().clone(), id, priority: Priority::default(), _keeps_open: Some(handle) }
-    }
-
-    pub(crate) fn of_service(shared: &Arc<Shared>, id: StreamId) -> Self {
-        Self { shared: shared.clone(), id, priority: Priority::default(), _keeps_open: None }
+        Self { shared: handle.shared().clone(), id, priority: Priority::default(), _keeps_open: handle }
     }
 
     /// The stream's ID on its connection.
@@ -224,11 +219,6 @@ impl Stream {
 
     pub(crate) fn poll_write_slice(&self, cx: &mut Context<'_>, data: &[u8]) -> Poll<Result<usize, WriteError>> {
         self.poll_write_with(cx, |stream| stream.write(data))
-    }
-
-    /// Reads until the peer has finished its half, so that dropping the stream cuts nothing off.
-    pub(crate) async fn read_to_end(&mut self) {
-        while let Ok(Some(_)) = self.read_chunk().await {}
     }
 
     fn poll_read_with<T>(

@@ -22,7 +22,6 @@ mod ends;
 pub mod nodes;
 pub mod panics;
 mod polled;
-pub mod pressure;
 pub mod reconnecting;
 #[cfg(feature = "mesh")]
 pub mod registry;
@@ -60,6 +59,15 @@ macro_rules! contract {
                 a_silent_peer_is_given_up
                 a_lost_peer_is_dialed_again
                 a_shutdown_sends_the_written_data_first
+                a_deadline_cuts_off_what_does_not_end
+                both_applications_make_a_handshake
+                two_hundred_connections_at_once
+                a_peer_without_an_address_is_not_called_banned
+            }
+            pressure {
+                a_writer_stops_at_the_windows_and_goes_on_when_the_reader_does
+                a_slow_reader_holds_up_nobody_else
+                perf_moves_more_than_a_window_up_to_its_limit
             }
             streams {
                 every_byte_arrives_both_ways_on_many_streams
@@ -84,6 +92,8 @@ macro_rules! contract {
                 messages_wait_for_a_lost_peer
                 messages_for_an_absent_peer_are_dropped_in_time
                 a_closed_channel_sends_its_queue
+                a_channel_that_is_opened_late_ends_the_pause
+                a_disconnect_sends_the_message_queued_just_before
             }
             requests {
                 every_request_has_its_response
@@ -109,15 +119,9 @@ macro_rules! contract {
             }
             connecting {
                 the_dialer_chooses_between_noise_and_tls
-                both_applications_make_a_handshake
-                two_hundred_connections_at_once
             }
             streams {
                 chunks_and_messages_arrive
-            }
-            pressure {
-                a_writer_stops_at_the_windows_and_goes_on_when_the_reader_does
-                a_slow_reader_holds_up_nobody_else
             }
             channels {
                 cancelled_sends
@@ -138,7 +142,6 @@ macro_rules! contract {
             }
             shutting_down {
                 a_shutdown_ends_everything
-                a_deadline_cuts_off_what_does_not_end
                 a_node_ends_with_all_its_tasks
                 an_address_is_free_when_listening_has_stopped
             }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::{join, join5};
 use septa_core::{
     ExpectedPeer, Identity,
@@ -11,7 +10,7 @@ use septa_core::{
 
 use super::{
     ends::{Ends, any_addr},
-    world::{ECHO, LONG, OTHER, World, identity, pattern, write_all},
+    world::{ECHO, LONG, OTHER, World, identity, write_all},
 };
 use crate::{
     error::{AcceptError, ConnectError, ListenError},
@@ -39,29 +38,6 @@ pub async fn a_shutdown_ends_everything(ends: &Ends) {
     assert_eq!(world.bob.connect(&listener.local_addr(), ExpectedPeer::Any).await.unwrap_err(), ConnectError::ShutDown);
     // Again, and by several at once.
     join(world.bob.shutdown(LONG), world.bob.shutdown(Duration::ZERO)).await;
-    world.end().await;
-}
-
-/// At its deadline, a shutdown abandons unread data and unfinished handshakes.
-pub async fn a_deadline_cuts_off_what_does_not_end(ends: &Ends) {
-    let world = World::new(ends);
-    let (near, far, listener) = world.connected().await;
-    let (mut stream, _unread) = world.stream(&near, &far).await;
-    let mut data = Bytes::from(pattern(1_000_000));
-    let silent = ends.dialer.connect(listener.local_addr().socket_addr().unwrap()).await.unwrap();
-    ends.eventually(|| world.bob.stats().connections == 2).await;
-    let moment = Duration::from_millis(5);
-    let (written, (), ()) =
-        futures_util::future::join3(stream.write_chunk(&mut data), world.alice.shutdown(moment), async {
-            far.ping().await.ok();
-            world.bob.shutdown(moment).await;
-        })
-        .await;
-    assert!(written.is_err());
-    for endpoint in [&world.alice, &world.bob] {
-        assert_eq!((endpoint.stats().live_tasks, endpoint.stats().connections), (0, 0));
-    }
-    drop(silent);
     world.end().await;
 }
 

@@ -17,10 +17,12 @@ use crate::{
 };
 
 /// Works like [`contract!`](crate::contract!), for the cases that need the feature `mesh`.
+///
+/// The case that sends multicast runs as in [`udp_contract!`](crate::udp_contract!).
 #[macro_export]
 #[doc(hidden)]
 macro_rules! mesh_contract {
-    ($ends:expr) => {
+    (@cases $ends:expr) => {
         $crate::contract! { @nodes $ends, mesh_nodes,
             dht {
                 clients_find_each_other_by_id_and_by_key
@@ -50,6 +52,20 @@ macro_rules! mesh_contract {
                 cancelled_calls_lose_and_repeat_nothing
                 a_shutdown_of_the_node_wakes_every_caller
             }
+        }
+    };
+    (simulated $ends:expr) => {
+        $crate::mesh_contract!(@cases $ends);
+        $crate::contract! { @nodes $ends, mdns_nodes, topics { neighbours_find_each_other_by_multicast } }
+    };
+    ($ends:expr) => {
+        $crate::mesh_contract!(@cases $ends);
+
+        #[test]
+        #[ignore = "sends multicast: run it under interop/netns"]
+        fn neighbours_find_each_other_by_multicast() {
+            assert!(std::env::var_os("SEPTA_NETNS").is_some(), "run this test under interop/netns");
+            $crate::contract::nodes::topics::neighbours_find_each_other_by_multicast(&$ends);
         }
     };
 }

@@ -49,9 +49,7 @@ pub struct EndpointStats {
     pub connections: usize,
     /// Running tasks of the endpoint.
     ///
-    /// There is one for each connection and listener, one for each inbound ping, identify or perf stream, and one for
-    /// each connection that must be told of a change. Pings and identify queries of this endpoint have one for each
-    /// connection, which ends some seconds after the last ping.
+    /// There is one for each connection and listener.
     pub live_tasks: usize,
     /// Tasks that panicked, which is a bug. Only their own connections were lost.
     pub panicked_tasks: u64,

@@ -14,7 +14,6 @@ use super::{inner::Slot, listener::Upgrade};
 use crate::{
     connection::{Owner, Report, Shared},
     runtime::Socket,
-    services::answer_perf,
 };
 
 /// The node that manages an endpoint's listeners and connections in place of the application.
@@ -72,8 +71,8 @@ impl Owner for Membership {
         self.slot.endpoint.runtime.now()
     }
 
-    fn serves_perf(&self) -> bool {
-        self.slot.endpoint.profile.max_perf_download.is_some()
+    fn max_perf_download(&self) -> Option<u64> {
+        self.slot.endpoint.profile.max_perf_download
     }
 
     fn notify(&self, connection: &Arc<Shared>, report: Report) {
@@ -82,9 +81,6 @@ impl Owner for Membership {
             let remote = Some(connection.remote).filter(|_| self.path() == Path::Direct);
             let (now, message) = (self.now(), endpoint.describe(connection.local, remote));
             connection.with_services(|services, core| services.handle_description(core, now, *id, message));
-        }
-        for id in &report.perf_streams {
-            answer_perf(connection, *id, endpoint.profile.max_perf_download.unwrap_or(0));
         }
         match &self.origin {
             Origin::Dialer => {}

@@ -19,7 +19,7 @@ use super::{
     wakeups::Source,
 };
 use crate::{
-    node::Node,
+    node::{Closing, ClosingHook, Node},
     runtime::Runtime,
     waiters::{Waiters, Woken},
 };
@@ -47,7 +47,7 @@ pub(crate) enum Effect<I> {
 /// Closes the machine when it is dropped, or when the node shuts down.
 pub(crate) struct Owner<M: Handled> {
     handle: Handle<M>,
-    _shutdown_hook: Arc<dyn Fn() + Send + Sync>,
+    _closing_hook: Arc<ClosingHook>,
 }
 
 /// Access to a machine that runs in a task of its own.
@@ -73,8 +73,12 @@ impl<M: Handled> Owner<M> {
         let futures = Futures(Arc::new(Mutex::new(waiting)));
         let shared = Task::spawn(node, name, Carrier::new(machine), Some(Box::new(Futures(futures.0.clone()))))?;
         let handle = Handle { shared, futures };
-        let closing = handle.clone();
-        Ok(Self { handle, _shutdown_hook: node.before_shutdown(move || closing.close()) })
+        let hooked = handle.clone();
+        let hook = node.before_closing(move |closing| match closing {
+            Closing::Peer => hooked.with_round(|_, _| {}),
+            Closing::Node => hooked.close(),
+        });
+        Ok(Self { handle, _closing_hook: hook })
     }
 }
 

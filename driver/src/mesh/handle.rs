@@ -50,7 +50,7 @@ impl Mesh {
         discovery: Discovery,
     ) -> Self {
         let (sender, closer) = (machine.clone(), Closer(machine.clone(), mailboxes.clone()));
-        let hook = node.before_shutdown(move || sender.send_now());
+        let hook = node.before_closing(move |_| sender.send_now());
         // Keeps the machine and the hook while queued messages leave, which can be after the last handle is dropped.
         node.spawn("mesh", async move {
             let (closer, _hook) = (closer, hook);

@@ -1,65 +1,75 @@
-//! The dial of an AutoNAT server.
+//! Gives a [`DialBackRun`] a connection and a timer.
 
-use std::{future::poll_fn, io, pin::pin, task::Poll, time::Duration};
-
-use septa_core::{ExpectedPeer, Identity, Multiaddr};
-use septa_nat::{
-    DialBack, DialBackOutcome, Nat,
-    autonat::{DIAL_BACK, DIAL_TIMEOUT},
+use std::{
+    future::poll_fn,
+    io::ErrorKind,
+    pin::pin,
+    task::{Poll, ready},
+    time::Duration,
 };
 
-use crate::{
-    endpoint::{Endpoint, Limits},
-    error::ConnectError,
-    machine::Running,
-    node::Node,
-    time::{after, within},
-};
+use septa_core::{ExpectedPeer, Identity, Multiaddr, node::DialFailure};
+use septa_nat::{DialBack, DialBackOutcome, Nat, autonat::DialBackRun};
+
+use crate::{endpoint::Endpoint, error::ConnectError, machine::Running, node::Node, time::within};
 
 /// How long the connection has to close.
 const GOODBYE: Duration = Duration::from_secs(1);
 
 /// Tests an address from an endpoint with a new identity, and reports the outcome.
-pub(super) async fn dial_back(node: Node, nat: Running<Nat>, test: DialBack) {
-    let (runtime, addr) = (node.runtime(), Multiaddr::from_socket_addr(test.addr));
-    let report = |outcome| nat.with(|nat, now| nat.handle_dialed_back(now, test.id, outcome));
-    if node.with_core(|core| core.is_banned_addr(&addr)) {
-        return report(DialBackOutcome::NotDialed);
-    }
-    let limits = Limits { connect_timeout: DIAL_TIMEOUT, ..Limits::default() };
-    let builder = Endpoint::builder(Identity::generate(runtime.seed())).limits(limits);
+pub(super) async fn dial_back(node: Node, nat: Running<Nat>, request: DialBack) {
+    let (runtime, id) = (node.runtime(), request.id);
+    let report = |outcome| nat.with(|nat, now| nat.handle_dialed_back(now, id, outcome));
+    let run = match node.with_core(|core| DialBackRun::begin(runtime.now(), request, core)) {
+        Ok(run) => run,
+        Err(outcome) => return report(outcome),
+    };
+    let builder = Endpoint::builder(Identity::generate(runtime.seed()));
     let Ok(endpoint) = builder.build(runtime.clone()) else { return report(DialBackOutcome::NotDialed) };
 
-    let (mut delivery, mut end) = (pin!(deliver(&endpoint, &addr, &test)), pin!(nat.until(|_| false)));
+    let (mut delivery, mut end) = (pin!(deliver(&endpoint, run)), pin!(nat.until(|_| false)));
     let outcome = poll_fn(|cx| match delivery.as_mut().poll(cx) {
-        Poll::Pending => end.as_mut().poll(cx).map(|_| DialBackOutcome::NotDialed),
+        Poll::Pending => end.as_mut().poll(cx).map(|_| None),
         ready => ready,
     });
-    report(outcome.await);
+    report(outcome.await.unwrap_or(DialBackOutcome::NotDialed));
     endpoint.shutdown(GOODBYE).await;
 }
 
-async fn deliver(endpoint: &Endpoint, addr: &Multiaddr, test: &DialBack) -> DialBackOutcome {
-    use io::ErrorKind::{ConnectionRefused, HostUnreachable, TimedOut};
-    let connection = match endpoint.connect(addr, ExpectedPeer::Exactly(test.peer)).await {
-        Ok(_) if test.message.is_empty() => return DialBackOutcome::Answered,
-        Ok(connection) => connection,
-        // A fault of this machine says nothing about the client.
-        Err(ConnectError::Io { kind, .. }) if ![ConnectionRefused, HostUnreachable, TimedOut].contains(&kind) => {
-            return DialBackOutcome::NotDialed;
+/// `None` if the connection has panicked.
+async fn deliver(endpoint: &Endpoint, mut run: DialBackRun) -> Option<DialBackOutcome> {
+    let (runtime, addr) = (&**endpoint.runtime(), Multiaddr::from_socket_addr(run.request().addr));
+    let dial = endpoint.connect(&addr, ExpectedPeer::Exactly(run.request().peer));
+    let dialed = within(runtime, run.poll_timeout(), dial).await;
+    match &dialed {
+        Some(Ok(_)) => run.handle_open(),
+        Some(Err(ConnectError::Io { kind, .. })) => run.handle_dial_failed(&dial_failure(*kind)),
+        Some(Err(ConnectError::System { .. })) => run.handle_dial_failed(&DialFailure::Other),
+        Some(Err(_)) | None => run.handle_closed(),
+    }
+    let Some(Ok(connection)) = dialed else { return run.poll(runtime.now(), None) };
+    let mut timer = runtime.timer();
+    poll_fn(|cx| {
+        loop {
+            let polled = connection.handle().shared().poll_core(cx, |core, now| {
+                (run.poll(now, Some(core)).map_or(Poll::Pending, Poll::Ready), run.stream())
+            });
+            if polled.is_ready() {
+                return polled.map(Result::ok);
+            }
+            timer.reset(Some(run.poll_timeout()));
+            ready!(timer.poll_expired(cx));
         }
-        Err(ConnectError::System { .. }) => return DialBackOutcome::NotDialed,
-        Err(_) => return DialBackOutcome::Unreachable,
-    };
-    let exchange = async {
-        let mut stream = connection.open_stream(&[DIAL_BACK]).await.ok()?;
-        stream.send(&test.message).await.ok()?;
-        stream.finish().ok()?;
-        stream.read_chunk().await.ok()?
-    };
-    let runtime = &**endpoint.runtime();
-    match within(runtime, after(runtime, DIAL_TIMEOUT), exchange).await.flatten() {
-        Some(_) => DialBackOutcome::Answered,
-        None => DialBackOutcome::Unanswered,
+    })
+    .await
+}
+
+fn dial_failure(kind: ErrorKind) -> DialFailure {
+    match kind {
+        ErrorKind::ConnectionRefused => DialFailure::Refused,
+        ErrorKind::HostUnreachable => DialFailure::Unreachable,
+        ErrorKind::TimedOut => DialFailure::TimedOut,
+        // That includes a network to which this machine has no route.
+        _ => DialFailure::Other,
     }
 }

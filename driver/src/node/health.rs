@@ -102,9 +102,7 @@ impl Node {
 
     /// Number of running tasks of the node.
     ///
-    /// There is one for the node itself and one for each listener, dial and connection, and for each inbound ping,
-    /// identify or perf stream. Pings and identify queries of this node have one for each connection, which ends some
-    /// seconds after the last ping.
+    /// There is one for the node itself and one for each listener, dial and connection.
     pub fn live_tasks(&self) -> usize {
         self.shared.endpoint.tasks.live()
     }

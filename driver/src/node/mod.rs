@@ -41,6 +41,7 @@ use septa_core::{Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, no
 use shared::NodeShared;
 pub use subscription::{EventFilter, MAX_WAITING_EVENTS, Subscription};
 
+pub(crate) use self::shared::{Closing, ClosingHook};
 use crate::{
     connection::{Connection, Stream},
     endpoint::listen,
@@ -266,12 +267,12 @@ impl Node {
         self.shared.with_lock(|state| state.extension())
     }
 
-    /// Calls `hook` before a shutdown closes the connections, unless the result has been dropped.
-    pub(crate) fn before_shutdown(&self, hook: impl Fn() + Send + Sync + 'static) -> Arc<dyn Fn() + Send + Sync> {
-        let hook: Arc<dyn Fn() + Send + Sync> = Arc::new(hook);
+    /// Calls `hook` before a disconnect or a shutdown closes connections, unless the result has been dropped.
+    pub(crate) fn before_closing(&self, hook: impl Fn(Closing) + Send + Sync + 'static) -> Arc<ClosingHook> {
+        let hook: Arc<ClosingHook> = Arc::new(hook);
         self.shared.with_lock(|state| {
-            state.before_shutdown.retain(|hook| hook.strong_count() > 0);
-            state.before_shutdown.push(Arc::downgrade(&hook));
+            state.before_closing.retain(|hook| hook.strong_count() > 0);
+            state.before_closing.push(Arc::downgrade(&hook));
         });
         hook
     }
@@ -322,8 +323,7 @@ impl Node {
 
     /// Stops listening and dialing, and starts closing every connection.
     fn begin_shutdown(&self) {
-        let hooks = self.shared.with_lock(|state| std::mem::take(&mut state.before_shutdown));
-        hooks.iter().filter_map(|hook| hook.upgrade()).for_each(|hook| hook());
+        self.shared.announce_closing(Closing::Node);
         let mut woken = Woken::default();
         let listeners = self.shared.update_and_wake(|state, now| {
             state.shut_down = true;

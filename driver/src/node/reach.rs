@@ -14,6 +14,7 @@ use septa_core::{
     },
 };
 
+use super::shared::Closing;
 use super::{
     EventFilter, Node,
     error::{BanError, PeerError, ReachError, ShutDown},
@@ -178,10 +179,13 @@ impl Node {
 
     /// Closes the connections to a peer gracefully and stops dialing it: the peer becomes dormant. Returns immediately.
     ///
+    /// Channels and topics first write what their open streams take at once. Other messages of a channel stay queued.
+    ///
     /// # Errors
     /// The node was shut down.
     #[doc(alias("disconnect_peer_id", "ClosePeer"))]
     pub fn disconnect(&self, peer: PeerId) -> Result<(), ShutDown> {
+        self.shared.announce_closing(Closing::Peer);
         self.shared.try_update_and_wake(|state, now| state.core.disconnect(now, peer))
     }
 
@@ -190,6 +194,7 @@ impl Node {
     /// # Errors
     /// The node was shut down.
     pub fn remove_peer(&self, peer: PeerId) -> Result<(), ShutDown> {
+        self.shared.announce_closing(Closing::Peer);
         self.shared.try_update_and_wake(|state, now| state.core.remove_peer(now, peer))
     }
 

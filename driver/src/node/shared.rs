@@ -67,7 +67,7 @@ pub(super) struct State {
     /// No new work is started.
     pub(super) shut_down: bool,
     /// Called before a shutdown closes the connections.
-    pub(super) before_shutdown: Vec<Weak<dyn Fn() + Send + Sync>>,
+    pub(super) before_closing: Vec<Weak<ClosingHook>>,
     /// At most one value of each type; see `Node::extension`.
     pub(super) extensions: Vec<Arc<dyn std::any::Any + Send + Sync>>,
     /// The core panicked.
@@ -110,7 +110,7 @@ impl NodeShared {
             lag: Lag::default(),
             uses_network: false,
             shut_down: false,
-            before_shutdown: Vec::new(),
+            before_closing: Vec::new(),
             extensions: Vec::new(),
             broken: false,
             is_cut: false,
@@ -318,5 +318,28 @@ impl State {
         self.subscribers.close(woken);
         self.connecting.wake_all(woken);
         self.handshaking.wake_into(woken);
+    }
+}
+
+/// The connections that are about to be closed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Closing {
+    /// Those of one peer.
+    Peer,
+    /// All, for a shutdown.
+    Node,
+}
+
+/// Lets a machine write its queued messages before connections close.
+pub(crate) type ClosingHook = dyn Fn(Closing) + Send + Sync;
+
+impl NodeShared {
+    /// Calls the hooks, outside the lock.
+    pub(super) fn announce_closing(&self, closing: Closing) {
+        let hooks = self.with_lock(|state| match closing {
+            Closing::Peer => state.before_closing.clone(),
+            Closing::Node => std::mem::take(&mut state.before_closing),
+        });
+        hooks.iter().filter_map(Weak::upgrade).for_each(|hook| hook(closing));
     }
 }

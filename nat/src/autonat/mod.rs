@@ -1,12 +1,14 @@
 //! AutoNAT v2: a server dials one address of a client, and proves it with the client's nonce. It serves v1 too.
 
 pub(crate) mod client;
+mod dial_back;
 pub(crate) mod server;
 pub(crate) mod v1;
 pub mod wire;
 
 use core::time::Duration;
 
+pub use dial_back::DialBackRun;
 use septa_core::ProtocolId;
 
 /// The protocol of requests to a server.

@@ -19,7 +19,7 @@ fn ends(order: Order, link: LinkOptions) -> Ends {
 mod in_order {
     septa_driver::contract!(crate::contract::ends(septa_sim::Order::Fifo, septa_sim::LinkOptions::default()));
     septa_driver::cluster_contract!(crate::contract::ends(septa_sim::Order::Fifo, septa_sim::LinkOptions::default()));
-    septa_driver::mesh_contract!(crate::contract::ends(septa_sim::Order::Fifo, septa_sim::LinkOptions::default()));
+    septa_driver::mesh_contract!(simulated crate::contract::ends(septa_sim::Order::Fifo, septa_sim::LinkOptions::default()));
 }
 
 fn at_random() -> Ends {
@@ -30,6 +30,6 @@ fn at_random() -> Ends {
 mod at_random {
     septa_driver::contract!(crate::contract::at_random());
     septa_driver::cluster_contract!(crate::contract::at_random());
-    septa_driver::mesh_contract!(crate::contract::at_random());
+    septa_driver::mesh_contract!(simulated crate::contract::at_random());
     septa_driver::udp_contract!(simulated crate::contract::at_random());
 }

@@ -250,3 +250,42 @@ pub fn a_closed_channel_sends_its_queue(ends: &Ends) {
         }
     });
 }
+
+/// A peer that opens the channel during a sender's pause gets the message then, although it sends none itself.
+pub fn a_channel_that_is_opened_late_ends_the_pause(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        let [alice, bob] = pair.connected(Setup::default()).await;
+        let near = alice.channel(Form::Named, small());
+        let mut known = alice.identified(&bob, 0).await;
+        near.send(&bob, b"early").await.unwrap();
+        for _ in 0..5 {
+            alice.ping(&bob).await;
+        }
+        let _far = bob.channel(Form::Named, small());
+        while !known.info().protocols.contains(&Form::Named.protocol()) {
+            known = alice.identified(&bob, known.revision()).await;
+        }
+        // In the simulator, round trips take no time, so the pause cannot run out during them.
+        for round in 0.. {
+            if near.stats().sent_messages == 1 {
+                break;
+            }
+            assert!(round < 5000, "the sender still pauses");
+            alice.ping(&bob).await;
+        }
+        end([&alice, &bob]).await;
+    });
+}
+
+/// A disconnect lets an open stream take the queued messages first.
+pub fn a_disconnect_sends_the_message_queued_just_before(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        for form in FORMS {
+            let World { alice, bob, near, far, .. } = &World::new(pair, form, small()).await;
+            near.send(bob, b"last").await.unwrap();
+            alice.disconnect(bob);
+            assert_eq!(next(far, alice).await.1, "last");
+            end([alice, bob]).await;
+        }
+    });
+}

@@ -1,21 +1,28 @@
 //! Connecting, ping, identify, reconnecting and shutting down.
 
-use std::{future::poll_fn, time::Duration};
+use std::{
+    future::poll_fn,
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
 
+use futures_util::future::{join, join_all};
 use septa_core::{
     Multiaddr, Role,
-    connection::{CloseReason, DialSecurity, Security, codes},
+    channel::handshake::{Party, Rejection},
+    connection::{CloseReason, DialSecurity, HandshakeMode, Security, codes},
     node::{DialFailure, Event, Path, PeerState},
 };
 
 use super::{
     pair::{each_pair, end},
-    streams::exchange,
-    subject::{Form, Setup},
+    pressure::fill,
+    streams::{exchange, stream},
+    subject::{Form, Setup, Subject},
 };
 use crate::contract::{
     ends::{Ends, any_port},
-    world::{ECHO, identity, pattern},
+    world::{ECHO, LONG, identity, pattern},
 };
 
 /// How often a case restarts because another process took the port of the stopped listener.
@@ -156,10 +163,109 @@ pub fn a_shutdown_sends_the_written_data_first(ends: &Ends) {
         stream.write(&data).await.unwrap();
         stream.finish();
         let (_, mut inbound) = bob.accept().await;
-        let (received, ()) = futures_util::future::join(inbound.read_to_end(), alice.shutdown()).await;
+        let (received, ()) = join(inbound.read_to_end(), alice.shutdown()).await;
         assert!(received == data);
         let reason = bob.event(|event| if let Event::Closed { reason, .. } = event { Some(reason) } else { None });
         assert_eq!(reason.await, CloseReason::Remote { code: codes::connection::SHUTDOWN });
         bob.shutdown().await;
+    });
+}
+
+/// At its deadline, a shutdown abandons unread data and unfinished handshakes.
+pub fn a_deadline_cuts_off_what_does_not_end(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        let mut setup = Setup::default();
+        setup.connections.drain_timeout = Duration::from_secs(10);
+        let [alice, bob] = pair.connected(setup).await;
+        let _silent = pair.dialer.connect(alice.addr.socket_addr().unwrap()).await.unwrap();
+        let (mut stream, _unread) = stream(&alice, &bob).await;
+        fill(&alice, &bob, &mut stream).await;
+        alice.shutdown_within(Duration::from_millis(5)).await;
+        // Had the connection waited for its own timeout, it would have told the peer the reason.
+        let reason = closed(&bob).await;
+        assert!(!matches!(reason, CloseReason::Remote { .. }), "{reason:?}");
+        bob.shutdown().await;
+    });
+}
+
+async fn closed(node: &Subject) -> CloseReason {
+    node.event(|event| if let Event::Closed { reason, .. } = event { Some(reason) } else { None }).await
+}
+
+/// With an application handshake, a peer is established once both have accepted each other. Either can reject.
+pub fn both_applications_make_a_handshake(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        let mut setup = Setup::default();
+        setup.connections.handshake = HandshakeMode::APPLICATION;
+        let [alice, bob] = pair.apart(setup.clone()).await;
+        alice.keep(&bob);
+        let (near, far) = join(alice.next_handshake(), bob.next_handshake()).await;
+        near.send(b"alice");
+        far.send(b"bob");
+        assert_eq!([near.recv().await, far.recv().await], ["bob", "alice"]);
+        join(near.finalize(), far.finalize()).await;
+        alice.until_state(&bob, PeerState::Established).await;
+        exchange(&alice, &bob, b"accepted").await;
+        assert!(alice.identified(&bob, 0).await.info().public_key.is_some());
+
+        let carol = pair.start_dialer(3, setup).await;
+        carol.keep(&bob);
+        let (_near, far) = join(carol.next_handshake(), bob.next_handshake()).await;
+        assert_eq!(
+            far.reject(7, "not today"),
+            Some(Rejection { by: Party::Local, code: 7, reason: "not today".into() })
+        );
+        for (node, by) in [(&carol, Party::Remote), (&bob, Party::Local)] {
+            assert_eq!(closed(node).await, CloseReason::HandshakeRejected { by, code: 7 });
+        }
+        end([&alice, &bob, &carol]).await;
+    });
+}
+
+/// Many peers connect to one node at once, and each connection carries its own bytes.
+pub fn two_hundred_connections_at_once(ends: &Ends) {
+    const PEERS: u8 = 200;
+    const AT_ONCE: usize = 50;
+    // Several such tests at once would need more descriptors than a process usually may have.
+    static ALONE: Mutex<()> = Mutex::new(());
+    let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+    each_pair(ends, async |pair| {
+        let mut setup = Setup::default();
+        (setup.config.max_per_prefix, setup.config.max_pending_per_prefix) = (PEERS.into(), 2 * AT_ONCE);
+        // A slow machine may need long for this many handshakes; a long timeout delays nothing.
+        (setup.config.dial_timeout, setup.connections.upgrade_timeout) = (LONG, LONG);
+        setup.connections.negotiation_timeout = LONG;
+        let (hub, mut peers) = (pair.start_listener(0, setup.clone()).await, Vec::new());
+        for number in 1..=PEERS {
+            peers.push(pair.start_dialer(number, setup.clone()).await);
+        }
+        for batch in peers.chunks(AT_ONCE) {
+            let dials = join_all(batch.iter().map(|peer| peer.connect(&hub.addr))).await;
+            assert!(dials.iter().all(Result::is_ok), "{dials:?}");
+            pair.eventually(|| batch.iter().all(|peer| hub.link(peer).is_some())).await;
+        }
+        let mut streams = Vec::new();
+        for peer in &peers {
+            let mut stream = peer.open(&hub, &[ECHO]).await.unwrap();
+            stream.write(peer.id.to_string().as_bytes()).await.unwrap();
+            stream.finish();
+            streams.push(stream);
+        }
+        for _ in &peers {
+            let (peer, mut inbound) = hub.accept().await;
+            assert_eq!(inbound.read_to_end().await, peer.to_string().as_bytes());
+        }
+        assert!(peers.iter().all(|peer| hub.link(peer).is_some()));
+        end(peers.iter().chain([&hub])).await;
+    });
+}
+
+/// The error for a peer without an address mentions no ban.
+pub fn a_peer_without_an_address_is_not_called_banned(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        let alice = pair.start_dialer(1, Setup::default()).await;
+        let text = alice.refusal(identity(2).peer_id()).await;
+        assert!(text.contains("no known address") && !text.contains("banned"), "{text}");
+        alice.shutdown().await;
     });
 }

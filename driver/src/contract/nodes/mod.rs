@@ -11,6 +11,7 @@ pub mod connections;
 #[cfg(feature = "mesh")]
 pub mod dht;
 mod pair;
+pub mod pressure;
 pub mod relays;
 pub mod requests;
 pub mod streams;

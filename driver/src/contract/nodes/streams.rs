@@ -32,7 +32,7 @@ pub(super) async fn exchange(from: &Subject, to: &Subject, data: &[u8]) {
 }
 
 /// Opens a stream, passes one byte and returns both ends.
-async fn stream(from: &Subject, to: &Subject) -> (Stream, Stream) {
+pub(super) async fn stream(from: &Subject, to: &Subject) -> (Stream, Stream) {
     let mut stream = from.open(to, &[ECHO]).await.unwrap();
     stream.write(b"!").await.unwrap();
     let (_, mut inbound) = to.accept().await;

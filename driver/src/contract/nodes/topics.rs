@@ -1,6 +1,8 @@
 //! Topics, and the discovery of their peers.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, pin::pin};
+
+use futures_util::future::{join, select};
 
 use super::{
     pair::{each_pair, end},
@@ -57,6 +59,22 @@ pub fn a_validator_keeps_messages_out(ends: &Ends) {
         }
         let message = far.recv().await;
         assert_eq!((message.from, message.via, message.data), (alice.id, alice.id, "good".into()));
+        end([&alice, &bob]).await;
+    });
+}
+
+/// Nodes that know no address find each other by mDNS. It sends multicast, so it needs a network of its own.
+pub fn neighbours_find_each_other_by_multicast(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        let [alice, bob] =
+            pair.apart(Setup { listen: "/ip4/0.0.0.0/tcp/0".parse().unwrap(), ..Setup::default() }).await;
+        let (near, far) = (alice.subscribe_nearby(), bob.subscribe_nearby());
+        let talk = async {
+            join(near.wait_for_peers(1), far.wait_for_peers(1)).await;
+            assert_eq!(near.publish(b"found").await, 1);
+            assert_eq!(far.recv().await.from, alice.id);
+        };
+        select(pin!(talk), pin!(join(near.carry_multicast(&alice), far.carry_multicast(&bob)))).await;
         end([&alice, &bob]).await;
     });
 }

@@ -7,6 +7,7 @@ mod channel;
 mod cluster;
 #[cfg(feature = "mesh")]
 mod dht;
+mod handshake;
 mod hosted;
 mod node;
 mod requests;

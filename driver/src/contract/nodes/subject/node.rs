@@ -40,6 +40,8 @@ pub(in crate::contract::nodes) struct Setup {
     pub(in crate::contract::nodes) serves: ProtocolId,
     /// The file of the address book.
     pub(in crate::contract::nodes) book: Option<PathBuf>,
+    /// The longest download of perf, if that is served.
+    pub(in crate::contract::nodes) perf: Option<u64>,
 }
 
 impl Default for Setup {
@@ -50,7 +52,15 @@ impl Default for Setup {
         let backoff =
             Backoff { initial: Duration::from_millis(5), max: Duration::from_millis(20), ..Backoff::default() };
         let config = node::Config { backoff, connect_rates: rates, handshake_rates: rates, ..node::Config::default() };
-        Self { config, connections: Default::default(), nat: None, listen: any_addr(), serves: ECHO, book: None }
+        Self {
+            config,
+            connections: Default::default(),
+            nat: None,
+            listen: any_addr(),
+            serves: ECHO,
+            book: None,
+            perf: None,
+        }
     }
 }
 
@@ -163,6 +173,24 @@ impl Subject {
         }
     }
 
+    /// Closes the connections to `other`, and stops dialing it.
+    pub(in crate::contract::nodes) fn disconnect(&self, other: &Self) {
+        match &self.inner {
+            Inner::Async { node, .. } => node.disconnect(other.id).unwrap(),
+            Inner::Host { embedded, .. } => embedded.with(|host, now, _| host.node_mut().disconnect(now, other.id)),
+        }
+    }
+
+    /// Returns the text of the error with which a dial of `peer` is refused.
+    pub(in crate::contract::nodes) async fn refusal(&self, peer: PeerId) -> String {
+        match &self.inner {
+            Inner::Async { node, .. } => node.connect(peer).await.unwrap_err().to_string(),
+            Inner::Host { embedded, .. } => {
+                embedded.with(|host, now, _| host.node_mut().connect(now, peer)).unwrap_err().to_string()
+            }
+        }
+    }
+
     /// Closes the connection to `other`. A kept peer is dialed again.
     pub(in crate::contract::nodes) fn close(&self, other: &Self, code: u32) {
         match &self.inner {
@@ -264,9 +292,14 @@ impl Subject {
 
     /// Shuts the node down, stores its address book, and checks that nothing is left of it.
     pub(in crate::contract::nodes) async fn shutdown(&self) {
+        self.shutdown_within(LONG).await;
+    }
+
+    /// Works like [`shutdown`](Self::shutdown), and cuts off what is left after `deadline`.
+    pub(in crate::contract::nodes) async fn shutdown_within(&self, deadline: Duration) {
         match &self.inner {
             Inner::Async { node, .. } => {
-                node.try_shutdown(LONG).await.unwrap();
+                node.try_shutdown(deadline).await.unwrap();
                 let stats = node.stats();
                 assert_eq!(
                     (node.live_tasks(), stats.connections, stats.dialing, node.health().panicked_tasks),
@@ -274,7 +307,7 @@ impl Subject {
                 );
             }
             Inner::Host { embedded, book, .. } => {
-                embedded.with(|host, now, _| host.shutdown(now));
+                embedded.with(|host, now, _| host.shutdown_within(now, deadline));
                 embedded.until(|_, _, events| events.contains(&host::Event::ShutDown).then_some(())).await;
                 assert!(embedded.has_ended());
                 if let Some(path) = book {
@@ -295,6 +328,9 @@ async fn start_async(runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Op
     if let Some(relay) = nat.serve_relay {
         builder = builder.serve_relay(relay);
     }
+    if let Some(max_download) = setup.perf {
+        builder = builder.serve_perf(max_download);
+    }
     if let Some(path) = setup.book {
         builder = builder.storage(Arc::new(FileStorage::open(path).unwrap()));
     }
@@ -308,7 +344,7 @@ async fn start_async(runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Op
 }
 
 async fn start_host(runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Option<(Inner, Multiaddr)> {
-    let Setup { config, connections, nat, listen, serves, book } = setup;
+    let Setup { config, connections, nat, listen, serves, book, perf } = setup;
     let (id, now) = (identity(number).peer_id(), runtime.now());
     let file = book.as_ref().and_then(|path| fs::read(path).ok());
     let snapshot = file.map_or_else(Snapshot::default, |file| Snapshot::from_json(&file).unwrap());
@@ -316,6 +352,9 @@ async fn start_host(runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Opt
     let connections = connection::Config { protocols: [serves].into_iter().collect(), ..connections };
     let embedded =
         Embedded::start_with(runtime.clone(), identity(number), node, connections, listen.socket_addr()?).await.ok()?;
+    if let Some(max_download) = perf {
+        embedded.with(|host, now, _| host.serve_perf(now, max_download));
+    }
     let nat = nat.map(|config| {
         embedded.share_port();
         embedded.with(|host, _, _| host.share_ports());

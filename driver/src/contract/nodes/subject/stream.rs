@@ -1,16 +1,22 @@
 //! Streams of a node under test.
 
-use std::{future::poll_fn, pin::pin};
+use std::{future::poll_fn, pin::pin, task::Poll};
 
 use bytes::Bytes;
 use septa_core::{
     PeerId, ProtocolId,
     connection::{self, ReadError, RefuseReason, WriteError},
     host::{Event, StreamId},
+    protocol::perf::{self, Progress},
+    services::{Failure, Measured, Measurement},
 };
 
 use super::node::{Inner, Subject};
-use crate::{contract::embedded::Embedded, error::OpenStreamError, node::OpenError};
+use crate::{
+    contract::embedded::Embedded,
+    error::{OpenStreamError, PerfError},
+    node::OpenError,
+};
 
 /// Dropping it releases the stream.
 pub(in crate::contract::nodes) enum Stream {
@@ -44,6 +50,40 @@ impl Subject {
         }
     }
 
+    /// Runs perf, and returns the amounts that were transferred.
+    pub(in crate::contract::nodes) async fn perf(
+        &self,
+        other: &Self,
+        upload: u64,
+        download: u64,
+    ) -> Result<Progress, ReadError> {
+        match &self.inner {
+            Inner::Async { node, .. } => match node.connection(&other.id).unwrap().perf(upload, download, |_| {}).await
+            {
+                Ok(report) => Ok(report.amounts),
+                Err(PerfError::Read(error)) => Err(error),
+                Err(error) => panic!("{error}"),
+            },
+            Inner::Host { embedded, .. } => {
+                let id = embedded.with(|host, now, _| host.open(now, &other.id, &[perf::PROTOCOL])).unwrap();
+                let (_held, mut run) =
+                    (Stream::Host(embedded.clone(), id), Measurement::new(id.stream, upload, download));
+                let ended = embedded.until(|host, now, _| {
+                    loop {
+                        match run.poll(host.connection(id.connection).unwrap(), now) {
+                            Poll::Ready(Ok(Measured::Progress(_))) => {}
+                            Poll::Ready(Ok(Measured::Done(report))) => return Some(Ok(report.amounts)),
+                            Poll::Ready(Err(Failure::Read(error))) => return Some(Err(error)),
+                            Poll::Ready(Err(failure)) => panic!("{failure:?}"),
+                            Poll::Pending => return None,
+                        }
+                    }
+                });
+                ended.await
+            }
+        }
+    }
+
     /// Waits for a stream of the protocol that the node [serves](super::Setup::serves).
     pub(in crate::contract::nodes) async fn accept(&self) -> (PeerId, Stream) {
         match &self.inner {
@@ -73,10 +113,14 @@ impl Stream {
 
     /// `None` at the end of the input.
     pub(in crate::contract::nodes) async fn read(&mut self) -> Result<Option<Bytes>, ReadError> {
+        self.read_up_to(usize::MAX).await
+    }
+
+    pub(in crate::contract::nodes) async fn read_up_to(&mut self, max: usize) -> Result<Option<Bytes>, ReadError> {
         match self {
-            Self::Async(stream) => stream.read_chunk().await,
+            Self::Async(stream) => poll_fn(|cx| stream.poll_read_up_to(cx, max)).await,
             Self::Host(embedded, id) => loop {
-                match with(embedded, *id, |mut stream| stream.read_chunk(usize::MAX)) {
+                match with(embedded, *id, |mut stream| stream.read_chunk(max)) {
                     Err(ReadError::Blocked) => {}
                     read => return read,
                 }
@@ -94,15 +138,23 @@ impl Stream {
         all
     }
 
-    pub(in crate::contract::nodes) async fn write(&mut self, mut data: &[u8]) -> Result<(), WriteError> {
+    pub(in crate::contract::nodes) async fn write(&mut self, data: &[u8]) -> Result<(), WriteError> {
         match self {
             Self::Async(stream) => stream.send(data).await,
+            Self::Host(..) => self.write_chunk(&mut Bytes::copy_from_slice(data)).await,
+        }
+    }
+
+    /// `chunk` keeps the part that was not written, even if the future is dropped.
+    pub(in crate::contract::nodes) async fn write_chunk(&mut self, chunk: &mut Bytes) -> Result<(), WriteError> {
+        match self {
+            Self::Async(stream) => stream.write_chunk(chunk).await,
             Self::Host(embedded, id) => {
-                while !data.is_empty() {
+                while !chunk.is_empty() {
                     let is_ready = |event: &Event| matches!(event, Event::Writable { stream, .. } if stream == id);
-                    match with(embedded, *id, |mut stream| stream.write(data)) {
+                    match with(embedded, *id, |mut stream| stream.write_chunk(chunk)) {
                         Err(WriteError::Blocked) => embedded.event(|event| is_ready(event).then_some(())).await,
-                        written => data = &data[written?..],
+                        written => _ = written?,
                     }
                 }
                 Ok(())
