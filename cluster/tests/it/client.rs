@@ -163,7 +163,8 @@ impl Client {
                 }
                 Ok(Some((ended, Outcome::Miss | Outcome::Done))) => (action, *ended),
                 failure => {
-                    let is_excused = if failure == Ok(None) { !net.processes[node].is_alive() } else { began < since };
+                    let is_excused =
+                        if failure == Ok(None) { !net.swarm.condition(node).is_alive() } else { began < since };
                     assert!(is_excused, "{action:?} of key {key} on node {node} at {began:?} ends in {failure:?}");
                     if request.is_err() || action == Action::Read(None) {
                         continue;

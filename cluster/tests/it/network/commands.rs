@@ -87,7 +87,7 @@ impl Network {
 
     /// The running nodes that have a value for the key in memory.
     pub(crate) fn holders(&self, key: &str) -> Vec<usize> {
-        let holds = |&node: &usize| self[node].holds(self.now, &self.bucket.name, key.as_bytes());
+        let holds = |&node: &usize| self[node].holds(self.swarm.now(), &self.bucket.name, key.as_bytes());
         self.running().into_iter().filter(holds).collect()
     }
 

@@ -1,33 +1,29 @@
-//! Processes that each run one instance, on hosts with connections between them.
+//! Processes that each run one instance, in a `Swarm` with addresses.
 //!
-//! Unlike core's `Swarm`, it has addresses, and faults that the other end does not notice. A *node* is the number of a
-//! process, so a restart makes a new one.
+//! A *node* is the number of a process, so a restart makes a new one.
 
 mod commands;
-mod dials;
 mod faults;
-mod links;
 mod process;
 
 use std::{
-    cmp::Reverse,
-    collections::{BTreeSet, BinaryHeap},
+    cell::RefCell,
     fmt,
-    ops::Index,
+    num::NonZeroU64,
+    ops::{ControlFlow, Index},
     time::Duration,
 };
 
 pub(crate) use commands::TAG;
-use dials::Target;
-pub(crate) use dials::{addr_of, balancer};
-use links::End;
-use process::{Life, Process};
-pub(crate) use process::{Spec, group};
+use process::Process;
+pub(crate) use process::{Spec, balancer, group};
 use septa_cluster::{Instance, cache::Bucket};
+pub(crate) use septa_core::testing::swarm::{Condition, addr_of};
 use septa_core::{
     Instant,
-    group::Event,
-    machine::{Machine, Out, Protocol},
+    group::{Event, Gate},
+    machine::Protocol,
+    testing::swarm::Swarm,
 };
 
 use crate::seeds::{Rng, chosen_seed, size, with_seeds};
@@ -41,13 +37,6 @@ pub(crate) fn scenario(body: impl Fn(&mut Network) + Sync) {
     with_seeds(size(4, 100), |seed| body(&mut Network::new(seed)));
 }
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Due {
-    Delivery(usize),
-    Timer(usize),
-    Dial(usize, Box<Target>),
-}
-
 pub(crate) struct Network {
     pub(crate) rng: Rng,
     /// The template of new processes.
@@ -56,61 +45,48 @@ pub(crate) struct Network {
     pub(crate) bucket: Bucket,
     /// Each direction of a new connection draws a latency below this.
     pub(crate) max_latency: Duration,
-    /// The time that a connection needs to send a byte.
-    pub(crate) byte_time: Duration,
+    pub(crate) swarm: Swarm<Gate<Instance>>,
     pub(crate) processes: Vec<Process>,
-    now: Instant,
-    /// Both ends of every connection so far, in pairs.
-    ends: Vec<End>,
-    /// Packets from the first host to the second are dropped.
-    cuts: BTreeSet<(usize, usize)>,
-    agenda: BinaryHeap<Reverse<(Instant, Due)>>,
-    /// Nodes that may have output.
-    touched: Vec<usize>,
-    out: Out,
     is_traced: bool,
 }
 
 impl Network {
     pub(crate) fn new(seed: u64) -> Self {
-        Self {
-            rng: Rng::new(seed),
-            spec: Spec::default(),
-            bucket: Bucket::new("prices"),
-            max_latency: [2 * MS, 20 * MS][seed as usize % 2],
-            byte_time: Duration::from_nanos(100),
-            processes: Vec::new(),
-            now: Instant::EPOCH,
-            ends: Vec::new(),
-            cuts: BTreeSet::new(),
-            agenda: BinaryHeap::new(),
-            touched: Vec::new(),
-            out: Out::unframed(),
-            is_traced: chosen_seed().is_some(),
-        }
+        Self::with_latency(seed, [2 * MS, 20 * MS][seed as usize % 2])
+    }
+
+    pub(crate) fn with_latency(seed: u64, max_latency: Duration) -> Self {
+        let (latencies, mut picks) = (RefCell::new(Rng::new(!seed)), Rng::new(seed ^ 1 << 63));
+        let mut swarm = Swarm::new([], max_latency)
+            .with_latencies(move |_, _| latencies.borrow_mut().time(max_latency))
+            .with_addresses(move |name, all| if *name == balancer() { vec![picks.pick(all)] } else { all.to_vec() });
+        swarm.set_link_speed(NonZeroU64::new(10_000_000).unwrap());
+        let (rng, spec, bucket) = (Rng::new(seed), Spec::default(), Bucket::new("prices"));
+        Self { rng, spec, bucket, max_latency, swarm, processes: Vec::new(), is_traced: chosen_seed().is_some() }
     }
 
     /// The time since the start.
     pub(crate) fn time(&self) -> Duration {
-        self.now.saturating_duration_since(Instant::EPOCH)
+        self.swarm.now().saturating_duration_since(Instant::EPOCH)
     }
 
+    /// Lets time pass, records events and outcomes, and ends each process whose instance has left.
     pub(crate) fn run(&mut self, time: Duration) {
-        let (end, mut steps) = (self.now.saturating_add(time), 0);
-        self.take_output();
-        while self.agenda.peek().is_some_and(|Reverse((at, _))| *at <= end) {
-            let Reverse((at, due)) = self.agenda.pop().unwrap();
-            steps = if at == self.now { steps + 1 } else { 0 };
-            assert!(steps < 100_000, "time stands still at {:?}", self.time());
-            self.now = at;
-            match due {
-                Due::Delivery(end) => self.deliver(end),
-                Due::Timer(node) => self.fire_timer(node),
-                Due::Dial(node, target) => self.continue_dial(node, *target),
+        self.swarm.run_with(time, |now, node, gate| {
+            let time = now.saturating_duration_since(Instant::EPOCH);
+            while let Some(event) = gate.poll_event() {
+                if let Event::Inner(event) = event {
+                    if self.is_traced {
+                        print_line(&self.processes, time, node, format_args!("{event}"));
+                    }
+                    self.processes[node].record(gate.inner(), event);
+                }
             }
-            self.take_output();
-        }
-        self.now = end;
+            while let Some((id, outcome)) = gate.inner_mut().poll_outcome() {
+                self.processes[node].outcomes.insert(id, (time, outcome));
+            }
+            if gate.inner().has_left() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        });
     }
 
     /// Runs for a random time below `bound`.
@@ -133,71 +109,31 @@ impl Network {
 
     /// Calls a command of an instance.
     pub(crate) fn call<T>(&mut self, node: usize, command: impl FnOnce(&mut Instance, Instant) -> T) -> T {
-        assert!(self.processes[node].life == Life::Running, "node {node} does not run");
-        let result = command(self.processes[node].gate.inner_mut(), self.now);
-        self.touched.push(node);
-        self.take_output();
+        assert!(self.swarm.condition(node).runs(), "node {node} does not run");
+        let now = self.swarm.now();
+        let result = command(self.swarm.machine_mut(node).inner_mut(), now);
+        self.run(Duration::ZERO);
         result
     }
 
     fn trace(&self, node: usize, text: fmt::Arguments<'_>) {
         if self.is_traced {
-            let name = |text: String, process: &Process| text.replace(&process.id.to_string(), &process.name());
-            println!("{:.4?} node {node}: {}", self.time(), self.processes.iter().fold(text.to_string(), name));
+            print_line(&self.processes, self.time(), node, text);
         }
     }
+}
 
-    fn schedule(&mut self, after: Duration, due: Due) {
-        self.agenda.push(Reverse((self.now.saturating_add(after), due)));
-    }
-
-    fn fire_timer(&mut self, node: usize) {
-        let (process, now) = (&mut self.processes[node], self.now);
-        process.armed.take_if(|armed| *armed <= now);
-        if process.life == Life::Running && process.gate.poll_timeout().is_some_and(|deadline| deadline <= now) {
-            process.gate.handle_timeout(now);
-        }
-        self.touched.push(node);
-    }
-
-    fn take_output(&mut self) {
-        while let Some(node) = self.touched.pop() {
-            if self.processes[node].life != Life::Running {
-                continue;
-            }
-            while let Some(command) = self.processes[node].gate.poll_wish() {
-                self.grant(node, command);
-            }
-            while let Some(peer) = self.processes[node].gate.poll_peer() {
-                self.processes[node].slots[peer.index()].into_iter().for_each(|end| self.write(end));
-            }
-            while let Some(event) = self.processes[node].gate.poll_event() {
-                if let Event::Inner(event) = event {
-                    self.trace(node, format_args!("{event}"));
-                    self.processes[node].record(event);
-                }
-            }
-            let (time, process) = (self.time(), &mut self.processes[node]);
-            while let Some((id, outcome)) = process.gate.inner_mut().poll_outcome() {
-                process.outcomes.insert(id, (time, outcome));
-            }
-            if process.gate.inner().has_left() {
-                self.kill(node);
-            } else if let Some(deadline) = process.gate.poll_timeout()
-                && process.armed.is_none_or(|armed| deadline < armed)
-            {
-                process.armed = Some(deadline);
-                self.schedule(deadline.saturating_duration_since(self.now), Due::Timer(node));
-            }
-        }
-    }
+/// Prints a line of the trace, with the numbers of hosts in place of peer ids.
+fn print_line(processes: &[Process], time: Duration, node: usize, text: fmt::Arguments<'_>) {
+    let name = |text: String, it: &Process| text.replace(&it.id.to_string(), &format!("#{}", it.host));
+    println!("{time:.4?} node {node}: {}", processes.iter().fold(text.to_string(), name));
 }
 
 impl Index<usize> for Network {
     type Output = Instance;
 
     fn index(&self, node: usize) -> &Instance {
-        self.processes[node].gate.inner()
+        self.swarm.machines()[node].inner()
     }
 }
 

@@ -6,7 +6,7 @@ use septa_cluster::Problem;
 
 use crate::{
     client::Client,
-    network::{HOUR, Network, SECOND, addr_of, scenario},
+    network::{Condition, HOUR, Network, SECOND, addr_of, scenario},
     seeds::{size, with_seeds},
 };
 
@@ -167,7 +167,7 @@ fn a_node_reads_what_arrived_during_a_pause_before_it_removes_a_member() {
 fn a_denied_dial_proves_life() {
     scenario(|net| {
         net.form(2);
-        net.processes[1].is_full = true;
+        net.set(1, Condition::Full);
         net.reset(0, 1);
         net.run(60 * SECOND);
         assert!(!net[0].is_linked(&net.processes[1].id));
@@ -182,7 +182,7 @@ fn a_full_pipe_is_no_death() {
         let value = "x".repeat(600_000);
         ["a", "b", "c"].into_iter().for_each(|key| net.put(0, key, &value));
         // Each value blocks the line for 15 s.
-        net.byte_time = Duration::from_micros(25);
+        net.swarm.set_link_speed(40_000.try_into().unwrap());
         net.start();
         net.wait("the newcomer is ready", 90 * SECOND, |net| net[1].is_ready());
         assert_eq!(["a", "b", "c"].map(|key| net.holders(key)), [[0, 1]; 3]);

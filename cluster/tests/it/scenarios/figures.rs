@@ -103,8 +103,8 @@ fn a_full_cache_keeps_its_hit_ratio() {
     for &(nodes, surge) in size(&[(3, 1)][..], &[(3, 1), (10, 3)]) {
         for change in ["a rolling update", "a killed node"] {
             let runs = with_seeds(size(1, 4), |seed| {
-                let net = &mut Network::new(seed);
-                (net.max_latency, net.spec.config.cache.max_bytes) = (MS, 1 << 20);
+                let net = &mut Network::with_latency(seed, MS);
+                net.spec.config.cache.max_bytes = 1 << 20;
                 net.form(nodes);
                 let (keys, reads) = (20_000 * nodes as usize, 2000 * nodes as usize);
                 (0..12).for_each(|_| _ = hit_ratio(net, keys, reads));

@@ -63,7 +63,7 @@ fn two_clusters_stay_apart_when_an_address_is_reused() {
             net.run(120 * SECOND);
             assert!(net.is_cluster(&[0, 1]) && net.is_cluster(&[3, 4]), "{net}");
             assert_eq!(net[3].state().get("shop"), None);
-            assert_eq!(Vec::from_iter(net.processes[0].gate.refused()), [(net.processes[3].id, refusal)]);
+            assert_eq!(Vec::from_iter(net.swarm.machines()[0].refused()), [(net.processes[3].id, refusal)]);
         });
     }
 }

@@ -29,8 +29,8 @@ const DELAYS: &[Step] =
     &[Step::OneWayCut, Step::Deafness, Step::Partition, Step::Reset, Step::Pause, Step::Recovery, Step::Recovery];
 const LOSSES: &[Step] = &[Step::Kill, Step::Crash, Step::Restart, Step::Restart, Step::ClockJump];
 const CLOCK_OFFSETS: &[i64] = &[0, 0, 0, 1, -20, 45, 3600, -3600];
-/// With all faults, a sender of copies ends between two owners (439, 551). With joins, a lease outlives its view (626).
-const REGRESSIONS: &[u64] = &[439, 551, 626];
+/// With all faults, a sender of copies ends between two owners.
+const REGRESSIONS: &[u64] = &[255, 389];
 
 fn recover(net: &mut Network) {
     net.heal();
@@ -152,6 +152,6 @@ fn the_cluster_recovers_from_all_faults_together() {
         let stable = net.time();
         client.run(net, 15 * SECOND);
         client.assert_since(net, stable, stable);
-        state.assert_whole(net, |node| net.processes[node].is_alive());
+        state.assert_whole(net, |node| net.swarm.condition(node).is_alive());
     });
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use septa_cluster::{Instance, Problem};
 
-use crate::network::{Network, SECOND, addr_of, balancer, group, scenario};
+use crate::network::{Condition, Network, SECOND, addr_of, balancer, group, scenario};
 
 /// Starts node 0 without seeds, and the others with its address and peer id. Writes to state and cache.
 fn form_around_one_seed(net: &mut Network, others: u32) {
@@ -150,12 +150,12 @@ fn a_seed_at_the_announced_address_is_the_instance_itself_unless_a_member_answer
 fn a_seed_starts_no_cluster_while_another_seed_denies_it() {
     scenario(|net| {
         net.form(1);
-        net.processes[0].is_full = true;
+        net.set(0, Condition::Full);
         let new = net.start_with(|spec| spec.config.seeds = [9, 1, 0].map(addr_of).into());
         net.run(30 * SECOND);
         let names_it = matches!(&net[new].problems()[..], [Problem::NoSeedAnswers { addr, .. }] if *addr == addr_of(0));
         assert!(!net[new].is_ready() && names_it, "{net}");
-        net.processes[0].is_full = false;
+        net.set(0, Condition::Running);
         net.settle();
     });
 }

@@ -10,7 +10,7 @@ use crate::{
         hosts::addr,
         identity,
         machines::{Courier, Messages, PROBE, Questions, Receipt, Seen},
-        swarm::{Swarm, peer_id},
+        swarm::{Condition, Swarm, peer_id},
     },
 };
 
@@ -65,6 +65,30 @@ fn a_cut_loses_messages_in_transit_and_a_kept_peer_returns() {
     }
     let visit = [Seen::Peer(peer_id(0), PROBE), Seen::Gone(peer_id(0))];
     assert_eq!(events(swarm, 1), Vec::from_iter(visit.into_iter().cycle().take(5)));
+}
+
+#[test]
+fn silent_faults_hold_messages_back_and_only_a_crash_loses_them() {
+    let swarm = &mut Swarm::new(probes::<Messages>(5, Limits::default()), LATENCY);
+    for node in 1..5 {
+        swarm.connect(0, node);
+        swarm.machine_mut(node).form.broadcast(if node == 1 { "late" } else { "last" });
+    }
+    swarm.run(LATENCY / 2);
+    assert_eq!(events(swarm, 0).len(), 4);
+    swarm.cut(1, 0);
+    swarm.set_condition(2, Condition::Paused);
+    swarm.set_condition(3, Condition::Killed);
+    swarm.set_condition(4, Condition::Crashed);
+    swarm.machine_mut(0).form.broadcast("x");
+    swarm.run(SECOND);
+    assert_eq!(events(swarm, 0), [message("last"), message("last"), Seen::Gone(peer_id(3))]);
+    assert_eq!([1, 2].map(|node| events(swarm, node).contains(&message("x"))), [true, false]);
+    swarm.heal();
+    swarm.set_condition(2, Condition::Running);
+    swarm.run(60 * SECOND);
+    assert_eq!(events(swarm, 0), [message("late"), Seen::Gone(peer_id(4))]);
+    assert_eq!(events(swarm, 2), [message("x")]);
 }
 
 #[test]

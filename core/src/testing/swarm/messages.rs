@@ -19,12 +19,12 @@ pub(super) struct Messages {
     out: Out,
 }
 
-/// The messages towards one end of a link.
+/// The messages from and to one end of a link.
 #[derive(Default)]
 struct Flow {
-    /// Bytes in transit or waiting, plus 1 for each message. The sender stops at one window.
+    /// Bytes that the peer has yet to read, plus 1 for each message. This end stops at one window.
     unread: usize,
-    is_sender_blocked: bool,
+    is_blocked: bool,
     /// Messages for which the machine had no room.
     waiting: VecDeque<Bytes>,
 }
@@ -33,17 +33,6 @@ impl Messages {
     pub(super) fn new(nodes: usize) -> Self {
         let (flows, turns) = (0..nodes).map(|_| Default::default()).unzip();
         Self { flows, turns, out: Out::unframed() }
-    }
-
-    fn write<M: Machine>(&mut self, net: &mut Network, machines: &mut [M], (node, peer): End) {
-        if net.nodes[node].uplink.is_none() {
-            self.pull(net, machines, (node, peer), usize::MAX);
-        } else if !self.turns[node].contains(&peer) {
-            self.turns[node].push_back(peer);
-            if self.turns[node].len() == 1 {
-                self.upload(net, machines, node);
-            }
-        }
     }
 
     /// Sends one message for each peer in turn, while the uplink has room.
@@ -62,26 +51,29 @@ impl Messages {
 
     /// Sends about `len` bytes at most. True if the window has room left and the machine may have more.
     fn pull<M: Machine>(&mut self, net: &mut Network, machines: &mut [M], from: End, len: usize) -> bool {
-        let Some(to) = net.link(from).map(|link| link.other) else { return false };
-        let flow = flow(&mut self.flows, to);
+        if net.link(from).is_none() || !net.nodes[from.0].condition.runs() {
+            return false;
+        }
+        let flow = flow(&mut self.flows, from);
         let room = (INITIAL_WINDOW as usize).saturating_sub(flow.unread);
         let has_more = self.out.fill(net.now, &mut machines[from.0], from.1, room.min(len));
         for message in self.out.drain() {
             flow.unread += message.len() + 1;
             net.send(from, Packet { exchange: 0, message });
         }
-        flow.is_sender_blocked = has_more && flow.unread >= INITIAL_WINDOW as usize;
-        has_more && !flow.is_sender_blocked
+        flow.is_blocked = has_more && flow.unread >= INITIAL_WINDOW as usize;
+        has_more && !flow.is_blocked
     }
 
     fn read<M: Machine>(&mut self, net: &mut Network, machines: &mut [M], (node, peer): End, message: Bytes) {
-        let flow = flow(&mut self.flows, (node, peer));
-        flow.unread -= message.len() + 1;
+        let len = message.len();
         net.delivered += 1;
-        assert!(message.len() <= machines[node].limits().max_message_len, "node {node} got a message that is too long");
+        assert!(len <= machines[node].limits().max_message_len, "node {node} got a message that is too long");
         assert!(machines[node].handle_message(net.now, peer, message).is_ok(), "node {node} reports a violation");
-        if flow.is_sender_blocked {
-            let sender = net.link((node, peer)).expect("the link has delivered").other;
+        let Some(sender) = net.opposite((node, peer)) else { return };
+        let flow = flow(&mut self.flows, sender);
+        flow.unread -= len + 1;
+        if flow.is_blocked {
             self.write(net, machines, sender);
             net.touched.push(sender.0);
         }
@@ -107,6 +99,22 @@ impl<M: Machine> Form<M> for Messages {
     fn disconnected(&mut self, net: &mut Network, machines: &mut [M], end: End, _: PeerId) {
         *flow(&mut self.flows, end) = Flow::default();
         machines[end.0].handle_gone(net.now, end.1);
+    }
+
+    fn add_node(&mut self) {
+        self.flows.push(Vec::new());
+        self.turns.push(VecDeque::new());
+    }
+
+    fn write(&mut self, net: &mut Network, machines: &mut [M], (node, peer): End) {
+        if net.nodes[node].uplink.is_none() {
+            self.pull(net, machines, (node, peer), usize::MAX);
+        } else if !self.turns[node].contains(&peer) {
+            self.turns[node].push_back(peer);
+            if self.turns[node].len() == 1 {
+                self.upload(net, machines, node);
+            }
+        }
     }
 
     fn deliver(&mut self, net: &mut Network, machines: &mut [M], to: End, packet: Packet) {

@@ -6,38 +6,46 @@
     reason = "a test helper reports by panicking"
 )]
 
+mod addresses;
 mod dialogues;
 mod exchanges;
+mod faults;
 mod messages;
 pub(super) mod network;
 mod responses;
 mod side;
 mod uplink;
 
-use alloc::{boxed::Box, vec::Vec};
-use core::{fmt, mem, num::NonZeroU64, time::Duration};
+use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
+use core::{fmt, mem, num::NonZeroU64, ops::ControlFlow, time::Duration};
 
-pub use network::{arrival, node_of, peer_id};
+pub use faults::Condition;
+pub use network::{addr_of, arrival, node_of, peer_id};
 
 use crate::{
-    Instant, PeerId, Role,
+    Instant, Multiaddr, PeerId, Role,
     machine::{Arrival, Dialogue, Exchange, Machine, Peer, Protocol, Wish},
-    node::{DialFailure, Dialed},
+    node::FailedAttempt,
 };
-use network::{Due, Form, Network, SwarmLink};
+use addresses::{Resolver, host_of};
+use network::{Due, End, Form, Network, Node, SwarmLink};
 use uplink::Uplink;
 
 /// Time between dials of a kept peer.
 const REDIAL: Duration = Duration::from_secs(1);
+/// Time between the tries of a dial whose node is paused.
+const PAUSED_DIAL: Duration = Duration::from_millis(100);
 
 /// Runs many [`Machine`]s, [`Exchange`]s or [`Dialogue`]s in virtual time, on links with a latency.
 ///
 /// Nothing is encrypted or framed, and shared messages are not copied, so 10,000 nodes fit into a unit test. The same
-/// calls have the same results.
+/// calls have the same results. A swarm of [`Machine`]s also has faults that the other end does not notice: see
+/// [`cut`](Self::cut) and [`set_condition`](Self::set_condition).
 ///
 /// It differs from real nodes in these ways:
 ///
-/// * A dial takes one round trip, needs no address, and succeeds if both nodes are online.
+/// * A dial takes one round trip, needs no address, and succeeds if both nodes are online, except
+///   [`with_addresses`](Self::with_addresses).
 /// * Peers have one unsigned address. The streams of a [`Machine`] are never reset.
 /// * A dialogue can end with a handover, but there is no stream to take.
 /// * A dialogue that sends a full window to a peer that has closed it times out, instead of being reset.
@@ -50,6 +58,8 @@ pub struct Swarm<M> {
     form: Box<dyn Form<M>>,
     net: Network,
     links_made: u64,
+    /// `None` unless the swarm has addresses.
+    resolver: Option<Box<Resolver>>,
 }
 
 impl<M: Machine> Swarm<M> {
@@ -57,6 +67,34 @@ impl<M: Machine> Swarm<M> {
     pub fn new(machines: impl IntoIterator<Item = M>, latency: Duration) -> Self {
         let machines = Vec::from_iter(machines);
         Self::with_form(Box::new(messages::Messages::new(machines.len())), machines, latency)
+    }
+
+    /// Makes dials go to [addresses](addr_of), with the failures and timeouts of real ones.
+    ///
+    /// A peer is dialed where the node has met it, or where a [`Wish::Learn`] says. A dial takes three round trips, and
+    /// a machine's close reaches its peer only after the messages in transit. `resolve` returns the hosts of an address
+    /// that is not IPv4, given the hosts on which a node lives.
+    #[must_use]
+    pub fn with_addresses(mut self, resolve: impl FnMut(&Multiaddr, &[usize]) -> Vec<usize> + 'static) -> Self {
+        self.resolver = Some(Box::new(resolve));
+        self
+    }
+
+    /// Starts another node, and returns its number. It can have the peer id or the host of an earlier one.
+    pub fn add(&mut self, machine: M, id: PeerId, host: usize) -> usize {
+        let node = self.machines.len();
+        self.machines.push(machine);
+        self.form.add_node();
+        self.net.nodes.push(Node { host, ..Node::default() });
+        self.net.ids.push(id);
+        self.net.numbers.insert(id, node);
+        self.net.touched.push(node);
+        node
+    }
+
+    /// Limits the rate in each direction of each link. A message that is still arriving counts for [`Wish::LastHeard`].
+    pub fn set_link_speed(&mut self, bytes_per_second: NonZeroU64) {
+        self.net.link_speed = Some(bytes_per_second);
     }
 }
 
@@ -78,7 +116,7 @@ impl<M: Dialogue> Swarm<M> {
 
 impl<M: Protocol> Swarm<M> {
     fn with_form(form: Box<dyn Form<M>>, machines: Vec<M>, latency: Duration) -> Self {
-        Self { net: Network::new(machines.len(), latency), machines, form, links_made: 0 }
+        Self { net: Network::new(machines.len(), latency), machines, form, links_made: 0, resolver: None }
     }
 
     /// Limits the rate at which each node sends, on all of its links together.
@@ -96,9 +134,15 @@ impl<M: Protocol> Swarm<M> {
     ///
     /// Its links are cut and its commands forgotten. It is online afterwards.
     pub fn restart(&mut self, node: usize, machine: M) -> M {
+        self.net.nodes[node].condition = Condition::Running;
         self.set_online(node, false);
         self.set_online(node, true);
         self.net.nodes[node].kept.clear();
+        self.net.nodes[node].book.clear();
+        if !mem::take(&mut self.net.nodes[node].dialed_addrs).is_empty() {
+            let is_own = |due: &Due| matches!(due, Due::Attempt(dialer, _) if *dialer == node);
+            self.net.agenda.values_mut().for_each(|dues| dues.retain(|due| !is_own(due)));
+        }
         for peer in mem::take(&mut self.net.nodes[node].dialing).into_keys() {
             self.form.unreachable(&mut self.net, &mut self.machines, node, peer);
         }
@@ -161,16 +205,21 @@ impl<M: Protocol> Swarm<M> {
         &mut self.machines[node]
     }
 
-    /// Links two nodes at once. Does nothing if they are already linked, or the same, or if one is offline.
+    /// Links two nodes at once. Does nothing if they are already linked, or the same, or if a dial would fail.
     ///
     /// # Panics
     /// Two [`Machine`]s have no protocol in common.
     pub fn connect(&mut self, dialer: usize, listener: usize) {
-        let Self { machines, form, net, links_made } = self;
-        let is_offline = net.nodes[dialer].is_offline || net.nodes[listener].is_offline;
-        if is_offline || dialer == listener || net.nodes[dialer].peers.contains_key(&net.ids[listener]) {
+        let is_refused = [dialer, listener].iter().any(|node| self.net.nodes[*node].condition != Condition::Running);
+        let is_linked = self.net.nodes[dialer].peers.contains_key(&self.net.ids[listener]);
+        if is_refused || is_linked || dialer == listener || self.net.is_unreachable(dialer, listener) {
             return;
         }
+        // The listener has not noticed that its last link to this identity has ended.
+        if let Some(&peer) = self.net.nodes[listener].peers.get(&self.net.ids[dialer]) {
+            self.hang_up((listener, peer));
+        }
+        let Self { machines, form, net, links_made, resolver } = self;
         *links_made += 1;
         let [near, far] = [dialer, listener].map(|number| {
             let node = &mut net.nodes[number];
@@ -179,9 +228,21 @@ impl<M: Protocol> Swarm<M> {
             (number, peer)
         });
         for (end, other, role) in [(near, far, Role::Dialer), (far, near, Role::Listener)] {
-            let connection_info = Arrival { id: net.ids[other.0], ..arrival(other.0, role, *links_made) };
+            let host = net.nodes[other.0].host;
+            let connection_info = Arrival { id: net.ids[other.0], ..arrival(host, role, *links_made) };
             let (node, latency) = (&mut net.nodes[end.0], (net.latency)(end.0, other.0));
-            node.links[end.1.index()] = Some(SwarmLink { other, number: *links_made, latency, last_heard: net.now });
+            node.links[end.1.index()] = Some(SwarmLink {
+                other,
+                number: *links_made,
+                latency,
+                last_heard: net.now,
+                held: VecDeque::new(),
+                is_aborted: false,
+                arriving: net.now..net.now,
+            });
+            if resolver.is_some() {
+                node.book.insert(connection_info.id, [host].into());
+            }
             node.peers.insert(connection_info.id, end.1);
             node.dialing.remove(&connection_info.id);
             machines[end.0].handle_connected(net.now, &connection_info);
@@ -192,26 +253,41 @@ impl<M: Protocol> Swarm<M> {
 
     /// Cuts the link between two nodes, if there is one. Messages in transit are lost.
     pub fn disconnect(&mut self, one: usize, other: usize) {
-        for (number, id) in [(one, self.net.ids[other]), (other, self.net.ids[one])] {
-            let node = &mut self.net.nodes[number];
-            let Some(peer) = node.peers.remove(&id) else { return };
-            node.links[peer.index()] = None;
-            node.free.push(peer);
-            self.form.disconnected(&mut self.net, &mut self.machines, (number, peer), id);
-            self.machines[number].handle_disconnected(self.net.now, &id);
-            self.redial_later(number, id);
-            self.net.touched.push(number);
+        for (node, other) in [(one, other), (other, one)] {
+            match self.net.end_towards(node, other) {
+                Some(end) if self.net.nodes[node].condition == Condition::Paused => self.net.abort(end, Duration::ZERO),
+                end => end.into_iter().for_each(|end| self.close(end)),
+            }
+        }
+    }
+
+    /// Closes one end of a link, and does not tell the other.
+    fn close(&mut self, (node, peer): End) {
+        let entry = &mut self.net.nodes[node];
+        let id = self.net.ids[entry.links[peer.index()].take().expect("an open end").other.0];
+        entry.peers.remove(&id);
+        entry.free.push(peer);
+        self.form.disconnected(&mut self.net, &mut self.machines, (node, peer), id);
+        self.machines[node].handle_disconnected(self.net.now, &id);
+        self.redial_later(node, id);
+        self.net.touched.push(node);
+    }
+
+    /// Closes a link as its machine wishes.
+    fn close_towards(&mut self, node: usize, id: PeerId) {
+        let Some(end) = self.net.nodes[node].peers.get(&id).map(|peer| (node, *peer)) else { return };
+        match self.net.opposite(end) {
+            Some(other) if self.resolver.is_none() => self.disconnect(node, other.0),
+            _ => self.hang_up(end),
         }
     }
 
     /// Takes a node off the network, which cuts its links, or brings it back. Its machine keeps running.
     pub fn set_online(&mut self, node: usize, is_online: bool) {
         self.net.nodes[node].is_offline = !is_online;
-        while !is_online
-            && let Some(other) = self.net.nodes[node].peers.keys().next().and_then(|id| self.net.node_of(id))
-        {
-            self.disconnect(node, other);
-        }
+        let mut others = Vec::from_iter(self.neighbours(node).filter(|_| !is_online));
+        others.sort_by_key(|other| self.net.ids[*other]);
+        others.into_iter().for_each(|other| self.disconnect(node, other));
     }
 
     /// Lets time pass.
@@ -220,13 +296,20 @@ impl<M: Protocol> Swarm<M> {
     /// A message is too long or a violation, which is a bug because all peers run the same code. Or a machine's
     /// deadline is still due after `handle_timeout`.
     pub fn run(&mut self, time: Duration) {
+        self.run_with(time, |_, _, _| ControlFlow::Continue(()));
+    }
+
+    /// Like [`run`](Self::run), and passes the time, the node and its machine to `observe` after each input.
+    ///
+    /// `observe` can take the machine's events when they happen. `Break` ends the node as [`Condition::Killed`].
+    pub fn run_with(&mut self, time: Duration, mut observe: impl FnMut(Instant, usize, &mut M) -> ControlFlow<()>) {
         let end = self.net.now.saturating_add(time);
-        self.settle();
+        self.settle(&mut observe);
         while let Some(next) = self.net.agenda.first_entry().filter(|next| *next.key() <= end) {
             self.net.now = *next.key();
             for due in next.remove() {
                 self.handle(due);
-                self.settle();
+                self.settle(&mut observe);
             }
         }
         self.net.now = end;
@@ -237,19 +320,36 @@ impl<M: Protocol> Swarm<M> {
         match due {
             Due::Packet { to, link, packet } => {
                 let Some(link) = self.net.link(to).filter(|current| current.number == link) else { return };
-                link.last_heard = now;
-                self.form.deliver(&mut self.net, &mut self.machines, to, packet);
-                self.net.touched.push(to.0);
+                if !link.is_aborted || packet.is_close() {
+                    link.held.push_back(packet);
+                    self.deliver(to);
+                }
+            }
+            Due::Held(end) => self.deliver(end),
+            Due::Dialed(node, _) | Due::Redial(node, _) | Due::Attempt(node, _)
+                if !self.net.nodes[node].condition.runs() =>
+            {
+                match due {
+                    _ if self.net.nodes[node].condition.is_alive() => self.net.schedule(PAUSED_DIAL, due),
+                    Due::Redial(_, peer) => _ = self.net.nodes[node].redials.remove(&peer),
+                    _ => {}
+                }
             }
             Due::Timer(node) => {
                 self.net.nodes[node].armed.take_if(|armed| *armed <= now);
-                let machine = self.machine_mut(node);
-                if machine.poll_timeout().is_some_and(|deadline| deadline <= now) {
+                let (runs, machine) = (self.net.nodes[node].condition.runs(), self.machine_mut(node));
+                if runs && machine.poll_timeout().is_some_and(|deadline| deadline <= now) {
                     machine.handle_timeout(now);
                     assert!(machine.poll_timeout().is_none_or(|next| next > now), "node {node} keeps a past deadline");
                 }
             }
-            Due::Dialed(node, peer) => self.end_dial(node, peer),
+            Due::Attempt(node, dial) => self.continue_dial(node, dial),
+            Due::Dialed(node, peer) if !self.net.nodes[node].dialing.contains_key(&peer) => {}
+            Due::Dialed(node, peer) if self.resolver.is_some() => self.dial_from_book(node, peer),
+            Due::Dialed(node, peer) => {
+                self.net.node_of(&peer).into_iter().for_each(|other| self.connect(node, other));
+                self.end_dial(node, peer, &[]);
+            }
             Due::Redial(node, peer) => {
                 self.net.nodes[node].redials.remove(&peer);
                 if self.net.nodes[node].kept.contains(&peer) {
@@ -267,29 +367,30 @@ impl<M: Protocol> Swarm<M> {
         }
     }
 
-    fn end_dial(&mut self, node: usize, peer: PeerId) {
+    /// Reports the failure of a dial, unless a link has ended it.
+    fn end_dial(&mut self, node: usize, peer: PeerId, failed: &[FailedAttempt]) {
         let Some(is_awaited) = self.net.nodes[node].dialing.remove(&peer) else { return };
-        if let Some(other) = self.net.node_of(&peer) {
-            self.connect(node, other);
-        }
-        if !self.net.nodes[node].peers.contains_key(&peer) {
-            self.form.unreachable(&mut self.net, &mut self.machines, node, peer);
-            self.redial_later(node, peer);
-            if is_awaited {
-                self.machines[node].handle_dial_failed(self.net.now, &peer, &[]);
-                self.net.touched.push(node);
-            }
+        self.form.unreachable(&mut self.net, &mut self.machines, node, peer);
+        self.redial_later(node, peer);
+        if is_awaited {
+            self.machines[node].handle_dial_failed(self.net.now, &peer, failed);
+            self.net.touched.push(node);
         }
     }
 
     /// Takes the output of every machine that was called.
-    fn settle(&mut self) {
+    fn settle(&mut self, observe: &mut impl FnMut(Instant, usize, &mut M) -> ControlFlow<()>) {
         while let Some(node) = self.net.touched.pop() {
+            if !self.net.nodes[node].condition.runs() {
+                continue;
+            }
             self.form.transmit(&mut self.net, &mut self.machines, node);
             while let Some(command) = self.machines[node].poll_wish() {
                 self.grant(node, &command);
             }
-            if let Some(deadline) = self.machines[node].poll_timeout()
+            if observe(self.net.now, node, &mut self.machines[node]).is_break() {
+                self.kill(node);
+            } else if let Some(deadline) = self.machines[node].poll_timeout()
                 && self.net.nodes[node].armed.is_none_or(|armed| deadline < armed)
             {
                 self.net.nodes[node].armed = Some(deadline);
@@ -309,19 +410,19 @@ impl<M: Protocol> Swarm<M> {
             Wish::Release(peer) => _ = entry.kept.remove(&peer),
             Wish::Disconnect(peer) => {
                 entry.kept.remove(&peer);
-                self.net.node_of(&peer).into_iter().for_each(|other| self.disconnect(node, other));
+                self.close_towards(node, peer);
             }
             Wish::Reconnect(peer) => {
-                self.net.node_of(&peer).into_iter().for_each(|other| self.disconnect(node, other));
+                self.close_towards(node, peer);
                 self.net.dial(node, peer, false);
             }
-            // A swarm has no addresses, book or relays.
-            Wish::Dial { ref addr, .. } => {
-                self.machine_mut(node).handle_dialed(now, &Dialed::failure(addr.clone(), DialFailure::Unsupported));
+            Wish::Dial { ref addr, .. } => self.dial_addr(node, addr),
+            Wish::Learn { peer, ref addr, .. } if self.resolver.is_some() => {
+                entry.book.entry(peer).or_default().extend(host_of(addr));
             }
             Wish::KnownPeers(_) => self.machine_mut(node).handle_known_peers(now, &[]),
             Wish::LastHeard(id) => {
-                let at = entry.peers.get(&id).and_then(|peer| Some(entry.links[peer.index()].as_ref()?.last_heard));
+                let at = entry.peers.get(&id).copied().and_then(|peer| self.net.last_heard((node, peer)));
                 self.machine_mut(node).handle_last_heard(now, &id, at);
             }
             Wish::Learn { .. }

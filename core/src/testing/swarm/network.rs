@@ -2,19 +2,31 @@
 
 use alloc::{
     boxed::Box,
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     vec::Vec,
 };
-use core::{net::Ipv4Addr, time::Duration};
+use core::{net::Ipv4Addr, num::NonZeroU64, ops::Range, time::Duration};
 
 use bytes::Bytes;
 
-use super::uplink::Uplink;
+use super::{
+    Condition,
+    addresses::Dial,
+    uplink::{Uplink, time_for},
+};
 use crate::{
     Instant, Multiaddr, PeerId, Role,
     machine::{Arrival, Peer},
     protocol::identify::{ClaimedKey, ClaimedRecord, Info, Received, RemoteInfo},
 };
+
+/// The IP address of host 0.
+pub(super) const FIRST_IP: u32 = 0x0a00_0001;
+
+/// The address of a host. A node runs on the host of its own number, unless it was [added](super::Swarm::add).
+pub fn addr_of(host: usize) -> Multiaddr {
+    Multiaddr::from_socket_addr((Ipv4Addr::from_bits(FIRST_IP.wrapping_add(host as u32)), 4001).into())
+}
 
 /// The peer id of a node of a swarm, unless it has [another](super::Swarm::with_peer_ids).
 pub fn peer_id(node: usize) -> PeerId {
@@ -31,7 +43,7 @@ pub fn node_of(peer: &PeerId) -> Option<usize> {
 /// How a node appears to a peer with `role` on the link with this number.
 #[doc(alias = "connection_info")]
 pub fn arrival(node: usize, role: Role, link: u64) -> Arrival {
-    let addr = Multiaddr::from_socket_addr((Ipv4Addr::from_bits(0x0a00_0001 + node as u32), 4001).into());
+    let addr = addr_of(node);
     let info = Info { listen_addrs: [addr.clone()].into(), ..Info::default() };
     let received = Received { info, claimed_key: ClaimedKey::Absent, peer_record: ClaimedRecord::Absent, dropped: 0 };
     let mut remote = RemoteInfo::default();
@@ -51,6 +63,12 @@ pub(super) struct SwarmLink {
     pub(super) number: u64,
     pub(super) latency: Duration,
     pub(super) last_heard: Instant,
+    /// Packets that have arrived, and that a cut or a pause keeps from the machine.
+    pub(super) held: VecDeque<Packet>,
+    /// Whether all that can still arrive is the end of the link.
+    pub(super) is_aborted: bool,
+    /// When the bytes from this end arrive, if links have a speed.
+    pub(super) arriving: Range<Instant>,
 }
 
 #[derive(Default)]
@@ -66,6 +84,11 @@ pub(super) struct Node {
     /// The earliest `Timer` on the agenda.
     pub(super) armed: Option<Instant>,
     pub(super) is_offline: bool,
+    pub(super) condition: Condition,
+    pub(super) host: usize,
+    /// The hosts of each peer, and the running dials of addresses. Only in a swarm with addresses.
+    pub(super) book: BTreeMap<PeerId, BTreeSet<usize>>,
+    pub(super) dialed_addrs: Vec<Multiaddr>,
     /// `None` if the bandwidth is unlimited.
     pub(super) uplink: Option<Uplink>,
 }
@@ -76,7 +99,10 @@ pub(super) enum Due {
         link: u64,
         packet: Packet,
     },
+    /// The held packets of this end may be free.
+    Held(End),
     Timer(usize),
+    Attempt(usize, Box<Dial>),
     Dialed(usize, PeerId),
     Redial(usize, PeerId),
     /// A deadline of the form.
@@ -91,6 +117,15 @@ pub(super) struct Packet {
     pub(super) message: Bytes,
 }
 
+impl Packet {
+    /// The sender has closed its end.
+    pub(super) const CLOSE: Self = Self { exchange: u64::MAX, message: Bytes::new() };
+
+    pub(super) fn is_close(&self) -> bool {
+        self.exchange == u64::MAX
+    }
+}
+
 /// Returns the bytes that a message takes of an uplink.
 type Size = dyn Fn(&[u8]) -> usize;
 
@@ -102,12 +137,17 @@ pub(super) struct Network {
     pub(super) nodes: Vec<Node>,
     /// By node.
     pub(super) ids: Vec<PeerId>,
-    /// The inverse of `ids`.
-    numbers: BTreeMap<PeerId, usize>,
+    /// The latest node with each id.
+    pub(super) numbers: BTreeMap<PeerId, usize>,
     pub(super) agenda: BTreeMap<Instant, Vec<Due>>,
     /// Nodes whose machines may have output.
     pub(super) touched: Vec<usize>,
     pub(super) delivered: u64,
+    /// Packets from the first host to the second are dropped.
+    pub(super) cuts: BTreeSet<(usize, usize)>,
+    /// Bytes per second in each direction of each link.
+    pub(super) link_speed: Option<NonZeroU64>,
+    jitter: u64,
 }
 
 impl Network {
@@ -116,12 +156,15 @@ impl Network {
             now: Instant::EPOCH,
             latency: Box::new(move |_, _| latency),
             size: Box::new(<[u8]>::len),
-            nodes: (0..nodes).map(|_| Node::default()).collect(),
+            nodes: (0..nodes).map(|host| Node { host, ..Node::default() }).collect(),
             ids: (0..nodes).map(peer_id).collect(),
             numbers: (0..nodes).map(peer_id).zip(0..).collect(),
             agenda: BTreeMap::new(),
             touched: (0..nodes).collect(),
             delivered: 0,
+            cuts: BTreeSet::new(),
+            link_speed: None,
+            jitter: 0,
         }
     }
 
@@ -133,6 +176,56 @@ impl Network {
 
     pub(super) fn node_of(&self, peer: &PeerId) -> Option<usize> {
         self.numbers.get(peer).copied()
+    }
+
+    /// The latest node on a host.
+    pub(super) fn node_at(&self, host: usize) -> Option<usize> {
+        self.nodes.iter().rposition(|node| node.host == host)
+    }
+
+    pub(super) fn is_cut(&self, from: usize, to: usize) -> bool {
+        self.cuts.contains(&(self.nodes[from].host, self.nodes[to].host))
+    }
+
+    pub(super) fn is_unreachable(&self, one: usize, other: usize) -> bool {
+        [(one, other), (other, one)].into_iter().any(|(from, to)| self.nodes[from].is_offline || self.is_cut(from, to))
+    }
+
+    pub(super) fn end_towards(&mut self, node: usize, other: usize) -> Option<End> {
+        let end = (node, *self.nodes[node].peers.get(&self.ids[other])?);
+        (self.link(end)?.other.0 == other).then_some(end)
+    }
+
+    /// The other end of a link, unless it has closed.
+    pub(super) fn opposite(&mut self, end: End) -> Option<End> {
+        let &mut SwarmLink { other, number, .. } = self.link(end)?;
+        (self.link(other)?.number == number).then_some(other)
+    }
+
+    /// Loses the packets on their way to an end, which learns `after` this time that the link has ended.
+    pub(super) fn abort(&mut self, to: End, after: Duration) {
+        let Some(link) = self.link(to) else { return };
+        (link.is_aborted, link.held) = (true, VecDeque::new());
+        let link = link.number;
+        self.schedule(after, Due::Packet { to, link, packet: Packet::CLOSE });
+    }
+
+    /// When bytes last arrived at an end, which can be the first part of a long message.
+    pub(super) fn last_heard(&mut self, end: End) -> Option<Instant> {
+        let (now, sender) = (self.now, self.opposite(end).filter(|sender| !self.is_cut(sender.0, end.0)));
+        let is_arriving = sender.and_then(|sender| self.link(sender)).is_some_and(|link| link.arriving.contains(&now));
+        self.link(end).map(|link| if is_arriving && !link.is_aborted { now } else { link.last_heard })
+    }
+
+    pub(super) fn round_trip(&self, node: usize, other: usize) -> Duration {
+        (self.latency)(node, other) + (self.latency)(other, node)
+    }
+
+    /// Schedules after an arbitrary time below `bound`, which depends on the times of all such calls so far.
+    pub(super) fn schedule_within(&mut self, bound: Duration, due: Due) {
+        self.jitter =
+            self.jitter.wrapping_add(self.now.as_nanos() | 1).wrapping_mul(0x9e37_79b9_7f4a_7c15).swap_bytes();
+        self.schedule(Duration::from_nanos(self.jitter % bound.as_nanos() as u64), due);
     }
 
     pub(super) fn link(&mut self, (node, peer): End) -> Option<&mut SwarmLink> {
@@ -172,8 +265,19 @@ impl Network {
     }
 
     pub(super) fn send_after(&mut self, wait: Duration, from: End, packet: Packet) {
-        let Some(&mut SwarmLink { other, number, latency, .. }) = self.link(from) else { return };
-        self.schedule(wait + latency, Due::Packet { to: other, link: number, packet });
+        let time = self.link_speed.map(|speed| time_for((self.size)(&packet.message) as u64, speed));
+        let now = self.now;
+        let Some(SwarmLink { other, number, latency, arriving, .. }) = self.link(from) else { return };
+        let mut at = now.saturating_add(wait + *latency);
+        if let Some(time) = time {
+            if at > arriving.end {
+                *arriving = at..at;
+            }
+            arriving.end = arriving.end.saturating_add(time);
+            at = arriving.end;
+        }
+        let due = Due::Packet { to: *other, link: *number, packet };
+        self.agenda.entry(at).or_default().push(due);
     }
 
     /// Begins a dial, which takes a round trip, unless the peer is connected or being dialed.
@@ -183,7 +287,7 @@ impl Network {
         }
         if !self.nodes[node].dialing.contains_key(&peer) {
             let other = self.node_of(&peer).unwrap_or(node);
-            self.schedule((self.latency)(node, other) + (self.latency)(other, node), Due::Dialed(node, peer));
+            self.schedule(self.round_trip(node, other), Due::Dialed(node, peer));
         }
         *self.nodes[node].dialing.entry(peer).or_default() |= is_awaited;
     }
@@ -194,6 +298,11 @@ pub(super) trait Form<M> {
     fn connected(&mut self, net: &mut Network, machines: &mut [M], end: End, connection_info: &Arrival);
 
     fn disconnected(&mut self, net: &mut Network, machines: &mut [M], end: End, id: PeerId);
+
+    fn add_node(&mut self) {}
+
+    /// Sends what a machine has for one link.
+    fn write(&mut self, _: &mut Network, _: &mut [M], _: End) {}
 
     fn unreachable(&mut self, _: &mut Network, _: &mut [M], _node: usize, _: PeerId) {}
 

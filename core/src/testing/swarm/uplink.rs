@@ -21,16 +21,16 @@ impl Uplink {
 
     /// Buffers `len` bytes, and returns the time until the last of them has left.
     pub(super) fn send(&mut self, now: Instant, len: usize) -> Duration {
-        self.idle_at = self.idle_at.max(now).saturating_add(self.time_for(len as u64));
+        self.idle_at = self.idle_at.max(now).saturating_add(time_for(len as u64, self.bytes_per_second));
         self.idle_at.saturating_duration_since(now)
     }
 
     /// The time until the buffer has room; zero if it has room now.
     pub(super) fn wait(&self, now: Instant) -> Duration {
-        self.idle_at.saturating_duration_since(now).saturating_sub(self.time_for(SEND_BUFFER))
+        self.idle_at.saturating_duration_since(now).saturating_sub(time_for(SEND_BUFFER, self.bytes_per_second))
     }
+}
 
-    fn time_for(&self, len: u64) -> Duration {
-        Duration::from_nanos(len * NANOS_PER_SECOND / self.bytes_per_second)
-    }
+pub(super) fn time_for(len: u64, bytes_per_second: NonZeroU64) -> Duration {
+    Duration::from_nanos(len * NANOS_PER_SECOND / bytes_per_second)
 }
