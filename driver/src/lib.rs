@@ -35,6 +35,7 @@ pub mod dht;
 mod disk;
 mod endpoint;
 mod error;
+mod event_loop;
 mod files;
 pub mod machine;
 #[cfg(feature = "gossip")]
@@ -62,6 +63,7 @@ pub use error::{
     AcceptError, ConfigError, ConfigErrors, ConnectError, IdentifyError, ListenError, OpenStreamError, PerfError,
     PingError,
 };
+pub use event_loop::EventLoop;
 pub use files::Disk;
 pub use node::{Node, NodeBuilder};
 pub use requests::Requests;

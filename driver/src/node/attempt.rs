@@ -146,7 +146,7 @@ fn resolve_failure(error: &io::Error) -> DialFailure {
     }
 }
 
-fn connect_failure(error: &io::Error) -> DialFailure {
+pub(crate) fn connect_failure(error: &io::Error) -> DialFailure {
     match error.kind() {
         io::ErrorKind::ConnectionRefused => DialFailure::Refused,
         io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable => DialFailure::Unreachable,

@@ -24,6 +24,8 @@ mod subscription;
 mod supervisor;
 mod task;
 
+pub(crate) use attempt::connect_failure;
+
 use std::{fmt, future::poll_fn, sync::Arc, task::Poll, time::Duration};
 
 pub use builder::{NodeBuilder, NodeLimits, Recollection};

@@ -130,6 +130,35 @@ pub trait Runtime: Send + Sync + fmt::Debug + 'static {
     }
 }
 
+impl dyn Runtime {
+    /// Runs `future` for at most `duration` from this call, by this runtime's clock.
+    ///
+    /// # Errors
+    /// The time has passed. The future is dropped.
+    pub fn timeout<F: Future>(
+        &self,
+        duration: Duration,
+        future: F,
+    ) -> impl Future<Output = Result<F::Output, Elapsed>> + use<F> {
+        let mut sleep = self.sleep(duration);
+        async move {
+            let mut future = std::pin::pin!(future);
+            // The future goes first, so that a late poll of a finished one is no timeout.
+            poll_fn(|cx| match future.as_mut().poll(cx) {
+                Poll::Ready(output) => Poll::Ready(Ok(output)),
+                Poll::Pending => sleep.as_mut().poll(cx).map(|()| Err(Elapsed)),
+            })
+            .await
+        }
+    }
+}
+
+/// The error of a [`timeout`](trait.Runtime.html#method.timeout).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("timed out")]
+#[non_exhaustive]
+pub struct Elapsed;
+
 fn unsupported<T>(why: &'static str) -> BoxFuture<'static, io::Result<T>> {
     Box::pin(async move { Err(io::Error::new(io::ErrorKind::Unsupported, why)) })
 }

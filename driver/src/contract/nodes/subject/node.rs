@@ -356,7 +356,6 @@ async fn start_host(runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Opt
         embedded.with(|host, now, _| host.serve_perf(now, max_download));
     }
     let nat = nat.map(|config| {
-        embedded.share_port();
         embedded.with(|host, _, _| host.share_ports());
         let nat = Nat::new(config, id, runtime.seed(), now, runtime.unix_time()).unwrap();
         embedded.with(|host, now, _| nat.run_on(host, now)).unwrap()

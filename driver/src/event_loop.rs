@@ -1,0 +1,272 @@
+//! The sockets and the timer of a [`Host`] on a runtime.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    future::poll_fn,
+    io,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use septa_core::{
+    ConnectionId, Host, Instant, Multiaddr,
+    connection::TRANSMIT_BUFFER,
+    host::{Action, Event, Output},
+    node::{AttemptId, Endpoints},
+};
+
+use crate::{
+    endpoint::Target,
+    node::connect_failure,
+    runtime::{Acceptor, BoxFuture, Runtime, Socket, Timer},
+};
+
+/// Maximum number of turns of the sockets before the task yields, so that a busy peer cannot hold up other tasks.
+const MAX_TURNS: u32 = 16;
+/// How long nothing is accepted after an error such as "too many open files".
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// An event loop for a [`Host`] on any [`Runtime`], so that an application of a host runs in the simulator.
+///
+/// It carries out the host's actions, moves its bytes and fires its timers. Each turn tries every socket, so for
+/// thousands of connections a [`Node`](crate::Node) or a loop of your own is faster.
+pub struct EventLoop {
+    runtime: Arc<dyn Runtime>,
+    acceptors: Vec<Box<dyn Acceptor>>,
+    /// When to accept again after an error.
+    accept_at: Option<Instant>,
+    lookups: BTreeMap<AttemptId, BoxFuture<'static, io::Result<Vec<SocketAddr>>>>,
+    dials: BTreeMap<ConnectionId, BoxFuture<'static, io::Result<Socket>>>,
+    sockets: BTreeMap<ConnectionId, Open>,
+    timer: Box<dyn Timer>,
+    buffer: Vec<u8>,
+    /// Turns since the task last yielded.
+    turns: u32,
+}
+
+struct Open {
+    socket: Socket,
+    has_input_ended: bool,
+    /// A half-close is pending.
+    is_closing: bool,
+    /// The error of a write. It is reported after the input that has arrived.
+    error: Option<io::Error>,
+}
+
+impl EventLoop {
+    /// Creates a loop without sockets.
+    pub fn new(runtime: Arc<dyn Runtime>) -> Self {
+        let (acceptors, accept_at, lookups, dials, sockets, turns) = Default::default();
+        let (timer, buffer) = (runtime.timer(), vec![0; TRANSMIT_BUFFER]);
+        Self { runtime, acceptors, accept_at, lookups, dials, sockets, timer, buffer, turns }
+    }
+
+    /// Accepts connections at `addr` until the host shuts down. Returns the address with its port.
+    ///
+    /// Tell the host with [`Host::announce`].
+    ///
+    /// # Errors
+    /// The runtime cannot listen there.
+    pub async fn listen(&mut self, addr: SocketAddr) -> io::Result<SocketAddr> {
+        let acceptor = self.runtime.listen(addr).await?;
+        let local = acceptor.local_addr()?;
+        self.acceptors.push(acceptor);
+        Ok(local)
+    }
+
+    /// Runs the host until it has an event. Cancel safe, so a timeout around it gives the application a timer.
+    pub async fn next(&mut self, host: &mut Host) -> Event {
+        poll_fn(|cx| self.poll_next(cx, host)).await
+    }
+
+    pub(crate) fn poll_next(&mut self, cx: &mut Context<'_>, host: &mut Host) -> Poll<Event> {
+        loop {
+            let now = self.runtime.now();
+            if let Some(event) = self.poll_host(cx, host, now) {
+                return Poll::Ready(event);
+            }
+            self.turns += 1;
+            if self.turns > MAX_TURNS {
+                cx.waker().wake_by_ref();
+                break;
+            }
+            if !(self.poll_arrivals(cx, host, now) | self.poll_sockets(cx, host, now)) {
+                self.timer.reset(host.poll_timeout().into_iter().chain(self.accept_at).min());
+                if self.timer.poll_expired(cx).is_pending() {
+                    break;
+                }
+            }
+            host.handle_timeout(self.runtime.now());
+        }
+        self.turns = 0;
+        Poll::Pending
+    }
+
+    /// Whether there is no socket of any kind.
+    #[cfg(feature = "contract")]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.acceptors.is_empty() && self.sockets.is_empty() && self.dials.is_empty()
+    }
+
+    fn poll_host(&mut self, cx: &mut Context<'_>, host: &mut Host, now: Instant) -> Option<Event> {
+        loop {
+            match host.poll(now, &mut self.buffer)? {
+                Output::Action(action) => self.act(action),
+                Output::Transmit(transmit) => {
+                    let data = &self.buffer[..transmit.len];
+                    let sent = self.sockets.get_mut(&transmit.id).map_or(0, |open| open.write(cx, data));
+                    host.handle_sent(now, transmit.id, &data[sent..]);
+                }
+                Output::Event(event) => {
+                    if event == Event::ShutDown {
+                        self.acceptors.clear();
+                    }
+                    return Some(event);
+                }
+            }
+        }
+    }
+
+    fn act(&mut self, action: Action) {
+        let runtime = self.runtime.clone();
+        match action {
+            Action::Resolve { id, addr } => {
+                let target = Target::of(&addr).ok_or(io::ErrorKind::Unsupported);
+                self.lookups.insert(id, Box::pin(async move { target?.resolve(&*runtime).await }));
+            }
+            Action::Connect { id, addr } => {
+                let remote = addr.socket_addr().ok_or(io::ErrorKind::Unsupported);
+                self.dials.insert(id, Box::pin(async move { runtime.connect(remote?).await }));
+            }
+            Action::ConnectFrom { id, addr, ports } => {
+                // If a listener cannot share its port, the dial from it fails and the next port is tried.
+                self.acceptors.iter().for_each(|acceptor| _ = acceptor.share_port());
+                self.dials.insert(id, Box::pin(connect_from(runtime, ports, addr)));
+            }
+            Action::Shutdown { id, .. } => self.sockets.get_mut(&id).into_iter().for_each(|it| it.is_closing = true),
+            Action::Close { id, .. } => drop((self.dials.remove(&id), self.sockets.remove(&id))),
+            // Actions of later versions.
+            _ => {}
+        }
+    }
+
+    /// Takes new sockets and resolved names. Returns true if there were any.
+    fn poll_arrivals(&mut self, cx: &mut Context<'_>, host: &mut Host, now: Instant) -> bool {
+        let mut is_busy = false;
+        self.accept_at.take_if(|at| *at <= now);
+        for acceptor in &mut self.acceptors {
+            match self.accept_at.is_none().then(|| acceptor.poll_accept(cx)) {
+                Some(Poll::Ready(Ok(socket))) => {
+                    self.sockets.extend(host.handle_accepted(now, endpoints(&socket)).map(|id| (id, socket.into())));
+                    is_busy = true;
+                }
+                Some(Poll::Ready(Err(_))) => self.accept_at = Some(now.saturating_add(ACCEPT_PAUSE)),
+                _ => {}
+            }
+        }
+        self.lookups.retain(|id, lookup| {
+            let Poll::Ready(found) = lookup.as_mut().poll(cx) else { return true };
+            host.handle_resolved(
+                now,
+                *id,
+                &Vec::from_iter(found.into_iter().flatten().map(Multiaddr::from_socket_addr)),
+            );
+            is_busy = true;
+            false
+        });
+        self.dials.retain(|id, dial| {
+            let Poll::Ready(outcome) = dial.as_mut().poll(cx) else { return true };
+            match outcome {
+                Ok(socket) => {
+                    host.handle_connected(now, *id, endpoints(&socket));
+                    self.sockets.insert(*id, socket.into());
+                }
+                Err(error) => host.handle_dial_failed(now, *id, connect_failure(&error)),
+            }
+            is_busy = true;
+            false
+        });
+        is_busy
+    }
+
+    /// Gives each socket one write and one read. Returns true if any was ready.
+    fn poll_sockets(&mut self, cx: &mut Context<'_>, host: &mut Host, now: Instant) -> bool {
+        let mut is_busy = false;
+        for (id, open) in &mut self.sockets {
+            let flushed = open.write(cx, host.unsent(*id));
+            host.handle_flushed(now, *id, flushed);
+            // An error means that the peer has closed first.
+            open.is_closing = open.is_closing && open.socket.writer.poll_shutdown(cx).is_pending();
+            let read = open.read(cx, &mut self.buffer);
+            is_busy |= flushed > 0 || read.is_ready();
+            match read {
+                Poll::Ready(Ok(0)) => host.handle_recv_eof(now, *id),
+                Poll::Ready(Ok(len)) => host.handle_recv(now, *id, &mut self.buffer[..len]),
+                Poll::Ready(Err(error)) => match error.kind() {
+                    io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => host.handle_reset(now, *id),
+                    _ => host.handle_failure(now, *id, &error.to_string()),
+                },
+                Poll::Pending => {}
+            }
+        }
+        is_busy
+    }
+}
+
+impl fmt::Debug for EventLoop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("EventLoop").field("sockets", &self.sockets.len()).finish_non_exhaustive()
+    }
+}
+
+impl From<Socket> for Open {
+    fn from(socket: Socket) -> Self {
+        Self { socket, has_input_ended: false, is_closing: false, error: None }
+    }
+}
+
+impl Open {
+    /// Returns the number of bytes that the socket has taken.
+    fn write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> usize {
+        match (!data.is_empty() && self.error.is_none()).then(|| self.socket.writer.poll_write(cx, data)) {
+            Some(Poll::Ready(Ok(len))) => return len,
+            Some(Poll::Ready(Err(error))) => self.error = Some(error),
+            _ => {}
+        }
+        0
+    }
+
+    fn read(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
+        let read = if self.has_input_ended { Poll::Pending } else { self.socket.reader.poll_read(cx, buffer) };
+        self.has_input_ended |= matches!(read, Poll::Ready(Ok(0) | Err(_)));
+        if read.is_ready() || self.error.is_none() {
+            return read;
+        }
+        match self.socket.reader.read_arrived(buffer) {
+            0 => self.error.take().map_or(Poll::Pending, |error| Poll::Ready(Err(error))),
+            len => Poll::Ready(Ok(len)),
+        }
+    }
+}
+
+/// Connects from the first of `ports` that the system accepts.
+async fn connect_from(runtime: Arc<dyn Runtime>, ports: Vec<u16>, addr: Multiaddr) -> io::Result<Socket> {
+    use io::ErrorKind::{AddrInUse, AddrNotAvailable, Unsupported};
+    let remote = addr.socket_addr().ok_or(Unsupported)?;
+    let any: IpAddr = if remote.is_ipv6() { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
+    let mut result = Err(AddrNotAvailable.into());
+    for port in ports {
+        result = runtime.connect_from((any, port).into(), remote).await;
+        if !result.as_ref().is_err_and(|error| matches!(error.kind(), AddrInUse | AddrNotAvailable)) {
+            break;
+        }
+    }
+    result
+}
+
+fn endpoints(socket: &Socket) -> Endpoints {
+    Endpoints { local: Multiaddr::from_socket_addr(socket.local), remote: Multiaddr::from_socket_addr(socket.remote) }
+}
