@@ -88,7 +88,9 @@ impl Summary {
         if self.runs < RUNS_THAT_PROVE {
             return Vec::new();
         }
-        self.faults.iter().filter(|(_, (_, fired))| *fired == 0).map(|(kind, _)| *kind).collect()
+        // Uneven links come with every menu of random links, and so are no claim of the scenario.
+        let idle = self.faults.iter().filter(|(_, (_, fired))| *fired == 0).map(|(kind, _)| *kind);
+        idle.filter(|kind| *kind != FaultKind::UnevenLinks).collect()
     }
 
     /// Returns the [expected situations](Scenario::coverage) that never occurred.

@@ -65,7 +65,8 @@ pub(crate) struct Transit<'n> {
 
 impl<'n> Transit<'n> {
     pub(crate) fn new(network: &'n Arc<Network>, dialer: HostId, to: HostId, is_back: bool) -> Self {
-        let arrives = if dialer == to { network.now() } else { network.draw_arrival() };
+        let (sender, receiver) = if is_back { (to, dialer) } else { (dialer, to) };
+        let arrives = if dialer == to { network.now() } else { network.draw_arrival(sender, receiver) };
         Self { network, dialer, to, is_back, arrives, alarm: None, held: Held::default() }
     }
 

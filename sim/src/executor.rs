@@ -29,6 +29,8 @@ struct Tasks {
     live: BTreeMap<TaskId, Task>,
     last_id: TaskId,
     panics: Vec<(String, String)>,
+    /// For each paused host: the number of its pauses, and the tasks that have become due meanwhile.
+    paused: BTreeMap<HostId, (u32, Vec<TaskId>)>,
 }
 
 struct Task {
@@ -71,14 +73,20 @@ impl Executor {
     }
 
     /// Polls a task once. A panic ends that task alone and is kept for
-    /// [`take_panics`](Self::take_panics).
-    pub(crate) fn run(&self, id: TaskId) {
+    /// [`take_panics`](Self::take_panics). Returns its host instead if that is paused.
+    pub(crate) fn run(&self, id: TaskId) -> Option<HostId> {
+        let mut paused = None;
         let Some((waker, mut future)) = self.lock(|tasks| {
             let task = tasks.live.get_mut(&id)?;
+            if let Some((_, held)) = tasks.paused.get_mut(&task.host) {
+                held.push(id);
+                paused = Some(task.host);
+                return None;
+            }
             task.is_due.is_scheduled.store(false, Ordering::Relaxed);
             Some((task.waker.clone(), task.future.take()?))
         }) else {
-            return;
+            return paused;
         };
         let outcome = catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(&mut Context::from_waker(&waker))));
         match outcome {
@@ -105,6 +113,21 @@ impl Executor {
                 let _ = catch_unwind(AssertUnwindSafe(|| drop(future)));
             }
         }
+        None
+    }
+
+    /// Holds back the tasks of a host until [`resume`](Self::resume) was called for every pause.
+    pub(crate) fn pause(&self, host: HostId) {
+        self.lock(|tasks| tasks.paused.entry(host).or_default().0 += 1);
+    }
+
+    pub(crate) fn resume(&self, host: HostId) {
+        let ended = self.lock(|tasks| {
+            let (pauses, _) = tasks.paused.get_mut(&host)?;
+            *pauses -= 1;
+            if *pauses == 0 { tasks.paused.remove(&host) } else { None }
+        });
+        ended.into_iter().flat_map(|(_, held)| held).for_each(|id| self.schedule.run(id));
     }
 
     /// Runs `work` now. A panic is kept under `name` for [`take_panics`](Self::take_panics).

@@ -6,6 +6,7 @@ use crate::{
     LinkOptions, Order, minimize,
     plan::Plan,
     play::{Outcome, play},
+    quiet::quietly,
     scenario::{Failed, Scenario},
 };
 
@@ -15,9 +16,11 @@ const MAX_PLAYS: u32 = 300;
 /// Common reasons why an application is not deterministic.
 const USUAL_CAUSES: &str = "\
 what usually causes it:
+  tokio::select! and futures::select!, which pick a ready branch at random; use `biased;` or select_biased!
   the order of std's HashMap and HashSet, which is new for each map; use BTreeMap and BTreeSet
   the system's time (Instant::now, SystemTime::now); use Runtime::now and Runtime::unix_time
   the system's randomness (rand, getrandom, RandomState); use Runtime::seed
+  timers and tasks of a real runtime; use Runtime::sleep, Runtime::timeout and Runtime::spawn
   threads, and anything that outlives a run, such as a static";
 
 /// A failing plan, and the smallest plan found that fails for the same reason.
@@ -48,8 +51,8 @@ impl Failure {
         let Some(cause) = outcome.result.as_ref().err().map(Failed::cause) else {
             return Self { found, smallest: outcome, plays: 0, is_minimal: false };
         };
-        if let Some(differs) = replay(scenario, &outcome) {
-            return Self { found, smallest: differs, plays: 0, is_minimal: false };
+        if let Some(differs) = Self::of_replay(scenario, &outcome) {
+            return differs;
         }
         let mut search = Search { scenario, cause, smallest: outcome, plays: 0, max_plays, gave_up: false };
         search.faults();
@@ -64,15 +67,21 @@ impl Failure {
         }
     }
 
+    /// Plays a run again. Returns a failure if it is not the same.
+    pub(crate) fn of_replay(scenario: &dyn Scenario, outcome: &Outcome) -> Option<Self> {
+        let smallest = replay(scenario, outcome)?;
+        Some(Self { found: outcome.plan.clone(), smallest, plays: 0, is_minimal: false })
+    }
+
     /// Returns the message of the failure.
     pub fn why(&self) -> String {
         self.smallest.result.as_ref().err().map_or_else(String::new, ToString::to_string)
     }
 }
 
-/// Replays the plan of a failure. `None` if the run is the same; otherwise an outcome that reports the difference.
+/// Replays the plan of a run. `None` if the run is the same; otherwise an outcome that reports the difference.
 fn replay(scenario: &dyn Scenario, outcome: &Outcome) -> Option<Outcome> {
-    let again = play(scenario, &outcome.plan);
+    let again = quietly(|| play(scenario, &outcome.plan));
     let run = |outcome: &Outcome| {
         (outcome.hash, outcome.stats, outcome.took, outcome.result.clone().map_err(|failed| failed.cause()))
     };
@@ -132,7 +141,7 @@ impl Search<'_> {
             return false;
         }
         self.plays += 1;
-        let outcome = play(self.scenario, &plan);
+        let outcome = quietly(|| play(self.scenario, &plan));
         let fails = outcome.result.as_ref().is_err_and(|failed| failed.cause() == self.cause);
         if fails {
             self.smallest = outcome;

@@ -114,6 +114,10 @@ impl SimHost {
         drop(program);
     }
 
+    pub(crate) fn has_program(&self) -> bool {
+        self.lock(|state| state.program.is_some())
+    }
+
     /// The number of the current life, from 0.
     pub(crate) fn life(&self) -> u32 {
         self.lock(|state| state.life)
@@ -140,6 +144,7 @@ impl SimHost {
         });
         if was_up {
             world.sink.emit(Event::Crash { host: self.id });
+            world.network.lose_connections_of(self.id);
             world.executor.end_host(self.id);
             world.disks.crash(self.id);
         }

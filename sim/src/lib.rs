@@ -20,7 +20,7 @@
 //! |---|---|
 //! | run async code in virtual time | [`Simulation`] |
 //! | test an application under random faults | implement [`Scenario`], and call [`check()`] in a test |
-//! | run many seeds from a program, and shrink a failure | [`Campaign`], [`Failure`] |
+//! | run many seeds from a program | [`main()`]; or [`Campaign`] and [`Failure`] for output of your own |
 //! | write faults by hand, or replay them | [`plan`], [`play()`] |
 //! | inspect a run | [`play_recorded`] for a timeline, [`play_exported`] for every event |
 //! | put hosts behind NATs | [`Simulation::add_router`], [`Simulation::make_public`] |
@@ -51,10 +51,13 @@ mod link;
 mod menu;
 mod nat;
 mod network;
+#[doc(hidden)]
+pub mod output_file;
 mod pipe;
 pub mod plan;
 mod play;
 mod player;
+mod quiet;
 mod recorder;
 pub mod report;
 mod rng;
@@ -75,7 +78,7 @@ mod udp;
 mod world;
 
 pub use campaign::{Campaign, Findings, RUNS_THAT_PROVE, Summary};
-pub use check::{PLAN_VARIABLE, SEED_VARIABLE, check};
+pub use check::{PLAN_VARIABLE, SEED_VARIABLE, check, main};
 pub use coverage::Coverage;
 #[allow(deprecated)]
 pub use coverage::Sights;

@@ -1,8 +1,11 @@
 //! How a simulated TCP connection behaves.
 
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed},
+    time::Duration,
+};
 
-use crate::rng::LazyRng;
+use crate::{ids::HostId, rng::LazyRng};
 
 /// The maximum number of bytes that one read or write transfers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,13 +55,11 @@ pub struct LinkOptions {
 }
 
 impl LinkOptions {
-    /// Returns the latency plus a random jitter.
-    pub(crate) fn draw_latency(&self, rng: &mut LazyRng) -> Duration {
-        let jitter = match u64::try_from(self.jitter.as_nanos()).unwrap_or(u64::MAX) {
+    pub(crate) fn draw_jitter(&self, rng: &mut LazyRng) -> Duration {
+        match u64::try_from(self.jitter.as_nanos()).unwrap_or(u64::MAX) {
             0 => Duration::ZERO,
             most => Duration::from_nanos(rng.next_u64() % most.saturating_add(1).max(1)),
-        };
-        self.latency.saturating_add(jitter)
+        }
     }
 }
 
@@ -73,5 +74,42 @@ impl Default for LinkOptions {
             bandwidth: None,
             reset_after: None,
         }
+    }
+}
+
+/// The state of [uneven links](crate::plan::Fault::UnevenLinks).
+///
+/// No link gets slower than the plan says, so a scenario can derive its time limits from the plan.
+#[derive(Default)]
+pub(crate) struct Unevenness {
+    active: AtomicU32,
+    salt: AtomicU64,
+    has_changed: AtomicBool,
+}
+
+impl Unevenness {
+    pub(crate) fn begin(&self, salt: u64) {
+        self.active.fetch_add(1, Relaxed);
+        self.salt.store(salt, Relaxed);
+        self.has_changed.store(false, Relaxed);
+    }
+
+    pub(crate) fn end(&self) {
+        self.active.fetch_sub(1, Relaxed);
+    }
+
+    /// Returns the latency of a direction, and whether it is the first that the fault has changed.
+    pub(crate) fn latency(&self, most: Duration, from: HostId, to: HostId) -> (Duration, bool) {
+        if self.active.load(Relaxed) == 0 {
+            return (most, false);
+        }
+        // A hash needs no table of all pairs. The constants are those of SplitMix64.
+        let mut hash = self.salt.load(Relaxed) ^ (u64::from(from) << 32 | u64::from(to));
+        for factor in [0xbf58_476d_1ce4_e5b9_u64, 0x94d0_49bb_1331_11eb] {
+            hash = (hash ^ hash >> 30).wrapping_mul(factor);
+        }
+        let root = (hash >> 58) as u32 + 1;
+        let latency = most / 64 * (root * root).div_ceil(64);
+        (latency, latency != most && !self.has_changed.swap(true, Relaxed))
     }
 }

@@ -16,10 +16,10 @@ use crate::{
     event::Event,
     growth,
     ids::{HostId, host_at, ip_of},
-    link::LinkOptions,
+    link::{LinkOptions, Unevenness},
     nat::{sockets::Sockets, topology::Topology},
     pipe::{Common, Pipe, StallId},
-    plan::{DialFault, FaultKind},
+    plan::{DialFault, Fault, FaultKind},
     rng::LazyRng,
     schedule::Schedule,
     sink::Sink,
@@ -69,11 +69,10 @@ struct Connection {
     wire: Weak<Wire>,
 }
 
-/// A fault that blocks all data from one host to another.
+/// An active fault that blocks all data in the directions that it [cuts](Fault::cuts).
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Stall {
-    pub(crate) from: HostId,
-    pub(crate) to: HostId,
+    pub(crate) fault: Fault,
     pub(crate) why: StallId,
 }
 
@@ -99,7 +98,8 @@ struct Listening {
 impl Network {
     pub(crate) fn new(schedule: Arc<Schedule>, sink: Arc<Sink>, mut seed: Seed) -> Self {
         let rng = LazyRng::new(seed.child("dials"));
-        let common = Common { schedule: schedule.clone(), sink: sink.clone(), options: LinkOptions::default() };
+        let (options, unevenness) = Default::default();
+        let common = Common { schedule: schedule.clone(), sink: sink.clone(), options, unevenness };
         let state = State {
             seed,
             common: Arc::new(common),
@@ -129,8 +129,13 @@ impl Network {
     }
 
     pub(crate) fn set_options(&self, options: LinkOptions) {
-        let common = Common { schedule: self.schedule.clone(), sink: self.sink.clone(), options };
+        let common =
+            Common { schedule: self.schedule.clone(), sink: self.sink.clone(), options, unevenness: self.unevenness() };
         self.lock(|state| state.common = Arc::new(common));
+    }
+
+    pub(crate) fn unevenness(&self) -> Arc<Unevenness> {
+        self.lock(|state| state.common.unevenness.clone())
     }
 
     pub(crate) fn add_name(&self, name: &str, addrs: Vec<IpAddr>) {
@@ -170,10 +175,12 @@ impl Network {
         self.directions(|_| true).iter().for_each(|way| way.with(|pipe| pipe.reset_at_once(self.now())));
     }
 
-    /// Blocks all data from one host to another, including dials, until [`resume`](Self::resume) is called.
+    /// Blocks the directions of a fault, including dials, until [`resume`](Self::resume) is called.
     pub(crate) fn stall(&self, stall: Stall) {
         self.lock(|state| state.stalls.push(stall));
-        self.between(stall.from, stall.to).iter().for_each(|way| way.with(|pipe| pipe.stall(Some(stall.why))));
+        self.directions(|(from, to)| stall.fault.cuts(from, to))
+            .iter()
+            .for_each(|way| way.with(|pipe| pipe.stall(Some(stall.why))));
     }
 
     pub(crate) fn resume(&self, stall: Stall) {
@@ -182,7 +189,7 @@ impl Network {
             Some(state.stalls.remove(place))
         });
         if was_stalled.is_some() {
-            let directions = self.between(stall.from, stall.to);
+            let directions = self.directions(|(from, to)| stall.fault.cuts(from, to));
             directions.iter().for_each(|way| way.with(|pipe| pipe.resume(Some(stall.why), self.now())));
             self.wake_held_dials();
         }
@@ -294,10 +301,14 @@ impl Network {
         if ip.is_loopback() { Some(host) } else { host_at(ip) }
     }
 
-    /// When a dial that starts now arrives.
-    pub(crate) fn draw_arrival(&self) -> Instant {
-        let latency = self.lock(|state| state.common.options.draw_latency(&mut state.rng));
-        self.now().saturating_add(latency)
+    /// When a dial or datagram that starts now arrives.
+    pub(crate) fn draw_arrival(&self, from: HostId, to: HostId) -> Instant {
+        self.now().saturating_add(self.lock(|state| state.common.draw_latency(from, to, &mut state.rng)))
+    }
+
+    /// Counts the connections of a host as lost.
+    pub(crate) fn lose_connections_of(&self, host: HostId) {
+        self.directions(|(from, _)| from == host).iter().for_each(Direction::count_as_lost);
     }
 
     /// When a datagram that is sent now arrives. `None` if a cut or a stall loses it; the stall is counted.
@@ -306,10 +317,10 @@ impl Network {
             return Some(self.now());
         }
         let is_lost = self.lock(|state| {
-            let stall = state.stalls.iter().find(|stall| (stall.from, stall.to) == (from, to));
+            let stall = state.stalls.iter().find(|stall| stall.fault.cuts(from, to));
             stall.inspect(|stall| self.sink.fired_between(stall.why.kind, from, to)).is_some() || state.is_cut
         });
-        (!is_lost).then(|| self.draw_arrival())
+        (!is_lost).then(|| self.draw_arrival(from, to))
     }
 
     /// Lets a dial pass in these directions, or wakes it when it can ask again.
@@ -317,14 +328,16 @@ impl Network {
     /// Counts each kind of fault that blocks it, whether the fault was active from the start or began later.
     pub(crate) fn pass(&self, ways: &[(HostId, HostId)], held: &mut Held, waker: &Waker) -> Poll<()> {
         self.lock(|state| {
-            let mut held_by = state.stalls.iter().filter(|stall| ways.contains(&(stall.from, stall.to))).peekable();
+            let cut_way =
+                |stall: &Stall| Some((stall.why.kind, *ways.iter().find(|way| stall.fault.cuts(way.0, way.1))?));
+            let mut held_by = state.stalls.iter().filter_map(cut_way).peekable();
             if held_by.peek().is_none() && !state.is_cut {
                 held.place.take().into_iter().for_each(|place| drop(state.held_dials.remove(&place)));
                 return Poll::Ready(());
             }
             held_by
-                .filter(|stall| held.counted.insert(stall.why.kind))
-                .for_each(|stall| self.sink.fired_between(stall.why.kind, stall.from, stall.to));
+                .filter(|(kind, _)| held.counted.insert(*kind))
+                .for_each(|(kind, (from, to))| self.sink.fired_between(kind, from, to));
             let place = held.place.get_or_insert_with(|| {
                 state.last_held_dial += 1;
                 state.last_held_dial
@@ -496,7 +509,7 @@ impl State {
         if self.is_cut {
             pipe.stall(None);
         }
-        for stall in self.stalls.iter().filter(|stall| (stall.from, stall.to) == (from, to)) {
+        for stall in self.stalls.iter().filter(|stall| stall.fault.cuts(from, to)) {
             pipe.stall(Some(stall.why));
         }
         pipe

@@ -19,7 +19,7 @@ use septa_core::Instant;
 
 use crate::{
     ids::{HostId, NO_HOST},
-    link::LinkOptions,
+    link::{LinkOptions, Unevenness},
     plan::{FaultKind, Tamper},
     rng::LazyRng,
     schedule::{Alarm, AlarmId, Schedule},
@@ -35,6 +35,18 @@ pub(crate) struct Common {
     pub(crate) schedule: Arc<Schedule>,
     pub(crate) sink: Arc<Sink>,
     pub(crate) options: LinkOptions,
+    pub(crate) unevenness: Arc<Unevenness>,
+}
+
+impl Common {
+    /// Returns the latency of a direction plus a random jitter.
+    pub(crate) fn draw_latency(&self, from: HostId, to: HostId, rng: &mut LazyRng) -> Duration {
+        let (latency, is_first_change) = self.unevenness.latency(self.options.latency, from, to);
+        if is_first_change {
+            self.sink.fired_between(FaultKind::UnevenLinks, from, to);
+        }
+        latency.saturating_add(self.options.draw_jitter(rng))
+    }
 }
 
 /// Carries bytes, FIN, close and reset from one socket to the other.
@@ -155,7 +167,7 @@ impl Pipe {
         self.ending.as_ref().is_some_and(|ending| ending.is_reset(self.is_stalled(), now))
     }
 
-    fn is_stalled(&self) -> bool {
+    pub(crate) fn is_stalled(&self) -> bool {
         self.faults.as_ref().is_some_and(|faults| faults.stalls > 0)
     }
 
@@ -257,7 +269,7 @@ impl Pipe {
         let takes = self.common.options.bandwidth.map_or(0, nanos);
         let takes = Duration::from_nanos(u64::try_from(takes).unwrap_or(u64::MAX));
         self.line_free = self.line_free.max(now).saturating_add(takes);
-        let arrives = self.line_free.saturating_add(self.common.options.draw_latency(&mut self.rng));
+        let arrives = self.line_free.saturating_add(self.common.draw_latency(self.from, self.to, &mut self.rng));
         self.last_arrival = self.last_arrival.max(arrives);
         self.last_arrival
     }

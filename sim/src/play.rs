@@ -48,7 +48,8 @@ impl Outcome {
 
 /// Returns the plan for a seed of a scenario, with `nodes` hosts or the default number.
 pub fn plan_of(scenario: &dyn Scenario, seed: u64, nodes: Option<u32>) -> Plan {
-    let mut plan = scenario.menu(nodes.unwrap_or_else(|| scenario.nodes())).draw(seed);
+    let hosts = nodes.unwrap_or_else(|| scenario.nodes());
+    let mut plan = scenario.menu(hosts).draw_among(seed, Some(hosts));
     plan.scenario = Some(scenario.name().to_owned());
     plan.nodes = nodes;
     plan

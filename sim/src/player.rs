@@ -2,7 +2,6 @@
 
 use std::{
     future::poll_fn,
-    num::NonZeroU32,
     sync::{Arc, Mutex, PoisonError, Weak},
     time::Duration,
 };
@@ -145,9 +144,11 @@ impl Player {
 fn begin(world: &Arc<World>, number: u64, timed: &Timed) {
     let (network, now) = (&world.network, world.schedule.now());
     match timed.fault {
-        fault @ (Fault::Stall { .. } | Fault::Partition { .. }) => {
+        fault @ (Fault::Stall { .. } | Fault::Partition { .. } | Fault::Isolate { .. } | Fault::Split { .. }) => {
             stalls(number, fault).for_each(|stall| network.stall(stall));
         }
+        Fault::Pause { host } => world.executor.pause(host.get()),
+        Fault::UnevenLinks => network.unevenness().begin(world.draw_seed("uneven links").public_stream().next_u64()),
         Fault::Reset { one, other, after } => {
             let ways = [(one, other), (other, one)].map(|(from, to)| network.between(from.get(), to.get()));
             ways.iter().flatten().for_each(|way| way.with(|pipe| pipe.plan_reset(after)));
@@ -179,7 +180,11 @@ fn begin(world: &Arc<World>, number: u64, timed: &Timed) {
 fn end(world: &Arc<World>, number: u64, fault: Fault) {
     let network = &world.network;
     match fault {
-        Fault::Stall { .. } | Fault::Partition { .. } => stalls(number, fault).for_each(|stall| network.resume(stall)),
+        Fault::Stall { .. } | Fault::Partition { .. } | Fault::Isolate { .. } | Fault::Split { .. } => {
+            stalls(number, fault).for_each(|stall| network.resume(stall));
+        }
+        Fault::Pause { host } => world.executor.resume(host.get()),
+        Fault::UnevenLinks => network.unevenness().end(),
         Fault::Dial { to, how } => network.heal_dials(to.get(), how),
         Fault::Crash { host, restart } => world.host(host.get()).start(world, restart),
         Fault::ClockPause { host } => world.host(host.get()).clock.resume(number),
@@ -195,14 +200,14 @@ fn end(world: &Arc<World>, number: u64, fault: Fault) {
     }
 }
 
-/// The directions that a fault blocks.
+/// The stalls of a fault. A partition has one for each direction: the order of their wake-ups is part of a replay.
 fn stalls(number: u64, fault: Fault) -> impl Iterator<Item = Stall> {
     let why = StallId { number, kind: fault.kind() };
-    let stall = |from: NonZeroU32, to: NonZeroU32| Stall { from: from.get(), to: to.get(), why };
     let (there, back) = match fault {
-        Fault::Stall { from, to } => (Some(stall(from, to)), None),
-        Fault::Partition { one, other } => (Some(stall(one, other)), Some(stall(other, one))),
-        _ => (None, None),
+        Fault::Partition { one, other } => {
+            (Fault::Stall { from: one, to: other }, Some(Fault::Stall { from: other, to: one }))
+        }
+        _ => (fault, None),
     };
-    there.into_iter().chain(back)
+    std::iter::once(there).chain(back).map(move |fault| Stall { fault, why })
 }

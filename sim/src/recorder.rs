@@ -274,6 +274,8 @@ impl RecordedFault {
 fn affects(fault: &Fault, from: HostId, to: HostId) -> bool {
     let mut hosts = fault.hosts().map(std::num::NonZeroU32::get);
     match (fault, hosts.next(), hosts.next()) {
+        (Fault::Isolate { .. } | Fault::Split { .. }, ..) => fault.cuts(from, to),
+        (Fault::UnevenLinks, ..) => true,
         (Fault::Partition { .. } | Fault::Reset { .. }, Some(one), Some(other)) => {
             [(one, other), (other, one)].contains(&(from, to))
         }

@@ -7,7 +7,7 @@ use septa_core::Instant;
 use crate::{
     Broken, Coverage, Menu, Simulation, Stalled, Stats,
     invariant::gist,
-    plan::{FaultKind, Plan},
+    plan::{Fault, FaultKind, Plan},
     report,
     simulation::NO_PANICS,
 };
@@ -28,8 +28,10 @@ pub trait Scenario: Sync {
         self.nodes().saturating_mul(6).max(1000)
     }
 
-    /// The faults that can occur with this number of hosts.
-    fn menu(&self, nodes: u32) -> Menu;
+    /// The faults that can occur with this number of hosts. Default: [`Menu::standard`].
+    fn menu(&self, nodes: u32) -> Menu {
+        Menu::standard(nodes)
+    }
 
     /// The situations that its runs are expected to [meet](Coverage::note). Default: none.
     ///
@@ -101,6 +103,12 @@ pub enum Failed {
         /// How the second run ended.
         again: String,
     },
+    /// The plan crashes a host that has no program, so the host would stay down.
+    #[error(
+        "the scenario cannot play '{0}': that host has no program to restart with. Create it with `Simulation::boot` \
+         instead of `Simulation::host`, or take it out of `Menu::hosts`"
+    )]
+    NoProgram(Fault),
 }
 
 impl From<Broken> for Failed {
@@ -131,7 +139,7 @@ impl Failed {
             Self::Stalled(Stalled::Endless { .. }) => "endless".to_owned(),
             Self::Unmet { wish, .. } => wish.clone(),
             Self::Panicked(_) => "panic".to_owned(),
-            Self::Unplayable(_) => "unplayable".to_owned(),
+            Self::Unplayable(_) | Self::NoProgram(_) => "unplayable".to_owned(),
             Self::NotDeterministic { .. } => "not deterministic".to_owned(),
         }
     }
@@ -164,8 +172,15 @@ impl<'p> Run<'p> {
     /// Invariants are checked all the time; recovery is checked later.
     ///
     /// # Errors
-    /// An invariant was broken, or the simulation is stalled.
+    /// An invariant was broken, the simulation is stalled, or the plan crashes a host that cannot restart.
     pub fn chaos(&self) -> Result<(), Failed> {
+        for timed in &self.plan.faults {
+            if let Fault::Crash { host, .. } | Fault::TornStore { host, .. } = timed.fault
+                && self.simulation.lacks_program(host)
+            {
+                return Err(Failed::NoProgram(timed.fault));
+            }
+        }
         self.simulation.play(&self.plan.faults)?;
         self.simulation.run_for(self.plan.heal)?;
         self.simulation.heal();

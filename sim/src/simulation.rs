@@ -114,7 +114,7 @@ impl Simulation {
         simulation
     }
 
-    /// Adds a host and returns its runtime.
+    /// Adds a host and returns its runtime. It cannot restart, so a host that is to crash needs [`boot`](Self::boot).
     ///
     /// # Panics
     /// Panics if there are already 65,535 hosts, which use all addresses.
@@ -134,6 +134,11 @@ impl Simulation {
         host.set_program(Arc::new(move |boot| Box::pin(program(boot))));
         host.boot(&self.world);
         NonZeroU32::MIN.saturating_add(host.id.saturating_sub(1))
+    }
+
+    /// Whether this host exists, and has no program with which it could restart.
+    pub(crate) fn lacks_program(&self, host: NonZeroU32) -> bool {
+        self.world.find_host(host.get()).is_some_and(|host| !host.has_program())
     }
 
     pub(crate) fn network(&self) -> &crate::network::Network {
@@ -187,7 +192,9 @@ impl Simulation {
                             return Ok(output);
                         }
                     } else {
-                        self.world.executor.run(id);
+                        if let Some(paused) = self.world.executor.run(id) {
+                            self.world.sink.fired(FaultKind::Pause, paused);
+                        }
                         self.clean_up(is_panic_fatal);
                     }
                 }

@@ -1,7 +1,7 @@
 //! The sink that receives every event of a run.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io,
     sync::{
         Arc, Mutex, PoisonError,
@@ -31,6 +31,8 @@ pub(crate) struct Sink {
     trace: Trace,
     counters: Arc<Counters>,
     fired: Mutex<BTreeMap<FaultKind, u64>>,
+    /// The numbers of the connections that count as lost. Both ends can report one.
+    lost: Mutex<BTreeSet<u64>>,
     /// Saves a lock per event in runs without observers.
     is_observed: AtomicBool,
     observers: Mutex<Observers>,
@@ -49,6 +51,7 @@ impl Sink {
             trace: Trace::new(),
             counters: Arc::default(),
             fired: Mutex::default(),
+            lost: Mutex::default(),
             is_observed: AtomicBool::new(false),
             observers: Mutex::default(),
         }
@@ -64,6 +67,7 @@ impl Sink {
             Event::Read { count: count @ 1.., .. } => self.counters.add_delivery(count),
             Event::TimerExpired => self.counters.add_timer(),
             Event::Connected { .. } => self.counters.add_connection(),
+            Event::Failed { socket, why: io::ErrorKind::ConnectionReset, .. } => self.count_as_lost(socket),
             Event::Fired { kind, .. } => {
                 *self.fired.lock().unwrap_or_else(PoisonError::into_inner).entry(kind).or_default() += 1;
             }
@@ -71,6 +75,13 @@ impl Sink {
         }
         if self.is_observed.load(Ordering::Relaxed) {
             self.notify_observers(now, event);
+        }
+    }
+
+    /// Counts the connection of a socket as lost, once.
+    pub(crate) fn count_as_lost(&self, socket: u64) {
+        if self.lost.lock().unwrap_or_else(PoisonError::into_inner).insert(socket / 2) {
+            self.counters.add_lost_connection();
         }
     }
 

@@ -96,6 +96,10 @@ impl Wire {
 }
 
 impl Direction {
+    pub(crate) fn count_as_lost(&self) {
+        self.wire.sink.count_as_lost(self.wire.id);
+    }
+
     pub(crate) fn with<T>(&self, f: impl FnOnce(&mut Pipe) -> T) -> T {
         self.wire.pipe(self.is_back, f)
     }
@@ -125,6 +129,9 @@ impl Half {
         let (sink, id) = (self.sink(), self.id());
         let now = sink.now();
         let unread = self.input(|pipe| pipe.has_unread(now));
+        if self.input(|pipe| pipe.is_stalled()) || self.output(|pipe| pipe.is_stalled()) {
+            sink.count_as_lost(id);
+        }
         sink.emit(Event::Closed { socket: id, has_unread: unread });
         self.output(|pipe| {
             if unread {

@@ -19,6 +19,8 @@ pub struct Stats {
     pub timers: u64,
     /// Connections that were made, including those that faults affected.
     pub connections: u64,
+    /// Connections that were reset, closed during a partition or stall, or ended by a crash.
+    pub lost_connections: u64,
 }
 
 impl Stats {
@@ -35,6 +37,7 @@ impl AddAssign for Stats {
         self.bytes += more.bytes;
         self.timers += more.timers;
         self.connections += more.connections;
+        self.lost_connections += more.lost_connections;
     }
 }
 
@@ -46,6 +49,7 @@ pub(crate) struct Counters {
     bytes: AtomicU64,
     timers: AtomicU64,
     connections: AtomicU64,
+    lost_connections: AtomicU64,
 }
 
 impl Counters {
@@ -66,6 +70,10 @@ impl Counters {
         add(&self.connections, 1);
     }
 
+    pub(crate) fn add_lost_connection(&self) {
+        add(&self.lost_connections, 1);
+    }
+
     pub(crate) fn stats(&self) -> Stats {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         Stats {
@@ -74,6 +82,7 @@ impl Counters {
             bytes: read(&self.bytes),
             timers: read(&self.timers),
             connections: read(&self.connections),
+            lost_connections: read(&self.lost_connections),
         }
     }
 }

@@ -18,7 +18,7 @@ use septa_driver::runtime::Socket;
 use super::sockets::{Dialing, Tuple};
 use crate::{
     dial::{Transit, failure_of},
-    ids::HostId,
+    ids::{HostId, NO_HOST},
     network::Network,
     plan::DialFault,
 };
@@ -70,7 +70,8 @@ async fn request<S: Future<Output = ()>>(
     let mut pause = Duration::from_secs(1);
     loop {
         let source = network.topology(|topology| topology.send(network.now(), (host, local), remote));
-        sleep(network.draw_arrival().saturating_duration_since(network.now())).await;
+        // Routers decide on arrival which host gets the request.
+        sleep(network.draw_arrival(host, NO_HOST).saturating_duration_since(network.now())).await;
         if let Some((to, target)) = network.topology(|topology| topology.receive(network.now(), (host, source), remote))
         {
             let fault = network.dial_fault(host, to, target);

@@ -10,7 +10,7 @@ fn pipe() -> (Pipe, Arc<Sink>) {
     let mut seed = Seed::from_bytes([1; 32]);
     let schedule = Arc::new(Schedule::new(Order::Fifo, seed.child("schedule")));
     let sink = Arc::new(Sink::new(schedule.clone()));
-    let common = Common { schedule, sink: sink.clone(), options: LinkOptions::default() };
+    let common = Common { schedule, sink: sink.clone(), options: LinkOptions::default(), unevenness: Arc::default() };
     (Pipe::new(Arc::new(common), (1, 2), LazyRng::new(seed.child("pipe"))), sink)
 }
 

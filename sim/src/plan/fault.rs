@@ -1,8 +1,11 @@
 //! The faults that a plan can inject.
 
-use std::{fmt, num::NonZeroU32, time::Duration};
+use std::{collections::BTreeSet, fmt, num::NonZeroU32, time::Duration};
 
-use super::text::{Words, Written, duration, name_of, number};
+use super::{
+    hosts::{self, Hosts},
+    text::{Words, Written, duration, name_of, number},
+};
 
 /// A fault to inject. Hosts are numbered from 1 in order of creation.
 ///
@@ -120,6 +123,30 @@ pub enum Fault {
         /// The maximum delay.
         by: Duration,
     },
+    /// [Partitions](Self::Partition) a host from all others. Lasting.
+    Isolate {
+        /// The host that is cut off.
+        host: NonZeroU32,
+    },
+    /// [Partitions](Self::Partition) each host of one side from each host of the other. Lasting.
+    ///
+    /// A host on neither side is a bridge: it reaches both. To create this fault, parse a [`Plan`](super::Plan).
+    #[non_exhaustive]
+    Split {
+        /// One side.
+        one: Hosts,
+        /// The other side.
+        other: Hosts,
+        /// Only traffic from `one` to `other` is held back.
+        is_one_way: bool,
+    },
+    /// Runs none of a host's tasks while its clocks go on, as in a long garbage collection. Lasting.
+    Pause {
+        /// The affected host.
+        host: NonZeroU32,
+    },
+    /// Gives each direction between two hosts a latency of its own, from 1/64 of the link's to all of it. Lasting.
+    UnevenLinks,
 }
 
 /// A way to corrupt bytes.
@@ -167,7 +194,7 @@ pub enum Restart {
 pub enum FaultKind {
     /// [`Fault::Stall`].
     Stall,
-    /// [`Fault::Partition`].
+    /// [`Fault::Partition`], [`Fault::Isolate`] and [`Fault::Split`].
     Partition,
     /// [`Fault::Reset`].
     Reset,
@@ -209,10 +236,16 @@ pub enum FaultKind {
     DiskFull,
     /// [`Fault::SlowDisk`].
     SlowDisk,
+    /// [`Fault::Pause`].
+    Pause,
+    /// [`Fault::UnevenLinks`]. A menu with [`links`](crate::Menu::links) draws it.
+    UnevenLinks,
+    /// In a menu: crashes after which a host always has its identity and its disk. They count as [`Crash`](Self::Crash).
+    Reboot,
 }
 
 impl FaultKind {
-    /// The first 20 kinds of faults. Its type fixes its length, so it lacks [`Self::DiskFull`] and later ones.
+    /// The kinds from `Stall` to `SpuriousWakes`. Its length is part of its type, so it lacks the later ones.
     pub const ALL: [Self; 20] = [
         Self::Stall,
         Self::Partition,
@@ -244,6 +277,8 @@ const DIAL_FAULTS: [(&str, DialFault); 5] = [
     ("backlog", DialFault::BacklogFull),
     ("nat", DialFault::Nat),
 ];
+/// Maximum number of sets of hosts in one line. The faults of a line grow with its square.
+const MAX_SIDES: usize = 64;
 const RESTARTS: [(&str, Restart); 2] = [("same", Restart::Same), ("new", Restart::New)];
 
 impl Fault {
@@ -251,7 +286,9 @@ impl Fault {
     pub fn kind(&self) -> FaultKind {
         match self {
             Self::Stall { .. } => FaultKind::Stall,
-            Self::Partition { .. } => FaultKind::Partition,
+            Self::Partition { .. } | Self::Isolate { .. } | Self::Split { .. } => FaultKind::Partition,
+            Self::Pause { .. } => FaultKind::Pause,
+            Self::UnevenLinks => FaultKind::UnevenLinks,
             Self::Reset { .. } => FaultKind::Reset,
             Self::Fin { .. } => FaultKind::Fin,
             Self::Tamper { how, .. } => how.kind(),
@@ -270,20 +307,28 @@ impl Fault {
 
     /// Whether the fault is lasting rather than one-shot.
     pub fn lasts(&self) -> bool {
+        !matches!(self, Self::Reset { .. } | Self::Fin { .. } | Self::Tamper { .. } | Self::CalendarJump { .. })
+    }
+
+    /// Whether the fault holds back traffic from one host to another.
+    pub(crate) fn cuts(&self, from: u32, to: u32) -> bool {
+        let is_way = |one: &NonZeroU32, other: &NonZeroU32| (one.get(), other.get()) == (from, to);
         match self {
-            Self::Reset { .. } | Self::Fin { .. } | Self::Tamper { .. } | Self::CalendarJump { .. } => false,
-            Self::Stall { .. }
-            | Self::Partition { .. }
-            | Self::Dial { .. }
-            | Self::Crash { .. }
-            | Self::TornStore { .. }
-            | Self::ClockPause { .. }
-            | Self::ClockDrift { .. }
-            | Self::LateTimers { .. }
-            | Self::DiskFull { .. }
-            | Self::SlowDisk { .. }
-            | Self::SpuriousWakes { .. } => true,
+            Self::Stall { from, to } => is_way(from, to),
+            Self::Partition { one, other } => is_way(one, other) || is_way(other, one),
+            Self::Isolate { host } => from != to && [from, to].contains(&host.get()),
+            Self::Split { one, other, is_one_way } => {
+                (one.contains(from) && other.contains(to)) || (!is_one_way && other.contains(from) && one.contains(to))
+            }
+            _ => false,
         }
+    }
+
+    /// Returns the faults that together split two sets of hosts: one fault, unless the sets are large and scattered.
+    pub(crate) fn splits(one: &BTreeSet<NonZeroU32>, other: &BTreeSet<NonZeroU32>, is_one_way: bool) -> Vec<Self> {
+        let others = Hosts::covering(other);
+        let from = |one| others.iter().map(move |&other| Self::Split { one, other, is_one_way });
+        Hosts::covering(one).into_iter().flat_map(from).collect()
     }
 
     /// Returns an error message if the fault can never have an effect with this `length`.
@@ -301,9 +346,12 @@ impl Fault {
         }
     }
 
-    /// Iterates over the one or two hosts that the fault affects.
+    /// Iterates over the hosts that the fault names.
     pub fn hosts(&self) -> impl Iterator<Item = NonZeroU32> {
+        let pair = |one, other: Option<NonZeroU32>| Vec::from_iter(std::iter::once(one).chain(other)).into_iter();
         let (one, other) = match *self {
+            Self::Split { one, other, .. } => return Vec::from_iter(one.iter().chain(other.iter())).into_iter(),
+            Self::UnevenLinks => return Vec::new().into_iter(),
             Self::Stall { from, to } | Self::Fin { from, to } | Self::Tamper { from, to, .. } => (from, Some(to)),
             Self::Partition { one, other } | Self::Reset { one, other, .. } => (one, Some(other)),
             Self::Dial { to, .. } => (to, None),
@@ -315,13 +363,45 @@ impl Fault {
             | Self::LateTimers { host, .. }
             | Self::DiskFull { host }
             | Self::SlowDisk { host, .. }
+            | Self::Isolate { host }
+            | Self::Pause { host }
             | Self::SpuriousWakes { host } => (host, None),
         };
-        std::iter::once(one).chain(other)
+        pair(one, other)
     }
 
-    pub(super) fn read(words: &mut Words<'_>) -> Result<Self, String> {
+    /// Parses the faults of one line. Only a split can need several.
+    pub(super) fn read(words: &mut Words<'_>) -> Result<Vec<Self>, String> {
+        if words.skip("split") { Self::read_split(&words.rest()) } else { Ok(vec![Self::read_one(words)?]) }
+    }
+
+    fn read_split(text: &str) -> Result<Vec<Self>, String> {
+        let is_one_way = text.contains('>');
+        let lists = Vec::from_iter(text.split(if is_one_way { '>' } else { '|' }).take(MAX_SIDES + 1));
+        if lists.len() < 2 || (is_one_way && lists.len() > 2) {
+            return Err(format!("'{text}' does not have the form '1,2|3,4,5', or '1,2>3,4,5' for one direction"));
+        }
+        let sides = lists.into_iter().map(hosts::read).collect::<Result<Vec<_>, _>>()?;
+        if sides.len() > MAX_SIDES || sides.iter().map(|side| Hosts::covering(side).len()).sum::<usize>() > MAX_SIDES {
+            return Err("this split has too many parts; use ranges such as 1-50, or several lines".to_owned());
+        }
+        let mut faults = Vec::new();
+        for (index, one) in sides.iter().enumerate() {
+            for other in &sides[index + 1..] {
+                if let Some(host) = one.intersection(other).next() {
+                    return Err(format!("host {host} is on two sides of the split"));
+                }
+                faults.extend(Self::splits(one, other, is_one_way));
+            }
+        }
+        Ok(faults)
+    }
+
+    fn read_one(words: &mut Words<'_>) -> Result<Self, String> {
         Ok(match words.next()? {
+            "isolate" => Self::Isolate { host: words.host()? },
+            "pause" => Self::Pause { host: words.host()? },
+            "uneven-links" => Self::UnevenLinks,
             "stall" => {
                 let (from, to) = words.hosts('>')?;
                 Self::Stall { from, to }
@@ -433,6 +513,9 @@ impl fmt::Display for FaultKind {
             Self::SpuriousWakes => "spurious-wakes",
             Self::DiskFull => "disk-full",
             Self::SlowDisk => "slow-disk",
+            Self::Pause => "pause",
+            Self::UnevenLinks => "uneven-links",
+            Self::Reboot => "reboot",
         })
     }
 }
@@ -455,6 +538,12 @@ impl fmt::Display for Fault {
             Self::SpuriousWakes { host } => write!(f, "spurious-wakes {host}"),
             Self::DiskFull { host } => write!(f, "disk-full {host}"),
             Self::SlowDisk { host, by } => write!(f, "slow-disk {host} by={}", Written(by)),
+            Self::Isolate { host } => write!(f, "isolate {host}"),
+            Self::Split { one, other, is_one_way } => {
+                write!(f, "split {one}{}{other}", if is_one_way { '>' } else { '|' })
+            }
+            Self::Pause { host } => write!(f, "pause {host}"),
+            Self::UnevenLinks => f.write_str("uneven-links"),
         }
     }
 }

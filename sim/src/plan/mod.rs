@@ -27,6 +27,7 @@
 //! Faults without any effect are refused: those with no duration or amount, or between a host and itself.
 
 mod fault;
+mod hosts;
 mod text;
 
 #[cfg(test)]
@@ -35,6 +36,7 @@ mod tests;
 use std::{fmt, str::FromStr, time::Duration};
 
 pub use fault::{DialFault, Fault, FaultKind, Restart, Tamper};
+pub use hosts::Hosts;
 use text::{Words, Written, name_of};
 
 use crate::{Crypto, LinkOptions, Order};
@@ -125,9 +127,10 @@ impl Plan {
             "at" => {
                 let at = words.duration()?;
                 let length = if words.skip("for") { words.duration()? } else { Duration::ZERO };
-                let fault = Fault::read(&mut words)?;
-                fault.why_ineffective(length).map_or(Ok(()), |why| Err(why.to_owned()))?;
-                self.faults.push(Timed { at, length, fault });
+                for fault in Fault::read(&mut words)? {
+                    fault.why_ineffective(length).map_or(Ok(()), |why| Err(why.to_owned()))?;
+                    self.faults.push(Timed { at, length, fault });
+                }
             }
             other => return Err(format!("unknown statement '{other}'")),
         }

@@ -25,6 +25,11 @@ impl<'t> Words<'t> {
         is_next
     }
 
+    /// Consumes the remaining words, and joins them without spaces.
+    pub(super) fn rest(&mut self) -> String {
+        self.0.by_ref().collect()
+    }
+
     pub(super) fn number(&mut self) -> Result<u64, String> {
         number(self.next()?)
     }
@@ -83,7 +88,7 @@ pub(super) fn nodes(number: u64) -> Result<u32, String> {
     nodes.ok_or_else(|| format!("the number of nodes must be from 1 to {MAX_HOSTS}, not {number}"))
 }
 
-fn host(word: &str) -> Result<NonZeroU32, String> {
+pub(super) fn host(word: &str) -> Result<NonZeroU32, String> {
     word.parse().map_err(|_| format!("'{word}' is not a host number; hosts are numbered from 1"))
 }
 

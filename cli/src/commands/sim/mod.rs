@@ -18,6 +18,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use septa_driver::text_file;
 use septa_sim::{
     Campaign, Failure as Found, Findings, Scenario, Summary,
+    output_file::quoted,
     plan::{FaultKind, Plan},
     play, suite,
 };
@@ -183,7 +184,7 @@ fn replay(args: &SimArgs, plan_file: &Path, output: Output) -> Result<(), Failur
     let outcome = play(&*scenario, &plan);
     let real = began.elapsed();
     output.json_only(|| json::seed(&outcome, real));
-    let command = format!("septa sim --plan {}", quoted(plan_file));
+    let command = format!("septa sim --plan {}", quoted(&plan_file.to_string_lossy()));
     Shown { scenario: &*scenario, plan: plan.clone(), command }.write_files(args)?;
     let mut summary = Summary::default();
     summary.add(&outcome);
@@ -228,7 +229,7 @@ fn report_failure(found: &Found, args: &SimArgs, is_first: bool, output: Output)
 /// Returns the command that replays the smallest plan if it was saved, or else the seed.
 fn replay_command(found: &Found, args: &SimArgs, is_saved: bool) -> String {
     match args.save_plan.as_ref().filter(|_| is_saved) {
-        Some(file) => format!("septa sim --plan {}", quoted(file)),
+        Some(file) => format!("septa sim --plan {}", quoted(&file.to_string_lossy())),
         None => seed_command(&found.found),
     }
 }
@@ -239,13 +240,6 @@ fn seed_command(plan: &Plan) -> String {
     let nodes = plan.nodes.map_or_else(String::new, |nodes| format!(" --nodes {nodes}"));
     // The last possible seed is never part of a campaign.
     format!("septa sim --scenario {scenario}{nodes} --seeds {0}..{1}", plan.seed, plan.seed.saturating_add(1))
-}
-
-/// Quotes a path for a shell, if needed.
-fn quoted(path: &Path) -> String {
-    let path = path.display().to_string();
-    let is_plain = path.chars().all(|letter| letter.is_alphanumeric() || "/._-+".contains(letter));
-    if is_plain { path } else { format!("'{}'", path.replace('\'', r"'\''")) }
 }
 
 fn write(file: &Path, text: &str) -> Result<(), Failure> {

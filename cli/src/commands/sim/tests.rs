@@ -147,6 +147,6 @@ fn each_line_for_scripts_names_its_scenario() {
 
 #[test]
 fn paths_are_written_as_a_shell_takes_them() {
-    assert_eq!(quoted(Path::new("/tmp/a-1.plan")), "/tmp/a-1.plan");
-    assert_eq!(quoted(Path::new("my plans/it's")), r"'my plans/it'\''s'");
+    assert_eq!(quoted("/tmp/a-1.plan"), "/tmp/a-1.plan");
+    assert_eq!(quoted("my plans/it's"), r"'my plans/it'\''s'");
 }

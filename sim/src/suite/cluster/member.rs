@@ -12,6 +12,7 @@ use septa_driver::Node;
 use super::shared::Shared;
 use crate::{
     Referee,
+    plan::Fault,
     suite::setup::{self, lock, other_end},
 };
 
@@ -105,7 +106,10 @@ impl Member {
     /// Whether no fault of the plan ever affects the link between this node and the one at a place.
     pub(in crate::suite) fn is_undisturbed(&self, other: usize) -> bool {
         let ends = [setup::number(self.place), setup::number(other)];
-        !self.shared.faults.iter().any(|fault| fault.hosts().all(|host| ends.contains(&host)))
+        let [one, other] = ends.map(|host| host.get());
+        let is_between = |fault: &Fault| fault.hosts().all(|host| ends.contains(&host));
+        let mut faults = self.shared.faults.iter().filter(|fault| **fault != Fault::UnevenLinks);
+        !faults.any(|fault| is_between(fault) || fault.cuts(one, other) || fault.cuts(other, one))
     }
 
     /// Notes that the run has met a situation that its scenario expects.

@@ -96,6 +96,9 @@ fn delays(fault: &Fault) -> bool {
         fault,
         Fault::Stall { .. }
             | Fault::Partition { .. }
+            | Fault::Isolate { .. }
+            | Fault::Split { .. }
+            | Fault::Pause { .. }
             | Fault::ClockPause { .. }
             | Fault::ClockDrift { .. }
             | Fault::LateTimers { .. }

@@ -43,7 +43,10 @@ use super::{
 use crate::{
     Boot, Failed, Menu, Run, Scenario,
     ids::ip_of,
-    plan::FaultKind::{Crash, Reset, Stall},
+    plan::{
+        Fault,
+        FaultKind::{Crash, Reset, Stall},
+    },
 };
 
 const UNHARMED: &str = "honest peers are not blamed for hostile ones";
@@ -97,7 +100,7 @@ fn besiege(run: &Run<'_>) -> Result<Tally, Failed> {
     let identity = Arc::new(Identity::from_ed25519_seed(seed.child("identity").secret_stream().next_key()));
     let mut rng = seed.public_stream();
     let turns = [0, 1].map(|_| draw(&mut rng, u64::from(u32::MAX)) as usize);
-    let is_calm = run.plan.faults.is_empty();
+    let is_calm = run.plan.faults.iter().all(|timed| timed.fault == Fault::UnevenLinks);
     let siege = Siege::new(run.nodes + 1, identity.peer_id(), nodes, (is_calm, turns), run.simulation.referee());
     let siege = Arc::new(siege);
     let pool = MemoryPool::new(MEMORY);

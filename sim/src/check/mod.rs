@@ -1,0 +1,151 @@
+//! Runs scenarios within `cargo test`, or as a program.
+
+mod covered;
+mod difference;
+mod files;
+mod options;
+mod session;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    env,
+    io::{self, Write},
+    ops::Range,
+    process::ExitCode,
+    thread,
+};
+
+use self::{
+    options::{Options, USAGE},
+    session::{Caller, Session},
+};
+use crate::{output_file::quoted, scenario::Scenario};
+
+/// Environment variable with the only seed to run.
+pub const SEED_VARIABLE: &str = "SEPTA_SEED";
+/// Environment variable with the file of a plan to run instead of seeds.
+pub const PLAN_VARIABLE: &str = "SEPTA_PLAN";
+
+/// The seeds of [`main`] unless its options name others.
+const DEFAULT_SEEDS: Range<u64> = 0..100;
+
+/// Runs a scenario with each of these seeds, several at once, and prints what they have covered.
+///
+/// Some of the seeds that pass are played again, to prove that the application is deterministic.
+///
+/// The environment can change what is run: `SEPTA_SEED=N` plays one seed, and `SEPTA_PLAN=FILE` one plan. The guide
+/// "Simulating" lists the other variables.
+///
+/// # Panics
+/// Panics if a seed fails. The message contains the seed, the step, the virtual time, the smallest failing plan, and
+/// the command that replays it. That plan and its timeline are saved in `target/septa-sim`.
+///
+/// Panics if a replay differs. The message shows the first difference, and what usually causes one.
+///
+/// Panics if, in [`RUNS_THAT_PROVE`](crate::RUNS_THAT_PROVE) runs or more, an [expected situation](Scenario::coverage)
+/// never occurred, or a planned kind of fault never changed anything. The latter is only a warning if the menu has a
+/// kind outside [`FaultKind::ALL`](crate::plan::FaultKind::ALL), as the [standard](crate::Menu::standard) one does.
+///
+/// Panics if there is nothing to run: no seeds, or a plan of another scenario.
+#[track_caller]
+pub fn check(seeds: Range<u64>, scenario: &dyn Scenario) {
+    if let Err(failure) = check_with(seeds, scenario, |name| env::var(name).ok(), &tell) {
+        panic!("{failure}");
+    }
+}
+
+fn check_with(
+    seeds: Range<u64>,
+    scenario: &dyn Scenario,
+    environment: impl Fn(&str) -> Option<String>,
+    tell: &dyn Fn(&str),
+) -> Result<(), String> {
+    let options = &Options::of_environment(environment)?;
+    files::check(options)?;
+    Session { scenario, options, caller: &Caller::Test(test_command()), tell }.run(seeds)
+}
+
+/// The command that runs the test of the current thread, as far as it is known.
+fn test_command() -> String {
+    let package = env::var("CARGO_PKG_NAME").map(|name| format!(" -p {name}")).unwrap_or_default();
+    let test = thread::current().name().filter(|name| *name != "main").map(|name| format!(" {name} -- --exact"));
+    format!("cargo test{package}{}", test.unwrap_or_default())
+}
+
+/// Writes to the terminal itself, because `cargo test` hides what `eprint!` writes in a test that passes.
+fn tell(text: &str) {
+    let _ = io::stderr().write_all(text.as_bytes());
+}
+
+/// Is a whole program that [checks](check()) scenarios, with options for seeds, shards, a time budget and files.
+///
+/// `--help` lists them. The exit code is 1 if a scenario fails, and 2 for a wrong option.
+///
+/// ```no_run
+/// # fn scenario() -> Box<dyn septa_sim::Scenario> { septa_sim::suite::all().remove(0) }
+/// fn main() -> std::process::ExitCode {
+///     septa_sim::main(&[&*scenario()])
+/// }
+/// ```
+pub fn main(scenarios: &[&dyn Scenario]) -> ExitCode {
+    let arguments = Vec::from_iter(env::args_os().map(|argument| argument.to_string_lossy().into_owned()));
+    let print = |text: &str| _ = io::stdout().write_all(text.as_bytes());
+    match main_with(scenarios, &arguments, |name| env::var(name).ok(), &print) {
+        Ok(has_passed) => ExitCode::from(u8::from(!has_passed)),
+        Err(error) => {
+            tell(&format!("error: {error}\n"));
+            ExitCode::from(2)
+        }
+    }
+}
+
+/// Returns whether all scenarios have passed.
+fn main_with(
+    all: &[&dyn Scenario],
+    arguments: &[String],
+    environment: impl Fn(&str) -> Option<String>,
+    tell: &dyn Fn(&str),
+) -> Result<bool, String> {
+    let (program, arguments) = arguments.split_first().ok_or("the program has no name")?;
+    let has = |flag: &str| arguments.iter().any(|argument| argument == flag);
+    if has("--help") || has("-h") {
+        tell(&format!("{USAGE}\n"));
+        return Ok(true);
+    } else if has("--list") {
+        all.iter().for_each(|scenario| tell(&format!("{}\n", scenario.name())));
+        return Ok(true);
+    }
+    let mut options = Options::of_environment(environment)?.with_arguments(arguments)?;
+    files::check(&options)?;
+    let (chosen, caller) = (choose(all, &options)?, &Caller::Program(quoted(program)));
+    options.budget = options.budget.map(|budget| budget / u32::try_from(chosen.len()).unwrap_or(u32::MAX));
+    let mut failed = Vec::new();
+    for scenario in chosen {
+        if let Err(failure) = (Session { scenario, options: &options, caller, tell }).run(DEFAULT_SEEDS) {
+            tell(&format!("{failure}\n\n"));
+            failed.push(scenario.name());
+            // The named files keep the first failure.
+            (options.save_plan, options.report, options.export) = (None, None, None);
+        }
+    }
+    if !failed.is_empty() {
+        tell(&format!("failed: {}\n", failed.join(", ")));
+    }
+    Ok(failed.is_empty())
+}
+
+/// Returns the scenarios that the options or their plan name, or else all.
+fn choose<'s>(all: &[&'s dyn Scenario], options: &Options) -> Result<Vec<&'s dyn Scenario>, String> {
+    let of_plan = options.plan.as_deref().map(files::read_plan).transpose()?.and_then(|plan| plan.scenario);
+    let names = if options.scenarios.is_empty() { of_plan.as_slice() } else { &options.scenarios };
+    let find = |name: &String| {
+        let found = all.iter().copied().find(|scenario| scenario.name() == name);
+        found.ok_or_else(|| format!("there is no scenario '{}'; --list names them", name.escape_debug()))
+    };
+    match (names, all) {
+        ([], []) => Err("there are no scenarios".to_owned()),
+        ([], _) => Ok(all.to_vec()),
+        _ => names.iter().map(find).collect(),
+    }
+}

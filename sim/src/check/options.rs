@@ -1,0 +1,107 @@
+//! The options of a check, from the environment and the command line.
+
+use std::{num::NonZeroUsize, ops::Range, path::PathBuf, time::Duration};
+
+pub(super) const USAGE: &str = "\
+Plays scenarios in the simulator. Each option with a value can also be set in the environment, as SEPTA_SEEDS and so on.
+
+  --list            print the names of the scenarios
+  --scenario NAME   play this scenario; can be repeated [default: all]
+  --seeds A..B      play the seeds from A up to but not including B [default: 0..100, or no end with --minutes]
+  --seed N          play one seed
+  --plan FILE       play this plan instead of seeds
+  --shard I/N       play the I-th of N equal parts of the seeds, counted from 0
+  --minutes M       start no seed after this time, which the scenarios share
+  --nodes N         the number of hosts [default: set by the scenario]
+  --threads N       the number of simultaneous runs [default: one per core]
+  --save-plan FILE  where the smallest plan of a failure goes [default: septa-sim in the target folder]
+  --report FILE     where the timeline of a failure goes, or else that of the first run [default: the same folder]
+  --export FILE     write every event of that run";
+
+/// The options that the environment can set. A scenario is chosen by the name of its test.
+const IN_ENVIRONMENT: [&str; 10] =
+    ["seeds", "seed", "plan", "shard", "minutes", "nodes", "threads", "save-plan", "report", "export"];
+
+#[derive(Clone, Default, Debug)]
+pub(super) struct Options {
+    pub(super) scenarios: Vec<String>,
+    pub(super) seeds: Option<Range<u64>>,
+    pub(super) seed: Option<u64>,
+    pub(super) plan: Option<PathBuf>,
+    pub(super) shard: Option<(u64, u64)>,
+    pub(super) budget: Option<Duration>,
+    pub(super) nodes: Option<u32>,
+    pub(super) threads: Option<NonZeroUsize>,
+    pub(super) save_plan: Option<PathBuf>,
+    pub(super) report: Option<PathBuf>,
+    pub(super) export: Option<PathBuf>,
+}
+
+/// Returns the environment variable of an option.
+pub(super) fn variable(option: &str) -> String {
+    format!("SEPTA_{}", option.to_uppercase().replace('-', "_"))
+}
+
+impl Options {
+    /// Reads the variables. An empty one counts as not set, as CI systems set them.
+    pub(super) fn of_environment(get: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
+        let mut options = Self::default();
+        for option in IN_ENVIRONMENT {
+            let name = variable(option);
+            if let Some(value) = get(&name).filter(|value| !value.trim().is_empty()) {
+                options.set(option, &value, &name)?;
+            }
+        }
+        Ok(options)
+    }
+
+    /// Reads arguments of the forms `--name value` and `--name=value`, which override the environment.
+    pub(super) fn with_arguments(mut self, arguments: &[String]) -> Result<Self, String> {
+        let mut arguments = arguments.iter().map(String::as_str);
+        while let Some(argument) = arguments.next() {
+            let (flag, value) = argument.split_once('=').map_or((argument, None), |(flag, it)| (flag, Some(it)));
+            let option = flag.strip_prefix("--").filter(|it| *it == "scenario" || IN_ENVIRONMENT.contains(it));
+            let option = option.ok_or_else(|| format!("unknown argument '{flag}'; --help lists the options"))?;
+            self.set(option, value.or_else(|| arguments.next()).ok_or_else(|| format!("{flag} needs a value"))?, flag)?;
+        }
+        Ok(self)
+    }
+
+    fn set(&mut self, option: &str, value: &str, name: &str) -> Result<(), String> {
+        let (text, must_be) = (value.trim(), |form: &str| format!("{name} must be {form}, not '{value}'"));
+        match option {
+            "scenario" => self.scenarios.push(text.to_owned()),
+            "seeds" => self.seeds = Some(seeds(text).ok_or_else(|| must_be("a range such as 0..1000"))?),
+            "seed" => self.seed = Some(text.parse().map_err(|_| must_be("a number"))?),
+            "shard" => self.shard = Some(shard(text).ok_or_else(|| must_be("I/N with I from 0 to N-1, such as 0/4"))?),
+            "minutes" => self.budget = Some(minutes(text).ok_or_else(|| must_be("a number of minutes above 0"))?),
+            "nodes" => self.nodes = Some(text.parse().ok().filter(|it| *it > 0).ok_or_else(|| must_be("1 or more"))?),
+            "threads" => self.threads = Some(text.parse().map_err(|_| must_be("1 or more"))?),
+            "plan" => self.plan = Some(value.into()),
+            "save-plan" => self.save_plan = Some(value.into()),
+            "report" => self.report = Some(value.into()),
+            _ => self.export = Some(value.into()),
+        }
+        Ok(())
+    }
+}
+
+/// Parses `A..B`, `A..=B`, `A..` and `..B`.
+fn seeds(text: &str) -> Option<Range<u64>> {
+    let (start, end) = text.split_once("..")?;
+    let number = |text: &str, default| if text.is_empty() { Some(default) } else { text.replace('_', "").parse().ok() };
+    let end = match end.strip_prefix('=') {
+        Some(last) => number(last, u64::MAX)?.saturating_add(1),
+        None => number(end, u64::MAX)?,
+    };
+    Some(number(start, 0)?..end)
+}
+
+fn shard(text: &str) -> Option<(u64, u64)> {
+    let (index, count) = text.split_once('/')?;
+    Some((index.parse().ok()?, count.parse().ok()?)).filter(|(index, count)| index < count)
+}
+
+fn minutes(text: &str) -> Option<Duration> {
+    Duration::try_from_secs_f64(text.parse::<f64>().ok()? * 60.0).ok().filter(|time| !time.is_zero())
+}

@@ -1,0 +1,173 @@
+//! Plays the seeds or the plan of one scenario, and explains the result.
+#![allow(clippy::disallowed_methods, reason = "nothing in a run sees the real clock that ends a campaign")]
+
+use std::{collections::BTreeMap, ops::Range, path::Path, time::Instant};
+
+use super::{
+    covered::Covered,
+    difference, files,
+    options::{Options, variable},
+};
+use crate::{
+    Campaign, Failed, Failure, Findings, Outcome, Scenario, Summary,
+    output_file::quoted,
+    plan::{FaultKind, Plan},
+    plan_of, play,
+};
+
+/// One of this many passing seeds is played again, to prove that the application is deterministic.
+const REPLAY_ONE_IN: u64 = 5;
+const MAX_REPLAYS: usize = 20;
+
+/// How the user has started the check, and so how a run is replayed.
+pub(super) enum Caller {
+    /// By this command, with options in the environment.
+    Test(String),
+    /// By this command, with options as arguments.
+    Program(String),
+}
+
+pub(super) struct Session<'s> {
+    pub(super) scenario: &'s dyn Scenario,
+    pub(super) options: &'s Options,
+    pub(super) caller: &'s Caller,
+    /// Receives what is worth knowing besides a failure.
+    pub(super) tell: &'s dyn Fn(&str),
+}
+
+impl Session<'_> {
+    /// Plays what the options say, or else `seeds`. The error explains the failure.
+    pub(super) fn run(&self, seeds: Range<u64>) -> Result<(), String> {
+        let (scenario, options, name) = (self.scenario, self.options, self.scenario.name());
+        let plan = match (&options.plan, options.seed) {
+            (Some(file), _) => {
+                let plan = files::read_plan(file)?;
+                if let Some(other) = plan.scenario.as_deref().filter(|other| *other != name) {
+                    return Err(format!("{} is a plan of the scenario {other}, not of {name}", file.display()));
+                }
+                self.check_nodes(plan.nodes)?;
+                Plan { scenario: Some(name.to_owned()), ..plan }
+            }
+            (None, seed) => {
+                self.check_nodes(options.nodes)?;
+                let Some(seed) = seed else { return self.run_seeds(seeds) };
+                plan_of(scenario, seed, options.nodes)
+            }
+        };
+        let outcome = play(scenario, &plan);
+        self.judge(outcome)?;
+        (self.tell)(&format!("{name}: seed {} passed, and was the same when played again\n", plan.seed));
+        self.show(&plan)
+    }
+
+    fn check_nodes(&self, nodes: Option<u32>) -> Result<(), String> {
+        let (name, most) = (self.scenario.name(), self.scenario.max_nodes());
+        nodes.filter(|nodes| *nodes > most).map_or(Ok(()), |_| Err(format!("{name} supports at most {most} nodes")))
+    }
+
+    fn run_seeds(&self, seeds: Range<u64>) -> Result<(), String> {
+        let (scenario, options, name) = (self.scenario, self.options, self.scenario.name());
+        let seeds = options.seeds.clone().unwrap_or(seeds.start..options.budget.map_or(seeds.end, |_| u64::MAX));
+        if seeds.is_empty() {
+            return Err(format!("{name}: there are no seeds in {seeds:?}"));
+        }
+        let mut campaign = Campaign { nodes: options.nodes, ..Campaign::new(seeds) };
+        campaign.shard = options.shard.unwrap_or(campaign.shard);
+        campaign.threads = options.threads.unwrap_or(campaign.threads);
+        let menu = scenario.menu(options.nodes.unwrap_or_else(|| scenario.nodes()));
+        // Later kinds, and so the standard menu, include faults that many applications cannot feel.
+        let must_fire = menu.faults.iter().all(|kind| FaultKind::ALL.contains(kind));
+        let (mut covered, mut lowest) = (Covered::new(menu), BTreeMap::new());
+        let deadline = options.budget.and_then(|budget| Instant::now().checked_add(budget));
+        let Findings { summary, first_failure, .. } = campaign.run_all(&[scenario], |outcome, _| {
+            covered.add(outcome);
+            lowest.insert(outcome.plan.seed, outcome.clone());
+            if lowest.len() > MAX_REPLAYS {
+                lowest.pop_last();
+            }
+            deadline.is_none_or(|deadline| Instant::now() < deadline)
+        });
+        first_failure.map_or(Ok(()), |outcome| self.judge(outcome))?;
+        let Some(first) = lowest.values().next().map(|outcome| outcome.plan.clone()) else {
+            (self.tell)(&format!("{name}: this shard has no seeds, so nothing was played\n"));
+            return Ok(());
+        };
+        let replays = summary.runs.div_ceil(REPLAY_ONE_IN).min(MAX_REPLAYS as u64);
+        lowest.into_values().take(replays as usize).try_for_each(|outcome| self.judge(outcome))?;
+        let (runs, covered) = (summary.runs, covered.describe(&summary));
+        (self.tell)(&format!("{name}: {runs} seeds passed; {replays} were played again, and were the same\n{covered}"));
+        self.show(&first)?;
+        untested(&summary, must_fire).map_or(Ok(()), |untested| Err(format!("{name}: {untested}")))
+    }
+
+    /// Fails if a run has failed, or if it has passed but differs when it is played again.
+    fn judge(&self, outcome: Outcome) -> Result<(), String> {
+        let failure = match outcome.result {
+            Ok(()) => Failure::of_replay(self.scenario, &outcome),
+            Err(_) => Some(Failure::shrink(self.scenario, outcome)),
+        };
+        failure.map_or(Ok(()), |failure| Err(self.explain(&failure)))
+    }
+
+    fn explain(&self, failure: &Failure) -> String {
+        let (plan, again) = (&failure.smallest.plan, self.replay(&failure.found));
+        let details = match failure.smallest.result {
+            Err(Failed::NotDeterministic { .. }) => difference::describe(self.scenario, plan),
+            Err(Failed::NoProgram(_) | Failed::Unplayable(_)) => String::new(),
+            _ => self.save(plan).unwrap_or_else(|error| error + "\n"),
+        };
+        format!("{failure}{details}replay it with\n  {again}")
+    }
+
+    /// Saves the smallest plan of a failure with its timeline.
+    fn save(&self, plan: &Plan) -> Result<String, String> {
+        let Options { save_plan, report, .. } = self.options.clone();
+        let path = save_plan.unwrap_or_else(|| files::default_path(plan, "plan"));
+        files::write(&path, &plan.to_string())?;
+        let command = self.plan_command(&path);
+        let report = Some(report.unwrap_or_else(|| files::default_path(plan, "html")));
+        let shown = files::show(self.scenario, plan, &command, &Options { report, ..self.options.clone() })?;
+        Ok(format!("this plan is saved; play it with\n  {command}\n{shown}"))
+    }
+
+    /// Writes the files that were asked for, of a run that has passed.
+    fn show(&self, plan: &Plan) -> Result<(), String> {
+        files::show(self.scenario, plan, &self.replay(plan), self.options).map(|lines| (self.tell)(&lines))
+    }
+
+    /// The command that plays the seed or the file from which a plan came.
+    fn replay(&self, plan: &Plan) -> String {
+        let nodes = plan.nodes.map(|nodes| ("nodes", nodes.to_string()));
+        match &self.options.plan {
+            Some(file) => self.plan_command(file),
+            None => self.command(nodes.into_iter().chain([("seed", plan.seed.to_string())])),
+        }
+    }
+
+    fn plan_command(&self, file: &Path) -> String {
+        self.command([("plan", files::absolute(file))].into_iter())
+    }
+
+    fn command(&self, options: impl Iterator<Item = (&'static str, String)>) -> String {
+        match self.caller {
+            Caller::Test(command) => {
+                String::from_iter(options.map(|(name, value)| format!("{}={} ", variable(name), quoted(&value))))
+                    + command
+            }
+            Caller::Program(command) => {
+                let all = [("scenario", self.scenario.name().to_owned())].into_iter().chain(options);
+                command.clone() + &String::from_iter(all.map(|(name, value)| format!(" --{name} {}", quoted(&value))))
+            }
+        }
+    }
+}
+
+/// Describes what the scenario claims to test and has not.
+fn untested(summary: &Summary, must_fire: bool) -> Option<String> {
+    let (idle, unseen) = (summary.never_fired(), summary.never_seen());
+    if must_fire && !idle.is_empty() {
+        let names = Vec::from_iter(idle.iter().map(ToString::to_string));
+        return Some(format!("these faults never changed anything: {}", names.join(", ")));
+    }
+    (!unseen.is_empty()).then(|| format!("never occurred: {}", unseen.join(", ")))
+}
