@@ -15,7 +15,7 @@
 //! | an async runtime or the simulator | `Node::run` of `septa-driver` |
 //! | your own event loop | [`Host::run`](crate::Host::run) |
 //! | a test with thousands of nodes | `testing::swarm::Swarm` |
-//! | a fuzzer | `testing::fuzz::any_machine` |
+//! | a fuzzer | `testing::fuzz::Fuzzer` |
 //!
 //! On the wire, each message follows its length as a varint, as in most libp2p protocols.
 

@@ -235,4 +235,9 @@ impl Unmanaged for Requests {
     fn release_all(&mut self, io: &mut Io<'_>) {
         self.server.release_all(io, &self.setup);
     }
+
+    #[cfg(feature = "testing")]
+    fn has_length_prefix(&self) -> bool {
+        self.setup.has_length_prefix
+    }
 }

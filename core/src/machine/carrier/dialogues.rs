@@ -79,7 +79,10 @@ impl<M: Dialogue> Form<M> for Dialogues {
         if self.outbound == 0 {
             cx.shared.buffers.clear();
         }
-        while let Some(id) = machine.poll_dialogue().or_else(|| self.retries.pop_due(cx.now)) {
+        let mut polls = 0;
+        while cx.can_poll(&mut polls, "poll_dialogue or poll_reply")
+            && let Some(id) = machine.poll_dialogue().or_else(|| self.retries.pop_due(cx.now))
+        {
             self.ready.push(id);
         }
         for _ in 0..self.stalled.len() {

@@ -69,6 +69,11 @@ impl<M: Exchange> Form<M> for Exchanges {
     fn poll_timeout(&self) -> Option<Instant> {
         Form::<Adapter<'_, M>>::poll_timeout(&self.dialogues)
     }
+
+    #[cfg(feature = "testing")]
+    fn has_length_prefix(&self, machine: &M) -> bool {
+        machine.has_length_prefix()
+    }
 }
 
 /// Only the methods that [`Dialogues`] uses. The carrier calls the others on the machine itself.

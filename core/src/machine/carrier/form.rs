@@ -21,6 +21,10 @@ use crate::{
 /// Time until the next attempt to open a stream on a connection that has too many.
 pub(super) const OPEN_RETRY: Duration = Duration::from_millis(250);
 
+/// Maximum number of results that one round takes from one `poll_*` method. Stops a machine that never returns `None`
+/// from blocking its node.
+const MAX_POLLS: usize = 100_000;
+
 /// Manages the streams of a machine.
 pub(super) trait Form<M: Protocol>: Send + Sync {
     /// Whether the machine is told of every peer. If not, the form gets only [`Input::Changed`].
@@ -44,6 +48,11 @@ pub(super) trait Form<M: Protocol>: Send + Sync {
     fn poll_timeout(&self) -> Option<Instant>;
 
     fn is_flushed(&self) -> bool {
+        true
+    }
+
+    #[cfg(feature = "testing")]
+    fn has_length_prefix(&self, _: &M) -> bool {
         true
     }
 }
@@ -81,6 +90,8 @@ pub(super) struct Shared<E> {
     pub(super) dials: Vec<PeerId>,
     /// For bulk responses. Empty while no request is open.
     pub(super) buffers: Buffers,
+    /// The method of the machine that has reached [`MAX_POLLS`], if one has.
+    pub(super) endless_poll: Option<&'static str>,
 }
 
 impl<E> Shared<E> {
@@ -112,6 +123,16 @@ impl<E> Context<'_, E> {
             self.has_worked = true;
         }
         machine.bounds_events()
+    }
+
+    /// Counts a call of `method` in `polls`. False if it has to wait for the next round.
+    #[inline]
+    pub(super) fn can_poll(&mut self, polls: &mut usize, method: &'static str) -> bool {
+        *polls = polls.saturating_add(1);
+        if *polls > MAX_POLLS {
+            (self.shared.endless_poll, self.has_worked) = (Some(method), true);
+        }
+        *polls <= MAX_POLLS
     }
 
     pub(super) fn after(&self, time: Duration) -> Instant {

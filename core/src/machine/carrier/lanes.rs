@@ -103,7 +103,10 @@ impl<M: Machine> Form<M> for Lanes {
             self.read(cx, machine, peer, cx.shared.limits.messages_per_turn.max(1));
             self.negotiate(cx, machine, peer);
         }
-        while let Some(peer) = machine.poll_peer() {
+        let mut polls = 0;
+        while cx.can_poll(&mut polls, "poll_peer")
+            && let Some(peer) = machine.poll_peer()
+        {
             let Some(lane) = lane(&mut self.lanes, peer) else { continue };
             self.writers.push(peer);
             if lane.awaits_room {

@@ -72,7 +72,8 @@ impl<M: Protocol> Carrier<M> {
     fn with_form(machine: M, form: Box<dyn Form<M>>) -> Self {
         let (connected, events, handovers, dials) = Default::default();
         let buffers = Buffers::new(MAX_BUFFERS);
-        let shared = Shared { buffers, limits: machine.limits(), connected, events, handovers, dials };
+        let shared =
+            Shared { buffers, limits: machine.limits(), connected, events, handovers, dials, endless_poll: None };
         Self { machine, form, peers: Peers::default(), shared, accepted: BTreeMap::new(), connections: BTreeSet::new() }
     }
 
@@ -183,6 +184,20 @@ impl<M: Protocol> Carrier<M> {
         self.form.handle(cx, &mut self.machine, Input::Stop);
         self.peers.stop(cx, &mut self.machine, &mut *self.form);
         cx.collect_events(&mut self.machine);
+    }
+}
+
+/// For the fuzzer.
+#[cfg(feature = "testing")]
+impl<M: Protocol> Carrier<M> {
+    /// Whether a message follows its length. If not, it ends with its stream.
+    pub(crate) fn has_length_prefix(&self) -> bool {
+        self.form.has_length_prefix(&self.machine)
+    }
+
+    /// The `poll_*` method of the machine that had more results than a round takes, if one had.
+    pub(crate) fn endless_poll(&self) -> Option<&'static str> {
+        self.shared.endless_poll
     }
 }
 

@@ -229,7 +229,10 @@ impl Peers {
     }
 
     pub(super) fn run_commands<M: Protocol>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M) {
-        while let Some(command) = machine.poll_wish() {
+        let mut polls = 0;
+        while cx.can_poll(&mut polls, "poll_wish")
+            && let Some(command) = machine.poll_wish()
+        {
             cx.has_worked = true;
             match command {
                 Wish::Connect(peer)

@@ -44,6 +44,11 @@ pub(crate) trait Unmanaged: Protocol {
 
     /// Gives up all streams of a closed machine.
     fn release_all(&mut self, io: &mut Io<'_>);
+
+    #[cfg(feature = "testing")]
+    fn has_length_prefix(&self) -> bool {
+        true
+    }
 }
 
 /// The node, for one round of an [`Unmanaged`] machine.
@@ -148,6 +153,11 @@ impl<M: Unmanaged> Form<M> for Forwarder {
 
     fn poll_timeout(&self) -> Option<Instant> {
         self.rechecks.next()
+    }
+
+    #[cfg(feature = "testing")]
+    fn has_length_prefix(&self, machine: &M) -> bool {
+        machine.has_length_prefix()
     }
 }
 

@@ -1,4 +1,6 @@
-//! Bodies of the fuzz targets: functions that take bytes and panic if an invariant is broken.
+//! A fuzzer for your protocols, and the bodies of Septa's own fuzz targets.
+//!
+//! Start with [`Fuzzer`]. The targets are functions that take bytes and panic if an invariant is broken.
 //!
 //! The harnesses, in `fuzz/` and in the test that replays the corpora, call [`check`]. They supply the heap counter,
 //! which this crate cannot implement. After its input, every state machine is drained and its clock advanced until no
@@ -16,6 +18,7 @@ mod channel;
 mod connection_bytes;
 mod connection_pair;
 mod fast_crypto;
+mod fuzzer;
 mod group_gate;
 mod host_operations;
 mod identify;
@@ -31,6 +34,7 @@ pub(crate) mod scripted_node;
 mod signed_record;
 #[cfg(feature = "tls")]
 mod tls;
+mod world;
 mod yamux_header;
 mod yamux_session;
 
@@ -38,6 +42,7 @@ pub use any_machine::any_machine;
 pub use channel::{channel_inbox, channel_rpc};
 pub use connection_bytes::connection_bytes;
 pub use connection_pair::connection_pair;
+pub use fuzzer::{Fuzzer, Handler};
 pub use group_gate::group_gate;
 pub use host_operations::host_operations;
 pub use identify::identify;

@@ -27,7 +27,20 @@ pub(crate) struct ScriptedNode {
     pub(crate) lost_events: u64,
     /// The streams that the carrier holds.
     pub(crate) streams: BTreeMap<StreamId, ScriptedStream>,
+    /// Streams that the carrier has given up, with their last output.
+    pub(crate) released: Vec<(StreamId, ScriptedStream)>,
+    /// For each peer, the number of its [`peer_id`].
+    pub(crate) ids: [usize; PEERS],
+    /// Peers to which a dial fails at once.
+    pub(crate) is_unreachable: [bool; PEERS],
+    /// Bytes of output that a stream holds.
+    pub(crate) window: usize,
+    /// How often the carrier has reported a peer.
+    pub(crate) reports: usize,
+    /// How often the carrier has read from a stream.
+    pub(crate) reads: usize,
     last_number: u32,
+    stride: u32,
 }
 
 #[derive(Default)]
@@ -37,6 +50,18 @@ pub(crate) struct ScriptedStream {
     pub(crate) output: Vec<u8>,
     /// What follows the input.
     pub(crate) end: Option<Failure>,
+    /// What follows the output.
+    pub(crate) output_end: Option<Failure>,
+    /// The `output_end` that the peer has seen.
+    pub(crate) seen_end: Option<Failure>,
+    /// Output that the peer has read, and that is not yet a whole message.
+    pub(crate) partial: Vec<u8>,
+    /// Empty if the peer has opened the stream.
+    pub(crate) proposals: Vec<ProtocolId>,
+    /// Whether the carrier waits for input.
+    pub(crate) is_awaited: bool,
+    /// Whether the input has had bytes that need not be whole messages.
+    pub(crate) is_garbled: bool,
 }
 
 impl ScriptedNode {
@@ -46,18 +71,39 @@ impl ScriptedNode {
             identifies: true,
             lost_events: 0,
             streams: BTreeMap::new(),
+            released: Vec::new(),
+            ids: core::array::from_fn(|peer| peer),
+            is_unreachable: [false; PEERS],
+            window: WINDOW,
+            reports: 0,
+            reads: 0,
             last_number: 0,
+            stride: 1,
         }
+    }
+
+    /// Gives two new nodes different numbers for their streams, so that a stream can have one id on both.
+    pub(crate) fn interleave(&mut self, other: &mut Self) {
+        (self.stride, other.stride, other.last_number) = (2, 2, 1);
+    }
+
+    pub(crate) fn id(&self, peer: usize) -> PeerId {
+        peer_id(self.ids[peer])
+    }
+
+    pub(crate) fn connection(&self, peer: usize) -> Option<ConnectionId> {
+        let Status::Established { connection, .. } = self.status[peer] else { return None };
+        Some(connection)
     }
 
     /// A new id, from which the peer can be derived.
     pub(crate) fn add_connection(&mut self, peer: usize) -> ConnectionId {
-        self.last_number += 1;
+        self.last_number += self.stride;
         ConnectionId::from_bits((self.last_number as usize * PEERS + peer) as u64)
     }
 
     pub(crate) fn add_stream(&mut self, connection: ConnectionId, protocol: Option<ProtocolId>) -> Option<StreamId> {
-        self.last_number += 1;
+        self.last_number += self.stride;
         let stream = yamux::StreamId::new(self.last_number).filter(|_| self.streams.len() < MAX_STREAMS)?;
         let id = StreamId { connection, stream };
         self.streams.insert(id, ScriptedStream { protocol, ..ScriptedStream::default() });
@@ -68,8 +114,9 @@ impl ScriptedNode {
         self.streams.get_mut(&id).expect("the carrier uses only streams that it holds")
     }
 
-    fn status_mut(&mut self, peer: &PeerId) -> Option<&mut Status> {
-        self.status.get_mut(node_of(peer)?)
+    fn find(&self, peer: &PeerId) -> Option<usize> {
+        let number = node_of(peer)?;
+        self.ids.iter().position(|id| *id == number)
     }
 }
 
@@ -83,15 +130,15 @@ impl Transport for ScriptedNode {
     }
 
     fn peers(&mut self) -> Vec<PeerId> {
-        (0..PEERS).filter(|peer| self.status[*peer] != Status::Absent).map(peer_id).collect()
+        (0..PEERS).filter(|peer| self.status[*peer] != Status::Absent).map(|peer| self.id(peer)).collect()
     }
 
     fn status(&mut self, peer: &PeerId) -> Status {
-        self.status_mut(peer).map_or(Status::Absent, |status| *status)
+        self.find(peer).map_or(Status::Absent, |peer| self.status[peer])
     }
 
     fn arrival(&mut self, connection: ConnectionId) -> Option<Arrival> {
-        let peer = peer_of(connection);
+        let peer = self.ids[peer_of(connection)];
         let mut connection_info = arrival(peer, [Role::Dialer, Role::Listener][peer % 2], connection.to_bits());
         connection_info.info.take_if(|_| !self.identifies);
         Some(connection_info)
@@ -103,10 +150,13 @@ impl Transport for ScriptedNode {
     }
 
     fn grant(&mut self, _: Instant, command: &Wish) {
+        self.reports += usize::from(matches!(command, Wish::Report(_) | Wish::ReportForgery(_)));
         if let Wish::Connect(peer) = command
-            && let Some(status @ Status::Absent) = self.status_mut(peer)
+            && let Some(peer) = self.find(peer)
+            && self.status[peer] == Status::Absent
+            && !self.is_unreachable[peer]
         {
-            *status = Status::Connecting;
+            self.status[peer] = Status::Connecting;
         }
     }
 
@@ -115,11 +165,11 @@ impl Transport for ScriptedNode {
     }
 
     fn dial_candidates(&mut self, max: usize) -> Vec<PeerId> {
-        (0..PEERS).filter(|peer| self.status[*peer] == Status::Absent).map(peer_id).take(max).collect()
+        (0..PEERS).filter(|peer| self.status[*peer] == Status::Absent).map(|peer| self.id(peer)).take(max).collect()
     }
 
-    fn open_stream(&mut self, _: Instant, connection: ConnectionId, _: &[ProtocolId]) -> Option<StreamId> {
-        self.add_stream(connection, None)
+    fn open_stream(&mut self, _: Instant, connection: ConnectionId, protocols: &[ProtocolId]) -> Option<StreamId> {
+        self.add_stream(connection, None).inspect(|id| self.stream(*id).proposals = protocols.to_vec())
     }
 
     fn set_priority(&mut self, stream: StreamId, _: Priority) {
@@ -134,20 +184,23 @@ impl Transport for ScriptedNode {
     }
 
     fn poll_read(&mut self, stream: StreamId, max: usize) -> Poll<Result<Bytes, Failure>> {
-        let ScriptedStream { input, end, .. } = self.stream(stream);
+        let ScriptedStream { input, end, is_awaited, .. } = self.stream(stream);
+        *is_awaited = input.is_empty();
         if input.is_empty() {
             return end.map_or(Poll::Pending, |end| Poll::Ready(Err(end)));
         }
-        Poll::Ready(Ok(input.split_to(max.min(input.len())).freeze()))
+        let chunk = input.split_to(max.min(input.len())).freeze();
+        self.reads += 1;
+        Poll::Ready(Ok(chunk))
     }
 
     fn poll_write(&mut self, stream: StreamId, chunk: &mut Bytes) -> Poll<Result<(), Failure>> {
-        let lost = self.poll_lost(stream);
+        let (lost, window) = (self.poll_lost(stream), self.window);
         let output = &mut self.stream(stream).output;
-        if lost.is_ready() || output.len() == WINDOW {
+        if lost.is_ready() || output.len() >= window {
             return lost.map(Err);
         }
-        output.extend_from_slice(&chunk.split_to(chunk.len().min(WINDOW - output.len())));
+        output.extend_from_slice(&chunk.split_to(chunk.len().min(window - output.len())));
         Poll::Ready(Ok(()))
     }
 
@@ -156,10 +209,14 @@ impl Transport for ScriptedNode {
     }
 
     fn finish(&mut self, stream: StreamId) {
-        self.stream(stream);
+        self.stream(stream).output_end = Some(Failure::Closed);
     }
 
-    fn release(&mut self, stream: StreamId, _: Option<u32>) {
-        self.streams.remove(&stream).expect("a stream is released once");
+    fn release(&mut self, stream: StreamId, reset: Option<u32>) {
+        let mut released = self.streams.remove(&stream).expect("a stream is released once");
+        if reset.is_some() || released.output_end.is_none() {
+            released.output_end = Some(Failure::Reset);
+        }
+        self.released.push((stream, released));
     }
 }

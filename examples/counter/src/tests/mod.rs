@@ -1,6 +1,6 @@
-//! The tests that `docs/guide/your-own-protocol.md` shows.
+//! The tests that `docs/guide/your-own-protocol.md` and `docs/guide/fuzzing.md` show.
 
-mod fuzzed;
+mod fuzzed_service;
 mod host;
 mod planted;
 mod runtimes;
@@ -18,8 +18,21 @@ fn the_page_shows_its_files_as_they_are_and_the_machine_has_under_100_lines() {
         include_str!("host.rs"),
         include_str!("swarm.rs"),
         include_str!("planted.rs"),
-        include_str!("fuzzed.rs"),
     ];
     assert_eq!(shown.len(), files.len());
     shown.into_iter().zip(files).for_each(|(shown, file)| assert_eq!(shown, file));
+}
+
+#[test]
+fn the_page_on_fuzzing_shows_its_files_as_they_are() {
+    let page = include_str!("../../../../docs/guide/fuzzing.md");
+    let files = [
+        include_str!("../../fuzz/fuzzer.rs"),
+        include_str!("../../tests/fuzz.rs"),
+        include_str!("../../fuzz/Cargo.toml"),
+        include_str!("../../fuzz/fuzz_targets/peers.rs"),
+        include_str!("../../fuzz/.gitignore"),
+        include_str!("fuzzed_service.rs"),
+    ];
+    files.into_iter().for_each(|file| assert!(page.contains(&format!("\n{file}```\n")), "the page lacks:\n{file}"));
 }

@@ -1,0 +1,343 @@
+//! The fuzzer for other people's machines, parsers and handlers.
+
+mod growth;
+mod handler;
+mod script;
+mod search;
+mod shrink;
+mod watchdog;
+
+use alloc::{boxed::Box, format, rc::Rc, string::String, vec, vec::Vec};
+use core::{
+    fmt,
+    ops::Range,
+    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+    time::Duration,
+};
+use std::{env, eprintln, fs, path::Path, thread};
+
+use bytes::Bytes;
+pub use handler::Handler;
+
+use self::search::{Finding, Search, Settings};
+use super::{
+    MAX_INPUT,
+    world::{Hooks, Hosted, Log, Rules, Subject, Tally},
+};
+use crate::{
+    Instant, PeerId, Seed,
+    machine::{Carrier, Protocol, Runnable},
+};
+
+/// Messages that must have been read before it counts that none was accepted.
+const MIN_JUDGED: usize = 100;
+
+type Install<M> = Box<dyn Fn(&mut Hooks<'static, M>)>;
+
+/// Fuzzes a machine of any form, a [handler](Self::handler) or a [parser](Self::parser), and shrinks a failure.
+///
+/// It has the hostile peers of [`any_machine`](super::any_machine), with the ids
+/// [`peer_id`](crate::testing::swarm::peer_id) 0 to 3. If the machine needs an id of its own, give it `peer_id(9)`.
+///
+/// A run fails if the machine or one of your closures panics, if the machine never comes to rest, if its output has no
+/// end, or if its [size](Self::size) or the [heap](Self::heap) grows without bound. Each run has a new machine and new
+/// clones of the closures, so a `move` closure can keep state for one run.
+///
+/// ```
+/// use septa_core::testing::fuzz::Fuzzer;
+///
+/// fn name(message: &[u8]) -> Option<&[u8]> {
+///     let (len, rest) = message.strip_prefix(b"NAME")?.split_first()?;
+///     rest.get(..usize::from(*len))
+/// }
+///
+/// Fuzzer::parser(|message| name(message).is_some()).samples([b"NAME\x03Ada"]).check(0..20);
+/// ```
+///
+/// The first run installs a panic hook. It passes all panics outside of runs on to the earlier hook.
+#[must_use = "a fuzzer does nothing until `check`, `run` or `replay` is called"]
+pub struct Fuzzer<M: Protocol> {
+    make: Box<dyn Fn() -> Carrier<M>>,
+    hooks: Vec<Install<M>>,
+    settings: Settings,
+    timeout: Duration,
+}
+
+impl Fuzzer<Handler<()>> {
+    /// Fuzzes a function that reads one message. It returns whether the message was valid.
+    pub fn parser(mut parse: impl FnMut(&[u8]) -> bool + Clone + 'static) -> Self {
+        Self::handler(|| (), move |(), _, message| parse(&message))
+    }
+}
+
+impl<S: 'static> Fuzzer<Handler<S>> {
+    /// Fuzzes a function that handles the messages of a channel, or requests. It returns whether the message was valid.
+    ///
+    /// `state` makes the state for a run, in which several peers send several messages.
+    pub fn handler(
+        state: impl Fn() -> S + 'static,
+        handle: impl FnMut(&mut S, PeerId, Bytes) -> bool + Clone + 'static,
+    ) -> Self {
+        let mut fuzzer = Self::new(move || Handler { state: state(), handle: Box::new(handle.clone()) });
+        fuzzer.settings.has_only_messages = true;
+        fuzzer
+    }
+}
+
+impl<M: Protocol + 'static> Fuzzer<M> {
+    /// Fuzzes the machines that `make` returns. They must all behave the same.
+    pub fn new<F>(make: impl Fn() -> M + 'static) -> Self
+    where
+        M: Runnable<F>,
+    {
+        let settings = Settings {
+            rules: Rules::default(),
+            partner: None,
+            heap: None,
+            has_size: false,
+            capacity: 70_000,
+            has_only_messages: false,
+        };
+        Self {
+            make: Box::new(move || Carrier::new(make())),
+            hooks: Vec::new(),
+            settings,
+            timeout: Duration::from_secs(20),
+        }
+    }
+
+    /// Adds valid messages, without the length prefix. Peers send them as they are and with mutations.
+    ///
+    /// Give one of each kind, in the order of a conversation: peers often follow that order.
+    pub fn samples(mut self, messages: impl IntoIterator<Item: AsRef<[u8]>>) -> Self {
+        self.settings.rules.format.samples.extend(messages.into_iter().map(|message| message.as_ref().to_vec()));
+        self
+    }
+
+    /// Adds words that mutations insert, and from which peers build messages: magic bytes, keywords, special values.
+    pub fn dictionary(mut self, words: impl IntoIterator<Item: AsRef<[u8]>>) -> Self {
+        self.settings.rules.format.dictionary.extend(words.into_iter().map(|word| word.as_ref().to_vec()));
+        self
+    }
+
+    /// Sets a function that corrects the checksum or signature of most messages before they are sent.
+    ///
+    /// It gets any bytes, also none.
+    pub fn repair(mut self, repair: impl Fn(&mut Vec<u8>) + 'static) -> Self {
+        self.settings.rules.format.repair = Some(Rc::new(repair));
+        self
+    }
+
+    /// Plays the application: `command` is called between the steps of peers, with any bytes, also none.
+    pub fn command(self, command: impl FnMut(&mut M, Instant, &[u8]) + Clone + 'static) -> Self {
+        self.with_hook(move |hooks| hooks.command = Some(Box::new(command.clone())))
+    }
+
+    /// Passes each event of the machine to `handle`. By default, events are dropped.
+    pub fn on_event(self, handle: impl FnMut(&mut M, Instant, M::Event) + Clone + 'static) -> Self {
+        self.with_hook(move |hooks| hooks.on_event = Some(Box::new(handle.clone())))
+    }
+
+    /// Calls `check` whenever the machine has come to rest. It panics to report a failure.
+    pub fn invariant(self, check: impl FnMut(&M) + Clone + 'static) -> Self {
+        self.with_hook(move |hooks| hooks.invariant = Some(Box::new(check.clone())))
+    }
+
+    /// Makes peer 0 a real machine, of any type. It knows this one as `peer_id(9)`.
+    ///
+    /// The two talk, while their messages are mutated, dropped, repeated, reordered and replayed in both directions.
+    /// The partner brings its samples, dictionary, command, event handler, invariant and size. Its other settings are
+    /// ignored, and a failure of it counts, too.
+    pub fn partner<P: Protocol + 'static>(mut self, partner: Fuzzer<P>) -> Self {
+        let format = partner.settings.rules.format.clone();
+        self.settings.has_size |= partner.settings.has_size;
+        self.settings.partner = Some(Box::new(move || partner.subject()));
+        self.samples(format.samples).dictionary(format.dictionary)
+    }
+
+    /// Looks for leaks with a measure of the machine's memory, such as the number of entries in its tables and queues.
+    ///
+    /// A few steps of each input are repeated, a second apart: unchanged, by ever new peers, with a counter in the
+    /// messages, or while no peer reads. It is a failure if the size still grows after [`capacity`](Self::capacity)
+    /// repetitions. [`run`](Self::run) leaves this out, because it is slow.
+    pub fn size(mut self, size: impl FnMut(&M) -> usize + Clone + 'static) -> Self {
+        self.settings.has_size = true;
+        self.with_hook(move |hooks| hooks.size = Some(Box::new(size.clone())))
+    }
+
+    /// Looks for leaks as [`size`](Self::size) does, with an allocator that counts. Also finds huge allocations.
+    ///
+    /// `measure` calls its argument once. It returns the bytes that the call has left allocated on this thread, and the
+    /// most that it had allocated. With the crate `allocation-counter`:
+    ///
+    /// ```
+    /// # let _ = septa_core::testing::fuzz::Fuzzer::parser(|_| true)
+    /// .heap(|work| {
+    ///     let counts = allocation_counter::measure(work);
+    ///     (counts.bytes_current, counts.bytes_max)
+    /// })
+    /// # ;
+    /// ```
+    pub fn heap(mut self, measure: impl Fn(&mut dyn FnMut()) -> (i64, u64) + 'static) -> Self {
+        self.settings.heap = Some(Box::new(measure));
+        self
+    }
+
+    /// Sets the most entries that a bounded table or queue of the machine can hold.
+    ///
+    /// Default: 70,000. Raising it makes a leak take longer to prove.
+    pub fn capacity(mut self, entries: usize) -> Self {
+        self.settings.capacity = entries;
+        self
+    }
+
+    /// Sets the most bytes that can be sent while no input comes and no time passes.
+    ///
+    /// A message or an event counts as at least 256 bytes, and a round trip as 1024. One step can allocate four times
+    /// the limit. Default: 16 MiB. Raising it makes endless output take longer to prove.
+    pub fn max_output(mut self, bytes: usize) -> Self {
+        self.settings.rules.max_output = bytes;
+        self
+    }
+
+    /// Sets the real time after which a call of the machine counts as an endless loop.
+    ///
+    /// [`check`](Self::check) and [`replay`](Self::replay) then print the run and end the process. Default: 20 s. Raise
+    /// it in a debugger.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    /// Runs a random input for each of these seeds. For a test: it needs neither nightly Rust nor libFuzzer.
+    ///
+    /// With `SEPTA_SEED=N` in the environment, only the seed N is run. With `SEPTA_TRACE=1`, each step is printed before
+    /// it is taken, which shows the cause of an abort.
+    ///
+    /// # Panics
+    /// A run has failed. The message has the cause, the smallest run that shows it, and the command that replays it.
+    ///
+    /// Also if nothing was tested: there are no seeds, or the machine has refused every message.
+    #[track_caller]
+    pub fn check(&self, seeds: Range<u64>) {
+        let seeds: Vec<u64> = match env::var("SEPTA_SEED") {
+            Ok(seed) => vec![seed.parse().unwrap_or_else(|_| panic!("SEPTA_SEED must be a number, not '{seed}'"))],
+            Err(_) => seeds.collect(),
+        };
+        let command = test_command();
+        let name = |index: usize| (format!("seed {}", seeds[index]), format!("SEPTA_SEED={} {command}", seeds[index]));
+        let Tally { accepted, refused } = self.search(seeds.iter().map(|seed| (*seed, random_input(*seed))), name);
+        eprintln!(
+            "{} inputs passed; {accepted} messages of hostile peers were accepted, {refused} refused",
+            seeds.len()
+        );
+        assert!(
+            accepted > 0 || refused < MIN_JUDGED || self.settings.partner.is_some(),
+            "all {refused} messages were refused, so only the first check of the parser was tested; \
+             give the fuzzer valid `samples` or a `partner`"
+        );
+    }
+
+    /// Runs one input: the body of a target for `cargo fuzz`. Bytes beyond [`MAX_INPUT`] are ignored.
+    ///
+    /// # Panics
+    /// The run has failed. The message has the cause and the smallest run that shows it, also under libFuzzer.
+    #[track_caller]
+    pub fn run(&self, data: &[u8]) {
+        let (make, log) = (|| self.subject(), new_log());
+        if let Err(finding) = Search::new(&make, &self.settings, &log).input(&data[..data.len().min(MAX_INPUT)]) {
+            panic!("{}", report("this input", &finding, "`Fuzzer::replay` on the file that libFuzzer saves"));
+        }
+    }
+
+    /// Runs the input in a file, or each one in a folder: an artifact or a corpus of `cargo fuzz`.
+    ///
+    /// An input means the same only as long as the samples, the dictionary and the closures do.
+    ///
+    /// # Panics
+    /// A run has failed, as in [`check`](Self::check). Also if there is no input, or it cannot be read.
+    #[track_caller]
+    pub fn replay(&self, path: impl AsRef<Path>) {
+        let path = path.as_ref();
+        let mut files: Vec<_> = match fs::read_dir(path) {
+            Ok(entries) => entries.map(|entry| entry.expect("the folder can be read").path()).collect(),
+            Err(_) => vec![path.into()],
+        };
+        files.sort();
+        let inputs = files.iter().map(|file| {
+            let mut data = fs::read(file).unwrap_or_else(|error| panic!("cannot read {}: {error}", file.display()));
+            data.truncate(MAX_INPUT);
+            (data.iter().copied().map(u64::from).sum(), data)
+        });
+        let command = test_command();
+        self.search(inputs, |index| (format!("{}", files[index].display()), command.clone()));
+    }
+
+    /// `name` returns the name of the input with an index, and the command that replays it.
+    #[track_caller]
+    fn search(
+        &self,
+        inputs: impl ExactSizeIterator<Item = (u64, Vec<u8>)>,
+        name: impl Fn(usize) -> (String, String) + Sync,
+    ) -> Tally {
+        assert!(inputs.len() > 0, "there is no input to run");
+        let (make, log, current) = (|| self.subject(), new_log(), AtomicUsize::new(0));
+        let (mut search, mut outcome) = (Search::new(&make, &self.settings, &log), Ok(()));
+        let replay = || {
+            let (input, command) = name(current.load(Relaxed));
+            format!("replay {input} with\n  {command}")
+        };
+        watchdog::watch(self.timeout, &log, replay, || {
+            outcome = inputs.enumerate().try_for_each(|(index, (number, data))| {
+                current.store(index, Relaxed);
+                search.input_at_length(&data, number)
+            });
+        });
+        if let Err(finding) = outcome {
+            let (input, command) = name(current.load(Relaxed));
+            panic!("{}", report(&input, &finding, &command));
+        }
+        search.tally
+    }
+
+    fn with_hook(mut self, install: impl Fn(&mut Hooks<'static, M>) + 'static) -> Self {
+        self.hooks.push(Box::new(install));
+        self
+    }
+
+    fn subject(&self) -> Box<dyn Subject> {
+        let mut hooks = Hooks::default();
+        self.hooks.iter().for_each(|install| install(&mut hooks));
+        Box::new(Hosted { carrier: (self.make)(), hooks })
+    }
+}
+
+impl<M: Protocol> fmt::Debug for Fuzzer<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Fuzzer").finish_non_exhaustive()
+    }
+}
+
+fn new_log() -> Log {
+    Log::new(env::var_os("SEPTA_TRACE").is_some())
+}
+
+fn random_input(seed: u64) -> Vec<u8> {
+    let mut key = [0; 32];
+    key[..8].copy_from_slice(&seed.to_le_bytes());
+    let mut random = Seed::from_bytes(key).public_stream();
+    let mut data = vec![0; 256 << (random.next_u64() % 4)];
+    random.fill(&mut data);
+    data
+}
+
+fn report(input: &str, Finding { cause, story }: &Finding, replay: &str) -> String {
+    format!("{input} fails: {cause}\n{story}replay it with\n  {replay}{}", cause.backtrace())
+}
+
+/// The command that runs the test of the current thread, as far as it is known.
+fn test_command() -> String {
+    let package = env::var("CARGO_PKG_NAME").map(|name| format!(" -p {name}")).unwrap_or_default();
+    let test = thread::current().name().filter(|name| *name != "main").map(|name| format!(" {name}"));
+    format!("cargo test{package}{}", test.unwrap_or_default())
+}
