@@ -335,6 +335,8 @@ impl Lanes {
         if lane.is_spent(&limits) {
             // The minimum age stops a peer that resets every stream from causing a tight loop of connections.
             self.reopen_at.set(peer, lane.created.saturating_add(limits.reopen_pause));
+            // That time can have passed.
+            cx.has_worked = true;
             self.dismiss(cx, machine, peer);
         } else if lane.failures <= limits.max_reopens {
             self.open(cx, machine, peer);
