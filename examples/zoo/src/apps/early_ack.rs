@@ -1,0 +1,85 @@
+//! An acknowledgement before the sync.
+//!
+//! Two clients place orders, which host 1 appends to a log. A second later, each looks its order up.
+//!
+//! * Bug: the server acknowledges an order once it is written, and syncs the log afterwards.
+//! * Exposed by: a crash before the sync has finished. A slow disk makes that likelier.
+//! * Fix: sync first.
+
+use std::io;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    exhibit::App,
+    host::{Host, Reply, SECOND},
+};
+
+const SERVER: u32 = 1;
+const LOG: &str = "orders";
+
+#[derive(Serialize, Deserialize)]
+enum Request {
+    Place(String),
+    Find(String),
+}
+
+pub(crate) struct EarlyAck {
+    is_fixed: bool,
+}
+
+impl App for EarlyAck {
+    const NAME: &str = "early-ack";
+    const HOSTS: u32 = 3;
+    const PROMISE: &str = "an acknowledged order is kept";
+
+    fn new(is_fixed: bool) -> Self {
+        Self { is_fixed }
+    }
+
+    async fn run(&self, host: &Host) {
+        if host.number == SERVER { self.serve(host).await } else { order(host).await }
+    }
+}
+
+impl EarlyAck {
+    async fn serve(&self, host: &Host) {
+        loop {
+            match host.next_request().await {
+                // An error drops the reply, and the client tries again.
+                (Request::Place(order), reply) => drop(self.place(host, &order, reply).await),
+                (Request::Find(order), reply) => reply.send(&host.read(LOG).await.unwrap_or_default().contains(&order)),
+            }
+        }
+    }
+
+    async fn place(&self, host: &Host, order: &str, reply: Reply) -> io::Result<()> {
+        host.disk.append(LOG, format!("{order}\n").into_bytes()).await?;
+        if self.is_fixed {
+            sync(host).await?;
+            reply.send(&());
+        } else {
+            reply.send(&());
+            sync(host).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Syncs the folder too, because the log may be new.
+async fn sync(host: &Host) -> io::Result<()> {
+    host.disk.sync(LOG).await?;
+    host.disk.sync(".").await
+}
+
+async fn order(host: &Host) {
+    loop {
+        let order = format!("order {:016x}", host.random(u64::MAX));
+        let () = host.insist(SERVER, &Request::Place(order.clone())).await;
+        host.sleep(SECOND).await;
+        if !host.insist::<bool>(SERVER, &Request::Find(order.clone())).await {
+            host.blame(format!("{order} is gone"));
+        }
+        host.progress();
+    }
+}

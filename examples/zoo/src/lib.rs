@@ -1,0 +1,8 @@
+//! Small applications with classic bugs, each with a fixed twin. The simulator must tell them apart.
+
+mod apps;
+mod exhibit;
+mod host;
+
+pub use apps::exhibits;
+pub use exhibit::Exhibit;
