@@ -1,8 +1,8 @@
 //! A host's access to its disk: the time that operations take, and the faults that strike them.
 
-use std::{ffi::OsString, io, path::Path, sync::Arc, time::Duration};
+use std::{ffi::OsString, io, ops::Range, path::Path, sync::Arc, time::Duration};
 
-use septa_driver::runtime::{FileSystem, FileWrite};
+use septa_driver::runtime::{FileStat, FileSystem, FileWrite};
 
 use crate::{disk::Tree, host::SimHost, plan::FaultKind, world::World};
 
@@ -76,12 +76,22 @@ impl FileSystem for SimFileSystem {
     fn schedule(&self, is_sync: bool, work: Box<dyn FnOnce() + Send>) {
         if self.is_alive() {
             let time = self.draw(if is_sync { SYNC_TIME } else { OTHER_TIME });
-            self.run_after(time.saturating_add(self.slowdown().unwrap_or_default()), "disk", work);
+            let this = self.clone();
+            self.run_after(time.saturating_add(self.slowdown().unwrap_or_default()), "disk", move || {
+                if is_sync {
+                    this.tear();
+                }
+                work();
+            });
         }
     }
 
-    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        self.access(|tree| tree.read(path).map(<[u8]>::to_vec))
+    fn read(&self, path: &Path, range: Range<u64>) -> io::Result<Vec<u8>> {
+        self.access(|tree| {
+            let bytes = tree.read(path)?;
+            let [start, end] = [range.start, range.end].map(|offset| offset.min(bytes.len() as u64) as usize);
+            Ok(bytes.get(start..end).unwrap_or_default().to_vec())
+        })
     }
 
     fn write(&self, path: &Path, write: FileWrite<'_>) -> io::Result<()> {
@@ -94,7 +104,10 @@ impl FileSystem for SimFileSystem {
     }
 
     fn sync(&self, path: &Path) -> io::Result<()> {
-        self.tear();
+        // The work of content has several syncs, and the crash must be able to fall on each of them.
+        if self.is_alive() && self.world.is_to_tear(self.host.id) && self.tree(|tree| tree.rng.below(3)) == 0 {
+            self.tear();
+        }
         self.access(|tree| tree.sync(path))
     }
 
@@ -112,5 +125,17 @@ impl FileSystem for SimFileSystem {
 
     fn list(&self, folder: &Path) -> io::Result<Vec<OsString>> {
         self.access(|tree| tree.list(folder))
+    }
+
+    fn stat(&self, path: &Path) -> io::Result<FileStat> {
+        self.access(|tree| tree.stat(path))
+    }
+
+    fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Send + Sync>>> {
+        Ok(self.access(|tree| tree.lock(path))?.map(|lock| Box::new(lock) as _))
+    }
+
+    fn is_used(&self) -> bool {
+        self.world.disks.is_used(self.host.id)
     }
 }

@@ -15,7 +15,7 @@ use septa_mesh::{
 use super::{
     download::Download,
     error::ContentError,
-    files::{Body, Held, Stamp, scan, stamps},
+    files::{Body, Files, Held, Stamp, scan, stamps},
     handle::Content,
     info::{Progress, Reporter},
     shared::Shared,
@@ -42,9 +42,14 @@ impl Content {
     /// The node was shut down.
     pub async fn add_bytes(&self, bytes: impl Into<Bytes>) -> Result<ContentId, ContentError> {
         let bytes = bytes.into();
-        let hash = move |_: &Shared| {
+        let hash = move |shared: &Shared| {
             let too_large = FetchError::TooLarge { size: bytes.len() as u64, max: MAX_SIZE };
-            Held::new(HashList::of(Kind::File, &bytes).ok_or(too_large)?, Kind::File, Body::Memory(bytes))
+            Held::new(
+                shared.files(),
+                HashList::of(Kind::File, &bytes).ok_or(too_large)?,
+                Kind::File,
+                Body::Memory(bytes),
+            )
         };
         self.serve(Arc::new(self.shared().blocking(hash).await?), false).await
     }
@@ -59,26 +64,28 @@ impl Content {
 
     async fn hash(&self, path: PathBuf, mut reporter: Reporter<'_>) -> Result<Source, ContentError> {
         let shared = self.shared();
-        let hashing = shared.blocking(move |_| Hashing::new(path)).await?;
+        let hashing = shared.blocking(move |shared| Hashing::new(shared.files(), path)).await?;
         let layout = hashing.layout;
         let mut report = |done| reporter.0(Progress { done, total: layout.size(), resumed: 0 });
         report(0);
-        let hashing = shared.for_each_piece(layout, hashing, |_, hashing, number| hashing.hash(number), report).await?;
-        self.confirm(shared.blocking(|_| hashing.finish()).await?).await
+        let hashing = shared
+            .for_each_piece(layout, hashing, |shared, hashing, number| hashing.hash(shared.files(), number), report)
+            .await?;
+        self.confirm(shared.blocking(|shared| hashing.finish(shared.files())).await?).await
     }
 
     /// Fails unless adding the path again would give the same id. Reads the files only if their stamps have changed.
     pub(crate) async fn confirm(&self, source: Source) -> Result<Source, ContentError> {
         let shared = self.shared();
-        let (is_touched, source) = shared.blocking(|_| source.restamp()).await?;
+        let (is_touched, source) = shared.blocking(|shared| source.restamp(shared.files())).await?;
         if !is_touched {
             return Ok(source);
         }
-        let verify = |_: &Shared, Source { held, .. }: &mut Source, number| {
-            held.body.read_piece(&held.piece(number), &[]).map(drop)
+        let verify = |shared: &Shared, Source { held, .. }: &mut Source, number| {
+            held.body.read_piece(shared.files(), &held.piece(number), &[]).map(drop)
         };
         let source = shared.for_each_piece(source.held.list.layout(), source, verify, drop).await?;
-        match shared.blocking(|_| source.restamp()).await? {
+        match shared.blocking(|shared| source.restamp(shared.files())).await? {
             (true, source) => Err(ContentError::Changed(source.path)),
             (false, source) => Ok(source),
         }
@@ -88,7 +95,8 @@ impl Content {
         let (shared, id) = (self.shared(), held.list.id());
         let claim = shared.table.claim(id, false).await?;
         if copies {
-            let download = shared.blocking(move |shared| shared.store_sink(id).map(Download::new)).await?;
+            let download =
+                shared.blocking(move |shared| Ok(Download::new(shared.volume.clone(), shared.store_sink(id)?))).await?;
             shared.copy(held, Writing { download, claim, is_own: true }, drop).await?;
         } else {
             shared.blocking(move |shared| shared.commit(&claim, held, true)).await?;
@@ -153,10 +161,10 @@ impl Source {
     }
 
     /// Takes new stamps, and returns whether they differ. Fails if the names or sizes have changed.
-    fn restamp(self) -> Result<(bool, Self), ContentError> {
+    fn restamp(self, files: &Files) -> Result<(bool, Self), ContentError> {
         let Held { list, info, body } = &*self.held;
-        let current = scan(&self.path).and_then(|found| {
-            (found == (info.kind, list.layout(), body.clone())).then(|| stamps(body, info.size)).transpose()
+        let current = scan(files, &self.path).and_then(|found| {
+            (found == (info.kind, list.layout(), body.clone())).then(|| stamps(files, body, info.size)).transpose()
         });
         match current {
             Ok(Some(stamps)) => Ok((stamps != self.stamps, Self { stamps, ..self })),
@@ -180,22 +188,22 @@ struct Hashing {
 }
 
 impl Hashing {
-    fn new(path: PathBuf) -> Result<Self, ContentError> {
-        let (kind, layout, body) = scan(&path)?;
-        let stamps = stamps(&body, layout.size())?;
+    fn new(files: &Files, path: PathBuf) -> Result<Self, ContentError> {
+        let (kind, layout, body) = scan(files, &path)?;
+        let stamps = stamps(files, &body, layout.size())?;
         Ok(Self { path, kind, layout, body, stamps, buffer: vec![0; layout.piece_len(0)], hashes: Vec::new() })
     }
 
-    fn hash(&mut self, number: u32) -> Result<(), ContentError> {
+    fn hash(&mut self, files: &Files, number: u32) -> Result<(), ContentError> {
         let bytes = &mut self.buffer[..self.layout.piece_len(number)];
-        self.body.read(self.layout.offset(number), bytes)?;
+        self.body.read(files, self.layout.offset(number), bytes)?;
         self.hashes.extend(hash_piece(self.layout, number, bytes));
         Ok(())
     }
 
-    fn finish(self) -> Result<Source, ContentError> {
+    fn finish(self, files: &Files) -> Result<Source, ContentError> {
         let Self { path, kind, layout, body, stamps, hashes, .. } = self;
         let list = HashList::new(kind, layout, hashes).ok_or_else(|| body.changed())?;
-        Ok(Source { path, held: Arc::new(Held::new(list, kind, body)?), stamps })
+        Ok(Source { path, held: Arc::new(Held::new(files, list, kind, body)?), stamps })
     }
 }

@@ -10,14 +10,14 @@ use septa_core::group::{ExchangeGate, Group};
 use septa_mesh::content::{Config, Transfers};
 
 use super::{
-    error::ContentError,
-    files::{Found, Store, Volume},
+    error::{At, ContentError},
+    files::{Files, Found, Store, Volume},
     handle::Content,
     shared::{Dispatcher, READ_BUFFERS, Shared},
     table::Table,
     worker,
 };
-use crate::{blocking::Blocking, node::Node};
+use crate::{files::Disk, node::Node};
 
 impl Content {
     /// Serves content on `node` with the default settings, and remembers it in the folder `store`.
@@ -80,6 +80,15 @@ impl ContentBuilder {
         self
     }
 
+    /// Puts the store, and every path that is added or saved, on `disk`. Default: the files of the machine.
+    ///
+    /// This changes nothing on a real runtime. In the simulator, crashes and faults of the disk then reach content and
+    /// its registries. It is required on a simulated host that has used a [`Disk`], so that the two see the same files.
+    pub fn disk(mut self, disk: &Disk) -> Self {
+        self.volume.files = Files(disk.simulated.clone());
+        self
+    }
+
     /// Calls `faults` before each change of the disk, for tests. An error takes the place of the change. Default: none.
     pub fn disk_faults(mut self, faults: impl Fn(&Path) -> io::Result<()> + Send + Sync + 'static) -> Self {
         self.volume.faults = Some(Arc::new(faults));
@@ -89,11 +98,16 @@ impl ContentBuilder {
     /// Opens the store, and serves its content.
     ///
     /// # Errors
-    /// The store is in use, has another version or cannot be read, or the node already serves content.
+    /// The store is in use, has another version or cannot be read, or the node already serves content. Or a
+    /// simulated host needs [`disk`](Self::disk).
     pub async fn open(self) -> Result<Content, ContentError> {
         let Self { node, store, keep, group, mut config, volume } = self;
+        if volume.files.0.is_none() && node.runtime().file_system().is_some_and(|files| files.is_used()) {
+            let why = "this host has a simulated disk, and content would use real files; call ContentBuilder::disk";
+            return Err(io::Error::other(why)).at(store.as_deref().unwrap_or(Path::new(".")));
+        }
         let (runtime, table, for_store) = (node.runtime().clone(), Table::default(), volume.clone());
-        let opening = Blocking::new(&*runtime, || store.map(|path| Store::open(for_store, &path)).transpose());
+        let opening = volume.files.blocking(&*runtime, || store.map(|path| Store::open(for_store, &path)).transpose());
         let (store, found) = opening.done().await.ok_or(ContentError::Closed)??.unzip();
         let store_path = store.as_ref().map(|store| store.root.clone());
         config.max_fetches = config.max_fetches.max(1);

@@ -18,13 +18,13 @@ use super::{
 
 impl Shared {
     pub(super) fn store_sink(&self, id: ContentId) -> Result<Sink> {
-        Ok(Sink::Store(self.volume.clone(), self.store().ok_or(ContentError::NoStore)?.data(id)))
+        Ok(Sink::Store(self.store().ok_or(ContentError::NoStore)?.data(id)))
     }
 
     /// Returns `header`, followed by a verified piece. Content that fails is no longer served.
     pub(super) fn read(&self, held: &Arc<Held>, piece: &Piece, header: &[u8]) -> Result<Bytes> {
-        let result = held.body.read_piece_with(piece, header, |len| self.buffers().take(len));
-        let result = result.and_then(|bytes| check_sizes(&held.body, piece).map(|()| bytes));
+        let result = held.body.read_piece_with(self.files(), piece, header, |len| self.buffers().take(len));
+        let result = result.and_then(|bytes| check_sizes(self.files(), &held.body, piece).map(|()| bytes));
         match &result {
             Ok(bytes) => {
                 self.buffers().keep(bytes);

@@ -16,7 +16,7 @@ use septa_mesh::{
 
 use super::{
     error::{ContentError, Result},
-    files::{Body, Held, Staging, Volume, check_space},
+    files::{Body, Held, Staging, Volume},
     info::Progress,
 };
 use crate::waiters::{Woken, set_waker};
@@ -24,11 +24,12 @@ use crate::waiters::{Woken, set_waker};
 /// The place to which pieces are written.
 pub(super) enum Sink {
     Memory,
-    Store(Volume, PathBuf),
+    Store(PathBuf),
     User(Box<Staging>),
 }
 
 pub(super) struct Download {
+    volume: Volume,
     sink: Sink,
     /// Whether the sink had bytes before.
     pub(super) resumes: bool,
@@ -55,13 +56,13 @@ pub(super) struct Updates {
 }
 
 impl Download {
-    pub(super) fn new(sink: Sink) -> Self {
+    pub(super) fn new(volume: Volume, sink: Sink) -> Self {
         let resumes = match &sink {
             Sink::Memory => false,
-            Sink::Store(_, path) => path.exists(),
-            Sink::User(staging) => staging.data.exists(),
+            Sink::Store(path) => volume.files.exists(path),
+            Sink::User(staging) => volume.files.exists(&staging.data),
         };
-        Self { sink, resumes, kind: OnceLock::new(), status: Mutex::default() }
+        Self { volume, sink, resumes, kind: OnceLock::new(), status: Mutex::default() }
     }
 
     /// Whether the next write is the first to the store.
@@ -74,7 +75,7 @@ impl Download {
         let kind = self.kind.get().map_or_else(|| self.begin(piece, &bytes), |kind| Ok(*kind))?;
         match &self.sink {
             Sink::Memory => {}
-            Sink::Store(volume, path) => volume.write(path, piece.layout.offset(piece.number), &bytes)?,
+            Sink::Store(path) => self.volume.write(path, piece.layout.offset(piece.number), &bytes)?,
             Sink::User(staging) => staging.write(kind, piece, &bytes)?,
         }
         self.count(piece, bytes, is_local)
@@ -88,8 +89,10 @@ impl Download {
         match &self.sink {
             Sink::Memory if kind == Kind::Folder => return Err(ContentError::IsFolder(piece.content)),
             Sink::Memory => {}
-            Sink::Store(volume, path) => check_space(path, needed).and_then(|()| volume.create(path).map(drop))?,
-            Sink::User(staging) => check_space(&staging.destination, needed).and_then(|()| staging.begin(kind))?,
+            Sink::Store(path) => self.volume.check_space(path, needed).and_then(|()| self.volume.create(path))?,
+            Sink::User(staging) => {
+                self.volume.check_space(&staging.destination, needed).and_then(|()| staging.begin(kind))?
+            }
         }
         Ok(*self.kind.get_or_init(|| kind))
     }
@@ -98,7 +101,7 @@ impl Download {
     pub(super) fn check(&self, piece: &Piece) -> Result<Outcome> {
         let found = match &self.sink {
             Sink::Memory => return Ok(Outcome::Wrong),
-            Sink::Store(_, path) => Body::Stored(path.clone()).read_piece(piece, &[]),
+            Sink::Store(path) => Body::Stored(path.clone()).read_piece(&self.volume.files, piece, &[]),
             Sink::User(staging) => staging.read(self.kind()?, piece),
         };
         found.map_or(Ok(Outcome::Wrong), |bytes| self.count(piece, bytes, true))
@@ -130,7 +133,7 @@ impl Download {
                 let bytes = self.status().in_memory.get(&piece.number).cloned().ok_or(FetchError::Disk)?;
                 Ok([header, &bytes].concat().into())
             }
-            Sink::Store(_, path) => Body::Stored(path.clone()).read_piece(piece, header),
+            Sink::Store(path) => Body::Stored(path.clone()).read_piece(&self.volume.files, piece, header),
             Sink::User(staging) => staging.serve(self.kind()?, piece, header),
         }
     }
@@ -146,10 +149,10 @@ impl Download {
                 let pieces: Vec<_> = self.status().in_memory.values().cloned().collect();
                 Body::Memory(pieces.concat().into())
             }
-            Sink::Store(volume, path) => volume.seal(path, layout.size()).map(|()| Body::Stored(path.clone()))?,
+            Sink::Store(path) => self.volume.seal(path, layout.size()).map(|()| Body::Stored(path.clone()))?,
             Sink::User(staging) => staging.finish(kind, layout)?,
         };
-        Held::new(list, kind, body)
+        Held::new(&self.volume.files, list, kind, body)
     }
 
     /// Changes the pending updates, and wakes the caller.

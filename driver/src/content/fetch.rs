@@ -157,11 +157,14 @@ impl<'a> Fetch<'a> {
 impl Target {
     fn open(self, shared: &Shared, id: ContentId) -> Result<Download, ContentError> {
         shared.touch(id);
-        Ok(Download::new(match self {
-            Self::Memory => Sink::Memory,
-            Self::Store => shared.store_sink(id)?,
-            Self::Path(path) => Sink::User(Box::new(Staging::open(shared.volume.clone(), id, &path)?)),
-        }))
+        Ok(Download::new(
+            shared.volume.clone(),
+            match self {
+                Self::Memory => Sink::Memory,
+                Self::Store => shared.store_sink(id)?,
+                Self::Path(path) => Sink::User(Box::new(Staging::open(shared.volume.clone(), id, &path)?)),
+            },
+        ))
     }
 }
 

@@ -50,6 +50,12 @@ impl Content {
         self.held(id).map(|held| held.info)
     }
 
+    /// The disk that holds the store.
+    #[cfg(feature = "packages")]
+    pub(crate) fn disk(&self) -> super::files::Files {
+        self.shared().files().clone()
+    }
+
     /// The folder of the store, as an absolute path. Other files can be kept in it.
     pub fn store_path(&self) -> Option<&Path> {
         self.shared().store_path.as_deref()

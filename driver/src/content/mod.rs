@@ -30,6 +30,8 @@ pub use add::Add;
 pub use builder::ContentBuilder;
 pub use error::ContentError;
 pub use fetch::Fetch;
+#[cfg(feature = "packages")]
+pub(crate) use files::Files;
 pub use handle::Content;
 pub use info::{Info, Progress};
 pub use septa_mesh::{

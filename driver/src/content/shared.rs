@@ -15,11 +15,10 @@ use septa_mesh::{content::Transfers, hash::Layout};
 
 use super::{
     error::{ContentError, Result},
-    files::{Store, Volume},
+    files::{Files, Store, Volume},
     table::{State, Table},
 };
 use crate::{
-    blocking::Blocking,
     machine::{Observer, Running},
     runtime::Runtime,
     tasks::yield_now,
@@ -71,6 +70,10 @@ impl Shared {
         self.buffers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn files(&self) -> &Files {
+        &self.volume.files
+    }
+
     pub(super) fn store(&self) -> Option<Arc<Store>> {
         self.table.with(|state| state.store.clone())
     }
@@ -82,7 +85,7 @@ impl Shared {
     ) -> Result<T> {
         self.table.with(|state| (!state.is_closed).then(|| state.blocking += 1)).ok_or(ContentError::Closed)?;
         let busy = Busy(self.clone());
-        Blocking::new(&*self.runtime, move || work(&busy.0)).done().await.ok_or(ContentError::Closed)?
+        self.files().blocking(&*self.runtime, move || work(&busy.0)).done().await.ok_or(ContentError::Closed)?
     }
 
     /// Calls `each` with the number of every piece on blocking threads, and reports the bytes that are done.
@@ -98,7 +101,7 @@ impl Shared {
             let step = move |shared: &Self| (start..end).try_for_each(|n| each(shared, &mut state, n)).map(|()| state);
             state = self.blocking(step).await?;
             report(layout.offset(end));
-            // In the simulator, blocking work ends at once.
+            // In the simulator, blocking work can end at once.
             yield_now().await;
         }
         Ok(state)

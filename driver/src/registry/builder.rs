@@ -17,7 +17,6 @@ use super::{
     tasks::{self, Dispatcher},
 };
 use crate::{
-    blocking::Blocking,
     content::{Content, ContentError},
     mesh::{BuildError, Mesh, TopicOptions},
     node::{AcceptError, Node},
@@ -95,8 +94,9 @@ impl RegistryBuilder {
         }
         let ((own, provider), seed) = (node.signer(), node.runtime().seed());
         let identity = identity.unwrap_or(own);
-        let loading = Blocking::new(&**node.runtime(), move || {
-            let (store, saved) = Store::open(root.as_deref(), owner, config.max_kept_len)?;
+        let disk = files.disk();
+        let loading = files.disk().blocking(&**node.runtime(), move || {
+            let (store, saved) = Store::open(disk, root.as_deref(), owner, config.max_kept_len)?;
             Ok::<_, RegistryError>((store, Follower::new(config, owner, identity, provider, seed, saved)?))
         });
         let (store, follower) = loading.done().await.ok_or(RegistryError::Closed)??;

@@ -16,7 +16,6 @@ use septa_mesh::registry::{Follower, Release};
 
 use super::{error::RegistryError, notice::Notice, store::Store};
 use crate::{
-    blocking::Blocking,
     content::{Content, Fetch},
     machine::Running,
     mesh::inbox::Inbox,
@@ -104,7 +103,7 @@ impl Shared {
     pub(super) async fn save(self: &Arc<Self>) -> Result<(), RegistryError> {
         let (shared, mut store) = (self.clone(), self.store.next().await.ok_or(RegistryError::Closed)?);
         let changes = self.with(|follower, _| iter::from_fn(|| follower.poll_unsaved()).collect());
-        let saving = Blocking::new(&**self.node.runtime(), move || {
+        let saving = self.files.disk().blocking(&**self.node.runtime(), move || {
             let result = store.write(changes);
             shared.has_unwritten.store(result.is_err(), Relaxed);
             shared.store.push(store, 0);

@@ -1,18 +1,18 @@
 //! The interface of a disk that is not the machine's.
 
-use std::{ffi::OsString, io, path::Path};
+use std::{ffi::OsString, io, ops::Range, path::Path};
 
-/// The blocking operations beneath a [`Disk`](crate::Disk).
+/// The blocking operations beneath a simulated [`Disk`](crate::Disk).
 ///
 /// Only the simulator implements it. A runtime that wraps another passes it on. Its methods may change at any time.
 pub trait FileSystem: Send + Sync + 'static {
-    /// Runs `work`, which calls the other methods, after the time that it takes.
+    /// Runs `work`, which calls the other methods, after the time that it takes. `is_sync` if it is one sync.
     #[doc(hidden)]
     fn schedule(&self, is_sync: bool, work: Box<dyn FnOnce() + Send>);
 
-    /// Reads a whole file.
+    /// Reads the part of `range` that the file has.
     #[doc(hidden)]
-    fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
+    fn read(&self, path: &Path, range: Range<u64>) -> io::Result<Vec<u8>>;
 
     /// Changes the content of a file.
     #[doc(hidden)]
@@ -37,6 +37,30 @@ pub trait FileSystem: Send + Sync + 'static {
     /// Returns the sorted names in a folder.
     #[doc(hidden)]
     fn list(&self, folder: &Path) -> io::Result<Vec<OsString>>;
+
+    /// Describes a file or folder.
+    #[doc(hidden)]
+    fn stat(&self, path: &Path) -> io::Result<FileStat>;
+
+    /// Locks a file until the result is dropped. Returns `None` if it is locked already.
+    #[doc(hidden)]
+    fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Send + Sync>>>;
+
+    /// Whether the host has files.
+    #[doc(hidden)]
+    fn is_used(&self) -> bool;
+}
+
+/// The metadata of a file or folder.
+#[doc(hidden)]
+#[derive(Clone, Copy, Default, Debug)]
+pub struct FileStat {
+    pub inode: u64,
+    /// The number of changes to the content.
+    pub changes: u64,
+    pub len: u64,
+    pub is_folder: bool,
+    pub is_executable: bool,
 }
 
 /// A change to the content of a file.
@@ -47,4 +71,10 @@ pub enum FileWrite<'a> {
     Replace(&'a [u8]),
     /// Creates the file if necessary, and writes at its end.
     Append(&'a [u8]),
+    /// Creates the file unless it exists.
+    Create { is_executable: bool },
+    /// Writes into an existing file, at an offset.
+    At(u64, &'a [u8]),
+    /// Cuts or extends an existing file.
+    SetLen(u64),
 }

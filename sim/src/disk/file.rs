@@ -1,10 +1,17 @@
 //! The content of one file: what a program reads, and what would survive a crash.
 
+use std::sync::Weak;
+
 use crate::rng::LazyRng;
 
 #[derive(Default)]
 pub(super) struct File {
     pub(super) bytes: Vec<u8>,
+    pub(super) is_executable: bool,
+    /// The number of changes so far.
+    pub(super) changes: u64,
+    /// Alive while the file is locked.
+    pub(super) lock: Weak<()>,
     synced: Vec<u8>,
     /// The changes that lead from `synced` to `bytes`.
     unsynced: Vec<Change>,
@@ -16,8 +23,13 @@ pub(super) enum Change {
 }
 
 impl File {
+    pub(super) fn new(is_executable: bool) -> Self {
+        Self { is_executable, ..Self::default() }
+    }
+
     pub(super) fn change(&mut self, change: Change) {
         change.apply(&mut self.bytes);
+        self.changes += 1;
         self.unsynced.push(change);
     }
 
@@ -27,6 +39,7 @@ impl File {
 
     /// Keeps, loses or tears each unsynced change, or loses them all.
     pub(super) fn crash(&mut self, loses_all: bool, rng: &mut LazyRng) {
+        self.lock = Weak::new();
         if self.unsynced.is_empty() {
             return;
         }

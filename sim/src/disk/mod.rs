@@ -35,6 +35,10 @@ impl Disks {
         work(tree)
     }
 
+    pub(crate) fn is_used(&self, host: HostId) -> bool {
+        lock(&self.trees).get(&host).is_some_and(|tree| !tree.is_empty())
+    }
+
     /// The maximum time that the faults of a host add to an operation.
     pub(crate) fn slowness(&self, host: HostId) -> Option<Duration> {
         let by = |fault: &Fault| match *fault {

@@ -5,9 +5,10 @@ use std::{
     ffi::OsString,
     io::{self, ErrorKind},
     path::{Component, Path},
+    sync::Arc,
 };
 
-use septa_driver::runtime::FileWrite;
+use septa_driver::runtime::{FileStat, FileWrite};
 
 use super::file::{Change, File};
 use crate::rng::LazyRng;
@@ -71,9 +72,11 @@ impl Tree {
     }
 
     pub(crate) fn write(&mut self, path: &Path, write: FileWrite<'_>) -> io::Result<()> {
-        let inode = match self.find(path)? {
-            Place { inode: Some(inode), .. } => inode,
-            Place { name, .. } => self.create(name, Some(File::default()))?,
+        let inode = match (self.find(path)?, write) {
+            (Place { inode: Some(inode), .. }, _) => inode,
+            (_, FileWrite::At(..) | FileWrite::SetLen(_)) => return Err(ErrorKind::NotFound.into()),
+            (place, FileWrite::Create { is_executable }) => self.create(place.name, Some(File::new(is_executable)))?,
+            (place, _) => self.create(place.name, Some(File::default()))?,
         };
         let len = self.files.get(&inode).ok_or(ErrorKind::IsADirectory)?.bytes.len();
         match write {
@@ -84,7 +87,36 @@ impl Tree {
                 self.write_at(inode, 0, bytes)
             }
             FileWrite::Append(bytes) => self.write_at(inode, len, bytes),
+            FileWrite::Create { .. } => Ok(()),
+            FileWrite::At(offset, bytes) => self.write_at(inode, offset.try_into().unwrap_or(usize::MAX), bytes),
+            FileWrite::SetLen(new) => match usize::try_from(new).unwrap_or(usize::MAX) {
+                new if new > len => self.write_at(inode, new - 1, &[0]),
+                new => {
+                    self.change(inode, Change::SetLen(new));
+                    Ok(())
+                }
+            },
         }
+    }
+
+    pub(crate) fn stat(&self, path: &Path) -> io::Result<FileStat> {
+        let inode = self.inode(path)?;
+        Ok(match self.files.get(&inode) {
+            Some(&File { ref bytes, is_executable, changes, .. }) => {
+                FileStat { inode, changes, len: bytes.len() as u64, is_folder: false, is_executable }
+            }
+            None => FileStat { inode, is_folder: true, ..FileStat::default() },
+        })
+    }
+
+    /// Returns `None` if the file is locked already.
+    pub(crate) fn lock(&mut self, path: &Path) -> io::Result<Option<Arc<()>>> {
+        let file = self.files.get_mut(&self.inode(path)?).ok_or(ErrorKind::IsADirectory)?;
+        Ok((file.lock.strong_count() == 0).then(Arc::default).inspect(|lock| file.lock = Arc::downgrade(lock)))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.names.is_empty()
     }
 
     pub(crate) fn sync(&mut self, path: &Path) -> io::Result<()> {

@@ -9,9 +9,10 @@ use std::{
     time::Duration,
 };
 
-use septa_core::{Instant, Seed};
+use septa_core::{Identity, Instant, Seed};
 use septa_driver::{
-    Disk,
+    Disk, Node,
+    content::{Content, ContentError},
     runtime::{Acceptor, BoxFuture, Runtime, Socket, Timer},
 };
 use septa_sim::{
@@ -151,6 +152,61 @@ fn operations_take_time_and_more_on_a_slow_disk() {
     let (longest, fired) = times("at 0s for 50s slow-disk 1 by=500ms");
     assert!(longest.iter().all(|time| *time > 250 * MS && *time <= 510 * MS), "{longest:?}");
     assert_eq!(fired, [FaultKind::SlowDisk]);
+}
+
+#[test]
+fn content_survives_a_crash_in_any_of_its_syncs() {
+    let mut steps = BTreeSet::new();
+    for seed in 0..150 {
+        // The first life syncs its input, and the second opens a new store.
+        let plan = format!("at 1s for 1s crash 1 same\nat {}us for 1s torn-store 1 same", 2_000_000 + seed % 5 * 600);
+        let (done, _) = lives(seed, &plan, |boot, disk, report| {
+            Box::pin(async move {
+                if boot.restarts == 0 {
+                    disk.create_dir_all("in/empty").await?;
+                    disk.write("in/a", "bytes").await?;
+                    return disk.sync("in/a").await;
+                }
+                let node = Node::builder(boot.identity).build(boot.runtime).unwrap();
+                let files = Content::builder(&node).store("store").disk(&disk).open().await.unwrap();
+                let id = files.id_of("in").await.unwrap();
+                let is_saved = disk.list("out").await.is_ok();
+                report((boot.restarts, if is_saved { 2 } else { u8::from(files.has(id)) }));
+                if !files.has(id) {
+                    files.add("in").copy().await.unwrap();
+                    report((boot.restarts, 1));
+                }
+                if !is_saved {
+                    files.fetch(id).save("out").await.unwrap();
+                    report((boot.restarts, 2));
+                }
+                assert_eq!(files.id_of("/store/../out").await.unwrap(), id);
+                Ok(())
+            })
+        });
+        assert!(done.is_sorted_by_key(|(_, step)| step) && done.last().unwrap().1 == 2, "seed {seed}: {done:?}");
+        steps.extend(done.iter().find(|(restarts, _)| *restarts == 2).map(|(_, step)| *step));
+    }
+    assert_eq!(steps, [0, 1, 2].into());
+}
+
+#[test]
+fn content_needs_the_disk_once_it_is_used_and_locks_its_store() {
+    let simulation = Simulation::new(1);
+    let host = simulation.host("host");
+    let [one, other] =
+        [1, 2].map(|key| Node::builder(Identity::from_ed25519_seed([key; 32])).build(host.clone()).unwrap());
+    let disk = Disk::new(host);
+    let check = async {
+        let first = Content::builder(&one).store("store").disk(&disk).open().await.unwrap();
+        let error = Content::builder(&other).open().await.unwrap_err();
+        assert!(error.to_string().contains("ContentBuilder::disk"), "{error}");
+        let open = || Content::builder(&other).store("/store").disk(&disk).open();
+        assert!(matches!(open().await, Err(ContentError::InUse(_))));
+        first.shutdown().await;
+        drop(open().await.unwrap());
+    };
+    simulation.block_on(check).unwrap();
 }
 
 /// A host with the files of this machine.

@@ -12,7 +12,7 @@ use septa_mesh::{
     hash::{HashList, Kind, Layout},
 };
 
-use super::{system, tree::Tree};
+use super::{access::Files, tree::Tree};
 use crate::content::{
     error::{At, ContentError, Result},
     info::Info,
@@ -32,25 +32,26 @@ pub(crate) enum Body {
 
 impl Body {
     /// Fills `buffer` with unverified bytes.
-    pub(crate) fn read(&self, offset: u64, buffer: &mut [u8]) -> Result<()> {
+    pub(crate) fn read(&self, files: &Files, offset: u64, buffer: &mut [u8]) -> Result<()> {
         match self {
             Self::Memory(bytes) => {
                 let part = usize::try_from(offset).ok().and_then(|offset| bytes.get(offset..)?.get(..buffer.len()));
                 part.map(|part| buffer.copy_from_slice(part)).ok_or_else(|| self.changed())
             }
-            Self::Stored(path) | Self::File(path) => system::read_at(path, offset, buffer).at(path),
-            Self::Folder(root, tree) => tree.read(root, offset, buffer),
+            Self::Stored(path) | Self::File(path) => files.read_at(path, offset, buffer).at(path),
+            Self::Folder(root, tree) => tree.read(files, root, offset, buffer),
         }
     }
 
     /// Returns `header`, followed by the verified piece.
-    pub(crate) fn read_piece(&self, piece: &Piece, header: &[u8]) -> Result<Bytes> {
-        self.read_piece_with(piece, header, |len| vec![0; len])
+    pub(crate) fn read_piece(&self, files: &Files, piece: &Piece, header: &[u8]) -> Result<Bytes> {
+        self.read_piece_with(files, piece, header, |len| vec![0; len])
     }
 
     /// Like [`read_piece`](Self::read_piece), into a buffer from `allocate`.
     pub(crate) fn read_piece_with(
         &self,
+        files: &Files,
         piece: &Piece,
         header: &[u8],
         allocate: impl FnOnce(usize) -> Vec<u8>,
@@ -58,7 +59,7 @@ impl Body {
         let mut buffer = allocate(header.len() + piece.layout.piece_len(piece.number));
         let (start, bytes) = buffer.split_at_mut(header.len());
         start.copy_from_slice(header);
-        self.read(piece.layout.offset(piece.number), bytes)?;
+        self.read(files, piece.layout.offset(piece.number), bytes)?;
         if piece.verify(bytes) { Ok(buffer.into()) } else { Err(self.changed()) }
     }
 
@@ -77,12 +78,12 @@ impl Body {
         })
     }
 
-    fn read_tree(&self, layout: Layout) -> Result<Tree> {
+    fn read_tree(&self, files: &Files, layout: Layout) -> Result<Tree> {
         let mut start = vec![0; layout.piece_len(0)];
-        self.read(0, &mut start)?;
+        self.read(files, 0, &mut start)?;
         let len = Listing::peek_len(&start).map_err(ContentError::Listing)?;
         start.resize(usize::try_from(layout.size()).map_or(len, |size| size.min(len)), 0);
-        self.read(0, &mut start)?;
+        self.read(files, 0, &mut start)?;
         Tree::decode(&start, layout)
     }
 }
@@ -95,11 +96,11 @@ pub(crate) struct Held {
 }
 
 impl Held {
-    pub(crate) fn new(list: HashList, kind: Kind, body: Body) -> Result<Self> {
+    pub(crate) fn new(files: &Files, list: HashList, kind: Kind, body: Body) -> Result<Self> {
         let files = match (&body, kind) {
             (_, Kind::File) => 1,
             (Body::Folder(_, tree), _) => tree.listing.files(),
-            _ => body.read_tree(list.layout())?.listing.files(),
+            _ => body.read_tree(files, list.layout())?.listing.files(),
         };
         Ok(Self { info: Info { kind, size: list.layout().size(), files }, list, body })
     }

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs, io,
+    io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock},
 };
@@ -14,12 +14,7 @@ use septa_mesh::{
     hash::{ContentId, Kind, Layout, PIECE_SIZE},
 };
 
-use super::{
-    body::Body,
-    scan, system,
-    tree::Tree,
-    volume::{Lock, Volume},
-};
+use super::{access::Lock, body::Body, scan, tree::Tree, volume::Volume};
 use crate::{
     content::error::{At, ContentError, Result},
     disk::directory,
@@ -44,9 +39,8 @@ pub(crate) struct Staging {
 
 impl Staging {
     pub(crate) fn open(volume: Volume, id: ContentId, path: &Path) -> Result<Self> {
-        // Without a trailing slash, which would make the system follow a link.
-        let destination: PathBuf = std::path::absolute(path).at(path)?.components().collect();
-        match fs::symlink_metadata(&destination) {
+        let destination = volume.files.absolute(path).at(path)?;
+        match volume.files.symlink_metadata(&destination) {
             Ok(_) => return Err(ContentError::Exists(path.into())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error).at(path),
@@ -54,8 +48,7 @@ impl Staging {
         let folder = destination.with_file_name(format!(".septa-{id:.32}.part"));
         if !volume.create_private_folder(&folder)? {
             // In /tmp, another user could plant the folder, and later swap verified bytes or redirect writes.
-            let metadata = fs::symlink_metadata(&folder).at(&folder)?;
-            if !metadata.is_dir() || !system::is_ours(&metadata) {
+            if !volume.files.is_our_folder(&folder).at(&folder)? {
                 return Err(io::Error::other("it is not a folder of this user; remove it")).at(&folder);
             }
         }
@@ -66,7 +59,7 @@ impl Staging {
 
     /// Prepares for the first write.
     pub(crate) fn begin(&self, kind: Kind) -> Result<()> {
-        if kind == Kind::File { self.volume.create(&self.data).map(drop) } else { Ok(()) }
+        if kind == Kind::File { self.volume.create(&self.data) } else { Ok(()) }
     }
 
     /// Writes a verified piece.
@@ -121,7 +114,7 @@ impl Staging {
     /// Reads a piece that an earlier attempt has left.
     pub(crate) fn read(&self, kind: Kind, piece: &Piece) -> Result<Bytes> {
         let body = self.body(kind, &self.data)?;
-        let bytes = body.read_piece(piece, &[])?;
+        let bytes = body.read_piece(&self.volume.files, piece, &[])?;
         if let Body::Folder(_, tree) = body {
             self.note_begun(&tree, piece.layout.offset(piece.number), &bytes);
         }
@@ -134,7 +127,7 @@ impl Staging {
             return Ok([header, bytes].concat().into());
         }
         let _reading = self.renaming.read();
-        let read = |path| self.body(kind, path)?.read_piece(piece, header);
+        let read = |path| self.body(kind, path)?.read_piece(&self.volume.files, piece, header);
         read(&self.data).or_else(|error| read(&self.destination).map_err(|_| error))
     }
 
@@ -153,7 +146,8 @@ impl Staging {
         if let Body::Folder(_, tree) = &body {
             tree.seal(volume, data)?;
             // macOS equates the Unicode forms of a name, and Windows has short aliases.
-            let files = scan::entries(data)?.iter().filter(|entry| entry.kind != EntryKind::EmptyFolder).count();
+            let files =
+                scan::entries(&volume.files, data)?.iter().filter(|entry| entry.kind != EntryKind::EmptyFolder).count();
             if files < tree.listing.files() {
                 return Err(io::Error::other("a file was deleted, or two names are equal on this file system"))
                     .at(destination);
@@ -163,7 +157,7 @@ impl Staging {
         }
         let rename = |to| {
             let _renaming = self.renaming.write();
-            system::rename_new(data, to)
+            volume.files.rename_new(data, to)
         };
         volume.change(destination, rename).map_err(|error| match error {
             ContentError::Io { path, error } if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -182,7 +176,7 @@ impl Staging {
         let lock = locked(&self.lock).take();
         if lock.is_some() && self.volume.remove(&self.data.with_file_name(LOCK)).is_ok() {
             drop(lock);
-            let _ = self.volume.change(directory(&self.data), fs::remove_dir);
+            let _ = self.volume.change(directory(&self.data), |folder| self.volume.files.remove_dir(folder));
         }
     }
 }

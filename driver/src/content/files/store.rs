@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeSet,
-    fs, io,
+    io,
     path::{Path, PathBuf},
 };
 
@@ -13,9 +13,10 @@ use septa_mesh::{
 };
 
 use super::{
+    access::{Files, Lock},
     body::Held,
     record::{self, Standing},
-    volume::{Lock, Volume},
+    volume::Volume,
 };
 use crate::{
     content::error::{At, ContentError, Result},
@@ -51,12 +52,12 @@ pub(crate) struct Found {
 impl Store {
     pub(crate) fn open(volume: Volume, path: &Path) -> Result<(Self, Vec<Found>)> {
         volume.create_private_folder(path)?;
-        let root = fs::canonicalize(path).at(path)?;
+        let root = volume.files.canonicalize(path).at(path)?;
         let store = Self { _lock: volume.lock(&root.join(LOCK_FILE))?, volume, root };
         store.check_version()?;
         let mut ids = BTreeSet::<ContentId>::new();
-        for child in fs::read_dir(path).at(path)? {
-            let name = child.at(path)?.file_name();
+        for child in store.volume.files.children(path).at(path)? {
+            let name = child.at(path)?.name;
             if let Some((id, DATA | RECORD | NEW_RECORD)) = name.to_str().and_then(|name| name.split_once('.')) {
                 ids.extend(id.parse::<ContentId>());
             }
@@ -67,10 +68,12 @@ impl Store {
 
     fn check_version(&self) -> Result<()> {
         let path = self.root.join(VERSION_FILE);
-        match &read(&path, 4096)?.unwrap_or_default()[..] {
+        match &read(&self.volume.files, &path, 4096)?.unwrap_or_default()[..] {
             VERSION => Ok(()),
-            // The store is new, or its first start has crashed.
-            start if VERSION.starts_with(start) => self.volume.write_whole(&path, VERSION),
+            // The store is new, or its first start has crashed. That can leave zeros in place of unsynced bytes.
+            start if start.len() <= VERSION.len() && start.iter().zip(VERSION).all(|(a, b)| a == b || *a == 0) => {
+                self.volume.write_whole(&path, VERSION)
+            }
             _ => Err(ContentError::UnknownStore(path)),
         }
     }
@@ -78,9 +81,14 @@ impl Store {
     fn load(&self, id: ContentId) -> Result<Option<Found>> {
         self.volume.remove(&self.path(id, NEW_RECORD))?;
         let (path, data) = (self.path(id, RECORD), self.data(id));
-        let size = fs::metadata(&data).ok().map(|metadata| metadata.len());
-        let is_gone = |held: &Held| matches!(held.body.user_path().unwrap_or(&data).try_exists(), Ok(false));
-        if let Some(bytes) = read(&path, MAX_RECORD_LEN)? {
+        let files = &self.volume.files;
+        let size = files.metadata(&data).ok().map(|metadata| metadata.len);
+        let is_gone = |held: &Held| {
+            files
+                .metadata(held.body.user_path().unwrap_or(&data))
+                .is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+        };
+        if let Some(bytes) = read(files, &path, MAX_RECORD_LEN)? {
             match record::decode(id, data.clone(), &bytes) {
                 Some((held, _)) if is_gone(&held) => {}
                 Some((held, standing)) => {
@@ -105,7 +113,7 @@ impl Store {
         let (id, bytes) = (held.list.id(), record::encode(held, standing));
         let new = self.path(id, NEW_RECORD);
         self.volume.write_whole(&new, &bytes)?;
-        self.volume.change(&self.path(id, RECORD), |path| fs::rename(&new, path))?;
+        self.volume.change(&self.path(id, RECORD), |path| self.volume.files.rename(&new, path))?;
         self.volume.sync_folder(&self.root)
     }
 
@@ -124,8 +132,8 @@ impl Store {
     }
 }
 
-fn read(path: &Path, max_len: u64) -> Result<Option<Vec<u8>>> {
-    match disk::read(path, max_len) {
+fn read(files: &Files, path: &Path, max_len: u64) -> Result<Option<Vec<u8>>> {
+    match files.read(path, max_len) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         result => result.map(Some).map_err(disk::advise("it is damaged, so move it away")).at(path),
     }

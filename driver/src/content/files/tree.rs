@@ -1,18 +1,13 @@
 //! Maps the bytes of a folder's content to its files.
 
-use std::{
-    collections::BTreeSet,
-    fs::{self, File},
-    io::{self, Write},
-    path::Path,
-};
+use std::{collections::BTreeSet, io, path::Path};
 
 use septa_mesh::{
     folder::{Entry, EntryKind, Listing, ListingError},
     hash::Layout,
 };
 
-use super::{system, volume::Volume};
+use super::{access::Files, system, volume::Volume};
 use crate::{
     content::error::{At, ContentError, Result},
     disk::directory,
@@ -44,13 +39,13 @@ impl Tree {
         &rest[..len.min(rest.len())]
     }
 
-    pub(super) fn read(&self, root: &Path, offset: u64, buffer: &mut [u8]) -> Result<()> {
+    pub(super) fn read(&self, files: &Files, root: &Path, offset: u64, buffer: &mut [u8]) -> Result<()> {
         let head = self.head(offset, buffer.len());
         let mut at = head.len();
         buffer[..at].copy_from_slice(head);
         for span in self.listing.spans(offset..offset + buffer.len() as u64) {
             let path = root.join(&span.entry.path);
-            system::read_at(&path, span.offset, &mut buffer[at..][..span.len]).at(&path)?;
+            files.read_at(&path, span.offset, &mut buffer[at..][..span.len]).at(&path)?;
             at += span.len;
         }
         Ok(())
@@ -68,12 +63,12 @@ impl Tree {
         let mut at = self.head(offset, bytes.len()).len();
         for span in self.listing.spans(offset..offset + bytes.len() as u64) {
             volume.change(&root.join(&span.entry.path), |path| {
-                let file = if begun(span.entry) {
-                    system::reopen(path, span.offset)
+                let part = &bytes[at..][..span.len];
+                if begun(span.entry) {
+                    volume.files.write(path, span.offset, part)
                 } else {
-                    create(path, span.entry, span.offset)
-                };
-                file?.write_all(&bytes[at..][..span.len])
+                    create(&volume.files, path, span.entry, span.offset, part)
+                }
             })?;
             at += span.len;
         }
@@ -82,20 +77,20 @@ impl Tree {
 
     /// Deletes everything at and below `path` that is not part of a listed file. No link remains to be followed.
     pub(super) fn prune(&self, volume: &Volume, root: &Path, path: &Path) -> Result<()> {
-        let metadata = match fs::symlink_metadata(path) {
+        let metadata = match volume.files.symlink_metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             result => result.at(path)?,
         };
-        if !metadata.is_dir() {
-            let fits = |entry: &Entry| metadata.is_file() && (1..=entry.size).contains(&metadata.len());
+        if !metadata.is_dir {
+            let fits = |entry: &Entry| metadata.is_file && (1..=entry.size).contains(&metadata.len);
             return if self.entry(root, path).is_some_and(fits) { Ok(()) } else { volume.remove(path) };
         }
-        for child in fs::read_dir(path).at(path)? {
-            self.prune(volume, root, &child.at(path)?.path())?;
+        for child in volume.files.children(path).at(path)? {
+            self.prune(volume, root, &path.join(child.at(path)?.name))?;
         }
-        match fs::read_dir(path).at(path)?.next() {
+        match volume.files.children(path).at(path)?.next() {
             Some(_) => Ok(()),
-            None => volume.change(path, fs::remove_dir),
+            None => volume.change(path, |path| volume.files.remove_dir(path)),
         }
     }
 
@@ -108,18 +103,18 @@ impl Tree {
     /// Creates the entries that have no bytes, and waits until everything is on the disk.
     pub(super) fn seal(&self, volume: &Volume, root: &Path) -> Result<()> {
         let entries = self.listing.entries();
-        volume.change(root, fs::create_dir_all)?;
+        volume.change(root, |root| volume.files.create_dir_all(root))?;
         for entry in entries.iter().filter(|entry| entry.size == 0) {
             volume.change(&root.join(&entry.path), |path| match entry.kind {
-                EntryKind::EmptyFolder => fs::create_dir_all(path),
-                _ => create(path, entry, 0).map(drop),
+                EntryKind::EmptyFolder => volume.files.create_dir_all(path),
+                _ => create(&volume.files, path, entry, 0, &[]),
             })?;
         }
-        if cfg!(target_os = "linux") && entries.len() > MAX_SINGLE_SYNCS {
+        if volume.files.can_sync_all() && entries.len() > MAX_SINGLE_SYNCS {
             return volume.change(root, system::sync_file_system);
         }
         for entry in entries.iter().filter(|entry| entry.size > 0) {
-            volume.change(&root.join(&entry.path), |path| system::reopen(path, 0)?.sync_all())?;
+            volume.change(&root.join(&entry.path), |path| volume.files.sync(path, None))?;
         }
         let folders: BTreeSet<_> =
             entries.iter().flat_map(|entry| Path::new(&entry.path).ancestors().skip(1)).collect();
@@ -127,12 +122,12 @@ impl Tree {
     }
 }
 
-/// Opens a file, and creates it and its folders if necessary.
-fn create(path: &Path, entry: &Entry, offset: u64) -> io::Result<File> {
-    let open = || system::create(path, offset, entry.kind == EntryKind::Executable);
-    match open() {
+/// Writes into a file, and creates it and its folders if necessary.
+fn create(files: &Files, path: &Path, entry: &Entry, offset: u64, bytes: &[u8]) -> io::Result<()> {
+    let write = || files.create(path, entry.kind == EntryKind::Executable, offset, bytes);
+    match write() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            fs::create_dir_all(directory(path)).and_then(|()| open())
+            files.create_dir_all(directory(path)).and_then(|()| write())
         }
         result => result,
     }

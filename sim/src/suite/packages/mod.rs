@@ -1,6 +1,6 @@
 //! A team publishes, finds and gets packages, with the registry, content and the DHT on real nodes.
 //!
-//! The stores are real files in a temporary folder. Blocking work takes no virtual time, so runs stay deterministic.
+//! Each node has its store and its packages on its simulated disk.
 
 mod program;
 mod releases;
@@ -38,8 +38,7 @@ impl Scenario for Packages {
     fn menu(&self, nodes: u32) -> Menu {
         let hosts = nodes.clamp(MIN_HOSTS, MAX_HOSTS);
         let pairs = setup::once_each(hosts).filter(|&(one, other)| one != NEWCOMER && other != NEWCOMER);
-        // The nodes keep no address book, so there is none to tear.
-        let faults = Vec::from_iter(FaultKind::ALL.into_iter().filter(|kind| *kind != FaultKind::TornStore));
+        let faults = [&FaultKind::ALL[..], &[FaultKind::DiskFull, FaultKind::SlowDisk]].concat();
         setup::menu(hosts, pairs, &faults, 3, FAULTS_LAST)
     }
 
@@ -57,10 +56,7 @@ impl Scenario for Packages {
         // Reads and writes of single bytes would take millions of steps.
         let link = LinkOptions { read_cut: Cut::Whole, write_cut: Cut::Whole, ..run.plan.link };
         simulation.set_link(LinkOptions { bandwidth: Some(bandwidth), capacity: link.capacity.max(16 << 10), ..link });
-        let team = Team::new(run, places.end).map(Arc::new).map_err(|error| Failed::Unmet {
-            wish: "the temporary folder can be written".to_owned(),
-            why: error.to_string(),
-        })?;
+        let team = Arc::new(Team::new(run, places.end));
         for place in places.clone() {
             let team = team.clone();
             simulation.boot(&format!("node {}", place + 1), move |boot| program::run(team.clone(), place, boot));

@@ -1,13 +1,14 @@
 //! The program of each host. After a crash it starts from the top, and repeats what it has done.
 
-use std::{error::Error, path::PathBuf, sync::Arc, time::Duration};
+use std::{error::Error, io, sync::Arc, time::Duration};
 
+use septa_core::PeerId;
 use septa_driver::{
-    Node,
+    Disk, Node,
     content::{Content, ContentError},
     dht::Dht,
     node::Intent,
-    registry::{FullName, Package, Registry, Release},
+    registry::{FullName, Name, Package, Registry, RegistryError, Release},
     runtime::Runtime,
 };
 
@@ -31,7 +32,7 @@ type Fallible<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 
 pub(super) async fn run(team: Arc<Team>, place: usize, boot: Boot) {
     if let Err(error) = live(&team, place, boot).await {
-        team.referee.blame("only fetches fail", format!("node {}: {error}", place + 1));
+        team.referee.blame("only fetches and writes to a full disk fail", format!("node {}: {error}", place + 1));
     }
 }
 
@@ -50,12 +51,12 @@ async fn live(team: &Team, place: usize, boot: Boot) -> Fallible {
     if place != SERVER {
         node.add_peer(team.identity(SERVER).peer_id(), &[addr(SERVER)], Intent::Persistent)?;
         // A host that restarts as a new one keeps its key and loses its files, as after restoring an old backup.
-        let home = team.path(&boot.identity.peer_id().to_string());
-        let files = Content::open(&node, home.join("store")).await?;
+        let (runtime, disk, host) = (&*boot.runtime, Disk::new(boot.runtime.clone()), boot.identity.peer_id());
+        let files = with_room(runtime, || Content::builder(&node).store("store").disk(&disk).open()).await?;
         files.use_dht(&dht);
-        let builder = Registry::builder(&node, &files, team.identity(ALICE).peer_id());
-        let registry = builder.mirror(place == MIRROR).follow().await?;
-        follower.insert(Follower { team, place, runtime: &*boot.runtime, home, files, registry }).work().await?;
+        let builder = || Registry::builder(&node, &files, team.identity(ALICE).peer_id()).mirror(place == MIRROR);
+        let registry = with_room(runtime, || builder().follow()).await?;
+        follower.insert(Follower { team, place, runtime, host, disk, files, registry }).work().await?;
     }
     team.set_awaited(place, None);
     until(&*boot.runtime, || (*lock(&team.phase) >= leaves).then_some(())).await;
@@ -73,11 +74,39 @@ async fn until<T>(runtime: &dyn Runtime, mut look: impl FnMut() -> Option<T>) ->
     }
 }
 
+/// Repeats a call while it fails because the disk is full.
+async fn with_room<T, E, F>(runtime: &dyn Runtime, call: impl Fn() -> F) -> Fallible<T>
+where
+    E: Error + Send + Sync + 'static,
+    F: Future<Output = Result<T, E>>,
+{
+    loop {
+        match call().await {
+            Err(error) if is_disk_full(&error) => {}
+            result => return Ok(result?),
+        }
+        runtime.sleep(POLL).await;
+    }
+}
+
+fn is_disk_full(error: &(dyn Error + 'static)) -> bool {
+    match error.downcast_ref() {
+        Some(RegistryError::Content(error)) => is_disk_full(error),
+        Some(RegistryError::Io { error, .. }) => is_disk_full(error),
+        _ => {
+            matches!(error.downcast_ref(), Some(ContentError::DiskFull(_)))
+                || error.downcast_ref().is_some_and(|error: &io::Error| error.kind() == io::ErrorKind::StorageFull)
+        }
+    }
+}
+
 struct Follower<'a> {
     team: &'a Team,
     place: usize,
     runtime: &'a dyn Runtime,
-    home: PathBuf,
+    /// Changes when the disk is erased.
+    host: PeerId,
+    disk: Disk,
     files: Content,
     registry: Registry,
 }
@@ -87,11 +116,13 @@ impl Follower<'_> {
         if self.registry.inspect(|catalogue| !catalogue.log().is_empty()) {
             self.team.coverage.note(coverage::CATALOGUE_RESTORED);
         }
+        self.check_durable().await;
         if self.place == NEWCOMER {
             return self.search_and_get().await;
         }
         for (name, place) in PUBLISHERS.into_iter().filter(|_| self.place == ALICE) {
-            self.registry.admit(name.parse()?, self.team.identity(place).peer_id()).await?;
+            let (name, key): (Name, _) = (name.parse()?, self.team.identity(place).peer_id());
+            with_room(self.runtime, || self.registry.admit(name.clone(), key)).await?;
         }
         // A publisher gets the earlier releases first, which spreads publications over the time of the faults.
         for planned in &RELEASES {
@@ -116,8 +147,37 @@ impl Follower<'_> {
         if let Some(spec) = planned.needs {
             package.needs.push(self.registry.need(&spec.parse()?)?);
         }
-        self.registry.publish(self.team.path(planned.version), package).await?;
+        with_room(self.runtime, || planned.write(&self.disk)).await?;
+        with_room(self.runtime, || self.registry.publish(planned.version, package.clone())).await?;
+        self.note_durable(planned);
         Ok(())
+    }
+
+    fn note_durable(&self, planned: &Planned) {
+        lock(&self.team.durable).insert((self.host, planned.version));
+    }
+
+    /// Checks what earlier lives have published or saved.
+    async fn check_durable(&self) {
+        // Peers can send the catalogue again, so it is read before the first wait.
+        let log = self.registry.inspect(|catalogue| catalogue.log().to_vec());
+        for planned in &RELEASES {
+            if !lock(&self.team.durable).contains(&(self.host, planned.version)) {
+                continue;
+            }
+            let has_survived = if PUBLISHERS.contains(&(planned.publisher, self.place)) {
+                match log.iter().find(|release| release.version.to_string() == planned.version) {
+                    Some(release) => self.files.sha256(release.id).await.is_ok(),
+                    None => false,
+                }
+            } else {
+                planned.is_on(&self.disk).await
+            };
+            if !has_survived {
+                let why = format!("node {} has lost {} {}", self.place + 1, planned.package, planned.version);
+                self.team.referee.blame("a release that was published or saved survives a crash", why);
+            }
+        }
     }
 
     async fn hear_of(&self, planned: &Planned) -> Fallible<Arc<Release>> {
@@ -143,16 +203,17 @@ impl Follower<'_> {
     }
 
     async fn get(&self, release: &Release, planned: &Planned) -> Fallible {
-        let path = self.home.join(planned.version);
         self.awaits(release.to_string());
-        while !path.exists() {
-            match self.registry.fetch(release).save(&path).await {
-                Err(ContentError::Fetch(error)) => self.awaits(format!("{release}, after: {error}")),
-                result => _ = result?,
+        while self.disk.list(planned.version).await.is_err() {
+            match self.registry.fetch(release).save(planned.version).await {
+                Err(error @ (ContentError::Fetch(_) | ContentError::DiskFull(_))) => {
+                    self.awaits(format!("{release}, after: {error}"));
+                }
+                result => result.map(|_| self.note_durable(planned))?,
             }
             self.runtime.sleep(POLL).await;
         }
-        if !planned.is_in(&path) {
+        if !planned.is_on(&self.disk).await {
             self.team.referee.blame("right bytes or none", format!("{release} at node {}", self.place + 1));
         }
         Ok(())

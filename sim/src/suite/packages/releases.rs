@@ -1,6 +1,8 @@
 //! The releases of the scenario, and their files.
 
-use std::{fs, io, path::Path};
+use std::{io, path::Path};
+
+use septa_driver::Disk;
 
 pub(super) struct Planned {
     pub(super) publisher: &'static str,
@@ -26,14 +28,23 @@ pub(super) const RELEASES: [Planned; 3] = [
 ];
 
 impl Planned {
-    pub(super) fn write(&self, folder: &Path) -> io::Result<()> {
-        fs::create_dir(folder)?;
-        self.files.iter().try_for_each(|&(name, len)| fs::write(folder.join(name), self.bytes(name, len)))
+    /// Writes the files into a folder with the name of the version.
+    pub(super) async fn write(&self, disk: &Disk) -> io::Result<()> {
+        disk.create_dir_all(self.version).await?;
+        for &(name, len) in self.files {
+            disk.write(Path::new(self.version).join(name), self.bytes(name, len)).await?;
+        }
+        Ok(())
     }
 
-    pub(super) fn is_in(&self, folder: &Path) -> bool {
-        let is_right = |&(name, len): &(&str, usize)| fs::read(folder.join(name)).ok() == Some(self.bytes(name, len));
-        fs::read_dir(folder).is_ok_and(|found| found.count() == self.files.len()) && self.files.iter().all(is_right)
+    /// Whether the folder with the name of the version has exactly the files.
+    pub(super) async fn is_on(&self, disk: &Disk) -> bool {
+        for &(name, len) in self.files {
+            if disk.read(Path::new(self.version).join(name)).await.ok() != Some(self.bytes(name, len)) {
+                return false;
+            }
+        }
+        disk.list(self.version).await.is_ok_and(|found| found.len() == self.files.len())
     }
 
     /// The length of a line does not divide that of a piece, so pieces differ.

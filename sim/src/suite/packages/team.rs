@@ -1,11 +1,9 @@
 //! The roles of the hosts, and the state that outlasts their crashes.
 
-use std::{io, path::PathBuf, sync::Mutex};
+use std::{collections::BTreeSet, sync::Mutex};
 
-use septa_core::Identity;
-use tempfile::TempDir;
+use septa_core::{Identity, PeerId};
 
-use super::releases::RELEASES;
 use crate::suite::security::Security;
 use crate::{Coverage, Referee, Run, suite::setup::lock};
 
@@ -31,35 +29,30 @@ pub(super) struct Team {
     pub(super) referee: Referee,
     pub(super) coverage: Coverage,
     pub(super) security: Security,
+    /// The versions that a call has reported as published or saved, by the identity of the host that has the disk.
+    pub(super) durable: Mutex<BTreeSet<(PeerId, &'static str)>>,
     /// By place.
     keys: Vec<[u8; 32]>,
     /// The thing that each node waits for; `None` once it is done.
     awaited: Mutex<Vec<Option<String>>>,
-    folder: TempDir,
 }
 
 impl Team {
-    pub(super) fn new(run: &Run<'_>, hosts: usize) -> io::Result<Self> {
+    pub(super) fn new(run: &Run<'_>, hosts: usize) -> Self {
         let mut rng = run.simulation.draw_seed("team").public_stream();
-        let team = Self {
+        Self {
             phase: Mutex::new(Phase::Publishing),
             referee: run.simulation.referee(),
             coverage: run.coverage.clone(),
             security: Security::of(run),
             keys: (0..hosts).map(|_| rng.next_key()).collect(),
             awaited: Mutex::new(vec![Some("its start".to_owned()); hosts]),
-            folder: TempDir::with_prefix("septa-sim-")?,
-        };
-        RELEASES.iter().try_for_each(|release| release.write(&team.path(release.version)))?;
-        Ok(team)
+            durable: Mutex::default(),
+        }
     }
 
     pub(super) fn identity(&self, place: usize) -> Identity {
         Identity::from_ed25519_seed(self.keys[place])
-    }
-
-    pub(super) fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
     }
 
     pub(super) fn set_awaited(&self, place: usize, awaited: Option<String>) {

@@ -1,10 +1,13 @@
 //! Files for applications.
 
-mod real;
+use std::{
+    fmt,
+    fs::{self, File},
+    io::{self, Write},
+    path::Path,
+    sync::Arc,
+};
 
-use std::{fmt, io, path::Path, sync::Arc};
-
-use self::real::Real;
 use crate::{
     blocking::Blocking,
     runtime::{FileSystem, FileWrite, Runtime},
@@ -30,30 +33,43 @@ use crate::{
 #[derive(Clone)]
 #[doc(alias = "fs")]
 pub struct Disk {
-    files: Arc<dyn FileSystem>,
+    runtime: Arc<dyn Runtime>,
+    pub(crate) simulated: Option<Arc<dyn FileSystem>>,
 }
 
 impl Disk {
     /// Returns the disk of `runtime`.
     pub fn new(runtime: Arc<dyn Runtime>) -> Self {
-        Self { files: runtime.file_system().unwrap_or_else(|| Arc::new(Real(runtime))) }
+        Self { simulated: runtime.file_system(), runtime }
     }
 
     /// Reads a whole file.
     pub async fn read(&self, path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
-        self.run(path.as_ref(), false, |files, path| files.read(path)).await
+        self.run(path.as_ref(), false, |files, path| match files {
+            Some(files) => files.read(path, 0..u64::MAX),
+            None => fs::read(path),
+        })
+        .await
     }
 
     /// Creates a file, or replaces its content. After an error or a crash it can have neither the old nor the new one.
     pub async fn write(&self, path: impl AsRef<Path>, bytes: impl Into<Vec<u8>>) -> io::Result<()> {
         let bytes = bytes.into();
-        self.run(path.as_ref(), false, move |files, path| files.write(path, FileWrite::Replace(&bytes))).await
+        self.run(path.as_ref(), false, move |files, path| match files {
+            Some(files) => files.write(path, FileWrite::Replace(&bytes)),
+            None => fs::write(path, bytes),
+        })
+        .await
     }
 
     /// Writes at the end of a file, which is created if necessary. After an error it can have a part of `bytes`.
     pub async fn append(&self, path: impl AsRef<Path>, bytes: impl Into<Vec<u8>>) -> io::Result<()> {
         let bytes = bytes.into();
-        self.run(path.as_ref(), false, move |files, path| files.write(path, FileWrite::Append(&bytes))).await
+        self.run(path.as_ref(), false, move |files, path| match files {
+            Some(files) => files.write(path, FileWrite::Append(&bytes)),
+            None => File::options().append(true).create(true).open(path)?.write_all(&bytes),
+        })
+        .await
     }
 
     /// Returns once the content of a file, or the names in a folder, would survive a crash.
@@ -61,28 +77,52 @@ impl Disk {
     /// A rename or a removal needs a sync of the folder. So does a new file, except on ext4 and in the simulator.
     #[doc(alias = "fsync")]
     pub async fn sync(&self, path: impl AsRef<Path>) -> io::Result<()> {
-        self.run(path.as_ref(), true, |files, path| files.sync(path)).await
+        self.run(path.as_ref(), true, |files, path| match files {
+            Some(files) => files.sync(path),
+            // Windows cannot open a folder, and only flushes a file that is open for writing.
+            None if !cfg!(unix) && path.is_dir() => Ok(()),
+            None => File::options().read(true).write(!cfg!(unix)).open(path)?.sync_all(),
+        })
+        .await
     }
 
     /// Renames a file or folder in one step. A file replaces any file of the new name.
     pub async fn rename(&self, from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
         let to = to.as_ref().to_owned();
-        self.run(from.as_ref(), false, move |files, from| files.rename(from, &to)).await
+        self.run(from.as_ref(), false, move |files, from| match files {
+            Some(files) => files.rename(from, &to),
+            None => fs::rename(from, to),
+        })
+        .await
     }
 
     /// Deletes a file or an empty folder.
     pub async fn remove(&self, path: impl AsRef<Path>) -> io::Result<()> {
-        self.run(path.as_ref(), false, |files, path| files.remove(path)).await
+        self.run(path.as_ref(), false, |files, path| match files {
+            Some(files) => files.remove(path),
+            None if fs::symlink_metadata(path)?.is_dir() => fs::remove_dir(path),
+            None => fs::remove_file(path),
+        })
+        .await
     }
 
     /// Creates a folder and its parents, unless they exist.
     pub async fn create_dir_all(&self, path: impl AsRef<Path>) -> io::Result<()> {
-        self.run(path.as_ref(), false, |files, path| files.create_dir_all(path)).await
+        self.run(path.as_ref(), false, |files, path| match files {
+            Some(files) => files.create_dir_all(path),
+            None => fs::create_dir_all(path),
+        })
+        .await
     }
 
     /// Returns the sorted names of the files and folders in `folder`. Fails with `InvalidData` if one is not UTF-8.
     pub async fn list(&self, folder: impl AsRef<Path>) -> io::Result<Vec<String>> {
-        let names = self.run(folder.as_ref(), false, |files, folder| files.list(folder)).await?;
+        let listing = self.run(folder.as_ref(), false, |files, folder| match files {
+            Some(files) => files.list(folder),
+            None => fs::read_dir(folder)?.map(|entry| Ok(entry?.file_name())).collect(),
+        });
+        let mut names = listing.await?;
+        names.sort();
         let invalid = |name| io::Error::new(io::ErrorKind::InvalidData, format!("the name {name:?} is not UTF-8"));
         names.into_iter().map(|name| name.into_string().map_err(invalid)).collect()
     }
@@ -91,10 +131,14 @@ impl Disk {
         &self,
         path: &Path,
         is_sync: bool,
-        work: impl FnOnce(&dyn FileSystem, &Path) -> io::Result<T> + Send + 'static,
+        work: impl FnOnce(Option<&dyn FileSystem>, &Path) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        let (files, path) = (self.files.clone(), path.to_owned());
-        let work = Blocking::on(|work| self.files.schedule(is_sync, work), move || work(&*files, &path));
+        let (files, path) = (self.simulated.clone(), path.to_owned());
+        let work = move || work(files.as_deref(), &path);
+        let work = match &self.simulated {
+            Some(files) => Blocking::on(|work| files.schedule(is_sync, work), work),
+            None => Blocking::new(&*self.runtime, work),
+        };
         work.done().await.unwrap_or_else(|| Err(io::Error::other("the runtime has ended")))
     }
 }
