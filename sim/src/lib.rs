@@ -74,6 +74,7 @@ mod storage;
 pub mod suite;
 mod timer;
 mod trace;
+mod traffic;
 mod udp;
 mod world;
 

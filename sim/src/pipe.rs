@@ -116,6 +116,10 @@ impl Pipe {
         }
     }
 
+    pub(crate) fn sender(&self) -> HostId {
+        self.from
+    }
+
     /// Reads bytes that have arrived; 0 means EOF.
     pub(crate) fn read(&mut self, cx: &mut Context<'_>, now: Instant, out: &mut [u8]) -> Poll<io::Result<usize>> {
         if self.is_reset(now) {

@@ -95,6 +95,12 @@ impl Player {
 
     fn begin(self: &Arc<Self>, timed: &Timed) {
         let Some(world) = self.world.upgrade() else { return };
+        if let Fault::Aimed { host, after, .. } = timed.fault {
+            let number = world.next_fault_id();
+            world.sink.traffic.watch(number, host.get(), after);
+            let strike = self.clone().strike(number, Timed { fault: timed.fault.unaimed(), ..timed.clone() });
+            return world.executor.spawn(NO_HOST, "aimed fault".to_owned(), Box::pin(strike));
+        }
         septa_core::log!(DEBUG, "fault began", fault = timed.fault);
         world.sink.emit(Event::FaultBegins { fault: timed.fault });
         let number = world.next_fault_id();
@@ -118,6 +124,17 @@ impl Player {
             end(&world, number, timed.fault);
             septa_core::log!(DEBUG, "fault ended", fault = timed.fault);
             world.sink.emit(Event::FaultEnded { fault: timed.fault });
+        }
+    }
+
+    /// Plays an aimed fault once its watch has counted down.
+    async fn strike(self: Arc<Self>, watch: u64, timed: Timed) {
+        let Some(sink) = self.world.upgrade().map(|world| world.sink.clone()) else { return };
+        if sink.traffic.passed(watch).await {
+            self.begin(&timed);
+            let Some(sleep) = self.world.upgrade().map(|world| world.sleep(timed.length)) else { return };
+            sleep.await;
+            self.end(&timed);
         }
     }
 
@@ -172,7 +189,7 @@ fn begin(world: &Arc<World>, number: u64, timed: &Timed) {
         Fault::CalendarJump { host, seconds } => world.host(host.get()).clock.jump(seconds),
         Fault::ClockDrift { host, ppm } => world.host(host.get()).clock.drift(number, ppm),
         Fault::LateTimers { host, by } => world.host(host.get()).clock.start_lateness(by),
-        Fault::SpuriousWakes { .. } => {}
+        Fault::SpuriousWakes { .. } | Fault::Aimed { .. } => {}
         Fault::DiskFull { .. } | Fault::SlowDisk { .. } => world.disks.begin_fault(number, timed.fault),
     }
 }
@@ -196,6 +213,7 @@ fn end(world: &Arc<World>, number: u64, fault: Fault) {
         | Fault::Fin { .. }
         | Fault::Tamper { .. }
         | Fault::CalendarJump { .. }
+        | Fault::Aimed { .. }
         | Fault::SpuriousWakes { .. } => {}
     }
 }

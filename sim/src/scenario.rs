@@ -175,7 +175,7 @@ impl<'p> Run<'p> {
     /// An invariant was broken, the simulation is stalled, or the plan crashes a host that cannot restart.
     pub fn chaos(&self) -> Result<(), Failed> {
         for timed in &self.plan.faults {
-            if let Fault::Crash { host, .. } | Fault::TornStore { host, .. } = timed.fault
+            if let Fault::Crash { host, .. } | Fault::TornStore { host, .. } = timed.fault.unaimed()
                 && self.simulation.lacks_program(host)
             {
                 return Err(Failed::NoProgram(timed.fault));

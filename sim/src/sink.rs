@@ -21,6 +21,7 @@ use crate::{
     schedule::Schedule,
     stats::{Counters, Stats},
     trace::{Trace, TraceHash},
+    traffic::Traffic,
 };
 
 /// Turns events into the trace hash, the counters and, on request, a recording and an export.
@@ -28,6 +29,7 @@ use crate::{
 /// It changes nothing in the simulation and only reads its time, so callers can emit while they hold a lock.
 pub(crate) struct Sink {
     schedule: Arc<Schedule>,
+    pub(crate) traffic: Traffic,
     trace: Trace,
     counters: Arc<Counters>,
     fired: Mutex<BTreeMap<FaultKind, u64>>,
@@ -48,6 +50,7 @@ impl Sink {
     pub(crate) fn new(schedule: Arc<Schedule>) -> Self {
         Self {
             schedule,
+            traffic: Traffic::default(),
             trace: Trace::new(),
             counters: Arc::default(),
             fired: Mutex::default(),

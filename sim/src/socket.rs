@@ -115,6 +115,12 @@ impl Half {
         self.wire.id + u64::from(!self.is_dialer)
     }
 
+    fn count_traffic(&self, len: usize) {
+        if len > 0 {
+            self.sink().traffic.count(|| self.output(|pipe| pipe.sender()));
+        }
+    }
+
     fn input<T>(&self, f: impl FnOnce(&mut Pipe) -> T) -> T {
         self.wire.pipe(self.is_dialer, f)
     }
@@ -162,6 +168,7 @@ impl SocketReader for SimReader {
         match &read {
             Poll::Ready(Ok(count)) => {
                 sink.emit(Event::Read { socket: id, count: *count });
+                half.count_traffic(*count);
             }
             Poll::Ready(Err(error)) => {
                 sink.emit(Event::Failed { socket: id, why: error.kind(), is_write: false });
@@ -189,6 +196,7 @@ impl SocketWriter for SimWriter {
         match written {
             Poll::Ready(Ok(Written { count, changed })) => {
                 sink.emit(Event::Sent { socket: id, bytes: &data[..count], tampered: changed.as_deref() });
+                half.count_traffic(count);
                 if half.output(|pipe| pipe.reset_if_exhausted(now)) {
                     half.input(|pipe| {
                         pipe.forget_planned_reset();

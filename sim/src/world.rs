@@ -180,6 +180,7 @@ impl World {
     /// Cancels the pending faults of connections and disks, and restarts the hosts that a torn store crashed.
     pub(crate) fn cancel_faults(self: &Arc<Self>) {
         self.network.cancel_faults();
+        self.sink.traffic.cancel_watches();
         let (waiting, down) =
             self.lock(|state| (std::mem::take(&mut state.tears), std::mem::take(&mut state.restarts)));
         for host in waiting.keys().filter_map(|host| self.find_host(*host)) {
@@ -233,7 +234,7 @@ impl World {
     }
 
     /// Waits in true time.
-    pub(crate) fn sleep(&self, duration: Duration) -> impl Future<Output = ()> + Send + 'static {
+    pub(crate) fn sleep(&self, duration: Duration) -> impl Future<Output = ()> + Send + use<> {
         let mut timer = SimTimer::new(self.clock.clone());
         let deadline = self.schedule.now().saturating_add(duration);
         async move {

@@ -37,7 +37,9 @@ impl Covered {
     pub(super) fn add(&mut self, Outcome { plan, fired, .. }: &Outcome) {
         // Without any effect, the plan may not have been played at all.
         let is_played = fired.contains_key(&FaultKind::Partition);
-        for timed in plan.faults.iter().filter(|timed| is_played && timed.fault.kind() == FaultKind::Partition) {
+        // The plan does not say when an aimed fault began, or whether it did.
+        let counts = |fault: Fault| is_played && fault.kind() == FaultKind::Partition && fault == fault.unaimed();
+        for timed in plan.faults.iter().filter(|timed| counts(timed.fault)) {
             let length = timed.length.min(plan.heal.saturating_sub(timed.at));
             self.longest_partition = self.longest_partition.max(length);
             if self.isolates(&timed.fault) {

@@ -26,7 +26,7 @@ pub struct Menu {
     pub length: Duration,
     /// The kinds of faults to choose from. Default: none.
     pub faults: Vec<FaultKind>,
-    /// Maximum number of times that one kind strikes in a run; 0 counts as 1. Default: 0.
+    /// Maximum number of times that one kind strikes in a minute, or in a shorter menu; 0 counts as 1. Default: 0.
     ///
     /// One strike can be several faults, such as a partition that flaps.
     pub most: u32,
@@ -45,10 +45,16 @@ pub struct Menu {
 
 /// Seeds that are a multiple of this use real ciphers.
 const REAL_CRYPTO: u64 = 8;
+/// A longer menu is played in rounds of at most this length, each with its own kinds of faults.
+const ROUND: Duration = Duration::from_secs(60);
+/// Beyond this, rounds get longer instead, so that a plan of days stays small.
+const MAX_ROUNDS: u32 = 60;
 /// The standard menu's partitions are among this many hosts, because it lists all their pairs.
 const MAX_STANDARD_HOSTS: u32 = 256;
 /// A strike of many hosts at once is limited to this many, so that a plan stays readable.
 const MAX_STRUCK: usize = 16;
+/// An aimed fault waits for up to this many reads and writes, which spans a few round trips.
+const MAX_AIM: u64 = 8;
 
 impl Menu {
     /// Returns a menu without faults.
@@ -64,7 +70,7 @@ impl Menu {
         }
     }
 
-    /// Returns the menu for most applications: a minute of the faults that real hosts and networks have.
+    /// Returns the menu for most applications: three minutes of the faults that real hosts and networks have.
     ///
     /// These are partitions, resets, reboots, pauses, failing disks and wrong clocks, on the hosts from 1 to `nodes`.
     /// Hosts must be created with [`boot`](crate::Simulation::boot). Network faults spare the hosts after the 256th.
@@ -74,7 +80,7 @@ impl Menu {
         let linked = &hosts[..nodes.min(MAX_STANDARD_HOSTS) as usize];
         let pairs = linked.iter().flat_map(|one| linked.iter().map(move |other| (*one, *other)));
         Self {
-            length: Duration::from_secs(60),
+            length: 3 * ROUND,
             faults: vec![
                 Partition,
                 Reset,
@@ -114,10 +120,16 @@ impl Menu {
         if self.length.is_zero() {
             return plan;
         }
-        for kind in self.kinds(&mut rng) {
-            for _ in 0..=rng.below(self.most.max(1).into()) {
-                self.strike(kind, nodes, &mut plan.faults, &mut rng);
-            }
+        // One run in 16 has no faults, and one in eight has a single round, in which a fault can last the whole time.
+        let rounds = match rng.below(16) {
+            0 => 0,
+            1 | 2 => 1,
+            _ => u32::try_from(self.length.as_nanos().div_ceil(ROUND.as_nanos())).unwrap_or(u32::MAX).min(MAX_ROUNDS),
+        };
+        let round = Self { length: self.length / rounds.max(1), ..self.clone() };
+        for start in (0..rounds).map(|number| round.length * number) {
+            let faults = round.faults(nodes, &mut rng).into_iter();
+            plan.faults.extend(faults.map(|timed| Timed { at: start + timed.at, ..timed }));
         }
         if !plan.link.latency.is_zero() && !rng.one_in(4) {
             plan.faults.push(Timed { at: Duration::ZERO, length: self.length, fault: Fault::UnevenLinks });
@@ -126,19 +138,19 @@ impl Menu {
         plan
     }
 
-    /// Draws the kinds of one run: about half, and at least one. One run in 16 has none.
-    fn kinds(&self, rng: &mut PlanRng) -> Vec<FaultKind> {
-        if rng.one_in(16) {
-            return Vec::new();
-        }
-        // Most bugs of distributed systems need a partition or a crash.
-        let is_common = |kind| matches!(kind, FaultKind::Partition | FaultKind::Crash | FaultKind::Reboot);
-        let mut kinds = self.faults.clone();
-        kinds.retain(|kind| !rng.one_in(if is_common(*kind) { 4 } else { 2 }));
+    /// Draws the faults of one round, of about a third of the kinds.
+    ///
+    /// With more kinds, the application would be down too often to make a mistake.
+    fn faults(&self, nodes: Option<u32>, rng: &mut PlanRng) -> Vec<Timed> {
+        let (mut kinds, mut faults, most) = (self.faults.clone(), Vec::new(), u64::from(self.most.max(1)));
+        kinds.retain(|kind| rng.one_in(if *kind == FaultKind::Partition { 2 } else { 3 }));
         if kinds.is_empty() {
             kinds.extend(rng.choose(&self.faults));
         }
-        kinds
+        for kind in kinds {
+            (0..=rng.below(most)).for_each(|_| self.strike(kind, nodes, &mut faults, rng));
+        }
+        faults
     }
 
     /// Draws the start and the length of a fault.
@@ -158,48 +170,69 @@ impl Menu {
         (at, length.min(self.length - at))
     }
 
-    /// Adds the faults of one strike.
+    /// Adds the faults of one strike. Half are a series: a partition flaps, or faults move from host to host.
     fn strike(&self, kind: FaultKind, nodes: Option<u32>, faults: &mut Vec<Timed>, rng: &mut PlanRng) {
         let (at, length) = self.period(faults, rng);
-        let mut add = |at, length, fault: Fault| {
-            faults.push(Timed { at, length: if fault.lasts() { length } else { Duration::ZERO }, fault });
-        };
-        match self.fault(kind, rng) {
-            None => {}
-            Some(pair @ Fault::Partition { .. }) => {
-                let cut = partitions::draw(&self.pairs, nodes, rng).unwrap_or_else(|| vec![pair]);
-                for (at, length) in partitions::flaps(at, length, rng) {
-                    cut.iter().for_each(|fault| add(at, length, *fault));
-                }
+        let mut chosen = self.faults_at_once(kind, nodes, rng);
+        let Some(first) = chosen.first().copied() else { return };
+        // Connected peers do not dial. So reset a connection first, and leave time for the peer to redial.
+        if let Fault::Dial { to, .. } = first {
+            if let Some((one, other)) = self.pairs.iter().copied().find(|(one, other)| [*one, *other].contains(&to)) {
+                faults.push(Timed { at, length: Duration::ZERO, fault: Fault::Reset { one, other, after: 0 } });
             }
-            // Connected peers do not dial. So reset a connection first, and leave time for the peer to redial.
-            Some(fault @ Fault::Dial { to, .. }) => {
-                if let Some((one, other)) = self.pairs.iter().copied().find(|(one, other)| [*one, *other].contains(&to))
+            return faults.push(Timed { at, length: length.max(self.length / 4), fault: first });
+        }
+        let is_series = rng.one_in(2);
+        let periods = if is_series { series(at, self.length - at, rng) } else { vec![(at, length)] };
+        // A supervisor restarts a process at once, and what it has forgotten matters most then.
+        let is_restart = matches!(first, Fault::Crash { .. } | Fault::TornStore { .. }) && rng.one_in(2);
+        let (moves, is_aimed) = (!rng.one_in(3), !rng.one_in(3));
+        for (at, length) in periods {
+            let length = if is_restart { rng.short_length(length) } else { length };
+            let aim = (is_aimed && chosen.len() == 1).then(|| 1 + rng.below(MAX_AIM) as u16);
+            for fault in &chosen {
+                let fault = aim.and_then(|after| fault.aimed(after)).unwrap_or(*fault);
+                faults.push(Timed { at, length: if fault.lasts() { length } else { Duration::ZERO }, fault });
+                // A clock is usually corrected. While it is far off, the application may do nothing at all.
+                if let Fault::CalendarJump { host, seconds } = fault
+                    && at + length < self.length
+                    && !rng.one_in(8)
                 {
-                    add(at, length, Fault::Reset { one, other, after: 0 });
-                }
-                add(at, length.max(self.length / 4), fault);
-            }
-            Some(fault @ (Fault::Crash { .. } | Fault::TornStore { .. })) => {
-                // A supervisor restarts a process at once, and what it has forgotten matters most then.
-                let length = if rng.one_in(2) { rng.short_length(length) } else { length };
-                if fault.kind() == FaultKind::Crash && rng.one_in(8) {
-                    // A power failure.
-                    let struck = self.hosts.iter().take(MAX_STRUCK);
-                    struck.for_each(|&host| add(at, length, Fault::Crash { host, restart: Restart::Same }));
-                } else {
-                    add(at, length, fault);
+                    let fault = Fault::CalendarJump { host, seconds: -seconds };
+                    faults.push(Timed { at: at + length, length: Duration::ZERO, fault });
                 }
             }
-            Some(fault) => add(at, length, fault),
+            if moves {
+                chosen = self.faults_at_once(kind, nodes, rng);
+            }
+        }
+    }
+
+    /// Draws the faults that begin together: usually one.
+    fn faults_at_once(&self, kind: FaultKind, nodes: Option<u32>, rng: &mut PlanRng) -> Vec<Fault> {
+        use FaultKind::*;
+        let on_all_hosts = match kind {
+            // A power failure.
+            Crash | Reboot => rng.one_in(8),
+            // These matter on one host only, such as the one that writes, and the menu cannot know which.
+            TornStore | DiskFull | ClockDrift | CalendarJump => rng.one_in(2),
+            _ => false,
+        };
+        if on_all_hosts {
+            let kind = if kind == Crash { Reboot } else { kind };
+            return self.hosts.iter().take(MAX_STRUCK).filter_map(|host| self.fault(kind, Some(*host), rng)).collect();
+        }
+        let host = rng.choose(&self.hosts).copied();
+        match self.fault(kind, host, rng) {
+            Some(pair @ Fault::Partition { .. }) => partitions::draw(&self.pairs, nodes, rng).unwrap_or(vec![pair]),
+            fault => Vec::from_iter(fault),
         }
     }
 
     /// Draws a fault, or returns `None` if the menu has no target for it.
-    fn fault(&self, kind: FaultKind, rng: &mut PlanRng) -> Option<Fault> {
+    fn fault(&self, kind: FaultKind, host: Option<NonZeroU32>, rng: &mut PlanRng) -> Option<Fault> {
         let pair = rng.choose(&self.pairs).copied();
         let direction = pair.map(|(one, other)| if rng.one_in(2) { (one, other) } else { (other, one) });
-        let host = rng.choose(&self.hosts).copied();
         // A quiet application sends only a few hundred bytes before the plan heals.
         let most = if rng.one_in(2) { 1 << 8 } else { 1 << 16 };
         let (after, len) = (rng.size(most), u16::try_from(rng.size(1 << 12)).unwrap_or(1));
@@ -224,7 +257,9 @@ impl Menu {
             FaultKind::TornStore => host.map(|host| Fault::TornStore { host, restart: Restart::Same }),
             FaultKind::ClockPause => host.map(|host| Fault::ClockPause { host }),
             FaultKind::CalendarJump => {
-                let seconds = i64::try_from(rng.size(1 << 26)).unwrap_or(1);
+                // Up to two years, but often near the timeouts of the application.
+                let seconds = if rng.one_in(2) { rng.size(1 << 26) } else { rng.amount(self.length.as_secs()) };
+                let seconds = i64::try_from(seconds).unwrap_or(1);
                 host.map(|host| Fault::CalendarJump { host, seconds: if rng.one_in(2) { seconds } else { -seconds } })
             }
             FaultKind::ClockDrift => {
@@ -243,4 +278,14 @@ impl Menu {
             FaultKind::Reboot => host.map(|host| Fault::Crash { host, restart: Restart::Same }),
         }
     }
+}
+
+/// Divides a time into 2 to 6 cycles, and returns the start and the length of the fault in each.
+fn series(at: Duration, length: Duration, rng: &mut PlanRng) -> Vec<(Duration, Duration)> {
+    let count = 2 + rng.below(5) as u32;
+    let quarter = Duration::from_millis(u64::try_from((length / count / 4).as_millis()).unwrap_or(u64::MAX));
+    if quarter.is_zero() {
+        return vec![(at, length)];
+    }
+    (0..count).map(|turn| (at + quarter * 4 * turn, rng.length(quarter * 3))).collect()
 }

@@ -3,7 +3,6 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     num::NonZeroU32,
-    time::Duration,
 };
 
 use super::rng::PlanRng;
@@ -61,15 +60,4 @@ fn simplest(one: &Side, other: &Side, is_one_way: bool, nodes: Option<u32>) -> V
         (Some(host), _, false) | (_, Some(host), false) if is_everyone => vec![Fault::Isolate { host }],
         _ => Fault::splits(one, other, is_one_way),
     }
-}
-
-/// Returns the periods of a partition. One in five flaps: it comes and goes 2 to 6 times within its length.
-pub(super) fn flaps(at: Duration, length: Duration, rng: &mut PlanRng) -> Vec<(Duration, Duration)> {
-    let count = 2 + rng.below(5) as u32;
-    let cycle = Duration::from_millis(u64::try_from((length / count).as_millis()).unwrap_or(u64::MAX));
-    if !rng.one_in(5) || cycle < Duration::from_millis(4) {
-        return vec![(at, length)];
-    }
-    let cut = cycle / 4 * (1 + rng.below(3) as u32);
-    (0..count).map(|turn| (at + cycle * turn, cut)).collect()
 }

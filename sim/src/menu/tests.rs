@@ -54,7 +54,8 @@ fn partitions(nodes: u32, seconds: u64) -> Menu {
 
 /// The number of hosts that each host cannot send to, in ascending order.
 fn shape(fault: &Fault, nodes: u32) -> Vec<usize> {
-    let mut cut = Vec::from_iter((1..=nodes).map(|from| (1..=nodes).filter(|to| fault.cuts(from, *to)).count()));
+    let mut cut =
+        Vec::from_iter((1..=nodes).map(|from| (1..=nodes).filter(|to| fault.unaimed().cuts(from, *to)).count()));
     cut.sort_unstable();
     cut
 }
@@ -86,7 +87,7 @@ fn a_partition_cuts_only_pairs_of_the_menu() {
         let is_listed = |one, other| menu.pairs.iter().any(|it| [(one, other), (other, one)].contains(it));
         for plan in (0..50).map(|seed| menu.draw_among(seed, Some(nodes))) {
             for (from, to) in (1..=nodes).flat_map(|from| (1..=nodes).map(move |to| (from, to))) {
-                let is_cut = plan.faults.iter().any(|timed| timed.fault.cuts(from, to));
+                let is_cut = plan.faults.iter().any(|timed| timed.fault.unaimed().cuts(from, to));
                 assert!(!is_cut || is_listed(host(from), host(to)), "{from}>{to} in\n{plan}");
             }
             assert_eq!(plan.to_string().parse(), Ok(plan));
@@ -97,6 +98,6 @@ fn a_partition_cuts_only_pairs_of_the_menu() {
 #[test]
 fn the_standard_menu_erases_no_disk_and_has_short_plans_for_many_hosts() {
     for plan in (0..20).map(|seed| Menu::standard(1000).draw(seed)) {
-        assert!(plan.faults.len() < 200 && !plan.to_string().contains(" new"), "{plan}");
+        assert!(plan.faults.len() < 2000 && !plan.to_string().contains(" new"), "{plan}");
     }
 }

@@ -147,6 +147,18 @@ pub enum Fault {
     },
     /// Gives each direction between two hosts a latency of its own, from 1/64 of the link's to all of it. Lasting.
     UnevenLinks,
+    /// Isolates, pauses or reboots a host right after it has read or written, and so within an exchange. Lasting.
+    ///
+    /// The length counts from then. To create this fault, parse a [`Plan`](super::Plan).
+    #[non_exhaustive]
+    Aimed {
+        /// The affected host.
+        host: NonZeroU32,
+        /// [`Partition`](FaultKind::Partition), [`Pause`](FaultKind::Pause) or [`Crash`](FaultKind::Crash).
+        kind: FaultKind,
+        /// Number of further reads and writes of the host's TCP sockets that happen first.
+        after: u16,
+    },
 }
 
 /// A way to corrupt bytes.
@@ -289,6 +301,7 @@ impl Fault {
             Self::Partition { .. } | Self::Isolate { .. } | Self::Split { .. } => FaultKind::Partition,
             Self::Pause { .. } => FaultKind::Pause,
             Self::UnevenLinks => FaultKind::UnevenLinks,
+            Self::Aimed { kind, .. } => *kind,
             Self::Reset { .. } => FaultKind::Reset,
             Self::Fin { .. } => FaultKind::Fin,
             Self::Tamper { how, .. } => how.kind(),
@@ -308,6 +321,25 @@ impl Fault {
     /// Whether the fault is lasting rather than one-shot.
     pub fn lasts(&self) -> bool {
         !matches!(self, Self::Reset { .. } | Self::Fin { .. } | Self::Tamper { .. } | Self::CalendarJump { .. })
+    }
+
+    /// Returns this fault [aimed](Self::Aimed) at its host's traffic, if it is one that can be.
+    pub(crate) fn aimed(self, after: u16) -> Option<Self> {
+        let (Self::Isolate { host } | Self::Pause { host } | Self::Crash { host, restart: Restart::Same }) = self
+        else {
+            return None;
+        };
+        Some(Self::Aimed { host, kind: self.kind(), after })
+    }
+
+    /// Reverses [`aimed`](Self::aimed). Other faults are returned as they are.
+    pub(crate) fn unaimed(self) -> Self {
+        match self {
+            Self::Aimed { host, kind: FaultKind::Partition, .. } => Self::Isolate { host },
+            Self::Aimed { host, kind: FaultKind::Pause, .. } => Self::Pause { host },
+            Self::Aimed { host, .. } => Self::Crash { host, restart: Restart::Same },
+            fault => fault,
+        }
     }
 
     /// Whether the fault holds back traffic from one host to another.
@@ -340,7 +372,7 @@ impl Fault {
                 Some("a delay of 0s has no effect")
             }
             // A crash has an effect even if the host restarts immediately.
-            Self::Crash { .. } | Self::TornStore { .. } => None,
+            Self::Crash { .. } | Self::TornStore { .. } | Self::Aimed { kind: FaultKind::Crash, .. } => None,
             fault if fault.lasts() && length.is_zero() => Some("this fault needs a duration, such as 'for 3s'"),
             _ => None,
         }
@@ -364,6 +396,7 @@ impl Fault {
             | Self::DiskFull { host }
             | Self::SlowDisk { host, .. }
             | Self::Isolate { host }
+            | Self::Aimed { host, .. }
             | Self::Pause { host }
             | Self::SpuriousWakes { host } => (host, None),
         };
@@ -372,7 +405,16 @@ impl Fault {
 
     /// Parses the faults of one line. Only a split can need several.
     pub(super) fn read(words: &mut Words<'_>) -> Result<Vec<Self>, String> {
-        if words.skip("split") { Self::read_split(&words.rest()) } else { Ok(vec![Self::read_one(words)?]) }
+        if words.skip("split") {
+            return Self::read_split(&words.rest());
+        }
+        let fault = Self::read_one(words)?;
+        if fault.aimed(0).is_none() || !words.is_at("after") {
+            return Ok(vec![fault]);
+        }
+        let after = number(words.named("after")?)?;
+        let after = u16::try_from(after).map_err(|_| format!("{after} exceeds the maximum of 65535"))?;
+        Ok(Vec::from_iter(fault.aimed(after)))
     }
 
     fn read_split(text: &str) -> Result<Vec<Self>, String> {
@@ -543,6 +585,7 @@ impl fmt::Display for Fault {
                 write!(f, "split {one}{}{other}", if is_one_way { '>' } else { '|' })
             }
             Self::Pause { host } => write!(f, "pause {host}"),
+            Self::Aimed { after, .. } => write!(f, "{} after={after}", self.unaimed()),
             Self::UnevenLinks => f.write_str("uneven-links"),
         }
     }

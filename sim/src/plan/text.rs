@@ -25,6 +25,11 @@ impl<'t> Words<'t> {
         is_next
     }
 
+    /// Whether the next word begins with `start`.
+    pub(super) fn is_at(&self, start: &str) -> bool {
+        self.0.clone().next().is_some_and(|word| word.starts_with(start))
+    }
+
     /// Consumes the remaining words, and joins them without spaces.
     pub(super) fn rest(&mut self) -> String {
         self.0.by_ref().collect()

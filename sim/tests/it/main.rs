@@ -9,6 +9,8 @@ mod export;
 mod faults;
 mod golden;
 mod hosts;
+mod on_a_host;
+mod partitions;
 mod recording;
 mod simulation;
 mod suite;

@@ -46,11 +46,12 @@ impl<'r> Cluster<'r> {
         }
         let members = (0..run.nodes).map(|_| Mutex::default()).collect();
         let referee = run.simulation.referee();
-        let has = |is_meant: &dyn Fn(&Fault) -> bool| run.plan.faults.iter().any(|timed| is_meant(&timed.fault));
+        let has =
+            |is_meant: &dyn Fn(&Fault) -> bool| run.plan.faults.iter().any(|timed| is_meant(&timed.fault.unaimed()));
         let shared = Arc::new(Shared {
             options,
             members,
-            faults: run.plan.faults.iter().map(|timed| timed.fault).collect(),
+            faults: run.plan.faults.iter().map(|timed| timed.fault.unaimed()).collect(),
             is_punctual: !has(&delays),
             is_tampered: has(&tampers),
             hides_ends: has(&|fault| delays(fault) || tampers(fault) || matches!(fault, Fault::Fin { .. })),

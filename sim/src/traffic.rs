@@ -1,0 +1,72 @@
+//! Lets [aimed faults](crate::plan::Fault::Aimed) wait for the reads and writes of a host.
+
+use std::{
+    collections::BTreeMap,
+    future::poll_fn,
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Poll, Waker},
+};
+
+use crate::ids::HostId;
+
+#[derive(Default)]
+pub(crate) struct Traffic {
+    /// Saves a lock for each read and write in runs without aimed faults.
+    is_watched: AtomicBool,
+    /// By the ID of the fault.
+    watches: Mutex<BTreeMap<u64, Watch>>,
+}
+
+struct Watch {
+    host: HostId,
+    left: u16,
+    waker: Option<Waker>,
+}
+
+impl Traffic {
+    /// Counts a read or write of at least one byte.
+    #[inline]
+    pub(crate) fn count(&self, host: impl FnOnce() -> HostId) {
+        if self.is_watched.load(Ordering::Relaxed) {
+            let host = host();
+            self.lock(|watches| {
+                for watch in watches.values_mut().filter(|watch| watch.host == host) {
+                    watch.left = watch.left.saturating_sub(1);
+                    watch.waker.take_if(|_| watch.left == 0).into_iter().for_each(Waker::wake);
+                }
+            });
+        }
+    }
+
+    pub(crate) fn watch(&self, fault: u64, host: HostId, count: u16) {
+        self.lock(|watches| watches.insert(fault, Watch { host, left: count, waker: None }));
+    }
+
+    /// Waits until a watch has counted down, and ends it. False if it was cancelled.
+    pub(crate) async fn passed(&self, fault: u64) -> bool {
+        poll_fn(|cx| {
+            self.lock(|watches| match watches.get_mut(&fault) {
+                Some(Watch { left: 1.., waker, .. }) => {
+                    *waker = Some(cx.waker().clone());
+                    Poll::Pending
+                }
+                _ => Poll::Ready(watches.remove(&fault).is_some()),
+            })
+        })
+        .await
+    }
+
+    pub(crate) fn cancel_watches(&self) {
+        self.lock(std::mem::take).into_values().filter_map(|watch| watch.waker).for_each(Waker::wake);
+    }
+
+    fn lock<T>(&self, f: impl FnOnce(&mut BTreeMap<u64, Watch>) -> T) -> T {
+        let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
+        let result = f(&mut watches);
+        self.is_watched.store(!watches.is_empty(), Ordering::Relaxed);
+        result
+    }
+}
