@@ -107,6 +107,12 @@ struct Search<'s> {
 
 impl Search<'_> {
     fn faults(&mut self) {
+        // Faults that were to begin after the run had ended cannot be its cause.
+        let (mut plan, took) = (self.smallest.plan.clone(), self.smallest.took);
+        plan.faults.retain(|timed| timed.at <= took);
+        if plan != self.smallest.plan {
+            self.fails(plan);
+        }
         let plan = self.smallest.plan.clone();
         let _ = minimize(&plan.faults, |faults| self.fails(Plan { faults: faults.to_vec(), ..plan.clone() }));
     }

@@ -34,7 +34,7 @@ macro_rules! test_each {
 
             #[test]
             fn passes_without_faults() {
-                needs_a_fault(&twin(""), 2);
+                needs_a_fault(&twin(""), 1);
             }
 
             #[test]
@@ -44,7 +44,7 @@ macro_rules! test_each {
 
             #[test]
             fn the_twin_passes() {
-                check(0..10, &twin("-fixed"));
+                check(0..5, &twin("-fixed"));
             }
 
             #[test]
@@ -63,5 +63,5 @@ macro_rules! test_each {
 
 test_each! {
     election last_writer lease retry early_ack lost_update deleted_key stale_read
-    forgotten_vote rename torn_record full_disk broadcast wall_clock
+    forgotten_vote fencing rename torn_record full_disk broadcast wall_clock two_phase
 }

@@ -4,6 +4,7 @@ mod broadcast;
 mod deleted_key;
 mod early_ack;
 mod election;
+mod fencing;
 mod forgotten_vote;
 mod full_disk;
 mod last_writer;
@@ -13,6 +14,7 @@ mod rename;
 mod retry;
 mod stale_read;
 mod torn_record;
+mod two_phase;
 mod wall_clock;
 
 use crate::exhibit::Exhibit;
@@ -29,11 +31,13 @@ pub fn exhibits() -> Vec<Exhibit> {
         Exhibit::twins::<deleted_key::DeletedKey>(),
         Exhibit::twins::<stale_read::StaleRead>(),
         Exhibit::twins::<forgotten_vote::ForgottenVote>(),
+        Exhibit::twins::<fencing::Fencing>(),
         Exhibit::twins::<rename::Rename>(),
         Exhibit::twins::<torn_record::TornRecord>(),
         Exhibit::twins::<full_disk::FullDisk>(),
         Exhibit::twins::<broadcast::Broadcast>(),
         Exhibit::twins::<wall_clock::WallClock>(),
+        Exhibit::twins::<two_phase::TwoPhase>(),
     ];
     twins.into_iter().flatten().collect()
 }

@@ -23,7 +23,6 @@ struct Service {
     /// The default and minimum number of hosts.
     hosts: u32,
     faults: &'static [FaultKind],
-    /// A single fault lasts at most a quarter of this.
     faults_last: Duration,
     coverage: &'static [&'static str],
     play: fn(&Fleet<'_>) -> Result<(), Failed>,
