@@ -47,7 +47,7 @@ impl File {
         let (intact, damaged) =
             if loses_all { (0, 0) } else { (rng.below(self.unsynced.len()), [1, usize::MAX][rng.below(2)]) };
         let rest = self.unsynced.split_off(intact);
-        self.unsynced.extend(rest.into_iter().take(damaged).filter_map(|change| change.damage(rng)));
+        self.unsynced.extend(rest.into_iter().take(damaged).flat_map(|change| change.damage(rng)));
         self.sync();
         self.bytes.clone_from(&self.synced);
     }
@@ -69,17 +69,21 @@ impl Change {
         }
     }
 
-    fn damage(mut self, rng: &mut LazyRng) -> Option<Self> {
-        match (rng.below(4), &mut self) {
-            (0, _) => return None,
-            (1, Self::Write { bytes, .. }) => bytes.truncate(rng.below(bytes.len())),
-            (2, Self::Write { bytes, .. }) => {
+    /// Returns the parts that reach the disk.
+    fn damage(self, rng: &mut LazyRng) -> Vec<Self> {
+        match (rng.below(4), self) {
+            (0, _) => Vec::new(),
+            (how @ (1 | 2), Self::Write { offset, bytes }) => {
                 let start = rng.below(bytes.len());
-                let len = 1 + rng.below(bytes.len() - start);
-                bytes[start..][..len].fill(0);
+                let mut parts = vec![Self::Write { offset, bytes: bytes[..start].to_vec() }];
+                if how == 2 {
+                    // The hole keeps the bytes that were there. Beyond the old end of the file those are zeros.
+                    let end = start + 1 + rng.below(bytes.len() - start);
+                    parts.push(Self::Write { offset: offset + end, bytes: bytes[end..].to_vec() });
+                }
+                parts
             }
-            _ => {}
+            (_, intact) => vec![intact],
         }
-        Some(self)
     }
 }

@@ -5,7 +5,7 @@ use std::{
 };
 
 use septa_core::Seed;
-use septa_driver::runtime::FileWrite::{Append, Replace};
+use septa_driver::runtime::FileWrite::{Append, At, Replace};
 
 use super::tree::{DISK_SIZE, MAX_UNSYNCED, OVERHEAD, Tree};
 use crate::rng::LazyRng;
@@ -119,6 +119,11 @@ fn unsynced_writes_are_kept_lost_or_torn_and_often_all_lost() {
         assert!(found.iter().any(|found| found == expected), "{expected}");
     }
     assert!(found.iter().filter(|found| *found == "old").count() > found.len() / 4);
+}
+
+#[test]
+fn writing_the_same_bytes_again_cannot_damage_them() {
+    assert!(outcomes(|tree| tree.write(at("a"), At(0, b"old")).unwrap()).iter().all(|found| found == "old"));
 }
 
 #[test]
