@@ -59,7 +59,11 @@ impl Scenario for Packages {
         let team = Arc::new(Team::new(run, places.end));
         for place in places.clone() {
             let team = team.clone();
-            simulation.boot(&format!("node {}", place + 1), move |boot| program::run(team.clone(), place, boot));
+            simulation.boot(&format!("node {}", place + 1), move |boot| {
+                // Before the first poll, or a host that restarts as the faults end would still count as done.
+                team.set_awaited(place, Some("its start".to_owned()));
+                program::run(team.clone(), place, boot)
+            });
         }
         let leave_except = |staying: &[usize]| {
             run.eventually("no task outlives its node", Duration::from_secs(60), || {

@@ -42,7 +42,6 @@ async fn live(team: &Team, place: usize, boot: Boot) -> Fallible {
         SERVER | MIRROR => (Phase::Publishing, Phase::Ended),
         _ => (Phase::Publishing, Phase::Leaving),
     };
-    team.set_awaited(place, Some("its start".to_owned()));
     until(&*boot.runtime, || (*lock(&team.phase) >= starts).then_some(())).await;
     let builder = Node::builder(team.identity(place)).connection_config(team.security.config());
     let node = builder.build(boot.runtime.clone())?;
