@@ -4,7 +4,7 @@ use std::{fmt, time::Duration};
 
 use crate::{
     LinkOptions, Order, minimize,
-    plan::Plan,
+    plan::{Plan, Timed},
     play::{Outcome, play},
     quiet::quietly,
     scenario::{Failed, Scenario},
@@ -12,6 +12,11 @@ use crate::{
 
 /// Maximum number of runs to find a smaller plan. Some runs take seconds.
 const MAX_PLAYS: u32 = 300;
+/// A plan with more faults is worth a search for other faults that fail in the same way.
+const SHORT_ENOUGH: usize = 2;
+/// Maximum number of runs of that search, and of hosts that it tries for each fault.
+const MAX_SUBSTITUTES: u32 = 60;
+const MAX_OTHER_HOSTS: usize = 8;
 
 /// Common reasons why an application is not deterministic.
 const USUAL_CAUSES: &str = "\
@@ -58,6 +63,9 @@ impl Failure {
         search.faults();
         if search.knobs() {
             // With another link, some of the remaining faults may be irrelevant.
+            search.faults();
+        }
+        while search.substitute() {
             search.faults();
         }
         let Search { smallest, plays, gave_up, .. } = search;
@@ -115,6 +123,29 @@ impl Search<'_> {
         }
         let plan = self.smallest.plan.clone();
         let _ = minimize(&plan.faults, |faults| self.fails(Plan { faults: faults.to_vec(), ..plan.clone() }));
+    }
+
+    /// Tries to replace a long chain of faults by one or two that are stretched or strike another host. True if it could.
+    ///
+    /// Often the first faults only move a role, such as that of the leader, to the host that the last one strikes.
+    fn substitute(&mut self) -> bool {
+        let plan = self.smallest.plan.clone();
+        if plan.faults.len() <= SHORT_ENOUGH {
+            return false;
+        }
+        let hosts = self.scenario.menu(plan.nodes.unwrap_or_else(|| self.scenario.nodes())).hosts;
+        let end = plan.faults.iter().map(|timed| timed.at + timed.length).max().unwrap_or_default();
+        let (mut alone, mut with_last) = (Vec::new(), Vec::new());
+        for timed in plan.faults.iter().rev().filter(|timed| timed.fault.lasts()) {
+            let stretched = Timed { length: end - timed.at, ..timed.clone() };
+            let moved = hosts.iter().take(MAX_OTHER_HOSTS).filter_map(|host| timed.fault.on_host(*host));
+            alone.extend(moved.map(|fault| vec![Timed { fault, ..timed.clone() }]).chain([vec![stretched.clone()]]));
+            with_last
+                .extend(plan.faults.last().filter(|last| *last != timed).map(|last| vec![stretched, last.clone()]));
+        }
+        // Running out of plays here leaves the plan minimal.
+        let left = self.max_plays.saturating_sub(self.plays).min(MAX_SUBSTITUTES) as usize;
+        alone.into_iter().chain(with_last).take(left).any(|faults| self.fails(Plan { faults, ..plan.clone() }))
     }
 
     /// Resets link and order to their defaults, one by one. True if any could be reset.

@@ -114,7 +114,7 @@ fn play_in(simulation: Simulation, scenario: &dyn Scenario, plan: &Plan) -> (Out
     let nodes = plan.nodes.unwrap_or_else(|| scenario.nodes());
     let run = Run::new(simulation, plan, nodes, scenario.coverage());
     run.simulation.forbid_panics();
-    let result = catch_unwind(AssertUnwindSafe(|| scenario.play(&run)));
+    let result = catch_unwind(AssertUnwindSafe(|| scenario.play(&run).and_then(|()| run.confirm())));
     let result = result.unwrap_or_else(|payload| Err(Failed::Panicked(crate::executor::message(&*payload))));
     let Run { simulation, coverage, fired, .. } = run;
     let outcome = Outcome {

@@ -70,6 +70,8 @@ pub struct Run<'p> {
     pub sights: Coverage,
     /// How often the faults of the plan had an effect before it healed.
     pub(crate) fired: OnceLock<BTreeMap<FaultKind, u64>>,
+    /// The error of [`chaos`](Self::chaos), which counts even if the scenario drops it.
+    failed: OnceLock<Failed>,
 }
 
 /// Why a run failed.
@@ -164,7 +166,15 @@ impl<'p> Run<'p> {
     pub(crate) fn new(simulation: Simulation, plan: &'p Plan, nodes: u32, coverage: &[&'static str]) -> Self {
         let coverage = Coverage::of(coverage);
         #[allow(deprecated)]
-        Self { simulation, plan, nodes, sights: coverage.clone(), coverage, fired: OnceLock::new() }
+        Self {
+            simulation,
+            plan,
+            nodes,
+            sights: coverage.clone(),
+            coverage,
+            fired: OnceLock::new(),
+            failed: OnceLock::new(),
+        }
     }
 
     /// Checks safety: lets the faults of the plan occur until it heals.
@@ -174,6 +184,23 @@ impl<'p> Run<'p> {
     /// # Errors
     /// An invariant was broken, the simulation is stalled, or the plan crashes a host that cannot restart.
     pub fn chaos(&self) -> Result<(), Failed> {
+        self.play_faults().inspect_err(|failed| _ = self.failed.set(failed.clone()))
+    }
+
+    /// Fails a run that its scenario has passed, if the faults broke something or were never played.
+    pub(crate) fn confirm(&self) -> Result<(), Failed> {
+        let has_faults = self.plan.faults.iter().any(|timed| timed.fault != Fault::UnevenLinks);
+        match self.failed.get() {
+            Some(failed) => Err(failed.clone()),
+            None if has_faults && !self.simulation.has_played() => Err(Failed::Unmet {
+                wish: "the faults are played".to_owned(),
+                why: "`play` must call `run.chaos()`, or the menu must be `Menu::calm()`".to_owned(),
+            }),
+            None => Ok(()),
+        }
+    }
+
+    fn play_faults(&self) -> Result<(), Failed> {
         for timed in &self.plan.faults {
             if let Fault::Crash { host, .. } | Fault::TornStore { host, .. } = timed.fault.unaimed()
                 && self.simulation.lacks_program(host)

@@ -56,6 +56,7 @@ struct State {
     is_panic_fatal: bool,
     invariants: Vec<Invariant>,
     players: Vec<Arc<Player>>,
+    has_played: bool,
 }
 
 /// The reason why a simulation stopped before the awaited future completed.
@@ -99,8 +100,13 @@ impl Simulation {
         let mut bytes = [0; 32];
         bytes[..8].copy_from_slice(&seed.to_be_bytes());
         let world = Arc::new(World::new(order, Seed::from_bytes(bytes)));
-        let state =
-            State { max_steps: DEFAULT_MAX_STEPS, is_panic_fatal: false, invariants: Vec::new(), players: Vec::new() };
+        let state = State {
+            max_steps: DEFAULT_MAX_STEPS,
+            is_panic_fatal: false,
+            invariants: Vec::new(),
+            players: Vec::new(),
+            has_played: false,
+        };
         Self { world, state: Mutex::new(state) }
     }
 
@@ -134,6 +140,11 @@ impl Simulation {
         host.set_program(Arc::new(move |boot| Box::pin(program(boot))));
         host.boot(&self.world);
         NonZeroU32::MIN.saturating_add(host.id.saturating_sub(1))
+    }
+
+    /// Whether faults were ever [scheduled](Self::play).
+    pub(crate) fn has_played(&self) -> bool {
+        self.lock(|state| state.has_played)
     }
 
     /// Whether this host exists, and has no program with which it could restart.
@@ -378,7 +389,10 @@ impl Simulation {
     pub fn play(&self, faults: &[Timed]) -> Result<(), Unplayable> {
         let player = Player::new(&self.world, faults)?;
         self.spawn("faults", player.clone().run());
-        self.lock(|state| state.players.push(player));
+        self.lock(|state| {
+            state.players.push(player);
+            state.has_played = true;
+        });
         Ok(())
     }
 

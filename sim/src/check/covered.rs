@@ -73,10 +73,7 @@ impl Covered {
             requested.iter().filter(|kind| fired(**kind) == 0).partition(|kind| summary.faults.contains_key(kind));
         let names = |kinds: &[&FaultKind]| Vec::from_iter(kinds.iter().map(ToString::to_string)).join(", ");
         if !idle.is_empty() && idle.len() + undrawn.len() == requested.len() {
-            warn(&format!(
-                "no fault mattered ({}); does `play` call `run.chaos()` while the hosts work?",
-                names(&idle)
-            ));
+            warn(&format!("no fault mattered ({}); do the hosts work during `run.chaos()`?", names(&idle)));
         } else if !idle.is_empty() {
             warn(&format!("these faults never mattered: {}", names(&idle)));
         }

@@ -38,11 +38,11 @@ pub(super) fn check(options: &Options) -> Result<(), String> {
 }
 
 /// Returns the place of a failure's file unless the options name one: in Cargo's target folder if the program is.
-pub(super) fn default_path(plan: &Plan, extension: &str) -> PathBuf {
+pub(super) fn default_path(plan: &Plan, ending: &str) -> PathBuf {
     let program = env::current_exe().unwrap_or_default();
     let target = program.ancestors().skip(1).take(4).find(|folder| folder.join(".rustc_info.json").exists());
     let name = plan.scenario.as_deref().unwrap_or("scenario").replace(|it: char| !it.is_alphanumeric(), "-");
-    target.unwrap_or(Path::new("target")).join("septa-sim").join(format!("{name}-{}.{extension}", plan.seed))
+    target.unwrap_or(Path::new("target")).join("septa-sim").join(format!("{name}-{}{ending}", plan.seed))
 }
 
 pub(super) fn write(path: &Path, text: &str) -> Result<(), String> {

@@ -113,19 +113,25 @@ impl Session<'_> {
         let (plan, again) = (&failure.smallest.plan, self.replay(&failure.found));
         let details = match failure.smallest.result {
             Err(Failed::NotDeterministic { .. }) => difference::describe(self.scenario, plan),
-            Err(Failed::NoProgram(_) | Failed::Unplayable(_)) => String::new(),
-            _ => self.save(plan).unwrap_or_else(|error| error + "\n"),
+            Err(Failed::NoProgram(_)) => String::new(),
+            Err(Failed::Unplayable(_)) => {
+                let nodes = plan.nodes.unwrap_or_else(|| self.scenario.nodes());
+                format!("the scenario declares {nodes} hosts; create them all before `run.chaos()`\n")
+            }
+            _ => self.save(&failure.smallest).unwrap_or_else(|error| error + "\n"),
         };
         format!("{failure}{details}replay it with\n  {again}")
     }
 
     /// Saves the smallest plan of a failure with its timeline.
-    fn save(&self, plan: &Plan) -> Result<String, String> {
+    fn save(&self, Outcome { plan, hash, .. }: &Outcome) -> Result<String, String> {
+        // A plan from a file must replace neither that file nor the saved plan of its seed.
+        let tag = if self.options.plan.is_some() { format!("-{}", &hash.to_string()[..8]) } else { String::new() };
         let Options { save_plan, report, .. } = self.options.clone();
-        let path = save_plan.unwrap_or_else(|| files::default_path(plan, "plan"));
+        let path = save_plan.unwrap_or_else(|| files::default_path(plan, &format!("{tag}.plan")));
         files::write(&path, &plan.to_string())?;
         let command = self.plan_command(&path);
-        let report = Some(report.unwrap_or_else(|| files::default_path(plan, "html")));
+        let report = Some(report.unwrap_or_else(|| files::default_path(plan, &format!("{tag}.html"))));
         let shown = files::show(self.scenario, plan, &command, &Options { report, ..self.options.clone() })?;
         Ok(format!("this plan is saved; play it with\n  {command}\n{shown}"))
     }

@@ -113,8 +113,11 @@ fn a_failure_leaves_its_smallest_plan_and_its_timeline() {
     assert_has(&fs::read_to_string(&page).unwrap(), &["<!doctype html>", "no task panics"]);
     let plan = page.with_extension("plan");
     assert_eq!(fs::read_to_string(&plan).unwrap().matches("\nat ").count(), 1);
+    let edited = fs::read_to_string(&plan).unwrap() + "# mine\n";
+    fs::write(&plan, &edited).unwrap();
     let again = checked(0..1, &crashes, &[(PLAN_VARIABLE, plan.to_str().unwrap())]).unwrap_err();
     assert_has(&again, &["with 1 of 1 faults"]);
+    assert_eq!(fs::read_to_string(&plan).unwrap(), edited);
 }
 
 #[test]
@@ -184,7 +187,6 @@ fn a_check_warns_of_faults_that_test_nothing() {
     let told =
         |menu, play: &(dyn Fn(&Run<'_>) -> Result<(), Failed> + Sync)| checked(0..30, &of(menu, play), &[]).unwrap();
     assert_has(&told(Menu::standard(3), &idle_hosts), &["warning: these faults never mattered: partition, reset"]);
-    assert_has(&told(Menu::standard(3), &|_| Ok(())), &["longest partition: 0.0ns", "does `play` call `run.chaos()`"]);
     let no_hosts = Menu { faults: vec![FaultKind::Crash], hosts: Vec::new(), ..Menu::standard(3) };
     assert_has(&told(no_hosts, &idle_hosts), &["no seed had these faults: crash;", "`hosts`"]);
 }
@@ -214,4 +216,15 @@ fn a_crash_of_a_host_without_a_program_is_refused() {
         run.chaos()
     });
     assert_has(&checked(0..20, &scenario, &[]).unwrap_err(), &["has no program", "`Simulation::boot`"]);
+}
+
+#[test]
+fn a_scenario_that_skips_its_faults_or_ignores_their_result_fails() {
+    assert_has(&checked(0..3, &of(Menu::standard(3), |_| Ok(())), &[]).unwrap_err(), &["must call `run.chaos()`"]);
+    let ignoring = of(Menu::calm(), |run| {
+        run.simulation.referee().blame("one leader", "there are two");
+        let _ = run.chaos();
+        Ok(())
+    });
+    assert_has(&checked(0..1, &ignoring, &[]).unwrap_err(), &["one leader: there are two"]);
 }
