@@ -80,10 +80,11 @@ impl ContentBuilder {
         self
     }
 
-    /// Puts the store, and every path that is added or saved, on `disk`. Default: the files of the machine.
+    /// Puts the store, and every path that is added or saved, on `disk` instead of the files of the machine.
     ///
     /// This changes nothing on a real runtime. In the simulator, crashes and faults of the disk then reach content and
     /// its registries. It is required on a simulated host that has used a [`Disk`], so that the two see the same files.
+    /// Default: none.
     pub fn disk(mut self, disk: &Disk) -> Self {
         self.volume.files = Files(disk.simulated.clone());
         self

@@ -19,20 +19,21 @@ use crate::{
 /// with a little of every kind. The defaults are those of [`calm`](Self::calm).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Menu {
-    /// The virtual time during which faults occur. Default: 0 s.
+    /// The virtual time during which faults occur.
     ///
     /// A fault lasts from 1 ms to all of this time. Make it three times the longest timeout of the application, or more.
-    /// A silent connection is given up after 20 to 35 s.
+    /// A silent connection is given up after 20 to 35 s. Default: 0 s.
     pub length: Duration,
     /// The kinds of faults to choose from. Default: none.
     pub faults: Vec<FaultKind>,
-    /// Maximum number of times that one kind strikes in a minute, or in a shorter menu; 0 counts as 1. Default: 0.
+    /// Maximum number of times that one kind strikes in a minute, or in a shorter menu; 0 counts as 1.
     ///
-    /// One strike can be several faults, such as a partition that flaps.
+    /// One strike can be several faults, such as a partition that flaps. Default: 0.
     pub most: u32,
-    /// The pairs of hosts between which network faults occur. Default: none.
+    /// The pairs of hosts between which network faults occur.
     ///
     /// A partition cuts one pair, isolates a host, splits the hosts or leaves a bridge, but never cuts another pair.
+    /// Default: none.
     pub pairs: Vec<(NonZeroU32, NonZeroU32)>,
     /// The targets of faults that affect one host, such as crashes and wrong clocks. Default: none.
     pub hosts: Vec<NonZeroU32>,

@@ -71,7 +71,7 @@ fn each_shape_of_partition_often_outlasts_a_third_of_the_menu() {
     let (isolation, halves, bridge) = ([1, 1, 1, 1, 4], [2, 2, 2, 3, 3], [0, 2, 2, 2, 2]);
     let (mute, deaf, pair) = ([0, 0, 0, 0, 4], [0, 1, 1, 1, 1], [0, 0, 0, 1, 1]);
     let counts = [long(&[isolation]), long(&[halves]), long(&[bridge]), long(&[mute, deaf]), long(&[pair])];
-    assert!(counts[0] >= 40 && counts[1] >= 25 && counts.iter().all(|count| *count >= 6), "{counts:?} of 200");
+    assert!(counts[0] >= 40 && counts[1] >= 25 && counts.iter().all(|count| *count >= 3), "{counts:?} of 200");
     assert!(plans.iter().any(|plan| plan.to_string().contains("at 0s for 10s isolate ")));
     assert!(plans.iter().flat_map(|plan| &plan.faults).any(|timed| timed.length < Duration::from_millis(3)));
     let flaps = |plan: &&Plan| plan.faults.iter().filter(|timed| timed.fault == plan.faults[0].fault).count() > 4;

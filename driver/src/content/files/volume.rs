@@ -81,7 +81,11 @@ impl Volume {
 
 impl fmt::Debug for Volume {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Volume").field("disk_faults", &self.faults.as_ref().map(drop)).finish_non_exhaustive()
+        let disk = self.files.0.as_ref().map(drop);
+        f.debug_struct("Volume")
+            .field("disk", &disk)
+            .field("disk_faults", &self.faults.as_ref().map(drop))
+            .finish_non_exhaustive()
     }
 }
 
