@@ -17,13 +17,12 @@ use crate::{
     event::Event,
     ids::{HostId, ip_of},
     plan::Restart,
-    runtime::SimRuntime,
     storage::SimStorage,
     world::World,
 };
 
-/// The code that a host runs each time it starts.
-pub(crate) type Program = Arc<dyn Fn(Boot) -> BoxFuture<'static, ()> + Send + Sync>;
+/// The code that a host runs each time it starts, given the number of its life.
+pub(crate) type Program = Arc<dyn Fn(&Arc<World>, u32) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// The environment that a program receives when its host starts.
 pub struct Boot {
@@ -175,16 +174,19 @@ impl SimHost {
     pub(crate) fn boot(&self, world: &Arc<World>) {
         let Some((program, life)) = self.lock(|state| Some((state.program.clone()?, state.life))) else { return };
         world.sink.emit(Event::Boot { host: self.id, life });
-        let runtime = SimRuntime::new(world.clone(), world.host(self.id), life);
-        let boot = Boot {
-            runtime: Arc::new(runtime),
+        world.executor.spawn(self.id, self.name.clone(), program(world, life));
+    }
+
+    /// Returns what the program gets at the start of a life.
+    pub(crate) fn environment(&self, world: &Arc<World>, runtime: Arc<dyn Runtime>, life: u32) -> Boot {
+        Boot {
+            runtime,
             identity: self.identity(),
             storage: self.storage.clone(),
             ip: ip_of(self.id, false),
             restarts: life,
             journal: Journal { world: Arc::downgrade(world), host: self.id },
-        };
-        world.executor.spawn(self.id, self.name.clone(), program(boot));
+        }
     }
 
     fn lock<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {

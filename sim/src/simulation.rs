@@ -137,7 +137,11 @@ impl Simulation {
         F: Future<Output = ()> + Send + 'static,
     {
         let host = self.world.add_host(name);
-        host.set_program(Arc::new(move |boot| Box::pin(program(boot))));
+        let id = host.id;
+        host.set_program(Arc::new(move |world, life| {
+            let runtime = Arc::new(SimRuntime::new(world.clone(), world.host(id), life));
+            Box::pin(program(world.host(id).environment(world, runtime, life)))
+        }));
         host.boot(&self.world);
         NonZeroU32::MIN.saturating_add(host.id.saturating_sub(1))
     }
