@@ -4,8 +4,8 @@ use std::{fmt, time::Duration};
 
 use crate::{
     LinkOptions, Order, minimize,
-    plan::{Plan, Timed},
-    play::{Outcome, play},
+    plan::Plan,
+    play::{Outcome, plan_of, play},
     quiet::quietly,
     scenario::{Failed, Scenario},
 };
@@ -13,10 +13,9 @@ use crate::{
 /// Maximum number of runs to find a smaller plan. Some runs take seconds.
 const MAX_PLAYS: u32 = 300;
 /// A plan with more faults is worth a search for other faults that fail in the same way.
-const SHORT_ENOUGH: usize = 2;
-/// Maximum number of runs of that search, and of hosts that it tries for each fault.
-const MAX_SUBSTITUTES: u32 = 60;
-const MAX_OTHER_HOSTS: usize = 8;
+const SHORT_ENOUGH: usize = 3;
+/// Number of seeds whose faults that search tries.
+const OTHER_SEEDS: u64 = 20;
 
 /// Common reasons why an application is not deterministic.
 const USUAL_CAUSES: &str = "\
@@ -43,6 +42,7 @@ pub struct Failure {
 
 impl Failure {
     /// Reduces the plan of a failed outcome: first to fewer faults, then to a better link and task order.
+    /// If more than three faults are left, it also tries those of the next seeds.
     ///
     /// The search ends after 300 runs. The plan is replayed before the search, and the smallest one after it. If a
     /// replay differs, the failure is [`Failed::NotDeterministic`].
@@ -65,9 +65,7 @@ impl Failure {
             // With another link, some of the remaining faults may be irrelevant.
             search.faults();
         }
-        while search.substitute() {
-            search.faults();
-        }
+        search.other_faults();
         let Search { smallest, plays, gave_up, .. } = search;
         match (plays > 0).then(|| replay(scenario, &smallest)).flatten() {
             Some(differs) => Self { found, smallest: differs, plays, is_minimal: false },
@@ -125,27 +123,22 @@ impl Search<'_> {
         let _ = minimize(&plan.faults, |faults| self.fails(Plan { faults: faults.to_vec(), ..plan.clone() }));
     }
 
-    /// Tries to replace a long chain of faults by one or two that are stretched or strike another host. True if it could.
-    ///
-    /// Often the first faults only move a role, such as that of the leader, to the host that the last one strikes.
-    fn substitute(&mut self) -> bool {
+    /// If a long chain of faults is left, shrinks those of the next seeds too, and keeps the shortest for the same reason.
+    fn other_faults(&mut self) {
         let plan = self.smallest.plan.clone();
-        if plan.faults.len() <= SHORT_ENOUGH {
-            return false;
+        for seed in (1..=OTHER_SEEDS).map(|step| plan.seed.wrapping_add(step)) {
+            if self.smallest.plan.faults.len() <= SHORT_ENOUGH || self.gave_up {
+                return;
+            }
+            let (best, other) = (self.smallest.clone(), plan_of(self.scenario, seed, plan.nodes));
+            if other.heal == plan.heal && self.fails(Plan { faults: other.faults, ..plan.clone() }) {
+                self.faults();
+            }
+            // The best plan so far is minimal, even if the plays have run out here.
+            if std::mem::take(&mut self.gave_up) || self.smallest.plan.faults.len() >= best.plan.faults.len() {
+                self.smallest = best;
+            }
         }
-        let hosts = self.scenario.menu(plan.nodes.unwrap_or_else(|| self.scenario.nodes())).hosts;
-        let end = plan.faults.iter().map(|timed| timed.at + timed.length).max().unwrap_or_default();
-        let (mut alone, mut with_last) = (Vec::new(), Vec::new());
-        for timed in plan.faults.iter().rev().filter(|timed| timed.fault.lasts()) {
-            let stretched = Timed { length: end - timed.at, ..timed.clone() };
-            let moved = hosts.iter().take(MAX_OTHER_HOSTS).filter_map(|host| timed.fault.on_host(*host));
-            alone.extend(moved.map(|fault| vec![Timed { fault, ..timed.clone() }]).chain([vec![stretched.clone()]]));
-            with_last
-                .extend(plan.faults.last().filter(|last| *last != timed).map(|last| vec![stretched, last.clone()]));
-        }
-        // Running out of plays here leaves the plan minimal.
-        let left = self.max_plays.saturating_sub(self.plays).min(MAX_SUBSTITUTES) as usize;
-        alone.into_iter().chain(with_last).take(left).any(|faults| self.fails(Plan { faults, ..plan.clone() }))
     }
 
     /// Resets link and order to their defaults, one by one. True if any could be reset.

@@ -332,16 +332,6 @@ impl Fault {
         Some(Self::Aimed { host, kind: self.kind(), after })
     }
 
-    /// Returns an isolation, a pause or a crash of another host.
-    pub(crate) fn on_host(mut self, other: NonZeroU32) -> Option<Self> {
-        let (Self::Isolate { host } | Self::Pause { host } | Self::Crash { host, .. } | Self::Aimed { host, .. }) =
-            &mut self
-        else {
-            return None;
-        };
-        (std::mem::replace(host, other) != other).then_some(self)
-    }
-
     /// Reverses [`aimed`](Self::aimed). Other faults are returned as they are.
     pub(crate) fn unaimed(self) -> Self {
         match self {
