@@ -67,6 +67,8 @@ async fn restarted([from, through, to]: [Program; 3]) {
             }
             Err(error) => assert!(start.elapsed() < ANSWER, "{error}"),
         }
+        // A dropped peer is killed but not awaited, and could still hold the port of the next one.
+        dialer.quit().await;
         sleep(Duration::from_millis(250)).await;
     }
 }
