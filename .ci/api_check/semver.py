@@ -9,8 +9,8 @@ from pathlib import Path
 VERSION = "0.51.0"
 # Optimising the tool takes longer than it saves.
 PROFILE = {"CARGO_PROFILE_RELEASE_LTO": "off", "CARGO_PROFILE_RELEASE_OPT_LEVEL": "0"}
-# The tool reads one crate, so it misses an item that is re-exported from another. The listings, which follow re-exports,
-# have checked these rules already.
+# The tool reads one crate, so it misses an item that is re-exported from another. The listings, which follow
+# re-exports, have checked these rules already.
 LISTED = {f"{kind}_missing" for kind in ("enum", "function", "module", "pub_module_level_const", "struct", "trait")}
 
 
