@@ -27,6 +27,7 @@
 //! Faults without any effect are refused: those with no duration or amount, or between a host and itself.
 
 mod fault;
+mod fault_text;
 mod hosts;
 mod text;
 
@@ -116,8 +117,8 @@ impl Plan {
 
     fn read(&mut self, line: &str) -> Result<(), String> {
         let mut words = Words::new(line);
-        match words.next()? {
-            "scenario" => self.scenario = Some(words.next()?.to_owned()),
+        match words.next("a statement")? {
+            "scenario" => self.scenario = Some(words.next("a name")?.to_owned()),
             "nodes" => self.nodes = Some(text::nodes(words.number()?)?),
             "seed" => self.seed = words.number()?,
             "order" => self.order = words.one_of(&ORDERS)?,

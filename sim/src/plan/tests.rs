@@ -156,7 +156,7 @@ fn a_plan_that_does_not_say_when_heals_behind_the_last_fault() {
 fn what_is_wrong_is_said_with_its_line() {
     for (text, expected) in [
         ("seed 1\nsow 2", "line 2 of the plan: unknown statement 'sow'"),
-        ("# nothing\n\nseed", "line 3 of the plan: unexpected end of line"),
+        ("# nothing\n\nseed", "line 3 of the plan: unexpected end of line; expected a number"),
         ("seed -1", "line 1 of the plan: '-1' is not a whole number"),
         ("order any", "line 1 of the plan: 'any' is not one of fifo, seeded"),
         ("link speed=3", "line 1 of the plan: unknown link option 'speed'"),
@@ -167,7 +167,8 @@ fn what_is_wrong_is_said_with_its_line() {
             "line 1 of the plan: '1.0000000001s' is not a duration such as 1.5s, 20ms, 3us or 7ns",
         ),
         ("at 1s crash 0 new", "line 1 of the plan: '0' is not a host number; hosts are numbered from 1"),
-        ("at 1s crash 1", "line 1 of the plan: unexpected end of line"),
+        ("at 1s crash 1", "line 1 of the plan: unexpected end of line; expected one of same, new"),
+        ("at 1s reset 1-2", "line 1 of the plan: unexpected end of line; expected 'after=...'"),
         ("at 1s crash 1 new now", "line 1 of the plan: unexpected extra word 'now'"),
         ("at 1s stall 1>2", "line 1 of the plan: this fault needs a duration, such as 'for 3s'"),
         ("at 1s for 0s partition 1-2", "line 1 of the plan: this fault needs a duration, such as 'for 3s'"),

@@ -12,8 +12,8 @@ impl<'t> Words<'t> {
         Self(line.split_whitespace())
     }
 
-    pub(super) fn next(&mut self) -> Result<&'t str, String> {
-        self.0.next().ok_or_else(|| "unexpected end of line".to_owned())
+    pub(super) fn next(&mut self, expected: impl fmt::Display) -> Result<&'t str, String> {
+        self.0.next().ok_or_else(|| format!("unexpected end of line; expected {expected}"))
     }
 
     /// Consumes `word` and returns true if it comes next.
@@ -36,16 +36,16 @@ impl<'t> Words<'t> {
     }
 
     pub(super) fn number(&mut self) -> Result<u64, String> {
-        number(self.next()?)
+        number(self.next("a number")?)
     }
 
     pub(super) fn host(&mut self) -> Result<NonZeroU32, String> {
-        host(self.next()?)
+        host(self.next("the number of a host")?)
     }
 
     /// Parses two hosts separated by `between`, such as `1>2`.
     pub(super) fn hosts(&mut self, between: char) -> Result<(NonZeroU32, NonZeroU32), String> {
-        let word = self.next()?;
+        let word = self.next(format_args!("two hosts, such as '1{between}2'"))?;
         let (from, to) =
             word.split_once(between).ok_or_else(|| format!("'{word}' does not have the form '1{between}2'"))?;
         match (host(from)?, host(to)?) {
@@ -55,23 +55,21 @@ impl<'t> Words<'t> {
     }
 
     pub(super) fn duration(&mut self) -> Result<Duration, String> {
-        duration(self.next()?)
+        duration(self.next("a duration, such as 1.5s")?)
     }
 
     /// Parses `name=value` and returns the value.
     pub(super) fn named(&mut self, name: &str) -> Result<&'t str, String> {
-        let word = self.next()?;
+        let word = self.next(format_args!("'{name}=...'"))?;
         let value = word.strip_prefix(name).and_then(|rest| rest.strip_prefix('='));
         value.ok_or_else(|| format!("'{word}' does not have the form '{name}=...'"))
     }
 
     pub(super) fn one_of<T: Copy>(&mut self, choices: &[(&str, T)]) -> Result<T, String> {
-        let word = self.next()?;
+        let names = Vec::from_iter(choices.iter().map(|(name, _)| *name)).join(", ");
+        let word = self.next(format_args!("one of {names}"))?;
         let chosen = choices.iter().find(|(name, _)| *name == word);
-        chosen.map(|(_, choice)| *choice).ok_or_else(|| {
-            let names: Vec<&str> = choices.iter().map(|(name, _)| *name).collect();
-            format!("'{word}' is not one of {}", names.join(", "))
-        })
+        chosen.map(|(_, choice)| *choice).ok_or_else(|| format!("'{word}' is not one of {names}"))
     }
 
     pub(super) fn end(mut self) -> Result<(), String> {
@@ -180,7 +178,7 @@ impl fmt::Display for Written<&LinkOptions> {
 
 pub(super) fn read_link(words: &mut Words<'_>) -> Result<LinkOptions, String> {
     let mut link = LinkOptions::default();
-    while let Ok(word) = words.next() {
+    for word in words.0.by_ref() {
         let (name, value) =
             word.split_once('=').ok_or_else(|| format!("'{word}' does not have the form 'name=value'"))?;
         match name {

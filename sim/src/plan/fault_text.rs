@@ -1,0 +1,199 @@
+//! Parses and formats faults.
+
+use std::fmt;
+
+use super::{
+    fault::{DialFault, Fault, FaultKind, Restart, Tamper},
+    hosts::{self, Hosts},
+    text::{Words, Written, duration, name_of, number},
+};
+
+const DIAL_FAULTS: [(&str, DialFault); 5] = [
+    ("refused", DialFault::Refused),
+    ("unreachable", DialFault::Unreachable),
+    ("hanging", DialFault::Hanging),
+    ("backlog", DialFault::BacklogFull),
+    ("nat", DialFault::Nat),
+];
+/// Maximum number of sets of hosts in one line. The faults of a line grow with its square.
+const MAX_SIDES: usize = 64;
+const RESTARTS: [(&str, Restart); 2] = [("same", Restart::Same), ("new", Restart::New)];
+
+impl Fault {
+    /// Parses the faults of one line. Only a split can need several.
+    pub(super) fn read(words: &mut Words<'_>) -> Result<Vec<Self>, String> {
+        if words.skip("split") {
+            return Self::read_split(&words.rest());
+        }
+        let fault = Self::read_one(words)?;
+        if fault.aimed(0).is_none() || !words.is_at("after") {
+            return Ok(vec![fault]);
+        }
+        let after = number(words.named("after")?)?;
+        let after = u16::try_from(after).map_err(|_| format!("{after} exceeds the maximum of 65535"))?;
+        Ok(Vec::from_iter(fault.aimed(after)))
+    }
+
+    fn read_split(text: &str) -> Result<Vec<Self>, String> {
+        let is_one_way = text.contains('>');
+        let lists = Vec::from_iter(text.split(if is_one_way { '>' } else { '|' }).take(MAX_SIDES + 1));
+        if lists.len() < 2 || (is_one_way && lists.len() > 2) {
+            return Err(format!("'{text}' does not have the form '1,2|3,4,5', or '1,2>3,4,5' for one direction"));
+        }
+        let sides = lists.into_iter().map(hosts::read).collect::<Result<Vec<_>, _>>()?;
+        if sides.len() > MAX_SIDES || sides.iter().map(|side| Hosts::covering(side).len()).sum::<usize>() > MAX_SIDES {
+            return Err("this split has too many parts; use ranges such as 1-50, or several lines".to_owned());
+        }
+        let mut faults = Vec::new();
+        for (index, one) in sides.iter().enumerate() {
+            for other in &sides[index + 1..] {
+                if let Some(host) = one.intersection(other).next() {
+                    return Err(format!("host {host} is on two sides of the split"));
+                }
+                faults.extend(Self::splits(one, other, is_one_way));
+            }
+        }
+        Ok(faults)
+    }
+
+    fn read_one(words: &mut Words<'_>) -> Result<Self, String> {
+        Ok(match words.next("a fault, such as 'isolate 2'")? {
+            "isolate" => Self::Isolate { host: words.host()? },
+            "pause" => Self::Pause { host: words.host()? },
+            "uneven-links" => Self::UnevenLinks,
+            "stall" => {
+                let (from, to) = words.hosts('>')?;
+                Self::Stall { from, to }
+            }
+            "partition" => {
+                let (one, other) = words.hosts('-')?;
+                Self::Partition { one, other }
+            }
+            "reset" => {
+                let (one, other) = words.hosts('-')?;
+                Self::Reset { one, other, after: number(words.named("after")?)? }
+            }
+            "fin" => {
+                let (from, to) = words.hosts('>')?;
+                Self::Fin { from, to }
+            }
+            "tamper" => {
+                let (from, to) = words.hosts('>')?;
+                let how = Tamper::read(words)?;
+                Self::Tamper { from, to, how, after: number(words.named("after")?)? }
+            }
+            "dial" => Self::Dial { to: words.host()?, how: words.one_of(&DIAL_FAULTS)? },
+            "crash" => Self::Crash { host: words.host()?, restart: words.one_of(&RESTARTS)? },
+            "torn-store" => Self::TornStore { host: words.host()?, restart: words.one_of(&RESTARTS)? },
+            "clock-pause" => Self::ClockPause { host: words.host()? },
+            "calendar-jump" => Self::CalendarJump { host: words.host()?, seconds: signed(words.named("seconds")?)? },
+            "clock-drift" => {
+                let (host, ppm) = (words.host()?, signed(words.named("ppm")?)?);
+                Self::ClockDrift { host, ppm: i32::try_from(ppm).map_err(|_| format!("{ppm} ppm is out of range"))? }
+            }
+            "late-timers" => Self::LateTimers { host: words.host()?, by: duration(words.named("by")?)? },
+            "spurious-wakes" => Self::SpuriousWakes { host: words.host()? },
+            "disk-full" => Self::DiskFull { host: words.host()? },
+            "slow-disk" => Self::SlowDisk { host: words.host()?, by: duration(words.named("by")?)? },
+            other => return Err(format!("unknown fault '{other}'")),
+        })
+    }
+}
+
+impl Tamper {
+    fn read(words: &mut Words<'_>) -> Result<Self, String> {
+        let name = words.next("flip, truncate, duplicate or insert")?;
+        let len = |words: &mut Words<'_>| {
+            let len = number(words.named("len")?)?;
+            match u16::try_from(len) {
+                Ok(0) => Err("a length of 0 has no effect".to_owned()),
+                Ok(len) => Ok(len),
+                Err(_) => Err(format!("a length of {len} exceeds the maximum of 65535")),
+            }
+        };
+        match name {
+            "flip" => Ok(Self::Flip),
+            "truncate" => Ok(Self::Truncate(len(words)?)),
+            "duplicate" => Ok(Self::Duplicate(len(words)?)),
+            "insert" => Ok(Self::Insert(len(words)?)),
+            other => Err(format!("unknown kind of tampering '{other}'")),
+        }
+    }
+}
+
+fn signed(word: &str) -> Result<i64, String> {
+    word.parse().map_err(|_| format!("'{word}' is not a whole number"))
+}
+
+/// Writes the name used in tables, such as `dial-refused`.
+impl fmt::Display for FaultKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Stall => "stall",
+            Self::Partition => "partition",
+            Self::Reset => "reset",
+            Self::Fin => "fin",
+            Self::Flip => "flip",
+            Self::Truncate => "truncate",
+            Self::Duplicate => "duplicate",
+            Self::Insert => "insert",
+            Self::DialRefused => "dial-refused",
+            Self::DialUnreachable => "dial-unreachable",
+            Self::DialHanging => "dial-hanging",
+            Self::BacklogFull => "backlog-full",
+            Self::Nat => "nat",
+            Self::Crash => "crash",
+            Self::TornStore => "torn-store",
+            Self::ClockPause => "clock-pause",
+            Self::CalendarJump => "calendar-jump",
+            Self::ClockDrift => "clock-drift",
+            Self::LateTimers => "late-timers",
+            Self::SpuriousWakes => "spurious-wakes",
+            Self::DiskFull => "disk-full",
+            Self::SlowDisk => "slow-disk",
+            Self::Pause => "pause",
+            Self::UnevenLinks => "uneven-links",
+            Self::Reboot => "reboot",
+        })
+    }
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::Stall { from, to } => write!(f, "stall {from}>{to}"),
+            Self::Partition { one, other } => write!(f, "partition {one}-{other}"),
+            Self::Reset { one, other, after } => write!(f, "reset {one}-{other} after={after}"),
+            Self::Fin { from, to } => write!(f, "fin {from}>{to}"),
+            Self::Tamper { from, to, how, after } => write!(f, "tamper {from}>{to} {how} after={after}"),
+            Self::Dial { to, how } => write!(f, "dial {to} {}", name_of(&DIAL_FAULTS, how)),
+            Self::Crash { host, restart } => write!(f, "crash {host} {}", name_of(&RESTARTS, restart)),
+            Self::TornStore { host, restart } => write!(f, "torn-store {host} {}", name_of(&RESTARTS, restart)),
+            Self::ClockPause { host } => write!(f, "clock-pause {host}"),
+            Self::CalendarJump { host, seconds } => write!(f, "calendar-jump {host} seconds={seconds}"),
+            Self::ClockDrift { host, ppm } => write!(f, "clock-drift {host} ppm={ppm}"),
+            Self::LateTimers { host, by } => write!(f, "late-timers {host} by={}", Written(by)),
+            Self::SpuriousWakes { host } => write!(f, "spurious-wakes {host}"),
+            Self::DiskFull { host } => write!(f, "disk-full {host}"),
+            Self::SlowDisk { host, by } => write!(f, "slow-disk {host} by={}", Written(by)),
+            Self::Isolate { host } => write!(f, "isolate {host}"),
+            Self::Split { one, other, is_one_way } => {
+                write!(f, "split {one}{}{other}", if is_one_way { '>' } else { '|' })
+            }
+            Self::Pause { host } => write!(f, "pause {host}"),
+            Self::Aimed { after, .. } => write!(f, "{} after={after}", self.unaimed()),
+            Self::UnevenLinks => f.write_str("uneven-links"),
+        }
+    }
+}
+
+impl fmt::Display for Tamper {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Flip => f.write_str("flip"),
+            Self::Truncate(len) => write!(f, "truncate len={len}"),
+            Self::Duplicate(len) => write!(f, "duplicate len={len}"),
+            Self::Insert(len) => write!(f, "insert len={len}"),
+        }
+    }
+}
