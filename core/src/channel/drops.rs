@@ -22,8 +22,14 @@ impl DropReason {
 }
 
 /// The number of dropped messages for each reason.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
 pub struct DropCounts([u64; DropReason::ALL.len()]);
+
+impl core::fmt::Debug for DropCounts {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_map().entries(DropReason::ALL.into_iter().zip(self.0)).finish()
+    }
+}
 
 impl DropCounts {
     /// Returns the number of messages dropped for this reason.

@@ -24,6 +24,12 @@ impl Connection {
         self.closed(reason);
     }
 
+    /// Closes the connection at once, because a shutdown has reached its deadline.
+    pub(crate) fn cut_off(&mut self, now: Instant) {
+        self.advance(now);
+        self.closed(CloseReason::DrainTimeout);
+    }
+
     /// Handles a failure of the transport, such as `ETIMEDOUT`. The connection is closed. `cause` is the description
     /// by the operating system.
     pub fn handle_failure(&mut self, now: Instant, cause: &str) {

@@ -39,7 +39,9 @@ impl Host {
             self.node_mut().handle_timeout(now);
         }
         if self.cut_at.take_if(|at| *at <= now).is_some() {
-            self.slots.connections().into_iter().for_each(|id| self.handle_reset(now, id));
+            for id in self.slots.connections() {
+                self.end_input(now, id, |connection| connection.cut_off(now));
+            }
         }
         while let Some((_, index)) = self.deadlines.first().copied().filter(|(deadline, _)| *deadline <= now) {
             self.deadlines.pop_first();

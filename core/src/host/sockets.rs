@@ -102,7 +102,7 @@ impl Host {
         self.end_input(now, id, |connection| connection.handle_failure(now, cause));
     }
 
-    fn end_input(&mut self, now: Instant, id: ConnectionId, end: impl FnOnce(&mut Connection)) {
+    pub(super) fn end_input(&mut self, now: Instant, id: ConnectionId, end: impl FnOnce(&mut Connection)) {
         self.advance(now);
         if let Some(connection) = self.after_admission(id) {
             end(connection);

@@ -208,6 +208,22 @@ fn a_shutdown_tells_when_it_is_complete() {
 }
 
 #[test]
+fn the_deadline_of_a_shutdown_is_not_blamed_on_the_peer() {
+    let mut net = connected(&config());
+    let (start, host) = (net.now, &mut net.hosts[0]);
+    let id = host.open(start, &peer(1), &[ECHO]).unwrap();
+    host.stream(id).unwrap().write(&[1; 10_000]).unwrap();
+    host.shutdown_within(start, LATENCY);
+    let now = start.saturating_add(LATENCY);
+    host.handle_timeout(now);
+    let reason = outputs(host, now).into_iter().find_map(|output| match output {
+        Output::Event(Event::Node(node::Event::Closed { reason, .. })) => Some(reason),
+        _ => None,
+    });
+    assert_eq!(reason, Some(CloseReason::DrainTimeout));
+}
+
+#[test]
 fn a_host_without_sockets_shuts_down_at_once() {
     let mut net = super::net(1, 1, &node::Config::default(), &config());
     net.hosts[0].shutdown(Instant::EPOCH);
