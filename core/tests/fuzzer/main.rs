@@ -263,3 +263,20 @@ fn a_hang_and_a_failure_under_an_aborting_hook_are_reported_once() {
         assert_eq!(printed.matches(expected).count(), 1, "{printed}");
     }
 }
+
+/// The warnings bypass the capture of `cargo test`, so the test runs itself again for each.
+#[test]
+fn a_check_that_passes_warns_if_it_lacks_valid_samples() {
+    let lenient = || Fuzzer::parser(|message| !message.starts_with(b"\x04"));
+    match env::var("SAMPLE").as_deref() {
+        Ok("") => return lenient().check(0..50),
+        Ok(sample) => return lenient().samples([sample]).check(0..50),
+        Err(_) => {}
+    }
+    for (sample, expected) in [("", Some("no `samples`")), ("\x04ping", Some("every sample")), ("ping", None)] {
+        let output = Command::new(env::current_exe().unwrap()).arg("warns_if").env("SAMPLE", sample).output().unwrap();
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && printed.contains("warning") == expected.is_some(), "{printed}");
+        assert!(printed.contains(expected.unwrap_or_default()), "{printed}");
+    }
+}

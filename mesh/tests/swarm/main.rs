@@ -16,6 +16,7 @@ mod delays;
 mod floods;
 mod foreign_ids;
 mod forgers;
+mod fuzzed;
 mod hosts;
 mod kad;
 mod network;

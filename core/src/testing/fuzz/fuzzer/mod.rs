@@ -14,7 +14,12 @@ use core::{
     sync::atomic::{AtomicUsize, Ordering::Relaxed},
     time::Duration,
 };
-use std::{env, eprintln, fs, path::Path, thread};
+use std::{
+    env, eprintln, fs,
+    io::{self, Write},
+    path::Path,
+    thread,
+};
 
 use bytes::Bytes;
 pub use handler::Handler;
@@ -226,7 +231,8 @@ impl<M: Protocol + 'static> Fuzzer<M> {
         };
         let command = test_command();
         let name = |index: usize| (format!("seed {}", seeds[index]), format!("SEPTA_SEED={} {command}", seeds[index]));
-        let Tally { accepted, refused } = self.search(seeds.iter().map(|seed| (*seed, random_input(*seed))), name);
+        let tally = self.search(seeds.iter().map(|seed| (*seed, random_input(*seed))), name);
+        let Tally { accepted, refused, .. } = tally;
         eprintln!(
             "{} inputs passed; {accepted} messages of hostile peers were accepted, {refused} refused",
             seeds.len()
@@ -236,6 +242,22 @@ impl<M: Protocol + 'static> Fuzzer<M> {
             "all {refused} messages were refused, so only the first check of the parser was tested; \
              give the fuzzer valid `samples` or a `partner`"
         );
+        if let Some(warning) = self.warning(tally) {
+            // `cargo test` hides what `eprintln!` writes in a test that passes.
+            let _ = writeln!(io::stderr(), "warning from `{command}`: {warning}");
+        }
+    }
+
+    /// Describes why a check that has passed may have tested little.
+    fn warning(&self, tally: Tally) -> Option<&'static str> {
+        let format = &self.settings.rules.format;
+        if format.samples.is_empty() && format.dictionary.is_empty() && self.settings.partner.is_none() {
+            Some("the fuzzer has no `samples`, `dictionary` or `partner`, so it may never have sent a valid message")
+        } else if !tally.has_accepted_sample && tally.refused_samples >= MIN_JUDGED {
+            Some("every sample was refused; a sample is a valid message without its length prefix")
+        } else {
+            None
+        }
     }
 
     /// Runs one input: the body of a target for `cargo fuzz`. Bytes beyond [`MAX_INPUT`] are ignored.

@@ -93,6 +93,8 @@ impl<'a> Search<'a> {
         let tally = outcome.map_err(|cause| self.report(Run { steps: steps.clone(), cycle: None }, cause))?;
         self.tally.accepted += tally.accepted;
         self.tally.refused += tally.refused;
+        self.tally.refused_samples += tally.refused_samples;
+        self.tally.has_accepted_sample |= tally.has_accepted_sample;
         Ok(steps)
     }
 

@@ -78,6 +78,9 @@ pub(super) struct Partner<'a> {
 pub(super) struct Tally {
     pub(super) accepted: usize,
     pub(super) refused: usize,
+    /// The refused messages that were unchanged samples.
+    pub(super) refused_samples: usize,
+    pub(super) has_accepted_sample: bool,
 }
 
 impl<'a> World<'a> {
@@ -290,6 +293,9 @@ impl<'a> World<'a> {
         let is_accepted = self.send_once(message, &bytes);
         if let Some(is_accepted) = is_accepted {
             *(if is_accepted { &mut self.tally.accepted } else { &mut self.tally.refused }) += 1;
+            let is_sample = self.mutator.format.samples.contains(&message.bytes);
+            self.tally.refused_samples += usize::from(is_sample && !is_accepted);
+            self.tally.has_accepted_sample |= is_sample && is_accepted;
         }
         if is_accepted == Some(true) {
             self.mutator.received.push(&bytes);
