@@ -1,6 +1,6 @@
 //! The events of a run.
 
-use std::{io, net::SocketAddr};
+use std::{fmt, io, net::SocketAddr, path::Path};
 
 use crate::{
     ids::{HostId, TaskId},
@@ -40,6 +40,10 @@ pub(crate) enum Event<'e> {
     Closed { socket: u64, has_unread: bool },
     /// A host sent a datagram, which may be lost.
     Datagram { host: HostId, from: SocketAddr, to: SocketAddr, bytes: &'e [u8] },
+    /// An operation changed a host's disk, or failed to.
+    Disk { host: HostId, operation: fmt::Arguments<'e>, error: Option<io::ErrorKind> },
+    /// A crash damaged a file, or undid a change of its name.
+    DiskLoss { host: HostId, path: &'e Path, how: &'static str },
     /// A fault begins. Its effects follow this event.
     FaultBegins { fault: Fault },
     /// A fault is about to end. The effects of that, such as a restart, follow this event.

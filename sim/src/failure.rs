@@ -96,7 +96,8 @@ fn replay(scenario: &dyn Scenario, outcome: &Outcome) -> Option<Outcome> {
     }
     let end = |outcome: &Outcome| {
         let why = outcome.result.as_ref().err().map_or_else(|| "success".to_owned(), ToString::to_string);
-        format!("{why}, after {} steps", outcome.stats.steps)
+        // Two runs can differ although they end alike.
+        format!("{why}, after {} steps, trace {}", outcome.stats.steps, &outcome.hash.to_string()[..8])
     };
     let failed = Failed::NotDeterministic { first: end(outcome), again: end(&again) };
     Some(Outcome { result: Err(failed), ..outcome.clone() })

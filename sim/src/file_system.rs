@@ -1,10 +1,10 @@
 //! A host's access to its disk: the time that operations take, and the faults that strike them.
 
-use std::{ffi::OsString, io, ops::Range, path::Path, sync::Arc, time::Duration};
+use std::{ffi::OsString, fmt, io, ops::Range, path::Path, sync::Arc, time::Duration};
 
 use septa_driver::runtime::{FileStat, FileSystem, FileWrite};
 
-use crate::{disk::Tree, host::SimHost, plan::FaultKind, world::World};
+use crate::{disk::Tree, event::Event, host::SimHost, plan::FaultKind, world::World};
 
 /// The minimum and maximum time of a sync.
 const SYNC_TIME: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(10));
@@ -63,6 +63,15 @@ impl SimFileSystem {
         result
     }
 
+    fn change(&self, operation: fmt::Arguments<'_>, work: impl FnOnce(&mut Tree) -> io::Result<()>) -> io::Result<()> {
+        let result = self.access(work);
+        let error = result.as_ref().err().map(io::Error::kind);
+        if self.is_alive() {
+            self.world.sink.emit(Event::Disk { host: self.host.id, operation, error });
+        }
+        result
+    }
+
     /// Crashes the host at the end of this step, if `torn-store` is waiting for it.
     fn tear(&self) {
         if self.is_alive() && self.world.is_to_tear(self.host.id) {
@@ -95,7 +104,13 @@ impl FileSystem for SimFileSystem {
     }
 
     fn write(&self, path: &Path, write: FileWrite<'_>) -> io::Result<()> {
-        self.access(|tree| tree.write(path, write))?;
+        let (verb, len) = match write {
+            FileWrite::Append(bytes) => ("appends to", bytes.len() as u64),
+            FileWrite::Replace(bytes) | FileWrite::At(_, bytes) => ("writes", bytes.len() as u64),
+            FileWrite::Create { .. } => ("creates", 0),
+            FileWrite::SetLen(len) => ("resizes", len),
+        };
+        self.change(format_args!("{verb} {} ({len} bytes)", path.display()), |tree| tree.write(path, write))?;
         if self.world.is_to_tear(self.host.id) {
             let this = self.clone();
             self.run_after(SYNC_TIMEOUT, "torn store", move || this.tear());
@@ -108,19 +123,19 @@ impl FileSystem for SimFileSystem {
         if self.is_alive() && self.world.is_to_tear(self.host.id) && self.tree(|tree| tree.rng.below(3)) == 0 {
             self.tear();
         }
-        self.access(|tree| tree.sync(path))
+        self.change(format_args!("syncs {}", path.display()), |tree| tree.sync(path))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.access(|tree| tree.rename(from, to))
+        self.change(format_args!("renames {} to {}", from.display(), to.display()), |tree| tree.rename(from, to))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.access(|tree| tree.remove(path))
+        self.change(format_args!("removes {}", path.display()), |tree| tree.remove(path))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.access(|tree| tree.create_dir_all(path))
+        self.change(format_args!("creates the folder {}", path.display()), |tree| tree.create_dir_all(path))
     }
 
     fn list(&self, folder: &Path) -> io::Result<Vec<OsString>> {

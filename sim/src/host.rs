@@ -145,7 +145,9 @@ impl SimHost {
             world.sink.emit(Event::Crash { host: self.id });
             world.network.lose_connections_of(self.id);
             world.executor.end_host(self.id);
-            world.disks.crash(self.id);
+            for (path, how) in world.disks.crash(self.id) {
+                world.sink.emit(Event::DiskLoss { host: self.id, path: &path, how });
+            }
         }
         was_up
     }

@@ -93,6 +93,7 @@ impl Recorder {
             | Event::TimerExpired
             | Event::Alarm { .. }
             | Event::DialFailed { .. }
+            | Event::Disk { .. }
             | Event::Datagram { .. } => {}
             Event::Connected { socket, dialer, listener, .. } => self.connect(now, socket, dialer, listener),
             Event::Sent { socket, bytes, .. } => {
@@ -129,12 +130,14 @@ impl Recorder {
             }
             Event::Fired { kind, from, to } => self.fired(kind, from, to),
             Event::Healed => self.heal = Some(now),
-            Event::Note { host, text } => {
-                let text = text.chars().take(MAX_NOTE_LEN).collect();
-                let note = Note { at: now, host: place(host), level: Level::Info, text };
-                push(&mut self.notes, note, MAX_NOTES, &mut self.omitted);
-            }
+            Event::Note { host, text } => self.note(now, host, text),
+            Event::DiskLoss { host, path, how } => self.note(now, host, &format!("the crash {how} {}", path.display())),
         }
+    }
+
+    fn note(&mut self, at: Instant, host: HostId, text: &str) {
+        let note = Note { at, host: place(host), level: Level::Info, text: text.chars().take(MAX_NOTE_LEN).collect() };
+        push(&mut self.notes, note, MAX_NOTES, &mut self.omitted);
     }
 
     /// Returns the report so far. The caller fills in the scenario, the plan and the command.

@@ -69,6 +69,7 @@ impl Sink {
         match event {
             Event::Read { count: count @ 1.., .. } => self.counters.add_delivery(count),
             Event::TimerExpired => self.counters.add_timer(),
+            Event::Host { .. } => self.counters.add_host(),
             Event::Connected { .. } => self.counters.add_connection(),
             Event::Failed { socket, why: io::ErrorKind::ConnectionReset, .. } => self.count_as_lost(socket),
             Event::Fired { kind, .. } => {

@@ -21,6 +21,8 @@ pub struct Stats {
     pub connections: u64,
     /// Connections that were reset, closed during a partition or stall, or ended by a crash.
     pub lost_connections: u64,
+    /// Hosts that were created.
+    pub(crate) hosts: u64,
 }
 
 impl Stats {
@@ -38,6 +40,7 @@ impl AddAssign for Stats {
         self.timers += more.timers;
         self.connections += more.connections;
         self.lost_connections += more.lost_connections;
+        self.hosts += more.hosts;
     }
 }
 
@@ -50,11 +53,16 @@ pub(crate) struct Counters {
     timers: AtomicU64,
     connections: AtomicU64,
     lost_connections: AtomicU64,
+    hosts: AtomicU64,
 }
 
 impl Counters {
     pub(crate) fn add_step(&self) -> u64 {
         add(&self.steps, 1)
+    }
+
+    pub(crate) fn add_host(&self) {
+        add(&self.hosts, 1);
     }
 
     pub(crate) fn add_delivery(&self, bytes: usize) {
@@ -83,6 +91,7 @@ impl Counters {
             timers: read(&self.timers),
             connections: read(&self.connections),
             lost_connections: read(&self.lost_connections),
+            hosts: read(&self.hosts),
         }
     }
 }

@@ -104,6 +104,8 @@ impl Trace {
             Event::Host { .. }
             | Event::Alarm { .. }
             | Event::TimerExpired
+            | Event::Disk { .. }
+            | Event::DiskLoss { .. }
             | Event::FaultEnded { .. }
             | Event::Fired { .. }
             | Event::Healed => {}

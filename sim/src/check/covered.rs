@@ -55,7 +55,7 @@ impl Covered {
     }
 
     /// Describes the runs in a few lines, with a warning for each thing that the menu asks for in vain.
-    pub(super) fn describe(&self, summary: &Summary) -> String {
+    pub(super) fn describe(&self, summary: &Summary, nodes: u32) -> String {
         let fired = |kind| summary.faults.get(&kind).map_or(0, |(_, fired)| *fired);
         let mut text = format!(
             "  longest partition: {:.1?}; isolations: {} (longest {:.1?}); connections lost: {} of {}; crashes: {}\n",
@@ -67,10 +67,15 @@ impl Covered {
             fired(FaultKind::Crash) + fired(FaultKind::TornStore),
         );
         let mut warn = |warning: &str| _ = writeln!(text, "  warning: {warning}");
-        let counted = |kind: &FaultKind| if *kind == FaultKind::Reboot { FaultKind::Crash } else { *kind };
-        let requested = BTreeSet::from_iter(self.menu.faults.iter().map(counted));
+        let hosts = summary.stats.hosts / summary.runs.max(1);
+        if hosts > nodes.into() && !self.menu.faults.is_empty() {
+            warn(&format!("the scenario creates {hosts} hosts, but `nodes` is {nodes}, so faults spare the others"));
+        }
+        let counted = |kind: FaultKind| if kind == FaultKind::Reboot { FaultKind::Crash } else { kind };
+        let requested = BTreeSet::from_iter(self.menu.faults.iter().copied());
+        let without_effect = requested.iter().filter(|kind| fired(counted(**kind)) == 0);
         let (idle, undrawn): (Vec<_>, Vec<_>) =
-            requested.iter().filter(|kind| fired(**kind) == 0).partition(|kind| summary.faults.contains_key(kind));
+            without_effect.partition(|kind| summary.faults.contains_key(&counted(**kind)));
         let names = |kinds: &[&FaultKind]| Vec::from_iter(kinds.iter().map(ToString::to_string)).join(", ");
         if !idle.is_empty() && idle.len() + undrawn.len() == requested.len() {
             warn(&format!("no fault mattered ({}); do the hosts work during `run.chaos()`?", names(&idle)));

@@ -94,7 +94,7 @@ fn seeds(text: &str) -> Option<Range<u64>> {
         Some(last) => number(last, u64::MAX)?.saturating_add(1),
         None => number(end, u64::MAX)?,
     };
-    Some(number(start, 0)?..end)
+    Some(number(start, 0)?..end).filter(|seeds| !seeds.is_empty())
 }
 
 fn shard(text: &str) -> Option<(u64, u64)> {

@@ -74,7 +74,8 @@ impl Session<'_> {
         let mut campaign = Campaign { nodes: options.nodes, ..Campaign::new(seeds) };
         campaign.shard = options.shard.unwrap_or(campaign.shard);
         campaign.threads = options.threads.unwrap_or(campaign.threads);
-        let menu = scenario.menu(options.nodes.unwrap_or_else(|| scenario.nodes()));
+        let nodes = options.nodes.unwrap_or_else(|| scenario.nodes());
+        let menu = scenario.menu(nodes);
         // Later kinds, and so the standard menu, include faults that many applications cannot feel.
         let must_fire = menu.faults.iter().all(|kind| FaultKind::ALL.contains(kind));
         let (mut covered, mut lowest) = (Covered::new(menu), BTreeMap::new());
@@ -94,7 +95,7 @@ impl Session<'_> {
         };
         let replays = summary.runs.div_ceil(REPLAY_ONE_IN).min(MAX_REPLAYS as u64);
         lowest.into_values().take(replays as usize).try_for_each(|outcome| self.judge(outcome))?;
-        let (runs, covered) = (summary.runs, covered.describe(&summary));
+        let (runs, covered) = (summary.runs, covered.describe(&summary, nodes));
         (self.tell)(&format!("{name}: {runs} seeds passed; {replays} were played again, and were the same\n{covered}"));
         self.show(&first)?;
         untested(&summary, must_fire).map_or(Ok(()), |untested| Err(format!("{name}: {untested}")))

@@ -131,6 +131,34 @@ fn a_passing_run_is_shown_on_request_but_replaces_no_other_file() {
 }
 
 #[test]
+fn the_export_and_the_timeline_name_the_files_that_a_crash_has_damaged() {
+    let scenario = of(Menu::calm(), |run| {
+        run.simulation.boot("host", |boot| async move {
+            let disk = septa_driver::Disk::new(boot.runtime);
+            disk.append("log", "synced").await.unwrap();
+            disk.sync("log").await.unwrap();
+            disk.append("log", "unsynced").await.unwrap();
+            disk.rename("log", "old").await.unwrap();
+            disk.remove("missing").await.unwrap_err();
+        });
+        run.chaos()
+    });
+    let folder = tempfile::tempdir().unwrap();
+    let (page, events) = (file(&folder, "page", ""), file(&folder, "events", ""));
+    let shown = |seed| {
+        let plan = file(&folder, "plan", &format!("seed {seed}\nat 1s for 1s crash 1 same"));
+        checked(0..1, &scenario, &[(PLAN_VARIABLE, &plan), ("SEPTA_REPORT", &page), ("SEPTA_EXPORT", &events)])
+            .unwrap();
+        [&page, &events].map(|path| fs::read_to_string(path).unwrap())
+    };
+    let (pages, exports): (String, String) = (0..12).map(|seed| shown(seed).into()).unzip::<String, String, _, _>();
+    assert_has(&exports, &["appends to log (6 bytes)", "syncs log", "renames log to old", "missing: entity not found"]);
+    for text in [pages, exports] {
+        assert_has(&text, &["unsynced writes to old", "brings back the earlier log", "loses the unsynced name old"]);
+    }
+}
+
+#[test]
 fn shards_share_the_seeds_and_a_budget_ends_them() {
     let played = Mutex::new(BTreeSet::new());
     let scenario = of(Menu::calm(), |run| Ok(_ = played.lock().unwrap().insert(run.plan.seed)));
@@ -155,7 +183,7 @@ fn a_program_chooses_scenarios_and_says_how_to_replay() {
     assert_eq!(result, Ok(true));
     assert_has(&output, &["last: 30 seeds passed; 6 were played again"]);
     assert_eq!(program(&[&last()], "sim --list"), (Ok(true), "last\n".to_owned()));
-    for line in ["sim --scenario first", "sim --seeds", "sim --sedes 0..1", "sim --plan missing"] {
+    for line in ["sim --scenario first", "sim --seeds", "sim --seeds 9..3", "sim --sedes 0..1", "sim --plan missing"] {
         assert!(program(&[&last()], line).0.is_err(), "{line}");
     }
 }
@@ -187,6 +215,11 @@ fn a_check_warns_of_faults_that_test_nothing() {
     let told =
         |menu, play: &(dyn Fn(&Run<'_>) -> Result<(), Failed> + Sync)| checked(0..30, &of(menu, play), &[]).unwrap();
     assert_has(&told(Menu::standard(3), &idle_hosts), &["warning: these faults never mattered: partition, reset"]);
+    let fourth = |run: &Run<'_>| {
+        run.simulation.boot("host", |_| std::future::pending());
+        idle_hosts(run)
+    };
+    assert_has(&told(Menu::standard(3), &fourth), &["warning: the scenario creates 4 hosts, but `nodes` is 3"]);
     let no_hosts = Menu { faults: vec![FaultKind::Crash], hosts: Vec::new(), ..Menu::standard(3) };
     assert_has(&told(no_hosts, &idle_hosts), &["no seed had these faults: crash;", "`hosts`"]);
 }

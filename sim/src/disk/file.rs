@@ -37,11 +37,11 @@ impl File {
         std::mem::take(&mut self.unsynced).iter().for_each(|change| change.apply(&mut self.synced));
     }
 
-    /// Keeps, loses or tears each unsynced change, or loses them all.
-    pub(super) fn crash(&mut self, loses_all: bool, rng: &mut LazyRng) {
+    /// Keeps, loses or tears each unsynced change, or loses them all. Returns whether the content has changed.
+    pub(super) fn crash(&mut self, loses_all: bool, rng: &mut LazyRng) -> bool {
         self.lock = Weak::new();
         if self.unsynced.is_empty() {
-            return;
+            return false;
         }
         // Changes are intact up to some point. A disk that writes in order damages one more, and loses the rest.
         let (intact, damaged) =
@@ -49,7 +49,7 @@ impl File {
         let rest = self.unsynced.split_off(intact);
         self.unsynced.extend(rest.into_iter().take(damaged).flat_map(|change| change.damage(rng)));
         self.sync();
-        self.bytes.clone_from(&self.synced);
+        std::mem::replace(&mut self.bytes, self.synced.clone()) != self.bytes
     }
 }
 

@@ -7,6 +7,7 @@ mod tree;
 
 use std::{
     collections::BTreeMap,
+    path::PathBuf,
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -56,8 +57,9 @@ impl Disks {
         lock(&self.faults).remove(&id);
     }
 
-    pub(crate) fn crash(&self, host: HostId) {
-        lock(&self.trees).get_mut(&host).into_iter().for_each(Tree::crash);
+    /// Returns each path that the crash has changed, and how.
+    pub(crate) fn crash(&self, host: HostId) -> Vec<(PathBuf, &'static str)> {
+        lock(&self.trees).get_mut(&host).map(Tree::crash).unwrap_or_default()
     }
 
     pub(crate) fn erase(&self, host: HostId) {

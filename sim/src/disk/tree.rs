@@ -1,10 +1,10 @@
 //! A file system in memory, with a journal of names as ext4 has. Its errors are those of Linux.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     ffi::OsString,
     io::{self, ErrorKind},
-    path::{Component, Path},
+    path::{Component, Path, PathBuf},
     sync::Arc,
 };
 
@@ -180,7 +180,10 @@ impl Tree {
     }
 
     /// Undoes the newest changes of names, and damages unsynced content. A third of crashes lose all of that content.
-    pub(super) fn crash(&mut self) {
+    ///
+    /// Returns each path that has changed, and how.
+    pub(super) fn crash(&mut self) -> Vec<(PathBuf, &'static str)> {
+        let mut before = self.paths();
         let kept = [0, self.journal.len(), self.rng.below(self.journal.len() + 1)][self.rng.below(3)];
         for Entry { inode, from, to, replaced } in self.journal.split_off(kept).into_iter().rev() {
             if let Some(to) = to {
@@ -194,9 +197,25 @@ impl Tree {
         }
         self.commit(kept);
         let loses_all = self.rng.below(3) == 0;
-        self.files.values_mut().for_each(|file| file.crash(loses_all, &mut self.rng));
+        let damage = |(inode, file): (&Inode, &mut File)| file.crash(loses_all, &mut self.rng).then_some(*inode);
+        let damaged = BTreeSet::from_iter(self.files.iter_mut().filter_map(damage));
         self.used = self.names.len() * OVERHEAD + self.files.values().map(|file| file.bytes.len()).sum::<usize>();
         self.unsynced = 0;
+        let compare = |(path, inode)| match before.remove(&path) {
+            Some(old) if old == inode => damaged.contains(&inode).then_some((path, "loses unsynced writes to")),
+            _ => Some((path, "brings back the earlier")),
+        };
+        let changed = Vec::from_iter(self.paths().into_iter().filter_map(compare));
+        changed.into_iter().chain(before.into_keys().map(|path| (path, "loses the unsynced name"))).collect()
+    }
+
+    fn paths(&self) -> BTreeMap<PathBuf, Inode> {
+        let (mut paths, mut folders) = (BTreeMap::new(), vec![(PathBuf::new(), ROOT)]);
+        while let Some((path, folder)) = folders.pop() {
+            folders.extend(self.entries(folder).map(|(name, inode)| (path.join(name), inode)));
+            paths.insert(path, folder);
+        }
+        paths
     }
 
     /// Relative paths start at the root.
@@ -230,7 +249,12 @@ impl Tree {
     }
 
     fn children(&self, folder: Inode) -> impl Iterator<Item = &OsString> {
-        self.names.range((folder, OsString::new())..(folder + 1, OsString::new())).map(|((_, name), _)| name)
+        self.entries(folder).map(|(name, _)| name)
+    }
+
+    fn entries(&self, folder: Inode) -> impl Iterator<Item = (&OsString, Inode)> {
+        let names = self.names.range((folder, OsString::new())..(folder + 1, OsString::new()));
+        names.map(|((_, name), inode)| (name, *inode))
     }
 
     /// Creates a file, or else a folder.

@@ -136,6 +136,14 @@ impl Exporter {
                 self.emit_for_socket(moment, socket, format_args!("is closed{unread}"));
                 self.sockets.remove(&socket);
             }
+            Event::Disk { host, operation, error } => {
+                let text = error.map_or_else(|| operation.to_string(), |error| format!("{operation}: {error}"));
+                self.emit(moment, host, format_args!("{}", escape::line(&text, MAX_TEXT)));
+            }
+            Event::DiskLoss { host, path, how } => {
+                let path = escape::line(&path.to_string_lossy(), MAX_TEXT);
+                self.emit(moment, host, format_args!("the crash {how} {path}"));
+            }
             Event::FaultBegins { fault } => self.emit(moment, 0, format_args!("fault '{fault}' begins")),
             Event::FaultEnded { fault } => self.emit(moment, 0, format_args!("fault '{fault}' is over")),
             Event::Fired { kind, from, to } if from == to => {
