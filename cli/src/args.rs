@@ -11,7 +11,13 @@ pub(crate) mod quantity;
 mod relay;
 mod transfer;
 
-use std::{num::NonZeroUsize, ops::Range, path::PathBuf, time::Duration};
+use std::{
+    ffi::{OsStr, OsString},
+    num::NonZeroUsize,
+    ops::Range,
+    path::PathBuf,
+    time::Duration,
+};
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
@@ -33,8 +39,11 @@ pub(crate) const CHAT_TOPIC: &str = "septa-chat";
 const AFTER_HELP: &str = "\
 septa help COMMAND describes a command and its options.
 
+An address is HOST:PORT, HOST (port 4001), PORT or a multiaddr. Where an option
+can be repeated, it also takes a list: a:1,b:2.
+
 Sizes take units: 64k, 16M, 1.5G and 16MiB are powers of 1024, 16MB is a power
-of 1000. Times take units: 200ms, 5s, 2m, 1h.
+of 1000. Times take units: 200ms, 5s, 2m, 1h30m, 1d.
 
 Exit codes:
   0    success, or the reader closed the output early, as head does
@@ -234,15 +243,15 @@ pub(crate) enum KeyCommand {
 /// Arguments of `listen`.
 #[derive(Args, Debug)]
 pub(crate) struct ListenArgs {
-    /// Address to listen on; can be repeated. Default: /ip4/127.0.0.1/tcp/0; with --relay /ip4/0.0.0.0/tcp/0; else none
-    /// if --peer is given.
-    #[arg(long, value_name = "MULTIADDR", value_parser = address::to_listen)]
+    /// Address to listen on; can be repeated. Default: 127.0.0.1:0; with --relay 0.0.0.0:0; else none if --peer is
+    /// given.
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',', value_parser = address::to_listen)]
     pub(crate) listen: Vec<Multiaddr>,
     /// Stay connected to this peer; can be repeated. The address must end in /p2p/PEER_ID.
     ///
     /// A lost connection is redialed after 1 s, backing off to 5 minutes. Each change of the peer's state is printed:
     /// as text on a terminal, otherwise as a line of JSON, even without --json.
-    #[arg(long, value_name = "MULTIADDR", value_parser = address::of_peer)]
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',', value_parser = address::of_peer)]
     pub(crate) peer: Vec<Multiaddr>,
     #[command(flatten)]
     pub(crate) relays: Relays,
@@ -271,7 +280,7 @@ pub(crate) struct ListenArgs {
 #[derive(Args, Debug)]
 pub(crate) struct ChatArgs {
     /// The address of a participant, as a multiaddr or HOST:PORT. Without /p2p/PEER_ID, any peer there is accepted.
-    #[arg(value_parser = address::of_anyone)]
+    #[arg(value_delimiter = ',', value_parser = address::of_anyone)]
     pub(crate) address: Vec<Multiaddr>,
     /// The gossipsub topic.
     #[arg(long, default_value = CHAT_TOPIC, value_parser = topic)]
@@ -280,7 +289,8 @@ pub(crate) struct ChatArgs {
     #[arg(long, value_parser = nick)]
     pub(crate) nick: Option<String>,
     /// Address to listen on; can be repeated.
-    #[arg(long, default_value = "/ip4/0.0.0.0/tcp/0", value_name = "MULTIADDR", value_parser = address::to_listen)]
+    #[arg(long, default_value = "0.0.0.0:0", value_name = "ADDRESS")]
+    #[arg(value_delimiter = ',', value_parser = address::to_listen)]
     pub(crate) listen: Vec<Multiaddr>,
     #[command(flatten)]
     pub(crate) relays: Relays,
@@ -353,14 +363,36 @@ impl DialArgs {
 pub(crate) fn parse() -> Cli {
     let columns = ::console::Term::stdout().size_checked().map_or(80, |(_, columns)| columns.into());
     let command = || help::grouped(Cli::command(), columns);
-    command().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches)).unwrap_or_else(|error| {
+    let words = rejoined(std::env::args_os());
+    let matches = command().try_get_matches().or_else(|_| command().try_get_matches_from(&words));
+    matches.and_then(|matches| Cli::from_arg_matches(&matches)).unwrap_or_else(|error| {
         // Errors quote the arguments. Escaping keeps control characters away from the terminal.
-        let words = std::env::args_os().map(|word| escape::line(&word.to_string_lossy()));
-        match command().try_get_matches_from(words) {
+        match command().try_get_matches_from(words.iter().map(|word| escape::line(&word.to_string_lossy()))) {
             Err(escaped) => escaped.exit(),
             Ok(_) => error.exit(),
         }
     })
+}
+
+/// Joins the values that a shell has split for lack of quotes, as in `--seed a:1, b:2` and `--timeout 2 min`.
+fn rejoined(words: impl Iterator<Item = OsString>) -> Vec<OsString> {
+    let mut values: Vec<OsString> = Vec::new();
+    for word in words {
+        let (last, next) = (values.last().and_then(|last| last.to_str()).unwrap_or_default(), word.to_string_lossy());
+        let is_list = last.ends_with(',');
+        let (follows_flag, joined) = (matches!(&values[..], [.., flag, _] if is_flag(flag)), format!("{last} {next}"));
+        let has_unit = next.ends_with(char::is_alphabetic)
+            && (quantity::seconds(&joined).is_ok() || quantity::bytes(&joined).is_ok());
+        match values.last_mut() {
+            Some(last) if (is_list && !is_flag(&word)) || (follows_flag && has_unit) => *last = joined.into(),
+            _ => values.push(word),
+        }
+    }
+    values
+}
+
+fn is_flag(word: &OsStr) -> bool {
+    word.as_encoded_bytes().starts_with(b"-")
 }
 
 /// Parses the topic of a chat. The limit leaves room for the suffix of its second topic.
@@ -386,7 +418,7 @@ fn shard(text: &str) -> Result<(u64, u64), String> {
 mod tests {
     use clap::Parser;
 
-    use super::{Cli, seeds, shard};
+    use super::{Cli, rejoined, seeds, shard};
 
     #[test]
     fn the_commands_of_the_kubernetes_manifest_parse() {
@@ -395,6 +427,18 @@ mod tests {
         assert_eq!(commands.len(), 3);
         for command in commands {
             Cli::try_parse_from(serde_json::from_str::<Vec<String>>(command).unwrap()).unwrap();
+        }
+    }
+
+    #[test]
+    fn lists_and_units_are_joined_again() {
+        for (typed, values) in [
+            ("--seed a:1, b:2, c --json", "--seed|a:1, b:2, c|--json"),
+            ("--seed a:1, --json", "--seed|a:1,|--json"),
+            ("--timeout 1h 30min --keep 1.5 GiB host", "--timeout|1h 30min|--keep|1.5 GiB|host"),
+            ("--count 2 4001 3 s", "--count|2|4001|3|s"),
+        ] {
+            assert_eq!(rejoined(typed.split(' ').map(Into::into)), values.split('|').collect::<Vec<_>>());
         }
     }
 

@@ -1,47 +1,82 @@
-//! Addresses on the command line. An address such as `127.0.0.1:4001` gets an error with the equivalent multiaddr.
+//! Addresses as people type them: multiaddrs, `HOST:PORT` or a part of it, and lines of this program's output.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+#[cfg(test)]
+mod tests;
 
-use septa_core::{Multiaddr, multiaddr::Protocol};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// Parses an address to listen on.
+use septa_core::{Multiaddr, PeerId, multiaddr::Protocol};
+
+/// The usual port of libp2p, and that of `septa relay`.
+const PORT: u16 = 4001;
+
+/// The meaning of a missing host or port. Without one, that part is required.
+#[derive(Clone, Copy, Default)]
+struct Defaults {
+    ip: Option<Ipv4Addr>,
+    port: Option<u16>,
+}
+
+/// Parses an address to listen on. A port alone stands for every IPv4 address of this machine.
 pub(crate) fn to_listen(text: &str) -> Result<Multiaddr, String> {
-    bare(text).parse().map_err(|error| match meant(text) {
-        Some(address) if address.socket_addr().is_some() => format!("write {address}"),
-        Some(_) => {
-            "cannot listen on a host name; write /ip4/0.0.0.0/tcp/PORT for every address of this machine".to_owned()
+    let defaults = Defaults { ip: Some(Ipv4Addr::UNSPECIFIED), port: Some(PORT) };
+    parse(text, defaults).ok().filter(|address| address.socket_addr().is_some()).ok_or_else(|| {
+        let Remains { host, port, .. } = Remains::of(text);
+        let port = port.unwrap_or(PORT);
+        match host.and_then(ip) {
+            Some(ip) => format!("write an IP address and a TCP port, such as {}", SocketAddr::new(ip, port)),
+            None => format!("write an IP address of this machine and a TCP port, or for all of them 0.0.0.0:{port}"),
         }
-        None => format!("{error}; an address looks like /ip4/127.0.0.1/tcp/4001"),
     })
 }
 
-/// Parses the address of a peer.
+/// Parses the address of a peer. A port alone is on this machine.
 pub(super) fn of_peer(text: &str) -> Result<Multiaddr, String> {
-    bare(text).parse().map_err(|error| match meant(text) {
-        Some(address) if address.peer_id().is_some() => format!("write {address}"),
-        Some(address) => format!(
-            "write {address}/p2p/PEER_ID, as septa listen prints it on the other machine; \
-             with --any-peer, {address} is enough"
-        ),
-        None => format!("{error}; an address looks like /ip4/127.0.0.1/tcp/4001/p2p/12D3KooW..."),
-    })
+    parse(text, Defaults { ip: Some(Ipv4Addr::LOCALHOST), port: Some(PORT) })
 }
 
-/// Parses an address at which any peer is welcome. Other common notations are accepted.
+/// Works like [`of_peer`], but requires the port. For a chat or a sender, which listen on any free one.
 pub(crate) fn of_anyone(text: &str) -> Result<Multiaddr, String> {
-    of_peer(text).or_else(|error| meant(text).ok_or(error))
+    parse(text, Defaults { ip: Some(Ipv4Addr::LOCALHOST), port: None })
 }
 
-/// Works like [`of_anyone`], but only for TCP.
+/// Works like [`of_peer`], but only for TCP.
 pub(crate) fn of_seed(text: &str) -> Result<Multiaddr, String> {
-    Some(of_anyone(text)?).filter(is_tcp).ok_or_else(|| "write a TCP address, such as /dns4/HOST/tcp/4001".to_owned())
+    only_tcp(of_peer(text)?)
 }
 
 /// Parses the address of a relay. That of a circuit through it will do, too.
 pub(super) fn of_relay(text: &str) -> Result<Multiaddr, String> {
-    let address = of_anyone(text).ok().map(|address| address.relay_addr().unwrap_or(address));
-    let expected = "copy the address that septa relay prints, such as /ip4/192.0.2.1/tcp/4001/p2p/12D3KooW...";
-    address.filter(|address| is_tcp(address) && address.peer_id().is_some()).ok_or_else(|| expected.to_owned())
+    let address = of_peer(text).and_then(|address| only_tcp(address.relay_addr().unwrap_or(address)));
+    let named = address.and_then(|address| address.peer_id().ok_or_else(|| how_to_name(&address)).map(|_| address));
+    named.map_err(|advice| format!("copy the address that septa relay prints, or {advice}"))
+}
+
+/// Parses the address at which others reach this node. A host alone gets the first fixed port of `listen`.
+pub(crate) fn to_announce(text: &str, listen: &[Multiaddr]) -> Result<Multiaddr, String> {
+    let port = listen.iter().filter_map(Multiaddr::socket_addr).map(|at| at.port()).find(|port| *port != 0);
+    only_tcp(parse(text, Defaults { ip: None, port })?)
+}
+
+/// Parses the address of an HTTP server of this program, which can be a URL.
+pub(crate) fn to_serve_http(text: &str) -> Result<SocketAddr, String> {
+    let text = bare(text);
+    let text = ["HTTP ", "CARGO "].iter().find_map(|label| text.strip_prefix(label)).unwrap_or(text);
+    let text = text.split_once("http://").and_then(|(_, url)| url.split('/').next()).unwrap_or(text);
+    let address = of_anyone(text).ok().and_then(|address| address.socket_addr());
+    address.filter(|address| address.ip().is_loopback()).ok_or_else(|| match Remains::of(text).port {
+        Some(port) => format!("HTTP is served on loopback only; write 127.0.0.1:{port}"),
+        None => "write a port, such as 9100".to_owned(),
+    })
+}
+
+/// Returns the advice for an address that lacks its peer ID.
+pub(crate) fn how_to_name(address: &Multiaddr) -> String {
+    if is_tcp(address) {
+        format!("write {address}/p2p/PEER_ID with the ID from: septa identify {address} --any-peer")
+    } else {
+        "copy the whole address that the peer prints, which ends in /p2p/PEER_ID".to_owned()
+    }
 }
 
 /// Whether an address is reachable over TCP, or names a peer behind a relay that is.
@@ -58,23 +93,83 @@ pub(crate) fn is_tcp(address: &Multiaddr) -> bool {
     address.socket_addr().is_some() || (is_name && has_port && is_all)
 }
 
-/// Converts an address in another common notation, such as `127.0.0.1:4001`, to a multiaddr.
-pub(crate) fn meant(text: &str) -> Option<Multiaddr> {
+fn only_tcp(address: Multiaddr) -> Result<Multiaddr, String> {
+    let advice = format!("write a TCP address, such as {}", Remains::of(&address.to_string()).example());
+    Some(address).filter(is_tcp).ok_or(advice)
+}
+
+fn parse(text: &str, defaults: Defaults) -> Result<Multiaddr, String> {
     let text = bare(text);
-    let text = text.strip_prefix("tcp://").unwrap_or(text);
-    if let Ok(address) = text.parse::<SocketAddr>() {
-        return Some(Multiaddr::from_socket_addr(address));
+    if let Some((host, port)) = text.rsplit_once(':')
+        && port.len() == 4
+        && port.parse::<u16>().is_ok()
+        && [host, text].iter().all(|ip| ip.parse::<Ipv6Addr>().is_ok())
+    {
+        return Err(format!("{port} can be a port or a part of the IP; write [{text}]:PORT or [{host}]:{port}"));
     }
-    if let Ok(address) = format!("/{text}").parse() {
+    if let Some(address) = meant(text, defaults) {
+        return Ok(address);
+    }
+    let words = text.split(|c: char| c.is_whitespace() || matches!(c, ',' | '"'));
+    let found: Vec<_> = words.filter_map(|word| Some((word, meant(word, Defaults::default())?))).collect();
+    match &found[..] {
+        // A line of output, such as `LISTENING /ip4/...`.
+        [(word, address)] if word.starts_with('/') && !text.starts_with('/') => Ok(address.clone()),
+        [(first, _), _, ..] => {
+            let list = found.iter().map(|(word, _)| *word).collect::<Vec<_>>().join(",");
+            Err(format!("write one address, such as {first}, or if several are allowed, {list}"))
+        }
+        _ => {
+            let remains = Remains::of(text);
+            let problem = match text.parse::<Multiaddr>() {
+                Err(error) if text.starts_with('/') => error.to_string(),
+                _ if remains.port.is_none() && remains.host == Some(text) => "the port is missing".to_owned(),
+                _ if remains.port.is_some() && remains.host.is_none() => "the host is missing".to_owned(),
+                _ => "this is no address".to_owned(),
+            };
+            Err(format!("{problem}; write one such as {}", remains.example()))
+        }
+    }
+}
+
+/// Converts one address in any notation to a multiaddr.
+fn meant(text: &str, defaults: Defaults) -> Option<Multiaddr> {
+    let text = text.strip_prefix("tcp://").unwrap_or(text);
+    if let Ok(address) = text.parse().or_else(|_| format!("/{text}").parse()) {
         return Some(address);
     }
-    let (host, port) = text.rsplit_once(':')?;
-    let port = port.parse().ok()?;
-    match host {
-        "localhost" => Some(Multiaddr::from_socket_addr(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port))),
-        _ if host.contains(':') => None,
-        _ => Multiaddr::from_protocols([Protocol::Dns(host), Protocol::Tcp(port)]).ok(),
+    if let Some((address, peer)) = text.split_once("/p2p/") {
+        return format!("{}/p2p/{peer}", meant(address, defaults)?).parse().ok();
     }
+    if let Ok(address) = text.parse() {
+        return Some(Multiaddr::from_socket_addr(address));
+    }
+    let (host, port) = if is_host(text) {
+        (text, defaults.port?)
+    } else {
+        let (host, port) = text.rsplit_once(':').unwrap_or(("", text));
+        (host, port.parse().ok()?)
+    };
+    match if matches!(host, "" | "*") { Some(defaults.ip?.into()) } else { ip(host) } {
+        Some(ip) => Some(Multiaddr::from_socket_addr(SocketAddr::new(ip, port))),
+        None => Multiaddr::from_protocols([Protocol::Dns(host), Protocol::Tcp(port)]).ok().filter(|_| is_name(host)),
+    }
+}
+
+fn ip(host: &str) -> Option<IpAddr> {
+    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+    if host == "localhost" { Some(Ipv4Addr::LOCALHOST.into()) } else { host.parse().ok() }
+}
+
+fn is_name(host: &str) -> bool {
+    host.chars().all(|c| c.is_alphanumeric() || matches!(c, '-' | '_' | '.'))
+}
+
+/// Whether a word is a host even without a port. A mistyped IP or a peer ID must not be sent to a resolver.
+fn is_host(word: &str) -> bool {
+    let has_letter = word.trim_end_matches('.').rsplit('.').next().is_some_and(|top| top.contains(char::is_alphabetic));
+    let fits = word.split('.').all(|label| label.len() < 64);
+    ip(word).is_some() || (is_name(word) && has_letter && fits && word.parse::<PeerId>().is_err())
 }
 
 /// Removes what comes with an address that was pasted or read from a file: spaces, a line end, quotes, a final slash.
@@ -83,44 +178,31 @@ fn bare(text: &str) -> &str {
     text.strip_suffix('/').unwrap_or(text)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// The usable parts of a text that is no address.
+struct Remains<'a> {
+    host: Option<&'a str>,
+    port: Option<u16>,
+    peer: Option<PeerId>,
+}
 
-    #[test]
-    fn a_pasted_address_means_the_same() {
-        let plain = "/ip4/127.0.0.1/tcp/4001";
-        for pasted in [" @ ", "@\r", "\"@\"", "'@'\n", "@/"] {
-            for parse in [to_listen, of_peer, of_seed] {
-                assert_eq!(parse(&pasted.replace('@', plain)), Ok(plain.parse().unwrap()), "{pasted:?}");
-            }
-            assert_eq!(of_anyone(&pasted.replace('@', "127.0.0.1:4001")), Ok(plain.parse().unwrap()), "{pasted:?}");
+impl<'a> Remains<'a> {
+    fn of(text: &'a str) -> Self {
+        const PROTOCOLS: [&str; 10] = ["ip4", "ip6", "ipv4", "ipv6", "dns", "dns4", "dns6", "dnsaddr", "tcp", "udp"];
+        let text = bare(text.split_once("://").map_or(text, |(_, rest)| rest));
+        let words = text.split(['/', ' ', ',', ';', '@', '[', ']']).filter(|word| !PROTOCOLS.contains(word));
+        let words = words.flat_map(|word| word.split(move |c| c == ':' && ip(word).is_none()));
+        let is_port = |word: &str| word.parse::<u16>().is_ok();
+        Self {
+            host: words.clone().take_while(|word| !is_port(word) && *word != "p2p").find(|word| is_host(word)),
+            port: words.clone().find_map(|word| word.parse().ok()),
+            peer: words.clone().find_map(|word| word.parse().ok()),
         }
     }
 
-    #[test]
-    fn what_other_programs_take_is_told_as_a_multiaddr() {
-        for (text, address) in [
-            ("127.0.0.1:4001", "/ip4/127.0.0.1/tcp/4001"),
-            ("[::1]:4001", "/ip6/::1/tcp/4001"),
-            ("localhost:4001", "/ip4/127.0.0.1/tcp/4001"),
-            ("example.com:4001", "/dns/example.com/tcp/4001"),
-            ("tcp://example.com:4001", "/dns/example.com/tcp/4001"),
-            ("ip4/127.0.0.1/tcp/4001", "/ip4/127.0.0.1/tcp/4001"),
-        ] {
-            let told = of_peer(text).unwrap_err();
-            assert!(told.starts_with(&format!("write {address}/p2p/PEER_ID, ")), "{text}: {told}");
-        }
-        assert_eq!(to_listen("[::]:4001").unwrap_err(), "write /ip6/::/tcp/4001");
-        assert!(to_listen("example.com:4001").unwrap_err().starts_with("cannot listen on a host name"));
-    }
-
-    #[test]
-    fn what_means_nothing_gets_an_example() {
-        for text in ["", "4001", "a b:1", "host:65536", "host:", ":1", "::1:x", "/ip4/1.2.3"] {
-            for told in [of_peer(text).unwrap_err(), to_listen(text).unwrap_err()] {
-                assert!(told.contains("; an address looks like /ip4/127.0.0.1/tcp/4001"), "{text}: {told}");
-            }
-        }
+    /// Completes the parts to an address.
+    fn example(&self) -> String {
+        let (host, port) = (self.host.unwrap_or("192.0.2.1"), self.port.unwrap_or(PORT));
+        let peer = self.peer.map(|peer| format!("/p2p/{peer}")).unwrap_or_default();
+        if host.contains(':') { format!("[{host}]:{port}{peer}") } else { format!("{host}:{port}{peer}") }
     }
 }

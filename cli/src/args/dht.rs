@@ -32,14 +32,15 @@ pub(crate) enum DhtCommand {
         #[command(flatten)]
         join: DhtArgs,
         /// Address to listen on; can be repeated.
-        #[arg(long, default_value = "/ip4/0.0.0.0/tcp/0", value_name = "MULTIADDR", value_parser = address::to_listen)]
+        #[arg(long, default_value = "0.0.0.0:0", value_name = "ADDRESS")]
+        #[arg(value_delimiter = ',', value_parser = address::to_listen)]
         listen: Vec<Multiaddr>,
         /// Answer no questions of others. For public networks.
         #[arg(long)]
         client: bool,
-        /// The public address as HOST:PORT or a multiaddr, if no interface of this machine has it; can be repeated.
-        #[arg(long, value_name = "ADDRESS", value_parser = address::of_seed)]
-        announce: Vec<Multiaddr>,
+        /// The public host or address, if no interface of this machine has it; can be repeated.
+        #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
+        announce: Vec<String>,
         #[command(flatten)]
         relays: Relays,
     },
@@ -49,7 +50,7 @@ pub(crate) enum DhtCommand {
 #[derive(Args, Debug)]
 pub(crate) struct DhtArgs {
     /// The address of a server, as a multiaddr or HOST:PORT.
-    #[arg(value_parser = address::of_anyone)]
+    #[arg(value_delimiter = ',', value_parser = address::of_peer)]
     pub(crate) address: Vec<Multiaddr>,
     /// The network, whose protocol is /NAME/kad/1.0.0.
     #[arg(long, value_name = "NAME", value_parser = Config::new)]

@@ -20,6 +20,11 @@ impl Setting {
     pub(crate) fn is_switch(&self) -> bool {
         self.value_name == SWITCH
     }
+
+    /// Whether commas separate values in every layer. A label can contain one.
+    pub(crate) fn has_addresses(&self) -> bool {
+        self.value_name == "ADDRESS"
+    }
 }
 
 const fn one(name: &'static str, value_name: &'static str, help: &'static str) -> Setting {

@@ -139,7 +139,7 @@ pub(crate) struct FollowArgs {
     #[arg(value_parser = key)]
     pub(crate) key: Option<PeerId>,
     /// Where its nodes are, as HOST:PORT or multiaddrs. Default: search the local network.
-    #[arg(value_parser = address::of_seed)]
+    #[arg(value_delimiter = ',', value_parser = address::of_seed)]
     pub(crate) address: Vec<Multiaddr>,
 }
 

@@ -16,11 +16,12 @@ pub(crate) struct RelayArgs {
     #[arg(long, value_name = "PEER_ID", num_args = 1.., value_delimiter = ',', value_parser = peer)]
     pub(crate) allow: Vec<PeerId>,
     /// Address to listen on; can be repeated.
-    #[arg(long, default_value = "/ip4/0.0.0.0/tcp/4001", value_name = "MULTIADDR", value_parser = address::to_listen)]
+    #[arg(long, default_value = "0.0.0.0:4001", value_name = "ADDRESS")]
+    #[arg(value_delimiter = ',', value_parser = address::to_listen)]
     pub(crate) listen: Vec<Multiaddr>,
-    /// The public address as HOST:PORT or a multiaddr, if no interface of this machine has it; can be repeated.
-    #[arg(long, value_name = "ADDRESS", value_parser = address::of_seed)]
-    pub(crate) announce: Vec<Multiaddr>,
+    /// The public host or address, if no interface of this machine has it; can be repeated.
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
+    pub(crate) announce: Vec<String>,
     /// The identity file, which keeps the address the same. It is created if it is missing. Default:
     /// ~/.septa/relay.key.
     #[arg(long, value_name = "FILE")]
@@ -34,13 +35,13 @@ pub(crate) struct RelayArgs {
 #[derive(Args, Debug)]
 pub(crate) struct Relays {
     /// Be reachable from anywhere through this relay, whose address septa relay prints; can be repeated.
-    #[arg(long, value_name = "MULTIADDR", value_parser = address::of_relay)]
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',', value_parser = address::of_relay)]
     pub(crate) relay: Vec<Multiaddr>,
 }
 
 /// Parses a peer ID, or an address that ends in one.
 fn peer(text: &str) -> Result<PeerId, String> {
     let text = text.trim();
-    let in_address = text.parse::<Multiaddr>().ok().and_then(|address| address.peer_id());
+    let in_address = address::of_peer(text).ok().and_then(|address| address.peer_id());
     in_address.map_or_else(|| text.parse(), Ok).map_err(|error| format!("{error}; septa id show FILE prints a peer ID"))
 }

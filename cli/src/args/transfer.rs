@@ -49,7 +49,8 @@ pub(crate) struct RecvArgs {
 #[derive(Args, Debug)]
 pub(crate) struct NetworkArgs {
     /// Address to listen on; can be repeated.
-    #[arg(long, default_value = "/ip4/0.0.0.0/tcp/0", value_name = "MULTIADDR", value_parser = address::to_listen)]
+    #[arg(long, default_value = "0.0.0.0:0", value_name = "ADDRESS")]
+    #[arg(value_delimiter = ',', value_parser = address::to_listen)]
     pub(crate) listen: Vec<Multiaddr>,
     /// Neither search the local network nor announce this node there.
     #[arg(long)]

@@ -31,6 +31,7 @@ pub(crate) async fn run(context: &Context, command: DhtCommand) -> Result<(), Fa
         }
         DhtCommand::Provide { key, join, listen, client, announce, relays } => {
             let mode = if client { Mode::Client } else { join.network.mode };
+            let announce = super::announced(&announce, &listen)?;
             let configure = |builder| relays.configure(builder).announce(announce);
             let work = async |node: &Node, dht: &Dht| {
                 relays.reserve(node).await?;

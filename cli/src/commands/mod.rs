@@ -34,7 +34,10 @@ use septa_core::{
 use septa_driver::{ConnectError, Connection, node::ReachError};
 
 use crate::{
-    args::{DialArgs, address::is_dialable},
+    args::{
+        DialArgs,
+        address::{self, is_dialable},
+    },
     context::Context,
     failure::Failure,
     signals,
@@ -136,6 +139,12 @@ fn wrong_peer(attempt: &FailedAttempt) -> Option<(PeerId, PeerId)> {
         )) => Some((*expected, *found)),
         _ => None,
     }
+}
+
+/// Parses the values of `--announce`, whose ports can depend on `--listen`.
+fn announced(texts: &[String], listen: &[Multiaddr]) -> Result<Vec<Multiaddr>, Failure> {
+    let wrong = |text, why| Failure::usage(format_args!("cannot announce \"{text}\"")).with_hint(why);
+    texts.iter().map(|text| address::to_announce(text, listen).map_err(|why| wrong(text, why))).collect()
 }
 
 /// A free loopback port.

@@ -16,6 +16,7 @@ use crate::{
 
 /// Prints the addresses to hand out, and relays until told to stop.
 pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failure> {
+    let announced = super::announced(&args.announce, &args.listen)?;
     let file = args.identity.map_or_else(default_identity, Ok)?;
     let identity = identity_file::load_or_create(&file, "changes the relay's address")?;
     let terms = match args.allow.len() {
@@ -24,13 +25,13 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
         peers => format!("It serves {peers} peers, without limits."),
     };
     let config = if args.allow.is_empty() { RelayConfig::default() } else { RelayConfig::allowing(args.allow) };
-    let node = context.build_node(context.node(identity, None)?.serve_relay(config).announce(args.announce.clone()))?;
+    let node = context.build_node(context.node(identity, None)?.serve_relay(config).announce(announced.clone()))?;
     let mut events = node.events();
     for address in &args.listen {
         node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
     }
 
-    let mut addresses: Vec<_> = args.announce.iter().filter_map(Multiaddr::without_peer).collect();
+    let mut addresses: Vec<_> = announced.iter().filter_map(Multiaddr::without_peer).collect();
     if addresses.is_empty() {
         let mut sockets = own_sockets(&node).await;
         if sockets.iter().any(|socket| is_public(socket.ip())) {

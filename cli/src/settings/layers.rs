@@ -9,7 +9,10 @@ use std::{
 };
 
 use super::{file, names};
-use crate::{args::NodeFlags, failure::Failure};
+use crate::{
+    args::{NodeFlags, Setting},
+    failure::Failure,
+};
 
 const PREFIX: &str = "SEPTA_";
 
@@ -47,6 +50,11 @@ impl Layers {
             for file::Entry { name, origin, values } in file::parse(&path, &text, &mut layers.mistakes) {
                 let base = path.parent().map(Path::to_owned).unwrap_or_default();
                 layers.given.entry(name).or_insert(Given { origin, values, base });
+            }
+        }
+        for (name, given) in &mut layers.given {
+            if names::find(name).is_some_and(Setting::has_addresses) {
+                given.values = given.values.iter().flat_map(split_list).collect();
             }
         }
         layers
@@ -133,4 +141,11 @@ impl Layers {
     pub(super) fn finish(self) -> Result<(), Failure> {
         if self.mistakes.is_empty() { Ok(()) } else { Err(Failure::settings(self.mistakes)) }
     }
+}
+
+/// Splits a value at commas. A list without items stays whole, so that it is reported.
+fn split_list(value: &OsString) -> Vec<OsString> {
+    let items = value.to_str().unwrap_or_default().split([',', '\n']).map(str::trim).filter(|item| !item.is_empty());
+    let items: Vec<_> = items.map(OsString::from).collect();
+    if items.is_empty() { vec![value.clone()] } else { items }
 }

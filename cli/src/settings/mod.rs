@@ -8,12 +8,7 @@ mod layers;
 mod names;
 mod packages;
 
-use std::{
-    env,
-    net::{Ipv4Addr, SocketAddr},
-    path::PathBuf,
-    time::Duration,
-};
+use std::{env, net::SocketAddr, path::PathBuf, time::Duration};
 
 use septa_core::{Identity, Multiaddr, group::Key};
 use septa_driver::{cluster::Config, dht};
@@ -112,12 +107,17 @@ pub(crate) fn socket(flags: NodeFlags, needs_cluster: bool) -> Result<PathBuf, F
 }
 
 fn check(mut layers: Layers) -> Result<Settings, Failure> {
+    let role = role(&mut layers);
+    let listen = match &role {
+        Role::Packages(options) => &options.listen,
+        Role::Stateless(settings) => &settings.listen,
+    };
     let settings = Settings {
-        role: role(&mut layers),
-        announce: layers.list("announce", announced),
+        announce: layers.list("announce", |text| announced(text, listen)),
+        role,
         socket: layers.path("socket", Socket::check),
-        http: layers.one("http", http),
-        cargo: layers.one("cargo", http),
+        http: layers.one("http", address::to_serve_http),
+        cargo: layers.one("cargo", address::to_serve_http),
         log: layers.one("log", str::parse).unwrap_or_default(),
     };
     layers.finish().map(|()| settings)
@@ -140,7 +140,7 @@ fn role(layers: &mut Layers) -> Role {
     Role::Stateless(Box::new(Stateless {
         cluster: cluster(layers),
         peers: if layers.has("cluster") { Vec::new() } else { layers.list("seed", peer) },
-        listen: layers.list("listen", listen),
+        listen: layers.list("listen", address::to_listen),
         identity: layers.path("identity", identity_file::load),
         dht: layers.one("dht", packages::network),
     }))
@@ -183,31 +183,17 @@ fn name(text: &str) -> Result<String, String> {
 }
 
 fn peer(text: &str) -> Result<Multiaddr, String> {
-    let peer = Some(address::of_seed(text)?).filter(|seed| seed.peer_id().is_some());
-    peer.ok_or_else(|| "add --cluster NAME, or for a plain node end the multiaddr in /p2p/PEER_ID".to_owned())
+    let seed = address::of_seed(text)?;
+    let unnamed = || format!("add --cluster NAME, or for a plain node {}", address::how_to_name(&seed));
+    seed.peer_id().ok_or_else(unnamed).map(|_| seed)
 }
 
-fn listen(text: &str) -> Result<Multiaddr, String> {
-    let address = address::to_listen(text).or_else(|error| address::meant(text).ok_or(error))?;
-    let address = Some(address).filter(|address| address.socket_addr().is_some());
-    address.ok_or_else(|| "write an IP address and a TCP port, such as /ip4/0.0.0.0/tcp/4001".to_owned())
-}
-
-fn announced(text: &str) -> Result<Multiaddr, String> {
-    let address = address::of_seed(text)?.without_peer();
+fn announced(text: &str, listen: &[Multiaddr]) -> Result<Multiaddr, String> {
+    let address = address::to_announce(text, listen)?.without_peer();
     let is_wildcard =
         |address: &Multiaddr| address.socket_addr().is_some_and(|at| at.ip().is_unspecified() || at.port() == 0);
     let address = address.filter(|address| !is_wildcard(address));
     address.ok_or_else(|| "write the host and the port that other nodes dial, such as 10.0.0.1:4001".to_owned())
-}
-
-fn http(text: &str) -> Result<SocketAddr, String> {
-    let port = text.parse::<u16>().ok().map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
-    match port.or_else(|| address::of_anyone(text).ok()?.socket_addr()) {
-        Some(address) if address.ip().is_loopback() => Ok(address),
-        Some(address) => Err(format!("HTTP is served on loopback only; write 127.0.0.1:{}", address.port())),
-        None => Err("write a port, such as 9100 or 127.0.0.1:9100".to_owned()),
-    }
 }
 
 fn label(text: &str) -> Result<(String, String), String> {
@@ -215,16 +201,11 @@ fn label(text: &str) -> Result<(String, String), String> {
     Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
 
-fn size(text: &str) -> Result<u64, String> {
-    // People write "64 MB", and Kubernetes writes "64Mi".
-    quantity::bytes(text.strip_suffix('i').unwrap_or(text).replacen(' ', "", 1).as_str())
-}
-
 fn count(text: &str) -> Result<usize, String> {
     text.parse().ok().filter(|count| *count > 0).ok_or_else(|| "write a whole number above 0".to_owned())
 }
 
 fn memory(text: &str) -> Result<usize, String> {
-    let bytes = usize::try_from(size(text)?).ok().filter(|bytes| *bytes >= 64 << 10);
+    let bytes = usize::try_from(quantity::bytes(text)?).ok().filter(|bytes| *bytes >= 64 << 10);
     bytes.ok_or_else(|| "write at least 64k, with its unit, such as 256M".to_owned())
 }

@@ -2,9 +2,9 @@
 
 use septa_driver::dht;
 
-use super::{Layers, listen, size};
+use super::Layers;
 use crate::{
-    args::address,
+    args::{address, quantity},
     identity_file, key_file,
     packages::{Home, Options},
 };
@@ -24,7 +24,7 @@ pub(super) fn home(layers: &mut Layers) -> Option<Home> {
 }
 
 pub(super) fn options(layers: &mut Layers, is_temporary: bool) -> Options {
-    let listen = layers.list("listen", listen);
+    let listen = layers.list("listen", address::to_listen);
     let is_local =
         !listen.is_empty() && listen.iter().filter_map(|at| at.socket_addr()).all(|at| at.ip().is_loopback());
     Options {
@@ -52,7 +52,7 @@ pub(super) fn network(text: &str) -> Result<dht::Config, String> {
 
 fn keep(text: &str) -> Result<u64, String> {
     // A forgotten unit would empty the store.
-    let bytes = Some(size(text)?).filter(|bytes| !(1..64 << 10).contains(bytes));
+    let bytes = Some(quantity::bytes(text)?).filter(|bytes| !(1..64 << 10).contains(bytes));
     bytes.ok_or_else(|| "write 0 or at least 64k, with its unit, such as 100G".to_owned())
 }
 

@@ -12,18 +12,14 @@ use septa_driver::Node;
 use crate::support::{ClosedPort, Listen, command, json_lines, septa, stderr, stdout};
 
 #[test]
-fn an_address_as_other_programs_take_it_is_answered_with_the_multiaddr() {
-    let closed = ClosedPort::reserve();
-    let (port, address) = (closed.number, &closed.address);
-    for typed in &[format!("127.0.0.1:{port}"), format!("localhost:{port}")] {
-        for args in [&["ping", typed][..], &["listen", "--peer", typed]] {
-            let refused = septa(args);
-            assert_eq!(refused.status.code(), Some(2), "{args:?}");
-            assert!(stderr(&refused).contains(&format!("write {address}/p2p/PEER_ID")), "{}", stderr(&refused));
-        }
+fn addresses_and_times_are_taken_as_people_type_them() {
+    let mut listen = Listen::start(&["--listen", "localhost:0,", "tcp://127.0.0.1:0", "--timeout", "1", "day"]);
+    let second = listen.lines.line();
+    let port = listen.parts().0.rsplit('/').next().expect("a port");
+    for typed in [port, &format!(":{port}"), &format!("localhost:{port}"), &second] {
+        let pinged = septa(&["ping", typed, "--any-peer", "--count", "1", "--timeout", "1m30s"]);
+        assert!(pinged.status.success(), "{typed}: {}", stderr(&pinged));
     }
-    let refused = septa(&["listen", "--listen", "127.0.0.1:0"]);
-    assert!(stderr(&refused).contains("write /ip4/127.0.0.1/tcp/0"), "{}", stderr(&refused));
 }
 
 #[test]

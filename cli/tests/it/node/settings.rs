@@ -39,7 +39,7 @@ fn variables_override_the_file_and_flags_override_both() {
 fn all_mistakes_of_all_layers_are_reported_at_once() {
     let folder = Folder::new("mistakes");
     let lines =
-        "cluster = shop\nsoket = 'a'\nseeds = ['x', '127.0.0.1:1', 'y']\nlog = true\n[meta]\nzone = 'a'\n[node]\n";
+        "cluster = shop\nsoket = 'a'\nseeds = ['x:', '127.0.0.1:1', 'y:']\nlog = true\n[meta]\nzone = 'a'\n[node]\n";
     let (file, identity) = (save(&folder, lines), folder.identity("identity"));
     let mut command = command(&["node", "--json", "--config", &file, "--key-file", &identity, "--leave-timeout", "-1"]);
     command.args(["--identity", "", "--listen", "/dns/localhost/tcp/1", "--zone", "'a'", "--zone", &"z".repeat(129)]);
@@ -47,8 +47,8 @@ fn all_mistakes_of_all_layers_are_reported_at_once() {
     let expected = [
         "node.toml:1: ",
         "node.toml:2: soket: not a setting; did you mean socket?",
-        "node.toml:3: seeds: cannot use \"x\"",
-        "node.toml:3: seeds: cannot use \"y\"",
+        "node.toml:3: seeds: cannot use \"x:\"",
+        "node.toml:3: seeds: cannot use \"y:\"",
         "node.toml:4: log: write text in quotes",
         "node.toml:5: meta: zone is a setting",
         "node.toml:7: node: the only table is [meta]",
@@ -66,6 +66,19 @@ fn all_mistakes_of_all_layers_are_reported_at_once() {
         assert_fails(output.clone(), 2, words);
     }
     assert_eq!(json_lines(&stdout(&output))[0]["mistakes"].as_array().unwrap().len(), expected.len(), "{output:?}");
+}
+
+#[test]
+fn every_layer_takes_a_list_of_addresses() {
+    const LIST: &str = "localhost:0, 127.0.0.1:0,";
+    let folder = Folder::for_sockets("lists");
+    let file = save(&folder, format!("listen = '{LIST}'\nhttp = ':0'"));
+    for (variable, flags) in [(LIST, &[][..]), ("", &["--listen", LIST]), ("", &["--config", &file])] {
+        let mut command = command(&["node", "--socket", &folder.file("a.sock")]);
+        let node = Node::spawn(&folder, "a", command.env("SEPTA_LISTEN", variable).args(flags));
+        node.after("READY");
+        assert_eq!(node.log().matches("LISTENING /ip4/127.0.0.1/").count(), 2);
+    }
 }
 
 #[test]
