@@ -44,6 +44,13 @@ impl Failure {
         Self { hint: hint.into(), ..self }
     }
 
+    /// Adds `options` to the command in the advice, if it recommends one of `commands`.
+    pub(crate) fn with_options(self, commands: &[&str], options: &str) -> Self {
+        let Some(command) = commands.iter().find(|command| self.hint.contains(**command)) else { return self };
+        let hint = self.hint.replace(command, &format!("{command} {options}"));
+        self.with_hint(hint)
+    }
+
     /// An error that no input should cause.
     pub(crate) fn bug(error: impl fmt::Display) -> Self {
         Self::new(error, "report this as a bug in septa")

@@ -1,11 +1,11 @@
 //! Identity files, and the messages to the user about them.
 
-use std::path::Path;
+use std::{io::ErrorKind, path::Path};
 
 use septa_core::Identity;
 use septa_driver::adapter::{self, IdentityError};
 
-use crate::{failure::Failure, output::warn};
+use crate::{failure::Failure, output::warn, shell};
 
 /// Reads the identity in `file`, and warns if other users can read it, too.
 pub(crate) fn load(file: &Path) -> Result<Identity, Failure> {
@@ -14,8 +14,8 @@ pub(crate) fn load(file: &Path) -> Result<Identity, Failure> {
 
 fn warn_if_readable(file: &Path) {
     if adapter::is_readable_by_others(file).unwrap_or(false) {
-        let file = file.display();
-        warn(format_args!("other users can read the private key in {file}; protect it with chmod 600 {file}"));
+        let (name, file) = (file.display(), shell::path(file));
+        warn(format_args!("other users can read the private key in {name}; protect it with chmod 600 {file}"));
     }
 }
 
@@ -43,11 +43,16 @@ pub(crate) fn save(file: &Path, identity: &Identity) -> Result<(), Failure> {
 
 fn explain(error: IdentityError) -> Failure {
     let hint = match &error {
-        IdentityError::Exists { .. } => "choose another name; identities are never overwritten",
-        IdentityError::TooLarge { .. } | IdentityError::Invalid { .. } => {
-            "restore it, or create another file with septa id new, or convert a key with septa id import"
+        IdentityError::Exists { .. } => "choose another name; identities are never overwritten".to_owned(),
+        IdentityError::Read { path, error } if error.kind() == ErrorKind::NotFound => {
+            format!("check the path, or create an identity: septa id new --out {}", shell::path(path))
         }
-        _ => "check the path, its permissions and the free space of the disk",
+        IdentityError::TooLarge { path } | IdentityError::Invalid { path, .. } => format!(
+            "restore it, or create another file with septa id new --out FILE, or convert another program's key: \
+             septa id import {0} --out {0}.septa",
+            shell::path(path)
+        ),
+        _ => "check the path, its permissions and the free space of the disk".to_owned(),
     };
     Failure::new(error, hint)
 }

@@ -24,13 +24,14 @@ pub(crate) fn load(file: &Path) -> Result<Key, Failure> {
     let key = Key::from_saved(&small_file::read(file, MAX_LEN)?).map_err(|_| {
         Failure::new(
             format_args!("{name} holds no cluster key, which is 32 random bytes in hex or base64"),
-            "create one with septa key new --out FILE",
+            "copy the key again, or create another file with septa key new --out FILE",
         )
     })?;
     // The group is allowed, because Kubernetes gives a secret to a pod's user that way.
     #[cfg(unix)]
     if fs::metadata(file).is_ok_and(|found| std::os::unix::fs::MetadataExt::mode(&found) & 0o004 != 0) {
-        crate::output::warn(format_args!("every user can read the key in {name}; protect it with chmod 600 {name}"));
+        let file = crate::shell::path(file);
+        crate::output::warn(format_args!("every user can read the key in {name}; protect it with chmod 600 {file}"));
     }
     Ok(key)
 }

@@ -22,6 +22,7 @@ mod output;
 mod own_sockets;
 mod packages;
 mod settings;
+mod shell;
 mod signals;
 mod small_file;
 mod statistics;

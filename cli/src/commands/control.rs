@@ -1,6 +1,6 @@
 //! `septa members`, `state`, `cache`, `ready` and `leave`: the commands for a running node.
 
-use std::{io, time::Duration};
+use std::{io, path::Path, time::Duration};
 
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
@@ -10,11 +10,14 @@ use crate::{
     control::{self, MAX_REQUEST_LEN, Request},
     failure::Failure,
     output::{Output, warn},
-    settings, small_file, table,
+    settings, shell, small_file, table,
 };
 
 /// Time between two attempts of `ready --wait`.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The commands that failures recommend. The node does not know the path by which the user reaches it.
+const RECOMMENDED: [&str; 3] = ["septa ready --wait", "septa state list", "septa leave"];
 
 /// Sends a command to the node and prints the response.
 pub(crate) async fn run(command: ControlCommand, output: Output) -> Result<(), Failure> {
@@ -26,8 +29,9 @@ pub(crate) async fn run(command: ControlCommand, output: Output) -> Result<(), F
         ControlCommand::Ready { control, .. } => (control, Request::Ready),
         ControlCommand::Leave(control) => (control, Request::Leave),
     };
-    let response = ask(&args, &request, retries).await?;
-    print(&request, response, output)
+    let socket = settings::socket(args.flags(), !matches!(request, Request::Ready))?;
+    let outcome = ask(&socket, &args, &request, retries).await.and_then(|response| print(&request, response, output));
+    outcome.map_err(|failure| failure.with_options(&RECOMMENDED, &format!("--socket {}", shell::path(&socket))))
 }
 
 fn state_request(command: StateCommand) -> Result<Request, Failure> {
@@ -59,15 +63,14 @@ fn or_stdin(value: String) -> Result<String, Failure> {
     String::from_utf8(bytes.to_vec()).map_err(|_| Failure::new("the value is not UTF-8 text", "encode it with base64"))
 }
 
-async fn ask(args: &ControlArgs, request: &Request, retries: bool) -> Result<Value, Failure> {
-    let socket = settings::socket(args.flags(), !matches!(request, Request::Ready))?;
+async fn ask(socket: &Path, args: &ControlArgs, request: &Request, retries: bool) -> Result<Value, Failure> {
     let mut last = Failure::new(
         format_args!("the node at {} did not answer within {} s", socket.display(), args.timeout.as_secs_f64()),
         "check that it is not paused, or pass a longer --timeout",
     );
     let attempts = async {
         loop {
-            match control::ask(&socket, request).await {
+            match control::ask(socket, request).await {
                 Err(failure) if retries => last = failure,
                 outcome => return outcome,
             }

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicU64;
 use septa_core::ProtocolId;
 use serde_json::json;
 
+use super::Traffic;
 use crate::{args::DialArgs, context::Context, echo, failure::Failure};
 
 /// Sends `bytes` over `streams` streams, compares the echo and prints the speed. If the run ends early, prints how many
@@ -17,7 +18,7 @@ pub(crate) async fn run(
     streams: u16,
 ) -> Result<(), Failure> {
     let compared = AtomicU64::new(0);
-    let echoed = super::dial(context, &args, async |connection| {
+    let echoed = super::dial(context, &args, Traffic::Data, async |connection| {
         let report = echo::run(&connection, &protocol, bytes, streams, context.seed(), &compared).await?;
         let rate = report.megabytes_per_second();
         context.output.result(

@@ -1,9 +1,13 @@
 //! What to try after a failed attempt to connect.
 
+use std::borrow::Cow;
+
 use septa_core::{
     connection::{CloseReason, Layer, ProtocolError},
     node::{DialFailure, FailedAttempt},
 };
+
+use crate::{args::Security, shell};
 
 /// The hint for an unknown cause.
 pub(super) const OTHERWISE: &str = "check the address and that the peer is running";
@@ -12,24 +16,29 @@ pub(super) const OTHERWISE: &str = "check the address and that the peer is runni
 pub(super) const RELAYED: &str = "both the relay and the peer must be running";
 
 /// The hint for the first attempt that reached something, or else the general one.
-pub(super) fn of_attempts(attempts: &[FailedAttempt]) -> &'static str {
+pub(super) fn of_attempts(attempts: &[FailedAttempt], security: Security) -> Cow<'static, str> {
     let reached = attempts.iter().find_map(|attempt| match &attempt.why {
-        DialFailure::Closed(reason) => Some(of_close(reason)),
-        DialFailure::Relay { .. } => Some(RELAYED),
+        DialFailure::Closed(reason) => Some(of_close(reason, security)),
+        DialFailure::Relay { .. } => Some(RELAYED.into()),
         _ => None,
     });
-    reached.unwrap_or(OTHERWISE)
+    reached.unwrap_or(OTHERWISE.into())
 }
 
 /// The hint for a connection that has closed for this reason.
-pub(super) fn of_close(reason: &CloseReason) -> &'static str {
-    match reason {
+pub(super) fn of_close(reason: &CloseReason, security: Security) -> Cow<'static, str> {
+    // A key log works only with Noise, and cannot be combined with the option.
+    let retry = |added| format!("the peer is running; try: {}", shell::rerun(&["--security", "--keylog"], added));
+    Cow::Borrowed(match reason {
         CloseReason::DeniedByRemote | CloseReason::Remote { .. } => {
             "the peer is running but turned the connection down; try again later"
         }
-        CloseReason::NothingInCommon(Layer::Security) => "the peer is running; try --security tls-or-noise",
+        CloseReason::NothingInCommon(Layer::Security) => match security {
+            Security::TlsOrNoise => "the peer is running; allow Noise or TLS there",
+            _ => return retry("--security tls-or-noise").into(),
+        },
         CloseReason::NothingInCommon(Layer::Muxer) => "the peer is running; allow Yamux there",
-        CloseReason::Protocol(ProtocolError::Tls(_)) => "the peer is running; try --security noise",
+        CloseReason::Protocol(ProtocolError::Tls(_)) => return retry("--security noise").into(),
         CloseReason::Protocol(ProtocolError::Multistream(_)) | CloseReason::UpgradeTimeout => {
             "the host is running; check that a libp2p node listens on that port"
         }
@@ -37,5 +46,5 @@ pub(super) fn of_close(reason: &CloseReason) -> &'static str {
             "only programs of the same application can connect to this peer"
         }
         _ => OTHERWISE,
-    }
+    })
 }

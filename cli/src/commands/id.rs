@@ -10,7 +10,7 @@ use septa_core::Identity;
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use crate::{context::Context, failure::Failure, identity_file, key_import, output::Output, small_file};
+use crate::{context::Context, failure::Failure, identity_file, key_import, output::Output, shell, small_file};
 
 /// `septa id new`.
 pub(crate) fn new(context: &Context, out: &Path) -> Result<(), Failure> {
@@ -24,11 +24,22 @@ pub(crate) fn new(context: &Context, out: &Path) -> Result<(), Failure> {
 pub(crate) fn import(context: &Context, file: &Path, out: &Path) -> Result<(), Failure> {
     let name = if file == Path::new("-") { "standard input".to_owned() } else { file.display().to_string() };
     let key = read_key(file).map_err(|error| small_file::cannot_read(&name, &error))?;
-    let identity =
-        key_import::read(&key).map_err(|refusal| Failure::new(format_args!("{name} {refusal}"), refusal.hint()))?;
+    let identity = key_import::read(&key)
+        .map_err(|refusal| Failure::new(format_args!("{name} {refusal}"), with_paths(refusal.hint(), file, out)))?;
     identity_file::save(out, &identity)?;
     print(&identity, context.output);
     Ok(())
+}
+
+/// Fills in the paths of a hint.
+fn with_paths(hint: &str, file: &Path, out: &Path) -> String {
+    let words = hint.split(' ').map(|word| match word {
+        "KEY" if file != Path::new("-") => shell::path(file),
+        "COPY" => format!("{}.copy", shell::path(out)),
+        "OUT" => shell::path(out),
+        _ => word.to_owned(),
+    });
+    words.collect::<Vec<_>>().join(" ")
 }
 
 fn read_key(file: &Path) -> io::Result<Zeroizing<Vec<u8>>> {

@@ -4,6 +4,7 @@ use septa_core::protocol::identify::{Info, Received};
 use septa_driver::Connection;
 use serde_json::json;
 
+use super::Traffic;
 use crate::{
     args::DialArgs,
     context::Context,
@@ -13,7 +14,7 @@ use crate::{
 
 /// Asks the peer to identify itself and prints the answer.
 pub(crate) async fn run(context: &Context, args: DialArgs) -> Result<(), Failure> {
-    super::dial(context, &args, async |connection| identify(connection, context.output).await).await
+    super::dial(context, &args, Traffic::Probes, async |connection| identify(connection, context.output).await).await
 }
 
 async fn identify(connection: Connection, output: Output) -> Result<(), Failure> {

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use septa_core::{Multiaddr, ProtocolId};
 
-use crate::output::untrusted;
+use crate::{output::untrusted, shell};
 
 /// The services of a listener that can be tried from the other end.
 pub(super) struct Invitation {
@@ -28,7 +28,7 @@ impl Invitation {
             };
             let _ = writeln!(text, "Listening. To talk to this node, {place}:\n\n  septa ping {address}");
             if let Some(protocol) = &self.echo {
-                let protocol = untrusted(protocol.as_str());
+                let protocol = shell::quoted(&untrusted(protocol.as_str()));
                 let _ = writeln!(text, "  septa echo {address} --protocol {protocol} --bytes 16M");
             }
             if self.perf {

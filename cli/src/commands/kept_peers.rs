@@ -9,7 +9,7 @@ use septa_driver::{
 };
 use serde_json::{Value, json};
 
-use crate::{failure::Failure, output::Output};
+use crate::{args::address::how_to_name, failure::Failure, output::Output};
 
 /// The kept peers, each with its last reported state.
 pub(super) struct KeptPeers {
@@ -46,9 +46,9 @@ impl KeptPeers {
     pub(super) fn add(&mut self, address: &Multiaddr) -> Result<(), Failure> {
         let peer = named_peer(address)?;
         self.watch(peer);
-        self.node
-            .add_peer(peer, std::slice::from_ref(address), Intent::Persistent)
-            .map_err(|error| Failure::new(format_args!("cannot keep {peer}: {error}"), "choose another --peer"))
+        self.node.add_peer(peer, std::slice::from_ref(address), Intent::Persistent).map_err(|error| {
+            Failure::new(format_args!("cannot keep {peer}: {error}"), "give the address of another peer")
+        })
     }
 
     fn watch(&mut self, peer: PeerId) {
@@ -102,7 +102,7 @@ impl KeptPeers {
 fn causes(attempts: &[FailedAttempt]) -> String {
     let cause = |attempt: &FailedAttempt| match super::wrong_peer(attempt) {
         Some((_, found)) => {
-            format!("another peer answered at {0}; to keep that peer, use --peer {0}/p2p/{found}; ", attempt.addr)
+            format!("another peer answered at {0}; to keep that peer, use {0}/p2p/{found}; ", attempt.addr)
         }
         None => format!("{}: {}; ", attempt.addr, attempt.why),
     };
@@ -111,7 +111,7 @@ fn causes(attempts: &[FailedAttempt]) -> String {
 
 /// Returns the peer ID of an address for `--peer`. Fails if the peer cannot be kept.
 pub(super) fn named_peer(address: &Multiaddr) -> Result<PeerId, Failure> {
-    let unnamed = || Failure::usage(format_args!("--peer {address} has no peer ID; append /p2p/<peer id>"));
+    let unnamed = || Failure::usage(format_args!("--peer {address} has no peer ID")).with_hint(how_to_name(address));
     let peer = address.peer_id().ok_or_else(unnamed)?;
     if super::is_dialable(address) {
         Ok(peer)

@@ -22,6 +22,7 @@ use crate::{
     echo,
     failure::Failure,
     output::{Output, untrusted, warn},
+    own_sockets::own_sockets,
     signals,
 };
 
@@ -85,6 +86,10 @@ async fn begin(node: &Node, args: ListenArgs, output: Output, tasks: &mut JoinSe
     }
     let relayed = args.relays.reserve(node).await?;
     if output.is_for_people() {
+        if addresses.iter().filter_map(Multiaddr::socket_addr).any(|at| at.ip().is_unspecified()) {
+            let own = own_sockets(node).await.into_iter().map(Multiaddr::from_socket_addr);
+            addresses = own.filter_map(|address| address.with_peer(node.peer_id()).ok()).collect();
+        }
         output.note(invitation.text(if has_relays { &relayed } else { &addresses }));
     } else {
         relayed.iter().chain(&addresses).for_each(|address| print_listening(address, output));

@@ -40,17 +40,26 @@ use crate::{
     },
     context::Context,
     failure::Failure,
-    signals,
+    shell, signals,
 };
+
+/// The traffic that a command needs its connection to carry.
+#[derive(Clone, Copy, PartialEq)]
+enum Traffic {
+    /// Ping and identify, which even a limited relay carries.
+    Probes,
+    Data,
+}
 
 /// Connects as the arguments say and runs `work` on the connection. The timeout covers both.
 async fn dial<T>(
     context: &Context,
     args: &DialArgs,
+    traffic: Traffic,
     work: impl AsyncFnOnce(Connection) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let connect_and_work = async {
-        let connection = connect(context, args).await?;
+        let connection = connect(context, args, traffic).await?;
         let outcome = work(connection.clone()).await;
         connection.close(codes::connection::NO_ERROR);
         outcome
@@ -74,13 +83,16 @@ async fn within<T>(timeout: Duration, work: impl Future<Output = Result<T, Failu
 }
 
 /// Connects as the arguments say. The connection is closed when the `Context` ends.
-async fn connect(context: &Context, args: &DialArgs) -> Result<Connection, Failure> {
+async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result<Connection, Failure> {
     let address = &args.address;
     let names_peer = address.peer_id().is_some();
     if !names_peer && (!args.any_peer || address.is_circuit()) {
-        return Err(Failure::usage(format_args!(
-            "{address} has no peer ID; append /p2p/<peer id>, or pass --any-peer to accept any peer"
-        )));
+        let hint = if address.is_circuit() {
+            address::how_to_name(address)
+        } else {
+            format!("append /p2p/PEER_ID, or accept any peer: {}", shell::rerun(&[], "--any-peer"))
+        };
+        return Err(Failure::usage(format_args!("{address} has no peer ID")).with_hint(hint));
     }
     let (identity, keylog) = (context.identity(args.identity.as_deref())?, args.keylog.as_deref());
     if !is_dialable(address) {
@@ -88,10 +100,16 @@ async fn connect(context: &Context, args: &DialArgs) -> Result<Connection, Failu
     }
     if names_peer {
         let node = context.build_node(context.node(identity, keylog)?.dial_security(args.security.into()))?;
-        node.connect_to(address).await.map_err(|error| match &error {
-            ReachError::Failed { attempts, .. } => dial_failure(&error, attempts, address),
-            ReachError::OnlyLimitedRelay { peer, .. } => relays::limited(*peer),
-            ReachError::Lost { reason, .. } => Failure::new(&error, hints::of_close(reason)),
+        let outcome = node.connect_to(address).await.or_else(|error| match &error {
+            ReachError::OnlyLimitedRelay { peer, .. } if traffic == Traffic::Probes => {
+                node.connection(peer).ok_or(error)
+            }
+            _ => Err(error),
+        });
+        outcome.map_err(|error| match &error {
+            ReachError::Failed { attempts, .. } => dial_failure(&error, attempts, args),
+            ReachError::OnlyLimitedRelay { peer, .. } => relays::limited(&node, *peer),
+            ReachError::Lost { reason, .. } => Failure::new(&error, hints::of_close(reason, args.security)),
             _ => Failure::new(&error, hints::OTHERWISE),
         })
     } else {
@@ -99,17 +117,17 @@ async fn connect(context: &Context, args: &DialArgs) -> Result<Connection, Failu
         let endpoint = context.endpoint(identity, keylog, args.security.into())?;
         endpoint.connect(address, ExpectedPeer::Any).await.map_err(|error| {
             let hint = match &error {
-                ConnectError::Upgrade { reason, .. } => hints::of_close(reason),
-                _ => hints::OTHERWISE,
+                ConnectError::Upgrade { reason, .. } => hints::of_close(reason, args.security),
+                _ => hints::OTHERWISE.into(),
             };
             Failure::new(&error, hint)
         })
     }
 }
 
-fn dial_failure(error: &ReachError, attempts: &[FailedAttempt], address: &Multiaddr) -> Failure {
-    let wrong_peer = attempts.iter().find_map(|attempt| wrong_peer_failure(attempt, address));
-    wrong_peer.unwrap_or_else(|| Failure::new(error, hints::of_attempts(attempts)))
+fn dial_failure(error: &ReachError, attempts: &[FailedAttempt], args: &DialArgs) -> Failure {
+    let wrong_peer = attempts.iter().find_map(|attempt| wrong_peer_failure(attempt, &args.address));
+    wrong_peer.unwrap_or_else(|| Failure::new(error, hints::of_attempts(attempts, args.security)))
 }
 
 /// Waits for `timeout`, or forever without one.

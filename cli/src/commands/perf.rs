@@ -8,7 +8,8 @@ use std::{
 use septa_core::protocol::perf::{Progress, Report};
 use serde_json::{Value, json};
 
-use crate::{args::DialArgs, context::Context, failure::Failure, output::Output};
+use super::Traffic;
+use crate::{args::DialArgs, context::Context, failure::Failure, output::Output, shell};
 
 /// Interval of the progress lines of `--verbose`.
 const TICK: Duration = Duration::from_secs(1);
@@ -22,10 +23,11 @@ pub(crate) async fn run(
     verbose: bool,
 ) -> Result<(), Failure> {
     if upload == 0 && download == 0 {
-        return Err(Failure::usage("there is nothing to measure; pass --upload or --download"));
+        let command = shell::rerun(&["--upload", "--download"], "--upload 16M --download 16M");
+        return Err(Failure::usage("there is nothing to measure").with_hint(format!("give an amount: {command}")));
     }
     let (output, meter) = (context.output, Arc::new(Meter::default()));
-    let measured = super::dial(context, &args, async |connection| {
+    let measured = super::dial(context, &args, Traffic::Data, async |connection| {
         // In a task of its own, because a run that never waits would not let a timer in the same task be polled.
         let ticker = verbose.then(|| AbortOnDrop(tokio::spawn(tick(meter.clone(), output))));
         meter.start();

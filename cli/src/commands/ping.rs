@@ -11,7 +11,7 @@ use septa_driver::{
 };
 use serde_json::json;
 
-use super::relays;
+use super::{Traffic, relays};
 use crate::{args::DialArgs, context::Context, failure::Failure, output::Output, statistics::Spread};
 
 /// Sends `count` pings, `interval` apart, and prints each round-trip time and their statistics, even if the run ends
@@ -22,7 +22,7 @@ pub(crate) async fn run(context: &Context, args: DialArgs, count: u64, interval:
         if args.address.is_circuit() && args.address.peer_id().is_some() {
             return ping_relayed(context, &args, (count, interval), &times).await;
         }
-        let connection = super::within(args.timeout(), super::connect(context, &args)).await?;
+        let connection = super::within(args.timeout(), super::connect(context, &args, Traffic::Probes)).await?;
         let pinged = ping(|| connection.clone(), (count, interval), args.timeout(), context.output, &times).await;
         connection.close(codes::connection::NO_ERROR);
         pinged
@@ -52,7 +52,7 @@ async fn ping_relayed(
     let Some(first) = dialed.reached.first().and_then(|peer| node.connection(peer)) else {
         let peer = args.address.peer_id().unwrap_or(node.peer_id());
         let error = ReachError::Failed { peer, attempts: dialed.failed.clone(), retry_in: None };
-        return Err(super::dial_failure(&error, &dialed.failed, &args.address));
+        return Err(super::dial_failure(&error, &dialed.failed, args));
     };
     let report = async {
         while let Some(event) = events.next().await {

@@ -24,6 +24,8 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
         1 => "It serves 1 peer, without limits.".to_owned(),
         peers => format!("It serves {peers} peers, without limits."),
     };
+    // A new identity would not be on the list.
+    let option = if args.allow.is_empty() { "" } else { " --identity FILE" };
     let config = if args.allow.is_empty() { RelayConfig::default() } else { RelayConfig::allowing(args.allow) };
     let node = context.build_node(context.node(identity, None)?.serve_relay(config).announce(announced.clone()))?;
     let mut events = node.events();
@@ -43,7 +45,7 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     }
     let addresses = addresses.iter().filter_map(|address| address.with_peer(node.peer_id()).ok());
     if context.output.is_for_people() {
-        let commands: String = addresses.map(|address| format!("  septa listen --relay {address}\n")).collect();
+        let commands: String = addresses.map(|address| format!("  septa listen --relay {address}{option}\n")).collect();
         context
             .output
             .note(format_args!("Relaying. On a machine that others want to reach, type:\n\n{commands}\n{terms}"));

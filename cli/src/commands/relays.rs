@@ -9,7 +9,7 @@ use septa_driver::{
 use septa_nat::relay::wire::Status;
 use serde_json::{Value, json};
 
-use crate::{args::Relays, failure::Failure};
+use crate::{args::Relays, failure::Failure, shell};
 
 impl Relays {
     pub(super) fn configure(&self, builder: NodeBuilder) -> NodeBuilder {
@@ -30,7 +30,7 @@ impl Relays {
                     )
                 } else if error.errors.iter().any(|(_, error)| *error == RelayError::Refused(Status::PERMISSION_DENIED))
                 {
-                    Failure::new("the relay serves only the peers on its list", allow(node.peer_id()))
+                    Failure::new("the relay serves only the peers on its list", allow(node, node.peer_id()))
                 } else if error.errors.iter().all(|(_, error)| matches!(error, RelayError::Refused(_))) {
                     Failure::new("the relay has no room for this peer", "try later, or with another relay")
                 } else {
@@ -43,16 +43,22 @@ impl Relays {
 }
 
 /// The advice that makes a relay carry the data of `listener`, which is the end with `--relay`.
-pub(super) fn allow(listener: PeerId) -> String {
+fn allow(node: &Node, listener: PeerId) -> String {
+    if listener == node.peer_id() && !shell::has_option("--identity") {
+        let command = shell::rerun(&[], "--identity me.key");
+        return format!(
+            "get a lasting ID with: septa id new --out me.key; restart the relay with --allow and that ID; then: {command}"
+        );
+    }
     format!(
-        "start it with septa relay --allow {listener}; the end with --relay keeps its ID only with --identity FILE, \
-         which septa id new creates"
+        "start it with septa relay --allow {listener}; keep its other options. The end with --relay keeps its ID only \
+         with --identity FILE, which septa id new --out FILE creates"
     )
 }
 
 /// The failure if only a limited relay leads from or to `listener`.
-pub(super) fn limited(listener: PeerId) -> Failure {
-    Failure::new("hole punching has failed, and this relay carries no data", allow(listener))
+pub(super) fn limited(node: &Node, listener: PeerId) -> Failure {
+    Failure::new("hole punching has failed, and this relay carries no data", allow(node, listener))
 }
 
 pub(super) fn path_events(node: &Node) -> Subscription {
@@ -95,7 +101,7 @@ pub(super) async fn next_limited(node: &Node, events: &mut Subscription) -> Fail
             _ => !has_dialed && node.connection(&peer).is_none_or(|current| current.path() != Path::Direct),
         };
         if is_limited && connection.path().circuit().is_some_and(|circuit| circuit.is_restricted) {
-            return limited(if has_dialed { peer } else { node.peer_id() });
+            return limited(node, if has_dialed { peer } else { node.peer_id() });
         }
     }
     std::future::pending().await

@@ -106,7 +106,9 @@ impl Target {
     }
 
     fn cluster(&self) -> Result<&Cluster, Failure> {
-        self.cluster.as_ref().ok_or_else(|| Failure::new("the node is in no cluster", "start it with --cluster NAME"))
+        self.cluster.as_ref().ok_or_else(|| {
+            Failure::new("the node is in no cluster", "start septa node with --cluster NAME --key-file FILE")
+        })
     }
 
     /// A node that has not found the others would report misses, and accept writes that they may never see.

@@ -45,10 +45,10 @@ impl fmt::Display for Refusal {
 }
 
 impl Refusal {
-    /// Returns a hint on what to try.
+    /// Returns a hint on what to try. The words `KEY`, `COPY` and `OUT` stand for paths.
     pub(crate) fn hint(&self) -> &'static str {
         match self {
-            Self::KeyType(_) => "create an identity with septa id new",
+            Self::KeyType(_) => "create an identity with: septa id new --out OUT",
             Self::Encrypted(command) | Self::Convertible(command) => command,
             Self::Public => "choose the file with the private key",
             Self::Damaged(_) => "copy the whole key again",
@@ -72,7 +72,7 @@ pub(crate) fn read(file: &[u8]) -> Result<Identity, Refusal> {
     } else if text.starts_with('{') {
         json(&text)
     } else if text.starts_with("PuTTY-User-Key-File") {
-        Err(Refusal::Convertible("convert it with puttygen KEY -O private-openssh -o NEW"))
+        Err(Refusal::Convertible("import a converted copy: puttygen KEY -O private-openssh -o COPY"))
     } else if text.starts_with("ssh-") || text.starts_with("ecdsa-sha2-") {
         Err(Refusal::Public)
     } else {

@@ -42,7 +42,7 @@ pub(super) fn read(text: &str) -> Result<Identity, Refusal> {
         }
         "OPENSSH PRIVATE KEY" => openssh(&block),
         "ENCRYPTED PRIVATE KEY" => {
-            Err(Refusal::Encrypted("remove the password from a copy with openssl pkey -in KEY -out COPY"))
+            Err(Refusal::Encrypted("remove the password from a copy, and import that: openssl pkey -in KEY -out COPY"))
         }
         other => Err(Refusal::KeyType(other.trim_end_matches("PRIVATE KEY").trim().replace("EC", "ECDSA"))),
     }
@@ -87,7 +87,9 @@ fn openssh(block: &str) -> Result<Identity, Refusal> {
         error => Refusal::Damaged(error.to_string()),
     })?;
     if key.is_encrypted() {
-        return Err(Refusal::Encrypted("remove the password from a copy with ssh-keygen -p -N '' -f COPY"));
+        return Err(Refusal::Encrypted(
+            "remove the password from a copy, and import that: install -m 600 KEY COPY && ssh-keygen -p -N '' -f COPY",
+        ));
     }
     match key.key_data().ed25519() {
         Some(pair) => Ok(Identity::from_ed25519_seed(pair.private.to_bytes())),

@@ -1,18 +1,24 @@
 //! Rewrites the advice of the libraries, which names their settings, for the users of the program.
 
 /// Each phrase of a library, with what the program offers instead.
-const PHRASES: [(&str, &str); 12] = [
+const PHRASES: [(&str, &str); 18] = [
     ("raise `max_bytes`", "raise --state-memory on all members"),
     ("raise `max_keys`", "raise --state-keys on all members"),
-    ("raise max_bytes", "raise --cache-memory"),
-    ("use `start_alone`", "pass --join-timeout 10s"),
+    ("raise max_bytes", "raise --cache-memory of septa node"),
+    ("use `start_alone`", "start septa node with --join-timeout 10s"),
     (" and the addresses that the node listens on and announces", ", --listen and --announce"),
     ("try again, or raise max_requests", "try again"),
     ("wait for one, or raise max_fetches", "wait for one"),
     ("close one or raise max_connections", "try again later"),
     ("raise max_connections", "try again later"),
     ("raise `max_seen` if this rate is expected", "send less"),
-    ("send less, or raise `max_queue_messages` and `max_queue_bytes`", "send less"),
+    (", or raise `max_queue_messages`, `max_queue_bytes` and, for long messages, `max_cache_bytes`", ""),
+    (", or raise `max_message_len` on all peers", ""),
+    (", or raise `max_message_len` if all peers read them", ""),
+    (", or switch `replay_window` off", ""),
+    ("; use the same `message_id`", ""),
+    ("use the same `signing` on both", "sign them on both"),
+    ("set `dnsaddr_scope` to allow private addresses in /dnsaddr records", "give private addresses without /dnsaddr"),
     ("read faster, or raise the topic's `capacity`", "read faster"),
 ];
 
@@ -24,10 +30,21 @@ pub(crate) fn advice(text: impl ToString) -> String {
 #[cfg(test)]
 mod tests {
     use septa_core::{Multiaddr, node::DialFailure, testing::identity};
-    use septa_driver::cluster::{CacheError, Problem, StateError};
+    use septa_driver::{
+        cluster::{CacheError, Problem, StateError},
+        mesh::gossip::Loss,
+    };
 
     use super::*;
     use crate::settings::names;
+
+    #[test]
+    fn lost_messages_name_no_setting_of_the_library() {
+        use Loss::{QueueFull, Replayed, SeenFull, SigningDiffers, TooLong, TooLongToForward};
+        for text in [QueueFull, Replayed, SeenFull, SigningDiffers, TooLong, TooLongToForward].map(advice) {
+            assert!(!text.contains('`'), "{text}");
+        }
+    }
 
     #[test]
     fn the_errors_of_a_cluster_recommend_settings_of_the_program() {

@@ -151,7 +151,10 @@ fn cluster(layers: &mut Layers) -> Option<ClusterSettings> {
     let mut config = Config::default();
     if layers.has("cluster") {
         if !layers.has("key-file") {
-            layers.reject("cluster", "a cluster needs --key-file; create one with septa key new --out FILE");
+            layers.reject(
+                "cluster",
+                "add --key-file cluster.key; for a new cluster, first run: septa key new --out cluster.key",
+            );
         }
         config.seeds = layers.list("seed", address::of_seed);
     }

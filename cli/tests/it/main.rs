@@ -1,5 +1,7 @@
 //! Tests of the `septa` program with real processes and sockets, in one binary so that they are linked once.
 
+#[cfg(unix)]
+mod advice;
 mod chat;
 #[cfg(target_os = "linux")]
 mod chat_terminals;

@@ -5,6 +5,9 @@ use std::{
     os::unix::fs::PermissionsExt,
 };
 
+use septa_core::testing::identity;
+use septa_driver::Node;
+
 use crate::support::{
     ClosedPort, Folder, Listen, Running, command,
     relay::{ANY_PORT, Relay},
@@ -81,6 +84,20 @@ fn ping_on_the_address_of_a_listener_says_relayed_and_then_direct() {
     let of_peer = text.lines().filter_map(|line| line.strip_prefix(&format!("{id}: ")));
     let (pings, paths): (Vec<_>, Vec<_>) = of_peer.partition(|line| line.starts_with("ping "));
     assert_eq!((pings.len(), paths), (2, vec![&*format!("relayed by {}", relay.id()), "direct"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_limited_relay_is_enough_for_identify_but_not_for_data() {
+    let home = Folder::new("relay-limited");
+    let relay = Relay::start(&home, &[]);
+    // Neither end listens, so hole punching fails.
+    let builder = Node::builder(identity(1)).agent_version("hidden").relays([relay.address.parse().unwrap()]);
+    let node = septa_tokio::build_node(builder).unwrap();
+    let address = node.relay_addrs().await.unwrap()[0].to_string();
+    let identified = septa(&["identify", &address]);
+    assert!(identified.status.success() && stdout(&identified).contains("hidden"), "{identified:?}");
+    let error = failure(&["perf", &address, "--upload", "1"]);
+    assert!(error.contains(&format!("septa relay --allow {}", node.peer_id())), "{error}");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::{fs, path::Path, process::Output};
 
 use serde_json::Value;
 
-use crate::support::{septa, stderr, stdout};
+use crate::support::{Reader, Running, command, septa, stderr, stdout};
 
 fn sim(args: &[&str]) -> Output {
     septa(&[&["sim"], args].concat())
@@ -42,6 +42,15 @@ fn each_seed_is_one_object_and_the_same_in_every_process_with_any_number_of_thre
         assert!(seed["faults"].is_object());
         assert_eq!((&seed["ok"], &seed["scenario"]), (&Value::Bool(true), &Value::from("nat")));
     }
+}
+
+#[test]
+fn a_pipe_shows_the_progress_before_the_end() {
+    let (mut errors, stderr) = Reader::new();
+    let words = ["sim", "--scenario", "nat", "--seeds", "0..1000000", "--threads", "1", "--minutes", "1"];
+    let mut campaign = Running::start(command(&words).stderr(stderr));
+    assert_eq!(errors.line(), "nat: 0/1000000 seeds");
+    assert!(campaign.is_running());
 }
 
 #[test]

@@ -27,7 +27,7 @@ use crate::{
     context::Context,
     failure::Failure,
     own_sockets::own_sockets,
-    signals,
+    shell, signals,
 };
 use input::{Input, MAX_LINE};
 use room::Room;
@@ -171,8 +171,7 @@ fn login_name() -> String {
 
 /// Returns the commands with which others can join, one for each relay and each address of this machine.
 async fn invitations(node: &Node, topic: &str, relayed: Vec<Multiaddr>) -> Vec<String> {
-    let topic =
-        if topic == args::CHAT_TOPIC { String::new() } else { format!(" --topic='{}'", topic.replace('\'', r"'\''")) };
+    let topic = if topic == args::CHAT_TOPIC { String::new() } else { format!(" --topic={}", shell::quoted(topic)) };
     let command = |socket| format!("septa chat{topic} {}/p2p/{}", Multiaddr::from_socket_addr(socket), node.peer_id());
     let relayed = relayed.into_iter().map(|address| format!("septa chat{topic} {address}"));
     relayed.chain(own_sockets(node).await.into_iter().map(command)).collect()

@@ -15,6 +15,7 @@ use crate::{
     console::{STDERR, STDOUT, WhenFull},
     escape,
     output::{Output, dropped},
+    settings::advice,
     signals, terminal,
 };
 
@@ -72,7 +73,8 @@ impl Screen {
 
     /// Prints an event that consists of its text.
     pub(super) fn notice(&self, text: impl Display) {
-        self.event(&text, json!({ "event": "notice", "text": text.to_string() }));
+        let text = advice(text);
+        self.event(&text, json!({ "event": "notice", "text": text }));
     }
 
     fn draw(&self, lines: &str) {

@@ -3,6 +3,7 @@
 
 mod json;
 mod output_file;
+mod progress;
 mod shown;
 mod summary;
 #[cfg(test)]
@@ -14,21 +15,20 @@ use std::{
     time::{Duration, Instant},
 };
 
-use indicatif::{ProgressBar, ProgressStyle};
 use septa_driver::text_file;
 use septa_sim::{
     Campaign, Failure as Found, Findings, Scenario, Summary,
-    output_file::quoted,
     plan::{FaultKind, Plan},
     play, suite,
 };
 use serde_json::json;
 
 use self::{
+    progress::Progress,
     shown::Shown,
     summary::{Row, Table},
 };
-use crate::{args::SimArgs, escape, failure::Failure, output::Output, small_file};
+use crate::{args::SimArgs, escape, failure::Failure, output::Output, shell, small_file};
 
 /// `septa sim`.
 pub(crate) fn run(args: &SimArgs, output: Output) -> Result<(), Failure> {
@@ -97,14 +97,14 @@ fn play_all(scenarios: &[Box<dyn Scenario>], args: &SimArgs, output: Output) -> 
     if !unplayed.is_empty() {
         output.note(format_args!("no time was left to play: {}", unplayed.join(", ")));
     }
+    let hint = match &first_failure {
+        Some(shown) => format!("replay the first failure with: {}", shown.command),
+        None => "play more --seeds, so that every fault and situation occurs".to_owned(),
+    };
     if let Some(shown) = first_failure.or(first_run) {
         shown.write_files(args)?;
     }
-    if failed.is_empty() {
-        Ok(())
-    } else {
-        Err(Failure::new(format_args!("failed: {}", failed.join(", ")), "replay a seed with --scenario and --seeds"))
-    }
+    if failed.is_empty() { Ok(()) } else { Err(Failure::new(format_args!("failed: {}", failed.join(", ")), hint)) }
 }
 
 /// Returns the part of the remaining time for each of `scenarios`.
@@ -139,30 +139,21 @@ fn campaign(scenario: &dyn Scenario, args: &SimArgs, deadline: Option<Instant>, 
     campaign.nodes = args.nodes;
     campaign.shard = args.shard.unwrap_or(campaign.shard);
     campaign.threads = args.threads.unwrap_or(campaign.threads);
-    let progress = progress(scenario.name(), campaign.len(), output);
+    let mut progress = Progress::start(scenario.name(), campaign.len(), output);
     let began = Instant::now();
     let mut first: Option<Plan> = None;
     let Findings { summary, first_failure, .. } = campaign.run_all(&[scenario], |outcome, real| {
         output.json_only(|| json::seed(outcome, real));
-        progress.inc(1);
+        progress.advance();
         let seed = outcome.plan.seed;
         if first.as_ref().is_none_or(|first| seed < first.seed) {
             first = Some(outcome.plan.clone());
         }
         deadline.is_none_or(|deadline| Instant::now() < deadline)
     });
-    progress.finish_and_clear();
+    progress.clear();
     let row = Row { scenario: scenario.name().to_owned(), summary, real: began.elapsed() };
     Played { row, found: first_failure.map(|outcome| Found::shrink(scenario, outcome)), first }
-}
-
-fn progress(name: &str, seeds: u64, output: Output) -> ProgressBar {
-    if output.is_json() {
-        return ProgressBar::hidden();
-    }
-    let style = ProgressStyle::with_template("{prefix:20} [{bar:40}] {pos}/{len} seeds, {eta} left");
-    let bar = ProgressBar::new(seeds).with_prefix(name.to_owned());
-    style.map_or(bar.clone(), |style| bar.with_style(style.progress_chars("=> ")))
 }
 
 /// Maximum length of a plan, in bytes. Stops a wrong path, such as a log's, from filling memory.
@@ -184,7 +175,7 @@ fn replay(args: &SimArgs, plan_file: &Path, output: Output) -> Result<(), Failur
     let outcome = play(&*scenario, &plan);
     let real = began.elapsed();
     output.json_only(|| json::seed(&outcome, real));
-    let command = format!("septa sim --plan {}", quoted(&plan_file.to_string_lossy()));
+    let command = format!("septa sim --plan {}", shell::path(plan_file));
     Shown { scenario: &*scenario, plan: plan.clone(), command }.write_files(args)?;
     let mut summary = Summary::default();
     summary.add(&outcome);
@@ -229,7 +220,7 @@ fn report_failure(found: &Found, args: &SimArgs, is_first: bool, output: Output)
 /// Returns the command that replays the smallest plan if it was saved, or else the seed.
 fn replay_command(found: &Found, args: &SimArgs, is_saved: bool) -> String {
     match args.save_plan.as_ref().filter(|_| is_saved) {
-        Some(file) => format!("septa sim --plan {}", quoted(&file.to_string_lossy())),
+        Some(file) => format!("septa sim --plan {}", shell::path(file)),
         None => seed_command(&found.found),
     }
 }

@@ -80,6 +80,7 @@ fn the_first_failure_is_saved_and_shown_and_all_are_named() {
     let failure = play_all(&all, &args(&words), quiet()).unwrap_err();
     assert_eq!(failure.exit_code(), 1);
     assert!(failure.to_string().starts_with("failed: ill, worse; "), "{failure}");
+    assert!(failure.to_string().contains("replay the first failure with: septa sim --"), "{failure}");
     let saved: Plan = fs::read_to_string(&plan).unwrap().parse().unwrap();
     assert_eq!(saved.scenario.as_deref(), Some("ill"));
     assert_eq!(saved.faults.len(), 1);
@@ -143,10 +144,4 @@ fn each_line_for_scripts_names_its_scenario() {
     assert_eq!(json::idle("ill", &["nat".to_owned()]), idle);
     let unseen = json!({ "kind": "never_seen", "scenario": "ill", "never_seen": ["a bridge"] });
     assert_eq!(json::unseen("ill", &["a bridge"]), unseen);
-}
-
-#[test]
-fn paths_are_written_as_a_shell_takes_them() {
-    assert_eq!(quoted("/tmp/a-1.plan"), "/tmp/a-1.plan");
-    assert_eq!(quoted("my plans/it's"), r"'my plans/it'\''s'");
 }
