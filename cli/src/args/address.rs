@@ -19,6 +19,7 @@ struct Defaults {
 
 /// Parses an address to listen on. A port alone stands for every IPv4 address of this machine.
 pub(crate) fn to_listen(text: &str) -> Result<Multiaddr, String> {
+    check_brackets(bare(text))?;
     let defaults = Defaults { ip: Some(Ipv4Addr::UNSPECIFIED), port: Some(PORT) };
     parse(text, defaults).ok().filter(|address| address.socket_addr().is_some()).ok_or_else(|| {
         let Remains { host, port, .. } = Remains::of(text);
@@ -100,13 +101,7 @@ fn only_tcp(address: Multiaddr) -> Result<Multiaddr, String> {
 
 fn parse(text: &str, defaults: Defaults) -> Result<Multiaddr, String> {
     let text = bare(text);
-    if let Some((host, port)) = text.rsplit_once(':')
-        && port.len() == 4
-        && port.parse::<u16>().is_ok()
-        && [host, text].iter().all(|ip| ip.parse::<Ipv6Addr>().is_ok())
-    {
-        return Err(format!("{port} can be a port or a part of the IP; write [{text}]:PORT or [{host}]:{port}"));
-    }
+    check_brackets(text)?;
     if let Some(address) = meant(text, defaults) {
         return Ok(address);
     }
@@ -130,6 +125,18 @@ fn parse(text: &str, defaults: Defaults) -> Result<Multiaddr, String> {
             Err(format!("{problem}; write one such as {}", remains.example()))
         }
     }
+}
+
+/// Fails for a text such as `::1:4001`, which is an IP, but usually meant as one with a port.
+fn check_brackets(text: &str) -> Result<(), String> {
+    if let Some((host, port)) = text.rsplit_once(':')
+        && port.len() == 4
+        && port.parse::<u16>().is_ok()
+        && [host, text].iter().all(|ip| ip.parse::<Ipv6Addr>().is_ok())
+    {
+        return Err(format!("{port} can be a port or a part of the IP; write [{text}]:PORT or [{host}]:{port}"));
+    }
+    Ok(())
 }
 
 /// Converts one address in any notation to a multiaddr.
