@@ -1,7 +1,7 @@
 //! A folder as one content: its listing, then the bytes of its files.
 //!
 //! Small files share pieces, and no archive is written. A [`Listing`] only holds paths that stay inside the folder and
-//! can be created on Linux, macOS and Windows alike.
+//! can be created on Linux, macOS and Windows alike. A [`Manifest`] describes any folder, for an [offer](crate::offer).
 //!
 //! ```
 //! use septa_mesh::folder::{Entry, EntryKind, Listing};
@@ -13,9 +13,11 @@
 //! ```
 
 mod listing;
+mod manifest;
 mod path;
 #[cfg(test)]
 mod tests;
 
 pub use listing::{Entry, EntryKind, Listing, ListingError, MAX_FILES, MAX_FOLDERS, MAX_LISTING_SIZE, Span};
-pub use path::{MAX_NAME_LEN, MAX_PATH_LEN, PathError, check_name, check_path};
+pub use manifest::{Item, ItemKind, Manifest};
+pub use path::{MAX_NAME_LEN, MAX_PATH_LEN, PathError, check_name, check_path, portable_name};

@@ -54,6 +54,22 @@ pub fn check_name(name: &str) -> Result<(), PathError> {
     }
 }
 
+/// Returns a similar name that passes [`check_name`]. A long name loses its beginning, and so keeps its extension.
+pub fn portable_name(name: &str) -> String {
+    let mut name = String::from(name.trim_end_matches(['.', ' ']));
+    loop {
+        match check_name(&name) {
+            Ok(()) => return name,
+            Err(PathError::Character(character)) => name = name.replace(character, "_"),
+            Err(PathError::TooLong) => _ = name.remove(0),
+            Err(_) => {
+                name.insert(0, '_');
+                return if check_name(&name).is_ok() { name } else { "_".into() };
+            }
+        }
+    }
+}
+
 fn is_forbidden(character: char) -> bool {
     character.is_control()
         || matches!(character, '/' | '\\' | ':' | '<' | '>' | '"' | '|' | '?' | '*')

@@ -85,3 +85,51 @@ proptest! {
         fuzz::folder_paths(paths.as_bytes());
     }
 }
+
+fn item(path: &str, kind: ItemKind) -> Item {
+    Item { path: path.into(), kind, mode: 0o644, modified: (-2, 3) }
+}
+
+const FIVE: ItemKind = ItemKind::File { size: 5, holes: 1 };
+
+#[test]
+fn a_manifest_has_one_encoding() {
+    let items = vec![item("", ItemKind::Folder), item("a", FIVE), item("b", ItemKind::Link("..".into()))];
+    let manifest = Manifest::new("top".into(), items).unwrap();
+    let attributes = b"\x01\xa4\xff\xff\xff\xff\xff\xff\xff\xfe\0\0\0\x03";
+    let parts =
+        [&b"\x01\0\x03top\0\0"[..], b"\x01\0\x01a", b"\0\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\x01\0\x01b", b"\x02\0\x02.."];
+    let sample = parts.join(&attributes[..]);
+    assert_eq!((manifest.encode(), Manifest::decode(&sample)), (sample.clone(), Ok(manifest)));
+    for at in 0..sample.len() {
+        (0..=255).for_each(|byte| fuzz::folder_listing(&[&sample[..at], &[byte], &sample[at + 1..]].concat()));
+    }
+    assert_eq!(Manifest::decode(b"\x02"), Err(ListingError::Version(2)));
+}
+
+#[test]
+fn a_manifest_has_a_listing_if_that_loses_no_entry() {
+    let listing = |last: Item| {
+        let folder = |path| item(path, ItemKind::Folder);
+        Manifest::new("top".into(), vec![folder(""), folder("a"), item("a.b", FIVE), item("a/b", FIVE), last])?
+            .listing()
+    };
+    let empty = Entry { kind: EntryKind::EmptyFolder, ..file("z", 0) };
+    assert_eq!(listing(item("z", ItemKind::Folder)), Listing::new(vec![file("a.b", 5), file("a/b", 5), empty]));
+    for last in [item("z", ItemKind::Special), item("z", ItemKind::Link("a".into())), item("z:", FIVE)] {
+        assert!(listing(last).is_err());
+    }
+}
+
+#[test]
+fn a_manifest_is_bounded() {
+    let with = |last: Item| Manifest::new("top".into(), vec![item("", ItemKind::Folder), last]).map(drop);
+    let file = |size, holes| item("a", ItemKind::File { size, holes });
+    assert_eq!([with(file(MAX_SIZE, 0)), with(file(MAX_SIZE + 1, 0))], [Ok(()), Err(ListingError::TooLarge)]);
+    assert_eq!(with(item(&"x".repeat(1024), FIVE)), Ok(()));
+    for wrong in [item(&"x".repeat(1025), FIVE), file(1, 2), Item { mode: 0o4755, ..file(1, 0) }, item("a\0", FIVE)] {
+        assert_eq!(with(wrong), Err(ListingError::Malformed));
+    }
+    let flood = [&b"\x01\0\0"[..], &b"\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01".repeat(Manifest::MAX_ITEMS + 1)].concat();
+    assert_eq!(Manifest::decode(&flood), Err(ListingError::TooLarge));
+}

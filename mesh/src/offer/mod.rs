@@ -13,5 +13,5 @@ pub(crate) mod wire;
 
 pub use code::{Code, InvalidCode};
 pub use receiver::{Config, Receiver, SenderError};
-pub use sender::{LIFETIME, MAX_RECEIVERS, Outcome, Sender};
-pub use wire::{Offer, PROTOCOL, Stage};
+pub use sender::{LIFETIME, MAX_RECEIVERS, Notice, Outcome, Sender};
+pub use wire::{Offer, PROTOCOL, Reason, Stage, UPDATE_NOTICE};

@@ -13,10 +13,13 @@ use septa_core::{
     node::{DialFailure, Dialed, Scope},
 };
 
-use super::wire::{self, Offer, PROTOCOL, Report, Stage};
+use super::wire::{self, Offer, PROTOCOL, Reason, Report, Response, Stage};
+use crate::hash::ContentId;
 
 /// Time between two requests to a peer.
 const TICK: Duration = Duration::from_millis(200);
+/// Time between two requests to a sender that is hashing. The transfer begins only after one of them.
+const HASHING_TICK: Duration = Duration::from_millis(25);
 /// Time between two requests to a lost sender, each of which dials it.
 const REDIAL: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -79,7 +82,12 @@ pub struct Receiver {
     asked: BTreeMap<u64, (PeerId, Report)>,
     next_id: u64,
     offer: Option<(PeerId, Offer)>,
-    report: Report,
+    done: u64,
+    /// The report that ends the transfer.
+    last_report: Option<Report>,
+    /// False unless it was asked for, and once the sender has shown that it has none.
+    reads_manifests: bool,
+    manifest: Option<(ContentId, u64)>,
     fetched: u64,
     is_cut: bool,
     /// Time since the sender's last sign of life. Counted in ticks, so that a pause of this process does not count.
@@ -109,13 +117,27 @@ impl Receiver {
             asked: BTreeMap::new(),
             next_id: 0,
             offer: None,
-            report: Report::Has(0),
+            done: 0,
+            last_report: None,
+            reads_manifests: false,
+            manifest: None,
             fetched: 0,
             is_cut: false,
             silence: Duration::ZERO,
             next_tick: now.saturating_add(TICK),
             outcome: None,
         }
+    }
+
+    /// Asks the sender for a [`Manifest`](crate::folder::Manifest). The caller must then save the content by it.
+    #[must_use]
+    pub fn with_manifest(self) -> Self {
+        Self { reads_manifests: true, ..self }
+    }
+
+    /// Returns the id and the size of the manifest. If there is none when the offer is ready, none will come.
+    pub fn manifest(&self) -> Option<(ContentId, u64)> {
+        self.manifest
     }
 
     /// Returns the sender and its latest offer, once it is found.
@@ -128,14 +150,15 @@ impl Receiver {
         self.is_cut
     }
 
-    /// Returns the outcome once the machine has nothing left to do. It is `Ok` only after [`finish`](Self::finish).
+    /// Returns the outcome once the machine has nothing left to do. It is `Ok` only after [`finish`](Self::finish)
+    /// or [`give_up`](Self::give_up).
     pub fn outcome(&self) -> Option<&Result<(), SenderError>> {
         self.outcome.as_ref()
     }
 
     /// Sets the number of bytes that this end has, and how many of them an earlier attempt has left.
     pub fn set_progress(&mut self, done: u64, resumed: u64) {
-        self.report = Report::Has(done);
+        self.done = done;
         // New bytes are a sign of life: on a slow link, responses wait behind them.
         if mem::replace(&mut self.fetched, done.saturating_sub(resumed)) < self.fetched {
             (self.silence, self.is_cut) = (Duration::ZERO, false);
@@ -144,21 +167,49 @@ impl Receiver {
 
     /// Makes one attempt to tell the sender that everything is saved.
     pub fn finish(&mut self) {
-        self.report = Report::Saved;
+        self.last_report = Some(Report::Saved);
         self.due.clone_from(&self.candidates);
     }
 
-    fn interval(&self) -> Duration {
-        if self.is_cut { REDIAL } else { TICK }
+    /// Makes one attempt to tell the sender why this end leaves. Only a sender that has manifests can be told.
+    pub fn give_up(&mut self, reason: Reason) {
+        if self.reads_manifests && self.offer.is_some() {
+            self.last_report = Some(Report::GaveUp(reason));
+            self.due.clone_from(&self.candidates);
+        } else {
+            self.outcome.get_or_insert(Ok(()));
+        }
     }
 
-    fn handle_offer(&mut self, peer: PeerId, offer: Offer) {
+    fn report(&self) -> Report {
+        self.last_report.unwrap_or(if self.reads_manifests { Report::Asks(self.done) } else { Report::Has(self.done) })
+    }
+
+    fn interval(&self) -> Duration {
+        match self.offer {
+            _ if self.is_cut => REDIAL,
+            Some((_, Offer { stage: Stage::Hashing { .. }, .. })) => HASHING_TICK,
+            _ => TICK,
+        }
+    }
+
+    fn handle_response(&mut self, now: Instant, peer: PeerId, Response { offer, manifest }: Response) {
         match offer.stage {
             Stage::Withdrawn => self.outcome = Some(Err(SenderError::Withdrawn)),
             Stage::Changed => self.outcome = Some(Err(SenderError::Changed)),
             Stage::Hashing { .. } | Stage::Ready { .. } => {
                 self.candidates = [peer].into();
                 (self.offer, self.silence, self.is_cut) = (Some((peer, offer)), Duration::ZERO, false);
+                self.next_tick = self.next_tick.min(now.saturating_add(self.interval()));
+                match manifest {
+                    Some(manifest) => self.manifest = manifest.filter(|_| self.reads_manifests),
+                    // That sender has taken the marked number for the progress, so it is corrected at once.
+                    None if mem::take(&mut self.reads_manifests) => _ = self.due.insert(peer),
+                    None => {}
+                }
+                if self.last_report.is_some() {
+                    self.due.insert(peer);
+                }
             }
         }
     }
@@ -184,19 +235,19 @@ impl Exchange for Receiver {
             let (id, to) = (self.next_id, self.due.pop_first()?);
             if self.candidates.contains(&to) && self.asked.values().all(|(peer, _)| *peer != to) {
                 self.next_id = id.wrapping_add(1);
-                self.asked.insert(id, (to, self.report));
-                return Some(Question { id, to, body: self.report.encode(), timeout: RESPONSE_TIMEOUT });
+                self.asked.insert(id, (to, self.report()));
+                return Some(Question { id, to, body: self.report().encode(), timeout: RESPONSE_TIMEOUT });
             }
         }
         None
     }
 
-    fn handle_answer(&mut self, _: Instant, id: u64, response: Result<Bytes, Failure>) -> Result<(), Violation> {
+    fn handle_answer(&mut self, now: Instant, id: u64, response: Result<Bytes, Failure>) -> Result<(), Violation> {
         let Some((peer, report)) = self.asked.remove(&id) else { return Ok(()) };
-        match response.map(|response| Offer::decode(&response)) {
+        match response.map(|response| Response::decode(&response)) {
             _ if self.outcome.is_some() || !self.candidates.contains(&peer) => {}
-            _ if report == Report::Saved => self.outcome = Some(Ok(())),
-            Ok(Some(offer)) => self.handle_offer(peer, offer),
+            _ if matches!(report, Report::Saved | Report::GaveUp(_)) => self.outcome = Some(Ok(())),
+            Ok(Some(response)) => self.handle_response(now, peer, response),
             Ok(None) => {
                 self.outcome = Some(Err(SenderError::Invalid));
                 return Err(Violation);

@@ -1,6 +1,9 @@
 //! The end that has the files.
 
-use alloc::{collections::BTreeMap, string::String, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, VecDeque},
+    vec::Vec,
+};
 use core::{convert::Infallible, time::Duration};
 
 use bytes::Bytes;
@@ -10,8 +13,11 @@ use septa_core::{
     machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
 };
 
-use super::wire::{self, Offer, PROTOCOL, Report, Stage};
-use crate::folder::{PathError, check_name};
+use super::wire::{self, Offer, PROTOCOL, Reason, Report, Response, Stage, UPDATE_NOTICE};
+use crate::{
+    folder::portable_name,
+    hash::{ContentId, HashList, Kind},
+};
 
 /// Time after which no new receiver is answered. Bounds the time for guessing the code.
 pub const LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
@@ -32,6 +38,23 @@ pub struct Sender {
     is_delivered: bool,
     next_tick: Instant,
     redials: Vec<PeerId>,
+    manifest: Option<(ContentId, u64)>,
+    /// Replaces `Ready` for a receiver that reads no manifests, if the content means nothing without one.
+    substitute: Option<Stage>,
+    /// At most [`MAX_RECEIVERS`]; further ones are dropped.
+    notices: VecDeque<Notice>,
+}
+
+/// Something about a receiver that the user of a [`Sender`] wants to know.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Notice {
+    /// It has given up. The offer stays valid.
+    GaveUp(Reason),
+    /// It reads no manifests, so it gets the files without their permissions and times.
+    Outdated,
+    /// It reads no manifests, and so cannot take this offer. It was told to update.
+    TooOld,
 }
 
 /// Why a [`Sender`] has nothing left to do.
@@ -49,18 +72,23 @@ struct Entry {
     is_connected: bool,
     /// Ticks since its last request.
     silence: u8,
+    /// Whether a notice has reported its version.
+    is_noted: bool,
 }
 
 impl Sender {
     /// Creates a sender that is still hashing. A name that receivers would refuse is changed into one they accept.
     pub fn new(now: Instant, name: &str) -> Self {
         Self {
-            offer: Offer { name: portable(name), stage: Stage::Hashing { done: 0, total: 0 } },
+            offer: Offer { name: portable_name(name), stage: Stage::Hashing { done: 0, total: 0 } },
             expiry: Some(now.saturating_add(LIFETIME)),
             receivers: BTreeMap::new(),
             is_delivered: false,
             next_tick: now,
             redials: Vec::new(),
+            manifest: None,
+            substitute: None,
+            notices: VecDeque::new(),
         }
     }
 
@@ -72,6 +100,27 @@ impl Sender {
     /// Sets the stage, which each receiver learns with its next request.
     pub fn set_stage(&mut self, stage: Stage) {
         self.offer.stage = stage;
+    }
+
+    /// Names the content that is the offer's [`Manifest`](crate::folder::Manifest). Call it before the offer is ready.
+    ///
+    /// `is_required` if the content is neither one file nor a folder with a listing. Receivers that read no manifests
+    /// are then offered [`UPDATE_NOTICE`], which the caller serves as a folder.
+    pub fn set_manifest(&mut self, id: ContentId, size: u64, is_required: bool) {
+        let notice = HashList::of(Kind::Folder, UPDATE_NOTICE).filter(|_| is_required);
+        self.manifest = Some((id, size));
+        self.substitute = notice.map(|list| Stage::Ready { id: list.id(), size: list.layout().size() });
+    }
+
+    /// Returns the oldest notice that was not taken.
+    pub fn poll_notice(&mut self) -> Option<Notice> {
+        self.notices.pop_front()
+    }
+
+    fn note(&mut self, notice: Notice) {
+        if self.notices.len() < MAX_RECEIVERS {
+            self.notices.push_back(notice);
+        }
     }
 
     /// Returns the connected receivers with the bytes that each claims to have.
@@ -91,21 +140,6 @@ impl Sender {
     }
 }
 
-fn portable(name: &str) -> String {
-    let mut name = String::from(name.trim_end_matches(['.', ' ']));
-    loop {
-        match check_name(&name) {
-            Ok(()) => return name,
-            Err(PathError::Character(character)) => name = name.replace(character, "_"),
-            Err(PathError::TooLong) => _ = name.remove(0),
-            Err(_) => {
-                name.insert(0, '_');
-                return if check_name(&name).is_ok() { name } else { "_".into() };
-            }
-        }
-    }
-}
-
 impl Exchange for Sender {
     fn poll_question(&mut self, _: Instant) -> Option<Question> {
         None
@@ -117,17 +151,28 @@ impl Exchange for Sender {
 
     fn handle_question(&mut self, _: Instant, from: &PeerId, _: Inquiry, request: Bytes) -> Result<Reply, Violation> {
         let report = Report::decode(&request).ok_or(Violation)?;
-        if self.receivers.remove(from).is_none() && (self.expiry.is_none() || self.receivers.len() >= MAX_RECEIVERS) {
+        let known = self.receivers.remove(from);
+        if known.is_none() && (self.expiry.is_none() || self.receivers.len() >= MAX_RECEIVERS) {
             return Ok(Reply::Never);
         }
-        match (report, self.offer.stage) {
+        let (mut offer, reads_manifests) = (self.offer.clone(), matches!(report, Report::Asks(_)));
+        match (report, offer.stage) {
             (Report::Saved, Stage::Ready { .. }) => self.is_delivered = true,
-            (Report::Has(done), Stage::Hashing { total: size, .. } | Stage::Ready { size, .. }) => {
-                self.receivers.insert(*from, Entry { done: done.min(size), is_connected: true, silence: 0 });
+            (Report::GaveUp(reason), _) => self.note(Notice::GaveUp(reason)),
+            (
+                Report::Has(done) | Report::Asks(done),
+                Stage::Hashing { total: size, .. } | Stage::Ready { size, .. },
+            ) => {
+                let is_noted = !reads_manifests && self.manifest.is_some();
+                if is_noted && known.is_none_or(|entry| !entry.is_noted) {
+                    self.note(if self.substitute.is_some() { Notice::TooOld } else { Notice::Outdated });
+                }
+                self.receivers.insert(*from, Entry { done: done.min(size), is_connected: true, silence: 0, is_noted });
+                offer.stage = self.substitute.filter(|_| !reads_manifests).unwrap_or(offer.stage);
             }
             _ => {}
         }
-        Ok(Reply::Now(self.offer.encode()))
+        Ok(Reply::Now(Response { offer, manifest: reads_manifests.then_some(self.manifest) }.encode()))
     }
 }
 

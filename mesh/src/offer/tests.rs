@@ -1,4 +1,4 @@
-use alloc::{collections::BTreeSet, string::ToString};
+use alloc::{collections::BTreeSet, string::ToString, vec::Vec};
 use core::{iter, time::Duration};
 
 use bytes::Bytes;
@@ -10,7 +10,10 @@ use septa_core::{
     testing::swarm::{arrival, peer_id},
 };
 
-use super::{wire::Report, *};
+use super::{
+    wire::{Report, Response},
+    *,
+};
 use crate::hash::{ContentId, MAX_SIZE};
 
 const START: Instant = Instant::EPOCH;
@@ -167,4 +170,56 @@ fn a_full_or_expired_sender_answers_only_the_receivers_that_it_has() {
         (expiry, busy.outcome(), idle.outcome()),
         (START.saturating_add(LIFETIME), None, Some(Outcome::Expired))
     );
+}
+
+/// Passes the requests of a receiver to a sender, or to one of commit 50724da2 if there is none. Returns them.
+fn talk(receiver: &mut Receiver, mut sender: Option<&mut Sender>) -> Vec<Report> {
+    let mut reports = Vec::new();
+    while let Some(request) = receiver.poll_question(START) {
+        let response = match &mut sender {
+            _ if request.to != peer_id(1) => continue,
+            Some(sender) => sender.handle_question(START, &peer_id(0), Inquiry::numbered(0), request.body.clone()),
+            None => Ok(Reply::Now(offer("a", READY))),
+        };
+        let Ok(Reply::Now(response)) = response else { panic!("{response:?}") };
+        receiver.handle_answer(START, request.id, Ok(response)).unwrap();
+        reports.extend(Report::decode(&request.body));
+    }
+    reports
+}
+
+#[test]
+fn a_receiver_learns_of_the_manifest_and_tells_why_it_gives_up() {
+    let (receiver, sender) = (&mut receiver(None).with_manifest(), &mut sender());
+    sender.set_manifest(ContentId::of(b"manifest"), 8, true);
+    assert_eq!(talk(receiver, Some(sender)), [Report::Asks(0)]);
+    assert_eq!(
+        (receiver.manifest(), receiver.offer().unwrap().1.stage),
+        (Some((ContentId::of(b"manifest"), 8)), READY)
+    );
+    receiver.give_up(Reason::DiskFull);
+    talk(receiver, Some(sender));
+    assert_eq!((receiver.outcome(), sender.poll_notice()), (Some(&Ok(())), Some(Notice::GaveUp(Reason::DiskFull))));
+    assert_eq!((sender.receivers().count(), sender.outcome()), (0, None));
+}
+
+#[test]
+fn an_old_sender_gets_no_request_that_it_would_refuse() {
+    let receiver = &mut receiver(None).with_manifest();
+    assert_eq!(talk(receiver, None), [Report::Asks(0), Report::Has(0)]);
+    receiver.give_up(Reason::Exists);
+    assert_eq!((talk(receiver, None), receiver.outcome()), (Vec::new(), Some(&Ok(()))));
+}
+
+#[test]
+fn notices_and_the_size_of_a_manifest_are_bounded() {
+    let sender = &mut sender();
+    (0..=MAX_RECEIVERS).for_each(|_| assert!(answers(sender, 0, Report::GaveUp(Reason::Other))));
+    assert_eq!(iter::from_fn(|| sender.poll_notice()).count(), MAX_RECEIVERS);
+    let max = crate::folder::Manifest::MAX_LEN as u64;
+    let is_read = |size| {
+        let response = Response { offer: sender.offer().clone(), manifest: Some(Some((ContentId::of(b""), size))) };
+        Response::decode(&response.encode()) == Some(response)
+    };
+    assert_eq!([max, max + 1].map(is_read), [true, false]);
 }

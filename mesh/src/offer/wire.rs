@@ -6,12 +6,21 @@ use bytes::Bytes;
 use septa_core::{ProtocolId, machine::Limits};
 
 use crate::{
-    folder::check_name,
+    folder::{Manifest, check_name},
     hash::{ContentId, MAX_SIZE},
 };
 
 /// The protocol of an offer.
 pub const PROTOCOL: ProtocolId = ProtocolId::from_static("/septa/offer/1.0.0");
+
+/// The content for a receiver of commit 50724da2 that cannot take an offer: a listing with one path, which it refuses.
+///
+/// That receiver prints the path. It drops the advice from its own error for a later version, and shows no other text.
+pub const UPDATE_NOTICE: &[u8] =
+    b"\x01\0\0\0\x57\0\0\0\0\0\0\0\0\0\0\x47update septa to receive this offer: it needs a newer version than yours";
+
+/// Marks the number in a request. A sender of commit 50724da2 ignores it, but refuses a request of any new kind.
+const READS_MANIFESTS: u64 = 1 << 63;
 
 pub(super) fn limits() -> Limits {
     Limits { max_message_len: 16, max_answer_len: 512, max_inbound_per_peer: 8, ..Limits::default() }
@@ -49,28 +58,100 @@ pub enum Stage {
     Changed,
 }
 
+/// Why a receiver has given up. It is a number on the wire, so that the sender learns no path.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Reason {
+    /// Also a reason of a later version.
+    #[error("it has failed, and its screen shows why")]
+    Other,
+    /// Its user has stopped it.
+    #[error("it was interrupted")]
+    Interrupted,
+    /// The destination exists.
+    #[error("it has a file or folder of that name already")]
+    Exists,
+    /// It takes a name that begins with a dot only if its user asks for it.
+    #[error("it saves a hidden name only with --out")]
+    HiddenName,
+    /// Its disk is full.
+    #[error("its disk is full")]
+    DiskFull,
+    /// It cannot write to the destination.
+    #[error("it cannot write to its destination")]
+    CannotWrite,
+}
+
+const REASONS: [Reason; 5] =
+    [Reason::Interrupted, Reason::Exists, Reason::HiddenName, Reason::DiskFull, Reason::CannotWrite];
+
 /// The request of a receiver.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Report {
     /// It has this many bytes.
     Has(u64),
+    /// Like `Has`, and it asks for the manifest.
+    Asks(u64),
     Saved,
+    GaveUp(Reason),
 }
 
 impl Report {
     pub(crate) fn encode(self) -> Bytes {
         match self {
             Self::Has(done) => [&[0][..], &done.to_be_bytes()].concat().into(),
+            Self::Asks(done) => Self::Has(done | READS_MANIFESTS).encode(),
             Self::Saved => Bytes::from_static(&[1]),
+            Self::GaveUp(reason) => Bytes::copy_from_slice(&[2, reason as u8]),
         }
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         match bytes {
-            [0, done @ ..] => Some(Self::Has(u64::from_be_bytes(done.try_into().ok()?))),
+            [0, done @ ..] => Some(match u64::from_be_bytes(done.try_into().ok()?) {
+                done @ ..READS_MANIFESTS => Self::Has(done),
+                done => Self::Asks(done & !READS_MANIFESTS),
+            }),
             [1] => Some(Self::Saved),
+            [2, number] => {
+                Some(Self::GaveUp(REASONS.into_iter().find(|it| *it as u8 == *number).unwrap_or(Reason::Other)))
+            }
             _ => None,
         }
+    }
+}
+
+/// The response of a sender.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Response {
+    pub(crate) offer: Offer,
+    /// `Some` in the response to [`Report::Asks`], unless the sender is of commit 50724da2. It holds the id and the
+    /// size of the manifest once there is one.
+    pub(crate) manifest: Option<Option<(ContentId, u64)>>,
+}
+
+impl Response {
+    pub(crate) fn encode(&self) -> Bytes {
+        let offer = self.offer.encode();
+        match self.manifest {
+            None => offer,
+            Some(None) => [&[4], &offer[..]].concat().into(),
+            Some(Some((id, size))) => [&[5][..], id.as_bytes(), &size.to_be_bytes(), &offer].concat().into(),
+        }
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let (manifest, rest) = match bytes {
+            [4, rest @ ..] => (Some(None), rest),
+            [5, rest @ ..] => {
+                let mut rest = rest;
+                let id = ContentId::from_bytes(take(&mut rest)?);
+                let size = take_size(&mut rest).filter(|size| *size <= Manifest::MAX_LEN as u64)?;
+                (Some(Some((id, size))), rest)
+            }
+            _ => (None, bytes),
+        };
+        Some(Self { offer: Offer::decode(rest)?, manifest })
     }
 }
 

@@ -3,10 +3,14 @@
 use alloc::{collections::BTreeMap, string::String};
 use std::path::{Component, Path};
 
-use crate::folder::{Entry, EntryKind, Listing};
+use crate::folder::{Entry, EntryKind, Item, ItemKind, Listing, Manifest};
 
-/// Decodes a listing. It must have one encoding, safe paths, and a file for each byte after it.
+/// Decodes a listing. It must have one encoding, safe paths, and a file for each byte after it. So must a manifest.
 pub fn folder_listing(data: &[u8]) {
+    if let Ok(manifest) = Manifest::decode(data) {
+        assert_eq!(manifest.encode(), data);
+        assert_stays_inside(&manifest);
+    }
     let Ok(listing) = Listing::decode(data) else { return };
     let (encoded, layout) = (listing.encode(), listing.layout());
     assert!(data.starts_with(&encoded));
@@ -21,10 +25,32 @@ pub fn folder_listing(data: &[u8]) {
 
 /// Takes each line as a path. Accepted paths must stay in the folder and never name one file twice.
 pub fn folder_paths(data: &[u8]) {
+    let item = |path: &[u8]| {
+        let kind = if path.ends_with(b"@") { ItemKind::Link(b"..".into()) } else { ItemKind::Folder };
+        Item { path: path.into(), kind, mode: 0, modified: (0, 0) }
+    };
+    let paths = [&[][..]].into_iter().chain(data.split(|byte| *byte == b'\n')).take(64);
+    if let Ok(manifest) = Manifest::new(Default::default(), paths.map(item).collect()) {
+        assert_stays_inside(&manifest);
+        assert_eq!(Manifest::decode(&manifest.encode()), Ok(manifest));
+    }
     let entry = |path: &str| Entry { path: path.into(), kind: EntryKind::File, size: 1 };
     if let Ok(listing) = Listing::new(String::from_utf8_lossy(data).split('\n').take(64).map(entry).collect()) {
         assert_is_a_safe_tree(&listing);
         assert_eq!(Listing::decode(&listing.encode()), Ok(listing));
+    }
+}
+
+/// Follows each path name by name. All but the last must be folders that were created before.
+fn assert_stays_inside(manifest: &Manifest) {
+    let mut tree = BTreeMap::new();
+    for (number, item) in manifest.items().iter().enumerate().skip(1) {
+        let mut names = item.path.split(|byte| *byte == b'/');
+        assert!(names.clone().all(|name| !matches!(name, b"" | b"." | b"..") && !name.contains(&0)));
+        let last = names.next_back().unwrap();
+        let folder = names.fold(0, |folder, name| tree[&(folder, name)]);
+        assert!(manifest.items()[folder].kind == ItemKind::Folder && manifest.parent(item) == Some(folder));
+        assert!(tree.insert((folder, last), number).is_none());
     }
 }
 

@@ -9,7 +9,10 @@ use septa_core::{
     testing::fuzz::any_machine,
 };
 
-use crate::offer::{Code, Config, Offer, Receiver, Sender, wire::Report};
+use crate::offer::{
+    Code, Config, Offer, Reason, Receiver, Sender,
+    wire::{Report, Response},
+};
 
 /// Decodes a code, a request and a response. Asserts that each survives a round trip, as does the offer of any name.
 pub fn offer_wire(data: &[u8]) {
@@ -17,8 +20,8 @@ pub fn offer_wire(data: &[u8]) {
     if let Ok(code) = text.parse::<Code>() {
         assert_eq!(code.to_string().parse(), Ok(code));
     }
-    assert!(Report::decode(data).is_none_or(|report| report.encode() == data));
-    assert!(Offer::decode(data).is_none_or(|offer| offer.encode() == data && !offer.name.contains(['/', '\\'])));
+    assert!(Report::decode(data).is_none_or(|report| Report::decode(&report.encode()) == Some(report)));
+    assert!(Response::decode(data).is_none_or(|it| it.encode() == data && !it.offer.name.contains(['/', '\\'])));
     let sender = Sender::new(Instant::EPOCH, &text);
     assert_eq!(Offer::decode(&sender.offer().encode()).as_ref(), Some(sender.offer()));
 }
@@ -30,9 +33,10 @@ pub fn offer_machines(data: &[u8]) {
         any_machine(data, sender, |gate, _, _| assert!(group.is_none() || gate.inner().receivers().next().is_none()));
 
         let receiver = Receiver::new(Instant::EPOCH, Config { search: Duration::MAX, ..Config::default() }, None);
-        let gate = ExchangeGate::new(receiver, group.clone()).unwrap();
+        let gate = ExchangeGate::new(receiver.with_manifest(), group.clone()).unwrap();
         let stopped = any_machine(data, gate, |gate, _, bytes| match bytes {
             [0] => gate.inner_mut().finish(),
+            [1] => gate.inner_mut().give_up(Reason::Other),
             _ => gate.inner_mut().set_progress(bytes.len() as u64, 4),
         });
         assert!(group.is_none() || stopped.machine().inner().offer().is_none());
