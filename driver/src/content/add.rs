@@ -1,10 +1,6 @@
 //! Hashes files, folders and bytes, and serves them.
 
-use std::{
-    io::ErrorKind,
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::{collections::VecDeque, io::ErrorKind, ops::Range, path::Path, sync::Arc};
 
 use bytes::Bytes;
 use septa_mesh::{
@@ -15,13 +11,16 @@ use septa_mesh::{
 use super::{
     download::Download,
     error::ContentError,
-    files::{Body, Files, Held, Stamp, scan, stamps},
+    files::{Body, Files, Held, Scanned, Selection},
     handle::Content,
-    info::{Progress, Reporter},
-    shared::Shared,
+    info::{Info, Progress, Reporter},
+    shared::{PIECES_PER_STEP, Shared},
     table::Writing,
 };
-use crate::runtime::BoxFuture;
+use crate::{runtime::BoxFuture, tasks::yield_now};
+
+/// The steps of hashing that run at a time. More would make a rotating disk seek.
+const PARALLEL_STEPS: usize = 4;
 
 impl Content {
     /// Hashes a file or folder, and serves it from where it is. Await the result for the id.
@@ -33,7 +32,8 @@ impl Content {
     /// A file cannot be read or changes meanwhile, or its length is not its reported size, as in `/proc`. Or a folder
     /// has a link or breaks the [rules for listings](super::ListingError).
     pub fn add<'a>(&self, path: impl AsRef<Path>) -> Add<'a> {
-        Add { content: self.clone(), path: path.as_ref().into(), copies: false, reporter: Reporter::default() }
+        let selection = Selection::of(path.as_ref());
+        Add { content: self.clone(), selection, copies: false, reporter: Reporter::default() }
     }
 
     /// Serves bytes from memory, as a file, until [`remove_bytes`](Self::remove_bytes) or a restart.
@@ -41,15 +41,15 @@ impl Content {
     /// # Errors
     /// The node was shut down.
     pub async fn add_bytes(&self, bytes: impl Into<Bytes>) -> Result<ContentId, ContentError> {
-        let bytes = bytes.into();
-        let hash = move |shared: &Shared| {
-            let too_large = FetchError::TooLarge { size: bytes.len() as u64, max: MAX_SIZE };
-            Held::new(
-                shared.files(),
-                HashList::of(Kind::File, &bytes).ok_or(too_large)?,
-                Kind::File,
-                Body::Memory(bytes),
-            )
+        self.add_in_memory(bytes.into(), Kind::File).await
+    }
+
+    /// The bytes of a folder are not checked.
+    pub(crate) async fn add_in_memory(&self, bytes: Bytes, kind: Kind) -> Result<ContentId, ContentError> {
+        let hash = move |_: &Shared| {
+            let size = bytes.len() as u64;
+            let list = HashList::of(kind, &bytes).ok_or(FetchError::TooLarge { size, max: MAX_SIZE })?;
+            Ok(Held { list, info: Info { kind, size, files: 1 }, body: Body::Memory(bytes) })
         };
         self.serve(Arc::new(self.shared().blocking(hash).await?), false).await
     }
@@ -59,19 +59,47 @@ impl Content {
     /// # Errors
     /// See [`add`](Self::add).
     pub async fn id_of(&self, path: impl AsRef<Path>) -> Result<ContentId, ContentError> {
-        Ok(self.hash(path.as_ref().into(), Reporter::default()).await?.id())
+        Ok(self.hash(self.scan(Selection::of(path.as_ref())).await?, drop).await?.id())
     }
 
-    async fn hash(&self, path: PathBuf, mut reporter: Reporter<'_>) -> Result<Source, ContentError> {
-        let shared = self.shared();
-        let hashing = shared.blocking(move |shared| Hashing::new(shared.files(), path)).await?;
-        let layout = hashing.layout;
-        let mut report = |done| reporter.0(Progress { done, total: layout.size(), resumed: 0 });
+    /// Finds the files of a selection, without reading them.
+    pub(crate) async fn scan(&self, selection: Selection) -> Result<Unhashed, ContentError> {
+        let scan = |shared: &Shared| Ok(Unhashed { scanned: selection.scan(shared.files())?, selection });
+        self.shared().blocking(scan).await
+    }
+
+    /// Hashes files, and serves them from where they are or from a copy in the store.
+    pub(crate) async fn add_scanned(
+        &self,
+        files: Unhashed,
+        copies: bool,
+        report: impl FnMut(Progress),
+    ) -> Result<Source, ContentError> {
+        let source = self.hash(files, report).await?;
+        self.serve(source.held.clone(), copies).await.map(|_| source)
+    }
+
+    async fn hash(&self, files: Unhashed, mut report: impl FnMut(Progress)) -> Result<Source, ContentError> {
+        let (shared, Scanned { kind, layout, body, .. }) = (self.shared(), files.scanned.clone());
+        let mut report = |done| report(Progress { done, total: layout.size(), resumed: 0 });
         report(0);
-        let hashing = shared
-            .for_each_piece(layout, hashing, |shared, hashing, number| hashing.hash(shared.files(), number), report)
-            .await?;
-        self.confirm(shared.blocking(|shared| hashing.finish(shared.files())).await?).await
+        let mut starts = (0..layout.pieces()).step_by(PIECES_PER_STEP as usize);
+        let (mut running, mut hashes) = (VecDeque::new(), Vec::new());
+        loop {
+            for start in starts.by_ref().take(PARALLEL_STEPS - running.len()) {
+                let (body, pieces) = (body.clone(), start..layout.pieces().min(start + PIECES_PER_STEP));
+                running.push_back(shared.start(move |shared| hash_pieces(shared.files(), &body, layout, pieces))?);
+            }
+            let Some(step) = running.pop_front() else { break };
+            hashes.extend(step.done().await.ok_or(ContentError::Closed)??);
+            report(layout.offset(u32::try_from(hashes.len()).unwrap_or(u32::MAX)));
+            // In the simulator, blocking work can end at once.
+            yield_now().await;
+        }
+        let fold = move |shared: &Shared| {
+            Held::new(shared.files(), HashList::new(kind, layout, hashes).ok_or_else(|| body.changed())?, kind, body)
+        };
+        self.confirm(Source { held: Arc::new(shared.blocking(fold).await?), files }).await
     }
 
     /// Fails unless adding the path again would give the same id. Reads the files only if their stamps have changed.
@@ -86,7 +114,7 @@ impl Content {
         };
         let source = shared.for_each_piece(source.held.list.layout(), source, verify, drop).await?;
         match shared.blocking(|shared| source.restamp(shared.files())).await? {
-            (true, source) => Err(ContentError::Changed(source.path)),
+            (true, source) => Err(ContentError::Changed(source.files.selection.path().into())),
             (false, source) => Ok(source),
         }
     }
@@ -110,7 +138,7 @@ impl Content {
 #[must_use = "nothing is added until this is awaited"]
 pub struct Add<'a> {
     content: Content,
-    path: PathBuf,
+    selection: Selection,
     copies: bool,
     reporter: Reporter<'a>,
 }
@@ -128,13 +156,13 @@ impl<'a> Add<'a> {
         self
     }
 
-    pub(crate) async fn run(self) -> Result<Source, ContentError> {
-        let Self { content, path, copies, reporter } = self;
-        if copies && content.store_path().is_none() {
-            return Err(ContentError::NoStore);
-        }
-        let source = content.hash(path, reporter).await?;
-        content.serve(source.held.clone(), copies).await.map(|_| source)
+    /// Leaves out each entry of a folder for which `includes` returns false, and all below it.
+    ///
+    /// It gets the full path, with the links above the added folder resolved, and whether the entry is a folder.
+    /// Default: everything is included.
+    pub fn only(mut self, includes: impl Fn(&Path, bool) -> bool + Send + Sync + 'static) -> Self {
+        self.selection.filter = Some(Arc::new(includes));
+        self
     }
 }
 
@@ -143,16 +171,28 @@ impl<'a> IntoFuture for Add<'a> {
     type IntoFuture = BoxFuture<'a, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async { Ok(self.run().await?.id()) })
+        let Self { content, selection, copies, reporter } = self;
+        Box::pin(async move {
+            if copies && content.store_path().is_none() {
+                return Err(ContentError::NoStore);
+            }
+            Ok(content.add_scanned(content.scan(selection).await?, copies, reporter.0).await?.id())
+        })
     }
 }
 
-/// A file or folder of the user, as it was hashed.
+/// Files of the user, as they were found.
+#[derive(Clone)]
+pub(crate) struct Unhashed {
+    selection: Selection,
+    pub(crate) scanned: Scanned,
+}
+
+/// Files of the user, as they were hashed.
 #[derive(Clone)]
 pub(crate) struct Source {
-    path: PathBuf,
+    files: Unhashed,
     held: Arc<Held>,
-    stamps: Vec<Stamp>,
 }
 
 impl Source {
@@ -161,14 +201,14 @@ impl Source {
     }
 
     /// Takes new stamps, and returns whether they differ. Fails if the names or sizes have changed.
-    fn restamp(self, files: &Files) -> Result<(bool, Self), ContentError> {
-        let Held { list, info, body } = &*self.held;
-        let current = scan(files, &self.path).and_then(|found| {
-            (found == (info.kind, list.layout(), body.clone())).then(|| stamps(files, body, info.size)).transpose()
-        });
-        match current {
-            Ok(Some(stamps)) => Ok((stamps != self.stamps, Self { stamps, ..self })),
-            Ok(None) => Err(ContentError::Changed(self.path)),
+    fn restamp(mut self, files: &Files) -> Result<(bool, Self), ContentError> {
+        let Unhashed { selection, scanned } = &mut self.files;
+        match selection.scan(files) {
+            Ok(current) if current.is_like(scanned) => {
+                let is_touched = std::mem::replace(&mut scanned.stamps, current.stamps) != scanned.stamps;
+                Ok((is_touched, self))
+            }
+            Ok(_) => Err(ContentError::Changed(selection.path().into())),
             Err(ContentError::Io { path, error }) if error.kind() == ErrorKind::NotFound => {
                 Err(ContentError::Changed(path))
             }
@@ -177,33 +217,12 @@ impl Source {
     }
 }
 
-struct Hashing {
-    path: PathBuf,
-    kind: Kind,
-    layout: Layout,
-    body: Body,
-    stamps: Vec<Stamp>,
-    buffer: Vec<u8>,
-    hashes: Vec<Hash>,
-}
-
-impl Hashing {
-    fn new(files: &Files, path: PathBuf) -> Result<Self, ContentError> {
-        let (kind, layout, body) = scan(files, &path)?;
-        let stamps = stamps(files, &body, layout.size())?;
-        Ok(Self { path, kind, layout, body, stamps, buffer: vec![0; layout.piece_len(0)], hashes: Vec::new() })
-    }
-
-    fn hash(&mut self, files: &Files, number: u32) -> Result<(), ContentError> {
-        let bytes = &mut self.buffer[..self.layout.piece_len(number)];
-        self.body.read(files, self.layout.offset(number), bytes)?;
-        self.hashes.extend(hash_piece(self.layout, number, bytes));
-        Ok(())
-    }
-
-    fn finish(self, files: &Files) -> Result<Source, ContentError> {
-        let Self { path, kind, layout, body, stamps, hashes, .. } = self;
-        let list = HashList::new(kind, layout, hashes).ok_or_else(|| body.changed())?;
-        Ok(Source { path, held: Arc::new(Held::new(files, list, kind, body)?), stamps })
-    }
+fn hash_pieces(files: &Files, body: &Body, layout: Layout, pieces: Range<u32>) -> Result<Vec<Hash>, ContentError> {
+    let mut buffer = vec![0; layout.piece_len(pieces.start)];
+    let hash = |number| {
+        let bytes = &mut buffer[..layout.piece_len(number)];
+        body.read(files, layout.offset(number), bytes)?;
+        hash_piece(layout, number, bytes).ok_or_else(|| body.changed())
+    };
+    pieces.map(hash).collect()
 }

@@ -21,6 +21,8 @@ use super::{
 };
 use crate::waiters::{Woken, set_waker};
 
+static ZEROS: [u8; 4096] = [0; 4096];
+
 /// The place to which pieces are written.
 pub(super) enum Sink {
     Memory,
@@ -32,7 +34,9 @@ pub(super) struct Download {
     volume: Volume,
     sink: Sink,
     /// Whether the sink had bytes before.
-    pub(super) resumes: bool,
+    resumes: bool,
+    /// Whether pieces of zeros are found in the holes of files.
+    skips_holes: bool,
     /// Set by the first verified piece.
     kind: OnceLock<Kind>,
     status: Mutex<Status>,
@@ -62,7 +66,13 @@ impl Download {
             Sink::Store(path) => volume.files.exists(path),
             Sink::User(staging) => volume.files.exists(&staging.data),
         };
-        Self { volume, sink, resumes, kind: OnceLock::new(), status: Mutex::default() }
+        let skips_holes = matches!(&sink, Sink::User(staging) if staging.skips_holes());
+        Self { volume, sink, resumes, skips_holes, kind: OnceLock::new(), status: Mutex::default() }
+    }
+
+    /// Whether the sink can have a piece that was not fetched.
+    pub(super) fn is_worth_checking(&self) -> bool {
+        self.resumes || self.skips_holes
     }
 
     /// Whether the next write is the first to the store.
@@ -91,6 +101,7 @@ impl Download {
             Sink::Memory => {}
             Sink::Store(path) => self.volume.check_space(path, needed).and_then(|()| self.volume.create(path))?,
             Sink::User(staging) => {
+                let needed = needed.saturating_sub(staging.holes());
                 self.volume.check_space(&staging.destination, needed).and_then(|()| staging.begin(kind))?
             }
         }
@@ -104,7 +115,9 @@ impl Download {
             Sink::Store(path) => Body::Stored(path.clone()).read_piece(&self.volume.files, piece, &[]),
             Sink::User(staging) => staging.read(self.kind()?, piece),
         };
-        found.map_or(Ok(Outcome::Wrong), |bytes| self.count(piece, bytes, true))
+        let Ok(bytes) = found else { return Ok(Outcome::Wrong) };
+        let is_hole = self.skips_holes && bytes.chunks(ZEROS.len()).all(|chunk| ZEROS.starts_with(chunk));
+        self.count(piece, bytes, self.resumes && !is_hole)
     }
 
     fn count(&self, piece: &Piece, bytes: Bytes, is_local: bool) -> Result<Outcome> {

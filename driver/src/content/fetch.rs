@@ -18,7 +18,7 @@ use septa_mesh::{
 use super::{
     download::{Download, Sink},
     error::ContentError,
-    files::{Body, Held, Staging},
+    files::{Body, Held, Restoring, Staging},
     handle::Content,
     info::{Info, Progress, Reporter},
     shared::Shared,
@@ -56,7 +56,7 @@ pub struct Fetch<'a> {
 enum Target {
     Memory,
     Store,
-    Path(PathBuf),
+    Path(PathBuf, Option<Arc<Restoring>>),
 }
 
 impl<'a> Fetch<'a> {
@@ -93,8 +93,12 @@ impl<'a> Fetch<'a> {
     /// # Errors
     /// `path` exists, the peers do not deliver, or the disk fails. Nothing is overwritten.
     pub async fn save(self, path: impl AsRef<Path>) -> Result<Info, ContentError> {
-        let target = Target::Path(path.as_ref().into());
-        Ok(self.run(target, MAX_SIZE).await?.info)
+        self.restore(path.as_ref(), None).await
+    }
+
+    /// Like [`save`](Self::save), by the manifest of an offer if there is one.
+    pub(crate) async fn restore(self, path: &Path, restoring: Option<Arc<Restoring>>) -> Result<Info, ContentError> {
+        Ok(self.run(Target::Path(path.into(), restoring), MAX_SIZE).await?.info)
     }
 
     /// Puts the content into the store, and serves it until it is [evicted](super::ContentBuilder::keep).
@@ -148,7 +152,7 @@ impl<'a> Fetch<'a> {
     async fn download(self, writing: Arc<Writing>) -> Result<Arc<Held>, ContentError> {
         let Self { content, id, request, reporter, .. } = self;
         let fetching = Fetching { shared: content.shared(), id, writing: writing.clone() };
-        fetching.start(Request { resume: writing.download.resumes, ..request })?;
+        fetching.start(Request { resume: writing.download.is_worth_checking(), ..request })?;
         let list = fetching.wait(reporter).await?;
         content.shared().blocking(move |shared| shared.finish(&writing, list)).await
     }
@@ -162,7 +166,9 @@ impl Target {
             match self {
                 Self::Memory => Sink::Memory,
                 Self::Store => shared.store_sink(id)?,
-                Self::Path(path) => Sink::User(Box::new(Staging::open(shared.volume.clone(), id, &path)?)),
+                Self::Path(path, restoring) => {
+                    Sink::User(Box::new(Staging::open(shared.volume.clone(), id, &path, restoring)?))
+                }
             },
         ))
     }

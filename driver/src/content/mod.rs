@@ -18,7 +18,7 @@ mod catalog;
 mod download;
 mod error;
 mod fetch;
-mod files;
+pub(crate) mod files;
 mod handle;
 mod info;
 mod shared;
@@ -32,6 +32,8 @@ pub use error::ContentError;
 pub use fetch::Fetch;
 #[cfg(feature = "packages")]
 pub(crate) use files::Files;
+#[cfg(feature = "discovery")]
+pub(crate) use files::{Restoring, Selection, native};
 pub use handle::Content;
 pub use info::{Info, Progress};
 pub use septa_mesh::{

@@ -19,6 +19,7 @@ use super::{
     table::{State, Table},
 };
 use crate::{
+    blocking::Blocking,
     machine::{Observer, Running},
     runtime::Runtime,
     tasks::yield_now,
@@ -26,7 +27,7 @@ use crate::{
 };
 
 /// Pieces that are read between two reports of progress, and after a call is cancelled: 8 MiB.
-const PIECES_PER_STEP: u32 = 32;
+pub(super) const PIECES_PER_STEP: u32 = 32;
 /// The buffers for pieces that are read. They keep about 4 MiB.
 pub(super) const READ_BUFFERS: Buffers = Buffers::new(16);
 
@@ -83,9 +84,17 @@ impl Shared {
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> Result<T> + Send + 'static,
     ) -> Result<T> {
+        self.start(work)?.done().await.ok_or(ContentError::Closed)?
+    }
+
+    /// Like [`blocking`](Self::blocking), but the work begins at once.
+    pub(super) fn start<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Result<Blocking<T>> {
         self.table.with(|state| (!state.is_closed).then(|| state.blocking += 1)).ok_or(ContentError::Closed)?;
         let busy = Busy(self.clone());
-        self.files().blocking(&*self.runtime, move || work(&busy.0)).done().await.ok_or(ContentError::Closed)?
+        Ok(self.files().blocking(&*self.runtime, move || work(&busy.0)))
     }
 
     /// Calls `each` with the number of every piece on blocking threads, and reports the bytes that are done.

@@ -3,7 +3,13 @@
 use std::{fmt, future::poll_fn, ops::ControlFlow, pin::pin, task::Poll};
 
 use septa_core::{Instant, group::ExchangeGate, machine::Carrier};
-use septa_mesh::{bootstrap, discovery, mdns, offer::Code};
+use septa_mesh::{
+    bootstrap, discovery,
+    folder::{ItemKind, Manifest},
+    hash::Kind,
+    mdns,
+    offer::Code,
+};
 
 use crate::{
     blocking::Blocking,
@@ -85,4 +91,9 @@ pub(super) async fn race<T>(preferred: impl Future<Output = T>, other: impl Futu
         ready => ready,
     })
     .await
+}
+
+/// The kind that the user sees. A folder that has no listing travels as content of the kind `File`.
+pub(super) fn root_kind(manifest: &Manifest) -> Kind {
+    if manifest.items()[0].kind == ItemKind::Folder { Kind::Folder } else { Kind::File }
 }

@@ -1,6 +1,6 @@
 //! The errors of an offer.
 
-use septa_mesh::offer::SenderError;
+use septa_mesh::offer::{Reason, SenderError};
 
 use crate::content::ContentError;
 
@@ -20,4 +20,16 @@ pub enum OfferError {
     /// The files cannot be read, fetched or saved, or the node was shut down.
     #[error(transparent)]
     Content(#[from] ContentError),
+}
+
+impl OfferError {
+    /// Returns what a receiver that has this error tells the sender.
+    pub fn reason(&self) -> Reason {
+        match self {
+            Self::Content(ContentError::Exists(_)) => Reason::Exists,
+            Self::Content(ContentError::DiskFull(_)) => Reason::DiskFull,
+            Self::Content(ContentError::Io { .. } | ContentError::InUse(_)) => Reason::CannotWrite,
+            _ => Reason::Other,
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! Hands a file or folder to the holder of a short code, as `septa send` and `septa recv` do.
+//! Hands files and folders to the holder of a short code, as `septa send` and `septa recv` do.
 //!
 //! ```
 //! # use septa_driver::{offer::{Code, Config, OfferError, Receiving, Sending}, prelude::*};
@@ -26,6 +26,8 @@ mod receiving;
 mod sending;
 
 pub use error::OfferError;
-pub use receiving::Receiving;
+pub use receiving::{Destination, Receiving, Saved};
 pub use sending::Sending;
-pub use septa_mesh::offer::{Code, Config, InvalidCode, LIFETIME, Offer, SenderError, Stage};
+pub use septa_mesh::offer::{Code, Config, InvalidCode, LIFETIME, Notice, Offer, Reason, SenderError, Stage};
+
+pub use crate::content::files::Difference;

@@ -1,26 +1,54 @@
 //! The handle of the end that has only the code.
 
 use std::{
+    ffi::OsString,
     future::pending,
-    path::Path,
-    sync::{Mutex, PoisonError},
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, OnceLock, PoisonError},
     time::Duration,
 };
 
 use septa_core::Multiaddr;
-use septa_mesh::offer::{Code, Config, Offer, Receiver, SenderError, Stage};
+use septa_mesh::{
+    folder::{ItemKind, Manifest},
+    offer::{Code, Config, Offer, Reason, Receiver, SenderError, Stage},
+};
 
 use super::{
-    end::{End, race},
+    end::{End, race, root_kind},
     error::OfferError,
 };
 use crate::{
-    content::{Info, Progress},
+    content::{ContentError, Info, Progress, Restoring, files::Difference, native},
     node::Node,
+    time::{after, within},
 };
 
 /// The fetch waits this much longer than the receiver, which knows better why the sender is silent.
 const EXTRA_TIMEOUT: Duration = Duration::from_secs(15);
+/// Time for telling the sender why this end gives up.
+const FAREWELL: Duration = Duration::from_secs(1);
+
+/// The place to which an offer is saved.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Destination<'a> {
+    /// A new file or folder with this path. Several offered paths become its entries.
+    As(&'a Path),
+    /// This folder, which is created if necessary. It gets the offered [names](Receiving::names).
+    Inside(&'a Path),
+}
+
+/// The result of [`Receiving::receive`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Saved {
+    /// The kind, size and number of files.
+    pub info: Info,
+    /// The absolute path of each new file or folder.
+    pub paths: Vec<PathBuf>,
+    /// Everything that is not as the sender has it, apart from the permissions that the umask removes.
+    pub differences: Vec<Difference>,
+}
 
 /// The search for an offer, and its download. Dropping it ends both.
 #[derive(Debug)]
@@ -28,6 +56,7 @@ const EXTRA_TIMEOUT: Duration = Duration::from_secs(15);
 pub struct Receiving {
     end: End<Receiver>,
     progress: Mutex<Progress>,
+    manifest: OnceLock<Option<Arc<Manifest>>>,
     fetch_timeout: Duration,
 }
 
@@ -45,8 +74,8 @@ impl Receiving {
         config: Config,
     ) -> Result<Self, OfferError> {
         let fetch_timeout = config.patience.saturating_add(EXTRA_TIMEOUT);
-        let end = End::open(node, code, |now| Receiver::new(now, config, address)).await?;
-        Ok(Self { end, progress: Mutex::default(), fetch_timeout })
+        let end = End::open(node, code, |now| Receiver::new(now, config, address).with_manifest()).await?;
+        Ok(Self { end, progress: Mutex::default(), manifest: OnceLock::new(), fetch_timeout })
     }
 
     /// Announces the node on the local network, and dials every peer there.
@@ -86,24 +115,85 @@ impl Receiving {
         race(async { Ok(found.await?) }, async { Err(self.failure().await) }).await
     }
 
+    /// Waits until the sender has listed its files, and returns the name of each path that it offers.
+    ///
+    /// Unlike the name of the [offer](Self::find), these are the real names. They can be hidden ones, too.
+    ///
+    /// # Errors
+    /// See [`find`](Self::find). Or the sender has left, or its list is invalid.
+    pub async fn names(&self) -> Result<Vec<OsString>, OfferError> {
+        Ok(match race(self.manifest(), async { Err(self.failure().await) }).await? {
+            None => vec![self.find().await?.name.into()],
+            Some(manifest) if !manifest.name().is_empty() => vec![native(manifest.name())],
+            Some(manifest) => {
+                let items = manifest.items()[1..].iter().filter(|item| item.kind != ItemKind::Special);
+                items.filter(|item| !item.path.contains(&b'/')).map(|item| native(&item.path)).collect()
+            }
+        })
+    }
+
     /// [Saves](crate::content::Fetch::save) the offered file or folder as `path`, and tells the sender.
     ///
     /// # Errors
     /// The sender was not found or has left, `path` exists, or the disk fails. The pieces that have arrived stay, and a
-    /// later offer of the same content resumes, even with another code.
+    /// later offer resumes, even with another code. If files have changed, it reuses the others.
     pub async fn save(&self, path: impl AsRef<Path>) -> Result<Info, OfferError> {
+        let result = self.receive(Destination::As(path.as_ref())).await;
+        self.finish(result.as_ref().map(drop).map_err(OfferError::reason)).await;
+        result.map(|saved| saved.info)
+    }
+
+    /// Like [`save`](Self::save), but leaves it to [`finish`](Self::finish) to tell the sender.
+    ///
+    /// # Errors
+    /// See [`save`](Self::save).
+    pub async fn receive(&self, destination: Destination<'_>) -> Result<Saved, OfferError> {
         let failure = async {
             let (error, Progress { done, total, .. }) = (self.failure().await, self.progress());
             // The last step needs no sender.
             if done > 0 && done == total { pending().await } else { Err(error) }
         };
-        let info = race(self.fetch(path.as_ref()), failure).await?;
-        self.end.gate.with(|gate, _| gate.inner_mut().finish());
-        self.end.gate.until(|gate| gate.inner().outcome().is_some()).await;
-        Ok(info)
+        race(self.fetch(destination), failure).await
     }
 
-    async fn fetch(&self, path: &Path) -> Result<Info, OfferError> {
+    /// Tells the sender that everything has arrived, or why this end gives up.
+    pub async fn finish(&self, outcome: Result<(), Reason>) {
+        self.end.gate.with(|gate, _| match outcome {
+            Ok(()) => gate.inner_mut().finish(),
+            Err(reason) => gate.inner_mut().give_up(reason),
+        });
+        let (told, runtime) =
+            (self.end.gate.until(|gate| gate.inner().outcome().is_some()), &**self.end.node.runtime());
+        match outcome {
+            Ok(()) => _ = told.await,
+            Err(_) => _ = within(runtime, after(runtime, FAREWELL), told).await,
+        }
+    }
+
+    /// Fetches the manifest, once. A sender of commit 50724da2 has none.
+    async fn manifest(&self) -> Result<Option<Arc<Manifest>>, OfferError> {
+        if let Some(manifest) = self.manifest.get() {
+            return Ok(manifest.clone());
+        }
+        let announced = |receiver: &Receiver| {
+            let ((sender, offer), manifest) = (receiver.offer()?, receiver.manifest());
+            (manifest.is_some() || matches!(offer.stage, Stage::Ready { .. })).then_some((*sender, manifest))
+        };
+        let manifest = match self.end.wait(announced).await? {
+            (_, None) => None,
+            (sender, Some((id, size))) => {
+                let fetch = self.end.content.fetch(id).from(sender).max_size(size).patience(self.fetch_timeout);
+                let report = |Progress { done, .. }| self.end.with(|receiver| receiver.set_progress(done, 0));
+                let bytes = fetch.progress(report).bytes().await?;
+                self.end.content.remove_bytes(id);
+                self.end.with(|receiver| receiver.set_progress(0, 0));
+                Some(Arc::new(Manifest::decode(&bytes).map_err(ContentError::Listing)?))
+            }
+        };
+        Ok(self.manifest.get_or_init(|| manifest).clone())
+    }
+
+    async fn fetch(&self, destination: Destination<'_>) -> Result<Saved, OfferError> {
         let ready = |receiver: &Receiver| match *receiver.offer()? {
             (sender, Offer { stage: Stage::Ready { id, size }, .. }) => Some((sender, id, size)),
             _ => None,
@@ -112,9 +202,19 @@ impl Receiving {
             *self.progress.lock().unwrap_or_else(PoisonError::into_inner) = progress;
             self.end.with(|receiver| receiver.set_progress(progress.done, progress.resumed));
         };
-        let (sender, id, size) = self.end.wait(ready).await?;
+        let (manifest, (sender, id, size)) = (self.manifest().await?, self.end.wait(ready).await?);
         let fetch = self.end.content.fetch(id).from(sender).max_size(size).patience(self.fetch_timeout);
-        Ok(fetch.progress(report).save(path).await?)
+        let (path, is_inside) = match destination {
+            Destination::As(path) => (path.to_owned(), false),
+            Destination::Inside(folder) if manifest.is_none() => (folder.join(self.find().await?.name), false),
+            Destination::Inside(folder) => (folder.to_owned(), true),
+        };
+        let restoring = manifest.map(|manifest| Arc::new(Restoring { manifest, is_inside, outcome: OnceLock::new() }));
+        let info = fetch.progress(report).restore(&path, restoring.clone()).await?;
+        Ok(match restoring.as_deref().and_then(|it| Some((root_kind(&it.manifest), it.outcome.get()?.clone()))) {
+            Some((kind, (paths, differences))) => Saved { info: Info { kind, ..info }, paths, differences },
+            None => Saved { info, paths: vec![std::path::absolute(&path).unwrap_or(path)], differences: Vec::new() },
+        })
     }
 
     /// Waits until the receiver has given up.

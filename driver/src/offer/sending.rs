@@ -1,21 +1,28 @@
 //! The handle of the end that has the files.
 
 use std::{
+    ffi::OsString,
     future::pending,
-    path::Path,
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    path::{Path, PathBuf},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
 use septa_core::PeerId;
-use septa_mesh::offer::{Code, Offer, Outcome, Sender, Stage};
+use septa_mesh::{
+    folder::{ItemKind, MAX_NAME_LEN},
+    offer::{Code, Notice, Offer, Outcome, Sender, Stage, UPDATE_NOTICE},
+};
 
 use super::{
-    end::{End, race},
+    end::{End, race, root_kind},
     error::OfferError,
 };
 use crate::{
-    content::{ContentError, Info, Progress},
+    content::{ContentError, Info, Kind, Progress, Selection},
     node::Node,
     time::{after, within},
 };
@@ -25,12 +32,14 @@ const FAREWELL: Duration = Duration::from_secs(1);
 /// Further time that receivers on a slow link have to ask after the files have changed.
 const CHANGE_NOTICE: Duration = Duration::from_secs(4);
 
-/// An offer of one file or folder. Dropping it ends the offer.
+/// An offer of files and folders. Dropping it ends the offer.
 #[derive(Debug)]
 #[must_use = "dropping the handle ends the offer"]
 pub struct Sending {
     end: End<Sender>,
+    name: OsString,
     had_receiver: AtomicBool,
+    left_out: OnceLock<Vec<String>>,
 }
 
 impl Sending {
@@ -40,7 +49,9 @@ impl Sending {
     /// The node already has closed content, or was shut down.
     pub async fn open(node: &Node, code: &Code, name: &str) -> Result<Self, OfferError> {
         let end = End::open(node, code, |now| Sender::new(now, name)).await?;
-        Ok(Self { end, had_receiver: AtomicBool::new(false) })
+        let is_name = !matches!(name, "" | "." | "..") && !name.contains(['/', '\0']) && name.len() <= MAX_NAME_LEN;
+        let name = if is_name { name.into() } else { end.with(|sender| sender.offer().name.clone().into()) };
+        Ok(Self { end, name, had_receiver: AtomicBool::new(false), left_out: OnceLock::new() })
     }
 
     /// Announces the node on the local network, and dials every peer there.
@@ -59,13 +70,40 @@ impl Sending {
         self.end.with(|sender| sender.receivers().collect())
     }
 
+    /// Returns the oldest news of a receiver that was not taken yet.
+    pub fn next_notice(&self) -> Option<Notice> {
+        self.end.with(Sender::poll_notice)
+    }
+
+    /// Returns the sockets, pipes and devices among the files, which are not sent. `None` until the files are listed.
+    pub fn left_out(&self) -> Option<&[String]> {
+        self.left_out.get().map(Vec::as_slice)
+    }
+
     /// Hashes `path`, and serves it until a receiver has saved it and no other is connected. Call it once.
     ///
+    /// Any names, links, permissions, times and holes are sent. `path` itself is followed if it is a link.
+    ///
     /// # Errors
-    /// The files cannot be [added](crate::content::Content::add) or have changed, or the code has expired. The offer
+    /// The files cannot be read or have changed, or the code has expired. The offer
     /// has then ended, and the receivers were told. One that had finished keeps the files as they were hashed.
     pub async fn send(&self, path: impl AsRef<Path>) -> Result<Info, OfferError> {
-        let result = self.serve(path.as_ref()).await;
+        self.send_all(vec![(self.name.clone(), path.as_ref().into())], |_, _| true).await
+    }
+
+    /// Like [`send`](Self::send), for paths with different names, and only the entries that `includes` accepts.
+    ///
+    /// `includes` works as in [`Add::only`](crate::content::Add::only). A receiver that saves several paths under one
+    /// name gets a folder of them.
+    ///
+    /// # Errors
+    /// See [`send`](Self::send).
+    pub async fn send_all(
+        &self,
+        paths: Vec<(OsString, PathBuf)>,
+        includes: impl Fn(&Path, bool) -> bool + Send + Sync + 'static,
+    ) -> Result<Info, OfferError> {
+        let result = self.serve(Selection { roots: paths, filter: Some(Arc::new(includes)), is_offer: true }).await;
         match result {
             Ok(_) => {}
             Err(OfferError::Content(ContentError::Changed(_))) => {
@@ -85,12 +123,22 @@ impl Sending {
         self.linger().await;
     }
 
-    async fn serve(&self, path: &Path) -> Result<Info, OfferError> {
-        let (content, changed) = (&self.end.content, || ContentError::Changed(path.into()));
+    /// Serves the manifest, and then the files.
+    async fn serve(&self, selection: Selection) -> Result<Info, OfferError> {
+        let (content, path) = (&self.end.content, selection.path().to_owned());
+        let (files, changed) = (content.scan(selection).await?, || ContentError::Changed(path.clone()));
+        let (manifest, is_file) = (files.scanned.manifest.clone(), files.scanned.kind == Kind::File);
+        let special = manifest.items().iter().filter(|item| item.kind == ItemKind::Special);
+        self.left_out.get_or_init(|| special.map(|item| String::from_utf8_lossy(&item.path).into()).collect());
+        let (kind, encoded) = (root_kind(&manifest), manifest.encode());
+        let (size, manifest_id) = (encoded.len() as u64, content.add_bytes(encoded).await?);
+        content.add_in_memory(UPDATE_NOTICE.into(), Kind::Folder).await?;
+        self.end.with(|sender| sender.set_manifest(manifest_id, size, is_file && kind == Kind::Folder));
+
         let report = |Progress { done, total, .. }| self.set_stage(Stage::Hashing { done, total });
-        let source = content.add(path).progress(report).run().await?;
+        let source = content.add_scanned(files, false, report).await?;
         let id = source.id();
-        let info = content.info(id).ok_or_else(changed)?;
+        let info = Info { kind, ..content.info(id).ok_or_else(changed)? };
         self.set_stage(Stage::Ready { id, size: info.size });
         // Serving finds only changes in the pieces that are read, and so misses a new file or a resumed part.
         let outdated = async {

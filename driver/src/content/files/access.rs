@@ -6,8 +6,9 @@ use std::{
     io::{self, ErrorKind, Write},
     path::{Component, Path, PathBuf},
     sync::Arc,
-    time::SystemTime,
 };
+
+use filetime::FileTime;
 
 use super::system;
 use crate::{
@@ -23,9 +24,10 @@ pub(crate) struct Files(pub(crate) Option<Arc<dyn FileSystem>>);
 pub(super) struct Metadata {
     pub(super) is_dir: bool,
     pub(super) is_file: bool,
-    pub(super) is_executable: bool,
-    /// Whether the file takes space on a disk.
-    pub(super) has_blocks: bool,
+    pub(super) is_link: bool,
+    pub(super) mode: u16,
+    /// The bytes that the file takes on a disk.
+    pub(super) stored: u64,
     pub(super) len: u64,
     pub(super) stamp: Stamp,
 }
@@ -33,7 +35,8 @@ pub(super) struct Metadata {
 /// The metadata that a write changes. `touch` and `chmod` change it, too.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Stamp {
-    modified: Option<SystemTime>,
+    /// Unix seconds, and nanoseconds.
+    pub(super) modified: (i64, u32),
     /// Tells a replaced file, and one whose time was set back.
     inode: [i64; 3],
 }
@@ -61,9 +64,9 @@ impl Files {
     pub(super) fn metadata(&self, path: &Path) -> io::Result<Metadata> {
         let Some(files) = &self.0 else { return fs::metadata(path).map(Metadata::from) };
         let stat = files.stat(path)?;
-        let stamp = Stamp { modified: None, inode: [stat.inode.cast_signed(), stat.changes.cast_signed(), 0] };
-        let (is_dir, is_executable, len) = (stat.is_folder, stat.is_executable, stat.len);
-        Ok(Metadata { is_dir, is_file: !is_dir, is_executable, has_blocks: true, len, stamp })
+        let stamp = Stamp { modified: (0, 0), inode: [stat.inode.cast_signed(), stat.changes.cast_signed(), 0] };
+        let (is_dir, mode) = (stat.is_folder, if stat.is_folder || stat.is_executable { 0o755 } else { 0o644 });
+        Ok(Metadata { is_dir, is_file: !is_dir, is_link: false, mode, stored: u64::MAX, len: stat.len, stamp })
     }
 
     pub(super) fn symlink_metadata(&self, path: &Path) -> io::Result<Metadata> {
@@ -73,6 +76,14 @@ impl Files {
     /// The metadata of `child`, whose full path is `path`. It follows no link.
     pub(super) fn child_metadata(&self, child: &Child, path: &Path) -> io::Result<Metadata> {
         child.real.as_ref().map_or_else(|| self.metadata(path), |entry| entry.metadata().map(Metadata::from))
+    }
+
+    /// Whether `child`, whose full path is `path`, is a folder. A link is none.
+    pub(super) fn is_dir(&self, child: &Child, path: &Path) -> bool {
+        match &child.real {
+            Some(entry) => entry.file_type().is_ok_and(|kind| kind.is_dir()),
+            None => self.metadata(path).is_ok_and(|metadata| metadata.is_dir),
+        }
     }
 
     pub(crate) fn exists(&self, path: &Path) -> bool {
@@ -217,13 +228,15 @@ impl Files {
 
 impl From<fs::Metadata> for Metadata {
     fn from(real: fs::Metadata) -> Self {
+        let modified = FileTime::from_last_modification_time(&real);
         Self {
             is_dir: real.is_dir(),
             is_file: real.is_file(),
-            is_executable: disk::mode(&real) & 0o100 != 0,
-            has_blocks: system::has_blocks(&real),
+            is_link: real.is_symlink(),
+            mode: system::mode(&real),
+            stored: system::stored(&real),
             len: real.len(),
-            stamp: Stamp { modified: real.modified().ok(), inode: system::inode(&real) },
+            stamp: Stamp { modified: (modified.unix_seconds(), modified.nanoseconds()), inode: system::inode(&real) },
         }
     }
 }

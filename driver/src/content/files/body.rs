@@ -26,7 +26,7 @@ pub(crate) enum Body {
     Stored(PathBuf),
     /// A file of the user.
     File(PathBuf),
-    /// A folder of the user.
+    /// A folder of the user, or the files of an offer.
     Folder(PathBuf, Arc<Tree>),
 }
 
@@ -98,9 +98,9 @@ pub(crate) struct Held {
 impl Held {
     pub(crate) fn new(files: &Files, list: HashList, kind: Kind, body: Body) -> Result<Self> {
         let files = match (&body, kind) {
+            (Body::Folder(_, tree), _) => tree.files().count(),
             (_, Kind::File) => 1,
-            (Body::Folder(_, tree), _) => tree.listing.files(),
-            _ => body.read_tree(files, list.layout())?.listing.files(),
+            _ => body.read_tree(files, list.layout())?.files().count(),
         };
         Ok(Self { info: Info { kind, size: list.layout().size(), files }, list, body })
     }

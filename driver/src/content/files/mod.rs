@@ -2,7 +2,10 @@
 
 mod access;
 mod body;
+mod names;
 mod record;
+#[cfg_attr(not(feature = "discovery"), allow(dead_code, unreachable_pub, reason = "only offers have manifests"))]
+mod restore;
 mod scan;
 mod staging;
 mod stamp;
@@ -12,12 +15,16 @@ mod tree;
 mod volume;
 
 pub(crate) use access::Files;
-pub(super) use access::Stamp;
 pub(super) use body::{Body, Held};
+#[cfg(feature = "discovery")]
+pub(crate) use names::native;
 pub(super) use record::Standing;
-pub(super) use scan::scan;
+#[cfg(feature = "discovery")]
+pub use restore::Difference;
+pub(crate) use restore::Restoring;
+pub(crate) use scan::{Scanned, Selection};
 pub(super) use staging::Staging;
-pub(super) use stamp::{check_sizes, stamps};
+pub(super) use stamp::check_sizes;
 pub(super) use store::{Found, Store};
 pub(super) use system::is_shortage;
 pub(super) use volume::Volume;

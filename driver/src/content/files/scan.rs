@@ -1,60 +1,199 @@
-//! Lists a file or folder of the user.
+//! Lists files and folders of the user.
 
-use std::{path::Path, sync::Arc};
+use std::{
+    ffi::OsString,
+    fmt, fs,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use septa_mesh::{
-    folder::{Entry, EntryKind, Listing, ListingError, MAX_FILES, MAX_FOLDERS},
+    folder::{Item, ItemKind, ListingError, MAX_FILES, MAX_FOLDERS, Manifest},
     hash::{Kind, Layout},
 };
 
-use super::{access::Files, body::Body, tree::Tree};
+use super::{
+    access::{Files, Metadata, Stamp},
+    body::Body,
+    stamp::check_length,
+    tree::Tree,
+};
 use crate::content::error::{At, ContentError, Result};
 
 const NOT_A_FILE: &str = "links, pipes and devices are not transferred; remove it, or pack the folder with tar";
+const TOO_MANY: &str = "an offer can have at most 4 million entries, 512 MiB of paths and 4 TiB of bytes";
 
-/// Finds the names and sizes at `path`, which can itself be a link. Reads no file.
-pub(crate) fn scan(files: &Files, path: &Path) -> Result<(Kind, Layout, Body)> {
-    // First, because a pipe such as /dev/stdin has no real path.
-    let (metadata, real) = (files.metadata(path).at(path)?, || files.canonicalize(path).at(path));
-    if metadata.is_dir {
-        let real = real()?;
-        let listing = Listing::new(entries(files, &real)?).map_err(ContentError::Listing)?;
-        Ok((Kind::Folder, listing.layout(), Body::Folder(real, Arc::new(Tree::new(listing)))))
-    } else if metadata.is_file {
-        let layout = Layout::new(metadata.len).ok_or_else(|| unsupported(path, "it is larger than 4 TiB"))?;
-        Ok((Kind::File, layout, Body::File(real()?)))
-    } else {
-        Err(unsupported(path, "it is neither a file nor a folder"))
+/// Takes the full path of an entry and whether it is a folder, and returns whether it is included.
+pub(crate) type Filter = Arc<dyn Fn(&Path, bool) -> bool + Send + Sync>;
+
+/// The paths that make up one content.
+#[derive(Clone)]
+pub(crate) struct Selection {
+    /// Each path with its name in the manifest. Several become the entries of a folder without a name.
+    pub(crate) roots: Vec<(OsString, PathBuf)>,
+    pub(crate) filter: Option<Filter>,
+    /// Whether the manifest reaches the receiver, so that a folder needs no listing.
+    pub(crate) is_offer: bool,
+}
+
+/// The state of a [`Selection`] at one time.
+#[derive(Clone)]
+pub(crate) struct Scanned {
+    pub(crate) kind: Kind,
+    pub(crate) layout: Layout,
+    pub(crate) body: Body,
+    pub(crate) manifest: Arc<Manifest>,
+    /// One for each file.
+    pub(crate) stamps: Arc<[Stamp]>,
+}
+
+struct Found {
+    item: Item,
+    path: PathBuf,
+    stamp: Option<Stamp>,
+}
+
+struct Walk<'a> {
+    files: &'a Files,
+    selection: &'a Selection,
+    found: Vec<Found>,
+}
+
+impl Selection {
+    pub(crate) fn of(path: &Path) -> Self {
+        Self { roots: vec![("_".into(), path.into())], filter: None, is_offer: false }
+    }
+
+    /// The path for errors about the whole selection. It is empty if there are several.
+    pub(crate) fn path(&self) -> &Path {
+        if let [(_, path)] = &self.roots[..] { path } else { Path::new("") }
+    }
+
+    /// Finds the names and sizes. A root can be a link, which is followed; links below it are not.
+    pub(crate) fn scan(&self, files: &Files) -> Result<Scanned> {
+        let mut walk = Walk { files, selection: self, found: Vec::new() };
+        let (name, root) = if let [(name, path)] = &self.roots[..] {
+            (name.as_encoded_bytes().to_vec(), walk.root(Vec::new(), path)?)
+        } else {
+            let item = Item { path: Vec::new(), kind: ItemKind::Folder, mode: 0o777, modified: (0, 0) };
+            walk.found.push(Found { item, path: PathBuf::new(), stamp: None });
+            self.roots.iter().try_for_each(|(name, path)| walk.root(name.as_encoded_bytes().into(), path).map(drop))?;
+            Default::default()
+        };
+        walk.found.sort_unstable_by(|one, other| one.item.path.cmp(&other.item.path));
+        let (mut items, mut paths, mut stamps) = (Vec::new(), Vec::new(), Vec::new());
+        for Found { item, path, stamp } in walk.found {
+            items.push(item);
+            paths.push(path.strip_prefix(&root).unwrap_or(&path).to_owned());
+            stamps.extend(stamp);
+        }
+        let manifest = Manifest::new(name, items).map_err(|error| match error {
+            ListingError::TooLarge if self.is_offer => unsupported(self.path(), TOO_MANY),
+            ListingError::Malformed if self.is_offer => unsupported(self.path(), "a name is invalid, or given twice"),
+            error => ContentError::Listing(error),
+        })?;
+        let (kind, size, body) = match (&manifest.items()[0].kind, manifest.listing()) {
+            (ItemKind::File { size, .. }, _) => (Kind::File, *size, Body::File(root)),
+            (_, Ok(listing)) if !self.is_offer => {
+                (Kind::Folder, listing.layout().size(), Body::Folder(root, Arc::new(Tree::new(&listing))))
+            }
+            (_, Err(error)) if !self.is_offer => return Err(ContentError::Listing(error)),
+            (_, listing) => {
+                let head = listing.as_ref().map(|listing| listing.encode()).unwrap_or_default();
+                let tree = Tree::of_manifest(head, &manifest, paths, false);
+                let kind = if listing.is_ok() { Kind::Folder } else { Kind::File };
+                (kind, tree.size(), Body::Folder(root, Arc::new(tree)))
+            }
+        };
+        let layout = Layout::new(size).ok_or(ContentError::Listing(ListingError::TooLarge))?;
+        Ok(Scanned { kind, layout, body, manifest: Arc::new(manifest), stamps: stamps.into() })
     }
 }
 
-pub(super) fn entries(files: &Files, root: &Path) -> Result<Vec<Entry>> {
-    let (mut entries, mut pending) = (Vec::new(), vec![String::new()]);
-    while let Some(prefix) = pending.pop() {
-        let folder = root.join(&prefix);
-        let mut children = files.children(&folder).at(&folder)?.peekable();
-        if let (None, Some(path)) = (children.peek(), prefix.strip_suffix('/')) {
-            entries.push(Entry { path: path.into(), kind: EntryKind::EmptyFolder, size: 0 });
-        }
-        for child in children {
-            if entries.len() + pending.len() >= MAX_FILES + MAX_FOLDERS {
-                return Err(ContentError::Listing(ListingError::TooMany));
-            }
-            let child = child.at(&folder)?;
-            let (name, full) = (&child.name, folder.join(&child.name));
-            let path = prefix.clone() + name.to_str().ok_or_else(|| unsupported(&full, "its name is not UTF-8"))?;
-            let metadata = files.child_metadata(&child, &full).at(&full)?;
-            if metadata.is_dir {
-                pending.push(path + "/");
-            } else if metadata.is_file {
-                let kind = if metadata.is_executable { EntryKind::Executable } else { EntryKind::File };
-                entries.push(Entry { path, kind, size: metadata.len });
-            } else {
-                return Err(unsupported(&full, NOT_A_FILE));
-            }
-        }
+impl fmt::Debug for Selection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.roots.iter().map(|(_, path)| path)).finish()
     }
-    Ok(entries)
+}
+
+impl Scanned {
+    /// Whether the names, sizes, executable bits and links are the same.
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
+        fn others(scanned: &Scanned) -> impl Iterator<Item = (&[u8], &ItemKind)> {
+            let items = scanned.manifest.items().iter().map(|item| (&item.path[..], &item.kind));
+            items.filter(|(_, kind)| !matches!(kind, ItemKind::File { .. }))
+        }
+        (self.layout, &self.body) == (other.layout, &other.body) && others(self).eq(others(other))
+    }
+}
+
+impl Walk<'_> {
+    /// Adds `path` and all below it under `name`. Returns its real path.
+    fn root(&mut self, name: Vec<u8>, path: &Path) -> Result<PathBuf> {
+        let (files, is_alone) = (self.files, name.is_empty());
+        // First, because a pipe such as /dev/stdin has no real path.
+        let (metadata, real) = match files.metadata(path) {
+            Ok(metadata) if metadata.is_dir || metadata.is_file => (metadata, files.canonicalize(path).at(path)?),
+            Ok(_) if is_alone => return Err(unsupported(path, "it is neither a file nor a folder")),
+            Ok(special) => (special, path.into()),
+            Err(error) if is_alone => return Err(error).at(path),
+            // A shell's `*` also names links that lead nowhere.
+            Err(_) => (files.symlink_metadata(path).at(path)?, path.into()),
+        };
+        if is_alone && Layout::new(metadata.len).is_none() {
+            return Err(unsupported(path, "it is larger than 4 TiB"));
+        }
+        let mut next = self.found.len();
+        self.add(name, real.clone(), metadata)?;
+        while let Some(Found { item, path, .. }) = self.found.get(next) {
+            next += 1;
+            if item.kind == ItemKind::Folder {
+                self.add_children(&item.path.clone(), &path.clone())?;
+            }
+        }
+        Ok(real)
+    }
+
+    fn add_children(&mut self, prefix: &[u8], folder: &Path) -> Result<()> {
+        for child in self.files.children(folder).at(folder)? {
+            let child = child.at(folder)?;
+            let full = folder.join(&child.name);
+            // Before the metadata, which a folder that cannot be entered does not give.
+            if self.selection.filter.as_ref().is_some_and(|filter| !filter(&full, self.files.is_dir(&child, &full))) {
+                continue;
+            }
+            if !self.selection.is_offer && child.name.to_str().is_none() {
+                return Err(unsupported(&full, "its name is not UTF-8"));
+            }
+            let path = [prefix, if prefix.is_empty() { b"" } else { b"/" }, child.name.as_encoded_bytes()].concat();
+            let metadata = self.files.child_metadata(&child, &full).at(&full)?;
+            self.add(path, full, metadata)?;
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, path: Vec<u8>, full: PathBuf, metadata: Metadata) -> Result<()> {
+        if self.selection.is_offer && self.found.len() == Manifest::MAX_ITEMS {
+            return Err(unsupported(self.selection.path(), TOO_MANY));
+        } else if !self.selection.is_offer && self.found.len() > MAX_FILES + MAX_FOLDERS {
+            return Err(ContentError::Listing(ListingError::TooMany));
+        }
+        let kind = if metadata.is_dir {
+            ItemKind::Folder
+        } else if metadata.is_file {
+            check_length(self.files, &full, &metadata)?;
+            ItemKind::File { size: metadata.len, holes: metadata.len.saturating_sub(metadata.stored) }
+        } else if !self.selection.is_offer {
+            return Err(unsupported(&full, NOT_A_FILE));
+        } else if metadata.is_link {
+            ItemKind::Link(fs::read_link(&full).at(&full)?.into_os_string().into_encoded_bytes())
+        } else {
+            ItemKind::Special
+        };
+        let item = Item { path, kind, mode: metadata.mode, modified: metadata.stamp.modified };
+        self.found.push(Found { item, path: full, stamp: metadata.is_file.then_some(metadata.stamp) });
+        Ok(())
+    }
 }
 
 fn unsupported(path: &Path, reason: &'static str) -> ContentError {

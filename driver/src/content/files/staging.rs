@@ -10,81 +10,135 @@ use std::{
 use bytes::Bytes;
 use septa_mesh::{
     content::Piece,
-    folder::{EntryKind, Listing},
+    folder::{Listing, ListingError},
     hash::{ContentId, Kind, Layout, PIECE_SIZE},
 };
 
-use super::{access::Lock, body::Body, scan, tree::Tree, volume::Volume};
+use super::{
+    access::Lock,
+    body::Body,
+    names::{native, staged_paths},
+    restore::Restoring,
+    scan::Selection,
+    tree::Tree,
+    volume::Volume,
+};
 use crate::{
     content::error::{At, ContentError, Result},
     disk::directory,
 };
 
 const LOCK: &str = "lock";
+/// Holds the name of an offer's destination, by which a later offer of changed files finds the folder.
+const NAME: &str = "name";
+/// Holes of so many bytes are worth a look at every piece before it is fetched.
+const MIN_SKIPPED_HOLES: u64 = 4 * PIECE_SIZE as u64;
 
 pub(crate) struct Staging {
     volume: Volume,
+    /// For several offered paths that go into a folder, a path in that folder.
     pub(crate) destination: PathBuf,
+    restoring: Option<Arc<Restoring>>,
     /// The file or folder that is renamed.
     pub(crate) data: PathBuf,
     /// The pieces of a folder that came before its listing was complete: those of the listing, and the last one.
     early: Mutex<BTreeMap<u32, Bytes>>,
     tree: OnceLock<Result<Arc<Tree>>>,
     /// The files that hold verified bytes and reach into other pieces.
-    begun: Mutex<BTreeSet<String>>,
+    begun: Mutex<BTreeSet<u64>>,
     /// Keeps reads for peers apart from the rename: Windows cannot rename a folder while a file in it is open.
     renaming: RwLock<()>,
     lock: Mutex<Option<Lock>>,
 }
 
 impl Staging {
-    pub(crate) fn open(volume: Volume, id: ContentId, path: &Path) -> Result<Self> {
+    pub(crate) fn open(volume: Volume, id: ContentId, path: &Path, restoring: Option<Arc<Restoring>>) -> Result<Self> {
+        let path = &match restoring.as_deref() {
+            Some(Restoring { manifest, is_inside: true, .. }) if manifest.name().is_empty() => {
+                path.join(".septa-paths")
+            }
+            Some(Restoring { manifest, is_inside: true, .. }) => path.join(native(manifest.name())),
+            _ => path.to_owned(),
+        };
         let destination = volume.files.absolute(path).at(path)?;
         match volume.files.symlink_metadata(&destination) {
             Ok(_) => return Err(ContentError::Exists(path.into())),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            // A name that the file system refuses is replaced at the end.
+            Err(error)
+                if error.kind() == io::ErrorKind::NotFound || restoring.as_ref().is_some_and(|it| it.is_inside) => {}
             Err(error) => return Err(error).at(path),
         }
-        let folder = destination.with_file_name(format!(".septa-{id:.32}.part"));
-        if !volume.create_private_folder(&folder)? {
+        let name = destination.file_name().unwrap_or_default().as_encoded_bytes();
+        let own = destination.with_file_name(format!(".septa-{id:.32}.part"));
+        let earlier = || Self::find_earlier(&volume, directory(&own), name);
+        let (folder, lock) = match (restoring.is_some() && !volume.files.exists(&own)).then(earlier).flatten() {
+            Some(earlier) => earlier,
             // In /tmp, another user could plant the folder, and later swap verified bytes or redirect writes.
-            if !volume.files.is_our_folder(&folder).at(&folder)? {
-                return Err(io::Error::other("it is not a folder of this user; remove it")).at(&folder);
+            None if !volume.create_private_folder(&own)? && !volume.files.is_our_folder(&own).at(&own)? => {
+                return Err(io::Error::other("it is not a folder of this user; remove it")).at(&own);
             }
-        }
-        let lock = Mutex::new(Some(volume.lock(&folder.join(LOCK))?));
+            None => (own.clone(), volume.lock(&own.join(LOCK))?),
+        };
+        let (name, data, lock) =
+            (restoring.as_ref().map(|_| name.to_vec()), folder.join("data"), Mutex::new(Some(lock)));
         let (early, tree, begun, renaming) = Default::default();
-        Ok(Self { volume, destination, data: folder.join("data"), early, tree, begun, renaming, lock })
+        let staging = Self { volume, destination, restoring, data, early, tree, begun, renaming, lock };
+        name.map_or(Ok(()), |name| staging.volume.write_whole(&folder.join(NAME), &name)).map(|()| staging)
+    }
+
+    /// Finds and locks the hidden folder of an earlier offer for this name. Its unchanged files pass their checks.
+    fn find_earlier(volume: &Volume, parent: &Path, name: &[u8]) -> Option<(PathBuf, Lock)> {
+        let names = volume.files.children(parent).ok()?.filter_map(|child| child.ok()?.name.into_string().ok());
+        names.filter(|it| it.starts_with(".septa-") && it.ends_with(".part")).find_map(|folder| {
+            let folder = parent.join(folder);
+            let fits = volume.files.is_our_folder(&folder).ok()?
+                && volume.files.read(&folder.join(NAME), name.len() as u64).ok()? == name;
+            fits.then(|| volume.lock(&folder.join(LOCK)).ok()).flatten().map(|lock| (folder, lock))
+        })
+    }
+
+    /// The bytes of the content that need no space on the disk.
+    pub(crate) fn holes(&self) -> u64 {
+        self.restoring.as_ref().map_or(0, |restoring| restoring.holes())
+    }
+
+    /// Whether checks will find pieces of zeros in the holes of files, which then need not be fetched.
+    pub(crate) fn skips_holes(&self) -> bool {
+        self.holes() >= MIN_SKIPPED_HOLES
+    }
+
+    /// Whether the bytes go into one file as they are.
+    fn is_flat(&self, kind: Kind) -> bool {
+        kind == Kind::File && self.restoring.is_none()
     }
 
     /// Prepares for the first write.
     pub(crate) fn begin(&self, kind: Kind) -> Result<()> {
-        if kind == Kind::File { self.volume.create(&self.data) } else { Ok(()) }
+        if self.is_flat(kind) { self.volume.create(&self.data) } else { Ok(()) }
     }
 
     /// Writes a verified piece.
     pub(crate) fn write(&self, kind: Kind, piece: &Piece, bytes: &Bytes) -> Result<()> {
         let offset = piece.layout.offset(piece.number);
-        if kind == Kind::File {
+        if self.is_flat(kind) {
             return self.volume.write(&self.data, offset, bytes);
         }
-        if self.tree.get().is_none() && !self.completes_listing(piece, bytes)? {
+        if kind == Kind::Folder && self.tree.get().is_none() && !self.completes_listing(piece, bytes)? {
             return Ok(());
         }
-        let tree = self.tree.get_or_init(|| self.begin_tree(piece)).clone()?;
+        let tree = self.tree.get_or_init(|| self.begin_tree(kind, piece)).clone()?;
         self.write_files(&tree, offset, bytes)
     }
 
     fn write_files(&self, tree: &Tree, offset: u64, bytes: &[u8]) -> Result<()> {
-        tree.write(&self.volume, &self.data, offset, bytes, |entry| locked(&self.begun).contains(&entry.path))?;
+        tree.write(&self.volume, &self.data, offset, bytes, |member| locked(&self.begun).contains(&member.key()))?;
         self.note_begun(tree, offset, bytes);
         Ok(())
     }
 
     fn note_begun(&self, tree: &Tree, offset: u64, bytes: &[u8]) {
-        let parts =
-            tree.listing.spans(offset..offset + bytes.len() as u64).filter(|span| span.entry.size > span.len as u64);
-        locked(&self.begun).extend(parts.map(|span| span.entry.path.clone()));
+        let parts = tree.spans(offset..offset + bytes.len() as u64).filter(|span| span.member.size > span.len as u64);
+        locked(&self.begun).extend(parts.map(|span| span.member.key()));
     }
 
     fn completes_listing(&self, piece: &Piece, bytes: &Bytes) -> Result<bool> {
@@ -101,10 +155,21 @@ impl Staging {
     }
 
     /// Decodes the listing, and writes the pieces that came before `current`.
-    fn begin_tree(&self, current: &Piece) -> Result<Arc<Tree>> {
+    fn begin_tree(&self, kind: Kind, current: &Piece) -> Result<Arc<Tree>> {
         let early = locked(&self.early).clone();
-        let tree = Tree::decode(&early.values().cloned().collect::<Vec<_>>().concat(), current.layout)?;
-        tree.prune(&self.volume, &self.data, &self.data)?;
+        let mut start = early.values().cloned().collect::<Vec<_>>().concat();
+        let tree = if let Some(Restoring { manifest, .. }) = self.restoring.as_deref() {
+            // The manifest says all that the listing does.
+            let len = if kind == Kind::Folder { Listing::peek_len(&start).map_err(ContentError::Listing)? } else { 0 };
+            if len > start.len() {
+                return Err(ContentError::Listing(ListingError::Malformed));
+            }
+            start.truncate(len);
+            Tree::of_manifest(start, manifest, staged_paths(manifest), true).fitting(current.layout)?
+        } else {
+            Tree::decode(&start, current.layout)?
+        };
+        tree.prepare(&self.volume, &self.data)?;
         for (&number, bytes) in early.iter().filter(|(number, _)| **number != current.number) {
             self.write_files(&tree, current.layout.offset(number), bytes)?;
         }
@@ -132,23 +197,37 @@ impl Staging {
     }
 
     fn body(&self, kind: Kind, path: &Path) -> Result<Body> {
-        match (kind, self.tree.get()) {
-            (Kind::File, _) => Ok(Body::File(path.into())),
-            (Kind::Folder, Some(tree)) => Ok(Body::Folder(path.into(), tree.clone()?)),
-            (Kind::Folder, None) => Err(io::ErrorKind::NotFound.into()).at(path),
+        match self.tree.get() {
+            _ if self.is_flat(kind) => Ok(Body::File(path.into())),
+            Some(tree) => Ok(Body::Folder(path.into(), tree.clone()?)),
+            None => Err(io::ErrorKind::NotFound.into()).at(path),
         }
     }
 
     /// Gives the content its final name, after all pieces were written.
     pub(crate) fn finish(&self, kind: Kind, layout: Layout) -> Result<Body> {
         let Self { volume, destination, data, .. } = self;
-        let body = self.body(kind, destination)?;
-        if let Body::Folder(_, tree) = &body {
+        let body = match (self.body(kind, destination)?, self.restoring.as_deref()) {
+            (Body::Folder(root, tree), Some(restoring)) => {
+                tree.seal(volume, data)?;
+                let _renaming = self.renaming.write();
+                let paths = restoring.finish(data, destination)?;
+                Body::Folder(root, Arc::new(Tree::of_manifest(tree.head.clone(), &restoring.manifest, paths, false)))
+            }
+            (body, _) => self.rename(&body, layout).map(|()| body)?,
+        };
+        self.release();
+        // The content is in place, so an error would mislead. A drop box can be written but not opened.
+        let _ = volume.sync_folder(directory(destination));
+        Ok(body)
+    }
+
+    fn rename(&self, body: &Body, layout: Layout) -> Result<()> {
+        let Self { volume, destination, data, .. } = self;
+        if let Body::Folder(_, tree) = body {
             tree.seal(volume, data)?;
             // macOS equates the Unicode forms of a name, and Windows has short aliases.
-            let files =
-                scan::entries(&volume.files, data)?.iter().filter(|entry| entry.kind != EntryKind::EmptyFolder).count();
-            if files < tree.listing.files() {
+            if Selection::of(data).scan(&volume.files)?.stamps.len() < tree.files().count() {
                 return Err(io::Error::other("a file was deleted, or two names are equal on this file system"))
                     .at(destination);
             }
@@ -164,16 +243,16 @@ impl Staging {
                 ContentError::Exists(path)
             }
             error => error,
-        })?;
-        self.release();
-        // The content is in place, so an error would mislead. A drop box can be written but not opened.
-        let _ = volume.sync_folder(directory(destination));
-        Ok(body)
+        })
     }
 
     /// Unlocks the hidden folder, and deletes it unless it has something to resume.
     fn release(&self) {
         let lock = locked(&self.lock).take();
+        let name = self.data.with_file_name(NAME);
+        if lock.is_some() && self.volume.files.exists(&name) && !self.volume.files.exists(&self.data) {
+            let _ = self.volume.remove(&name);
+        }
         if lock.is_some() && self.volume.remove(&self.data.with_file_name(LOCK)).is_ok() {
             drop(lock);
             let _ = self.volume.change(directory(&self.data), |folder| self.volume.files.remove_dir(folder));

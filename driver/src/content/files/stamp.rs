@@ -2,10 +2,10 @@
 
 use std::{io::ErrorKind, path::Path};
 
-use septa_mesh::{content::Piece, folder::EntryKind};
+use septa_mesh::content::Piece;
 
 use super::{
-    access::{Files, Metadata, Stamp},
+    access::{Files, Metadata},
     body::Body,
     system,
 };
@@ -13,22 +13,11 @@ use crate::content::error::{At, ContentError, Result};
 
 const WRONG_SIZE: &str = "its length is not the size that the system reports; copy it with cp, and use the copy";
 
-/// Returns the stamp of each file of a body that has `size` bytes.
-pub(crate) fn stamps(files: &Files, body: &Body, size: u64) -> Result<Vec<Stamp>> {
-    match body {
-        Body::File(path) => Ok(vec![stamp(files, path, size)?]),
-        Body::Folder(root, tree) => {
-            let entries = tree.listing.entries().iter().filter(|entry| entry.kind != EntryKind::EmptyFolder);
-            entries.map(|entry| stamp(files, &root.join(&entry.path), entry.size)).collect()
-        }
-        Body::Memory(_) | Body::Stored(_) => Ok(Vec::new()),
-    }
-}
-
-fn stamp(files: &Files, path: &Path, size: u64) -> Result<Stamp> {
-    let metadata = check_size(files, path, size)?;
+/// Fails if reading a file would not give the length in its metadata.
+pub(super) fn check_length(files: &Files, path: &Path, metadata: &Metadata) -> Result<()> {
+    let size = metadata.len;
     // The files of /proc and /sys are made up as they are read, and their sizes mean nothing.
-    if !metadata.has_blocks {
+    if metadata.stored == 0 {
         match system::ends_at(path, size) {
             Ok(true) => {}
             // An empty file needs no permission, since none of it is read.
@@ -40,22 +29,21 @@ fn stamp(files: &Files, path: &Path, size: u64) -> Result<Stamp> {
             Err(error) => return Err(error).at(path),
         }
     }
-    Ok(metadata.stamp)
+    Ok(())
 }
 
 /// Fails if a file does not have `size` bytes.
-fn check_size(files: &Files, path: &Path, size: u64) -> Result<Metadata> {
-    let metadata = files.metadata(path).at(path)?;
-    if metadata.len == size { Ok(metadata) } else { Err(ContentError::Changed(path.into())) }
+fn check_size(files: &Files, path: &Path, size: u64) -> Result<()> {
+    if files.metadata(path).at(path)?.len == size { Ok(()) } else { Err(ContentError::Changed(path.into())) }
 }
 
 /// Fails if a file of the piece has another size. The pieces of a file that has grown still fit their hashes.
 pub(crate) fn check_sizes(files: &Files, body: &Body, Piece { layout, number, .. }: &Piece) -> Result<()> {
     match body {
-        Body::File(path) => check_size(files, path, layout.size()).map(drop),
+        Body::File(path) => check_size(files, path, layout.size()),
         Body::Folder(root, tree) => {
-            let mut spans = tree.listing.spans(layout.offset(*number)..layout.offset(number + 1));
-            spans.try_for_each(|span| check_size(files, &root.join(&span.entry.path), span.entry.size).map(drop))
+            let mut spans = tree.spans(layout.offset(*number)..layout.offset(number + 1));
+            spans.try_for_each(|span| check_size(files, &span.member.below(root), span.member.size))
         }
         Body::Memory(_) | Body::Stored(_) => Ok(()),
     }

@@ -5,17 +5,20 @@ use std::{
     ffi::OsStr,
     os::unix::{
         ffi::OsStrExt,
-        fs::{DirBuilderExt, MetadataExt, OpenOptionsExt},
+        fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt},
     },
 };
 use std::{
     fs::{self, DirBuilder, File, Metadata, OpenOptions},
-    io::{self, Read, Seek, SeekFrom},
+    io::{self, Read, Seek, SeekFrom, Write},
     path::{Path, PathBuf},
 };
 
 #[cfg(unix)]
 use rustix::{fs::OFlags, io::Errno};
+
+/// The size of the smallest hole on the usual file systems.
+pub(super) const BLOCK: usize = 4096;
 
 /// Opens a file at an offset. It follows no link, and does not wait for a pipe that has taken the file's place.
 fn open(options: &mut OpenOptions, path: &Path, offset: u64) -> io::Result<File> {
@@ -38,13 +41,59 @@ pub(super) fn ends_at(path: &Path, size: u64) -> io::Result<bool> {
     Ok(io::copy(&mut open(File::options().read(true), path, last)?.take(2), &mut io::sink())? == size - last)
 }
 
-/// Whether a file takes space on a disk.
+/// The bytes that a file takes on a disk.
 #[cfg_attr(not(unix), allow(unused_variables))]
-pub(super) fn has_blocks(metadata: &Metadata) -> bool {
+pub(super) fn stored(metadata: &Metadata) -> u64 {
     #[cfg(unix)]
-    return metadata.blocks() > 0;
+    return metadata.blocks().saturating_mul(512);
     #[cfg(not(unix))]
-    true
+    u64::MAX
+}
+
+/// The permission bits. Where there are none, all but those that would make every file executable.
+pub(super) fn mode(metadata: &Metadata) -> u16 {
+    #[cfg(unix)]
+    return (metadata.mode() & 0o777) as u16;
+    #[cfg(not(unix))]
+    if metadata.is_dir() { 0o777 } else { 0o666 }
+}
+
+/// Sets the permission bits, where there are any. It follows a link.
+#[cfg_attr(not(unix), allow(unused_variables, clippy::unnecessary_wraps))]
+pub(super) fn set_mode(path: &Path, mode: u16) -> io::Result<()> {
+    #[cfg(unix)]
+    return fs::set_permissions(path, fs::Permissions::from_mode(mode.into()));
+    #[cfg(not(unix))]
+    Ok(())
+}
+
+/// Makes a symbolic link. On Windows that needs a privilege, and a look at the target, which can be another computer.
+#[cfg_attr(not(unix), allow(unused_variables))]
+pub(super) fn link(target: &[u8], path: &Path) -> io::Result<()> {
+    #[cfg(unix)]
+    return std::os::unix::fs::symlink(OsStr::from_bytes(target), path);
+    #[cfg(not(unix))]
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Writes only the blocks that differ from those in the file, so that its holes stay.
+pub(super) fn write_sparse(path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
+    let (mut file, mut old) = (open(File::options().read(true).write(true), path, offset)?, vec![0; bytes.len()]);
+    file.read_exact(&mut old)?;
+    let next = |at: usize| (at + BLOCK - ((offset + at as u64) % BLOCK as u64) as usize).min(bytes.len());
+    let mut start = 0;
+    while start < bytes.len() {
+        let mut end = start;
+        while bytes[end..next(end)] != old[end..next(end)] {
+            end = next(end);
+        }
+        if end > start {
+            file.seek(SeekFrom::Start(offset + start as u64))?;
+            file.write_all(&bytes[start..end])?;
+        }
+        start = next(end);
+    }
+    Ok(())
 }
 
 /// The number of a file's inode, and the seconds and nanoseconds of its last change.
@@ -137,11 +186,12 @@ pub(super) fn rename_new(from: &Path, to: &Path) -> io::Result<()> {
 
 /// For Windows, and file systems such as NFS. Unless a hard link works, the new name is empty for a moment.
 fn reserve_and_rename(from: &Path, to: &Path) -> io::Result<()> {
-    if !from.is_dir() && fs::hard_link(from, to).is_ok() {
+    let is_dir = fs::symlink_metadata(from).is_ok_and(|metadata| metadata.is_dir());
+    if !is_dir && fs::hard_link(from, to).is_ok() {
         return fs::remove_file(from);
     }
     // On Unix a folder can only replace a folder. On Windows it can replace a file, but a folder only on some systems.
-    let as_folder = from.is_dir() && !cfg!(windows);
+    let as_folder = is_dir && !cfg!(windows);
     let reserved = if as_folder { fs::create_dir(to) } else { File::create_new(to).map(drop) };
     // Where a folder has the name, Windows reports that access is denied.
     reserved.map_err(|error| if to.is_dir() { io::ErrorKind::AlreadyExists.into() } else { error })?;

@@ -4,6 +4,7 @@
 mod changing;
 mod faults;
 mod forging;
+mod manifests;
 mod peers;
 mod saving;
 mod store;
