@@ -10,11 +10,7 @@ use indicatif::DecimalBytes;
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::{
-    console::{STDOUT, WhenFull},
-    escape,
-    output::Output,
-};
+use crate::{console::WhenFull, escape, output::Output};
 
 const REDRAW: Duration = Duration::from_millis(100);
 const JSON_INTERVAL: Duration = Duration::from_secs(1);
@@ -57,7 +53,8 @@ impl Bar {
             })
         });
         if state.output.is_for_people() {
-            state.draw(&figures.line(&escape::line(label), ::console::Term::stdout().size().1.into()));
+            let line = figures.line(&escape::line(label), state.output.columns());
+            state.draw(&line);
         }
     }
 
@@ -74,7 +71,7 @@ impl Bar {
 impl State {
     fn draw(&mut self, line: &str) {
         if self.is_drawn || !line.is_empty() {
-            STDOUT.print_raw(format!("\r{line}\x1b[K"), WhenFull::Drop(|_| String::new()));
+            self.output.console().print_raw(format!("\r{line}\x1b[K"), WhenFull::Drop(|_| String::new()));
         }
         self.is_drawn = !line.is_empty();
     }

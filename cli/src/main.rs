@@ -48,7 +48,11 @@ fn main() -> ExitCode {
     );
     // The output of a listener, a relay, a chat or a node is a log. That of any other command ends with its result.
     let has_result = !matches!(command, Command::Listen(_) | Command::Relay(_) | Command::Chat(_) | Command::Node(_));
-    let output = if has_node { Output::new(json) } else { Output::new(json).lossless() };
+    let output = match &command {
+        Command::Recv(args) if args.is_piped() => Output::new(json).on_stderr(),
+        _ if has_node => Output::new(json),
+        _ => Output::new(json).lossless(),
+    };
     let code = match begin(has_node, output) {
         Ok((runtime, context)) => {
             // The outcome is printed as soon as it is known, because closing connections takes time.

@@ -2,13 +2,13 @@
 
 use std::{
     fmt::Display,
-    io::{IsTerminal, stdout},
+    io::{IsTerminal, stderr, stdout},
 };
 
 use serde_json::{Value, json};
 
 use crate::{
-    console::{STDERR, STDOUT, WhenFull},
+    console::{Console, STDERR, STDOUT, WhenFull},
     escape,
     failure::Failure,
 };
@@ -19,11 +19,27 @@ pub(crate) struct Output {
     json: bool,
     is_terminal: bool,
     is_lossless: bool,
+    is_on_stderr: bool,
 }
 
 impl Output {
     pub(crate) fn new(json: bool) -> Self {
-        Self { json, is_terminal: stdout().is_terminal(), is_lossless: false }
+        Self { json, is_terminal: stdout().is_terminal(), is_lossless: false, is_on_stderr: false }
+    }
+
+    /// Prints to standard error, for a command whose standard output carries data.
+    pub(crate) fn on_stderr(self) -> Self {
+        Self { is_terminal: stderr().is_terminal(), is_on_stderr: true, ..self }
+    }
+
+    /// The stream to which it prints.
+    pub(crate) fn console(self) -> &'static Console {
+        if self.is_on_stderr { &STDERR } else { &STDOUT }
+    }
+
+    /// The number of columns of its terminal.
+    pub(crate) fn columns(self) -> usize {
+        if self.is_on_stderr { ::console::Term::stderr() } else { ::console::Term::stdout() }.size().1.into()
     }
 
     /// Waits for a slow reader instead of dropping lines. For commands without a node that could be delayed.
@@ -34,18 +50,18 @@ impl Output {
     /// Prints one event, as text or JSON.
     pub(crate) fn print(self, text: impl Display, json: Value) {
         let line = if self.json { escape::json(&json) } else { escape::line(&text.to_string()) };
-        STDOUT.print(line, self.when_full());
+        self.console().print(line, self.when_full());
     }
 
     /// Prints the result of a command, which is never dropped. The text may have several lines.
     pub(crate) fn result(self, text: impl Display, json: Value) {
         let text = if self.json { escape::json(&json) } else { escape::lines(&text.to_string()) };
-        STDOUT.print(text, if self.is_lossless { WhenFull::Wait } else { WhenFull::Exceed });
+        self.console().print(text, if self.is_lossless { WhenFull::Wait } else { WhenFull::Exceed });
     }
 
     /// Prints a stored value and a line break. Only a terminal gets it escaped, so that a script reads what it wrote.
     pub(crate) fn verbatim(self, value: &str) {
-        STDOUT.print(if self.is_terminal { escape::lines(value) } else { value.to_owned() }, WhenFull::Exceed);
+        self.console().print(if self.is_terminal { escape::lines(value) } else { value.to_owned() }, WhenFull::Exceed);
     }
 
     /// Prints a JSON object on a line of its own, even without `--json`.
@@ -73,7 +89,7 @@ impl Output {
     /// Prints text, but not with `--json`. It can have several lines.
     pub(crate) fn note(self, text: impl Display) {
         if !self.json {
-            STDOUT.print(escape::lines(&text.to_string()), self.when_full());
+            self.console().print(escape::lines(&text.to_string()), self.when_full());
         }
     }
 

@@ -11,8 +11,12 @@ use super::{Relays, address, quantity};
 /// Arguments of `send`.
 #[derive(Args, Debug)]
 pub(crate) struct SendArgs {
-    /// The file or folder. It must not change until it is sent.
-    pub(crate) path: PathBuf,
+    /// The files and folders, or - for standard input. They must not change until they are sent.
+    #[arg(required = true, value_name = "PATH")]
+    pub(crate) paths: Vec<PathBuf>,
+    /// Leave out what this matches, as a line of .gitignore does: node_modules, '*.log'. Can be repeated.
+    #[arg(long, value_name = "PATTERN")]
+    pub(crate) exclude: Vec<String>,
     #[command(flatten)]
     pub(crate) relays: Relays,
     /// The identity file, for a relay that serves only certain peers. Default: a new identity for this run.
@@ -26,13 +30,14 @@ pub(crate) struct SendArgs {
 #[derive(Args, Debug)]
 pub(crate) struct RecvArgs {
     /// The code that septa send has printed, such as k7f3q-9qmx2. Case, spaces and the dash do not matter.
-    code: String,
+    /// Default: it is read from standard input, where other users of this machine do not see it.
+    code: Option<String>,
     /// The sender's address, as HOST:PORT or a multiaddr. Only needed if the sender is not found.
     address: Option<String>,
     /// The rest, if the code was typed with spaces.
     #[arg(hide = true)]
     rest: Vec<String>,
-    /// Save as this path, or inside it if it is a folder. Default: the sender's name, in the current folder.
+    /// Save as this path, or inside it if it is a folder; - is standard output. Default: the sender's name, in the current folder.
     #[arg(long, short, value_name = "PATH")]
     pub(crate) out: Option<PathBuf>,
     /// Search the local network for this time.
@@ -58,16 +63,32 @@ pub(crate) struct NetworkArgs {
 }
 
 impl RecvArgs {
-    /// Returns the code and the address, which can come in either order.
-    pub(crate) fn code_and_address(&self) -> Result<(Code, Option<Multiaddr>), String> {
-        let words = [&self.code].into_iter().chain(&self.address).chain(&self.rest);
-        let is_address = |word: &&str| word.contains([':', '/']) || word.matches('.').count() > 2;
-        let (addresses, code): (Vec<_>, Vec<_>) = words.flat_map(|word| word.split_whitespace()).partition(is_address);
+    /// Whether the files go to standard output.
+    pub(crate) fn is_piped(&self) -> bool {
+        self.out.as_ref().is_some_and(|out| out.as_os_str() == "-")
+    }
+
+    /// Whether there is more than an address.
+    pub(crate) fn has_code(&self) -> bool {
+        !self.words().all(|word| is_address(&word))
+    }
+
+    fn words(&self) -> impl Iterator<Item = &str> {
+        self.code.iter().chain(&self.address).chain(&self.rest).flat_map(|word| word.split_whitespace())
+    }
+
+    /// Returns the code and the address, which can come in either order. `typed` can be the sender's whole line.
+    pub(crate) fn code_and_address(&self, typed: &str) -> Result<(Code, Option<Multiaddr>), String> {
+        let typed = typed.trim().strip_prefix("septa recv ").unwrap_or(typed);
+        let (mut addresses, code): (Vec<_>, Vec<_>) =
+            self.words().chain(typed.split_whitespace()).partition(is_address);
+        addresses.dedup();
+        let first = code.first().copied().unwrap_or_default();
         let expected = "write the address as septa send has printed it, with the port, such as 192.168.1.20:40123";
         let code = match code.concat().parse::<Code>() {
             Ok(code) => code,
             // The second word is a host without a port.
-            Err(_) if self.code.parse::<Code>().is_ok() => return Err(expected.to_owned()),
+            Err(_) if first.parse::<Code>().is_ok() => return Err(expected.to_owned()),
             Err(error) => return Err(error.to_string()),
         };
         match addresses[..] {
@@ -76,4 +97,8 @@ impl RecvArgs {
             _ => Err("give only one address; a path to save to goes after --out".to_owned()),
         }
     }
+}
+
+fn is_address(word: &&str) -> bool {
+    word.contains([':', '/']) || word.matches('.').count() > 2
 }

@@ -1,7 +1,7 @@
 //! What to try after a transfer has failed.
 
 use septa_driver::{
-    content::ContentError,
+    content::{ContentError, ListingError},
     node::DialFailure,
     offer::{Code, OfferError, SenderError},
 };
@@ -19,16 +19,19 @@ pub(super) fn cause(text: &str) -> &str {
 pub(super) fn of_sender(error: OfferError) -> Failure {
     match error {
         OfferError::Content(ContentError::Changed(path)) => {
-            Failure::new(format_args!("{path:?} has changed"), "send it again when no program writes to it")
+            let what = if path.as_os_str().is_empty() { "one of the files".to_owned() } else { format!("{path:?}") };
+            Failure::new(format_args!("{what} has changed"), "send it again when no program writes to it")
         }
         // Tar believes the size, too.
         OfferError::Content(ContentError::Unsupported { reason, .. }) if reason.ends_with("use the copy") => {
             Failure::new(cause(&error.to_string()), "copy it with cp, and send the copy")
         }
         OfferError::Content(ContentError::Unsupported { .. } | ContentError::Listing(_)) => {
-            Failure::new(cause(&error.to_string()), "send an archive made with tar")
+            Failure::new(cause(&error.to_string()), "send it in parts")
         }
-        OfferError::Content(ContentError::Io { .. }) => Failure::new(error, "check the path and its permissions"),
+        OfferError::Content(ContentError::Io { .. }) => {
+            Failure::new(error, "check its permissions, or leave it out with --exclude and its path")
+        }
         _ => Failure::new(error, "run septa send again"),
     }
 }
@@ -57,6 +60,8 @@ pub(super) fn of_receiver(error: OfferError) -> Failure {
             let hint = format!("free some space and {RESUME}, or choose another disk with --out");
             return Failure::new(format_args!("the disk is full at {path:?}"), hint);
         }
+        OfferError::Content(ContentError::Listing(ListingError::Version(_))) => "update septa",
+        OfferError::Content(ContentError::Listing(_)) => "ask the sender to run septa send again",
         OfferError::Content(ContentError::Io { .. }) => "choose another place with --out",
         OfferError::Content(ContentError::InUse(_)) => "wait for it to end, or choose another folder with --out",
         _ => RESUME,

@@ -1,12 +1,16 @@
 //! `septa send` and `septa recv`.
 
+mod excludes;
 mod failure;
+mod pipe;
 pub(crate) mod recv;
 pub(crate) mod send;
+mod sources;
 
 use std::time::Duration;
 
 use indicatif::DecimalBytes;
+use septa_core::connection::DialSecurity;
 use septa_driver::{
     Node, NodeBuilder,
     content::{Info, Kind},
@@ -19,7 +23,8 @@ use crate::{args::NetworkArgs, context::Context, failure::Failure};
 const TICK: Duration = Duration::from_millis(50);
 
 async fn start(context: &Context, builder: NodeBuilder, network: &NetworkArgs) -> Result<Node, Failure> {
-    let node = context.build_node(builder)?;
+    // TLS has AES, which most processors run faster than the cipher of Noise. A relay may have only Noise.
+    let node = context.build_node(builder.dial_security(DialSecurity::TlsOrNoise))?;
     for address in &network.listen {
         node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
     }

@@ -1,18 +1,26 @@
 //! `septa send`.
 
-use std::{cmp::Ordering, mem};
+use std::{cmp::Ordering, mem, sync::Arc};
 
-use septa_driver::offer::{Code, Sending, Stage};
+use septa_driver::{
+    content::Info,
+    offer::{Code, Notice, Sending, Stage},
+};
 use serde_json::json;
 
-use super::{amount, failure, id, showing, start};
+use super::{
+    amount,
+    excludes::Excludes,
+    failure, id,
+    pipe::Spool,
+    showing,
+    sources::{self, Source},
+    start,
+};
 use crate::{
     args::SendArgs,
     bar::Bar,
-    commands::{
-        relays::{next_limited, path_events},
-        source_path,
-    },
+    commands::relays::{next_limited, path_events},
     context::Context,
     failure::Failure,
     output::{Output, warn},
@@ -20,14 +28,19 @@ use crate::{
     signals,
 };
 
-/// Prints a code, and serves the path until a receiver has it.
+/// Prints a code, and serves the paths until a receiver has them.
 pub(crate) async fn run(
     context: &Context,
-    SendArgs { path, relays, identity, network }: SendArgs,
+    SendArgs { paths, exclude, relays, identity, network }: SendArgs,
 ) -> Result<(), Failure> {
-    let real = source_path::resolve(&path, format_args!("{path:?}"))?;
-    // A link keeps its own name, and `.` gets that of the folder.
-    let name = path.file_name().or(real.file_name()).unwrap_or_default().to_string_lossy();
+    let mut excludes = Excludes::new(&exclude)?;
+    let tell =
+        |Source { typed, name, .. }: &Source| warn(format_args!("{typed:?} is sent as {name:?}, a name of its own"));
+    let (sources, excludes) = (sources::find(&paths, &mut excludes, tell)?, Arc::new(excludes));
+    let name = match (sources[0].name.to_string_lossy(), sources.len() - 1) {
+        (name, 0) => name.into_owned(),
+        (name, more) => format!("{} and {more} more", name.trim_start_matches('.')),
+    };
     let builder = relays.configure(context.node(context.identity(identity.as_deref())?, None)?);
     let (node, code) = (start(context, builder, &network).await?, Code::generate(context.seed()));
     let (mut paths, relayed) = (path_events(&node), relays.reserve(&node).await?);
@@ -49,7 +62,8 @@ pub(crate) async fn run(
         .output
         .result(text, json!({ "event": "offered", "code": code.to_string(), "name": name, "addresses": addresses }));
 
-    let mut screen = Screen { output: context.output, bar: Bar::new(context.output), is_ready: false, receivers: 0 };
+    let (output, bar) = (context.output, Bar::new(context.output));
+    let mut screen = Screen { output, bar, excludes: Some(excludes.clone()), is_ready: false, receivers: 0 };
     let report_relays = async {
         loop {
             warn(format_args!("a receiver cannot be served: {}", next_limited(&node, &mut paths).await));
@@ -57,11 +71,13 @@ pub(crate) async fn run(
     };
     let outcome = tokio::select! {
         never = report_relays => never,
-        sent = showing(sending.send(&real), || screen.update(&sending)) => Ok(sent.map_err(failure::of_sender)?),
+        sent = showing(send(&sending, sources, excludes), || screen.update(&sending)) => sent,
         by = signals::stop_requested() => Err(Failure::stopped(by)),
     };
+    screen.tell_news(&sending);
     screen.bar.clear();
-    if outcome.is_err() {
+    // An offer that has failed by itself has told its receivers.
+    if outcome.is_err() && matches!(sending.offer().stage, Stage::Hashing { .. } | Stage::Ready { .. }) {
         sending.withdraw().await;
     }
     let (info, id) = (outcome?, id(sending.offer().stage));
@@ -70,16 +86,51 @@ pub(crate) async fn run(
     Ok(())
 }
 
+async fn send(sending: &Sending, sources: Vec<Source>, excludes: Arc<Excludes>) -> Result<Info, Failure> {
+    let (mut paths, mut spools) = (Vec::new(), Vec::new());
+    for Source { name, typed, real } in sources {
+        let path = match real {
+            Some(real) => real,
+            None => {
+                let spool = Spool::new()?;
+                spool.fill(name.as_ref(), &typed).await.inspect(|_| spools.push(spool))?
+            }
+        };
+        paths.push((name, path));
+    }
+    sending.send_all(paths, move |path, is_dir| excludes.includes(path, is_dir)).await.map_err(failure::of_sender)
+}
+
 /// The state that the user was last told.
 struct Screen {
     output: Output,
     bar: Bar,
+    /// `None` once the user knows what is left out.
+    excludes: Option<Arc<Excludes>>,
     is_ready: bool,
     receivers: usize,
 }
 
 impl Screen {
+    fn tell_news(&mut self, sending: &Sending) {
+        if let Some((left_out, excludes)) = sending.left_out().and_then(|paths| Some((paths, self.excludes.take()?))) {
+            self.bar.clear();
+            excludes.unused().iter().for_each(|pattern| warn(format_args!("--exclude {pattern:?} matches nothing")));
+            left_out.iter().for_each(|path| warn(format_args!("{path:?} is left out: it is a socket, pipe or device")));
+        }
+        while let Some(notice) = sending.next_notice() {
+            let (event, text) = match notice {
+                Notice::GaveUp(reason) => ("gave up", format!("A receiver has given up: {reason}.")),
+                Notice::TooOld => ("outdated", "A receiver cannot take this offer, and must update septa.".into()),
+                _ => ("outdated", "A receiver has an older septa, which drops permissions and times.".into()),
+            };
+            self.bar.clear();
+            self.output.print(&text, json!({ "event": event, "text": text }));
+        }
+    }
+
     fn update(&mut self, sending: &Sending) {
+        self.tell_news(sending);
         let (id, size) = match sending.offer().stage {
             Stage::Hashing { done, total } => return self.bar.show("hashing", done, total),
             Stage::Ready { id, size } => (id, size),

@@ -226,15 +226,13 @@ fn a_pipe_or_a_deleted_file_is_refused_with_its_cause() {
     alice.write("gone", "data");
     let deleted = fs::File::open(alice.path("gone")).unwrap();
     fs::remove_file(alice.path("gone")).unwrap();
-    for line in ["send /dev/stdin --no-mdns --listen /ip4/127.0.0.1/tcp/0", "publish /dev/stdin --version 1.0.0"] {
-        let mut inputs = vec![(Stdio::piped(), "but a pipe")];
-        if cfg!(target_os = "linux") {
-            inputs.push((deleted.try_clone().unwrap().into(), "was deleted"));
-        }
-        for (input, cause) in inputs {
-            let error = stderr(&refused(alice.command(line).stdin(input)));
-            assert!(error.contains(cause) && error.contains("save the data in a file"), "{line}: {error}");
-        }
+    let mut inputs = vec![(Stdio::piped(), "but a pipe")];
+    if cfg!(target_os = "linux") {
+        inputs.push((deleted.into(), "was deleted"));
+    }
+    for (input, cause) in inputs {
+        let error = stderr(&refused(alice.command("publish /dev/stdin --version 1.0.0").stdin(input)));
+        assert!(error.contains(cause) && error.contains("save the data in a file"), "{error}");
     }
 }
 

@@ -65,6 +65,13 @@ impl End {
         result
     }
 
+    /// Waits for a success, and returns what it has printed on standard error.
+    #[cfg(target_os = "linux")]
+    pub(super) fn succeeds_with_warnings(mut self) -> String {
+        assert!(self.until(|line| line["ok"].is_boolean())["ok"] == true && self.process.wait().success());
+        self.errors.rest()
+    }
+
     /// Waits for a failure, and returns its only line.
     pub(super) fn failure(mut self) -> String {
         self.until(|line| line["ok"] == false);

@@ -6,3 +6,6 @@ mod loopback;
 #[cfg(target_os = "linux")]
 mod multicast;
 mod relayed;
+// Other systems refuse some of its names, and have another `stat`.
+#[cfg(target_os = "linux")]
+mod trees;
