@@ -118,6 +118,9 @@ impl RegistryBuilder {
         shared.spawn("registry disk", tasks::save_changes(shared.clone()));
         shared.spawn("registry followers", tasks::find_followers(shared.clone()));
         shared.spawn("registry publishers", tasks::find_publishers(shared.clone()));
+        if shared.read(Follower::key) == owner {
+            shared.spawn("registry owners", tasks::confirm_owners(shared.clone()));
+        }
         if mirror {
             mirror::start(&shared, restored);
         }

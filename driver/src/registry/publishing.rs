@@ -1,11 +1,11 @@
 //! The calls that change a registry. Each returns once its record is saved, and can be repeated.
 
-use std::{path::Path, sync::Arc};
+use std::{path::Path, sync::Arc, time::Duration};
 
-use septa_core::PeerId;
+use septa_core::{Instant, PeerId};
 use septa_mesh::{
     hash::ContentId,
-    registry::{Artifact, FullName, Name, Package, PublishError, Record, Release, Version},
+    registry::{Artifact, Follower, FullName, Name, Package, PublishError, Record, Release, Version},
 };
 
 use super::{error::RegistryError, handle::Registry};
@@ -30,7 +30,15 @@ impl Registry {
         self.append(Record::Remove(key)).await
     }
 
-    /// Withdraws one of this publisher's versions for good. It can still be fetched by its id.
+    /// Adds `name.publisher` to the [owners](super::Catalogue::owners) of `name.package`, or removes it.
+    ///
+    /// # Errors
+    /// This node owns neither the name nor the registry, a name is unknown, no owner would be left, or the disk fails.
+    pub async fn set_owner(&self, name: &FullName, is_owner: bool) -> Result<(), RegistryError> {
+        self.change(|follower, now, unix_time| follower.set_owner(now, unix_time, name, is_owner)).await
+    }
+
+    /// Withdraws a version of a package that this publisher owns, for good. It can still be fetched by its id.
     ///
     /// # Errors
     /// There is no such version, or the disk fails.
@@ -45,24 +53,56 @@ impl Registry {
     /// # Errors
     /// See [`PublishError`]; or the path cannot be added, or the disk fails.
     pub async fn publish(&self, path: impl AsRef<Path>, package: Package) -> Result<Arc<Release>, RegistryError> {
-        let (files, path) = (&self.shared().files, path.as_ref());
-        let published = || {
-            let name = FullName { publisher: self.name()?, package: package.name.clone() };
-            self.inspect(|catalogue| catalogue.release(&name, &package.version).cloned())
-        };
+        self.publish_with_details(path, package, &[]).await
+    }
 
+    /// Works like [`publish`](Self::publish), and gives every follower the [`details`](super::Catalogue::details).
+    ///
+    /// # Errors
+    /// The same, or the details are too long.
+    pub async fn publish_with_details(
+        &self,
+        path: impl AsRef<Path>,
+        package: Package,
+        details: &[u8],
+    ) -> Result<Arc<Release>, RegistryError> {
+        let (files, path) = (&self.shared().files, path.as_ref());
         // Refuse before copying, because the copy would stay in the store.
-        let presumed = match published() {
-            Some(known) => Artifact { id: files.id_of(path).await?, size: known.size, sha256: known.sha256 },
-            None => Artifact { id: ContentId::of(&[]), size: 0, sha256: [0; 32] },
-        };
-        self.ensure_running()?;
-        self.shared().read(|follower| follower.check(&Record::Release(package.clone(), presumed)))?;
+        Record::details(ContentId::of(&[]), details)?;
+        self.check(path, &package).await?;
 
         let id = files.add(path).copy().await?;
         let size = files.info(id).ok_or(ContentError::NotHeld(id))?.size;
-        self.append(Record::Release(package.clone(), Artifact { id, size, sha256: files.sha256(id).await? })).await?;
-        Ok(published().ok_or(PublishError::Removed(self.key()))?)
+        let mut records =
+            vec![Record::Release(package.clone(), Artifact { id, size, sha256: files.sha256(id).await? })];
+        records.extend(Record::details(id, details)?);
+        self.change(|follower, now, unix_time| follower.append_all(now, unix_time, &records)).await?;
+        Ok(self.published(&package).ok_or(PublishError::Removed(self.key()))?)
+    }
+
+    /// Checks that the rules allow [`publish`](Self::publish). Reads `path` only if the version exists.
+    ///
+    /// # Errors
+    /// See [`PublishError`]; or the path cannot be read.
+    pub async fn check(&self, path: impl AsRef<Path>, package: &Package) -> Result<(), RegistryError> {
+        let presumed = match self.published(package) {
+            Some(known) => {
+                Artifact { id: self.shared().files.id_of(path).await?, size: known.size, sha256: known.sha256 }
+            }
+            None => Artifact { id: ContentId::of(&[]), size: 0, sha256: [0; 32] },
+        };
+        self.ensure_running()?;
+        Ok(self.shared().read(|follower| follower.check(&Record::Release(package.clone(), presumed)))?)
+    }
+
+    /// Adds [details](super::Catalogue::details) to this key's releases of each content, if they have none.
+    ///
+    /// # Errors
+    /// Some details are too long, the key cannot publish, or the disk fails.
+    pub async fn add_details(&self, details: &[(ContentId, Vec<u8>)]) -> Result<(), RegistryError> {
+        let records = details.iter().map(|(id, bytes)| Record::details(*id, bytes));
+        let records = records.collect::<Result<Vec<_>, _>>()?.concat();
+        self.change(|follower, now, unix_time| follower.append_all(now, unix_time, &records)).await
     }
 
     /// Waits until a connected follower has all of this node's records, so that they spread even if this node ends.
@@ -86,10 +126,22 @@ impl Registry {
         Ok(())
     }
 
+    fn published(&self, package: &Package) -> Option<Arc<Release>> {
+        let name = FullName { publisher: self.name()?, package: package.name.clone() };
+        self.inspect(|catalogue| catalogue.release(&name, &package.version).cloned())
+    }
+
     async fn append(&self, record: Record) -> Result<(), RegistryError> {
+        self.change(|follower, now, unix_time| follower.append(now, unix_time, &record)).await
+    }
+
+    async fn change(
+        &self,
+        sign: impl FnOnce(&mut Follower, Instant, Duration) -> Result<(), PublishError>,
+    ) -> Result<(), RegistryError> {
         self.ensure_running()?;
         let unix_time = self.shared().node.runtime().unix_time();
-        self.shared().with(|follower, now| follower.append(now, unix_time, &record))?;
+        self.shared().with(|follower, now| sign(follower, now, unix_time))?;
         self.shared().save().await
     }
 

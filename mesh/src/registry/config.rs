@@ -21,7 +21,7 @@ pub struct Config {
     /// Raising it lets a silent peer delay news for longer. Default: 2 s.
     #[doc(alias = "timeout")]
     pub patience: Duration,
-    /// Maximum length of all releases and yanks remembered of one key, including those that have left its index.
+    /// Maximum length of all records about packages remembered of one key, including those that have left its index.
     /// Further ones are refused. Stops a publisher from filling memory by replacing its index. Default: 32 MiB.
     pub max_kept_len: usize,
     /// Number of connected followers below which more are looked for. Raising it costs connections. Default: 4.

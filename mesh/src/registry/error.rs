@@ -7,7 +7,7 @@ use alloc::{
 
 use septa_core::PeerId;
 
-use super::{FullName, MAX_NAME_LEN, MAX_PUBLISHERS, MAX_RECORD_LEN, Name};
+use super::{FullName, MAX_NAME_LEN, MAX_PUBLISHERS, MAX_RECORD_LEN, Name, record::MAX_DETAILS_LEN};
 
 /// A peer id contains no key that can sign heads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -78,6 +78,24 @@ pub enum PublishError {
     /// The key has reached [`max_kept_len`](super::Config::max_kept_len), or a thief has used up its head numbers.
     #[error("this key cannot publish any more; the owner can admit a new key under the same name")]
     Exhausted,
+    /// The name of the package has these owners, and the publisher is not among them.
+    #[error("the name {0} belongs to {owners}", owners = list(.1))]
+    NameTaken(Name, Vec<Name>),
+    /// Another owner of the name has published the version.
+    #[error("{0} is already published; choose a new version")]
+    PublishedByOther(String),
+    /// No key that can publish has this name.
+    #[error("the registry has no publisher {0}")]
+    UnknownPublisher(Name),
+    /// The owner to remove is the only one.
+    #[error("{0} is the only owner; add another one first")]
+    LastOwner(Name),
+    /// `NAME@VERSION` could not be the name of a folder.
+    #[error("the name and the version are limited to 254 bytes together; choose a shorter version")]
+    VersionTooLong,
+    /// The [details](super::Record::details) are too long.
+    #[error("the details of a release are limited to {MAX_DETAILS_LEN} bytes")]
+    DetailsTooLong,
 }
 
 /// Why no release was chosen.
@@ -126,6 +144,6 @@ pub enum RestoreError {
     Damaged,
 }
 
-fn list(names: &[FullName]) -> String {
+fn list(names: &[impl ToString]) -> String {
     Vec::from_iter(names.iter().map(ToString::to_string)).join(", ")
 }

@@ -2,6 +2,7 @@
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},
+    format,
     sync::Arc,
     vec::Vec,
 };
@@ -11,12 +12,12 @@ use bytes::Bytes;
 use septa_core::{Identity, PeerId, crypto::Provider, machine::Violation};
 
 use super::{
-    Catalogue, Head, PublishError, Record, Saved,
+    Catalogue, Head, Package, PublishError, Record, Saved,
     head::{Mark, signing_key},
     index,
     record::Entry,
 };
-use crate::hash::ContentId;
+use crate::{folder, hash::ContentId};
 
 pub(super) struct Ledger {
     pub(super) catalogue: Catalogue,
@@ -24,6 +25,8 @@ pub(super) struct Ledger {
     pub(super) unsaved: BTreeSet<PeerId>,
     /// The keys that have reached `max_kept_len`, in that order.
     pub(super) exhausted: Vec<PeerId>,
+    /// Number of indexes taken or signed since the start.
+    pub(super) changes: u64,
     held: BTreeMap<PeerId, Held>,
     identity: Arc<Identity>,
     provider: Arc<dyn Provider>,
@@ -44,8 +47,8 @@ impl Ledger {
         provider: Arc<dyn Provider>,
         max_kept_len: usize,
     ) -> Self {
-        let (unsaved, exhausted, held) = Default::default();
-        Self { catalogue: Catalogue::new(owner), unsaved, exhausted, held, identity, provider, max_kept_len }
+        let (unsaved, exhausted, changes, held) = Default::default();
+        Self { catalogue: Catalogue::new(owner), unsaved, exhausted, changes, held, identity, provider, max_kept_len }
     }
 
     pub(super) fn own_key(&self) -> PeerId {
@@ -104,18 +107,30 @@ impl Ledger {
         if let Record::Admit(_, key) = record {
             signing_key(key)?;
         }
+        // Not part of `validate`, because existing indexes can have such a release.
+        if let Record::Release(Package { name, version, .. }, _) = record
+            && format!("{name}@{version}").len() > folder::MAX_NAME_LEN
+        {
+            return Err(PublishError::VersionTooLong);
+        }
         self.catalogue.check(self.own_key(), record)
     }
 
-    /// Signs a record that has passed [`check`](Self::check).
-    pub(super) fn append(&mut self, time: u64, record: &Record) -> Result<(), PublishError> {
-        let (own, added) = (self.get(&self.own_key()), record.encode());
-        let (index, kept_len) = own.map_or((&[][..], 0), |own| (&own.index, own.kept.len()));
-        let entries = Vec::from_iter(index::split(index).chain(index::split(&added)).flatten());
-        if entries.last().is_some_and(|entry| !self.has_room(kept_len, entry)) {
+    /// Signs encoded records that have passed [`check`](Self::check).
+    pub(super) fn append(&mut self, time: u64, added: &[u8]) -> Result<(), PublishError> {
+        let (index, kept_len) = self.get(&self.own_key()).map_or((&[][..], 0), |own| (&own.index, own.kept.len()));
+        let entries = Vec::from_iter(index::split(index).chain(index::split(added)).flatten());
+        let before = |last: &Entry<'_>| kept_len.saturating_add(added.len()).saturating_sub(last.encoded_len());
+        if entries.last().is_some_and(|last| !self.has_room(before(last), last)) {
             return Err(PublishError::Exhausted);
         }
         self.sign(time, index::join(&entries)).ok_or(PublishError::Exhausted)
+    }
+
+    /// The length of the lists of owners in this node's index.
+    pub(super) fn own_lists_len(&self) -> usize {
+        let entries = self.get(&self.own_key()).into_iter().flat_map(|own| index::split(&own.index).flatten());
+        entries.filter(Entry::is_owners).map(|entry| entry.encoded_len()).sum()
     }
 
     /// Takes the index that a verified head names. If it is malformed, nothing changes.
@@ -156,6 +171,7 @@ impl Ledger {
         };
         self.held.insert(key, Held { mark: head.mark(), saved: Saved { head, index, kept }, replaced });
         self.unsaved.insert(key);
+        self.changes = self.changes.wrapping_add(1);
         Ok(())
     }
 
@@ -176,7 +192,7 @@ impl Ledger {
 
     /// Forgetting old releases instead would let a thief flush a version out and then replace it.
     fn has_room(&self, kept_len: usize, entry: &Entry<'_>) -> bool {
-        kept_len < self.max_kept_len || !entry.is_about_package()
+        kept_len < self.max_kept_len || !(entry.is_about_package() || entry.is_owners())
     }
 }
 

@@ -5,6 +5,7 @@
 //! [`Catalogue`]. So searching and resolving need no network. The packages themselves are content by hash.
 //!
 //! * A version once seen keeps its content. Other content is refused and reported as a [`Conflict`].
+//! * The name of a package has [owners](Catalogue::owners): its first publisher, and those that they add.
 //! * A record that is missing from a newer index stays in the catalogue.
 //! * A follower that meets another index of its own key merges it, and signs the result.
 //! * Heads do not expire. So an attacker who controls all peers of a node can hide news from it.
@@ -34,7 +35,7 @@ pub use follower::{Event, Follower, MAX_DOWNLOADS, PROTOCOL_PREFIX};
 pub use head::Head;
 pub use index::{MAX_INDEX_LEN, MAX_RECORDS, MAX_RELEASES};
 pub use name::{FullName, MAX_NAME_LEN, Name};
-pub use record::{MAX_RECORD_LEN, Record};
+pub use record::{Details, MAX_RECORD_LEN, Owners, Record};
 pub use release::{Artifact, Need, Package, Release};
 pub use saved::Saved;
 pub use semver::Version;

@@ -29,6 +29,11 @@ impl Name {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+
+    /// The name with `-` for each `_`.
+    pub(super) fn folded(&self) -> Self {
+        if self.0.contains('_') { Self(self.0.replace('_', "-").into()) } else { self.clone() }
+    }
 }
 
 impl FromStr for Name {

@@ -15,11 +15,19 @@ use crate::hash::{ContentId, MAX_SIZE};
 /// Maximum length of an encoded record, in bytes. Bounds the text and the dependencies of a release.
 pub const MAX_RECORD_LEN: usize = 8 * 1024;
 
+/// Length of a part of the details of a release, in bytes.
+const PART_LEN: usize = 8000;
+/// Maximum number of such parts. Stops one release from pushing all others out of an index.
+const MAX_PARTS: usize = 64;
+pub(super) const MAX_DETAILS_LEN: usize = MAX_PARTS * PART_LEN;
+
 // The kinds of record.
 const RELEASE: u32 = 1;
 const YANK: u32 = 2;
 const ADMIT: u32 = 3;
 const REMOVE: u32 = 4;
+const OWNERS: u32 = 5;
+const DETAILS: u32 = 6;
 
 // The fields, which have the same numbers in all records and in a dependency.
 const NAME: u32 = 1;
@@ -31,6 +39,12 @@ const SHA256: u32 = 6;
 const DESCRIPTION: u32 = 7;
 const WORD: u32 = 8;
 const NEED: u32 = 9;
+const STEP: u32 = 10;
+const TIME: u32 = 11;
+const MEMBER: u32 = 12;
+const PART: u32 = 13;
+const PARTS: u32 = 14;
+const BYTES: u32 = 15;
 
 /// A statement of a publisher. None can be taken back, so an old or stolen index undoes nothing.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -44,6 +58,44 @@ pub enum Record {
     Admit(Name, PeerId),
     /// Hides the releases of a key, voids its yanks, and ignores its heads. Only counts from the owner.
     Remove(PeerId),
+    /// Lists the owners of a name; see [`Follower::set_owner`](super::Follower::set_owner).
+    Owners(Owners),
+    /// Holds a part of the [details](Self::details) of a release.
+    Details(Details),
+}
+
+/// All owners of the name of a package, after one change. The order of the fields ranks rival lists.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Owners {
+    /// Number of changes before this one.
+    pub(super) step: u64,
+    /// The author's clock, in milliseconds since 1970. `None` marks a ruling of the registry's owner.
+    pub(super) time: Option<u64>,
+    pub(super) members: Vec<Member>,
+    pub(super) package: Name,
+}
+
+/// A publisher that owns a name, or did.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Member {
+    pub(super) name: Name,
+    /// The highest version that counts of a former owner.
+    pub(super) until: Option<Version>,
+}
+
+impl Member {
+    pub(super) fn owner(name: &Name) -> Self {
+        Self { name: name.clone(), until: None }
+    }
+}
+
+/// A part of the [details](Record::details) of a release.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Details {
+    pub(super) id: ContentId,
+    pub(super) part: usize,
+    pub(super) parts: usize,
+    pub(super) bytes: Vec<u8>,
 }
 
 /// An encoded record.
@@ -54,6 +106,19 @@ pub(crate) struct Entry<'a> {
 }
 
 impl Record {
+    /// Returns the records that attach `bytes` to the author's releases with the content `id`.
+    ///
+    /// Every follower has the [details](super::Catalogue::details) without fetching the content. For a crate they hold
+    /// its line in cargo's index. The first details of a content stay.
+    ///
+    /// # Errors
+    /// There are more than 512,000 bytes.
+    pub fn details(id: ContentId, bytes: &[u8]) -> Result<Vec<Self>, PublishError> {
+        let parts = Some(bytes.len().div_ceil(PART_LEN)).filter(|parts| *parts <= MAX_PARTS);
+        let (parts, chunks) = (parts.ok_or(PublishError::DetailsTooLong)?, bytes.chunks(PART_LEN).enumerate());
+        Ok(chunks.map(|(part, bytes)| Self::Details(Details { id, part, parts, bytes: bytes.into() })).collect())
+    }
+
     /// Checks what the types do not. The length is a matter of the index.
     pub(super) fn validate(&self) -> Result<(), PublishError> {
         let Self::Release(package, artifact) = self else { return Ok(()) };
@@ -77,6 +142,11 @@ impl Record {
             Self::Yank(name, version) => (YANK, write_version(&mut out, name, version)),
             Self::Admit(name, key) => (ADMIT, out.string(NAME, name.as_str()).bytes(KEY, key.as_bytes())),
             Self::Remove(key) => (REMOVE, out.bytes(KEY, key.as_bytes())),
+            Self::Owners(list) => (OWNERS, write_owners(&mut out, list)),
+            Self::Details(Details { id, part, parts, bytes }) => {
+                out.bytes(ID, id.as_bytes()).uint64(PART, *part as u64).uint64(PARTS, *parts as u64);
+                (DETAILS, out.bytes(BYTES, bytes))
+            }
         };
         Entry { kind, body: &body }.write(&mut index);
         index
@@ -88,9 +158,13 @@ impl Entry<'_> {
         self.kind == RELEASE
     }
 
-    /// Whether it is a release or a yank, which leave a full index.
+    pub(super) fn is_owners(&self) -> bool {
+        self.kind == OWNERS
+    }
+
+    /// Whether it is a release, its details or a yank, which leave a full index.
     pub(super) fn is_about_package(&self) -> bool {
-        matches!(self.kind, RELEASE | YANK)
+        matches!(self.kind, RELEASE | YANK | DETAILS)
     }
 
     /// The package and the version, if it is a release.
@@ -103,6 +177,12 @@ impl Entry<'_> {
         Writer::new(index).bytes(self.kind, self.body);
     }
 
+    pub(super) fn encoded_len(&self) -> usize {
+        let mut encoded = Vec::new();
+        self.write(&mut encoded);
+        encoded.len()
+    }
+
     /// Returns `None` for a kind of record that a later version has added.
     pub(crate) fn decode(&self) -> Result<Option<Record>, Violation> {
         let read: fn(Fields<'_>) -> Option<Record> = match self.kind {
@@ -110,6 +190,9 @@ impl Entry<'_> {
             YANK => |fields| Some(Record::Yank(fields.name()?, fields.version()?)),
             ADMIT => |fields| Some(Record::Admit(fields.name()?, fields.key()?)),
             REMOVE => |fields| Some(Record::Remove(fields.key()?)),
+            // Followers that do not know these kinds pass them on unchecked, and must not be blamed for them.
+            OWNERS => return Ok(Fields::new(self.body).and_then(|fields| fields.owners()).map(Record::Owners)),
+            DETAILS => return Ok(Fields::new(self.body).and_then(|fields| fields.details()).map(Record::Details)),
             _ => return Ok(None),
         };
         Fields::new(self.body).and_then(read).filter(|record| record.validate().is_ok()).map(Some).ok_or(Violation)
@@ -136,6 +219,22 @@ fn write_release<'w, 'v>(out: &'w mut Writer<'v>, package: &Package, artifact: &
         let mut body = Vec::new();
         write_version(&mut Writer::new(&mut body), &need.package, &need.at_least).bytes(KEY, need.key.as_bytes());
         out.bytes(NEED, &body);
+    }
+    out
+}
+
+fn write_owners<'w, 'v>(out: &'w mut Writer<'v>, list: &Owners) -> &'w mut Writer<'v> {
+    out.string(NAME, list.package.as_str()).uint64(STEP, list.step);
+    if let Some(time) = list.time {
+        out.uint64(TIME, time);
+    }
+    for Member { name, until } in &list.members {
+        let mut body = Vec::new();
+        match until {
+            Some(until) => _ = write_version(&mut Writer::new(&mut body), name, until),
+            None => _ = Writer::new(&mut body).string(NAME, name.as_str()),
+        }
+        out.bytes(MEMBER, &body);
     }
     out
 }
@@ -182,9 +281,26 @@ impl<'a> Fields<'a> {
         })
     }
 
+    fn number(&self, field: u32) -> Option<u64> {
+        self.last(field)?.uint64().ok()
+    }
+
+    fn owners(&self) -> Option<Owners> {
+        let member = |fields: Self| Some(Member { name: fields.name()?, until: fields.version() });
+        let members = self.all(MEMBER).map(|value| member(Self::new(value.bytes().ok()?)?)).collect::<Option<_>>()?;
+        Some(Owners { step: self.number(STEP)?, time: self.number(TIME), members, package: self.name()? })
+    }
+
+    fn details(&self) -> Option<Details> {
+        let parts = usize::try_from(self.number(PARTS)?).ok().filter(|parts| *parts <= MAX_PARTS)?;
+        let part = usize::try_from(self.number(PART)?).ok().filter(|part| *part < parts)?;
+        let id = ContentId::from_bytes(self.last(ID)?.bytes().ok()?.try_into().ok()?);
+        Some(Details { id, part, parts, bytes: self.last(BYTES)?.bytes().ok()?.into() })
+    }
+
     fn artifact(&self) -> Option<Artifact> {
         let hash = |field| self.last(field)?.bytes().ok()?.try_into().ok();
-        let size = self.last(SIZE)?.uint64().ok()?;
+        let size = self.number(SIZE)?;
         Some(Artifact { id: ContentId::from_bytes(hash(ID)?), size, sha256: hash(SHA256)? })
     }
 }

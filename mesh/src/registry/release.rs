@@ -86,6 +86,9 @@ pub struct Release {
 }
 
 impl Release {
+    /// The search word that marks a release as a crate for cargo.
+    pub const CRATE: &str = "crate";
+
     pub(super) fn new(publisher: Name, key: PeerId, package: Package, artifact: Artifact) -> Self {
         let (Package { name, version, description, words, needs }, Artifact { id, size, sha256 }) = (package, artifact);
         Self { name: FullName { publisher, package: name }, key, version, id, size, sha256, description, words, needs }
@@ -94,6 +97,11 @@ impl Release {
     /// The major of its version.
     pub fn major(&self) -> Major {
         Major::of(&self.version)
+    }
+
+    /// Whether it has the word [`CRATE`](Self::CRATE).
+    pub fn is_crate(&self) -> bool {
+        self.words.iter().any(|word| word == Self::CRATE)
     }
 
     /// Whether getting either release has the same result.

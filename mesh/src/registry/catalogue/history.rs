@@ -17,6 +17,8 @@ pub(super) struct History {
     /// Sorted by version and key. Releases of one version have the same content.
     releases: Vec<Arc<Release>>,
     yanks: BTreeMap<Version, Vec<PeerId>>,
+    /// The versions that another owner of the name has yanked.
+    pub(super) yanked_by_others: BTreeSet<Version>,
 }
 
 impl History {
@@ -43,7 +45,21 @@ impl History {
     }
 
     pub(super) fn is_yanked(&self, version: &Version, removed: &BTreeSet<PeerId>) -> bool {
+        self.has_yank(version, removed) || self.yanked_by_others.contains(version)
+    }
+
+    fn has_yank(&self, version: &Version, removed: &BTreeSet<PeerId>) -> bool {
         self.yanks.get(version).is_some_and(|keys| keys.iter().any(|key| !removed.contains(key)))
+    }
+
+    /// The versions that this publisher has yanked, but not published.
+    pub(super) fn yanks_of_others(&self, removed: &BTreeSet<PeerId>) -> impl Iterator<Item = &Version> {
+        self.yanks.keys().filter(|version| self.has_yank(version, removed) && self.of(version).next().is_none())
+    }
+
+    /// Whether the publisher has left a release unyanked. Other owners play no part, because this decides who they are.
+    pub(super) fn has_own_available(&self, removed: &BTreeSet<PeerId>) -> bool {
+        self.visible(removed).any(|release| !self.has_yank(&release.version, removed))
     }
 
     /// One release of each version that is not removed, the highest first.
@@ -55,11 +71,11 @@ impl History {
     pub(super) fn available<'a>(&'a self, removed: &BTreeSet<PeerId>) -> impl Iterator<Item = &'a Arc<Release>> {
         self.visible(removed).filter(move |release| !self.is_yanked(&release.version, removed))
     }
+}
 
-    /// The highest version that fits; a pre-release only if no other does.
-    pub(super) fn newest(&self, removed: &BTreeSet<PeerId>, fits: impl Fn(&Version) -> bool) -> Option<&Arc<Release>> {
-        let mut fitting = self.available(removed).filter(|release| fits(&release.version)).peekable();
-        let highest = fitting.peek().copied();
-        fitting.find(|release| release.version.pre.is_empty()).or(highest)
-    }
+/// Returns the first of `releases`, which descend; a pre-release only if there is no other.
+pub(super) fn newest<'a>(releases: impl Iterator<Item = &'a Arc<Release>>) -> Option<&'a Arc<Release>> {
+    let mut releases = releases.peekable();
+    let highest = releases.peek().copied();
+    releases.find(|release| release.version.pre.is_empty()).or(highest)
 }

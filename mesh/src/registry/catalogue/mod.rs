@@ -1,7 +1,8 @@
 //! Everything that the admitted keys of a registry have published.
 
 mod history;
-mod resolve;
+mod owners;
+pub(super) mod resolve;
 mod search;
 
 use alloc::{
@@ -16,8 +17,10 @@ use core::{fmt, mem};
 use semver::Version;
 use septa_core::PeerId;
 
-use super::{FullName, MAX_PUBLISHERS, Name, PublishError, Record, Release};
-use history::History;
+use super::{Details, FullName, MAX_PUBLISHERS, Name, PublishError, Record, Release};
+use crate::hash::ContentId;
+use history::{History, newest};
+use owners::Family;
 pub use search::MAX_WORDS;
 use search::Words;
 
@@ -39,25 +42,54 @@ pub struct Conflict {
 pub struct Catalogue {
     owner: PeerId,
     names: BTreeMap<PeerId, Name>,
+    admissions: BTreeMap<Name, Admission>,
     removed: BTreeSet<PeerId>,
     /// Places in `histories`, by package and publisher. `None` only serves as the start of a range.
     places: BTreeMap<(Name, Option<Name>), usize>,
     histories: Vec<History>,
+    /// By their [folded](Name::folded) name.
+    families: BTreeMap<Name, Family>,
+    /// By author, content and number of the part.
+    details: BTreeMap<(PeerId, ContentId, usize), Details>,
     words: Words,
     /// The packages and publishers that have changed since `words` was refreshed.
     stale: BTreeSet<usize>,
     stale_publishers: BTreeSet<Name>,
+    stale_families: BTreeSet<Name>,
     log: Vec<Arc<Release>>,
     conflicts: Vec<Conflict>,
     refused: BTreeMap<PeerId, Vec<Arc<Release>>>,
 }
 
+/// The keys of one publisher.
+#[derive(Debug)]
+struct Admission {
+    /// Number of publishers that were admitted earlier.
+    rank: usize,
+    /// Number of its keys that are not removed.
+    keys: usize,
+}
+
 impl Catalogue {
     /// Creates an empty catalogue. A [`Follower`](super::Follower) has its own.
     pub fn new(owner: PeerId) -> Self {
-        let (names, removed, places, histories, words, stale, stale_publishers, log, conflicts, refused) =
-            Default::default();
-        Self { owner, names, removed, places, histories, words, stale, stale_publishers, log, conflicts, refused }
+        Self {
+            owner,
+            names: BTreeMap::new(),
+            admissions: BTreeMap::new(),
+            removed: BTreeSet::new(),
+            places: BTreeMap::new(),
+            histories: Vec::new(),
+            families: BTreeMap::new(),
+            details: BTreeMap::new(),
+            words: Words::default(),
+            stale: BTreeSet::new(),
+            stale_publishers: BTreeSet::new(),
+            stale_families: BTreeSet::new(),
+            log: Vec::new(),
+            conflicts: Vec::new(),
+            refused: BTreeMap::new(),
+        }
     }
 
     /// The key of the registry.
@@ -90,9 +122,16 @@ impl Catalogue {
         self.history(name)?.of(version).min_by_key(|release| self.is_removed(&release.key))
     }
 
-    /// Whether the publisher has withdrawn this version.
+    /// Whether the publisher, or another owner of the name, has withdrawn this version.
     pub fn is_yanked(&self, name: &FullName, version: &Version) -> bool {
         self.history(name).is_some_and(|history| history.is_yanked(version, &self.removed))
+    }
+
+    /// The [details](Record::details) that the key of a release has signed for its content.
+    pub fn details(&self, release: &Release) -> Option<Vec<u8>> {
+        let part = |number| self.details.get(&(release.key, release.id, number));
+        let parts = (0..part(0)?.parts).map(|number| Some(&part(number)?.bytes[..]));
+        Some(parts.collect::<Option<Vec<_>>>()?.concat())
     }
 
     /// All releases in the order of their arrival, including those yanked or removed since. It only grows.
@@ -124,12 +163,30 @@ impl Catalogue {
                 self.history_mut(&FullName { publisher, package }).is_some_and(|history| history.yank(version, author))
             }
             (record @ (Record::Admit(..) | Record::Remove(_)), _) if self.check(author, &record) != Ok(true) => false,
-            (Record::Admit(name, key), _) => self.names.insert(key, name).is_none(),
+            (Record::Admit(name, key), _) => {
+                let rank = self.admissions.len();
+                let admission = self.admissions.entry(name.clone()).or_insert(Admission { rank, keys: 0 });
+                admission.keys = admission.keys.saturating_add(1);
+                // Its names may have had no owner for a while.
+                self.stale_publishers.extend((admission.rank < rank).then(|| name.clone()));
+                self.names.insert(key, name).is_none()
+            }
             (Record::Remove(key), _) => {
+                if let Some(admission) = self.names.get(&key).and_then(|name| self.admissions.get_mut(name)) {
+                    admission.keys = admission.keys.saturating_sub(1);
+                }
                 self.stale_publishers.extend(self.names.get(&key).cloned());
                 self.removed.insert(key)
             }
-            (_, None) => false,
+            (Record::Owners(list), name) if author == self.owner || name.is_some() && list.time.is_some() => {
+                self.stale_families.insert(list.package.folded());
+                self.families.entry(list.package.folded()).or_default().lists.insert((list, author))
+            }
+            (Record::Details(details), Some(_)) => {
+                let place = (author, details.id, details.part);
+                !self.details.contains_key(&place) && self.details.insert(place, details).is_none()
+            }
+            (_, None) | (Record::Owners(_), _) => false,
         }
     }
 
@@ -138,6 +195,7 @@ impl Catalogue {
         match record {
             Record::Release(package, artifact) => {
                 let release = Release::new(self.publisher(author)?, author, package.clone(), *artifact);
+                self.check_name(&release)?;
                 match self.release(&release.name, &release.version) {
                     Some(known) if !known.installs_like(&release) => Err(PublishError::VersionTaken(known.to_string())),
                     known => Ok(known.is_none_or(|known| self.is_removed(&known.key))),
@@ -145,8 +203,16 @@ impl Catalogue {
             }
             Record::Yank(package, version) => {
                 let name = FullName { publisher: self.publisher(author)?, package: package.clone() };
-                self.release(&name, version).ok_or_else(|| PublishError::NotPublished(format!("{name}@{version}")))?;
-                Ok(!self.is_yanked(&name, version))
+                let is_owner = self.owners(package).contains(&name.publisher);
+                let of_other = || self.owned(package).into_iter().find(|known| is_owner && known.version == *version);
+                let release = self.release(&name, version).or_else(of_other);
+                let release = release.ok_or_else(|| PublishError::NotPublished(format!("{name}@{version}")))?;
+                Ok(!self.is_yanked(&release.name, version))
+            }
+            Record::Owners(_) => Ok(true),
+            Record::Details(details) => {
+                self.publisher(author)?;
+                Ok(!self.details.contains_key(&(author, details.id, details.part)))
             }
             _ if author != self.owner => Err(PublishError::NotOwner),
             Record::Admit(_, key) if self.is_removed(key) => Err(PublishError::Removed(*key)),
@@ -197,9 +263,12 @@ impl Catalogue {
     fn history_mut(&mut self, name: &FullName) -> Option<&mut History> {
         let next = self.histories.len();
         let place = *self.places.entry((name.package.clone(), Some(name.publisher.clone()))).or_insert(next);
+        let family = self.families.entry(name.package.folded()).or_default();
         if place == next {
             self.histories.push(History::default());
+            family.packages.push((name.clone(), place));
         }
+        self.stale_families.extend((family.packages.len() > 1).then(|| name.package.folded()));
         self.stale.insert(place);
         self.histories.get_mut(place)
     }
@@ -210,9 +279,14 @@ impl Catalogue {
         if !publishers.is_empty() {
             let places = self.places.iter().filter(|((_, name), _)| name.iter().any(|name| publishers.contains(name)));
             self.stale.extend(places.map(|(_, place)| *place));
+            let shared = self.families.iter().filter(|(_, family)| family.packages.len() > 1);
+            self.stale_families.extend(shared.map(|(name, _)| name.clone()));
+        }
+        for package in mem::take(&mut self.stale_families) {
+            self.share_yanks(&package);
         }
         for place in mem::take(&mut self.stale) {
-            let newest = self.histories.get(place).and_then(|history| history.newest(&self.removed, |_| true));
+            let newest = self.histories.get(place).and_then(|history| newest(history.available(&self.removed)));
             self.words.set(place, newest.cloned());
         }
     }

@@ -5,6 +5,7 @@ mod machine;
 mod neighbour;
 mod offers;
 mod pace;
+pub(super) mod publishing;
 mod transfers;
 
 use alloc::{
@@ -17,10 +18,7 @@ use core::time::Duration;
 
 use septa_core::{Identity, Instant, PeerId, ProtocolId, Seed, SeedStream, crypto::Provider, machine::Peer};
 
-use super::{
-    Catalogue, Config, Conflict, Head, InvalidKey, PublishError, Record, Release, Saved, head::signing_key,
-    ledger::Ledger,
-};
+use super::{Catalogue, Config, Conflict, Head, InvalidKey, Release, Saved, head::signing_key, ledger::Ledger};
 use crate::sample::shuffled;
 use announcements::Announcements;
 use neighbour::Neighbour;
@@ -57,7 +55,7 @@ pub enum Event {
 pub struct Follower {
     config: Config,
     protocol: [ProtocolId; 1],
-    ledger: Ledger,
+    pub(super) ledger: Ledger,
     neighbours: BTreeMap<Peer, Neighbour>,
     announcements: Announcements,
     offers: Offers,
@@ -67,6 +65,8 @@ pub struct Follower {
     next_comparison: Option<Instant>,
     search: Search,
     reported: Reported,
+    /// The ledger's number of changes when the owners of names were last confirmed.
+    confirmed: Option<u64>,
 }
 
 /// The search for further followers.
@@ -117,6 +117,7 @@ impl Follower {
             ready: BTreeSet::new(),
             rng: seed.public_stream(),
             next_comparison: None,
+            confirmed: None,
             search: Search { next: Instant::EPOCH, interval: MIN_INTERVAL, is_unreported: false, found: Vec::new() },
         })
     }
@@ -164,28 +165,6 @@ impl Follower {
     pub fn is_announced(&self) -> bool {
         let mark = self.head(&self.key()).map(Head::mark);
         mark.is_none() || self.neighbours.values().any(|neighbour| neighbour.own_mark == mark)
-    }
-
-    /// Checks a record as [`append`](Self::append) does, without adding it.
-    ///
-    /// # Errors
-    /// See [`PublishError`].
-    pub fn check(&self, record: &Record) -> Result<(), PublishError> {
-        self.ledger.check(record).map(drop)
-    }
-
-    /// Adds a record to this node's index and announces the new head. Repeating a record changes nothing.
-    ///
-    /// If the index is full, its oldest releases are dropped. Followers that have seen them keep them.
-    ///
-    /// # Errors
-    /// See [`PublishError`].
-    pub fn append(&mut self, now: Instant, unix_time: Duration, record: &Record) -> Result<(), PublishError> {
-        if self.ledger.check(record)? {
-            self.ledger.append(unix_time.as_secs(), record)?;
-            self.publish_own(now);
-        }
-        Ok(())
     }
 
     /// Dials a few of the peers that a search for followers has found.

@@ -109,6 +109,45 @@ fn resolving_ends_on_cycles_and_keeps_majors_side_by_side() {
 }
 
 #[test]
+fn an_older_release_takes_the_place_of_one_whose_dependencies_do_not_fit() {
+    let all = catalogue([
+        (1, needing("base@1.0.0", &[])),
+        (1, needing("base@1.1.0", &[])),
+        (1, needing("base@1.2.0-rc.1", &[])),
+        (1, needing("base@2.0.0", &[])),
+        (1, yank("base@2.0.0")),
+        (1, needing("lib@1.0.0", &[(1, "base@1.0.0")])),
+        (1, needing("lib@1.1.0", &[(1, "base@1.1.0")])),
+        (1, needing("lib@1.2.0", &[(1, "base@2.0.0")])),
+        (0, needing("app@1.0.0", &[(1, "lib@1.0.0")])),
+        (0, needing("app@2.0.0", &[(1, "lib@1.2.0")])),
+        (0, needing("eager@1.0.0", &[(1, "base@1.0.0")])),
+        (0, needing("eager@1.1.0", &[(1, "base@1.2.0-rc.1")])),
+    ]);
+    for (specs, expected) in [
+        ("app", "alice/app@1.0.0 bob/lib@1.1.0 bob/base@1.1.0"),
+        ("app base@=1.0.0", "alice/app@1.0.0 bob/base@1.0.0 bob/lib@1.0.0"),
+        ("eager", "alice/eager@1.1.0 bob/base@1.2.0-rc.1"),
+        ("eager lib", "alice/eager@1.0.0 bob/lib@1.1.0 bob/base@1.1.0"),
+        ("lib eager", "bob/lib@1.1.0 alice/eager@1.0.0 bob/base@1.1.0"),
+        ("app@2", "bob/lib@1.2.0 needs bob/base@2.0.0, which is yanked, removed or has not arrived yet"),
+    ] {
+        assert_eq!(get(&all, specs), expected, "{specs}");
+    }
+}
+
+#[test]
+fn the_search_for_an_older_release_is_limited() {
+    // Each attempt examines one release more than the last.
+    let limit = (2 * crate::registry::catalogue::resolve::MAX_EXAMINED).isqrt();
+    for (count, is_found) in [(limit - 2, true), (limit + 2, false)] {
+        let broken = (1..=count).map(|minor| (1, needing(&format!("t@1.{minor}.0"), &[(1, "lost@1.0.0")])));
+        let all = catalogue(broken.chain([(1, release("t@1.0.0", ""))]));
+        assert_eq!(get(&all, "t") == "bob/t@1.0.0", is_found);
+    }
+}
+
+#[test]
 fn the_heir_of_a_name_does_not_slip_into_dependencies() {
     let all = catalogue([
         (0, needing("app@1.0.0", &[(3, "lib@1.0.0")])),

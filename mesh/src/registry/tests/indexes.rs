@@ -18,6 +18,7 @@ fn a_refused_or_repeated_record_changes_nothing() {
     for (record, error) in [
         (release("t@1.0.0", "b"), PublishError::VersionTaken("alice/t@1.0.0".into())),
         (release("t@1.0.0+b", "b"), PublishError::BuildMetadata),
+        (release(&format!("t@2.0.0-{:a<248}", ""), ""), PublishError::VersionTooLong),
         (described("t@2.0.0", "\x1b[2J"), PublishError::ControlCharacter),
         (described("t@2.0.0", &"a".repeat(MAX_RECORD_LEN)), PublishError::TooLong),
         (yank("t@2.0.0"), PublishError::NotPublished("alice/t@2.0.0".into())),
@@ -67,6 +68,7 @@ fn a_malformed_or_oversized_index_is_refused_whole() {
     for (rest, is_valid) in [
         (unknown_records(MAX_RECORDS - 1), true),
         (unknown_records(MAX_RECORDS), false),
+        (vec![5 << 3 | 2, 1, 0xff, 6 << 3 | 2, 0], true),
         (good.repeat(MAX_RELEASES), false),
         (described("t@1.0.0", &"a".repeat(8000)).encode().repeat(520), false),
         (described("t@1.0.0", &"a".repeat(MAX_RECORD_LEN)).encode(), false),
@@ -91,6 +93,22 @@ fn replacing_the_index_again_and_again_fills_no_memory() {
     assert_eq!(node.catalogue().log().len(), 25);
     assert_eq!(events(&mut node).iter().filter(|event| **event == Event::Exhausted(key(1))).count(), 1);
     assert_eq!(append(&mut node, &release("t@1.0.0", "")), Err(PublishError::Exhausted));
+}
+
+#[test]
+fn details_arrive_with_their_release_up_to_the_limit() {
+    let (id, bytes) = (artifact("a").id, Vec::from_iter((0..=record::MAX_DETAILS_LEN).map(|n| (n % 251) as u8)));
+    assert_eq!(Record::details(id, &bytes), Err(PublishError::DetailsTooLong));
+    let [(mut bob, _), (mut node, peer)] = [1, 9].map(|n| member(unpaced(), n));
+    for details in [&bytes[1..], b"other"] {
+        let records = [vec![release("t@1.0.0", "a")], Record::details(id, details).unwrap()].concat();
+        bob.append_all(START, Duration::ZERO, &records).unwrap();
+    }
+    assert_eq!(bob.head(&key(1)).unwrap().number, 1);
+    peer.serve(&mut node, START, &signed(3, 1, &Record::details(id, b"forged").unwrap())).unwrap();
+    peer.serve(&mut node, START, &save(&mut bob).pop().unwrap()).unwrap();
+    let restarted = follower(unpaced(), 9, save(&mut node));
+    assert!(restarted.catalogue().details(&restarted.catalogue().log()[0]).unwrap() == bytes[1..]);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 mod catalogue;
 mod indexes;
+mod owners;
 mod peers;
 
 use alloc::{
