@@ -29,7 +29,10 @@ pub(crate) use control::{CacheCommand, ControlArgs, ControlCommand, StateCommand
 pub(crate) use dht::{DhtArgs, DhtCommand, DhtTarget};
 pub(crate) use nick::nick;
 pub(crate) use node::{NodeFlags, SETTINGS, Setting};
-pub(crate) use packages::{AdmitArgs, FollowArgs, GetArgs, HomeArgs, PackageCommand, PublishArgs, YankArgs, version};
+pub(crate) use packages::{
+    AdmitArgs, FollowArgs, GetArgs, HomeArgs, OwnerArgs, PACKAGES_FOLDER, PackageCommand, PublishArgs, YankArgs,
+    version,
+};
 pub(crate) use relay::{RelayArgs, Relays};
 pub(crate) use transfer::{NetworkArgs, RecvArgs, SendArgs};
 

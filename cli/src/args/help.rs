@@ -9,7 +9,22 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Try the library", &["demo", "sim"]),
     ("Talk to peers", &["listen", "ping", "identify", "echo", "perf", "id", "relay", "dht", "chat"]),
     ("Send files", &["send", "recv"]),
-    ("Share packages", &["publish", "yank", "admit", "remove", "follow", "unfollow", "search", "get", "subscribe"]),
+    (
+        "Share packages",
+        &[
+            "publish",
+            "yank",
+            "owner",
+            "admit",
+            "remove",
+            "follow",
+            "unfollow",
+            "search",
+            "versions",
+            "get",
+            "subscribe",
+        ],
+    ),
     ("Run a cluster", &["key", "node", "members", "state", "cache", "ready", "leave"]),
     ("Set up the shell", &["completions"]),
 ];

@@ -8,13 +8,18 @@ use septa_driver::registry::{Name, Spec, Version};
 
 use super::{NodeFlags, address, quantity};
 
+/// The folder into which `get` puts packages by default.
+pub(crate) const PACKAGES_FOLDER: &str = "septa_packages";
+
 /// A command that uses the node of a home folder, or starts it.
 #[derive(Subcommand, Debug)]
 pub(crate) enum PackageCommand {
     /// Publish a folder or file as a package. The first publication creates your registry.
     Publish(WithNode<PublishArgs>),
-    /// Withdraw one of your releases. Lock files that name it still work.
+    /// Withdraw a release of a package that you own. Lock files that name it still work.
     Yank(WithNode<YankArgs>),
+    /// List, add or remove the owners of a package, who alone can publish under its name.
+    Owner(WithNode<OwnerArgs>),
     /// Let a key publish in your registry.
     Admit(WithNode<AdmitArgs>),
     /// Remove a key from your registry for good, and hide its releases from all but lock files.
@@ -25,6 +30,8 @@ pub(crate) enum PackageCommand {
     Unfollow(WithNode<KeyArgs>),
     /// Search the packages of the followed registries.
     Search(WithNode<SearchArgs>),
+    /// List the versions of a package.
+    Versions(WithNode<VersionsArgs>),
     /// Fetch packages with their dependencies, and write septa.lock. Without a package, fetch those in septa.lock.
     Get(WithNode<GetArgs>),
     /// Print each new release until Ctrl-C.
@@ -100,6 +107,12 @@ pub(crate) struct PublishArgs {
     /// Wait until this many other nodes have the whole package, and fail otherwise.
     #[arg(long, value_name = "N")]
     pub(crate) copies: Option<usize>,
+    /// List the files that would be published and check the release, but publish nothing.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Also publish the files that git ignores, and the hidden files of a folder outside a repository.
+    #[arg(long)]
+    pub(crate) no_ignore: bool,
     #[command(flatten)]
     pub(crate) registry: RegistryArgs,
 }
@@ -110,6 +123,21 @@ pub(crate) struct YankArgs {
     /// The release, such as tool@1.2.0.
     #[arg(value_parser = release)]
     pub(crate) release: (Spec, Version),
+    #[command(flatten)]
+    pub(crate) registry: RegistryArgs,
+}
+
+/// Arguments of `owner`.
+#[derive(Args, Debug)]
+pub(crate) struct OwnerArgs {
+    /// The package, such as tool.
+    pub(crate) package: Spec,
+    /// Let this publisher publish and yank the package, and change its owners; can be repeated.
+    #[arg(long, value_name = "PUBLISHER", value_delimiter = ',')]
+    pub(crate) add: Vec<Name>,
+    /// End that for a publisher, whose releases stay; can be repeated.
+    #[arg(long, value_name = "PUBLISHER", value_delimiter = ',')]
+    pub(crate) remove: Vec<Name>,
     #[command(flatten)]
     pub(crate) registry: RegistryArgs,
 }
@@ -152,14 +180,26 @@ pub(crate) struct SearchArgs {
     pub(crate) registry: RegistryArgs,
 }
 
+/// Arguments of `versions`.
+#[derive(Args, Debug)]
+pub(crate) struct VersionsArgs {
+    /// Such as tool, alice/tool or tool@1 (only 1.x).
+    pub(crate) package: Spec,
+    #[command(flatten)]
+    pub(crate) registry: RegistryArgs,
+}
+
 /// Arguments of `get`.
 #[derive(Args, Debug)]
 pub(crate) struct GetArgs {
     /// Such as tool, alice/tool@1 (the newest 1.x) or alice/tool@=1.2.0.
     pub(crate) packages: Vec<Spec>,
     /// The folder for the packages.
-    #[arg(long, default_value = "septa_packages", value_name = "FOLDER")]
+    #[arg(long, default_value = PACKAGES_FOLDER, value_name = "FOLDER")]
     pub(crate) into: PathBuf,
+    /// Restore each package that differs from its release. This deletes your changes and added files in it.
+    #[arg(long)]
+    pub(crate) repair: bool,
     #[command(flatten)]
     pub(crate) registry: RegistryArgs,
 }
@@ -176,5 +216,8 @@ pub(crate) fn version(text: &str) -> Result<Version, &'static str> {
 
 fn release(text: &str) -> Result<(Spec, Version), String> {
     let (name, number) = text.split_once('@').ok_or("name the version, as in tool@1.2.0")?;
-    Ok((name.parse::<Spec>().map_err(|error| error.to_string())?, version(number.trim_start_matches('='))?))
+    Ok((
+        name.parse::<Spec>().map_err(|error| error.to_string())?,
+        Version { build: Default::default(), ..version(number.trim_start_matches('='))? },
+    ))
 }

@@ -1,6 +1,6 @@
 //! The messages between a command and the service.
 
-use std::{ffi::OsString, fmt, time::Duration};
+use std::{collections::BTreeMap, ffi::OsString, fmt, time::Duration};
 
 use septa_core::{Multiaddr, PeerId};
 use septa_driver::{
@@ -39,6 +39,17 @@ pub(crate) enum Action {
     Resolve(Vec<Text<Spec>>),
     Install(Entry, OsString),
     Subscribe,
+    // These are no fields of the actions above, because a node of an earlier version would skip a field.
+    DryRun(Publication),
+    /// Lists the owners of a name, after adding the publishers marked true and removing the others.
+    Owners(Text<Name>, Vec<(Text<Name>, bool)>),
+    Versions(Text<Spec>),
+    /// Follows the registries of a lock file at these addresses.
+    Prepare {
+        registries: BTreeMap<PeerId, Vec<Multiaddr>>,
+        catches_up: bool,
+    },
+    Repair(Entry, OsString),
 }
 
 /// A release to publish.

@@ -3,7 +3,8 @@
 //! The index of a registry is at `/KEY/`, and that of one of its publishers at `/KEY/~NAME/`.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
+    fmt::Display,
     io,
     net::{IpAddr, SocketAddr},
     sync::{
@@ -14,16 +15,25 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use hyper::{Request, StatusCode, body::Incoming, header::HOST, http::uri::Authority};
+use hyper::{
+    Request, StatusCode,
+    body::{Bytes, Incoming},
+    header::HOST,
+    http::uri::Authority,
+};
+use percent_encoding::percent_decode_str;
 use septa_core::{PeerId, log};
 use septa_driver::{
     content::ContentError,
-    registry::{Name, Registry, Release},
+    registry::{FullName, Name, Registry, Release, Spec},
 };
 use serde_json::json;
-use tokio::{sync::Semaphore, task::spawn_blocking};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    task::spawn_blocking,
+};
 
-use super::{Crate, Service, call::hex, service::not_fetched};
+use super::{Crate, Service, index_line, service::not_fetched};
 use crate::{
     escape,
     http::{JSON, Page, Server, TEXT, response},
@@ -32,7 +42,7 @@ use crate::{
 
 /// Time for a request, with its fetches.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(120);
-/// Time without a provider after which a version is left out. Cargo itself waits for 30 s.
+/// Time without a provider after which a fetch fails. Cargo itself waits for 30 s.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of crates that are read for index pages at a time. Stops a page of many versions from filling memory.
 const MAX_READS: usize = 4;
@@ -45,6 +55,8 @@ type Refusal = (StatusCode, String);
 struct Index {
     service: Arc<Service>,
     reads: Semaphore,
+    /// A permit for each byte of the downloads in memory.
+    memory: Arc<Semaphore>,
     /// The releases that were reported as left out. The catalogues bound their number.
     left_out: Mutex<BTreeSet<(PeerId, String)>>,
 }
@@ -55,9 +67,22 @@ struct Scope {
     publisher: Option<Name>,
 }
 
+/// A crate in memory, until cargo has it.
+struct Download {
+    file: Vec<u8>,
+    _memory: Option<OwnedSemaphorePermit>,
+}
+
+impl AsRef<[u8]> for Download {
+    fn as_ref(&self) -> &[u8] {
+        &self.file
+    }
+}
+
 /// Serves the index on `addr` until the server is dropped.
 pub(crate) async fn serve(addr: SocketAddr, service: Arc<Service>) -> io::Result<Server> {
-    let index = Arc::new(Index { service, reads: Semaphore::new(MAX_READS), left_out: Mutex::default() });
+    let (reads, memory) = (Semaphore::new(MAX_READS), Arc::new(Semaphore::new(Crate::MAX_LEN as usize)));
+    let index = Arc::new(Index { service, reads, memory, left_out: Mutex::default() });
     Server::bind(addr, CONNECTION_TIMEOUT, move |request| index.clone().answer(request)).await
 }
 
@@ -72,6 +97,7 @@ impl Index {
     }
 
     async fn page(&self, host: &Authority, path: &str) -> Result<Page, Refusal> {
+        let path = percent_decode_str(path).decode_utf8_lossy();
         let segments: Vec<_> = path.split('/').filter(|segment| !segment.is_empty()).collect();
         let (scope, rest) = self.scope(host, &segments)?;
         match *rest {
@@ -80,12 +106,13 @@ impl Index {
                 Ok(response(StatusCode::OK, JSON, json!({ "dl": format!("http://{host}/{base}/crates") }).to_string()))
             }
             ["crates", name, version, "download"] => {
-                let releases = scope.releases(name)?;
+                let (releases, version) = (scope.releases(name), version.split('+').next().unwrap_or(version));
                 let release = releases.iter().find(|release| release.version.to_string() == version);
                 let release = release.ok_or_else(not_found)?;
-                self.keep(&scope.registry, release).await.map_err(|error| unavailable(release, error))?;
-                let file = self.service.files.read(release.id).await.map_err(|error| unavailable(release, error))?;
-                Ok(response(StatusCode::OK, "application/gzip", file))
+                self.keep(&scope.registry, release).await?;
+                let memory = self.memory.clone().acquire_many_owned(release.size as u32).await.ok();
+                let download = Download { file: self.read(&scope.registry, release).await?, _memory: memory };
+                Ok(response(StatusCode::OK, "application/gzip", Bytes::from_owner(download)))
             }
             // The folders before the name only repeat its length or its first letters.
             [_, name] | [_, _, name] => self.versions(&scope, name).await,
@@ -108,18 +135,23 @@ impl Index {
         })
     }
 
-    /// Lists the versions of a crate. One that is lost or damaged is left out, or it would make all others unusable.
+    /// Lists the versions of a crate. One that is damaged is left out, or it would make all others unusable.
     async fn versions(&self, scope: &Scope, name: &str) -> Result<Page, Refusal> {
-        let releases = scope.releases(name)?;
-        let room = &AtomicUsize::new(MAX_PAGE_LEN);
-        // The latest versions are read first, so that a full page tends to lack old ones.
-        let entries = releases.iter().rev().map(|release| async move {
-            let line = self.entry(&scope.registry, release).await?;
-            fit(line, room).map_err(|why| (StatusCode::UNPROCESSABLE_ENTITY, format!("{release} {why}")))
+        // The latest versions come first, so that a full page tends to lack old ones.
+        let (registry, releases) = (&scope.registry, scope.releases(name));
+        let (described, room) = self.described(registry, &releases).await?;
+        let room = &AtomicUsize::new(room);
+        let entries = releases.iter().zip(described).map(|(release, described)| async move {
+            let line = match described {
+                Some(line) => line.map_err(|why| invalid(release, why))?,
+                None => fit(self.entry(registry, release).await?, room).map_err(|why| invalid(release, why))?,
+            };
+            let is_yanked = registry.inspect(|catalogue| catalogue.is_yanked(&release.name, &release.version));
+            Ok(index_line::complete(&line, release, is_yanked))
         });
-        let entries = join_all(entries).await.into_iter().rev();
+        let entries = join_all(entries).await;
         let (mut lines, mut refusal) = (String::new(), not_found());
-        for (release, entry) in releases.iter().zip(entries) {
+        for (release, entry) in releases.iter().zip(entries).rev() {
             self.report(release, entry.as_ref().err());
             match entry {
                 Ok(line) => lines += &line,
@@ -129,24 +161,43 @@ impl Index {
         if lines.is_empty() { Err(refusal) } else { Ok(response(StatusCode::OK, TEXT, lines)) }
     }
 
-    /// The dependencies and features of a version are only in its file, so this fetches it.
-    async fn entry(&self, registry: &Registry, release: &Release) -> Result<String, Refusal> {
-        self.keep(registry, release).await.map_err(|error| unavailable(release, error))?;
-        let _turn = self.reads.acquire().await;
-        let file = self.service.files.read(release.id).await.map_err(|error| unavailable(release, error))?;
-        let parsed = spawn_blocking(move || Crate::parse(&file)).await.unwrap_or_else(|error| Err(error.into()));
-        let invalid =
-            |why| (StatusCode::UNPROCESSABLE_ENTITY, format!("{release} is not a crate: {why}; tell its publisher"));
-        let manifest = parsed.map_err(|why| invalid(why.to_string()))?;
-        if !manifest.is(&release.name.package, &release.version) {
-            return Err(invalid("its Cargo.toml has another name or version".to_owned()));
-        }
-        let is_yanked = registry.inspect(|catalogue| catalogue.is_yanked(&release.name, &release.version));
-        Ok(format!("{}\n", manifest.entry(&hex(&release.sha256), is_yanked)))
+    /// Returns the line that the catalogue has for each release, and the room that is left on the page.
+    async fn described(
+        &self,
+        registry: &Registry,
+        releases: &[Arc<Release>],
+    ) -> Result<(Vec<Option<io::Result<String>>>, usize), Refusal> {
+        let (_turn, registry, releases) = (self.reads.acquire().await, registry.clone(), releases.to_vec());
+        let unpack = move || {
+            let mut room = MAX_PAGE_LEN;
+            let lines = Vec::from_iter(releases.iter().map(|release| {
+                let details = registry.inspect(|catalogue| catalogue.details(release))?;
+                Some(index_line::unpack(&details, (&release.name.package, &release.version), &mut room))
+            }));
+            (lines, room)
+        };
+        spawn_blocking(unpack).await.map_err(|error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
     }
 
-    async fn keep(&self, registry: &Registry, release: &Release) -> Result<(), ContentError> {
-        registry.fetch(release).patience(TIMEOUT).keep().await.map(drop)
+    /// Fetches a crate that was published without its line, and reads that from the file.
+    async fn entry(&self, registry: &Registry, release: &Arc<Release>) -> Result<String, Refusal> {
+        if !Crate::is_readable(release) {
+            return Err(invalid(release, "it is too large to be read here"));
+        }
+        self.keep(registry, release).await?;
+        let _turn = self.reads.acquire().await;
+        let (file, expected) = (self.read(registry, release).await?, release.clone());
+        let line = spawn_blocking(move || Ok(Crate::of_release(&file, &expected)?.entry().to_string())).await;
+        line.unwrap_or_else(|error| Err(io::Error::from(error))).map_err(|why| invalid(release, why))
+    }
+
+    async fn keep(&self, registry: &Registry, release: &Release) -> Result<(), Refusal> {
+        let kept = registry.fetch(release).patience(TIMEOUT).keep().await;
+        kept.map(drop).map_err(|error| unavailable(registry, release, error))
+    }
+
+    async fn read(&self, registry: &Registry, release: &Release) -> Result<Vec<u8>, Refusal> {
+        self.service.files.read(release.id).await.map_err(|error| unavailable(registry, release, error))
     }
 
     /// Tells when a release begins to be left out, and when that ends.
@@ -164,39 +215,29 @@ impl Index {
 }
 
 impl Scope {
-    /// Returns the versions of a crate in ascending order, including the yanked ones.
-    fn releases(&self, name: &str) -> Result<Vec<Arc<Release>>, Refusal> {
-        let name: Name = name.parse().map_err(|_| not_found())?;
-        let is_wanted = |release: &&Arc<Release>| {
-            release.name.package == name && self.publisher.as_ref().is_none_or(|only| *only == release.name.publisher)
-        };
-        let found: BTreeMap<_, _> = self.registry.inspect(|catalogue| {
-            let wanted = catalogue.log().iter().filter(is_wanted);
-            // The log can have the copy of a removed key, although another key has published the same.
-            let current = wanted.filter_map(|release| catalogue.release(&release.name, &release.version));
-            let crates = current.filter(|release| is_crate(release) && !catalogue.is_removed(&release.key));
-            crates.map(|release| ((release.name.clone(), release.version.clone()), release.clone())).collect()
-        });
-        let publishers = Vec::from_iter(BTreeSet::from_iter(found.keys().map(|(name, _)| name.publisher.as_str())));
-        // To prefer one would let a publisher replace another's crate.
-        if let [first, _, ..] = publishers[..] {
-            let all = publishers.join(" and ");
-            let text =
-                format!("{all} publish {name}; choose one by appending its name to the index, as in KEY/~{first}/");
-            return Err((StatusCode::CONFLICT, text));
-        }
-        Ok(found.into_values().collect())
+    /// Returns the versions of a crate, the highest first, including the yanked ones.
+    fn releases(&self, name: &str) -> Vec<Arc<Release>> {
+        let package = Crate::package_name(name);
+        self.registry.inspect(|catalogue| {
+            let all = match self.publisher.clone() {
+                Some(publisher) => {
+                    let spec = FullName { publisher, package }.to_string().parse::<Spec>().ok();
+                    spec.and_then(|spec| catalogue.versions(&spec).ok()).unwrap_or_default()
+                }
+                None => catalogue.crates(&package),
+            };
+            all.into_iter()
+                .filter(|release| release.is_crate() && release.size <= Crate::MAX_LEN.into())
+                .cloned()
+                .collect()
+        })
     }
 }
 
 /// Takes the room for a line of a page.
 fn fit(line: String, room: &AtomicUsize) -> Result<String, String> {
     let taken = room.fetch_update(Relaxed, Relaxed, |room| room.checked_sub(line.len()));
-    taken.map(|_| line).map_err(|_| format!("does not fit on a page of {} MiB; tell its publisher", MAX_PAGE_LEN >> 20))
-}
-
-fn is_crate(release: &Release) -> bool {
-    release.size <= Crate::MAX_LEN as u64 && release.words.iter().any(|word| word == Crate::WORD)
+    taken.map(|_| line).map_err(|_| format!("it does not fit on a page of {} MiB", MAX_PAGE_LEN >> 20))
 }
 
 /// Returns the host if it is this machine. Stops a web page from reading the crates by DNS rebinding.
@@ -210,8 +251,12 @@ fn not_found() -> Refusal {
     (StatusCode::NOT_FOUND, "there is no such crate; septa search crate lists them".to_owned())
 }
 
-fn unavailable(release: &Release, error: ContentError) -> Refusal {
-    (StatusCode::SERVICE_UNAVAILABLE, not_fetched(release, error).to_string())
+fn invalid(release: &Release, why: impl Display) -> Refusal {
+    (StatusCode::UNPROCESSABLE_ENTITY, format!("{release} is not a crate: {why}; tell its publisher"))
+}
+
+fn unavailable(registry: &Registry, release: &Release, error: ContentError) -> Refusal {
+    (StatusCode::SERVICE_UNAVAILABLE, not_fetched(release, registry.owner(), error).to_string())
 }
 
 #[cfg(test)]

@@ -4,19 +4,25 @@
 
 use std::{
     collections::BTreeMap,
+    fs::File,
     io::{self, Read},
     path::Path,
 };
 
 use flate2::read::GzDecoder;
-use septa_driver::registry::{Name, Version};
+use septa_driver::{
+    content::ContentId,
+    registry::{Name, Release, Version},
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Text, toml_file};
-use crate::{escape, failure::Failure, small_file};
+use crate::{escape, failure::Failure};
 
-/// Maximum number of bytes that are inflated to find the manifest. Stops a small file from taking minutes and gigabytes.
+/// Maximum length of a crate that a follower reads for its manifest, in bytes. It holds the crate in memory.
+const MAX_READ_LEN: u64 = 32 << 20;
+/// Maximum number of bytes that a follower inflates to find a manifest. Stops a small file from taking minutes.
 const MAX_INFLATED_LEN: u64 = 64 << 20;
 /// Maximum length of the manifest. Stops its tables from filling memory.
 const MAX_MANIFEST_LEN: usize = 1 << 20;
@@ -75,27 +81,55 @@ struct Dependency {
 }
 
 impl Crate {
-    /// The search word that marks a release as a crate.
-    pub(crate) const WORD: &str = "crate";
     /// Maximum length of the file, in bytes. The index holds a crate in memory while it serves it.
-    pub(crate) const MAX_LEN: usize = 32 << 20;
+    pub(super) const MAX_LEN: u32 = 512 << 20;
+
+    /// Returns the name of a crate's package. Cargo allows more names, such as `_x` and `aux`, which get a stand-in.
+    pub(super) fn package_name(name: &str) -> Name {
+        name.parse().unwrap_or_else(|_| {
+            let hash = ContentId::of(name.to_lowercase().replace('_', "-").as_bytes()).to_string();
+            let plain = String::from_iter(name.chars().filter(char::is_ascii_alphanumeric).take(40));
+            format!("crate-{plain}-{}", &hash[..12]).parse().expect("it is short and plain")
+        })
+    }
+
+    /// Whether a release is a crate that a follower can read.
+    pub(super) fn is_readable(release: &Release) -> bool {
+        release.is_crate() && release.size <= MAX_READ_LEN
+    }
 
     /// Reads a file to publish. `None` unless its name ends in `.crate`.
     pub(crate) fn at(path: &Path) -> Result<Option<Self>, Failure> {
         if path.extension().is_none_or(|ending| ending != "crate") || path.is_dir() {
             return Ok(None);
         }
-        let parsed =
-            std::fs::File::open(path).and_then(|file| Self::parse(&small_file::read_from(file, Self::MAX_LEN)?));
-        parsed.map(Some).map_err(|why| {
+        File::open(path).and_then(Self::of_own).map(Some).map_err(|why| {
             let hint = "publish the file that cargo package has written, or give this one another ending";
             Failure::new(format_args!("{} cannot be published as a crate: {why}", path.display()), hint)
         })
     }
 
-    /// Finds the manifest in the bytes of a file.
+    /// Finds the manifest in a file of the user.
+    pub(super) fn of_own(file: File) -> io::Result<Self> {
+        if file.metadata()?.len() > Self::MAX_LEN.into() {
+            return Err(io::Error::other(format!("it is longer than {} MiB", Self::MAX_LEN >> 20)));
+        }
+        Self::read(file, u64::MAX)
+    }
+
+    /// Finds the manifest in the file of a release, and checks that it is the release's.
+    pub(super) fn of_release(file: &[u8], release: &Release) -> io::Result<Self> {
+        let manifest = Some(Self::parse(file)?).filter(|found| found.is(&release.name.package, &release.version));
+        manifest.ok_or_else(|| io::Error::other("its Cargo.toml has another name or version"))
+    }
+
+    /// Finds the manifest in a file of any publisher.
     pub(super) fn parse(file: &[u8]) -> io::Result<Self> {
-        let mut archive = tar::Archive::new(GzDecoder::new(file).take(MAX_INFLATED_LEN));
+        Self::read(file, MAX_INFLATED_LEN)
+    }
+
+    fn read(file: impl Read, max_inflated_len: u64) -> io::Result<Self> {
+        let mut archive = tar::Archive::new(GzDecoder::new(file).take(max_inflated_len));
         let text = find_manifest(&mut archive).map_err(|error| match archive.into_inner().limit() {
             0 => io::Error::other(format!("its Cargo.toml is not within the first {} MiB", MAX_INFLATED_LEN >> 20)),
             _ => io::Error::other(escape::excerpt(error)),
@@ -132,19 +166,32 @@ impl Crate {
 
     /// Whether the manifest has this name and version.
     pub(crate) fn is(&self, name: &Name, version: &Version) -> bool {
-        self.name().eq_ignore_ascii_case(name.as_str()) && self.version() == version
+        is_release(self.name(), self.version(), name, version)
     }
 
-    /// Returns the line of the index.
-    pub(super) fn entry(&self, sha256: &str, is_yanked: bool) -> Value {
+    /// Returns the line of the index, without `cksum` and `yanked`.
+    pub(super) fn entry(&self) -> Value {
         let targets = self.target.iter().map(|(target, tables)| (Some(target.as_str()), tables));
         let all = [(None, &self.common)].into_iter().chain(targets).flat_map(|(target, tables)| tables.entries(target));
         let Package { name, version, links, rust_version, .. } = &self.package;
-        json!({
-            "name": name, "vers": version, "deps": all.collect::<Value>(), "cksum": sha256, "features": self.features,
-            "yanked": is_yanked, "links": links, "rust_version": rust_version,
-        })
+        // Cargo before 1.60 fails on this syntax, and skips the lines of version 2.
+        let is_new = |value: &String| value.starts_with("dep:") || value.contains("?/");
+        let (features2, features): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            self.features.iter().partition(|(_, values)| values.iter().any(is_new));
+        let mut line = json!({
+            "name": name, "vers": version, "deps": all.collect::<Value>(), "features": features, "links": links,
+            "rust_version": rust_version,
+        });
+        if !features2.is_empty() {
+            (line["features2"], line["v"]) = (json!(features2), json!(2));
+        }
+        line
     }
+}
+
+/// Whether a crate is the release `package@released`. A release has no build metadata, which cargo also disregards.
+pub(super) fn is_release(name: &str, version: &Version, package: &Name, released: &Version) -> bool {
+    Crate::package_name(name) == *package && version.cmp_precedence(released).is_eq()
 }
 
 /// Returns the text of `FOLDER/Cargo.toml`.
@@ -220,15 +267,15 @@ mod tests {
     #[test]
     fn the_entry_has_every_kind_of_dependency() {
         let manifest = format!(
-            "{PACKAGE}links = 'z'\nrust-version = '1.80'\n[features]\nfast = ['dep:json']\n\
+            "{PACKAGE}links = 'z'\nrust-version = '1.80'\n[features]\nfast = ['dep:json']\nweak = ['json?/std']\nplain = []\n\
              [dependencies.json]\nversion = '1.4'\npackage = 'team-json'\nregistry-index = 'sparse+http://team/'\n\
              optional = true\ndefault-features = false\nfeatures = ['std']\n\
              [target.'cfg(unix)'.build-dependencies.cc]\nversion = '1'\n"
         );
         let file = pack(&[("t/examples/a/Cargo.toml", b"nested"), ("t/Cargo.toml", manifest.as_bytes())]);
         let expected = json!({
-            "name": "Tool", "vers": "1.2.0", "cksum": "00", "yanked": true, "links": "z", "rust_version": "1.80",
-            "features": { "fast": ["dep:json"] },
+            "name": "Tool", "vers": "1.2.0", "v": 2, "links": "z", "rust_version": "1.80",
+            "features": { "plain": [] }, "features2": { "fast": ["dep:json"], "weak": ["json?/std"] },
             "deps": [
                 {
                     "name": "json", "package": "team-json", "req": "1.4", "kind": "normal", "target": null,
@@ -240,7 +287,15 @@ mod tests {
                 },
             ],
         });
-        assert_eq!(Crate::parse(&file).unwrap().entry("00", true), expected);
+        assert_eq!(Crate::parse(&file).unwrap().entry(), expected);
+    }
+
+    #[test]
+    fn every_name_of_a_crate_has_a_package_of_its_own() {
+        let long = "a".repeat(64);
+        let names = ["x", "_x", "x_", "aux", "é", "ü", &long, &format!("{long}b"), &format!("{long}c")];
+        assert_eq!(std::collections::BTreeSet::from(names.map(Crate::package_name)).len(), names.len());
+        assert_eq!(Crate::package_name("_X"), Crate::package_name("_x"));
     }
 
     #[test]
@@ -255,6 +310,9 @@ mod tests {
             let file = pack(&[("t/.zeros", &vec![0; len]), ("t/Cargo.toml", PACKAGE.as_bytes())]);
             assert_eq!(refusal(&file).contains("within the first 64 MiB"), len > fitting);
             assert_eq!(Crate::parse(&file).is_ok(), len == fitting);
+            let own = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&own, file).unwrap();
+            assert!(Crate::of_own(own.reopen().unwrap()).is_ok());
         }
     }
 

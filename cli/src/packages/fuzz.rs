@@ -2,13 +2,17 @@
 
 use std::io::Read;
 
-use flate2::{Compression, read::GzEncoder};
+use flate2::{
+    Compression,
+    read::{DeflateEncoder, GzEncoder},
+};
+use septa_driver::registry::Version;
 use serde_json::json;
 
-use super::{Crate, LockFile};
+use super::{Crate, LockFile, index_line};
 use crate::fuzz::assert_short;
 
-/// As a crate, as its tar archive and as its manifest, the input gives a short error or one line of the index.
+/// As a crate, its tar archive, its manifest or its line, the input gives a short error or one line of the index.
 pub(crate) fn crate_file(data: &[u8]) {
     // Few mutations of a compressed file get past its inflation, and few of an archive past its checksum.
     let mut tar = data.to_vec();
@@ -19,10 +23,19 @@ pub(crate) fn crate_file(data: &[u8]) {
     }
     let mut packed = Vec::new();
     GzEncoder::new(&tar[..], Compression::none()).read_to_end(&mut packed).expect("memory can be read");
+    let mut deflated = Vec::new();
+    DeflateEncoder::new(data, Compression::none()).read_to_end(&mut deflated).expect("memory can be read");
+    for details in [data, &deflated] {
+        let release = ("tool".parse().expect("it is a name"), Version::new(1, 0, 0));
+        match index_line::unpack(details, (&release.0, &release.1), &mut { usize::MAX }) {
+            Ok(line) => assert!(!line.contains('\n')),
+            Err(why) => assert_short(why),
+        }
+    }
     let archives = [data, &packed].map(|file| Crate::parse(file).map_err(|why| why.to_string()));
     for parsed in archives.into_iter().chain([Crate::from_manifest(data)]) {
         match parsed {
-            Ok(manifest) => assert!(!manifest.entry("", false).to_string().contains('\n')),
+            Ok(manifest) => assert!(!manifest.entry().to_string().contains('\n')),
             Err(why) => assert_short(why),
         }
     }

@@ -74,9 +74,14 @@ impl Home {
         Ok(Some(given.clone()))
     }
 
-    /// Whether publishing `path`, which is canonical, would give away a file of this folder.
-    pub(super) fn overlaps(&self, path: &Path) -> bool {
-        self.0.canonicalize().is_ok_and(|home| home.starts_with(path) || path.parent() == Some(&home) && path.is_file())
+    /// Fails if publishing `path`, which is canonical, would give away a file of this folder.
+    pub(super) fn keep_private(&self, path: &Path) -> Result<(), Failure> {
+        let overlaps = |home: PathBuf| home.starts_with(path) || path.parent() == Some(&home) && path.is_file();
+        if self.0.canonicalize().is_ok_and(overlaps) {
+            let what = format!("{} holds the private files of {}", path.display(), self.0.display());
+            return Err(Failure::new(what, "publish another folder, or move the home folder"));
+        }
+        Ok(())
     }
 }
 

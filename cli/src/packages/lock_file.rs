@@ -5,25 +5,33 @@ use std::{
     path::Path,
 };
 
+use septa_core::{Multiaddr, PeerId};
 use septa_driver::registry::{FullName, Major, Spec, Version};
 use serde::Deserialize;
 use serde_json::json;
 
 use super::{Entry, toml_file};
-use crate::{escape, failure::Failure, small_file, whole_file};
+use crate::{args::address, escape, failure::Failure, small_file, whole_file};
 
 const NAME: &str = "septa.lock";
 const VERSION: u64 = 1;
 /// Maximum length of the file, in bytes. It holds about 10,000 releases.
 const MAX_LEN: usize = 4 << 20;
 const REPAIR: &str = "correct it, or delete it and get the packages by name";
+/// Begins a line with a registry and its addresses. It is a comment, because version 1 refuses further fields.
+const FOLLOW: &str = "# septa follow ";
+/// Maximum number of addresses for a registry. Bounds the dials that a cloned project causes.
+const MAX_ADDRESSES: usize = 8;
 
 /// A project has one release in each slot.
 type Slot = (FullName, Major);
 
 /// The releases that were asked for, and all that they need.
 #[derive(Default)]
-pub(crate) struct LockFile(BTreeMap<Slot, Entry>);
+pub(crate) struct LockFile {
+    entries: BTreeMap<Slot, Entry>,
+    addresses: BTreeMap<PeerId, Vec<Multiaddr>>,
+}
 
 #[derive(Deserialize)]
 struct Header {
@@ -60,34 +68,68 @@ impl LockFile {
                 return Err(Failure::new(format_args!("{NAME} has {name}@{major} twice"), REPAIR));
             }
         }
-        Ok(Self(entries))
+        let addresses = text.lines().filter_map(|line| {
+            let mut words = line.strip_prefix(FOLLOW)?.split_whitespace();
+            let key = words.next()?.parse().ok()?;
+            Some((key, words.filter_map(|word| address::of_seed(word).ok()).take(MAX_ADDRESSES).collect()))
+        });
+        Ok(Self { entries, addresses: addresses.collect() })
     }
 
     pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> {
-        self.0.values()
+        self.entries.values()
+    }
+
+    /// The registries of the releases, with the addresses at which a fresh clone finds them.
+    pub(crate) fn registries(&self) -> BTreeMap<PeerId, Vec<Multiaddr>> {
+        let keys = BTreeSet::from_iter(self.entries().map(|entry| entry.registry));
+        keys.into_iter().map(|key| (key, self.addresses.get(&key).cloned().unwrap_or_default())).collect()
+    }
+
+    /// Puts new addresses before the known ones. Those stay, so that the file does not change with who writes it.
+    pub(crate) fn add_addresses(&mut self, addresses: BTreeMap<PeerId, Vec<Multiaddr>>) {
+        for (key, mut new) in addresses {
+            let known = self.addresses.entry(key).or_default();
+            let is_plain = |text: String| !text.contains(|c: char| c.is_whitespace() || escape::is_control(c));
+            new.retain(|address| !known.contains(address) && is_plain(address.to_string()));
+            known.splice(..0, new);
+            known.truncate(MAX_ADDRESSES);
+        }
     }
 
     /// Adds newly resolved releases, and drops those that are no longer needed.
     ///
-    /// A release that was asked for by name stays for as long as it fits the needs of the new ones.
-    pub(crate) fn merge(mut self, resolved: Vec<Entry>) -> Result<Self, Failure> {
-        let new = Self(resolved.into_iter().map(|entry| (slot(&entry), entry)).collect());
+    /// A release that was asked for by name stays for as long as it fits the needs of the new ones, unless a release
+    /// by another owner succeeds it: `shared` has the full names for which a requested short name stands.
+    pub(crate) fn merge(mut self, resolved: Vec<Entry>, shared: &[FullName]) -> Result<Self, Failure> {
+        let new =
+            Self { entries: resolved.into_iter().map(|entry| (slot(&entry), entry)).collect(), ..Self::default() };
         let unmet = new.entries().flat_map(|entry| &entry.needs).filter(|need| self.fitting(&need.0).is_none());
         let outdated: BTreeSet<_> = unmet.filter_map(|need| new.fitting(&need.0)).map(slot).collect();
-        for (slot, mut entry) in new.0 {
-            if let Some(old) = self.0.get(&slot) {
+        // After a yank, the newest release can be too old for the rest of the project.
+        let staying = self.entries.iter().filter(|(slot, _)| !new.entries.contains_key(slot));
+        let needs = staying.flat_map(|(_, entry)| &entry.needs).filter(|need| new.fitting(&need.0).is_none());
+        let relied_on: BTreeSet<_> = needs.filter_map(|need| self.fitting(&need.0)).map(slot).collect();
+        for entry in new.entries().filter(|entry| !entry.indirect && shared.contains(&entry.name.0)) {
+            for other in shared.iter().filter(|name| name.package == entry.name.0.package && **name != entry.name.0) {
+                let old = self.entries.get_mut(&(other.clone(), Major::of(&entry.version.0)));
+                old.into_iter().filter(|old| old.registry == entry.registry).for_each(|old| old.indirect = true);
+            }
+        }
+        for (slot, mut entry) in new.entries {
+            if let Some(old) = self.entries.get(&slot) {
                 if old.registry != entry.registry || (old.version == entry.version && old.id != entry.id) {
                     return Err(Failure::new(
                         format_args!("{NAME} has {old} with other content or from another registry"),
                         "ask its publisher which is right; to take the new one, delete the entry",
                     ));
                 }
-                if entry.indirect && !old.indirect && !outdated.contains(&slot) {
+                if entry.indirect && (!old.indirect || relied_on.contains(&slot)) && !outdated.contains(&slot) {
                     continue;
                 }
                 entry.indirect &= old.indirect;
             }
-            self.0.insert(slot, entry);
+            self.entries.insert(slot, entry);
         }
         self.needed()
     }
@@ -95,24 +137,29 @@ impl LockFile {
     /// Returns the releases that were asked for and all that they need. Fails if one of those is missing.
     pub(crate) fn needed(&self) -> Result<Self, Failure> {
         let mut pending: Vec<_> = self.entries().filter(|entry| !entry.indirect).collect();
-        let mut needed = BTreeMap::new();
+        let (mut needed, mut missing) = (BTreeMap::new(), Vec::new());
         while let Some(entry) = pending.pop() {
             if needed.insert(slot(entry), entry.clone()).is_some() {
                 continue;
             }
             for need in &entry.needs {
-                let fitting = self.fitting(&need.0).filter(|found| found.registry == entry.registry);
-                pending.push(fitting.ok_or_else(|| {
-                    Failure::new(format_args!("{entry} in {NAME} needs {need}"), format!("run septa get {need}"))
-                })?);
+                match self.fitting(&need.0).filter(|found| found.registry == entry.registry) {
+                    Some(found) => pending.push(found),
+                    None => missing.push((entry, need.to_string())),
+                }
             }
         }
-        Ok(Self(needed))
+        let Some((entry, need)) = missing.first() else {
+            return Ok(Self { entries: needed, addresses: self.addresses.clone() });
+        };
+        // All at once, because a command that leaves one missing fails, too.
+        let all = Vec::from_iter(BTreeSet::from_iter(missing.iter().map(|(_, need)| need.as_str()))).join(" ");
+        Err(Failure::new(format_args!("{entry} in {NAME} needs {need}"), format!("run septa get {all}")))
     }
 
     fn fitting(&self, need: &Spec) -> Option<&Entry> {
         let name = FullName { publisher: need.publisher.clone()?, package: need.package.clone() };
-        let following = self.0.range((name.clone(), Major::of(&lowest(need)))..).map(|(_, entry)| entry);
+        let following = self.entries.range((name.clone(), Major::of(&lowest(need)))..).map(|(_, entry)| entry);
         following.take_while(|entry| entry.name.0 == name).find(|entry| need.accepts(&entry.version.0))
     }
 
@@ -122,6 +169,10 @@ impl LockFile {
 
     pub(super) fn text(&self) -> Result<String, Failure> {
         let mut text = format!("# Written by septa get. Keep it in version control.\nversion = {VERSION}\n");
+        for (key, addresses) in self.registries().into_iter().filter(|(_, addresses)| !addresses.is_empty()) {
+            text += &addresses.iter().fold(format!("{FOLLOW}{key}"), |line, address| format!("{line} {address}"));
+            text += "\n";
+        }
         for entry in self.entries().map(|entry| json!(entry)) {
             text += "\n[[package]]\n";
             // These values are written alike in JSON and TOML.
@@ -167,6 +218,20 @@ mod tests {
         }
     }
 
+    #[test]
+    fn the_latest_addresses_survive_a_round_trip() {
+        let mut lock = LockFile::parse(include_str!("../../../fuzz/corpus/lock_file/version-1")).unwrap();
+        let key = lock.entries().next().unwrap().registry;
+        let address = |port: usize| format!("/ip4/192.0.2.1/tcp/{port}").parse::<Multiaddr>().unwrap();
+        for port in (1..=MAX_ADDRESSES + 1).chain([5]) {
+            lock.add_addresses([(key, vec![address(port)])].into());
+        }
+        let (text, latest) = (lock.text().unwrap(), Vec::from_iter((2..=MAX_ADDRESSES + 1).rev().map(address)));
+        for text in [text.replace("tcp/2\n", &format!("tcp/2 {}\r\n", address(1))), text] {
+            assert_eq!(LockFile::parse(&text).unwrap().registries()[&key], latest);
+        }
+    }
+
     /// In quadratic time, this would take most of a minute.
     #[test]
     fn a_need_is_found_among_many_majors_at_once() {
@@ -174,7 +239,7 @@ mod tests {
         let sample = sample.entries().next().unwrap();
         let versions = (0..30_000).map(|major| Version::new(major, 4, 2)).chain([Version::new(0, 0, 7)]);
         let entries = versions.map(|version| Entry { version: Text(version), ..sample.clone() });
-        let lock = LockFile(entries.map(|entry| (slot(&entry), entry)).collect());
+        let lock = LockFile { entries: entries.map(|entry| (slot(&entry), entry)).collect(), ..LockFile::default() };
         let found = |need: &str| {
             lock.fitting(&format!("{}@{need}", sample.name).parse().unwrap()).map(|entry| entry.version.to_string())
         };

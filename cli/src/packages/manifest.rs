@@ -38,18 +38,17 @@ impl Manifest {
     }
 
     /// Takes the defaults from a crate. Its dependencies are left to cargo.
-    pub(crate) fn of_crate(packed: &Crate) -> Result<Self, Failure> {
-        let name = packed.name().parse().map_err(|why| {
-            let what = format!("\"{}\" cannot name a package: {why}", packed.name());
-            Failure::new(escape::excerpt(what), "rename the crate")
-        })?;
-        Ok(Self {
-            name: Some(Text(name)),
+    ///
+    /// Cargo packages any text, so the texts are cut to fit a release.
+    pub(crate) fn of_crate(packed: &Crate) -> Self {
+        let cut = |text: &str, len| text.replace(escape::is_control, " ").chars().take(len).collect();
+        Self {
+            name: Some(Text(Crate::package_name(packed.name()))),
             version: Some(packed.version().clone()),
-            description: packed.description().to_owned(),
-            words: packed.keywords().to_vec(),
+            description: cut(packed.description(), 1000),
+            words: packed.keywords().iter().take(16).map(|word| cut(word, 32)).collect(),
             needs: Vec::new(),
-        })
+        }
     }
 }
 

@@ -3,11 +3,14 @@
 mod call;
 pub(crate) mod cargo_index;
 mod crate_file;
+mod differences;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod home;
+mod index_line;
 mod lock_file;
 mod manifest;
+mod selection;
 mod service;
 mod state;
 mod text;
@@ -18,5 +21,6 @@ pub(crate) use crate_file::Crate;
 pub(crate) use home::Home;
 pub(crate) use lock_file::LockFile;
 pub(crate) use manifest::Manifest;
-pub(crate) use service::{Options, Service};
+pub(crate) use selection::Selection;
+pub(crate) use service::{Options, Service, repair_hint};
 pub(crate) use text::Text;

@@ -30,7 +30,7 @@ impl State {
         if !path.exists() {
             return Ok(Self::default());
         }
-        let hint = "move it away and run septa follow again";
+        let hint = "move it away and run septa follow again, with the key of each registry";
         let damaged = |error: serde_json::Error| {
             Failure::new(format_args!("{} is damaged: {}", path.display(), escape::excerpt(error)), hint)
         };

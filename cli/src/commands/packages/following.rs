@@ -1,9 +1,10 @@
-//! `septa follow`, `unfollow`, `search` and `subscribe`.
+//! `septa follow`, `unfollow`, `search`, `versions` and `subscribe`.
 
 use std::{collections::BTreeSet, mem};
 
 use indicatif::DecimalBytes;
 use septa_core::PeerId;
+use septa_driver::registry::Spec;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -12,7 +13,7 @@ use crate::{
     args::FollowArgs,
     failure::Failure,
     output::{Output, warn},
-    packages::{Action, Event, Listed},
+    packages::{Action, Event, Listed, Text},
     table,
 };
 
@@ -31,6 +32,13 @@ struct Followed {
 struct Publisher {
     name: String,
     key: String,
+}
+
+#[derive(Deserialize)]
+struct Versioned {
+    #[serde(flatten)]
+    release: Listed,
+    yanked: bool,
 }
 
 pub(super) async fn follow(link: &mut ServiceClient<'_>, args: FollowArgs, output: Output) -> Result<(), Failure> {
@@ -75,6 +83,17 @@ pub(super) async fn search(link: &mut ServiceClient<'_>, query: String, output: 
         false => table::format(["PACKAGE", "VERSION", "SIZE", "DESCRIPTION"], hits.into_iter().map(row)),
     };
     output.result(text, response);
+    Ok(())
+}
+
+pub(super) async fn versions(link: &mut ServiceClient<'_>, package: Spec, output: Output) -> Result<(), Failure> {
+    let response = link.call(Action::Versions(Text(package))).await?;
+    let row = |Versioned { release: Listed { entry, .. }, yanked }| {
+        let state = if yanked { "yanked" } else { "" };
+        [entry.name.to_string(), entry.version.to_string(), DecimalBytes(entry.size).to_string(), state.to_owned()]
+    };
+    let rows = read::<Vec<_>>(&response["packages"])?.into_iter().map(row);
+    output.result(table::format(["PACKAGE", "VERSION", "SIZE", "STATE"], rows), response);
     Ok(())
 }
 

@@ -1,16 +1,17 @@
 //! `septa get`.
 
-use std::{fs::File, io, mem, path, time::Duration};
+use std::{collections::BTreeSet, fs::File, io, mem, path, time::Duration};
 
+use septa_driver::registry::FullName;
 use serde_json::json;
 use tokio::time::sleep;
 
 use super::{ServiceClient, read};
 use crate::{
-    args::GetArgs,
+    args::{GetArgs, PACKAGES_FOLDER},
     failure::Failure,
     output::{Output, warn},
-    packages::{Action, LockFile, Text},
+    packages::{Action, Entry, LockFile, Text, repair_hint},
     table, whole_file,
 };
 
@@ -21,18 +22,36 @@ const RETRY: Duration = Duration::from_millis(50);
 pub(super) async fn run(link: &mut ServiceClient<'_>, args: GetArgs, output: Output) -> Result<(), Failure> {
     let _project = lock_project().await;
     let (old, has_names) = (LockFile::read()?, !args.packages.is_empty());
-    let lock = if has_names {
+    if let Some(old) = &old {
+        // Resolving catches up itself. A node of an earlier version refuses this call, and any other failure recurs.
+        let _ = link.call(Action::Prepare { registries: old.registries(), catches_up: !has_names }).await;
+    }
+    let (lock, wanted) = if has_names {
         let response = link.call(Action::Resolve(args.packages.into_iter().map(Text).collect())).await?;
-        old.unwrap_or_default().merge(read(&response["packages"])?)?
+        let resolved: Vec<Entry> = read(&response["packages"])?;
+        let shared = read::<Option<Vec<Text<FullName>>>>(&response["shared"])?.unwrap_or_default();
+        let wanted = BTreeSet::from_iter(resolved.iter().map(|entry| entry.name.0.clone()));
+        let mut lock =
+            old.unwrap_or_default().merge(resolved, &Vec::from_iter(shared.into_iter().map(|name| name.0)))?;
+        lock.add_addresses(read::<Option<_>>(&response["addresses"])?.unwrap_or_default());
+        (lock, Some(wanted))
     } else {
         let missing = || Failure::usage("there is no septa.lock here; name a package, as in septa get alice/tool@1");
-        old.ok_or_else(missing)?.needed()?
+        (old.ok_or_else(missing)?.needed()?, None)
     };
-    let (mut rows, mut packages) = (Vec::new(), Vec::new());
+    let (mut rows, mut packages, mut refusal) = (Vec::new(), Vec::new(), None);
+    let install = if args.repair { Action::Repair } else { Action::Install };
     for entry in lock.entries() {
         let path = args.into.join(entry.to_string());
         let absolute = path::absolute(&path).map_err(|error| whole_file::cannot_write(&path, error))?;
-        link.call(Action::Install(entry.clone(), absolute.into())).await?;
+        let was_there = absolute.symlink_metadata().is_ok();
+        match link.call(install(entry.clone(), absolute.into())).await.map_err(|why| advise(why, &args.into)) {
+            Ok(_) => {}
+            Err(failure) if !was_there => return Err(failure),
+            // A changed package keeps no other one from arriving, and fails only the commands that ask for it.
+            Err(failure) if wanted.as_ref().is_some_and(|wanted| !wanted.contains(&entry.name.0)) => warn(failure),
+            Err(failure) => refusal.replace(failure).into_iter().for_each(warn),
+        }
         let mut package = json!(entry);
         package["path"] = path.to_string_lossy().into();
         packages.push(package);
@@ -41,8 +60,20 @@ pub(super) async fn run(link: &mut ServiceClient<'_>, args: GetArgs, output: Out
     if has_names {
         lock.write()?;
     }
+    refusal.map_or(Ok(()), Err)?;
     output.result(table::format(["PACKAGE", "VERSION", "PATH"], rows), json!({ "ok": true, "packages": packages }));
     Ok(())
+}
+
+/// Adds `--into` to the node's advice to repair.
+fn advise(failure: Failure, into: &path::Path) -> Failure {
+    if into == path::Path::new(PACKAGES_FOLDER) || !failure.to_string().ends_with(&repair_hint("")) {
+        return failure;
+    }
+    let into = into.to_string_lossy();
+    let is_plain = into.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
+    let word = if is_plain { into.into_owned() } else { format!("'{}'", into.replace('\'', r"'\''")) };
+    failure.with_hint(repair_hint(&format!(" --into {word}")))
 }
 
 /// Waits for other runs in the working directory, whose entries would be lost. `None` where it cannot be locked.

@@ -41,6 +41,10 @@ impl<'a> ServiceClient<'a> {
         Ok(Self { context, options: settings::of_command(args.flags())?, registry, timeout: args.timeout, own: None })
     }
 
+    pub(super) fn home(&self) -> &Home {
+        &self.options.home
+    }
+
     /// Makes a call, and shows its warnings and progress.
     pub(super) async fn call(&mut self, action: Action) -> Result<Value, Failure> {
         self.watch(action, drop).await

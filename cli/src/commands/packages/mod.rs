@@ -27,11 +27,13 @@ pub(crate) async fn run(context: &Context, command: PackageCommand) -> Result<()
         match command {
             PackageCommand::Publish(args) => publishing::publish(link, args.own, output).await,
             PackageCommand::Yank(args) => publishing::yank(link, args.own, output).await,
+            PackageCommand::Owner(args) => publishing::owner(link, args.own, output).await,
             PackageCommand::Admit(args) => publishing::admit(link, args.own, output).await,
             PackageCommand::Remove(args) => publishing::remove(link, args.own.key, output).await,
             PackageCommand::Follow(args) => following::follow(link, args.own, output).await,
             PackageCommand::Unfollow(args) => following::unfollow(link, args.own.key, output).await,
             PackageCommand::Search(args) => following::search(link, args.own.words.join(" "), output).await,
+            PackageCommand::Versions(args) => following::versions(link, args.own.package, output).await,
             PackageCommand::Subscribe(_) => following::subscribe(link, output).await,
             PackageCommand::Get(args) => get::run(link, args.own, output).await,
         }
@@ -50,6 +52,8 @@ fn scope(command: &PackageCommand) -> (&HomeArgs, Option<PeerId>) {
         PackageCommand::Publish(args) => (&args.node, args.own.registry.only),
         PackageCommand::Yank(args) => (&args.node, args.own.registry.only),
         PackageCommand::Search(args) => (&args.node, args.own.registry.only),
+        PackageCommand::Owner(args) => (&args.node, args.own.registry.only),
+        PackageCommand::Versions(args) => (&args.node, args.own.registry.only),
         PackageCommand::Get(args) => (&args.node, args.own.registry.only),
         PackageCommand::Subscribe(args) => (&args.node, args.own.only),
         PackageCommand::Admit(args) => (&args.node, None),

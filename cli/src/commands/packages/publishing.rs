@@ -1,26 +1,67 @@
-//! `septa publish`, `yank`, `admit` and `remove`.
+//! `septa publish`, `yank`, `owner`, `admit` and `remove`.
 
-use std::{env, path::Path};
+use std::{
+    env,
+    path::{Path, PathBuf},
+};
 
 use indicatif::DecimalBytes;
 use septa_core::PeerId;
-use septa_driver::registry::Name;
+use septa_driver::registry::{Name, Release, Version};
 
 use super::{ServiceClient, read};
 use crate::{
-    args::{AdmitArgs, PublishArgs, YankArgs},
+    args::{AdmitArgs, OwnerArgs, PublishArgs, YankArgs},
     commands::source_path,
+    escape,
     failure::Failure,
-    output::Output,
-    packages::{Action, Crate, Listed, Manifest, Publication, Text},
+    output::{Output, warn},
+    packages::{Action, Crate, Listed, Manifest, Publication, Selection, Text},
 };
 
 pub(super) async fn publish(link: &mut ServiceClient<'_>, args: PublishArgs, output: Output) -> Result<(), Failure> {
-    let response = link.call(Action::Publish(publication(args)?)).await?;
+    let (is_dry, obeys_ignore_files) = (args.dry_run, !args.no_ignore);
+    let mut publication = publication(args)?;
+    let source = PathBuf::from(&publication.path);
+    let selection = source.is_dir().then(|| Selection::of(&source, obeys_ignore_files, link.home())).transpose()?;
+    if let Some(count @ 1..) = selection.as_ref().map(|chosen| chosen.left_out).filter(|_| obeys_ignore_files) {
+        let hint = "--dry-run lists what is published, and --no-ignore includes more";
+        warn(format_args!(
+            "leaving out {count} hidden or ignored {}; {hint}",
+            if count == 1 { "entry" } else { "entries" }
+        ));
+    }
+    let staged = selection.as_ref().map(|selection| selection.stage(link.home())).transpose()?.flatten();
+    if let Some(staged) = &staged {
+        publication.path = source_path::resolve(staged.path(), staged.path().display())?.into();
+    }
+    if is_dry {
+        let only = || vec![source.file_name().unwrap_or_default().into()];
+        return dry_run(link, publication, selection.map_or_else(only, |all| all.files.into_keys().collect()), output)
+            .await;
+    }
+    let response = link.call(Action::Publish(publication)).await?;
     let (Listed { entry, .. }, follow) = (read(&response["release"])?, read::<String>(&response["follow"])?);
     let copied = if response["copies"] == 0 { "" } else { ", and another node has a copy" };
     let size = DecimalBytes(entry.size);
     output.result(format_args!("published {entry} ({size}){copied}. Others can type:\n\n  {follow}"), response);
+    Ok(())
+}
+
+async fn dry_run(
+    link: &mut ServiceClient<'_>,
+    publication: Publication,
+    files: Vec<PathBuf>,
+    output: Output,
+) -> Result<(), Failure> {
+    let files = Vec::from_iter(files.iter().map(|file| file.to_string_lossy()));
+    // The list also helps when the check fails.
+    if !output.is_json() {
+        output.result(Vec::from_iter(files.iter().map(|file| escape::line(file))).join("\n"), Default::default());
+    }
+    let mut response = link.call(Action::DryRun(publication)).await?;
+    response["files"] = files.into();
+    output.result("this was a dry run; nothing was published", response);
     Ok(())
 }
 
@@ -30,14 +71,14 @@ fn publication(args: PublishArgs) -> Result<Publication, Failure> {
     let path = source_path::resolve(&args.path, &shown)?;
     #[cfg(unix)]
     if path.metadata().is_ok_and(|found| found.is_file() && std::os::unix::fs::MetadataExt::mode(&found) & 0o100 != 0) {
-        crate::output::warn(format_args!(
-            "{shown} will arrive without its executable bit; publish a folder to keep it"
-        ));
+        warn(format_args!("{shown} will arrive without its executable bit; publish a folder to keep it"));
     }
     let packed = Crate::at(&args.path)?;
-    let manifest = packed.as_ref().map_or_else(|| Manifest::of(&args.path), Manifest::of_crate)?;
-    let version = args.version.or(manifest.version);
+    let manifest = packed.as_ref().map_or_else(|| Manifest::of(&args.path), |packed| Ok(Manifest::of_crate(packed)))?;
+    let version = args.version.or(manifest.version).or(args.dry_run.then_some(Version::new(0, 0, 0)));
     let version = version.ok_or_else(|| Failure::usage("add --version 1.0.0, or write the version into septa.toml"))?;
+    // Versions that differ only in their build metadata are one version. Cargo gets it from the crate.
+    let version = Version { build: Default::default(), ..version };
     let name = match args.name.map(Text).or(manifest.name) {
         Some(name) => name,
         None => Text(name_of(if args.path.file_name().is_some() { &args.path } else { &path })?),
@@ -48,7 +89,7 @@ fn publication(args: PublishArgs) -> Result<Publication, Failure> {
             let what = format!("{shown} is a crate, and its Cargo.toml says {}@{}", packed.name(), packed.version());
             return Err(Failure::new(what, "leave out --name and --version"));
         }
-        words.push(Crate::WORD.to_owned());
+        words.push(Release::CRATE.to_owned());
     }
     Ok(Publication {
         path: path.into(),
@@ -77,6 +118,16 @@ fn login_name() -> Option<Name> {
 pub(super) async fn yank(link: &mut ServiceClient<'_>, args: YankArgs, output: Output) -> Result<(), Failure> {
     let (package, version) = args.release;
     output.result(format!("yanked {package}@{version}"), link.call(Action::Yank(Text(package), Text(version))).await?);
+    Ok(())
+}
+
+pub(super) async fn owner(link: &mut ServiceClient<'_>, args: OwnerArgs, output: Output) -> Result<(), Failure> {
+    // Additions come first, so that one command can hand a package over.
+    let added = args.add.into_iter().map(|name| (Text(name), true));
+    let changes = added.chain(args.remove.into_iter().map(|name| (Text(name), false))).collect();
+    let response = link.call(Action::Owners(Text(args.package.package.clone()), changes)).await?;
+    let owners = read::<Vec<String>>(&response["owners"])?.join(", ");
+    output.result(format_args!("{} belongs to {owners}", args.package.package), response);
     Ok(())
 }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 
 use super::{
-    Job, Service,
+    Job, Service, crates,
     reaching::{followers, while_followed},
 };
 use crate::{failure::Failure, output::warn, own_sockets::own_sockets};
@@ -35,6 +35,14 @@ impl Service {
             *known = addresses.iter().chain(older).take(MAX_ADDRESSES).cloned().collect();
         })?;
         if self.registries.send_if_modified(|all| all.insert(key, registry.clone()).is_none()) {
+            if !self.options.is_temporary {
+                let (registry, files) = (registry.clone(), self.files.clone());
+                tokio::spawn(async move {
+                    if registry.synced().await.is_ok() {
+                        crates::describe_earlier(&registry, &files).await;
+                    }
+                });
+            }
             let registry = registry.clone();
             tokio::spawn(async move {
                 while let Some(notice) = registry.next_notice().await {
@@ -45,15 +53,22 @@ impl Service {
         Ok(registry)
     }
 
+    /// Returns the remembered addresses of a registry.
+    pub(super) async fn given_addresses(&self, key: PeerId) -> Vec<Multiaddr> {
+        self.state.lock().await.registries.get(&key).cloned().unwrap_or_default()
+    }
+
+    /// Returns the remembered addresses of a registry, followed by those of this node.
+    pub(super) async fn all_addresses(&self, key: PeerId) -> Vec<Multiaddr> {
+        let own: Vec<_> = own_sockets(&self.node).await.into_iter().map(Multiaddr::from_socket_addr).collect();
+        let given = self.given_addresses(key).await.into_iter().filter(|address| !own.contains(address));
+        given.chain(own.clone()).take(MAX_ADDRESSES).collect()
+    }
+
     /// Returns the command with which others follow a registry.
     pub(super) async fn invitation(&self, key: PeerId) -> String {
-        let mut addresses: Vec<_> =
-            own_sockets(&self.node).await.into_iter().map(Multiaddr::from_socket_addr).collect();
-        let mut given = self.state.lock().await.registries.get(&key).cloned().unwrap_or_default();
-        given.retain(|address| !addresses.contains(address));
-        addresses.splice(..0, given);
         let mut line = format!("septa follow {key}");
-        for address in addresses.iter().take(MAX_ADDRESSES) {
+        for address in self.all_addresses(key).await {
             // A shell would take the brackets of an IPv6 address for a pattern.
             let short = address.socket_addr().filter(|socket| socket.is_ipv4());
             line += &short.map_or_else(|| format!(" {address}"), |socket| format!(" {socket}"));
@@ -91,7 +106,7 @@ impl Job<'_> {
         let unreached = |cause: &str| {
             let check =
                 if addresses.is_empty() { "add the ADDRESS of one" } else { "check that septa node runs there" };
-            let hint = format!("{check}; the registry stays followed until septa unfollow");
+            let hint = format!("{check}; the registry stays followed until septa unfollow {key}");
             Failure::new(format_args!("no node of the registry was reached: {cause}"), hint)
         };
         let search_timeout = FIRST_SEARCH.min(limit);

@@ -1,7 +1,9 @@
 //! The node of a home folder: it follows registries, serves their content and carries out calls.
 
 mod book;
+mod crates;
 mod following;
+mod installing;
 mod publishing;
 mod reaching;
 mod reading;
@@ -26,7 +28,8 @@ use tokio::{
 use super::{Action, Call, Events, state::State};
 use crate::failure::Failure;
 use book::Book;
-pub(super) use reading::not_fetched;
+pub(super) use installing::not_fetched;
+pub(crate) use installing::repair_hint;
 pub(crate) use start::Options;
 
 /// Maximum number of subscriptions at once. Leaves places on the control socket for other commands.
@@ -71,8 +74,13 @@ impl Service {
             Action::List => job.list().await,
             Action::Search(query) => job.search(query).await,
             Action::Resolve(specs) => job.resolve(specs).await,
-            Action::Install(entry, path) => job.install(entry, path.as_ref()).await,
+            Action::Install(entry, path) => job.install(entry, path.as_ref(), false).await,
             Action::Subscribe => job.subscribe().await,
+            Action::DryRun(publication) => job.dry_run(publication).await,
+            Action::Owners(package, changes) => job.owners(&package.0, changes).await,
+            Action::Versions(spec) => job.versions(&spec.0).await,
+            Action::Prepare { registries, catches_up } => job.prepare(registries, *catches_up).await,
+            Action::Repair(entry, path) => job.install(entry, path.as_ref(), true).await,
         }?;
         response["ok"] = true.into();
         Ok(response)
@@ -99,7 +107,8 @@ impl Service {
 
     pub(super) fn registry(&self, key: PeerId) -> Result<Registry, Failure> {
         self.registries.borrow().get(&key).cloned().ok_or_else(|| {
-            Failure::new(format_args!("the registry {key} is not followed"), "run the septa follow line of its owner")
+            let hint = format!("run septa follow {key} ADDRESS, with the address of one of its nodes");
+            Failure::new(format_args!("the registry {key} is not followed"), hint)
         })
     }
 }
@@ -126,9 +135,14 @@ fn choose_among<'a>(registries: impl IntoIterator<Item = &'a Registry>) -> Strin
 impl From<RegistryError> for Failure {
     fn from(error: RegistryError) -> Self {
         let hint = match error {
+            RegistryError::Content(ContentError::Listing(_) | ContentError::Unsupported { .. }) => {
+                "rename or delete it, or name it in a .gitignore"
+            }
             RegistryError::Content(error) => return content_failure(error),
-            RegistryError::TooMany => "drop one with septa unfollow",
-            RegistryError::Refused(PublishError::NotAdmitted(_)) => "septa follow lists the keys",
+            RegistryError::TooMany => "drop one with septa unfollow KEY",
+            RegistryError::Refused(PublishError::NotAdmitted(_) | PublishError::UnknownPublisher(_)) => {
+                "septa follow lists the keys"
+            }
             RegistryError::Refused(_) | RegistryError::InvalidKey(_) => "nothing was changed",
             _ => "check the home folder",
         };

@@ -3,16 +3,21 @@
 use std::{path::Path, time::Duration};
 
 use septa_core::PeerId;
-use septa_driver::registry::{Name, Package, PublishError, Registry, RegistryError, Release, Spec, Version};
+use septa_driver::registry::{
+    FullName, Major, Name, Need, Package, PublishError, Registry, RegistryError, Release, Spec, Version,
+};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::{
-    Job, choose_among,
+    Job, choose_among, crates,
     reaching::while_followed,
-    reading::{listed, unresolved},
+    reading::{listed, source, unresolved},
 };
-use crate::{failure::Failure, packages::Publication};
+use crate::{
+    failure::Failure,
+    packages::{Publication, Text},
+};
 
 /// Time that `publish` without `--copies` waits for a mirror to take further bytes.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
@@ -21,27 +26,41 @@ const MIRROR_HINT: &str = "run septa node --mirror on a follower that stays on";
 impl Job<'_> {
     pub(super) async fn publish(&self, publication: &Publication) -> Result<Value, Failure> {
         let (service, path) = (self.service, Path::new(&publication.path));
-        if service.options.home.overlaps(path) {
-            let what = format!("{} holds the private files of {}", path.display(), service.options.home.0.display());
-            return Err(Failure::new(what, "publish another folder, or move the home folder"));
+        service.options.home.keep_private(path)?;
+        let registry = if self.is_first() { self.own_registry().await? } else { self.writable_registry().await? };
+        let package = package(&registry, publication)?;
+        if let Some(name) = new_name(&registry, publication)? {
+            registry.admit(name, registry.key()).await?;
         }
-        let is_first = self.call.registry.map_or(service.followed().is_empty(), |key| key == service.node.peer_id());
-        let registry = if is_first { self.own_registry().await? } else { self.writable_registry().await? };
-        let needs = publication.needs.iter().map(|spec| registry.need(&spec.0).map_err(unresolved));
-        let package = Package {
-            description: publication.description.clone(),
-            words: publication.words.clone(),
-            needs: needs.collect::<Result<_, _>>()?,
-            ..Package::new(publication.name.0.clone(), publication.version.0.clone())
-        };
-        ensure_name(&registry, publication).await?;
-        let release = registry.publish(path, package).await?;
-        if registry.inspect(|catalogue| catalogue.is_yanked(&release.name, &release.version)) {
-            return Err(Failure::new(format_args!("{release} was yanked"), "choose a new version"));
-        }
+        let details = crates::details_of(path.into(), package.clone()).await;
+        let published = registry.publish_with_details(path, package.clone(), &details).await;
+        let release = published.map_err(|error| refusal(&registry, error))?;
+        ensure_not_yanked(&registry, &package)?;
+        crates::describe_earlier(&registry, &service.files).await;
         let copies = self.spread(&registry, &release, publication.copies).await?;
         let invitation = service.invitation(registry.owner()).await;
         Ok(json!({ "release": listed(&registry, &release), "copies": copies, "follow": invitation }))
+    }
+
+    /// Checks what [`publish`](Self::publish) would, and changes nothing.
+    pub(super) async fn dry_run(&self, publication: &Publication) -> Result<Value, Failure> {
+        let (service, path) = (self.service, Path::new(&publication.path));
+        service.options.home.keep_private(path)?;
+        let id = service.files.id_of(path).await.map_err(RegistryError::from)?;
+        if !self.is_first() || service.registry(service.node.peer_id()).is_ok() {
+            let registry = self.writable_registry().await?;
+            let package = package(&registry, publication)?;
+            if new_name(&registry, publication)?.is_none() {
+                registry.check(path, &package).await.map_err(|error| refusal(&registry, error))?;
+                ensure_not_yanked(&registry, &package)?;
+            }
+        }
+        Ok(json!({ "id": Text(id) }))
+    }
+
+    /// Whether a publication goes to the registry of this node's key, which need not exist yet.
+    fn is_first(&self) -> bool {
+        self.call.registry.map_or(self.service.followed().is_empty(), |key| key == self.service.node.peer_id())
     }
 
     /// Gives other nodes the time to copy a release. Returns how many are known to have it.
@@ -84,11 +103,48 @@ impl Job<'_> {
 
     pub(super) async fn yank(&self, spec: &Spec, version: &Version) -> Result<Value, Failure> {
         let registry = self.writable_registry().await?;
-        if spec.publisher.is_some() && spec.publisher != registry.name() {
-            return Err(Failure::new(format_args!("{spec} is not yours"), "only its publisher can yank it"));
+        let bare = spec.package.as_str().parse().map_err(Failure::bug)?;
+        // The release that a yank by this key withdraws.
+        let publisher = registry.inspect(|catalogue| {
+            let own = FullName {
+                publisher: catalogue.name_of(&self.service.node.peer_id())?.clone(),
+                package: spec.package.clone(),
+            };
+            let shared = || catalogue.versions(&bare).ok()?.into_iter().find(|release| release.version == *version);
+            Some(catalogue.release(&own, version).or_else(shared)?.name.publisher.clone())
+        });
+        if spec.publisher.is_some() && spec.publisher != publisher.or(registry.name()) {
+            return Err(Failure::new(format_args!("{spec} is not yours"), "only its owners can yank it"));
         }
         registry.yank(spec.package.clone(), version.clone()).await?;
         Ok(self.announce(&registry).await)
+    }
+
+    pub(super) async fn owners(&self, package: &Name, changes: &[(Text<Name>, bool)]) -> Result<Value, Failure> {
+        let mut registries = self.current_registries().await?;
+        // `source` would not find another spelling of the name.
+        registries.retain(|registry| registry.inspect(|catalogue| !catalogue.owners(package).is_empty()));
+        let registry = match &registries[..] {
+            [registry] => registry,
+            _ => source(&registries, &package.as_str().parse().map_err(Failure::bug)?)?,
+        };
+        for (Text(publisher), is_owner) in changes {
+            let name = FullName { publisher: publisher.clone(), package: package.clone() };
+            registry.set_owner(&name, *is_owner).await.map_err(|error| match error {
+                RegistryError::Refused(PublishError::NameTaken(..) | PublishError::NotAdmitted(_)) => {
+                    let flag = if *is_owner { "add" } else { "remove" };
+                    let hint = format!(
+                        "ask an owner of it or of the registry to run: septa owner {package} --{flag} {publisher}"
+                    );
+                    Failure::new(error, hint)
+                }
+                error => error.into(),
+            })?;
+        }
+        let mut response =
+            if changes.is_empty() { json!({ "registry": registry.owner() }) } else { self.announce(registry).await };
+        response["owners"] = registry.inspect(|all| all.owners(package).iter().map(ToString::to_string).collect());
+        Ok(response)
     }
 
     pub(super) async fn admit(&self, name: &Name, key: PeerId) -> Result<Value, Failure> {
@@ -151,18 +207,66 @@ impl Job<'_> {
     }
 }
 
-/// Gives the owner a name at its first publication.
-async fn ensure_name(registry: &Registry, publication: &Publication) -> Result<(), Failure> {
+/// Describes a release, and checks that `get` can meet its dependencies.
+fn package(registry: &Registry, publication: &Publication) -> Result<Package, Failure> {
+    let specs = Vec::from_iter(publication.needs.iter().map(|spec| spec.0.clone()));
+    let needs = specs.iter().map(|spec| registry.need(spec).map_err(unresolved));
+    let package = Package {
+        description: publication.description.clone(),
+        words: publication.words.clone(),
+        needs: needs.collect::<Result<_, _>>()?,
+        ..Package::new(publication.name.0.clone(), publication.version.0.clone())
+    };
+    // The new release takes the place of its major, so it must itself fit the needs for that.
+    let (own, releases) = (registry.name(), registry.resolve(&specs).map_err(unresolved)?);
+    let mut needs = package.needs.iter().chain(releases.iter().flat_map(|release| &release.needs));
+    let clash = needs.find(|need| {
+        let is_same = registry.inspect(|all| all.name_of(&need.key) == own.as_ref()) && need.package == package.name;
+        is_same && Major::of(&need.at_least) == Major::of(&package.version) && !need.accepts(&package.version)
+    });
+    match clash {
+        Some(Need { package: name, at_least, .. }) => Err(Failure::new(
+            format_args!(
+                "{name}@{} would need {name}@{at_least}, but only one release of a major can be used",
+                package.version
+            ),
+            "choose another version, or other dependencies",
+        )),
+        None => Ok(package),
+    }
+}
+
+fn ensure_not_yanked(registry: &Registry, Package { name, version, .. }: &Package) -> Result<(), Failure> {
+    let name = registry.name().map(|publisher| FullName { publisher, package: name.clone() });
+    match name.filter(|name| registry.inspect(|catalogue| catalogue.is_yanked(name, version))) {
+        Some(name) => Err(Failure::new(format_args!("{name}@{version} was yanked"), "choose a new version")),
+        None => Ok(()),
+    }
+}
+
+/// Adds the advice that depends on this node's name.
+fn refusal(registry: &Registry, error: RegistryError) -> Failure {
+    match (&error, registry.name()) {
+        (RegistryError::Refused(PublishError::NameTaken(package, _)), Some(own)) => {
+            let who = if registry.key() == registry.owner() { "" } else { "ask an owner of it or of the registry to " };
+            Failure::new(&error, format!("choose another name, or {who}run: septa owner {package} --add {own}"))
+        }
+        _ => error.into(),
+    }
+}
+
+/// Returns the name that the owner of a registry gets at its first publication.
+fn new_name(registry: &Registry, publication: &Publication) -> Result<Option<Name>, Failure> {
     let is_free = |name: &Name| registry.inspect(|catalogue| catalogue.publishers().all(|(_, known)| known != name));
     let login = publication.login.as_ref().filter(|name| is_free(&name.0));
     match (registry.name(), &publication.publisher) {
         (Some(name), Some(asked)) if name != asked.0 => {
             Err(Failure::new(format_args!("your name in this registry is {name}"), "leave out --as"))
         }
-        (Some(_), _) => Ok(()),
+        (Some(_), _) => Ok(None),
         (None, asked) => {
             let name = asked.as_ref().or(login).ok_or_else(|| Failure::new("you have no name yet", "add --as NAME"))?;
-            Ok(registry.admit(name.0.clone(), registry.key()).await?)
+            Ok(Some(name.0.clone()))
         }
     }
 }

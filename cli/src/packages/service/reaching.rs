@@ -25,7 +25,7 @@ impl Service {
     /// Dials the registry's addresses and some known peers, until one answers. Otherwise returns the causes.
     pub(super) async fn dial(&self, registry: &Registry) -> Result<(), Vec<String>> {
         let (node, owner) = (&self.node, registry.owner());
-        let given = self.state.lock().await.registries.get(&owner).cloned().unwrap_or_default();
+        let given = self.given_addresses(owner).await;
         let addresses = given.into_iter().chain(self.options.seeds.clone()).map(|address| async move {
             let dialed = node.dial_addr(&address).await.map_err(|_| None)?;
             let cause = dialed.failed.first().map(|attempt| format!("{address}: {}", attempt.why));

@@ -1,16 +1,16 @@
-//! The calls that find and fetch releases.
+//! The calls that find releases.
 
-use std::{collections::BTreeMap, fmt::Display, future::pending, path::Path, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    future::pending,
+    sync::Arc,
+};
 
 use futures_util::future::join_all;
-use septa_driver::{
-    content::{ContentError, FetchError},
-    registry::{Need, Registry, Release, ResolveError, Spec},
-};
+use septa_driver::registry::{Need, Registry, Release, ResolveError, Spec};
 use serde_json::{Value, json};
-use tokio::time::sleep;
 
-use super::{Job, MAX_SUBSCRIPTIONS, choose_among, content_failure};
+use super::{Job, MAX_SUBSCRIPTIONS, choose_among};
 use crate::{
     failure::Failure,
     packages::{Entry, Event, Listed, Text, call::hex},
@@ -18,8 +18,6 @@ use crate::{
 
 /// The age in days from which `get` mentions a publisher's head. Heads do not expire, so peers could hide newer ones.
 const OLD_DAYS: u64 = 30;
-/// Time after which a fetch also dials the registry's addresses, because a mirror need not be a neighbour.
-const WIDEN_AFTER: Duration = Duration::from_secs(1);
 
 impl Job<'_> {
     pub(super) async fn search(&self, query: &str) -> Result<Value, Failure> {
@@ -30,20 +28,48 @@ impl Job<'_> {
         Ok(json!({ "packages": hits }))
     }
 
+    pub(super) async fn versions(&self, spec: &Spec) -> Result<Value, Failure> {
+        let registries = self.current_registries().await?;
+        let registry = source(&registries, spec)?;
+        let all = versions(registry, spec).map_err(unresolved)?;
+        let fitting = all.iter().filter(|release| spec.accepts(&release.version)).map(|release| {
+            let mut listed = json!(listed(registry, release));
+            listed["yanked"] = withdrawal(registry, release).is_some().into();
+            listed
+        });
+        Ok(json!({ "packages": fitting.collect::<Value>() }))
+    }
+
     pub(super) async fn resolve(&self, specs: &[Text<Spec>]) -> Result<Value, Failure> {
         let (registries, mut wanted) = (self.current_registries().await?, BTreeMap::new());
         for Text(spec) in specs {
             let registry = source(&registries, spec)?;
             wanted.entry(registry.owner()).or_insert((registry, Vec::new())).1.push(spec.clone());
         }
-        let mut entries = Vec::new();
-        for (registry, specs) in wanted.into_values() {
+        let (mut entries, mut shared, mut addresses) = (Vec::new(), BTreeSet::new(), BTreeMap::new());
+        for (key, (registry, specs)) in wanted {
             let releases = registry.resolve(&specs).map_err(unresolved)?;
-            let named = |spec: &Spec| registry.find(spec).ok().map(|release| (release.name.clone(), release.major()));
-            let named: Vec<_> = specs.iter().filter_map(named).collect();
+            let mut named = Vec::new();
+            for spec in &specs {
+                let all = versions(registry, spec).map_err(unresolved)?;
+                shared.extend(all.iter().map(|release| release.name.to_string()));
+                // The releases that were asked for come first.
+                let is_asked = |release: &&Arc<Release>| spec.accepts(&release.version) && all.contains(release);
+                let chosen = Vec::from_iter(releases.iter().take(specs.len()).filter(is_asked));
+                if let Some(newest) = registry.find(spec).ok().filter(|newest| !chosen.contains(&newest)) {
+                    self.events.warn(format!("{newest} is passed over, because its dependencies do not fit")).await;
+                }
+                named.extend(chosen);
+            }
+            // The addresses of each member would change the lock file all the time.
+            let known = match key == registry.key() {
+                true => self.service.all_addresses(key).await,
+                false => self.service.given_addresses(key).await,
+            };
+            addresses.insert(key, if known.is_empty() { self.service.options.seeds.clone() } else { known });
             let mut publishers = BTreeMap::new();
             for release in &releases {
-                let indirect = !named.contains(&(release.name.clone(), release.major()));
+                let indirect = !named.contains(&release);
                 entries.push(Entry { indirect, ..listed(registry, release).entry });
                 publishers.insert(release.key, &release.name.publisher);
             }
@@ -53,46 +79,7 @@ impl Job<'_> {
                 }
             }
         }
-        Ok(json!({ "packages": entries }))
-    }
-
-    /// Saves a release as `path`, or checks that it is there.
-    pub(super) async fn install(&self, entry: &Entry, path: &Path) -> Result<Value, Failure> {
-        let (registry, files, id) = (self.service.registry(entry.registry)?, &self.service.files, entry.id.0);
-        let release = registry.inspect(|catalogue| catalogue.release(&entry.name.0, &entry.version.0).cloned());
-        for doubt in release.as_ref().map(|release| doubts(&registry, release, entry)).unwrap_or_default() {
-            self.events.warn(doubt).await;
-        }
-        if path.symlink_metadata().is_ok() {
-            if files.id_of(path).await.map_err(content_failure)? != id {
-                let what = format!("{} differs from the published {entry}", path.display());
-                return Err(Failure::new(what, "it was left as it is; move it away and try again"));
-            }
-            return Ok(json!({}));
-        }
-        let fetch = || {
-            let fetch = match &release {
-                Some(release) if release.id == id => registry.fetch(release),
-                _ => files.fetch(id).max_size(entry.size),
-            };
-            fetch.patience(self.call.timeout).progress(|now| self.events.progress(entry, now.done, now.total))
-        };
-        let save = async {
-            // The copy in the store is passed on even after the project is deleted.
-            match fetch().keep().await {
-                Ok(_) | Err(ContentError::NoRoom(_) | ContentError::DiskFull(_)) => fetch().save(path).await,
-                Err(error) => Err(error),
-            }
-        };
-        let widen = async {
-            sleep(WIDEN_AFTER).await;
-            let _ = self.service.dial(&registry).await;
-            pending().await
-        };
-        tokio::select! {
-            saved = save => saved.map(|_| json!({})).map_err(|error| not_fetched(entry, error)),
-            never = widen => never,
-        }
+        Ok(json!({ "packages": entries, "shared": shared, "addresses": addresses }))
     }
 
     /// Sends all known releases and then each new one. The command drops repeats, so it misses none between two nodes.
@@ -132,7 +119,7 @@ impl Job<'_> {
 }
 
 /// Returns the only registry that has the package. To prefer one would let its owner replace another's package.
-fn source<'a>(registries: &'a [Registry], spec: &Spec) -> Result<&'a Registry, Failure> {
+pub(super) fn source<'a>(registries: &'a [Registry], spec: &Spec) -> Result<&'a Registry, Failure> {
     let has_it = |registry: &&Registry| !matches!(registry.find(spec), Err(ResolveError::Unknown(_)));
     let sources: Vec<_> = registries.iter().filter(has_it).collect();
     match sources[..] {
@@ -142,19 +129,15 @@ fn source<'a>(registries: &'a [Registry], spec: &Spec) -> Result<&'a Registry, F
     }
 }
 
-fn withdrawal(registry: &Registry, release: &Release) -> Option<&'static str> {
+fn versions(registry: &Registry, spec: &Spec) -> Result<Vec<Arc<Release>>, ResolveError> {
+    registry.inspect(|catalogue| Ok(catalogue.versions(spec)?.into_iter().cloned().collect()))
+}
+
+pub(super) fn withdrawal(registry: &Registry, release: &Release) -> Option<&'static str> {
     registry.inspect(|catalogue| {
         let removal = catalogue.is_removed(&release.key).then_some("comes from a key that was removed");
         removal.or(catalogue.is_yanked(&release.name, &release.version).then_some("was yanked"))
     })
-}
-
-/// Returns the reasons not to trust the release that a lock file names.
-fn doubts(registry: &Registry, release: &Release, entry: &Entry) -> Vec<String> {
-    let mismatch = (release.id != entry.id.0).then_some("has other content in the registry than in septa.lock");
-    let conflicts = registry.conflicts().into_iter().filter(|conflict| *conflict.kept == *release);
-    let doubts = mismatch.into_iter().chain(withdrawal(registry, release)).map(|doubt| format!("{release} {doubt}"));
-    doubts.chain(conflicts.map(|conflict| conflict.to_string())).collect()
 }
 
 pub(super) fn listed(registry: &Registry, release: &Release) -> Listed {
@@ -178,15 +161,14 @@ pub(super) fn listed(registry: &Registry, release: &Release) -> Listed {
 }
 
 pub(super) fn unresolved(error: ResolveError) -> Failure {
-    Failure::explain(error, "septa search lists the packages")
-}
-
-pub(in crate::packages) fn not_fetched(entry: impl Display, error: ContentError) -> Failure {
-    match error {
-        ContentError::Fetch(FetchError::NoPeers | FetchError::NotFound | FetchError::Unanswered(..)) => Failure::new(
-            format_args!("no reachable node has {entry}"),
-            "ask its publisher to run septa node, or add a mirror with septa follow KEY ADDRESS",
-        ),
-        _ => Failure::explain(format_args!("cannot get {entry}: {error}"), "try again"),
+    match &error {
+        ResolveError::NoVersion { spec: wanted, .. } | ResolveError::Unmet { need: wanted, .. } => {
+            let name = wanted.split('@').next().unwrap_or(wanted);
+            // A removed publisher has no versions to list.
+            let list = if matches!(error, ResolveError::Unmet { .. }) { "search" } else { "versions" };
+            Failure::new(&error, format!("see septa {list} {name}"))
+        }
+        ResolveError::Clash(..) => Failure::new(error, "ask for other versions, or leave out the '='"),
+        _ => Failure::explain(error, "septa search lists the packages"),
     }
 }

@@ -11,10 +11,13 @@ use flate2::{Compression, write::GzEncoder};
 use serde_json::Value;
 
 use super::person::{Background, Person, text};
-use crate::support::{
-    json_lines,
-    node::{eventually, refused},
-    stderr, stdout,
+use crate::{
+    formats::unpack,
+    support::{
+        json_lines,
+        node::{eventually, refused},
+        stderr, stdout,
+    },
 };
 
 /// Runs cargo in a folder. It knows only the registry `team`, at `index`.
@@ -67,10 +70,6 @@ fn get(address: &str, host: &str, path: &str) -> String {
     answer
 }
 
-fn await_releases(person: &Person, expected: &[&str]) {
-    eventually("the releases", || Some(person.list("search crate")).filter(|all| all != expected).map_or(Ok(()), Err));
-}
-
 #[test]
 fn cargo_adds_and_builds_a_crate_of_the_team() {
     let [alice, bob] = ["alice", "bob"].map(Person::new);
@@ -84,10 +83,11 @@ fn cargo_adds_and_builds_a_crate_of_the_team() {
     publish(&alice, index, "tool@1.2.0", needs, "json::text()");
     publish(&alice, index, "tool@1.3.0", "", "\"yanked\"");
     alice.ok("yank tool@1.3.0");
-    await_releases(&bob, &["alice/team_json@1.4.2", "alice/tool@1.2.0"]);
+    bob.sees("search crate", &["alice/team_json@1.4.2", "alice/tool@1.2.0"]);
 
     project(&bob, "app@0.1.0", "", "main.rs", "fn main() { print!(\"{}\", tool::text()) }");
     succeeds(cargo(&bob, index, "app", "add tool --registry team"));
+    succeeds(cargo(&bob, index, "app", "fetch"));
     assert!(bob.read("app/Cargo.toml").contains("\"1.2.0\""));
     // Bob's node has the crates now.
     drop(origin);
@@ -96,28 +96,84 @@ fn cargo_adds_and_builds_a_crate_of_the_team() {
 }
 
 #[test]
-fn no_publisher_is_preferred_to_another() {
+fn a_second_publisher_who_was_offline_breaks_no_build() {
     let [alice, bob] = ["alice", "bob"].map(Person::new);
-    let ((_node, address), _bob) = (node(&alice), bob.node(""));
-    let first = publish(&alice, &address, "tool@1.0.0", "", "1");
-    let (key, index) = (bob.follow(&first), &format!("{address}/{}", text(&first["release"]["registry"])));
+    let origin = alice.node("");
+    let first = alice.publish("first@1.0.0", "--copies 0");
+    let key = bob.follow(&first);
     alice.ok(&format!("admit bob {key}"));
-    eventually("the admission", || bob.ok("follow")["registries"][0]["name"].as_str().map(drop).ok_or("no name"));
-    publish(&bob, index, "tool@1.9.0", "", "2");
-    await_releases(&alice, &["alice/tool@1.0.0", "bob/tool@1.9.0"]);
+    bob.ok("follow");
+    drop(origin);
+    publish(&alice, "127.0.0.1", "tool@1.0.0", "", "1");
+    publish(&bob, "127.0.0.1", "tool@1.9.0", "", "2");
+    let ((_node, address), _bob) = (node(&alice), bob.node(""));
+    let index = &format!("{address}/{}", text(&first["release"]["registry"]));
+    alice.sees("search crate", &["alice/tool@1.0.0", "bob/tool@1.9.0"]);
+    bob.sees("versions tool", &["alice/tool@1.0.0"]);
 
-    project(&alice, "app@0.1.0", "", "main.rs", "fn main() {}");
+    project(&alice, "app@0.1.0", "", "main.rs", "fn main() { print!(\"{}\", tool::text()) }");
     let add = |index: &str| cargo(&alice, index, "app", "add tool --registry team --dry-run");
-    fails(add(index), "alice and bob publish tool");
     assert!(stderr(&add(&format!("{index}/~bob"))).contains("v1.9.0"));
-    alice.ok(&format!("remove {key}"));
-    assert!(stderr(&add(index)).contains("v1.0.0"));
+    succeeds(cargo(&alice, index, "app", "add tool --registry team"));
+    assert_eq!(succeeds(cargo(&alice, index, "app", "run")), "1");
+    alice.obeys(&bob.advice("publish target/package/tool-1.9.0.crate"));
+    assert_eq!(succeeds(cargo(&alice, index, "app", "run --locked")), "1");
+    succeeds(cargo(&alice, index, "app", "update"));
+    assert_eq!(succeeds(cargo(&alice, index, "app", "run")), "2");
     fails(add(&format!("{address}/{key}")), "is not followed");
     fails(add(&address), "septa follow lists the keys");
 }
 
 #[test]
-fn a_lost_or_false_version_is_reported_and_spoils_no_other() {
+fn cargo_builds_whatever_it_has_packaged() {
+    let alice = Person::new("alice");
+    let (_node, address) = node(&alice);
+    let index = &format!("{address}/{}", text(&alice.publish("first@1.0.0", "--copies 0")["release"]["registry"]));
+    // These do not compress, so the line takes several records.
+    let features =
+        String::from_iter((0..3000_u64).map(|n| format!("f{:x} = []\n", n.wrapping_mul(0x9e37_79b9_7f4a_7c15))));
+    publish(&alice, index, "_odd@1.0.0-rc.1", &format!("[features]\n{features}"), "\"odd\"");
+    let tables = "[features]\nodd = ['dep:renamed']\n[target.'cfg(unix)'.dependencies]\n\
+        renamed = { package = '_odd', version = '1.0.0-rc.1', registry = 'team', optional = true, features = ['f0'] }";
+    project(&alice, "zip-sys@0.1.0+zlib.1.3", tables, "lib.rs", "pub use renamed::text;");
+    let manifest = alice.read("zip-sys/Cargo.toml");
+    alice.write("zip-sys/Cargo.toml", manifest.replace("'For the team'", &format!("\"\\u001b\\n{:é<9000}\"", "")));
+    succeeds(cargo(&alice, index, "zip-sys", "package --no-verify --allow-dirty"));
+    alice.ok("publish target/package/zip-sys-0.1.0+zlib.1.3.crate --copies 0");
+
+    project(&alice, "app@0.1.0", "", "main.rs", "fn main() { print!(\"{}\", zip_sys::text()) }");
+    succeeds(cargo(&alice, index, "app", "add zip-sys --registry team --features odd"));
+    assert_eq!(succeeds(cargo(&alice, index, "app", "run")), "odd");
+    assert!(alice.read("app/Cargo.lock").contains("0.1.0+zlib.1.3"));
+    alice.ok("yank zip-sys@0.1.0+zlib.1.3");
+    fails(cargo(&alice, index, "app", "generate-lockfile"), "yanked");
+}
+
+/// The home folder has `util@1.0.0` of its owner, and knows of Bob's `util@1.0.1`. They have no owners and no details.
+#[test]
+fn crates_of_version_1_are_served_and_get_their_lines() {
+    let [alice, carol, dave] = ["alice", "carol", "dave"].map(Person::new);
+    unpack("crates-1.tar.gz", alice.path(""));
+    let (origin, address) = node(&alice);
+    let registry = &alice.ok("follow")["registries"][0];
+    let page = |address: &str| {
+        let page = get(address, address, &format!("{}/ut/il/util", text(&registry["registry"])));
+        page.split_once("\r\n\r\n").unwrap().1.to_owned()
+    };
+    let expected = page(&address);
+    assert!(json_lines(&expected).iter().map(|line| &line["vers"]).eq(["1.0.0"]), "{expected}");
+    let path = format!(".septa/store/registries/{0}/{0}.index", text(&registry["registry"]));
+    let len = alice.path(&path).metadata().unwrap().len();
+    let _carol = carol.node("");
+    carol.follow(registry);
+    eventually("the line", || carol.path(&path).metadata().ok().filter(|new| new.len() > len).map(drop).ok_or(len));
+    drop(origin);
+    dave.follow(&carol.ok("follow")["registries"][0]);
+    assert_eq!(page(&node(&dave).1), expected);
+}
+
+#[test]
+fn an_absent_or_false_version_spoils_no_index() {
     let [alice, bob] = ["alice", "bob"].map(Person::new);
     let (origin, (node, address)) = (alice.node(""), node(&bob));
     let first = publish(&alice, &address, "tool@1.0.0", "", "1");
@@ -134,38 +190,29 @@ fn a_lost_or_false_version_is_reported_and_spoils_no_other() {
     assert!(stderr(&add("tool")).contains("v1.0.0"));
     node.wait_for("alice/tool@1.1.0 is not a crate");
     publish(&alice, index, "late@1.0.0", "", "1");
-    await_releases(&bob, &["alice/late@1.0.0", "alice/tool@1.1.0"]);
+    bob.sees("search crate", &["alice/late@1.0.0", "alice/tool@1.1.0"]);
+
+    // The index does not change with who is online; only the download fails.
     drop(origin);
-    fails(add("late"), "no reachable node has alice/late@1.0.0");
+    succeeds(cargo(&bob, index, "app", "add late --registry team"));
+    fails(cargo(&bob, index, "app", "fetch"), "no reachable node has alice/late@1.0.0");
     let _origin = alice.node("");
-    eventually("the publisher", || Some(add("late")).filter(|run| !run.status.success()).map_or(Ok(()), Err));
-    node.wait_for("has a version again");
+    eventually("the publisher", || cargo(&bob, index, "app", "fetch").status.success().then_some(()).ok_or("failed"));
 }
 
 #[test]
-fn a_crate_can_have_more_versions_than_are_fetched_at_once() {
-    let [alice, bob] = ["alice", "bob"].map(Person::new);
-    let (_origin, (_node, address)) = (alice.node(""), node(&bob));
-    let published =
-        Vec::from_iter((0..17).map(|minor| publish(&alice, &address, &format!("tool@1.{minor}.0"), "", "1")));
-    bob.follow(&published[0]);
-    let page = get(&address, &address, &format!("{}/to/ol/tool", text(&published[0]["release"]["registry"])));
-    let entries = json_lines(page.split_once("\r\n\r\n").unwrap().1);
-    assert!(entries.iter().map(|entry| &entry["vers"]).eq(published.iter().map(|one| &one["release"]["version"])));
-}
-
-#[test]
-fn a_crate_is_published_up_to_32_mib() {
+fn a_large_crate_is_published_and_served() {
     let alice = Person::new("alice");
     project(&alice, "tool@1.0.0", "", "lib.rs", "");
     succeeds(cargo(&alice, "127.0.0.1", "tool", "package --no-verify --allow-dirty"));
     let file = fs::File::options().write(true).open(alice.path("target/package/tool-1.0.0.crate")).unwrap();
-    file.set_len((32 << 20) + 1).unwrap();
-    alice.fails("publish target/package/tool-1.0.0.crate", "longer than 33554432 bytes");
-    file.set_len(32 << 20).unwrap();
+    file.set_len((512 << 20) + 1).unwrap();
+    alice.fails("publish target/package/tool-1.0.0.crate", "longer than 512 MiB");
+    file.set_len(33 << 20).unwrap();
     let key = alice.ok("publish target/package/tool-1.0.0.crate")["release"]["registry"].clone();
     let (_node, address) = node(&alice);
-    assert!(get(&address, &address, &format!("{}/to/ol/tool", text(&key))).contains(r#""vers":"1.0.0""#));
+    project(&alice, "app@0.1.0", "[dependencies]\ntool = { version = '1', registry = 'team' }", "main.rs", "");
+    succeeds(cargo(&alice, &format!("{address}/{}", text(&key)), "app", "fetch"));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Types the page "Packages for a team" into shells, and compares the output.
 
-use std::{collections::BTreeMap, env, fs, path::Path, process::Command};
+use std::{collections::BTreeMap, fs, process::Command};
 
 use super::person::Person;
 use crate::support::{node::refused, stdout};
@@ -10,10 +10,7 @@ type Values = BTreeMap<String, String>;
 
 fn shell(person: &Person, line: &str, values: &Values) -> Command {
     let words: Vec<_> = line.split(' ').map(|word| values.get(word).map_or(word, String::as_str)).collect();
-    let programs = Path::new(env!("CARGO_BIN_EXE_septa")).parent().unwrap().display();
-    let mut shell = Command::new("sh");
-    shell.args(["-ec", &words.join(" ")]).env_clear().env("PATH", format!("{programs}:{}", env::var("PATH").unwrap()));
-    person.adopt(shell)
+    person.shell(&words.join(" "))
 }
 
 /// Compares a line up to its `...`. A placeholder takes the first value that is printed in its place.

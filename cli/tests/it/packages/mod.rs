@@ -1,6 +1,7 @@
 //! The commands for packages, with a home folder and real processes for each person.
 #![allow(clippy::disallowed_methods, reason = "a test that waits for a process needs threads")]
 
+mod advice;
 mod cargo;
 mod files;
 mod manual;

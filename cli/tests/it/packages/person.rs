@@ -1,8 +1,9 @@
 //! A user with a machine of their own.
 
 use std::{
+    env,
     fs::{self, File},
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Command, Output},
     sync::atomic::{AtomicUsize, Ordering::Relaxed},
     thread,
@@ -56,7 +57,7 @@ impl Person {
 
     /// Moves a command to this machine. Listening on loopback also switches mDNS off.
     pub(super) fn adopt(&self, mut command: Command) -> Command {
-        command.current_dir(self.path("")).env("HOME", self.path(""));
+        command.current_dir(self.path("")).env("HOME", self.path("")).env_remove("XDG_CONFIG_HOME");
         command.env("USER", &self.name).env("SEPTA_LISTEN", &self.address);
         command
     }
@@ -85,6 +86,39 @@ impl Person {
     pub(super) fn warns(&self, line: &str, words: &str) {
         let output = self.run(line);
         assert!(output.status.success() && stderr(&output).contains(words), "{line}: {output:?}");
+    }
+
+    /// Runs a command that must fail, and returns the command at the end of its advice.
+    #[track_caller]
+    pub(super) fn advice(&self, line: &str) -> String {
+        let output = self.run(line);
+        assert!(!output.status.success(), "{line}: {output:?}");
+        format!("septa {}", stderr(&output).trim_end().rsplit_once(" septa ").unwrap().1)
+    }
+
+    pub(super) fn shell(&self, line: &str) -> Command {
+        let programs = Path::new(env!("CARGO_BIN_EXE_septa")).parent().unwrap().display();
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", line]).env_clear().env("PATH", format!("{programs}:{}", env::var("PATH").unwrap()));
+        self.adopt(shell)
+    }
+
+    /// Types a line into a shell, and returns its output. It must succeed.
+    #[track_caller]
+    pub(super) fn obeys(&self, line: &str) -> String {
+        let output = refused(&mut self.shell(line));
+        assert!(output.status.success(), "{line}: {output:?}");
+        stdout(&output)
+    }
+
+    /// Waits until a command lists these releases.
+    #[track_caller]
+    pub(super) fn sees(&self, line: &str, expected: &[&str]) {
+        eventually(line, || {
+            let result = json_lines(&stdout(&self.run(&format!("{line} --json")))).pop().unwrap_or_default();
+            let listed = Vec::from_iter(result["packages"].as_array().into_iter().flatten().map(label));
+            if listed == expected { Ok(()) } else { Err(listed) }
+        });
     }
 
     /// Publishes a folder whose file `data` holds `release`, such as `tool@1.0.0`.
