@@ -52,7 +52,7 @@ pub(crate) struct WithNode<T: Args> {
 #[command(next_help_heading = "Node")]
 pub(crate) struct HomeArgs {
     /// The folder with your key, registries and store. Default: SEPTA_HOME, or ~/.septa.
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "FOLDER", overrides_with = "home")]
     home: Option<OsString>,
     /// Share packages only with nodes that have this key. The home folder remembers it.
     #[arg(long, value_name = "FILE")]

@@ -22,5 +22,5 @@ pub(crate) use home::Home;
 pub(crate) use lock_file::LockFile;
 pub(crate) use manifest::Manifest;
 pub(crate) use selection::Selection;
-pub(crate) use service::{Options, Service, repair_hint};
+pub(crate) use service::{Options, REPAIR_HINT, Service};
 pub(crate) use text::Text;

@@ -140,15 +140,33 @@ impl Chooser<'_> {
             let is_never = NEVER.iter().any(|name| entry.file_name() == *name) && !root.starts_with(entry.path());
             !is_never && (only.starts_with(entry.path()) || entry.path().starts_with(&only))
         });
-        let mut paths = if self.rules == Rules::Repository { tracked(self.top, start) } else { BTreeSet::new() };
+        // Only git knows its index, and the ignore file that a repository's own settings name.
+        let mut paths = self.ask_git(start, &["--recurse-submodules"]);
+        let ignored = self.ask_git(start, &["--others", "--ignored", "--exclude-standard", "--directory"]);
         for entry in walk.build() {
             let entry =
                 entry.map_err(|why| Failure::new(format_args!("cannot read {why}"), "check its permissions"))?;
             entry.error().into_iter().for_each(|why| warn(format_args!("a rule is not understood: {why}")));
-            paths.insert(entry.into_path());
+            if !entry.path().ancestors().any(|path| ignored.contains(path)) {
+                paths.insert(entry.into_path());
+            }
         }
         paths.retain(|path| path.starts_with(start) && is_leaf(path).unwrap_or_default());
         Ok(paths)
+    }
+
+    /// Returns the paths at `start` that `git ls-files` lists; none if git is not installed.
+    fn ask_git(&self, start: &Path, options: &[&str]) -> BTreeSet<PathBuf> {
+        if self.rules != Rules::Repository {
+            return BTreeSet::new();
+        }
+        let mut git = Command::new("git");
+        // A repository can name any program as its monitor.
+        git.args(["-c", "core.fsmonitor=false", "--literal-pathspecs", "ls-files", "-z"]).args(options).arg("--");
+        git.arg(Path::new(".").join(start.strip_prefix(self.top).unwrap_or(start))).current_dir(self.top);
+        git.env("GIT_CEILING_DIRECTORIES", self.top.parent().unwrap_or(self.top)).stdin(Stdio::null());
+        let listed = git.output().map(|output| output.stdout).unwrap_or_default();
+        String::from_utf8_lossy(&listed).split_terminator('\0').map(|name| self.top.join(name)).collect()
     }
 
     fn left_out(&self) -> usize {
@@ -163,17 +181,6 @@ impl Chooser<'_> {
 fn is_leaf(path: &Path) -> io::Result<bool> {
     let found = path.symlink_metadata()?;
     Ok(found.is_file() || found.is_symlink() || found.is_dir() && path.read_dir()?.next().is_none())
-}
-
-/// Returns the files at `start` that git tracks; none if git is not installed.
-fn tracked(repository: &Path, start: &Path) -> BTreeSet<PathBuf> {
-    let mut git = Command::new("git");
-    // A repository can name any program as its monitor.
-    git.args(["-c", "core.fsmonitor=false", "--literal-pathspecs", "ls-files", "-z", "--recurse-submodules", "--"]);
-    git.arg(Path::new(".").join(start.strip_prefix(repository).unwrap_or(start)));
-    let listed = git.current_dir(repository).stdin(Stdio::null()).output().map(|output| output.stdout);
-    let listed = listed.unwrap_or_default();
-    String::from_utf8_lossy(&listed).split_terminator('\0').map(|name| repository.join(name)).collect()
 }
 
 #[cfg(all(test, unix))]
@@ -208,6 +215,7 @@ mod tests {
             ),
             ("git init -q; printf '.env\\n/p/sub/*' > .gitignore; mkdir p/septa_packages", "a"),
             ("git init -q; git add p/sub; rm p/sub/c; printf 'sub\\n.env' > .gitignore", "a sub/b.log"),
+            ("git init -q; echo .env > mine; git config core.excludesFile \"$PWD/mine\"", "a sub/b.log sub/c"),
             ("git init -q; echo p/ > .gitignore; echo c > p/.gitignore", "a sub/b.log"),
             ("git init -q; echo '*' > .gitignore", "a sub/b.log sub/c"),
             ("git init -q p; echo '*' > p/.git/info/exclude", "everything in p is hidden or ignored; add --no-ignore"),

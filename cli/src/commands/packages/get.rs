@@ -8,11 +8,11 @@ use tokio::time::sleep;
 
 use super::{ServiceClient, read};
 use crate::{
-    args::{GetArgs, PACKAGES_FOLDER},
+    args::GetArgs,
     failure::Failure,
     output::{Output, warn},
-    packages::{Action, Entry, LockFile, Text, repair_hint},
-    table, whole_file,
+    packages::{Action, Entry, LockFile, REPAIR_HINT, Text},
+    shell, table, whole_file,
 };
 
 /// Time between two attempts to lock the project.
@@ -45,7 +45,7 @@ pub(super) async fn run(link: &mut ServiceClient<'_>, args: GetArgs, output: Out
         let path = args.into.join(entry.to_string());
         let absolute = path::absolute(&path).map_err(|error| whole_file::cannot_write(&path, error))?;
         let was_there = absolute.symlink_metadata().is_ok();
-        match link.call(install(entry.clone(), absolute.into())).await.map_err(|why| advise(why, &args.into)) {
+        match link.call(install(entry.clone(), absolute.into())).await.map_err(advise) {
             Ok(_) => {}
             Err(failure) if !was_there => return Err(failure),
             // A changed package keeps no other one from arriving, and fails only the commands that ask for it.
@@ -65,15 +65,12 @@ pub(super) async fn run(link: &mut ServiceClient<'_>, args: GetArgs, output: Out
     Ok(())
 }
 
-/// Adds `--into` to the node's advice to repair.
-fn advise(failure: Failure, into: &path::Path) -> Failure {
-    if into == path::Path::new(PACKAGES_FOLDER) || !failure.to_string().ends_with(&repair_hint("")) {
-        return failure;
+/// Makes the node's advice to repair repeat this command, with its folder and its other options.
+fn advise(failure: Failure) -> Failure {
+    match failure.to_string().ends_with(REPAIR_HINT) {
+        true => failure.with_hint(format!("to discard these changes, run: {}", shell::rerun(&[], "--repair"))),
+        false => failure,
     }
-    let into = into.to_string_lossy();
-    let is_plain = into.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
-    let word = if is_plain { into.into_owned() } else { format!("'{}'", into.replace('\'', r"'\''")) };
-    failure.with_hint(repair_hint(&format!(" --into {word}")))
 }
 
 /// Waits for other runs in the working directory, whose entries would be lost. `None` where it cannot be locked.

@@ -17,7 +17,7 @@ use crate::{
     failure::Failure,
     output::warn,
     packages::{Action, Call, Event, Events, Home, Options, Service},
-    settings,
+    settings, shell,
 };
 
 /// Time between two attempts while the node changes hands.
@@ -26,6 +26,17 @@ const RETRY: Duration = Duration::from_millis(20);
 const LEAD: Duration = Duration::from_millis(200);
 /// The least time that another process has to start, stop or show a sign of life.
 const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The commands that advice recommends to this user, as opposed to another member of the team.
+const RECOMMENDED: [&str; 7] = [
+    "run septa get",
+    "septa follow",
+    "septa unfollow",
+    "septa search",
+    "septa versions",
+    "or run: septa owner",
+    "yet; run septa node",
+];
 
 pub(super) struct ServiceClient<'a> {
     context: &'a Context,
@@ -45,6 +56,19 @@ impl<'a> ServiceClient<'a> {
         &self.options.home
     }
 
+    /// Makes the command that a failure recommends use the same home folder.
+    pub(super) fn advise(&self, failure: Failure) -> Failure {
+        match self.home_option() {
+            Some(option) => failure.with_options(&RECOMMENDED, &option),
+            None => failure,
+        }
+    }
+
+    fn home_option(&self) -> Option<String> {
+        let is_given = shell::has_option("--home") || shell::has_option("--config");
+        is_given.then(|| format!("--home {}", shell::path(&self.options.home.0)))
+    }
+
     /// Makes a call, and shows its warnings and progress.
     pub(super) async fn call(&mut self, action: Action) -> Result<Value, Failure> {
         self.watch(action, drop).await
@@ -54,6 +78,7 @@ impl<'a> ServiceClient<'a> {
     pub(super) async fn watch(&mut self, action: Action, mut hear: impl FnMut(Event)) -> Result<Value, Failure> {
         let call = Call { action, registry: self.registry, group: self.options.group(), timeout: self.timeout };
         let (bar, mut heard_at) = (Bar::new(self.context.output), Instant::now());
+        let home = self.home_option();
         loop {
             let show = |event| {
                 heard_at = Instant::now();
@@ -61,7 +86,8 @@ impl<'a> ServiceClient<'a> {
                     Event::Progress { step, done, total } => bar.show(&step, done, total),
                     Event::Warning(text) => {
                         bar.clear();
-                        warn(text);
+                        let command = RECOMMENDED.iter().find(|command| text.contains(**command)).zip(home.as_ref());
+                        warn(command.map_or(text.clone(), |(old, home)| text.replace(old, &format!("{old} {home}"))));
                     }
                     event => hear(event),
                 }

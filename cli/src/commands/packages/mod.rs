@@ -43,7 +43,7 @@ pub(crate) async fn run(context: &Context, command: PackageCommand) -> Result<()
         by = signals::stop_requested() => if is_endless { Ok(()) } else { Err(Failure::stopped(by)) },
     };
     link.close().await;
-    outcome
+    outcome.map_err(|failure| link.advise(failure))
 }
 
 /// Returns the node and the registry that a command is about.

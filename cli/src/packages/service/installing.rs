@@ -22,6 +22,8 @@ use crate::{
     whole_file,
 };
 
+/// The advice for a copy that differs.
+pub(crate) const REPAIR_HINT: &str = "to discard these changes, run: septa get --repair";
 /// Time after which a fetch also dials the registry's addresses, because a mirror need not be a neighbour.
 const WIDEN_AFTER: Duration = Duration::from_secs(1);
 
@@ -32,24 +34,26 @@ impl Job<'_> {
         registries: &BTreeMap<PeerId, Vec<Multiaddr>>,
         catches_up: bool,
     ) -> Result<Value, Failure> {
-        let prepare = async |(&key, addresses): (&PeerId, &Vec<Multiaddr>)| {
-            if self.service.registry(key).is_err() {
-                self.events.warn(format!("following the registry in septa.lock, until septa unfollow {key}")).await;
-                return self.follow(key, addresses).await.map(drop);
-            }
-            let mut known = self.service.given_addresses(key).await;
-            known.extend(Vec::from_iter(addresses.iter().filter(|address| !known.contains(address)).cloned()));
-            let registry = self.service.follow(key, &known).await?;
-            if catches_up {
-                self.catch_up(&registry).await;
-            }
-            Ok(())
-        };
-        let pending = Vec::from_iter(registries.iter().map(&prepare));
+        let pending =
+            Vec::from_iter(registries.iter().map(|(key, addresses)| self.prepare_one(*key, addresses, catches_up)));
         for failure in join_all(pending).await.into_iter().filter_map(Result::err) {
             self.events.warn(failure.to_string()).await;
         }
         Ok(json!({}))
+    }
+
+    async fn prepare_one(&self, key: PeerId, addresses: &[Multiaddr], catches_up: bool) -> Result<(), Failure> {
+        if self.service.registry(key).is_err() {
+            self.events.warn(format!("following the registry in septa.lock, until septa unfollow {key}")).await;
+            return self.follow(key, addresses).await.map(drop);
+        }
+        let mut known = self.service.given_addresses(key).await;
+        known.extend(Vec::from_iter(addresses.iter().filter(|address| !known.contains(address)).cloned()));
+        let registry = self.service.follow(key, &known).await?;
+        if catches_up {
+            self.catch_up(&registry).await;
+        }
+        Ok(())
     }
 
     /// Saves a release as `path`, or checks that it is there. With `repairs`, it replaces a copy that differs.
@@ -88,7 +92,7 @@ impl Job<'_> {
             self.events.warn(format!("repaired {path}: {}", named(&changed))).await;
         } else if !changed.is_empty() {
             let what = format!("{path} differs from the published {entry} in {}", named(&changed));
-            return Err(Failure::new(what, repair_hint("")));
+            return Err(Failure::new(what, REPAIR_HINT));
         } else if !added.is_empty() {
             self.events.warn(format!("{path} also has files that were not published: {}", named(&added))).await;
         }
@@ -126,11 +130,6 @@ impl Job<'_> {
             never = widen => never,
         }
     }
-}
-
-/// Returns the advice for a copy that differs. `flags` begins with a space.
-pub(crate) fn repair_hint(flags: &str) -> String {
-    format!("to discard these changes, run septa get --repair{flags}")
 }
 
 /// Returns the reasons not to trust the release that a lock file names.

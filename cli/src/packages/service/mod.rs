@@ -28,8 +28,8 @@ use tokio::{
 use super::{Action, Call, Events, state::State};
 use crate::failure::Failure;
 use book::Book;
+pub(crate) use installing::REPAIR_HINT;
 pub(super) use installing::not_fetched;
-pub(crate) use installing::repair_hint;
 pub(crate) use start::Options;
 
 /// Maximum number of subscriptions at once. Leaves places on the control socket for other commands.
@@ -119,7 +119,7 @@ impl Job<'_> {
         match (self.call.registry, self.service.followed()) {
             (Some(key), _) => Ok(vec![self.service.registry(key)?]),
             (None, all) if all.is_empty() => {
-                Err(Failure::new("no registry is followed", "run the septa follow line that septa publish prints"))
+                Err(Failure::new("no registry is followed", "run the follow line that septa publish prints"))
             }
             (None, all) => Ok(all),
         }

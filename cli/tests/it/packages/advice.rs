@@ -137,6 +137,18 @@ fn a_yank_leads_to_an_older_release_but_breaks_no_lock_file() {
 }
 
 #[test]
+fn advice_keeps_the_home_folder() {
+    let alice = Person::new("alice");
+    alice.publish("tool@1.0.0", "--home work");
+    assert!(alice.obeys(&alice.advice("get tool@2 --home work")).contains("1.0.0"));
+    alice.ok("get tool --home work");
+    alice.write(&format!("{TOOL}/data"), "");
+    alice.obeys(&alice.advice("get --home work"));
+    alice.warns("yank tool@1.0.0 --home work", "run septa node --home work until");
+    assert!(!alice.path(".septa").exists());
+}
+
+#[test]
 fn a_fresh_clone_needs_only_get_and_hears_of_a_yank() {
     let [alice, bob, carol] = ["alice", "bob", "carol"].map(Person::new);
     let origin = alice.node("");

@@ -180,10 +180,12 @@ impl Catalogue {
         histories.filter_map(|history| Some((history.visible(&self.removed).next()?, history)))
     }
 
-    /// The highest version first. If two members have published one version, the earlier member's counts.
+    /// The highest version first. If two members have published one version, a current owner's counts, and
+    /// then the earlier member's. So handing a name over undoes a mistaken release.
     fn releases_of(&self, members: &[Member], package: &Name) -> Vec<&Arc<Release>> {
         let mut releases = BTreeMap::new();
-        for Member { name, until } in members {
+        let (current, former): (Vec<_>, Vec<_>) = members.iter().partition(|member| member.until.is_none());
+        for Member { name, until } in current.into_iter().chain(former) {
             let history = self.history(&FullName { publisher: name.clone(), package: package.clone() });
             for release in history.into_iter().flat_map(|history| history.visible(&self.removed)) {
                 if until.as_ref().is_none_or(|until| release.version <= *until) {

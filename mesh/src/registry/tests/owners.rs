@@ -140,6 +140,18 @@ fn of_two_first_publishers_the_earlier_wins_everywhere() {
 }
 
 #[test]
+fn handing_a_name_over_undoes_a_mistaken_first_release() {
+    let mut team = Team::new();
+    team.publish(BOB, 11, "t@1.0.0").unwrap();
+    team.publish(CAROL, 12, "t@1.0.0").unwrap();
+    team.meet();
+    team.set(ALICE, 13, "carol/t", true).unwrap();
+    team.agrees("t", "bob carol", "bob/t@1.0.0");
+    team.set(ALICE, 13, "bob/t", false).unwrap();
+    team.agrees("t", "carol", "carol/t@1.0.0");
+}
+
+#[test]
 fn a_backdated_claim_takes_no_name() {
     // Day 1 is before a head that Carol knows. Day 11 is possible, so only the confirmation helps.
     for (day, is_confirmed) in [(1, false), (11, true)] {
