@@ -170,6 +170,25 @@ fn files_come_by_neighbours_when_the_20_nearest_servers_are_hostile() {
     });
 }
 
+/// Removing a key voids its lists of owners, so only the confirmation can keep Carol.
+#[test]
+fn the_registrys_owner_confirms_the_owners_of_a_name() {
+    simulate(async |host| {
+        let (alice, bob) = (place(host, 1).await, place(host, 2).await);
+        let (team, view) = (alice.follow(false).await, bob.follow(false).await);
+        for (name, key) in [("bob", view.key()), ("carol", identity(3).peer_id())] {
+            team.admit(name.parse().unwrap(), key).await.unwrap();
+        }
+        bob.meet(&alice.node).await;
+        view.synced().await.unwrap();
+        let tool = bob.publish(&view, "tool@1.0.0", "").await.unwrap().name.package.clone();
+        view.set_owner(&"carol/tool".parse().unwrap(), true).await.unwrap();
+        wait(&alice, 5).await;
+        team.remove(view.key()).await.unwrap();
+        assert_eq!(team.inspect(|catalogue| catalogue.owners(&tool)), ["carol".parse().unwrap()]);
+    });
+}
+
 #[test]
 fn a_mirror_reports_a_missing_release_once_and_keeps_trying() {
     simulate(async |host| {
