@@ -64,7 +64,11 @@ impl Content {
 
     /// Finds the files of a selection, without reading them.
     pub(crate) async fn scan(&self, selection: Selection) -> Result<Unhashed, ContentError> {
-        let scan = |shared: &Shared| Ok(Unhashed { scanned: selection.scan(shared.files())?, selection });
+        let scan = |shared: &Shared| {
+            let (scanned, paths) = selection.scan(shared.files())?;
+            let (kind, layout, body) = selection.lay_out(&scanned, paths)?;
+            Ok(Unhashed { selection, scanned, kind, layout, body })
+        };
         self.shared().blocking(scan).await
     }
 
@@ -80,7 +84,7 @@ impl Content {
     }
 
     async fn hash(&self, files: Unhashed, mut report: impl FnMut(Progress)) -> Result<Source, ContentError> {
-        let (shared, Scanned { kind, layout, body, .. }) = (self.shared(), files.scanned.clone());
+        let (shared, kind, layout, body) = (self.shared(), files.kind, files.layout, files.body.clone());
         let mut report = |done| report(Progress { done, total: layout.size(), resumed: 0 });
         report(0);
         let mut starts = (0..layout.pieces()).step_by(PIECES_PER_STEP as usize);
@@ -186,6 +190,9 @@ impl<'a> IntoFuture for Add<'a> {
 pub(crate) struct Unhashed {
     selection: Selection,
     pub(crate) scanned: Scanned,
+    pub(crate) kind: Kind,
+    layout: Layout,
+    body: Body,
 }
 
 /// Files of the user, as they were hashed.
@@ -202,13 +209,12 @@ impl Source {
 
     /// Takes new stamps, and returns whether they differ. Fails if the names or sizes have changed.
     fn restamp(mut self, files: &Files) -> Result<(bool, Self), ContentError> {
-        let Unhashed { selection, scanned } = &mut self.files;
+        let Unhashed { selection, scanned, .. } = &mut self.files;
         match selection.scan(files) {
-            Ok(current) if current.is_like(scanned) => {
-                let is_touched = std::mem::replace(&mut scanned.stamps, current.stamps) != scanned.stamps;
-                Ok((is_touched, self))
-            }
-            Ok(_) => Err(ContentError::Changed(selection.path().into())),
+            Ok((current, _)) => match scanned.difference(&current, selection) {
+                Some(path) => Err(ContentError::Changed(path)),
+                None => Ok((std::mem::replace(&mut scanned.stamps, current.stamps) != scanned.stamps, self)),
+            },
             Err(ContentError::Io { path, error }) if error.kind() == ErrorKind::NotFound => {
                 Err(ContentError::Changed(path))
             }

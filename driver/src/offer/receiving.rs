@@ -213,7 +213,11 @@ impl Receiving {
         let info = fetch.progress(report).restore(&path, restoring.clone()).await?;
         Ok(match restoring.as_deref().and_then(|it| Some((root_kind(&it.manifest), it.outcome.get()?.clone()))) {
             Some((kind, (paths, differences))) => Saved { info: Info { kind, ..info }, paths, differences },
-            None => Saved { info, paths: vec![std::path::absolute(&path).unwrap_or(path)], differences: Vec::new() },
+            None => Saved {
+                info,
+                paths: vec![std::path::absolute(&path).unwrap_or(path)],
+                differences: vec![Difference::OutdatedSender],
+            },
         })
     }
 

@@ -127,7 +127,7 @@ impl Sending {
     async fn serve(&self, selection: Selection) -> Result<Info, OfferError> {
         let (content, path) = (&self.end.content, selection.path().to_owned());
         let (files, changed) = (content.scan(selection).await?, || ContentError::Changed(path.clone()));
-        let (manifest, is_file) = (files.scanned.manifest.clone(), files.scanned.kind == Kind::File);
+        let (manifest, is_file) = (files.scanned.manifest.clone(), files.kind == Kind::File);
         let special = manifest.items().iter().filter(|item| item.kind == ItemKind::Special);
         self.left_out.get_or_init(|| special.map(|item| String::from_utf8_lossy(&item.path).into()).collect());
         let (kind, encoded) = (root_kind(&manifest), manifest.encode());
@@ -142,9 +142,12 @@ impl Sending {
         self.set_stage(Stage::Ready { id, size: info.size });
         // Serving finds only changes in the pieces that are read, and so misses a new file or a resumed part.
         let outdated = async {
-            self.end.wait(|sender| sender.receivers().next()).await?;
-            self.had_receiver.store(true, Relaxed);
-            content.confirm(source.clone()).await?;
+            // Hashing has just looked, so a receiver that has waited for it needs no second look.
+            if self.receivers().is_empty() {
+                self.end.wait(|sender| sender.receivers().next()).await?;
+                self.had_receiver.store(true, Relaxed);
+                content.confirm(source.clone()).await?;
+            }
             pending().await
         };
         let lost = async { content.lost(id).await.and(Err(changed())) };

@@ -55,6 +55,8 @@ pub enum Notice {
     Outdated,
     /// It reads no manifests, and so cannot take this offer. It was told to update.
     TooOld,
+    /// It has saved everything.
+    Saved,
 }
 
 /// Why a [`Sender`] has nothing left to do.
@@ -157,7 +159,10 @@ impl Exchange for Sender {
         }
         let (mut offer, reads_manifests) = (self.offer.clone(), matches!(report, Report::Asks(_)));
         match (report, offer.stage) {
-            (Report::Saved, Stage::Ready { .. }) => self.is_delivered = true,
+            (Report::Saved, Stage::Ready { .. }) => {
+                self.is_delivered = true;
+                self.note(Notice::Saved);
+            }
             (Report::GaveUp(reason), _) => self.note(Notice::GaveUp(reason)),
             (
                 Report::Has(done) | Report::Asks(done),

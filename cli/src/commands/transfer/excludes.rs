@@ -24,12 +24,15 @@ impl Excludes {
         let (mut builder, wrong) =
             (GitignoreBuilder::new(""), |error| Failure::usage(format_args!("--exclude: {error}")));
         for pattern in patterns {
-            // A comma separates patterns, unless it is in braces. It can also be part of a name.
-            let parts = pattern.split(',').map(str::trim).filter(|_| pattern.contains(',') && !pattern.contains('{'));
-            for part in parts.chain([&**pattern]) {
-                let line = part.strip_prefix("./").map_or_else(|| part.to_owned(), |rest| format!("/{rest}"));
-                let escape = if line.starts_with('#') { "\\" } else { "" };
-                builder.add_line(Some(pattern.into()), &format!("{escape}{line}")).map_err(wrong)?;
+            let line = pattern.strip_prefix("./").map_or_else(|| pattern.clone(), |rest| format!("/{rest}"));
+            // A name such as `photo [1].jpg` or `#notes#` also matches itself. The path of a file matches nothing else.
+            let escape = |it: char| if "\\[]{}*?#! ".contains(it) { format!("\\{it}") } else { it.into() };
+            let is_path = pattern.contains('/') && Path::new(pattern).symlink_metadata().is_ok();
+            if !line.starts_with('!') {
+                builder.add_line(Some(pattern.into()), &line.chars().map(escape).collect::<String>()).map_err(wrong)?;
+            }
+            if !is_path {
+                builder.add_line(Some(pattern.into()), &line).map_err(wrong)?;
             }
         }
         let unused = Mutex::new(patterns.iter().map(PathBuf::from).collect());
@@ -75,7 +78,7 @@ mod tests {
         let left_out = |patterns: &[&str]| {
             let mut excludes = Excludes::new(&Vec::from_iter(patterns.iter().map(|it| it.to_string()))).unwrap();
             excludes.add_root("app".as_ref(), "./work/app/".as_ref(), "/home/work/app".as_ref(), true);
-            let paths = ["build", "src/build", "a.log", "keep.log", "#a#", "a,b"];
+            let paths = ["build", "src/build", "a.log", "keep.log", "#a#", "a,b", "[1]"];
             let is_out =
                 |path: &&str| !excludes.includes(&Path::new("/home/work/app").join(path), path.ends_with("build"));
             (Vec::from_iter(paths.into_iter().filter(is_out)).join(" "), excludes.unused().len())
@@ -86,7 +89,7 @@ mod tests {
         }
         assert_eq!(left_out(&["build/", "work"]), ("build src/build".to_owned(), 1));
         assert_eq!(left_out(&["*.log", "!keep.log"]).0, "a.log");
-        assert_eq!(left_out(&["a.log, #a#", "a,b"]), ("a.log #a# a,b".to_owned(), 0));
+        assert_eq!(left_out(&["#a#", "a,b", "[1]", "a.log,b"]), ("#a# a,b [1]".to_owned(), 1));
         assert_eq!(left_out(&["{a,keep}.log"]).0, "a.log keep.log");
     }
 }

@@ -4,11 +4,11 @@
 
 use std::{
     fs::{self, File},
-    io::{self, BufWriter, Write},
+    io::{self, BufWriter, IsTerminal, Write},
     path::{Path, PathBuf},
 };
 
-use crate::failure::Failure;
+use crate::{failure::Failure, signals};
 
 pub(super) const NEEDS_ROOM: &str = "a pipe goes through a temporary folder, so set TMPDIR to one that has room";
 
@@ -17,6 +17,10 @@ pub(super) struct Spool(tempfile::TempDir);
 
 impl Spool {
     pub(super) fn new() -> Result<Self, Failure> {
+        // A terminal that is closed must not leave the folder behind. With `nohup`, this is no terminal.
+        if io::stderr().is_terminal() {
+            signals::watch_hangup();
+        }
         let mut builder = tempfile::Builder::new();
         #[cfg(unix)]
         builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));

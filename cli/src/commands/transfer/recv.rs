@@ -2,6 +2,7 @@
 
 use std::{
     ffi::OsString,
+    fs::File,
     io::{BufRead, IsTerminal, Read, stdin, stdout},
     mem,
     path::{Path, PathBuf, is_separator},
@@ -28,6 +29,7 @@ use crate::{
     context::Context,
     failure::Failure,
     output::{Output, untrusted},
+    shell,
     signals::{self, Stop},
 };
 
@@ -44,7 +46,9 @@ pub(crate) async fn run(context: &Context, args: RecvArgs) -> Result<(), Failure
     }
     let typed = match args.has_code() {
         true => String::new(),
-        false => tokio::select! { line = ask_for_code() => line?, failure = stopped() => return Err(failure) },
+        false => {
+            tokio::select! { line = ask_for_code() => line?, by = signals::stop_requested() => return Err(Failure::stopped(by)) }
+        }
     };
     let (code, address) = args.code_and_address(&typed).map_err(Failure::usage)?;
     let node = start(context, context.node(context.identity(None)?, None)?, &args.network).await?;
@@ -65,7 +69,7 @@ pub(crate) async fn run(context: &Context, args: RecvArgs) -> Result<(), Failure
     let outcome = tokio::select! {
         outcome = receive(&receiving, &code, destination, &args, &mut screen) => outcome,
         failure = next_limited(&node, &mut paths) => Err((failure, Reason::Other)),
-        failure = stopped() => Err((failure, Reason::Interrupted)),
+        failure = stopped(args.is_piped()) => Err((failure, Reason::Interrupted)),
     };
     screen.bar.clear();
     receiving.finish(outcome.as_ref().map(drop).map_err(|(_, reason)| *reason)).await;
@@ -78,9 +82,10 @@ pub(crate) async fn run(context: &Context, args: RecvArgs) -> Result<(), Failure
 }
 
 /// A closed output is a failure, too: exit code 0 would claim that the files have arrived.
-async fn stopped() -> Failure {
+async fn stopped(is_piped: bool) -> Failure {
     let is_signal = signals::stop_requested().await == Stop::Signal;
-    Failure::new(if is_signal { "interrupted" } else { "the output was closed" }, failure::RESUME)
+    let hint = if is_piped { "run the same command again" } else { failure::RESUME };
+    Failure::new(if is_signal { "interrupted" } else { "the output was closed" }, hint)
 }
 
 async fn ask_for_code() -> Result<String, Failure> {
@@ -154,6 +159,10 @@ fn usable(folder: &Path) -> &Path {
 /// Refuses hidden names and names that exist. Saving checks the latter too, but only after the sender has hashed.
 fn check(destination: Destination<'_>, names: &[OsString]) -> Result<(), GivingUp> {
     let paths = match destination {
+        Destination::As(path) if path.metadata().is_ok_and(|found| !found.is_file()) => {
+            let hint = format!("write --out - >{}", shell::path(path));
+            return Err((Failure::new(format_args!("{path:?} is a pipe or device"), hint), Reason::CannotWrite));
+        }
         Destination::As(path) => vec![path.to_owned()],
         Destination::Inside(folder) => {
             // A new `.ssh` or `.bash_profile` would give the sender this account.
@@ -181,7 +190,9 @@ fn mention_unfinished(output: Output, destination: Destination<'_>) {
         usable(folder).read_dir().into_iter().flatten().filter_map(|entry| entry.ok()?.file_name().into_string().ok());
     let paths =
         names.filter(|name| name.starts_with(".septa-") && name.ends_with(".part")).map(|name| folder.join(name));
-    for path in paths.filter(|path| path.join("data").exists()) {
+    let is_in_use =
+        |path: &Path| File::open(path.join("lock")).is_ok_and(|lock| fs4::FileExt::try_lock(&lock).is_err());
+    for path in paths.filter(|path| path.join("data").exists() && !is_in_use(path)) {
         let text = format!("An unfinished transfer waits in {path:?}. Receive it here again, or delete that folder.");
         output.result(untrusted(&text), json!({ "event": "unfinished", "path": path.to_string_lossy() }));
     }

@@ -63,7 +63,8 @@ pub(crate) async fn run(
         .result(text, json!({ "event": "offered", "code": code.to_string(), "name": name, "addresses": addresses }));
 
     let (output, bar) = (context.output, Bar::new(context.output));
-    let mut screen = Screen { output, bar, excludes: Some(excludes.clone()), is_ready: false, receivers: 0 };
+    let mut screen =
+        Screen { output, bar, excludes: Some(excludes.clone()), is_ready: false, is_delivered: false, receivers: 0 };
     let report_relays = async {
         loop {
             warn(format_args!("a receiver cannot be served: {}", next_limited(&node, &mut paths).await));
@@ -108,6 +109,7 @@ struct Screen {
     /// `None` once the user knows what is left out.
     excludes: Option<Arc<Excludes>>,
     is_ready: bool,
+    is_delivered: bool,
     receivers: usize,
 }
 
@@ -115,12 +117,19 @@ impl Screen {
     fn tell_news(&mut self, sending: &Sending) {
         if let Some((left_out, excludes)) = sending.left_out().and_then(|paths| Some((paths, self.excludes.take()?))) {
             self.bar.clear();
-            excludes.unused().iter().for_each(|pattern| warn(format_args!("--exclude {pattern:?} matches nothing")));
+            for pattern in excludes.unused() {
+                let advice = if pattern.to_string_lossy().contains(',') { "; give one --exclude for each" } else { "" };
+                warn(format_args!("--exclude {pattern:?} matches nothing{advice}"));
+            }
             left_out.iter().for_each(|path| warn(format_args!("{path:?} is left out: it is a socket, pipe or device")));
         }
         while let Some(notice) = sending.next_notice() {
             let (event, text) = match notice {
                 Notice::GaveUp(reason) => ("gave up", format!("A receiver has given up: {reason}.")),
+                Notice::Saved => {
+                    self.is_delivered = true;
+                    continue;
+                }
                 Notice::TooOld => ("outdated", "A receiver cannot take this offer, and must update septa.".into()),
                 _ => ("outdated", "A receiver has an older septa, which drops permissions and times.".into()),
             };
@@ -130,8 +139,11 @@ impl Screen {
     }
 
     fn update(&mut self, sending: &Sending) {
+        // Before the notices, which explain why one has left.
+        let receivers = sending.receivers();
         self.tell_news(sending);
         let (id, size) = match sending.offer().stage {
+            Stage::Hashing { total: 0, .. } => return,
             Stage::Hashing { done, total } => return self.bar.show("hashing", done, total),
             Stage::Ready { id, size } => (id, size),
             Stage::Withdrawn | Stage::Changed => return,
@@ -143,9 +155,9 @@ impl Screen {
                 json!({ "event": "ready", "id": id.to_string(), "bytes": size }),
             );
         }
-        let receivers = sending.receivers();
         let news = match mem::replace(&mut self.receivers, receivers.len()).cmp(&receivers.len()) {
             Ordering::Less => Some("A receiver has connected."),
+            Ordering::Greater if self.is_delivered => Some("A receiver is done."),
             Ordering::Greater => Some("A receiver has left. The code stays valid."),
             Ordering::Equal => None,
         };

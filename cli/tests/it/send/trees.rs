@@ -126,6 +126,29 @@ fn a_single_file_keeps_its_time_and_holes_and_no_permission_that_the_umask_or_a_
 }
 
 #[test]
+fn a_path_can_be_longer_than_a_system_call_takes() {
+    let folders = Folders::new("send-deep", 5);
+    let descend = "for _ in $(seq 45); do mkdir -p $name && cd -P $name || exit; done";
+    let script = format!("name=é$(printf %0200d 0); cd trip; {descend}; echo s >key; chmod 600 key; ln -s key link");
+    shell(&script, &folders.0.file("from"));
+    receive(&folders, &folders.send("trip"), "022").succeeds();
+    let list = |side| shell("find trip -printf '%p %y %m %s %l %T@\\n' | sort", &folders.0.file(side));
+    assert!(list("from") == list("to") && list("to").contains("key f 600 2"));
+}
+
+#[test]
+fn two_receivers_can_save_into_one_folder() {
+    let folders = Folders::new("send-twice", 16 * MIB);
+    let stalled = Stalled::new(&folders, &[]);
+    folders.recv(&[&stalled.code, &stalled.address]).fails_with("in use");
+    let second = folders.recv(&[&stalled.code, &stalled.address, "--out", "copy"]);
+    assert_eq!(second.until(|line| line["event"] == "unfinished" || line["ok"].is_boolean())["ok"], true);
+    stalled.link.send(()).unwrap();
+    stalled.receiver.succeeds();
+    assert_eq!(shell("diff -r trip copy && ls -A", &folders.0.file("to")), "copy\ntrip\n");
+}
+
+#[test]
 fn several_paths_arrive_side_by_side_without_what_is_excluded() {
     let folders = Folders::new("send-several", 5);
     let script = "mkdir other && echo 2 >other/film && echo x >trip/a.log && echo y >b.log && ln -s gone link";

@@ -10,7 +10,10 @@ use std::{
 
 use filetime::FileTime;
 
-use super::system;
+use super::{
+    long_path::{self, reach},
+    system,
+};
 use crate::{
     blocking::Blocking,
     disk::{self, OperatingSystem, Steps},
@@ -62,7 +65,7 @@ impl Files {
     }
 
     pub(super) fn metadata(&self, path: &Path) -> io::Result<Metadata> {
-        let Some(files) = &self.0 else { return fs::metadata(path).map(Metadata::from) };
+        let Some(files) = &self.0 else { return fs::metadata(&*reach(path)?).map(Metadata::from) };
         let stat = files.stat(path)?;
         let stamp = Stamp { modified: (0, 0), inode: [stat.inode.cast_signed(), stat.changes.cast_signed(), 0] };
         let (is_dir, mode) = (stat.is_folder, if stat.is_folder || stat.is_executable { 0o755 } else { 0o644 });
@@ -70,7 +73,7 @@ impl Files {
     }
 
     pub(super) fn symlink_metadata(&self, path: &Path) -> io::Result<Metadata> {
-        if self.0.is_some() { self.metadata(path) } else { fs::symlink_metadata(path).map(Metadata::from) }
+        if self.0.is_some() { self.metadata(path) } else { fs::symlink_metadata(&*reach(path)?).map(Metadata::from) }
     }
 
     /// The metadata of `child`, whose full path is `path`. It follows no link.
@@ -116,7 +119,9 @@ impl Files {
 
     pub(crate) fn children(&self, folder: &Path) -> io::Result<Box<dyn Iterator<Item = io::Result<Child>>>> {
         let real = |entry: fs::DirEntry| Child { name: entry.file_name(), real: Some(entry) };
-        let Some(files) = &self.0 else { return Ok(Box::new(fs::read_dir(folder)?.map(move |entry| entry.map(real)))) };
+        let Some(files) = &self.0 else {
+            return Ok(Box::new(fs::read_dir(&*reach(folder)?)?.map(move |entry| entry.map(real))));
+        };
         Ok(Box::new(files.list(folder)?.into_iter().map(|name| Ok(Child { name, real: None }))))
     }
 
@@ -167,7 +172,7 @@ impl Files {
     }
 
     pub(crate) fn sync_folder(&self, path: &Path) -> io::Result<()> {
-        self.0.as_ref().map_or_else(|| OperatingSystem.sync_directory(path), |files| files.sync(path))
+        self.0.as_ref().map_or_else(|| OperatingSystem.sync_directory(&reach(path)?), |files| files.sync(path))
     }
 
     /// Whether [`system::sync_file_system`] works.
@@ -176,7 +181,7 @@ impl Files {
     }
 
     pub(crate) fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.0.as_ref().map_or_else(|| fs::create_dir_all(path), |files| files.create_dir_all(path))
+        self.0.as_ref().map_or_else(|| long_path::create_dir_all(path), |files| files.create_dir_all(path))
     }
 
     /// Fails if the name is taken.
@@ -187,12 +192,12 @@ impl Files {
 
     /// Succeeds if there is no such file.
     pub(super) fn remove_file(&self, path: &Path) -> io::Result<()> {
-        let Some(files) = &self.0 else { return OperatingSystem.remove(path) };
+        let Some(files) = &self.0 else { return OperatingSystem.remove(&reach(path)?) };
         if self.exists(path) { files.remove(path) } else { Ok(()) }
     }
 
     pub(super) fn remove_dir(&self, path: &Path) -> io::Result<()> {
-        self.0.as_ref().map_or_else(|| fs::remove_dir(path), |files| files.remove(path))
+        self.0.as_ref().map_or_else(|| fs::remove_dir(&*reach(path)?), |files| files.remove(path))
     }
 
     pub(crate) fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

@@ -2,6 +2,7 @@
 
 mod access;
 mod body;
+mod long_path;
 mod names;
 mod record;
 #[cfg_attr(not(feature = "discovery"), allow(dead_code, unreachable_pub, reason = "only offers have manifests"))]

@@ -13,6 +13,7 @@ use filetime::FileTime;
 use septa_mesh::folder::{Item, ItemKind, Manifest};
 
 use super::{
+    long_path::reach,
     names::{native, place, staged_paths},
     system,
     tree::below,
@@ -39,6 +40,8 @@ pub enum Difference {
     LeftOut(PathBuf),
     /// The file system has refused the permissions or the time of this entry, and possibly of others.
     NoAttributes(PathBuf),
+    /// The sender is of commit 50724da2, and tells neither permissions nor times.
+    OutdatedSender,
 }
 
 /// The saving of an offer.
@@ -70,7 +73,7 @@ impl Restoring {
             let extra = if items[index].kind == ItemKind::Folder && self.is_moved(index) { 0o200 } else { 0 };
             let path = below(data, &paths[index]);
             match set_attributes(&path, &items[index], allowed, extra) {
-                Err(error) if error.kind() == ErrorKind::NotFound => return Err(error).at(&path),
+                Err(error) if !is_refusal(&error) => return Err(error).at(&path),
                 result => refused = refused.or(result.err().map(|_| index)),
             }
         }
@@ -108,7 +111,9 @@ impl Restoring {
                 ItemKind::Special => Ok(folder.join(native(name))),
                 ItemKind::Link(target) => place(&folder, name, true, |path| system::link(target, path)).or_else(|_| {
                     link_files.push(index);
-                    place(&folder, name, true, |path| io::Write::write_all(&mut fs::File::create_new(path)?, target))
+                    place(&folder, name, true, |path| {
+                        io::Write::write_all(&mut fs::File::create_new(&*reach(path)?)?, target)
+                    })
                 }),
                 _ if staged.file_name().is_some_and(|staged| staged.as_encoded_bytes() == name) => Ok(staged.clone()),
                 _ => place(&folder, name, true, |path| system::rename_new(&staged, path)),
@@ -167,14 +172,19 @@ fn allowed_mode(probe: &Path) -> io::Result<u16> {
 fn set_attributes(path: &Path, item: &Item, allowed: u16, extra: u16) -> io::Result<()> {
     let time = FileTime::from_unix_time(item.modified.0, item.modified.1);
     // Windows counts from 1601 in 63 bits, and the conversion of other times would overflow.
-    let has_time = match item.modified.0.unsigned_abs() < 10_000_000_000 {
-        true => filetime::set_symlink_file_times(path, FileTime::now(), time),
-        false => Err(ErrorKind::InvalidInput.into()),
+    let has_time = match item.modified.0 {
+        -11_644_473_600..900_000_000_000 => filetime::set_symlink_file_times(&*reach(path)?, FileTime::now(), time),
+        _ => Err(ErrorKind::InvalidInput.into()),
     };
     if !matches!(item.kind, ItemKind::Link(_)) {
-        system::set_mode(path, item.mode & allowed | extra)?;
+        system::set_mode(path, item.mode & allowed | extra, item.kind == ItemKind::Folder)?;
     }
     has_time
+}
+
+/// Whether an error means that the file system has no such permissions or times.
+fn is_refusal(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::Unsupported | ErrorKind::InvalidInput)
 }
 
 impl fmt::Display for Difference {
@@ -186,6 +196,7 @@ impl fmt::Display for Difference {
             Self::LinkAsFile(path) => write!(f, "{path:?} is a file with the target of a link, since links fail here"),
             Self::LeftOut(path) => write!(f, "{path:?} is left out, because it is a socket, pipe or device"),
             Self::NoAttributes(path) => write!(f, "this file system refuses permissions or times, as of {path:?}"),
+            Self::OutdatedSender => f.write_str("the sender has an older septa, which drops permissions and times"),
         }
     }
 }

@@ -15,8 +15,9 @@ use septa_mesh::{
 use super::{
     access::{Files, Metadata, Stamp},
     body::Body,
+    long_path::reach,
     stamp::check_length,
-    tree::Tree,
+    tree::{Tree, below},
 };
 use crate::content::error::{At, ContentError, Result};
 
@@ -39,12 +40,11 @@ pub(crate) struct Selection {
 /// The state of a [`Selection`] at one time.
 #[derive(Clone)]
 pub(crate) struct Scanned {
-    pub(crate) kind: Kind,
-    pub(crate) layout: Layout,
-    pub(crate) body: Body,
     pub(crate) manifest: Arc<Manifest>,
     /// One for each file.
     pub(crate) stamps: Arc<[Stamp]>,
+    /// The real path; empty if there are several.
+    root: PathBuf,
 }
 
 struct Found {
@@ -70,7 +70,9 @@ impl Selection {
     }
 
     /// Finds the names and sizes. A root can be a link, which is followed; links below it are not.
-    pub(crate) fn scan(&self, files: &Files) -> Result<Scanned> {
+    ///
+    /// Also returns the full path of each item.
+    pub(crate) fn scan(&self, files: &Files) -> Result<(Scanned, Vec<PathBuf>)> {
         let mut walk = Walk { files, selection: self, found: Vec::new() };
         let (name, root) = if let [(name, path)] = &self.roots[..] {
             (name.as_encoded_bytes().to_vec(), walk.root(Vec::new(), path)?)
@@ -84,7 +86,7 @@ impl Selection {
         let (mut items, mut paths, mut stamps) = (Vec::new(), Vec::new(), Vec::new());
         for Found { item, path, stamp } in walk.found {
             items.push(item);
-            paths.push(path.strip_prefix(&root).unwrap_or(&path).to_owned());
+            paths.push(path);
             stamps.extend(stamp);
         }
         let manifest = Manifest::new(name, items).map_err(|error| match error {
@@ -92,6 +94,12 @@ impl Selection {
             ListingError::Malformed if self.is_offer => unsupported(self.path(), "a name is invalid, or given twice"),
             error => ContentError::Listing(error),
         })?;
+        Ok((Scanned { manifest: Arc::new(manifest), stamps: stamps.into(), root }, paths))
+    }
+
+    /// Lays the files of a [`scan`](Self::scan) out as one content.
+    pub(crate) fn lay_out(&self, scanned: &Scanned, paths: Vec<PathBuf>) -> Result<(Kind, Layout, Body)> {
+        let (manifest, root) = (&*scanned.manifest, scanned.root.clone());
         let (kind, size, body) = match (&manifest.items()[0].kind, manifest.listing()) {
             (ItemKind::File { size, .. }, _) => (Kind::File, *size, Body::File(root)),
             (_, Ok(listing)) if !self.is_offer => {
@@ -100,13 +108,13 @@ impl Selection {
             (_, Err(error)) if !self.is_offer => return Err(ContentError::Listing(error)),
             (_, listing) => {
                 let head = listing.as_ref().map(|listing| listing.encode()).unwrap_or_default();
-                let tree = Tree::of_manifest(head, &manifest, paths, false);
+                let tree = Tree::of_manifest(head, manifest, paths, false);
                 let kind = if listing.is_ok() { Kind::Folder } else { Kind::File };
                 (kind, tree.size(), Body::Folder(root, Arc::new(tree)))
             }
         };
         let layout = Layout::new(size).ok_or(ContentError::Listing(ListingError::TooLarge))?;
-        Ok(Scanned { kind, layout, body, manifest: Arc::new(manifest), stamps: stamps.into() })
+        Ok((kind, layout, body))
     }
 }
 
@@ -117,13 +125,25 @@ impl fmt::Debug for Selection {
 }
 
 impl Scanned {
-    /// Whether the names, sizes, executable bits and links are the same.
-    pub(crate) fn is_like(&self, other: &Self) -> bool {
-        fn others(scanned: &Scanned) -> impl Iterator<Item = (&[u8], &ItemKind)> {
-            let items = scanned.manifest.items().iter().map(|item| (&item.path[..], &item.kind));
-            items.filter(|(_, kind)| !matches!(kind, ItemKind::File { .. }))
+    /// Returns the first entry whose name, size, target or permissions differ, as a path of `selection`.
+    pub(crate) fn difference(&self, other: &Self, selection: &Selection) -> Option<PathBuf> {
+        // A listing has only the executable bit of files.
+        let mode = |item: &Item| match item.kind {
+            _ if selection.is_offer => item.mode,
+            ItemKind::File { .. } if !item.path.is_empty() => item.mode & 0o100,
+            _ => 0,
+        };
+        let is_same = |(one, other): &(&Item, &Item)| {
+            let is_file = |item: &Item| matches!(item.kind, ItemKind::File { .. });
+            (&one.path, one.size(), mode(one)) == (&other.path, other.size(), mode(other))
+                && (one.kind == other.kind || (is_file(one) && is_file(other)))
+        };
+        let (old, new) = (self.manifest.items(), other.manifest.items());
+        let same = old.iter().zip(new).take_while(is_same).count();
+        match [old, new].iter().filter_map(|items| items.get(same)).map(|item| &item.path).min() {
+            Some(path) => Some(below(selection.path(), String::from_utf8_lossy(path).as_ref().as_ref()).into()),
+            None => (self.root != other.root).then(|| selection.path().into()),
         }
-        (self.layout, &self.body) == (other.layout, &other.body) && others(self).eq(others(other))
     }
 }
 
@@ -186,7 +206,9 @@ impl Walk<'_> {
         } else if !self.selection.is_offer {
             return Err(unsupported(&full, NOT_A_FILE));
         } else if metadata.is_link {
-            ItemKind::Link(fs::read_link(&full).at(&full)?.into_os_string().into_encoded_bytes())
+            ItemKind::Link(
+                reach(&full).and_then(|link| fs::read_link(&*link)).at(&full)?.into_os_string().into_encoded_bytes(),
+            )
         } else {
             ItemKind::Special
         };

@@ -69,15 +69,17 @@ impl Staging {
             Err(error) => return Err(error).at(path),
         }
         let name = destination.file_name().unwrap_or_default().as_encoded_bytes();
-        let own = destination.with_file_name(format!(".septa-{id:.32}.part"));
-        let earlier = || Self::find_earlier(&volume, directory(&own), name);
-        let (folder, lock) = match (restoring.is_some() && !volume.files.exists(&own)).then(earlier).flatten() {
+        let hidden = |id: ContentId| destination.with_file_name(format!(".septa-{id:.32}.part"));
+        let earlier = || Self::find_earlier(&volume, directory(&destination), name);
+        let (folder, lock) = match (restoring.is_some() && !volume.files.exists(&hidden(id))).then(earlier).flatten() {
             Some(earlier) => earlier,
-            // In /tmp, another user could plant the folder, and later swap verified bytes or redirect writes.
-            None if !volume.create_private_folder(&own)? && !volume.files.is_our_folder(&own).at(&own)? => {
-                return Err(io::Error::other("it is not a folder of this user; remove it")).at(&own);
-            }
-            None => (own.clone(), volume.lock(&own.join(LOCK))?),
+            None => match Self::claim(&volume, hidden(id)) {
+                // Another receiver saves the same offer here under another name.
+                Err(ContentError::InUse(folder)) if restoring.is_some() && !Self::is_for(&volume, &folder, name) => {
+                    Self::claim(&volume, hidden(ContentId::of(&[id.as_bytes(), name].concat())))?
+                }
+                result => result?,
+            },
         };
         let (name, data, lock) =
             (restoring.as_ref().map(|_| name.to_vec()), folder.join("data"), Mutex::new(Some(lock)));
@@ -86,13 +88,25 @@ impl Staging {
         name.map_or(Ok(()), |name| staging.volume.write_whole(&folder.join(NAME), &name)).map(|()| staging)
     }
 
+    /// Creates a hidden folder if necessary, and locks it.
+    fn claim(volume: &Volume, folder: PathBuf) -> Result<(PathBuf, Lock)> {
+        // In /tmp, another user could plant the folder, and later swap verified bytes or redirect writes.
+        if !volume.create_private_folder(&folder)? && !volume.files.is_our_folder(&folder).at(&folder)? {
+            return Err(io::Error::other("it is not a folder of this user; remove it")).at(&folder);
+        }
+        volume.lock(&folder.join(LOCK)).map(|lock| (folder, lock))
+    }
+
+    fn is_for(volume: &Volume, folder: &Path, name: &[u8]) -> bool {
+        volume.files.read(&folder.join(NAME), name.len() as u64).is_ok_and(|found| found == name)
+    }
+
     /// Finds and locks the hidden folder of an earlier offer for this name. Its unchanged files pass their checks.
     fn find_earlier(volume: &Volume, parent: &Path, name: &[u8]) -> Option<(PathBuf, Lock)> {
         let names = volume.files.children(parent).ok()?.filter_map(|child| child.ok()?.name.into_string().ok());
         names.filter(|it| it.starts_with(".septa-") && it.ends_with(".part")).find_map(|folder| {
             let folder = parent.join(folder);
-            let fits = volume.files.is_our_folder(&folder).ok()?
-                && volume.files.read(&folder.join(NAME), name.len() as u64).ok()? == name;
+            let fits = volume.files.is_our_folder(&folder).ok()? && Self::is_for(volume, &folder, name);
             fits.then(|| volume.lock(&folder.join(LOCK)).ok()).flatten().map(|lock| (folder, lock))
         })
     }
@@ -227,7 +241,7 @@ impl Staging {
         if let Body::Folder(_, tree) = body {
             tree.seal(volume, data)?;
             // macOS equates the Unicode forms of a name, and Windows has short aliases.
-            if Selection::of(data).scan(&volume.files)?.stamps.len() < tree.files().count() {
+            if Selection::of(data).scan(&volume.files)?.0.stamps.len() < tree.files().count() {
                 return Err(io::Error::other("a file was deleted, or two names are equal on this file system"))
                     .at(destination);
             }

@@ -17,6 +17,8 @@ use std::{
 #[cfg(unix)]
 use rustix::{fs::OFlags, io::Errno};
 
+use super::long_path::reach;
+
 /// The size of the smallest hole on the usual file systems.
 pub(super) const BLOCK: usize = 4096;
 
@@ -24,7 +26,7 @@ pub(super) const BLOCK: usize = 4096;
 fn open(options: &mut OpenOptions, path: &Path, offset: u64) -> io::Result<File> {
     #[cfg(unix)]
     options.custom_flags((OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed());
-    let mut file = options.open(path)?;
+    let mut file = options.open(&*reach(path)?)?;
     if offset > 0 {
         file.seek(SeekFrom::Start(offset))?;
     }
@@ -59,11 +61,15 @@ pub(super) fn mode(metadata: &Metadata) -> u16 {
 }
 
 /// Sets the permission bits, where there are any. It follows a link.
-#[cfg_attr(not(unix), allow(unused_variables, clippy::unnecessary_wraps))]
-pub(super) fn set_mode(path: &Path, mode: u16) -> io::Result<()> {
+#[cfg_attr(not(unix), allow(unused_variables))]
+pub(super) fn set_mode(path: &Path, mode: u16, is_dir: bool) -> io::Result<()> {
+    let path = &*reach(path)?;
     #[cfg(unix)]
-    return fs::set_permissions(path, fs::Permissions::from_mode(mode.into()));
-    #[cfg(not(unix))]
+    {
+        // A folder in a shared one has inherited the bit that passes the group on.
+        let inherited = if is_dir { fs::metadata(path)?.mode() & 0o2000 } else { 0 };
+        fs::set_permissions(path, fs::Permissions::from_mode(u32::from(mode) | inherited))?;
+    }
     Ok(())
 }
 
@@ -71,7 +77,7 @@ pub(super) fn set_mode(path: &Path, mode: u16) -> io::Result<()> {
 #[cfg_attr(not(unix), allow(unused_variables))]
 pub(super) fn link(target: &[u8], path: &Path) -> io::Result<()> {
     #[cfg(unix)]
-    return std::os::unix::fs::symlink(OsStr::from_bytes(target), path);
+    return std::os::unix::fs::symlink(OsStr::from_bytes(target), &*reach(path)?);
     #[cfg(not(unix))]
     Err(io::ErrorKind::Unsupported.into())
 }
@@ -173,6 +179,7 @@ pub(super) fn sync_file_system(path: &Path) -> io::Result<()> {
 
 /// Renames a file or folder, and fails if the new name is taken.
 pub(super) fn rename_new(from: &Path, to: &Path) -> io::Result<()> {
+    let (from, to) = (&*reach(from)?, &*reach(to)?);
     #[cfg(any(target_os = "linux", target_vendor = "apple"))]
     {
         use rustix::fs::{CWD, RenameFlags, renameat_with};

@@ -32,7 +32,7 @@ pub(crate) struct Tree {
 /// A file, or a folder that must exist even if it stays empty.
 #[derive(PartialEq, Eq)]
 pub(super) struct Member {
-    /// Below the root. It is empty for the root itself, and absolute if there are several roots.
+    /// Below the root. It is empty for the root itself. For the files of an offer it can be absolute.
     path: PathBuf,
     kind: EntryKind,
     pub(super) size: u64,
@@ -166,7 +166,7 @@ impl Tree {
     pub(super) fn prepare(&self, volume: &Volume, root: &Path) -> Result<()> {
         if volume.files.symlink_metadata(root).is_ok() {
             let members = self.members.iter().map(|member| (&*member.path, member));
-            prune(volume, &members.collect(), root, Path::new(""))?;
+            prune(volume, &members.collect(), root)?;
         }
         self.members.iter().filter(|member| member.is_sparse).try_for_each(|member| {
             volume.change(&member.below(root), |path| {
@@ -198,35 +198,39 @@ impl Tree {
     }
 }
 
-/// Deletes everything at and below `relative` that is not part of one of `members`.
-fn prune(volume: &Volume, members: &BTreeMap<&Path, &Member>, root: &Path, relative: &Path) -> Result<()> {
-    let (files, path) = (&volume.files, &*below(root, relative));
-    let metadata = files.symlink_metadata(path).at(path)?;
-    // An attempt that has failed in its last step has set the sender's permissions.
-    let needed = if metadata.is_dir { 0o700 } else { 0o600 };
-    if (metadata.is_dir || metadata.is_file) && metadata.mode & needed != needed {
-        volume.change(path, |path| system::set_mode(path, metadata.mode | needed))?;
-    }
-    if !metadata.is_dir {
-        let fits = |member: &&Member| metadata.is_file && (1..=member.size).contains(&metadata.len);
-        return if members.get(relative).is_some_and(fits) { Ok(()) } else { volume.remove(path) };
-    }
-    let names = files.children(path).at(path)?.map(|child| Ok(child?.name)).collect::<io::Result<Vec<_>>>();
-    for name in names.at(path)? {
-        let (mut child, other) = (relative.join(&name), relative.join(stand_in(name.as_encoded_bytes())));
-        // That attempt has also given the real names. Commit 50724da2 uses them from the start.
-        if !members.contains_key(&*child)
-            && members.contains_key(&*other)
-            && files.rename_new(&root.join(&child), &root.join(&other)).is_ok()
-        {
-            child = other;
+/// Deletes everything at and below `root` that is not part of one of `members`.
+fn prune(volume: &Volume, members: &BTreeMap<&Path, &Member>, root: &Path) -> Result<()> {
+    let (files, mut pending, mut folders) = (&volume.files, vec![PathBuf::new()], Vec::new());
+    while let Some(relative) = pending.pop() {
+        let path = &*below(root, &relative);
+        let metadata = files.symlink_metadata(path).at(path)?;
+        // An attempt that has failed in its last step has set the sender's permissions.
+        let needed = if metadata.is_dir { 0o700 } else { 0o600 };
+        if (metadata.is_dir || metadata.is_file) && metadata.mode & needed != needed {
+            volume.change(path, |path| system::set_mode(path, metadata.mode | needed, metadata.is_dir))?;
         }
-        prune(volume, members, root, &child)?;
+        if !metadata.is_dir {
+            let fits = |member: &&Member| metadata.is_file && (1..=member.size).contains(&metadata.len);
+            members.get(&*relative).filter(|it| fits(it)).map_or_else(|| volume.remove(path), |_| Ok(()))?;
+            continue;
+        }
+        let names = files.children(path).at(path)?.map(|child| Ok(child?.name)).collect::<io::Result<Vec<_>>>();
+        for name in names.at(path)? {
+            let (child, other) = (relative.join(&name), relative.join(stand_in(name.as_encoded_bytes())));
+            // That attempt has also given the real names. Commit 50724da2 uses them from the start.
+            let is_renamed = !members.contains_key(&*child)
+                && members.contains_key(&*other)
+                && files.rename_new(&root.join(&child), &root.join(&other)).is_ok();
+            pending.push(if is_renamed { other } else { child });
+        }
+        folders.push(path.to_owned());
     }
-    match files.children(path).at(path)?.next() {
-        Some(_) => Ok(()),
-        None => volume.change(path, |path| files.remove_dir(path)),
+    for folder in folders.iter().rev() {
+        if files.children(folder).at(folder)?.next().is_none() {
+            volume.change(folder, |path| files.remove_dir(path))?;
+        }
     }
+    Ok(())
 }
 
 /// Writes into a file, and creates it and its folders if necessary.

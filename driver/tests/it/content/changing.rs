@@ -87,6 +87,13 @@ fn a_change_after_the_offer_fails_the_sender_and_a_receiver_that_comes_later() {
 }
 
 #[test]
+fn a_permission_that_is_taken_back_is_a_change_and_the_file_is_named() {
+    let restrict = |path: &Path| fs::set_permissions(path, PermissionsExt::from_mode(0o400)).unwrap();
+    let [sent, saved] = send(("folder", "folder/big/data", restrict), false);
+    assert!(sent.unwrap_err().to_string().contains("folder/big/data\" has changed") && saved.is_err());
+}
+
+#[test]
 fn a_new_time_alone_is_no_change() {
     for is_late in [false, true] {
         let [sent, saved] = send(("folder", "folder/big/data", touch), is_late);
