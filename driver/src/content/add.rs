@@ -159,15 +159,6 @@ impl<'a> Add<'a> {
         self.reporter = Reporter(Box::new(report));
         self
     }
-
-    /// Leaves out each entry of a folder for which `includes` returns false, and all below it.
-    ///
-    /// It gets the full path, with the links above the added folder resolved, and whether the entry is a folder.
-    /// Default: everything is included.
-    pub fn only(mut self, includes: impl Fn(&Path, bool) -> bool + Send + Sync + 'static) -> Self {
-        self.selection.filter = Some(Arc::new(includes));
-        self
-    }
 }
 
 impl<'a> IntoFuture for Add<'a> {

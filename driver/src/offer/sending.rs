@@ -93,8 +93,8 @@ impl Sending {
 
     /// Like [`send`](Self::send), for paths with different names, and only the entries that `includes` accepts.
     ///
-    /// `includes` works as in [`Add::only`](crate::content::Add::only). A receiver that saves several paths under one
-    /// name gets a folder of them.
+    /// `includes` gets the full path of each entry, with the links above the sent path resolved, and whether it is a
+    /// folder. A receiver that saves several paths under one name gets a folder of them.
     ///
     /// # Errors
     /// See [`send`](Self::send).
