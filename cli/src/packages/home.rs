@@ -77,7 +77,10 @@ impl Home {
     /// Fails if publishing `path`, which is canonical, would give away a file of this folder.
     pub(super) fn keep_private(&self, path: &Path) -> Result<(), Failure> {
         let overlaps = |home: PathBuf| home.starts_with(path) || path.parent() == Some(&home) && path.is_file();
-        if self.0.canonicalize().is_ok_and(overlaps) {
+        // A dry run comes before the folder exists.
+        let planned =
+            || Some(std::path::absolute(&self.0).ok()?.parent()?.canonicalize().ok()?.join(self.0.file_name()?));
+        if self.0.canonicalize().ok().or_else(planned).is_some_and(overlaps) {
             let what = format!("{} holds the private files of {}", path.display(), self.0.display());
             return Err(Failure::new(what, "publish another folder, or move the home folder"));
         }

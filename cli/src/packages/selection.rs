@@ -8,6 +8,7 @@ use std::{
 };
 
 use ignore::WalkBuilder;
+use septa_core::group::Key;
 use septa_driver::content::folder::{MAX_FILES, MAX_FOLDERS};
 use tempfile::TempDir;
 
@@ -108,6 +109,9 @@ impl Chooser<'_> {
             if to.files.len() == MAX_FILES + MAX_FOLDERS {
                 let what = format!("{} has more than {MAX_FILES} files or folders", self.root.display());
                 return Err(Failure::new(what, "name some in a .gitignore, or publish an archive"));
+            } else if self.rules != Rules::None && is_team_key(leaf) {
+                let what = format!("{} looks like a team's key", leaf.display());
+                return Err(Failure::new(what, "move it away, or add --no-ignore to publish it anyway"));
             } else if !leaf.is_symlink() {
                 to.files.insert(name, leaf.clone());
                 continue;
@@ -134,6 +138,10 @@ impl Chooser<'_> {
         let mut walk = WalkBuilder::new(self.top);
         walk.standard_filters(false).git_ignore(obeys).git_exclude(obeys).git_global(obeys).current_dir(self.top);
         walk.hidden(self.rules == Rules::Folder).require_git(self.rules == Rules::Repository);
+        // Git's rules end at a nested repository, but the user expects those of the project to reach into it.
+        if self.rules == Rules::Repository {
+            walk.add_custom_ignore_filename(".gitignore");
+        }
         // Only a walk from the top sees that a parent folder is ignored.
         let root = self.root.to_owned();
         walk.filter_entry(move |entry| {
@@ -177,6 +185,13 @@ impl Chooser<'_> {
     }
 }
 
+/// `septa key new` leaves such a file in the working directory. A file of checksums has the same form, but another name.
+fn is_team_key(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "key")
+        && path.metadata().is_ok_and(|found| found.is_file() && found.len() < 100)
+        && fs::read(path).is_ok_and(|saved| Key::from_saved(&saved).is_ok())
+}
+
 /// False for pipes and sockets, and for folders with entries.
 fn is_leaf(path: &Path) -> io::Result<bool> {
     let found = path.symlink_metadata()?;
@@ -216,6 +231,11 @@ mod tests {
             ("git init -q; printf '.env\\n/p/sub/*' > .gitignore; mkdir p/septa_packages", "a"),
             ("git init -q; git add p/sub; rm p/sub/c; printf 'sub\\n.env' > .gitignore", "a sub/b.log"),
             ("git init -q; echo .env > mine; git config core.excludesFile \"$PWD/mine\"", "a sub/b.log sub/c"),
+            ("git init -q; printf '.env\n*.log' > .gitignore; git init -q p/sub; touch p/sub/.env", "a sub/c"),
+            (
+                "echo 449415588c21780b8016dab8fe719afb0e97ba5b1866bf5df730c4b328cdec63 > p/a.key",
+                "p/a.key looks like a team's key; move it away, or add --no-ignore",
+            ),
             ("git init -q; echo p/ > .gitignore; echo c > p/.gitignore", "a sub/b.log"),
             ("git init -q; echo '*' > .gitignore", "a sub/b.log sub/c"),
             ("git init -q p; echo '*' > p/.git/info/exclude", "everything in p is hidden or ignored; add --no-ignore"),

@@ -135,6 +135,8 @@ fn the_export_and_the_timeline_name_the_files_that_a_crash_has_damaged() {
     let scenario = of(Menu::calm(), |run| {
         run.simulation.boot("host", |boot| async move {
             let disk = septa_driver::Disk::new(boot.runtime);
+            disk.append("safe", "synced").await.unwrap();
+            disk.sync("safe").await.unwrap();
             disk.append("log", "synced").await.unwrap();
             disk.sync("log").await.unwrap();
             disk.append("log", "unsynced").await.unwrap();
@@ -155,6 +157,7 @@ fn the_export_and_the_timeline_name_the_files_that_a_crash_has_damaged() {
     assert_has(&exports, &["appends to log (6 bytes)", "syncs log", "renames log to old", "missing: entity not found"]);
     for text in [pages, exports] {
         assert_has(&text, &["unsynced writes to old", "brings back the earlier log", "loses the unsynced name old"]);
+        assert!(!text.contains("writes to safe"));
     }
 }
 

@@ -73,6 +73,11 @@ fn publication(args: PublishArgs) -> Result<Publication, Failure> {
     if path.metadata().is_ok_and(|found| found.is_file() && std::os::unix::fs::MetadataExt::mode(&found) & 0o100 != 0) {
         warn(format_args!("{shown} will arrive without its executable bit; publish a folder to keep it"));
     }
+    if path.join("Cargo.toml").is_file() {
+        warn(format_args!(
+            "cargo finds no crate in a folder; for cargo, publish the .crate file that cargo package makes"
+        ));
+    }
     let packed = Crate::at(&args.path)?;
     let manifest = packed.as_ref().map_or_else(|| Manifest::of(&args.path), |packed| Ok(Manifest::of_crate(packed)))?;
     let version = args.version.or(manifest.version).or(args.dry_run.then_some(Version::new(0, 0, 0)));

@@ -113,8 +113,13 @@ impl Job<'_> {
             let shared = || catalogue.versions(&bare).ok()?.into_iter().find(|release| release.version == *version);
             Some(catalogue.release(&own, version).or_else(shared)?.name.publisher.clone())
         });
-        if spec.publisher.is_some() && spec.publisher != publisher.or(registry.name()) {
+        let (own, owners) = (registry.name(), registry.inspect(|catalogue| catalogue.owners(&spec.package)));
+        if spec.publisher.is_some() && spec.publisher.as_ref() != publisher.as_ref().or(own.as_ref()) {
             return Err(Failure::new(format_args!("{spec} is not yours"), "only its owners can yank it"));
+        } else if let Some(own) = own.filter(|own| publisher.is_some_and(|it| it != *own) && !owners.contains(own)) {
+            let who = if registry.key() == registry.owner() { "" } else { "ask an owner of it or of the registry to " };
+            let hint = format!("to yank it, {who}run: septa owner {} --add {own}", spec.package);
+            return Err(Failure::new(format_args!("{spec} is not yours"), hint));
         }
         registry.yank(spec.package.clone(), version.clone()).await?;
         Ok(self.announce(&registry).await)

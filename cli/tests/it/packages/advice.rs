@@ -33,7 +33,8 @@ fn only_owners_publish_under_a_name() {
     assert_eq!(bob.list("get tool"), ["carol/tool@1.1.0"]);
 
     alice.write("tool/data", "alice");
-    alice.obeys(&alice.advice("publish tool --version 1.2.0"));
+    assert_eq!(alice.advice("yank carol/tool@1.1.0"), alice.advice("publish tool --version 1.2.0"));
+    alice.obeys(&alice.advice("yank tool@1.1.0"));
     assert_eq!(alice.ok("owner tool --remove bob,carol")["owners"], json!(["alice"]));
     alice.fails("owner tool --remove alice", "the only owner");
     bob.fails("publish tool --version 1.3.0", "belongs to alice");
@@ -57,8 +58,11 @@ fn what_git_ignores_is_not_published() {
     assert_eq!(alice.ok("publish tool --dry-run --no-ignore")["files"].as_array().unwrap().len(), 6);
     assert!(stdout(&alice.run("publish tool --dry-run")).starts_with(&expected.join("\n")));
     alice.fails("search", "no registry is followed");
+    alice.fails("publish tool --dry-run --home tool/new", "holds the private files");
 
     alice.warns("publish tool --version 1.0.0", "leaving out 4 hidden or ignored entries");
+    alice.write("crate/Cargo.toml", "");
+    alice.warns("publish crate --dry-run", "cargo package");
     alice.write("tool/.env", "ANOTHER");
     alice.ok("publish tool --version 1.0.0");
     alice.ok("get tool");

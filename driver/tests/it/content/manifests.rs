@@ -54,26 +54,18 @@ fn state(row: &Row) -> impl PartialEq + std::fmt::Debug + use<> {
 #[test]
 fn a_hostile_manifest_writes_nothing_outside() {
     // A valid manifest in which some bytes are replaced.
-    for (old, new) in [
-        ("zz/victim", "ln/victim"),
-        ("zz/victim", "../victim"),
-        ("zz/victim", "zz/../../"),
-        ("zz/victim", "/z/victim"),
-        ("zz", "ln"),
-        ("zz", ".."),
-        ("gift", "../x"),
-        ("gift", "/tmp"),
-    ] {
+    let paths = [("ln_victim", "ln/victim"), ("ln_victim", "ln/../../"), (".x", ".."), (".x", "/x")];
+    for (old, new) in paths.into_iter().chain([("gift", "../x"), ("gift", "/tmp")]) {
         let row = Row::new(2);
         row.write("outside/victim", 4);
         fs::create_dir(row.at("to")).unwrap();
         let link = ItemKind::Link(row.at("outside").into_os_string().into_encoded_bytes());
-        let mut bytes = manifest(&[("ln", link), ("zz", ItemKind::Folder), ("zz/victim", FILE)]);
+        let mut bytes = manifest(&[(".x", ItemKind::Folder), (".x/victim", FILE), ("ln", link), ("ln_victim", FILE)]);
         while let Some(at) = bytes.windows(old.len() + 1).position(|it| it[0] < 10 && &it[1..] == old.as_bytes()) {
             bytes[at + 1..][..new.len()].copy_from_slice(new.as_bytes());
         }
         let before = state(&row);
-        assert_fails!(receive(&row, Some(bytes), b"evil"), OfferError::Content(ContentError::Listing(_)));
+        assert_fails!(receive(&row, Some(bytes), b"evilevil"), OfferError::Content(ContentError::Listing(_)));
         assert_eq!((state(&row), row.names("to")), (before, Vec::new()), "{new}");
     }
 }
