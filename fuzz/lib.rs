@@ -26,6 +26,7 @@ mod program {
         mod call;
         mod crate_file;
         pub(crate) mod fuzz;
+        mod index_line;
         mod lock_file;
         mod text;
         mod toml_file;
