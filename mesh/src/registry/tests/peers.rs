@@ -47,6 +47,17 @@ fn only_the_new_end_of_an_index_travels() {
 }
 
 #[test]
+fn a_running_download_can_finish_after_its_index_was_replaced() {
+    let ((mut node, peer), old, fork) = (member(unpaced(), 9), bobs(2), signed(1, 3, &versions(5..8)));
+    for index in [&old, &fork] {
+        peer.serve(&mut node, START, index).unwrap();
+    }
+    assert_eq!(node.head(&key(1)), Some(&fork.head));
+    let id = crate::hash::ContentId::of(&old.index);
+    assert_eq!(node.ledger.read(&key(1), &id, 0..old.index.len()), Some(&old.index[..]));
+}
+
+#[test]
 fn of_a_flood_of_heads_the_newest_waits() {
     let (mut node, peer) = member(Config::default(), 9);
     for count in 1..=30 {
