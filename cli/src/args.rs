@@ -71,9 +71,9 @@ pub(crate) struct Cli {
 /// The command to run.
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {
-    /// Offer a file or folder, and print the code with which another machine receives it.
+    /// Offer files and folders, and print the code with which another machine receives them.
     Send(SendArgs),
-    /// Receive the file or folder of a code. Resumes an earlier attempt, and never overwrites.
+    /// Receive the files of a code. Resumes an earlier attempt, and never overwrites.
     Recv(RecvArgs),
     /// Connect two nodes over loopback TCP, exchange data, cut the connection and reconnect.
     Demo {

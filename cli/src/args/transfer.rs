@@ -65,7 +65,7 @@ pub(crate) struct NetworkArgs {
 impl RecvArgs {
     /// Whether the files go to standard output.
     pub(crate) fn is_piped(&self) -> bool {
-        self.out.as_ref().is_some_and(|out| out.as_os_str() == "-")
+        self.out.as_ref().is_some_and(|out| matches!(out.to_str(), Some("-" | "/dev/stdout")))
     }
 
     /// Whether there is more than an address.

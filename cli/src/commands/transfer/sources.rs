@@ -52,7 +52,11 @@ pub(super) fn find(paths: &[PathBuf], excludes: &mut Excludes, tell: impl Fn(&So
         }
         sources.push(source);
     }
-    if sources.is_empty() { Err(Failure::usage("--exclude leaves nothing to send")) } else { Ok(sources) }
+    let arrives = |path: &Path| path.is_file() || path.is_dir() || path.is_symlink();
+    if sources.iter().any(|source| source.real.as_deref().is_none_or(arrives)) {
+        return Ok(sources);
+    }
+    Err(Failure::usage("there is nothing to send: each path is excluded, or is a socket, pipe or device"))
 }
 
 fn numbered(name: &OsString, number: usize) -> OsString {

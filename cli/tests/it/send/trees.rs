@@ -177,6 +177,14 @@ fn several_paths_arrive_side_by_side_without_what_is_excluded() {
 }
 
 #[test]
+fn paths_of_which_none_can_be_sent_are_refused() {
+    let folders = Folders::new("send-only-pipes", 5);
+    shell("mkfifo one two", &folders.0.file("from"));
+    let sender = send(&folders, &["one", "two"]);
+    assert_eq!(sender.until(|_| true)["ok"], false);
+}
+
+#[test]
 fn a_hidden_name_among_several_needs_a_new_folder() {
     let folders = Folders::new("send-several-hidden", 5);
     let sender = send(&folders, &["trip/film", "trip/.hidden"]);
@@ -221,10 +229,10 @@ fn pipes_work_at_both_ends_and_the_code_can_be_typed() {
         End::start(shell, &folders.0.file(side))
     };
     let options = format!("{} --json", LOOPBACK.join(" "));
-    for send in [format!("tar c . | {septa} send -"), format!("{septa} send trip")] {
+    for (send, out) in [(format!("tar c . | {septa} send -"), "-"), (format!("{septa} send trip"), "/dev/stdout")] {
         let sender = run(format!("{send} {options}"), "from");
         let [code, address] = sender.offered();
-        let receive = format!("echo septa recv {code} | {septa} recv {address} --out - {options} 2>&3");
+        let receive = format!("echo septa recv {code} | {septa} recv {address} --out {out} {options} 2>&3");
         // The sender must not report success for bytes that the receiver could not pass on.
         run(format!("exec 3>&1; {receive} >/dev/full"), "to").until(|line| line["ok"] == false);
         assert!(sender.event("gave up")["text"].as_str().unwrap().contains("cannot write"));
