@@ -62,6 +62,8 @@ impl Subject {
             {
                 Ok(report) => Ok(report.amounts),
                 Err(PerfError::Read(error)) => Err(error),
+                // The reset can arrive before this end has finished its half.
+                Err(PerfError::Write(WriteError::Reset(code))) => Err(ReadError::Reset(code)),
                 Err(error) => panic!("{error}"),
             },
             Inner::Host { embedded, .. } => {
@@ -74,6 +76,9 @@ impl Subject {
                             Poll::Ready(Ok(Measured::Progress(_))) => {}
                             Poll::Ready(Ok(Measured::Done(report))) => return Some(Ok(report.amounts)),
                             Poll::Ready(Err(Failure::Read(error))) => return Some(Err(error)),
+                            Poll::Ready(Err(Failure::Write(WriteError::Reset(code)))) => {
+                                return Some(Err(ReadError::Reset(code)));
+                            }
                             Poll::Ready(Err(failure)) => panic!("{failure:?}"),
                             Poll::Pending => return None,
                         }
