@@ -86,6 +86,7 @@
 //!   peer_record              the signed addresses of a peer
 //! requests                   requests and responses, as a machine
 //! channel                    messages as a machine; their parts, those of requests, and the application handshake
+//! metrics trace              counters and histograms as plain data; spans, and their context between processes
 //! protocol                   ping, identify and perf: small state machines, one for each stream
 //! ```
 #![no_std]
@@ -104,6 +105,7 @@ pub mod connection;
 #[cfg(any(feature = "multiaddr", feature = "libp2p-identity"))]
 mod conversions;
 pub mod crypto;
+mod error_codes;
 pub mod group;
 pub mod host;
 pub mod identity;
@@ -112,6 +114,7 @@ pub mod link;
 #[doc(hidden)]
 pub mod logging;
 pub mod machine;
+pub mod metrics;
 pub mod multiaddr;
 mod multibase;
 pub mod multistream;
@@ -132,6 +135,7 @@ pub mod testing;
 pub mod text_file;
 pub mod time;
 pub mod tls;
+pub mod trace;
 #[doc(hidden)]
 pub mod validation;
 pub mod varint;

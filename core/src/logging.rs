@@ -55,3 +55,11 @@ impl<W: Write> Write for Escaping<W> {
         })
     }
 }
+
+/// Displays a peer that may not be authenticated yet.
+pub(crate) fn or_unknown(peer: Option<&crate::PeerId>) -> &dyn Display {
+    match peer {
+        Some(peer) => peer,
+        None => &"unknown",
+    }
+}

@@ -242,6 +242,26 @@ pub enum OpenStreamError {
     ConnectionLost(CloseReason),
 }
 
+septa_core::error_codes!(ConnectError {
+    Self::Unsupported { .. } | Self::NoPeer { .. } | Self::OtherPeer { .. } => ("invalid_address", false),
+    Self::Resolve { kind: io::ErrorKind::NotFound, .. } => ("name_not_found", true),
+    Self::Io { kind: io::ErrorKind::ConnectionRefused, .. } => ("connection_refused", true),
+    Self::Timeout { .. } | Self::Io { kind: io::ErrorKind::TimedOut, .. } => ("timed_out", true),
+    Self::Resolve { .. } | Self::Resolver { .. } | Self::Io { .. } | Self::System { .. } => ("unreachable", true),
+    Self::Upgrade { reason, .. } => reason.classify(),
+    Self::TooManyConnections { .. } => ("limit_reached", true),
+    Self::ShutDown => ("closed", false),
+});
+
+septa_core::error_codes!(OpenStreamError {
+    Self::Refused(reason) => reason.classify(),
+    Self::InvalidProposals(_) => ("invalid_argument", false),
+    Self::IdsExhausted => ("limit_reached", false),
+    Self::NotReady | Self::Closing => ("not_connected", true),
+    Self::LimitedRelay => ("limited_relay", true),
+    Self::ConnectionLost(reason) => reason.classify(),
+});
+
 impl From<OpenError> for OpenStreamError {
     fn from(error: OpenError) -> Self {
         match error {

@@ -40,6 +40,7 @@ mod files;
 pub mod machine;
 #[cfg(feature = "gossip")]
 pub mod mesh;
+pub mod metrics;
 pub mod nat;
 pub mod node;
 #[cfg(all(feature = "content", feature = "discovery"))]

@@ -7,6 +7,7 @@ pub use septa_core::{
     ExpectedPeer, Identity, InvalidPeerId, InvalidProtocolId, Multiaddr, PeerId, ProtocolId, PublicKey, Seed,
     connection::{Config as ConnectionConfig, DialSecurity, OwnHandshake, Security},
     crypto::Provider,
+    trace::{Propagator, TraceContext},
 };
 
 #[cfg(feature = "cluster")]
@@ -29,12 +30,17 @@ pub use crate::{
         PingError,
     },
     machine,
+    metrics::{self, Metrics},
     nat::{self, Reachability},
     node::{
-        self, Ban, DialError, Event, EventFilter, EventKind, InboundStream, IncomingStreams, Intent, Node, NodeBuilder,
-        NodeLimits, OpenError, PeerError, PeerInfo, PeerState, ReachError, ShutDown, Subscription,
+        self, Ban, DialError, Event, EventFilter, EventKind, InboundStream, IncomingStreams, Intent, Misbehaviour,
+        Node, NodeBuilder, NodeLimits, OpenError, PeerError, PeerInfo, PeerState, Rate, ReachError, ShutDown,
+        Subscription,
     },
-    requests::{self, Request, RequestError, RequestOptions, Requests, RequestsError, RespondError},
+    requests::{
+        self, CircuitBreaker, InboundLimits, Request, RequestError, RequestOptions, Requests, RequestsError,
+        RespondError,
+    },
     runtime::Runtime,
     storage::{self, FileStorage, Storage},
 };

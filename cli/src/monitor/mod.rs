@@ -1,18 +1,18 @@
 //! The pages `/metrics`, `/health` and `/ready` of a running node.
 
-mod metrics;
-
 use std::{future::ready, io, net::SocketAddr, time::Duration};
 
 use hyper::StatusCode;
 use septa_tokio::{Cluster, Node};
 use serde_json::json;
 
-use self::metrics::Snapshot;
 use crate::{
     escape,
     http::{JSON, Page, Server, TEXT, response},
+    settings::advice,
 };
+
+const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// Time for a client to send its request and read the response.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -20,29 +20,31 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Serves the pages on `addr` until the server is dropped.
 pub(crate) async fn serve(addr: SocketAddr, node: &Node, cluster: Option<&Cluster>) -> io::Result<Server> {
     let (node, cluster) = (node.clone(), cluster.cloned());
-    Server::bind(addr, CONNECTION_TIMEOUT, move |request| {
-        ready(page(request.uri().path(), &Snapshot::take(&node, cluster.as_ref())))
-    })
-    .await
+    Server::bind(addr, CONNECTION_TIMEOUT, move |request| ready(page(request.uri().path(), &node, cluster.as_ref())))
+        .await
 }
 
-fn page(path: &str, snapshot: &Snapshot) -> Page {
+fn page(path: &str, node: &Node, cluster: Option<&Cluster>) -> Page {
+    let health = node.health();
+    let is_ready = health.is_running && cluster.is_none_or(Cluster::is_ready);
+    let problems: Vec<String> = cluster.into_iter().flat_map(Cluster::problems).map(advice).collect();
     let status = |is_ok| if is_ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     match path.trim_end_matches('/') {
-        "/metrics" => match snapshot.encode() {
-            Ok(text) => response(StatusCode::OK, metrics::CONTENT_TYPE, text),
-            Err(error) => response(StatusCode::INTERNAL_SERVER_ERROR, TEXT, format!("{error}\n")),
-        },
+        "/metrics" => {
+            let mut metrics = node.metrics();
+            metrics.add("septa_ready", "1 if /ready succeeds.", &[], is_ready);
+            response(StatusCode::OK, OPEN_METRICS, metrics.to_open_metrics())
+        }
         // Problems of the cluster do not change the status: a liveness probe would restart all instances at once.
         "/health" => {
-            let mut body = json!(snapshot.health);
-            body["cluster_problems"] = json!(snapshot.problems);
-            response(status(snapshot.health.is_healthy), JSON, escape::json(&body) + "\n")
+            let mut body = json!(health);
+            body["cluster_problems"] = json!(problems);
+            response(status(health.is_healthy), JSON, escape::json(&body) + "\n")
         }
         "/ready" => {
-            let verdict = if snapshot.is_ready { "ready\n" } else { "not ready\n" };
-            let problems: String = snapshot.problems.iter().map(|problem| escape::line(problem) + "\n").collect();
-            response(status(snapshot.is_ready), TEXT, format!("{verdict}{problems}"))
+            let verdict = if is_ready { "ready\n" } else { "not ready\n" };
+            let problems: String = problems.iter().map(|problem| escape::line(problem) + "\n").collect();
+            response(status(is_ready), TEXT, format!("{verdict}{problems}"))
         }
         _ => response(StatusCode::NOT_FOUND, TEXT, "not found: try /metrics, /health or /ready\n"),
     }

@@ -89,6 +89,15 @@ pub enum Error {
     Clock(#[from] ClockSkew),
 }
 
+septa_core::error_codes!(Error {
+    Self::TooLong { .. } | Self::TooLarge { .. } => ("too_long", false),
+    Self::Busy => ("limit_reached", true),
+    Self::Unavailable | Self::LoadTimedOut => ("timed_out", true),
+    Self::Left => ("closed", false),
+    Self::TooManyCleared => ("limit_reached", false),
+    Self::Clock(_) => ("clock_skew", true),
+});
+
 /// The counters of an instance's cache, over all buckets.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 #[non_exhaustive]

@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, vec::Vec};
 use core::mem;
 
-use septa_core::Instant;
+use septa_core::{Instant, span};
 
 use super::{
     command::{Command, Error, Outcome, RequestId},
@@ -18,6 +18,17 @@ use crate::clock::Clock;
 impl Cache {
     /// Starts a command. Its outcome can be ready at once.
     pub(crate) fn request(
+        &mut self,
+        now: Instant,
+        clock: &mut Clock,
+        bucket: &Bucket,
+        command: Command<'_>,
+    ) -> Result<RequestId, Error> {
+        self.try_request(now, clock, bucket, command).inspect_err(|error| self.failures.count(error.code()))
+    }
+
+    #[inline]
+    fn try_request(
         &mut self,
         now: Instant,
         clock: &mut Clock,
@@ -48,18 +59,20 @@ impl Cache {
         let segment = self.placement.segment(&key);
         let id = RequestId(self.last_id.0.saturating_add(1));
         self.last_id = id;
+        let (span, round) =
+            (span!("cache_call", "client", cache = bucket.name, operation = name(command)), Round::default());
         self.start(
             now,
             clock,
             id,
-            Box::new(Request { key, tag, segment, deadline: now, round: Round::default(), stage }),
+            Box::new(Request { key, tag, segment, began: now, deadline: now, span, round, stage }),
         );
         Ok(id)
     }
 
     /// Begins the read or write that is the request's stage.
     pub(super) fn start(&mut self, now: Instant, clock: &mut Clock, id: RequestId, mut request: Box<Request>) {
-        request.deadline = now.saturating_add(self.config.request_timeout);
+        (request.began, request.deadline) = (now, now.saturating_add(self.config.request_timeout));
         request.round.restart(0);
         self.advance(now, clock, id, request);
     }
@@ -105,6 +118,7 @@ impl Cache {
             _ if !is_complete && !self.is_out && now < request.deadline => None,
             Stage::Reading(reading) => {
                 let reading = mem::take(reading);
+                self.read_times.observe(now.saturating_duration_since(request.began));
                 self.end_read(id, &mut request, reading, is_complete)
             }
             Stage::Waiting(reading) => {
@@ -122,6 +136,15 @@ impl Cache {
             Stage::Writing(_) => Some(if is_complete { Outcome::Done } else { Outcome::Failed(Error::Unavailable) }),
         };
         if let Some(outcome) = outcome {
+            if matches!(request.stage, Stage::Writing(_)) {
+                self.write_times.observe(now.saturating_duration_since(request.began));
+            }
+            request.span.end(match &outcome {
+                Outcome::Failed(error) => Err(error.code()).inspect_err(|code| self.failures.count(code)),
+                Outcome::Value(_) => Ok("hit"),
+                Outcome::Miss => Ok("miss"),
+                Outcome::Load { .. } | Outcome::Done => Ok("ok"),
+            });
             self.outcomes.push_back((id, outcome));
         } else {
             self.requests.insert(id, request);
@@ -262,4 +285,14 @@ impl Cache {
 
 pub(super) fn check_len(what: &'static str, field: &[u8], max: usize) -> Result<(), Error> {
     if field.len() > max { Err(Error::TooLong { what, len: field.len(), max }) } else { Ok(()) }
+}
+
+fn name(command: Command<'_>) -> &'static str {
+    match command {
+        Command::Get { .. } => "get",
+        Command::GetOrLoad { .. } | Command::Fill { .. } => "get_or_load",
+        Command::Put { .. } => "put",
+        Command::Remove { .. } => "remove",
+        Command::Clear => "clear",
+    }
 }

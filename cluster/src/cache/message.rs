@@ -3,7 +3,7 @@
 use core::{num::NonZeroU64, time::Duration};
 
 use bytes::Bytes;
-use septa_core::machine::Violation;
+use septa_core::{machine::Violation, trace::TraceContext};
 
 use super::config::{MAX_BUCKET_LEN, MAX_KEY_LEN, MAX_VALUE_LEN};
 use crate::{
@@ -20,6 +20,9 @@ const COPIES: u8 = 5;
 const COPIED: u8 = 6;
 const ASK_LEASE: u8 = 7;
 const LEASE: u8 = 8;
+
+/// Marks a trace context after the fields of a read, a write or a clear. Older versions ignore both.
+const TRACE: u8 = 1;
 
 const MAX_FULL_KEY_LEN: usize = 1 + MAX_BUCKET_LEN + MAX_KEY_LEN;
 const MAX_TAGGED_LEN: usize = 16 + MAX_VALUE_LEN;
@@ -160,8 +163,17 @@ impl<'a> Message<'a> {
         to.as_bytes()
     }
 
-    /// Returns the serial number and the message, or `None` for a kind of a later version.
-    pub(super) fn decode(bytes: &'a [u8]) -> Result<Option<(u64, Self)>, Violation> {
+    /// Works like [`encode`](Self::encode), for a request that can be part of a trace.
+    pub(super) fn encode_in<'w>(&self, context: Option<TraceContext>, serial: u64, to: &'w mut Writer) -> &'w [u8] {
+        self.encode(serial, to);
+        if let Some(context) = context {
+            to.u8(TRACE).array(&context.to_bytes());
+        }
+        to.as_bytes()
+    }
+
+    /// Returns the serial number, the message and its trace context, or `None` for a kind of a later version.
+    pub(super) fn decode(bytes: &'a [u8]) -> Result<Option<(u64, Self, Option<TraceContext>)>, Violation> {
         let from = &mut Reader::new(bytes);
         let [_, kind] = from.array()?;
         let serial = from.u64();
@@ -187,7 +199,13 @@ impl<'a> Message<'a> {
             LEASE => Self::Lease,
             _ => return Ok(None),
         };
-        Ok(Some((serial?, message)))
+        let context = (from.u8() == Ok(TRACE)).then(|| from.array::<{ TraceContext::LEN }>().ok()).flatten();
+        Ok(Some((serial?, message, context.and_then(|bytes| TraceContext::from_bytes(&bytes)))))
+    }
+
+    /// Names a request in a span.
+    pub(super) fn operation(&self) -> &'static str {
+        if matches!(self, Self::Read { .. }) { "read" } else { "write" }
     }
 
     fn kind(&self) -> u8 {

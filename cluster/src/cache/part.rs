@@ -9,7 +9,11 @@ use alloc::{
 use core::time::Duration;
 
 use bytes::Bytes;
-use septa_core::{Instant, PeerId};
+use septa_core::{
+    Instant, PeerId,
+    metrics::{Histogram, Metrics, Tally},
+    trace::Propagator,
+};
 
 use super::{
     command::{Outcome, RequestId, Stats},
@@ -59,6 +63,10 @@ pub(crate) struct Cache {
     pub(super) outcomes: VecDeque<(RequestId, Outcome)>,
     pub(super) clears: BTreeMap<String, Stamp>,
     pub(super) stats: Stats,
+    pub(super) read_times: Histogram,
+    pub(super) write_times: Histogram,
+    pub(super) failures: Tally,
+    pub(crate) propagator: Option<Propagator>,
     pub(super) serial: u64,
     pub(super) writer: Writer,
 
@@ -89,6 +97,10 @@ impl Cache {
             outcomes: VecDeque::new(),
             clears: BTreeMap::new(),
             stats: Stats::default(),
+            read_times: Histogram::default(),
+            write_times: Histogram::default(),
+            failures: Tally::default(),
+            propagator: None,
             serial: 0,
             writer: Writer::default(),
             next_tick: None,
@@ -118,6 +130,17 @@ impl Cache {
             bytes: store.bytes,
             is_settled: self.is_settled(),
             ..self.stats
+        }
+    }
+
+    /// Adds the numbers that are not in [`stats`](Self::stats).
+    pub(crate) fn collect_metrics(&self, metrics: &mut Metrics) {
+        for (operation, times) in [("read", &self.read_times), ("write", &self.write_times)] {
+            let help = "Time of the reads and writes through this instance, without that of loaders.";
+            metrics.add("septa_cache_call_seconds", help, &[("operation", operation)], times);
+        }
+        for (code, count) in self.failures.with(&["timed_out", "limit_reached"]) {
+            metrics.add("septa_cache_failures_total", "Calls that have failed.", &[("code", code)], count);
         }
     }
 

@@ -3,7 +3,7 @@
 use core::{num::NonZeroU64, time::Duration};
 
 use bytes::Bytes;
-use septa_core::{Instant, PeerId};
+use septa_core::{Instant, PeerId, trace::Span};
 
 use super::{
     config::Bucket,
@@ -20,7 +20,10 @@ pub(super) struct Request {
     pub(super) key: Bytes,
     pub(super) tag: u64,
     pub(super) segment: Segment,
+    /// When the current read or write began.
+    pub(super) began: Instant,
     pub(super) deadline: Instant,
+    pub(super) span: Span,
     pub(super) round: Round,
     pub(super) stage: Stage,
 }

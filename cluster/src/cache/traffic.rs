@@ -4,6 +4,8 @@ use bytes::Bytes;
 use septa_core::{
     Instant,
     machine::{Out, Peer, Violation},
+    span,
+    trace::Span,
 };
 
 use super::{
@@ -29,9 +31,15 @@ impl Cache {
         peer: Peer,
         bytes: Bytes,
     ) -> Result<(), Violation> {
-        let (Some(member), Some((serial, message))) = (self.links.position(peer), Message::decode(&bytes)?) else {
+        let decoded = Message::decode(&bytes)?;
+        let (Some(member), Some((serial, message, context))) = (self.links.position(peer), decoded) else {
             return Ok(());
         };
+        let mut span = Span::default();
+        if context.is_some() && self.propagator.is_some() {
+            span = span!(parent: &span, "serve_cache_call", "server", operation = message.operation());
+            span.set_parent(self.propagator, context);
+        }
         let response = match message {
             Message::Read { key, tag, is_load } => {
                 Response::Read { key: bytes.slice_ref(key), tag, load: is_load.then(|| clock.tick(now)) }
@@ -50,6 +58,7 @@ impl Cache {
         };
         let link = self.links.wake(member).filter(|link| link.responses.len() < MAX_RESPONSES).ok_or(Violation)?;
         link.responses.push_back((serial, response));
+        span.end(Ok("ok"));
         Ok(())
     }
 
@@ -128,10 +137,10 @@ impl Cache {
         while link.in_flight.len() < MAX_IN_FLIGHT {
             let (id, round) = link.queued.pop_front()?;
             let request = self.requests.get(&id).filter(|request| request.round.number == round);
-            if let Some(message) = request.and_then(|request| request.message(now)) {
+            if let Some((request, message)) = request.and_then(|request| Some((request, request.message(now)?))) {
                 self.serial = self.serial.wrapping_add(1);
                 link.in_flight.push_back((self.serial, (id, round)));
-                return Some(message.encode(self.serial, &mut self.writer));
+                return Some(message.encode_in(request.span.context(self.propagator), self.serial, &mut self.writer));
             }
         }
         None

@@ -75,3 +75,18 @@ pub enum LoadError<E> {
     #[error(transparent)]
     Refused(Error),
 }
+
+septa_core::error_codes!(Error {
+    Self::Cache(error) => error.classify(),
+    Self::State(error) => error.classify(),
+    Self::Meta(_) => ("too_long", false),
+    Self::Encode(_) | Self::ZeroOption(_) => ("invalid_argument", false),
+    Self::Closed => ("closed", false),
+});
+
+septa_core::error_codes!(LoadError<E> {
+    // Only the caller can judge its loader's error.
+    Self::Loader(_) => ("loader_failed", false),
+    Self::TimedOut => ("timed_out", true),
+    Self::Refused(error) => error.classify(),
+});

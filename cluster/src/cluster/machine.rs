@@ -4,6 +4,7 @@ use bytes::Bytes;
 use septa_core::{
     Instant, ProtocolId,
     machine::{Arrival, Machine, Out, Peer, Protocol, Violation},
+    metrics::Metrics,
 };
 
 use super::membership::{Cluster, Output};
@@ -13,6 +14,11 @@ impl Protocol for Cluster {
     type Event = Output;
 
     septa_core::forward_protocol!(gate: protocols served limits handle_connected handle_identified handle_disconnected);
+
+    fn collect_metrics(&self, now: Instant, metrics: &mut Metrics) {
+        self.gate.collect_metrics(now, metrics);
+        metrics.add("septa_cluster_problems", "Current problems of the cluster.", &[], self.problems().len());
+    }
 
     fn poll_event(&mut self) -> Option<Output> {
         let instance = self.instance_mut();

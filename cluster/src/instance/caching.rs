@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use septa_core::{Instant, PeerId};
+use septa_core::{Instant, PeerId, trace::Propagator};
 
 use super::Instance;
 use crate::{
@@ -33,6 +33,11 @@ impl Instance {
         let started = self.cache.request(now, &mut self.clock, bucket, command);
         self.settle(now);
         started
+    }
+
+    /// Continues the traces of cache calls at the members that do the same. Default: off.
+    pub fn propagate_traces(&mut self, propagator: Propagator) {
+        self.cache.propagator = Some(propagator);
     }
 
     /// Returns the outcome of a request. Poll it after every call, like events.

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use septa_core::{
     Instant, PeerId, ProtocolId,
     machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation, Wish},
+    metrics::Metrics,
     node::{Dialed, FailedAttempt},
     protocol::identify::RemoteInfo,
 };
@@ -23,6 +24,10 @@ impl Protocol for Instance {
 
     fn limits(&self) -> Limits {
         Limits { max_message_len: MAX_MESSAGE_LEN, ..Limits::default() }
+    }
+
+    fn collect_metrics(&self, _: Instant, metrics: &mut Metrics) {
+        self.add_metrics(metrics);
     }
 
     fn handle_identified(&mut self, _: Instant, peer: &PeerId, info: &RemoteInfo) {

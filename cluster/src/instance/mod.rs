@@ -3,6 +3,7 @@
 mod caching;
 mod event;
 mod machine;
+mod metrics;
 #[cfg(test)]
 mod tests;
 

@@ -58,3 +58,10 @@ pub enum Error {
     #[error(transparent)]
     Clock(#[from] ClockSkew),
 }
+
+septa_core::error_codes!(Error {
+    Self::KeyTooLong(_) | Self::ValueTooLong(_) => ("too_long", false),
+    Self::TooManyKeys(_) | Self::TooManyBytes(_) | Self::TooManyCleared => ("limit_reached", false),
+    Self::Left => ("closed", false),
+    Self::Clock(_) => ("clock_skew", true),
+});

@@ -107,7 +107,7 @@ impl Connection {
     pub fn deny(&mut self, now: Instant, reason: DenyReason) {
         self.advance(now);
         if let Phase::Secured(_) = self.phase {
-            self.send_go_away(reason.code(), CloseReason::Denied(reason));
+            self.send_go_away(reason.go_away_code(), CloseReason::Denied(reason));
         }
     }
 

@@ -1,5 +1,6 @@
 //! Why a call on a connection was refused.
 
+mod classes;
 mod close_reason;
 
 pub use close_reason::{CloseReason, DenyReason, HandshakeRefusal, Layer, ProtocolError};

@@ -41,7 +41,7 @@ pub use event::Event;
 pub use negotiation::YAMUX;
 pub use records::{Framed, Opened, RecordOpener, RecordSealer};
 pub use security::Security;
-pub use stats::{MAX_COUNTED_PROTOCOLS, ProtocolStats, Stats};
+pub use stats::{MAX_COUNTED_PROTOCOLS, ProtocolStats, Stats, Usage};
 pub use stream::Stream;
 pub use streams::MAX_ANSWER_DELAY;
 
@@ -435,6 +435,14 @@ impl Connection {
         self.streams().map_or_else(Vec::new, Streams::protocol_stats)
     }
 
+    /// Returns the counters for [`Node::handle_usage`](crate::node::Node::handle_usage).
+    #[doc(hidden)]
+    pub fn usage(&self) -> Usage {
+        let Stats { bytes_received, bytes_sent, .. } = self.stats();
+        let rtt = self.streams().map(|streams| streams.session.last_pong()).zip(self.rtt());
+        Usage { bytes_received, bytes_sent, protocols: self.protocol_stats(), rtt }
+    }
+
     /// Bytes held by the connection and its streams.
     ///
     /// Counts buffers by capacity, including spare and lent blocks, and tables that grow with the streams by entries.
@@ -508,6 +516,7 @@ impl Connection {
             served: &self.served,
             handshake: self.handshake.as_deref_mut().map(|handshake| &mut handshake.progress),
             role: self.role,
+            peer: self.secured.as_ref().map(|secured| &secured.peer),
             now: self.now,
             negotiation_timeout: self.config.negotiation_timeout,
             blocked_at,

@@ -1,6 +1,7 @@
 //! Counters of a connection.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use crate::{ProtocolId, yamux};
 
@@ -46,6 +47,20 @@ pub struct ProtocolStats {
     pub bytes_received: u64,
     /// Bytes that this end has written, including those still queued.
     pub bytes_sent: u64,
+    /// Those of the streams that have not ended.
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub open_streams: u64,
+}
+
+/// The counters of a connection at one moment, for its node's metrics.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[doc(hidden)]
+pub struct Usage {
+    pub(crate) bytes_received: u64,
+    pub(crate) bytes_sent: u64,
+    pub(crate) protocols: Vec<ProtocolStats>,
+    /// The latest round-trip time, with a number that tells it from earlier measurements.
+    pub(crate) rtt: Option<(u32, Duration)>,
 }
 
 /// Bytes that the application has read and written on one stream.
@@ -71,16 +86,18 @@ impl Traffic {
 pub(super) struct ProtocolCounters(Vec<ProtocolStats>);
 
 impl ProtocolCounters {
-    pub(super) fn add(&mut self, protocol: &ProtocolId, traffic: Traffic) {
+    pub(super) fn add(&mut self, protocol: &ProtocolId, traffic: Traffic, is_open: bool) {
         let known = self.0.iter_mut().find(|stats| stats.protocol == *protocol);
         if let Some(stats) = known {
             stats.streams = stats.streams.saturating_add(1);
             stats.bytes_received = stats.bytes_received.saturating_add(traffic.received);
             stats.bytes_sent = stats.bytes_sent.saturating_add(traffic.sent);
+            stats.open_streams = stats.open_streams.saturating_add(is_open.into());
         } else if self.0.len() < MAX_COUNTED_PROTOCOLS {
-            let Traffic { received: bytes_received, sent: bytes_sent } = traffic;
+            let (Traffic { received: bytes_received, sent: bytes_sent }, open_streams) = (traffic, is_open.into());
             self.0.reserve_exact(1);
-            self.0.push(ProtocolStats { protocol: protocol.clone(), streams: 1, bytes_received, bytes_sent });
+            let protocol = protocol.clone();
+            self.0.push(ProtocolStats { protocol, streams: 1, bytes_received, bytes_sent, open_streams });
         }
     }
 

@@ -28,9 +28,11 @@ use super::{
     stats::{Counters, ProtocolCounters, ProtocolStats},
 };
 use crate::{
-    Instant, ProtocolId, ProtocolSet, Role,
+    Instant, PeerId, ProtocolId, ProtocolSet, Role,
     channel::handshake,
+    logging::or_unknown,
     time::earlier,
+    trace::Span,
     yamux::{self, Session, StreamId, Violation},
 };
 
@@ -83,6 +85,7 @@ pub(super) struct Context<'c> {
     pub(super) served: &'c ProtocolSet,
     pub(super) handshake: Option<&'c mut HandshakeProgress>,
     pub(super) role: Role,
+    pub(super) peer: Option<&'c PeerId>,
     pub(super) now: Instant,
     pub(super) negotiation_timeout: Duration,
     /// When the transport last refused bytes.
@@ -258,6 +261,15 @@ impl Streams {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         let writing_waited = !entry.is_writable_state();
         let is_handshake = protocol == handshake::PROTOCOL;
+        let direction = if entry.unaccepted { "inbound" } else { "outbound" };
+        entry.span = crate::span!(
+            parent: &Span::default(),
+            "stream",
+            "internal",
+            protocol = protocol,
+            direction = direction,
+            peer = or_unknown(cx.peer),
+        );
         entry.state = EntryState::Agreed(protocol);
         self.deadlines.remove(entry.deadline, id);
         if entry.internal {
@@ -426,7 +438,7 @@ impl Streams {
         if let Some(entry) = self.entries.remove(&id) {
             self.deadlines.remove(entry.deadline, id);
             if let EntryState::Agreed(protocol) = &entry.state {
-                self.ended.add(protocol, entry.traffic);
+                self.ended.add(protocol, entry.traffic, false);
             }
         }
         events.remove_stream(id);
@@ -437,7 +449,7 @@ impl Streams {
         let mut all = self.ended.clone();
         for entry in self.entries.values().filter(|entry| !entry.internal) {
             if let EntryState::Agreed(protocol) = &entry.state {
-                all.add(protocol, entry.traffic);
+                all.add(protocol, entry.traffic, true);
             }
         }
         all.into_stats()

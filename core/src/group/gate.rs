@@ -242,7 +242,7 @@ impl<M: Machine> Machine for Gate<M> {
 impl<M: Machine> Protocol for Gate<M> {
     type Event = Event<M::Event>;
 
-    crate::forward_protocol!(inner: handle_connected handle_disconnected);
+    crate::forward_protocol!(inner: handle_connected handle_disconnected collect_metrics);
 
     fn protocols(&self) -> &[ProtocolId] {
         &self.protocols

@@ -13,6 +13,7 @@ use super::{Event, Host, MAX_CLOSED, Output, Shutdown, StreamId, traversal::Comp
 use crate::{
     Instant, ProtocolId,
     machine::{AcceptError, Carrier, Handover, Protocol, Runnable},
+    metrics::Metrics,
     time::earlier,
 };
 
@@ -61,6 +62,7 @@ trait AnyCarried: Any + Send + Sync {
     fn drive(&mut self, now: Instant, host: &mut Host) -> bool;
     fn has_output(&self) -> [bool; 2];
     fn poll_timeout(&self) -> Option<Instant>;
+    fn collect_metrics(&self, now: Instant, metrics: &mut Metrics);
 }
 
 impl<M: Protocol<Event: Send + Sync> + Send + Sync + 'static> AnyCarried for Carried<M> {
@@ -89,6 +91,10 @@ impl<M: Protocol<Event: Send + Sync> + Send + Sync + 'static> AnyCarried for Car
 
     fn poll_timeout(&self) -> Option<Instant> {
         earlier(self.carrier.poll_timeout(), self.companion.as_ref().and_then(|companion| companion.poll_timeout()))
+    }
+
+    fn collect_metrics(&self, now: Instant, metrics: &mut Metrics) {
+        self.carrier.collect_metrics(now, metrics);
     }
 }
 
@@ -167,6 +173,10 @@ impl Host {
     /// The protocols that the machines serve.
     pub(super) fn machine_protocols(&self) -> impl Iterator<Item = &ProtocolId> {
         self.slots_of_machines().flat_map(|slot| slot.carrier.served())
+    }
+
+    pub(super) fn collect_machine_metrics(&self, metrics: &mut Metrics) {
+        self.slots_of_machines().for_each(|slot| slot.carrier.collect_metrics(self.now, metrics));
     }
 
     pub(super) fn machines_deadline(&self) -> Option<Instant> {

@@ -16,6 +16,7 @@ mod closing;
 mod deadlines;
 mod entry;
 mod machines;
+mod metrics;
 mod output;
 mod parts;
 mod polling;

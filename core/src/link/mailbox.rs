@@ -105,6 +105,7 @@ pub(crate) struct Report {
     pub(crate) probe: u32,
     /// Whether the peer is another node with this end's identity.
     pub(crate) is_twin: bool,
+    pub(crate) usage: crate::connection::Usage,
 }
 
 /// An opaque message that the driver carries from a node to one of its connections.

@@ -62,6 +62,8 @@ pub enum Wish {
     StayRelayed(PeerId),
     /// Undo a [`Learn`](Self::Learn) without a source; see [`Node::withdraw_addr`].
     Withdraw(PeerId, Multiaddr),
+    /// Report the peer for any misbehaviour; see [`Node::report`].
+    ReportAs(PeerId, Misbehaviour),
 }
 
 impl Wish {
@@ -78,6 +80,7 @@ impl Wish {
             Self::Reconnect(peer) => node.reconnect(now, *peer),
             Self::Report(peer) => node.report(now, *peer, Misbehaviour::InvalidMessage),
             Self::ReportForgery(peer) => node.report(now, *peer, Misbehaviour::ForgedData),
+            Self::ReportAs(peer, misbehaviour) => node.report(now, *peer, *misbehaviour),
             Self::Pin(peer, port) => node.pin(now, *peer, *port),
             Self::Punch(punch) => node.punch(now, punch),
             Self::StayRelayed(peer) => node.stay_relayed(now, *peer),

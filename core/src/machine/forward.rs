@@ -15,6 +15,7 @@ macro_rules! forward_protocol {
             handle_last_heard(peer: &$crate::PeerId, at: Option<$crate::Instant>)
         }
         $crate::forward_protocol!(@get $inner priority -> $crate::connection::Priority);
+        $crate::forward_protocol!(@get $inner inbound_limits -> $crate::machine::InboundLimits);
 
         fn poll_wish(&mut self) -> Option<$crate::machine::Wish> {
             self.$inner.poll_wish()
@@ -23,6 +24,11 @@ macro_rules! forward_protocol {
     (@protocols $inner:ident) => { $crate::forward_protocol!(@get $inner protocols -> &[$crate::ProtocolId]); };
     (@served $inner:ident) => { $crate::forward_protocol!(@get $inner served -> &[$crate::ProtocolId]); };
     (@limits $inner:ident) => { $crate::forward_protocol!(@get $inner limits -> $crate::machine::Limits); };
+    (@collect_metrics $inner:ident) => {
+        fn collect_metrics(&self, now: $crate::Instant, metrics: &mut $crate::metrics::Metrics) {
+            self.$inner.collect_metrics(now, metrics);
+        }
+    };
     (@handle_connected $inner:ident) => {
         $crate::forward_protocol!(@mut $inner handle_connected(connection_info: &$crate::machine::Arrival));
     };

@@ -1,9 +1,10 @@
 //! The part of the contract that all three forms share.
 
-use super::{Limits, Wish};
+use super::{InboundLimits, Limits, Wish};
 use crate::{
     Instant, Multiaddr, PeerId, ProtocolId, Role, SignedPeerRecord,
     connection::Priority,
+    metrics::Metrics,
     node::{Dialed, FailedAttempt, Path},
     protocol::identify::RemoteInfo,
 };
@@ -31,6 +32,11 @@ pub trait Protocol {
     /// The limits under which the machine runs. Must not change.
     fn limits(&self) -> Limits {
         Limits::default()
+    }
+
+    /// How fast peers can begin exchanges or dialogues. Can change at any time; by default there is no limit.
+    fn inbound_limits(&self) -> InboundLimits {
+        InboundLimits::default()
     }
 
     /// The share of a connection's bandwidth for each of the machine's streams. Must not change.
@@ -89,6 +95,9 @@ pub trait Protocol {
 
     /// Processes everything that is due at `now`. The call can be late.
     fn handle_timeout(&mut self, now: Instant) {}
+
+    /// Adds the machine's numbers to those of its node.
+    fn collect_metrics(&self, now: Instant, metrics: &mut Metrics) {}
 }
 
 /// Describes the connection to a peer that has just connected.

@@ -292,3 +292,26 @@ pub enum DialError {
     #[error("the node is shutting down")]
     ShuttingDown,
 }
+
+crate::error_codes!(DialFailure {
+    Self::Refused => ("connection_refused", true),
+    Self::Unreachable | Self::Other | Self::System { .. } | Self::Relay { .. } => ("unreachable", true),
+    Self::TimedOut => ("timed_out", true),
+    Self::ResolveFailed => ("name_not_found", true),
+    Self::Unsupported | Self::OutOfScope => ("invalid_address", false),
+    Self::Closed(reason) => reason.classify(),
+    Self::Denied(reason) => reason.classify(),
+    Self::SharedIdentity => ("to_self", false),
+    Self::OnlyLimitedRelay => ("limited_relay", true),
+});
+
+crate::error_codes!(DialError {
+    Self::Banned => ("banned", false),
+    Self::NoAddresses => ("no_address", false),
+    Self::AlreadyConnected => ("duplicate", false),
+    Self::SelfDial => ("to_self", false),
+    Self::OtherPeer { .. } => ("invalid_address", false),
+    Self::Cooldown { .. } => ("cooldown", true),
+    Self::Full => ("limit_reached", false),
+    Self::ShuttingDown => ("closed", false),
+});

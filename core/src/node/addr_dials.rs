@@ -74,7 +74,8 @@ impl Node {
         }
         stats::increase(&mut self.counters.dials_begun);
         let id = DialId(self.new_id());
-        let dial = Dial::new(id, self.now, [bare]);
+        let mut dial = Dial::new(id, self.now, [bare]);
+        dial.span = crate::span!("dial", "client", addr = addr);
         let new = AddrDial { addr: addr.clone(), scope, dial, queued: None, reached: Vec::new() };
         self.addr_dials.get_or_insert_default().0.insert(id, new);
         self.advance_dial(Target::Addr(id));

@@ -1,6 +1,6 @@
 //! Admission of transports by their address, and of peers once they are authenticated.
 
-use alloc::{boxed::Box, vec::Vec};
+use alloc::vec::Vec;
 
 use super::{
     Endpoints, Event, LimitName, Node, Prefix,
@@ -69,7 +69,7 @@ impl Node {
         self.inbound = self.inbound.saturating_add(1);
         self.pending.insert(id);
         let Slot { prefix, is_reserved, .. } = slot;
-        self.connections.insert(id, Box::new(Entry { prefix, is_reserved, ..Entry::accepted(endpoints) }));
+        self.add_connection(id, Entry { prefix, is_reserved, ..Entry::accepted(endpoints) });
         if is_reserved {
             self.free_reserve(id);
         }

@@ -125,6 +125,8 @@ impl Node {
 
     /// Penalises an authenticated peer. If that starts a ban, returns it for the caller to [enforce](Self::enforce).
     pub(super) fn misbehaved(&mut self, peer: PeerId, misbehaviour: Misbehaviour) -> Option<Result<Banned, BansFull>> {
+        self.offences.count(misbehaviour.label());
+        crate::log!(DEBUG, "peer reported", peer = peer, reason = misbehaviour);
         let must_ban = self.scores.penalise(&self.config.score, self.now, peer, misbehaviour);
         must_ban.then(|| self.bans.offence(self.now, peer.into(), BanReason::Score))
     }

@@ -8,8 +8,10 @@ use super::{
 };
 use crate::{
     ConnectionId, Instant, PeerId, Role,
-    connection::{CloseReason, DenyReason, codes},
+    connection::{CloseReason, DenyReason, Usage, codes},
     link::{ConnectionMessage, Mailbox, NodeMessage, Report, ToConnection, ToNode},
+    span,
+    trace::Span,
 };
 
 /// The node's record of a connection. Removed once the connection has closed.
@@ -41,6 +43,12 @@ pub(super) struct Entry {
     pub(super) outbox: Mailbox<ToConnection>,
     /// Its last report. Boxed, as many connections are never asked for one.
     pub(super) report: Option<Box<Report>>,
+    /// The part of its traffic that is in the node's sums.
+    pub(super) counted: Option<Box<Usage>>,
+    /// When its transport was connected.
+    pub(super) created: Instant,
+    /// Lasts until it has opened.
+    pub(super) handshake: Span,
 }
 
 /// The phase of a connection, which only advances.
@@ -82,6 +90,9 @@ impl Entry {
             phase: Phase::Upgrading,
             outbox: Mailbox::default(),
             report: None,
+            counted: None,
+            created: Instant::EPOCH,
+            handshake: Span::default(),
         }
     }
 
@@ -135,6 +146,17 @@ impl Entry {
 }
 
 impl Node {
+    /// Adds a connection whose transport has just connected.
+    pub(super) fn add_connection(&mut self, id: ConnectionId, mut entry: Entry) {
+        let (now, target) = (self.now, entry.attempt.and_then(|attempt| self.attempts.get(&attempt).copied()));
+        let (none, dial) = (Span::default(), target.and_then(|target| self.dial_of(&target)));
+        let parent = dial.map_or(&none, |dial| &dial.span);
+        let direction = if entry.role == Role::Dialer { "outbound" } else { "inbound" };
+        entry.handshake =
+            span!(parent: parent, "handshake", "internal", remote = entry.endpoints.remote, direction = direction);
+        self.connections.insert(id, Box::new(Entry { created: now, ..entry }));
+    }
+
     /// Handles a message from a connection.
     pub fn handle_connection(&mut self, now: Instant, from: ConnectionId, message: ToNode) {
         self.advance(now);
@@ -170,6 +192,8 @@ impl Node {
             Phase::Admitted => {
                 entry.phase = Phase::Open { since: now, is_ready };
                 self.open = self.open.saturating_add(1);
+                self.handshake_times.observe(now.saturating_duration_since(entry.created));
+                entry.handshake.end(Ok("ok"));
             }
             Phase::Open { since, is_ready: before } => {
                 entry.phase = Phase::Open { since, is_ready: is_ready || before };
@@ -210,7 +234,9 @@ impl Node {
 
     /// Handles the end of a connection. Happens exactly once, since it removes the entry.
     fn closed(&mut self, id: ConnectionId, reason: CloseReason, loss: Loss) {
-        let Some(entry) = self.connections.remove(&id) else { return };
+        let Some(mut entry) = self.connections.remove(&id) else { return };
+        entry.handshake.end(Err(reason.code()));
+        self.traffic.get_or_insert_default().handle_closed(self.now, &mut entry);
         let reported = if entry.is_evicted { CloseReason::Denied(DenyReason::Limit) } else { reason.clone() };
         // A connection refuses its own identity without asking the node.
         if entry.phase == Phase::Upgrading && reason == CloseReason::Denied(DenyReason::SelfDial) {

@@ -5,7 +5,7 @@
 use alloc::{collections::VecDeque, vec::Vec};
 
 use super::{AttemptId, DialFailure, DialId, FailedAttempt, alternate_families, leading_ip};
-use crate::{ConnectionId, Instant, Multiaddr, PeerId};
+use crate::{ConnectionId, Instant, Multiaddr, PeerId, trace::Span};
 
 /// Queued addresses `A` and running attempts `T`. Also used by endpoints, which dial without a node.
 ///
@@ -88,6 +88,9 @@ pub(crate) enum Target {
 #[derive(Debug)]
 pub(crate) struct Dial {
     pub(crate) id: DialId,
+    pub(crate) started: Instant,
+    /// Lasts until the first connection opens.
+    pub(crate) span: Span,
     race: Race<Candidate, Attempt>,
     /// Number of addresses queued so far, including resolved ones.
     taken: usize,
@@ -130,7 +133,7 @@ impl Dial {
         let candidates = addrs.into_iter().map(|addr| Candidate { origin: addr.clone(), addr });
         let waiting: VecDeque<Candidate> = candidates.take(Self::MAX_ADDRS).collect();
         let taken = waiting.len();
-        Self { id, race: Race::new(now, waiting), taken, failed: Vec::new() }
+        Self { id, started: now, span: Span::default(), race: Race::new(now, waiting), taken, failed: Vec::new() }
     }
 
     /// Records why an address has failed. Called once for each address, so there are no more failures than addresses.
@@ -141,7 +144,8 @@ impl Dial {
     }
 
     /// Returns the recorded failures.
-    pub(crate) fn into_failed(self) -> Vec<FailedAttempt> {
+    pub(crate) fn into_failed(mut self) -> Vec<FailedAttempt> {
+        self.span.end(Err(self.failed.last().map_or("no_address", |last| last.why.code())));
         self.failed
     }
 

@@ -81,7 +81,7 @@ impl Node {
         // From here on, the connection has its own deadline and reports its end.
         (attempt.step, attempt.deadline) = (DialStep::Upgrading(connection), Instant::NEVER);
         let seed = self.seeds.child("dialed");
-        self.connections.insert(connection, Box::new(Entry { is_reserved, ..Entry::dialed(owner, id, endpoints) }));
+        self.add_connection(connection, Entry { is_reserved, ..Entry::dialed(owner, id, endpoints) });
         if let Some(peer) = owner {
             self.peer_entry(peer).connections.push(connection);
             self.settle_peer(peer);
@@ -105,7 +105,9 @@ impl Node {
     pub(super) fn begin_dial(&mut self, id: PeerId) {
         stats::increase(&mut self.counters.dials_begun);
         let dial = DialId(self.new_id());
-        let dial = Dial::new(dial, self.now, circuits_last(self.book.dial_addrs(&id), self.config.max_dials_per_peer));
+        let addrs = circuits_last(self.book.dial_addrs(&id), self.config.max_dials_per_peer);
+        let mut dial = Dial::new(dial, self.now, addrs);
+        dial.span = crate::span!("dial", "client", peer = id);
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.dial = Some(Box::new(dial));
         }
@@ -196,8 +198,13 @@ impl Node {
 
     /// Ends the attempt of a connection that has opened. The state transition that follows ends a peer's dial.
     pub(super) fn attempt_succeeded(&mut self, id: PeerId, attempt: AttemptId) {
-        let now = self.now;
-        if let Some(Target::Addr(dial)) = self.attempts.remove(&attempt) {
+        let (now, target) = (self.now, self.attempts.remove(&attempt));
+        if let Some(dial) = target.and_then(|target| self.dial_of(&target)) {
+            dial.span.end(Ok("ok"));
+            let took = now.saturating_duration_since(dial.started);
+            self.dial_times.observe(took);
+        }
+        if let Some(Target::Addr(dial)) = target {
             self.addr_reached(dial, attempt, id);
         } else if let Some(ended) = self.dial_of(&Target::Peer(id)).and_then(|dial| dial.end(attempt, now)) {
             stats::increase(&mut self.counters.dials_succeeded);
@@ -289,7 +296,7 @@ impl Node {
         }
     }
 
-    fn dial_of(&mut self, target: &Target) -> Option<&mut Dial> {
+    pub(super) fn dial_of(&mut self, target: &Target) -> Option<&mut Dial> {
         match target {
             Target::Peer(id) => self.peers.get_mut(id)?.dial.as_deref_mut(),
             Target::Addr(id) => Some(&mut self.addr_dial(*id)?.dial),

@@ -1,9 +1,7 @@
 //! Logs the events of a node.
 
-use core::fmt::Display;
-
 use super::{Event, FailedAttempt};
-use crate::{PeerId, log};
+use crate::{log, logging::or_unknown};
 
 pub(super) fn log_event(event: &Event) {
     match event {
@@ -11,10 +9,10 @@ pub(super) fn log_event(event: &Event) {
             log!(DEBUG, "connection opened", peer = peer, remote = endpoints.remote);
         }
         Event::Closed { peer, was_open, reason, .. } => {
-            log!(DEBUG, "connection closed", peer = or_unknown(peer), was_open = was_open, reason = reason);
+            log!(DEBUG, "connection closed", peer = or_unknown(peer.as_ref()), was_open = was_open, reason = reason);
         }
         Event::Denied { peer, remote, reason } => {
-            log!(DEBUG, "connection denied", peer = or_unknown(peer), remote = remote, reason = reason);
+            log!(DEBUG, "connection denied", peer = or_unknown(peer.as_ref()), remote = remote, reason = reason);
         }
         Event::DialFailed { attempts, .. } => log_attempts(attempts),
         Event::AddrDialed { outcome, .. } => log_attempts(&outcome.failed),
@@ -38,12 +36,5 @@ pub(super) fn log_event(event: &Event) {
 fn log_attempts(attempts: &[FailedAttempt]) {
     for FailedAttempt { addr, why } in attempts {
         log!(DEBUG, "dial failed", addr = addr, reason = why);
-    }
-}
-
-fn or_unknown(peer: &Option<PeerId>) -> &dyn Display {
-    match peer {
-        Some(peer) => peer,
-        None => &"unknown",
     }
 }

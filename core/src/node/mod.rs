@@ -36,6 +36,7 @@ mod learning;
 mod limits;
 mod logging;
 mod loss;
+mod metrics;
 mod pace;
 mod path;
 mod peer;
@@ -58,6 +59,7 @@ mod tests;
 #[cfg(feature = "serde")]
 mod text;
 mod token_bucket;
+mod traffic;
 mod transition;
 mod trimming;
 mod wall;
@@ -99,9 +101,13 @@ pub use score::{MAX_SCORE, Misbehaviour, ScoreConfig, Threshold};
 pub use snapshot::{KnownAddr, KnownPeer, Provenance, Snapshot};
 pub use stats::{Counters, NodeStats, Refusals};
 pub use token_bucket::{MAX_FILL_TIME, Rate};
+pub use traffic::PeerTotals;
 pub use wall::WallTime;
 
-use crate::{ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet, Seed, SeedStream};
+use crate::{
+    ConnectionId, Instant, Multiaddr, PeerId, ProtocolSet, Seed, SeedStream,
+    metrics::{Histogram, Tally},
+};
 use addr_dials::AddrDials;
 use banning::Scores;
 use bans::Bans;
@@ -113,6 +119,7 @@ use interfaces::Interfaces;
 use peer::Peer;
 use prefix_count::PrefixCounts;
 use rate_limit::RateLimiter;
+use traffic::Traffic;
 
 /// Identifies a dial of a peer or an address.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -218,6 +225,11 @@ pub struct Node {
     /// Peers whose state has changed since it was last reported to the application.
     changed: BTreeSet<PeerId>,
     counters: Counters,
+    dial_times: Histogram,
+    handshake_times: Histogram,
+    offences: Tally,
+    /// Set once a connection has closed, or metrics were collected.
+    traffic: Option<Box<Traffic>>,
     limits_reached: BTreeSet<LimitName>,
     /// Protocols that inbound streams can negotiate, once the application has set them.
     served: Option<ProtocolSet>,
@@ -268,6 +280,10 @@ impl Node {
             events: VecDeque::new(),
             changed: BTreeSet::new(),
             counters: Counters::default(),
+            dial_times: Histogram::default(),
+            handshake_times: Histogram::default(),
+            offences: Tally::default(),
+            traffic: None,
             limits_reached: BTreeSet::new(),
             served: None,
             is_dialable: |_| true,

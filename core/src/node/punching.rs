@@ -1,6 +1,6 @@
 //! The sockets of a hole punch: both ends connect at once, and take the roles that they have agreed on (DCUtR).
 
-use alloc::{boxed::Box, vec::Vec};
+use alloc::vec::Vec;
 use core::{net::SocketAddr, time::Duration};
 
 use super::{Action, AttemptId, Endpoints, Node, connections::Entry};
@@ -138,7 +138,7 @@ impl Node {
         }
         let is_reserved = self.connections.len() >= self.config.max_connections;
         let id = choose_id(self);
-        self.connections.insert(id, Box::new(Entry { is_reserved, ..Entry::new(role, Some(peer), None, endpoints) }));
+        self.add_connection(id, Entry { is_reserved, ..Entry::new(role, Some(peer), None, endpoints) });
         self.peer_entry(peer).connections.push(id);
         Ok(Link::dialer(expected, self.seeds.child("punched")).of_node(id))
     }

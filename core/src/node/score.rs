@@ -31,6 +31,8 @@ pub enum Misbehaviour {
     InvalidMessage,
     /// The peer has repeatedly sent data that does not fit its hash.
     ForgedData,
+    /// The peer has exceeded its [rate of requests](crate::machine::InboundLimits) for a second.
+    TooManyRequests,
 }
 
 impl Misbehaviour {
@@ -41,7 +43,22 @@ impl Misbehaviour {
             Self::ProtocolViolation | Self::Flood => 50,
             Self::InvalidMessage => 25,
             Self::HandshakeRejected => 20,
+            Self::TooManyRequests => 10,
             Self::HandshakeTimeout => 5,
+        }
+    }
+
+    /// The value of a metric's label.
+    pub(super) fn label(self) -> &'static str {
+        match self {
+            Self::ProtocolViolation => "protocol_violation",
+            Self::BadSignature => "bad_signature",
+            Self::Flood => "flood",
+            Self::HandshakeRejected => "handshake_rejected",
+            Self::HandshakeTimeout => "handshake_timeout",
+            Self::InvalidMessage => "invalid_message",
+            Self::ForgedData => "forged_data",
+            Self::TooManyRequests => "too_many_requests",
         }
     }
 
@@ -161,6 +178,7 @@ impl fmt::Display for Misbehaviour {
             Self::HandshakeTimeout => "did not finish a handshake in time",
             Self::InvalidMessage => "sent an invalid message",
             Self::ForgedData => "sent data that does not fit its hash",
+            Self::TooManyRequests => "kept sending more requests than its rate allows",
         })
     }
 }

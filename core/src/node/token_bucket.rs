@@ -18,6 +18,11 @@ pub struct Rate {
 }
 
 impl Rate {
+    /// Returns a rate of `count` events a second, all of which can come at once.
+    pub fn per_second(count: u32) -> Self {
+        Self { burst: count, interval: Duration::from_secs(1).checked_div(count).unwrap_or(MAX_FILL_TIME) }
+    }
+
     pub(super) fn validate_into(&self, errors: &mut InvalidValues, burst: &'static str, interval: &'static str) {
         errors.refuse(self.burst == 0, InvalidValue::Zero { name: burst });
         errors.not_zero(interval, self.interval);
@@ -28,14 +33,14 @@ impl Rate {
     /// is empty.
     ///
     /// That instant is the bucket's whole state. Each token moves it by one interval, so there is no rounding or drift.
-    pub(super) fn take(self, full_at: Instant, now: Instant) -> Option<Instant> {
+    pub(crate) fn take(self, full_at: Instant, now: Instant) -> Option<Instant> {
         let full_at = full_at.max(now).saturating_add(self.interval);
         // Once time saturates, every bucket would look full, so refuse instead.
         let has_token = full_at != Instant::NEVER && full_at.saturating_duration_since(now) <= self.fill_time();
         has_token.then_some(full_at)
     }
 
-    fn fill_time(&self) -> Duration {
+    pub(crate) fn fill_time(&self) -> Duration {
         self.interval.saturating_mul(self.burst)
     }
 }

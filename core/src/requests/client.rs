@@ -1,14 +1,12 @@
 //! The requesting side: lines requests up for each peer, opens their streams, and keeps their deadlines.
 
-use alloc::{
-    boxed::Box,
-    collections::{BTreeMap, VecDeque},
-};
-use core::{mem, time::Duration};
+use alloc::{boxed::Box, collections::BTreeMap};
+use core::{mem, slice, task::Poll, time::Duration};
 
 use bytes::Bytes;
 
 use super::{
+    calls::{Call, Calls},
     error::RequestError,
     event::{Event, OutboundId},
     outbound::{Exchange, Multiplexed, Next},
@@ -19,10 +17,10 @@ use crate::{
     channel::{
         Payload,
         message::TooLong,
-        rpc::{self, ClientStats, RequestId, answering::Mode, exchange::Requester},
+        rpc::{self, ClientStats, answering::Mode, exchange::Requester},
     },
     connection::codes::stream::NO_ERROR,
-    machine::{Deadlines, Io, Status, UniqueQueue},
+    machine::{Io, Status, UniqueQueue},
     stream_id::StreamId,
 };
 
@@ -31,7 +29,7 @@ use crate::{
 pub(super) struct Client {
     peers: BTreeMap<PeerId, Peer>,
     streams: BTreeMap<StreamId, (PeerId, Outbound)>,
-    calls: Calls,
+    pub(super) calls: Calls,
     due_peers: UniqueQueue<PeerId>,
     due_streams: UniqueQueue<StreamId>,
     is_closed: bool,
@@ -54,53 +52,27 @@ enum Outbound {
     Exchange(Box<Exchange>),
 }
 
-/// The requests that have not ended, and the results of those that have.
-#[derive(Default)]
-struct Calls {
-    open: BTreeMap<OutboundId, Call>,
-    last_id: u64,
-    deadlines: Deadlines<OutboundId>,
-    responses: VecDeque<Event>,
-}
-
-#[derive(Clone, Copy)]
-struct Call {
-    peer: PeerId,
-    deadline: Instant,
-    /// Once it is sent: its stream, and its number there if that is multiplexed.
-    sent: Option<(StreamId, Option<RequestId>)>,
-}
-
-impl Calls {
-    fn remove(&mut self, id: OutboundId) -> Option<Call> {
-        self.deadlines.stop(id);
-        self.open.remove(&id)
-    }
-
-    fn finish(&mut self, id: OutboundId, result: Result<Bytes, RequestError>) {
-        if self.remove(id).is_some() {
-            self.responses.push_back(Event::Response { id, result });
-        }
-    }
-}
-
 impl Client {
     pub(super) fn request(
         &mut self,
         setup: &Setup,
         peer: PeerId,
         body: Payload<'_>,
-        deadline: Instant,
+        (now, timeout): (Instant, Duration),
     ) -> Result<OutboundId, RequestError> {
-        self.check(setup, peer, body.as_bytes().len())?;
+        let checked = self.check(setup, peer, body.as_bytes().len());
+        let checked = checked.and_then(|()| self.calls.breakers.as_mut().map_or(Ok(()), |it| it.check(now, peer)));
+        let mut span = crate::span!("request", "client", protocol = setup.protocol, peer = peer);
+        if let Err(error) = checked {
+            self.calls.outcomes.count(error.code());
+            span.end(Err(error.code()));
+            return Err(error);
+        }
         let body = match body {
             Payload::Shared(bytes) => bytes.clone(),
             Payload::Copied(bytes) => Bytes::copy_from_slice(bytes),
         };
-        self.calls.last_id = self.calls.last_id.saturating_add(1);
-        let id = OutboundId(self.calls.last_id);
-        self.calls.open.insert(id, Call { peer, deadline, sent: None });
-        self.calls.deadlines.update(id, Some(deadline).filter(|deadline| *deadline != Instant::NEVER));
+        let id = self.calls.begin(Call { peer, began: now, deadline: now.saturating_add(timeout), sent: None, span });
         self.peers.entry(peer).or_default().waiting.insert(id, body);
         self.due_peers.push(peer);
         Ok(id)
@@ -145,7 +117,13 @@ impl Client {
 
     /// Ends a request without a result, and tells the peer if it was sent.
     pub(super) fn cancel(&mut self, id: OutboundId) {
-        let Some(Call { peer, sent, .. }) = self.calls.remove(id) else { return };
+        if let Some(call) = self.calls.remove(id, Ok("cancelled")) {
+            self.withdraw(id, call);
+        }
+    }
+
+    /// Takes a request that has ended out of its queue or its stream.
+    fn withdraw(&mut self, id: OutboundId, Call { peer, sent, .. }: Call) {
         let Some((stream, number)) = sent else {
             self.peers.get_mut(&peer).and_then(|peer| peer.waiting.remove(&id));
             return self.forget_if_idle(peer);
@@ -180,7 +158,8 @@ impl Client {
     pub(super) fn close(&mut self, setup: &Setup) {
         self.is_closed = true;
         while let Some(id) = self.calls.open.keys().next().copied() {
-            self.calls.finish(id, Err(RequestError::Closed { protocol: setup.protocol.clone() }));
+            // The time matters only for a response or a timeout.
+            self.calls.finish(Instant::EPOCH, id, Err(RequestError::Closed { protocol: setup.protocol.clone() }));
         }
         self.peers.clear();
         self.streams.keys().for_each(|stream| self.due_streams.push(*stream));
@@ -219,11 +198,11 @@ impl Client {
         }
         for _ in 0..self.due_streams.len() {
             if let Some(stream) = self.due_streams.pop() {
-                self.drive_stream(io, stream);
+                self.drive_stream(io, setup, stream);
             }
         }
         while let Some(id) = self.calls.deadlines.pop_due(io.now) {
-            self.expire(io, id);
+            self.expire(io, setup, id);
         }
     }
 
@@ -239,17 +218,28 @@ impl Client {
         }
         if peer.current.is_none() && !peer.waiting.is_empty() {
             let connection = io.connection_to(id)?;
-            let stream = io.open((id, connection), &setup.protocol, setup.options.priority)?;
-            let shared = Multiplexed { client: rpc::Client::new(&setup.options.config), calls: BTreeMap::new() };
+            let versions = setup.tracing.as_ref().map(|(_, [plain, traced])| [traced.clone(), plain.clone()]);
+            let protocols = versions.as_ref().map_or(slice::from_ref(&setup.protocol), |both| both);
+            let stream = io.open((id, connection), protocols, setup.options.priority)?;
+            let (client, takes_contexts) =
+                (rpc::Client::new(&setup.options.config), versions.is_none().then_some(false));
+            let shared = Multiplexed { client, calls: BTreeMap::new(), takes_contexts };
             self.streams.insert(stream, (id, Outbound::Multiplexed(Box::new(shared))));
             (peer.current, peer.streams) = (Some(stream), peer.streams.saturating_add(1));
         }
         let stream = peer.current?;
         let (_, Outbound::Multiplexed(shared)) = self.streams.get_mut(&stream)? else { return None };
+        if shared.takes_contexts.is_none() {
+            // After a refusal, the requests still move to the stream, whose next turn fails them with the reason.
+            let Poll::Ready(agreed) = io.transport.poll_protocol(stream) else { return None };
+            shared.takes_contexts = Some(agreed.is_ok_and(|agreed| agreed != setup.protocol));
+        }
+        let propagator = setup.propagator().filter(|_| shared.takes_contexts == Some(true));
         while shared.client.is_ready() {
             let (id, body) = peer.waiting.pop_first()?;
             let call = self.calls.open.get_mut(&id)?;
-            let number = shared.client.request(io.now, &body, call.deadline.saturating_duration_since(io.now)).ok()?;
+            let timeout = call.deadline.saturating_duration_since(io.now);
+            let number = shared.client.request_in(call.span.context(propagator), io.now, &body, timeout).ok()?;
             shared.calls.insert(number, id);
             call.sent = Some((stream, Some(number)));
             self.due_streams.push(stream);
@@ -264,7 +254,7 @@ impl Client {
         for _ in 0..room {
             let waiting = peer.waiting.first_entry()?;
             let (call, connection) = (self.calls.open.get_mut(waiting.key())?, io.connection_to(id)?);
-            let stream = io.open((id, connection), &setup.protocol, setup.options.priority)?;
+            let stream = io.open((id, connection), slice::from_ref(&setup.protocol), setup.options.priority)?;
             let (call_id, body) = waiting.remove_entry();
             // Its length was checked, and its deadline is kept here.
             let requester = Requester::new(&setup.options.config, io.now, &body, Duration::MAX).ok()?;
@@ -276,19 +266,31 @@ impl Client {
         None
     }
 
-    fn drive_stream(&mut self, io: &mut Io<'_>, stream: StreamId) {
+    /// Returns the peer of a stream that takes new requests once its version is agreed.
+    fn negotiating(&self, stream: StreamId) -> Option<PeerId> {
+        let (id, Outbound::Multiplexed(shared)) = self.streams.get(&stream)? else { return None };
+        (shared.takes_contexts.is_none() && self.peers.get(id)?.current == Some(stream)).then_some(*id)
+    }
+
+    fn drive_stream(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId) {
+        if let Some(peer) = setup.tracing.as_ref().and_then(|_| self.negotiating(stream)) {
+            self.send_multiplexed(io, setup, peer);
+            if self.negotiating(stream).is_some() {
+                return;
+            }
+        }
         let Some((id, outbound)) = self.streams.get_mut(&stream) else { return };
-        let (id, peer, calls) = (*id, self.peers.get_mut(id), &mut self.calls);
+        let (id, peer, calls, now) = (*id, self.peers.get_mut(id), &mut self.calls, io.now);
         let next = match outbound {
             _ if self.is_closed => Next::Release(Some(NO_ERROR)),
             Outbound::Multiplexed(shared) => {
                 let is_current = peer.as_ref().is_some_and(|peer| peer.current == Some(stream));
-                shared.drive(io, (id, stream), is_current, &mut |id, result| calls.finish(id, result))
+                shared.drive(io, (id, stream), is_current, &mut |id, result| _ = calls.finish(now, id, result))
             }
             // Merely giving up a finished stream would leave it waiting, and the peer would go on working.
             Outbound::Exchange(exchange) if !calls.open.contains_key(&exchange.id) => Next::Release(Some(NO_ERROR)),
             Outbound::Exchange(exchange) => {
-                exchange.drive(io, (id, stream), &mut |id, result| calls.finish(id, result))
+                exchange.drive(io, (id, stream), &mut |id, result| _ = calls.finish(now, id, result))
             }
         };
         let has_room = matches!(outbound, Outbound::Multiplexed(shared) if shared.client.is_ready());
@@ -312,18 +314,19 @@ impl Client {
         }
     }
 
-    fn expire(&mut self, io: &mut Io<'_>, id: OutboundId) {
+    fn expire(&mut self, io: &mut Io<'_>, setup: &Setup, id: OutboundId) {
         // The response may have arrived without its stream having had a turn.
         if let Some((stream, _)) = self.calls.open.get(&id).and_then(|call| call.sent) {
-            self.drive_stream(io, stream);
+            self.drive_stream(io, setup, stream);
         }
-        let Some(Call { peer, sent, .. }) = self.calls.open.get(&id).copied() else { return };
+        let Some(&Call { peer, sent, .. }) = self.calls.open.get(&id) else { return };
         let error = match io.transport.status(&peer) {
             Status::Absent | Status::Connecting if sent.is_none() => RequestError::NotConnected { peer },
             _ => RequestError::TimedOut { peer },
         };
-        self.cancel(id);
-        self.calls.responses.push_back(Event::Response { id, result: Err(error) });
+        if let Some(call) = self.calls.finish(io.now, id, Err(error)) {
+            self.withdraw(id, call);
+        }
     }
 
     fn forget_if_idle(&mut self, id: PeerId) {

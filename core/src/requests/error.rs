@@ -1,13 +1,13 @@
 //! Errors of requests, and what to do about them.
 
 use alloc::boxed::Box;
-use core::fmt;
+use core::{fmt, time::Duration};
 
 use crate::{
     PeerId, ProtocolId,
     channel::{ConfigErrors, InvalidChannelName, message::TooLong, rpc},
     connection::ReadError,
-    machine::AcceptError,
+    machine::{AcceptError, Excess},
 };
 
 /// The protocol cannot be served.
@@ -105,7 +105,32 @@ pub enum RequestError {
         /// The protocol.
         protocol: ProtocolId,
     },
+    /// The latest requests to the peer have timed out, and its [`CircuitBreaker`](super::CircuitBreaker) is open.
+    /// Nothing was sent.
+    #[error("{peer} has not answered the latest requests; try again in {retry_in:?}")]
+    CircuitOpen {
+        /// The peer.
+        peer: PeerId,
+        /// Time until a request is sent again.
+        retry_in: Duration,
+    },
 }
+
+crate::error_codes!(RequestError {
+    Self::TooLong { .. } => ("too_long", false),
+    Self::TooManyWaiting { .. } | Self::TooManyPeers { .. } => ("limit_reached", true),
+    Self::ToSelf { .. } => ("to_self", false),
+    Self::NotConnected { .. } => ("not_connected", true),
+    Self::TimedOut { .. } => ("timed_out", true),
+    Self::Lost { .. } => ("lost", true),
+    Self::Refused { why, .. } if why.is_for(Excess::Rate) => ("rate_limited", true),
+    Self::Refused { why, .. } if why.is_for(Excess::Load) => ("overloaded", true),
+    Self::Refused { .. } => ("refused", false),
+    Self::Unsupported { .. } => ("unsupported", false),
+    Self::Violation { .. } => ("protocol_violation", false),
+    Self::Closed { .. } => ("closed", false),
+    Self::CircuitOpen { .. } => ("circuit_open", true),
+});
 
 /// How a peer refused a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -116,6 +141,15 @@ pub enum Refusal {
     /// By resetting the request's own stream with this code, which is the only way with
     /// [`exchanges`](super::Requests::exchanges).
     Reset(u32),
+}
+
+impl Refusal {
+    fn is_for(&self, excess: Excess) -> bool {
+        match self {
+            Self::Reason(reason) => **reason == *excess.reason(),
+            Self::Reset(code) => *code == excess.code(),
+        }
+    }
 }
 
 impl fmt::Display for Refusal {

@@ -4,6 +4,8 @@
 //! [`Requests::exchanges`], the mode of other libp2p protocols, each request has a stream of its own. The parts of both
 //! are in [`channel::rpc`](crate::channel::rpc).
 
+mod breaker;
+mod calls;
 mod client;
 mod error;
 mod event;
@@ -12,23 +14,28 @@ mod outbound;
 mod server;
 mod setup;
 
+use alloc::format;
 use core::{fmt, mem, slice, time::Duration};
 
+pub use breaker::CircuitBreaker;
 pub use error::{Refusal, RequestError, RequestsError, RespondError, Violation};
 pub use event::{Event, InboundId, OutboundId, Request};
 pub use options::RequestOptions;
 pub use server::DROPPED;
 
-use self::{client::Client, server::Server, setup::Setup};
+use self::{breaker::Breakers, client::Client, server::Server, setup::Setup};
 use crate::{
     Instant, PeerId, ProtocolId,
     channel::{
         ChannelName, IntoMessage, Variant,
         rpc::{ClientStats, ServerStats, answering::Mode},
     },
-    machine::{AsUnmanaged, Carrier, Io, Protocol, Runnable, Unmanaged},
+    connection::Priority,
+    machine::{AsUnmanaged, Carrier, InboundLimits, Io, Protocol, Runnable, Unmanaged},
+    metrics::Metrics,
     stream_id::StreamId,
     time::earlier,
+    trace::Propagator,
 };
 
 /// Requests of one protocol to and from each peer of a node. [`Host::run`](crate::Host::run) runs it, and the async
@@ -42,6 +49,7 @@ pub struct Requests {
     setup: Setup,
     client: Client,
     server: Server,
+    inbound_limits: InboundLimits,
     is_closed_reported: bool,
 }
 
@@ -52,7 +60,7 @@ impl Requests {
     /// The name or the options are not valid.
     pub fn named(local: PeerId, name: &str, options: RequestOptions) -> Result<Self, RequestsError> {
         let protocol = ChannelName::new(name)?.protocol(Variant::Requests);
-        Self::new(Setup { local, protocol, mode: Mode::Multiplexed, has_length_prefix: true, options })
+        Self::new(Setup { local, protocol, mode: Mode::Multiplexed, has_length_prefix: true, options, tracing: None })
     }
 
     /// Creates requests that each have a stream of their own.
@@ -62,7 +70,7 @@ impl Requests {
     /// # Errors
     /// The options are not valid.
     pub fn exchanges(local: PeerId, protocol: ProtocolId, options: RequestOptions) -> Result<Self, RequestsError> {
-        Self::new(Setup { local, protocol, mode: Mode::Exchange, has_length_prefix: true, options })
+        Self::new(Setup { local, protocol, mode: Mode::Exchange, has_length_prefix: true, options, tracing: None })
     }
 
     /// Works like [`exchanges`](Self::exchanges) without the length, as rust-libp2p's `cbor` and `json` codecs do.
@@ -77,12 +85,43 @@ impl Requests {
         protocol: ProtocolId,
         options: RequestOptions,
     ) -> Result<Self, RequestsError> {
-        Self::new(Setup { local, protocol, mode: Mode::Exchange, has_length_prefix: false, options })
+        Self::new(Setup { local, protocol, mode: Mode::Exchange, has_length_prefix: false, options, tracing: None })
     }
 
     fn new(setup: Setup) -> Result<Self, RequestsError> {
         setup.options.config.validate()?;
-        Ok(Self { client: Client::default(), server: Server::new(&setup), setup, is_closed_reported: false })
+        let (client, inbound_limits) = Default::default();
+        Ok(Self { client, server: Server::new(&setup), setup, inbound_limits, is_closed_reported: false })
+    }
+
+    /// Continues traces at the peers that do the same; with others, requests work as before.
+    ///
+    /// It adds version 1.1.0 of the protocol, and a round trip before the first request to a peer. Exchanges have no
+    /// place for a trace context, so they stay as they are.
+    #[must_use]
+    pub fn propagate_traces(mut self, propagator: Propagator) -> Self {
+        let plain = &self.setup.protocol;
+        if let Some(stem) = plain.as_str().strip_suffix("/1.0.0").filter(|_| self.setup.mode == Mode::Multiplexed) {
+            self.setup.tracing =
+                Some((propagator, [plain.clone(), ProtocolId::from_checked(&format!("{stem}/1.1.0"))]));
+        }
+        self
+    }
+
+    /// Limits how fast peers can ask. Only the application knows what a request costs. Default: no rates.
+    pub fn set_inbound_limits(&mut self, limits: InboundLimits) {
+        (self.inbound_limits, self.server.limits) = (limits, limits.resolve(self.setup.options.priority));
+    }
+
+    /// Gives each peer a circuit breaker, or none. It forgets earlier timeouts. Default: none.
+    pub fn set_circuit_breaker(&mut self, breaker: Option<CircuitBreaker>) {
+        self.client.calls.breakers = breaker.map(Breakers::new);
+    }
+
+    /// Returns the span `serve_request` of a request that was taken. Work on the request inside it.
+    #[cfg(feature = "tracing")]
+    pub fn span(&self, id: InboundId) -> tracing::Span {
+        self.server.span(id)
     }
 
     /// The protocol ID of the streams.
@@ -105,7 +144,7 @@ impl Requests {
         body: impl IntoMessage<'m>,
         timeout: Duration,
     ) -> Result<OutboundId, RequestError> {
-        self.client.request(&self.setup, peer, body.into_message().payload(), now.saturating_add(timeout))
+        self.client.request(&self.setup, peer, body.into_message().payload(), (now, timeout))
     }
 
     /// Cancels a request, and tells the peer if it was sent. Does nothing if it has ended.
@@ -118,7 +157,7 @@ impl Requests {
     /// [Answer](Self::respond) or [refuse](Self::refuse) each, even if it is cancelled. Until then it counts towards
     /// the limits on the requests that the application holds.
     pub fn next_request(&mut self) -> Option<Request> {
-        self.server.next_request()
+        self.server.next_request(&self.setup)
     }
 
     /// Answers a request. The response is queued, and sent as the peer reads it.
@@ -195,7 +234,21 @@ impl Protocol for Requests {
     type Event = Event;
 
     fn protocols(&self) -> &[ProtocolId] {
-        slice::from_ref(&self.setup.protocol)
+        self.setup.tracing.as_ref().map_or(slice::from_ref(&self.setup.protocol), |(_, both)| both)
+    }
+
+    fn inbound_limits(&self) -> InboundLimits {
+        self.inbound_limits
+    }
+
+    fn priority(&self) -> Priority {
+        self.setup.options.priority
+    }
+
+    fn collect_metrics(&self, _: Instant, metrics: &mut Metrics) {
+        let protocol = ("protocol", self.protocol().as_str());
+        self.client.calls.collect_metrics(protocol, metrics);
+        self.server.collect_metrics(protocol, metrics);
     }
 
     fn poll_event(&mut self) -> Option<Event> {

@@ -42,6 +42,8 @@ pub(super) enum Next {
 pub(super) struct Multiplexed {
     pub(super) client: Client,
     pub(super) calls: BTreeMap<RequestId, OutboundId>,
+    /// Whether the peer understands trace contexts. `None` until the version is agreed.
+    pub(super) takes_contexts: Option<bool>,
 }
 
 impl Multiplexed {

@@ -17,13 +17,16 @@ use crate::{
         Payload,
         rpc::{
             AnswerError, RequestId, ServerStats,
-            answering::{Ending, Offer, Permit, RequestStream, Scheduler, Step, Wake},
+            answering::{Ending, Mode, Offer, Permit, RequestStream, Scheduler, Step, Wake},
         },
         transmit::Source,
     },
     connection::codes::stream::{NO_ERROR, PROTOCOL_VIOLATION, RESOURCE_LIMIT},
-    machine::{Deadlines, Io, UniqueQueue},
+    machine::{Deadlines, InboundLimits, Io, UniqueQueue, Verdict},
+    metrics::{Metrics, Tally},
     stream_id::StreamId,
+    time::earlier,
+    trace::Span,
 };
 
 /// How long a peer has to read the last responses of a stream that has ended.
@@ -49,6 +52,10 @@ pub(super) struct Server {
     is_request_reported: bool,
     due: UniqueQueue<StreamId>,
     deadlines: Deadlines<StreamId>,
+    /// [Resolved](InboundLimits::resolve).
+    pub(super) limits: Option<InboundLimits>,
+    mode: Mode,
+    outcomes: Tally,
 }
 
 struct Inbound {
@@ -57,12 +64,15 @@ struct Inbound {
     awaited: BTreeMap<RequestId, InboundId>,
     /// Once the stream has ended gracefully: until when its last responses are written.
     flush_until: Option<Instant>,
+    /// The end of a delay for the peer's rate, in which the stream is not read.
+    not_before: Option<Instant>,
 }
 
 struct Taken {
     peer: PeerId,
     stream: StreamId,
     id: RequestId,
+    span: Span,
 }
 
 impl Server {
@@ -80,10 +90,13 @@ impl Server {
             is_request_reported: false,
             due,
             deadlines,
+            limits: InboundLimits::default().resolve(setup.options.priority),
+            mode: setup.mode,
+            outcomes: Tally::default(),
         }
     }
 
-    pub(super) fn next_request(&mut self) -> Option<Request> {
+    pub(super) fn next_request(&mut self, setup: &Setup) -> Option<Request> {
         while let Some(stream) = self.scheduler.next_turn() {
             // The scheduler gives no turn to a stream that was removed.
             let inbound = self.streams.get_mut(&stream)?;
@@ -91,7 +104,15 @@ impl Server {
             let request = inbound.requests.take_request().map(|(on_stream, body)| {
                 self.last_id = id.0;
                 inbound.awaited.insert(on_stream, id);
-                self.taken.insert(id, Taken { peer, stream, id: on_stream });
+                let span = crate::span!(
+                    parent: &Span::default(),
+                    "serve_request",
+                    "server",
+                    protocol = setup.protocol,
+                    peer = peer,
+                );
+                span.set_parent(setup.propagator(), inbound.requests.context(on_stream));
+                self.taken.insert(id, Taken { peer, stream, id: on_stream, span });
                 Request { id, peer, body }
             });
             self.with(stream, |_, _| ());
@@ -106,10 +127,28 @@ impl Server {
 
     /// Sends a response, or a refusal with a reason, and ends the request in any case.
     pub(super) fn answer(&mut self, id: InboundId, answer: Result<Payload<'_>, &str>) -> Result<(), RespondError> {
-        let taken = self.taken.remove(&id).ok_or(RespondError::Cancelled)?;
+        let mut taken = self.taken.remove(&id).ok_or(RespondError::Cancelled)?;
+        let is_response = answer.is_ok();
+        let result = self.send_answer(id, &taken, answer);
+        let outcome = match result {
+            Ok(()) if is_response => Ok("ok"),
+            Err(RespondError::Cancelled) => Ok("cancelled"),
+            _ => Err("refused"),
+        };
+        self.outcomes.count(outcome.unwrap_or_else(|code| code));
+        taken.span.end(outcome);
+        result
+    }
+
+    fn send_answer(
+        &mut self,
+        id: InboundId,
+        taken: &Taken,
+        answer: Result<Payload<'_>, &str>,
+    ) -> Result<(), RespondError> {
         self.cancelled.remove(&id);
         self.has_request |= self.scheduler.release(&taken.peer);
-        let inbound = self.streams.get_mut(&taken.stream).filter(|inbound| inbound.awaits(&taken, id));
+        let inbound = self.streams.get_mut(&taken.stream).filter(|inbound| inbound.awaits(taken, id));
         inbound.ok_or(RespondError::Cancelled)?.awaited.remove(&taken.id);
         let answered = self.with(taken.stream, |requests, wake| {
             let answered = match answer {
@@ -137,6 +176,23 @@ impl Server {
 
     pub(super) fn answering(&self) -> usize {
         self.taken.len()
+    }
+
+    #[cfg(feature = "tracing")]
+    pub(super) fn span(&self, id: InboundId) -> tracing::Span {
+        self.taken.get(&id).map_or_else(tracing::Span::none, |taken| taken.span.handle())
+    }
+
+    pub(super) fn collect_metrics(&self, protocol: (&'static str, &str), metrics: &mut Metrics) {
+        for (outcome, count) in self.outcomes.with(&["ok", "refused", "cancelled"]) {
+            let help = "Requests of peers that the application has taken and ended.";
+            metrics.add("septa_requests_served_total", help, &[protocol, ("outcome", outcome)], count);
+        }
+        let help = "Requests of peers that the application holds.";
+        metrics.add("septa_requests_answering", help, &[protocol], self.taken.len());
+        let waiting = self.streams.values().map(|inbound| inbound.requests.stats().waiting);
+        let help = "Requests of peers that wait for the application.";
+        metrics.add("septa_requests_queued", help, &[protocol], waiting.fold(self.parked.len(), usize::saturating_add));
     }
 
     pub(super) fn poll_event(&mut self) -> Option<Event> {
@@ -170,13 +226,18 @@ impl Server {
     }
 
     pub(super) fn accept(&mut self, io: &mut Io<'_>, setup: &Setup, peer: PeerId, stream: StreamId) {
+        let not_before = match self.limits.filter(|_| self.mode == Mode::Exchange).map(|it| io.admit(it, peer)) {
+            None | Some(Verdict::Admit) => None,
+            Some(Verdict::Delay(until)) => Some(until),
+            Some(Verdict::Refuse(excess)) => return io.transport.release(stream, Some(excess.code())),
+        };
         let (offer, lost) = self.scheduler.offer(peer, stream, |parked| io.transport.poll_lost(*parked).is_ready());
         for stream in lost {
             self.parked.remove(&stream);
             io.transport.release(stream, None);
         }
         match offer {
-            Offer::Granted(permit, stream) => self.admit(io, setup, permit, stream),
+            Offer::Granted(permit, stream) => self.admit(io, setup, permit, stream, not_before),
             Offer::Parked => _ = self.parked.insert(stream),
             Offer::Refused(_) if self.scheduler.is_closed() => io.transport.release(stream, Some(NO_ERROR)),
             Offer::Refused(_) => io.transport.release(stream, Some(RESOURCE_LIMIT)),
@@ -198,7 +259,7 @@ impl Server {
         }
         while let Some((permit, stream)) = self.scheduler.next_unparked() {
             self.parked.remove(&stream);
-            self.admit(io, setup, permit, stream);
+            self.admit(io, setup, permit, stream, None);
         }
     }
 
@@ -214,9 +275,10 @@ impl Server {
         }
     }
 
-    fn admit(&mut self, io: &mut Io<'_>, setup: &Setup, permit: Permit, stream: StreamId) {
-        let store = |requests| {
-            self.streams.insert(stream, Inbound { requests, awaited: BTreeMap::new(), flush_until: None });
+    fn admit(&mut self, io: &mut Io<'_>, setup: &Setup, permit: Permit, stream: StreamId, not_before: Option<Instant>) {
+        let store = |mut requests: RequestStream| {
+            setup.tracing.iter().for_each(|_| requests.accept_contexts());
+            self.streams.insert(stream, Inbound { requests, awaited: BTreeMap::new(), flush_until: None, not_before });
             stream
         };
         let Some(admitted) = self.scheduler.admit(permit, stream.connection, io.now, store) else {
@@ -235,11 +297,12 @@ impl Server {
             return Some(ending);
         }
         for _ in 0..CHUNKS_PER_TURN {
+            let not_before = self.limits.and_then(|limits| self.check_rates(io, limits, stream));
             let read = match self.with(stream, |requests, _| write(io, requests, stream))? {
                 Step::End(ending) => return Some(ending),
-                Step::Read => io.transport.poll_read_chunk(stream),
+                Step::Read if not_before.is_none() => io.transport.poll_read_chunk(stream),
                 Step::Wait if io.transport.poll_lost(stream).is_ready() => return Some(Ending::Lost),
-                Step::Wait => Poll::Pending,
+                Step::Read | Step::Wait => Poll::Pending,
             };
             match read {
                 Poll::Ready(Ok(Some(mut chunk))) => self.with(stream, |requests, _| requests.handle_chunk(&mut chunk)),
@@ -248,7 +311,7 @@ impl Server {
                 Poll::Pending => {
                     let deadline = self.streams.get(&stream)?.requests.poll_timeout();
                     if deadline.is_none_or(|deadline| io.now < deadline) {
-                        self.deadlines.update(stream, deadline);
+                        self.deadlines.update(stream, earlier(deadline, not_before));
                         return None;
                     }
                     self.with(stream, |requests, _| requests.handle_timeout(io.now))
@@ -257,6 +320,24 @@ impl Server {
         }
         self.due.push(stream);
         None
+    }
+
+    /// Admits or refuses the new requests of a multiplexed stream. Returns until when a stream must not be read.
+    fn check_rates(&mut self, io: &mut Io<'_>, limits: InboundLimits, stream: StreamId) -> Option<Instant> {
+        loop {
+            let inbound = self.streams.get_mut(&stream)?;
+            if !inbound.requests.has_unchecked() {
+                return inbound.not_before.filter(|until| io.now < *until);
+            }
+            let verdict = io.admit(limits, inbound.requests.key().peer());
+            if let Verdict::Delay(until) = verdict {
+                inbound.not_before = Some(until);
+            }
+            self.with(stream, |requests, _| match verdict {
+                Verdict::Admit | Verdict::Delay(_) => requests.pass(),
+                Verdict::Refuse(excess) => requests.turn_away(excess.reason()),
+            });
+        }
     }
 
     fn end(&mut self, io: &mut Io<'_>, setup: &Setup, stream: StreamId, ending: Ending) {
@@ -319,6 +400,7 @@ impl Server {
         change: impl FnOnce(&mut RequestStream, &mut dyn FnMut(Wake)) -> T,
     ) -> Option<T> {
         let Inbound { requests, awaited, .. } = self.streams.get_mut(&stream)?;
+        requests.set_checked(self.limits.is_some() && self.mode == Mode::Multiplexed);
         let wake = &mut |wake| match wake {
             Wake::Stream => self.due.push(stream),
             Wake::Cancelled(id) => self.cancelled.extend(awaited.remove(&id)),

@@ -1,7 +1,7 @@
 //! The settings that the requesting and the answering side have in common.
 
 use super::options::RequestOptions;
-use crate::{PeerId, ProtocolId, channel::rpc::answering::Mode};
+use crate::{PeerId, ProtocolId, channel::rpc::answering::Mode, trace::Propagator};
 
 /// Chunks that are read from a stream in one turn. Stops a peer that sends endless data, which is discarded, from
 /// holding up the others.
@@ -13,4 +13,12 @@ pub(super) struct Setup {
     pub(super) mode: Mode,
     pub(super) has_length_prefix: bool,
     pub(super) options: RequestOptions,
+    /// The tracer, with the protocol and its version that carries trace contexts.
+    pub(super) tracing: Option<(Propagator, [ProtocolId; 2])>,
+}
+
+impl Setup {
+    pub(super) fn propagator(&self) -> Option<Propagator> {
+        self.tracing.as_ref().map(|(propagator, _)| *propagator)
+    }
 }

@@ -137,8 +137,12 @@ impl Pinger {
 
     /// Whether this ping or a later one was answered.
     pub(super) fn is_answered(&self, ping: PingId) -> bool {
-        let answered = self.value.wrapping_sub(matches!(self.state, State::Sent { .. }).into());
-        answered.wrapping_sub(ping.0) <= u32::MAX / 2
+        self.last_pong().wrapping_sub(ping.0) <= u32::MAX / 2
+    }
+
+    /// The value of the last ping that was answered.
+    pub(super) fn last_pong(&self) -> u32 {
+        self.value.wrapping_sub(matches!(self.state, State::Sent { .. }).into())
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {

@@ -246,6 +246,11 @@ impl Session {
         self.pinger.rtt()
     }
 
+    /// A number that increases with each measurement of [`rtt`](Self::rtt).
+    pub(crate) fn last_pong(&self) -> u32 {
+        self.pinger.last_pong()
+    }
+
     /// Number of live streams, including unaccepted ones and those that the application still holds.
     pub fn stream_count(&self) -> usize {
         self.streams.len()

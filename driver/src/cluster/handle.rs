@@ -113,6 +113,12 @@ impl Cluster {
         self.0.read(Instance::stats)
     }
 
+    /// Adds the metrics of the cluster to a registry, which reads them at each scrape and does not keep it running.
+    #[cfg(feature = "metrics")]
+    pub fn register_metrics(&self, registry: &mut prometheus_client::registry::Registry) {
+        crate::metrics::register(registry, crate::metrics::Part::Cluster, self.0.machine.source());
+    }
+
     /// Reads the machine. `read` runs under its lock, so it must not block, or use the cluster or its node.
     pub fn inspect<T>(&self, read: impl FnOnce(&Instance) -> T) -> T {
         self.0.read(read)

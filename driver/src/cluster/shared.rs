@@ -23,7 +23,8 @@ pub(super) struct Shared {
 impl Shared {
     pub(super) fn start(node: &Node, options: ClusterOptions) -> Result<Self, JoinError> {
         let (runtime, output) = (node.runtime(), SharedOutput::default());
-        let cluster = Cluster::new(options, node.peer_id(), runtime.seed(), runtime.now(), runtime.unix_time())?;
+        let mut cluster = Cluster::new(options, node.peer_id(), runtime.seed(), runtime.now(), runtime.unix_time())?;
+        node.propagator().into_iter().for_each(|propagator| cluster.instance_mut().propagate_traces(propagator));
         let machine = node.run_observed(cluster, Some(Box::new(Dispatcher::new(output.clone(), runtime.clone()))))?;
         Ok(Self { node: node.clone(), machine, output, immediate_calls: AtomicUsize::new(0) })
     }

@@ -86,6 +86,12 @@ impl Content {
         self.shared().without_turn(|_, machine, _| machine.served_bytes(&id))
     }
 
+    /// Adds the metrics of the content to a registry, which reads them at each scrape and does not keep it running.
+    #[cfg(feature = "metrics")]
+    pub fn register_metrics(&self, registry: &mut prometheus_client::registry::Registry) {
+        crate::metrics::register(registry, crate::metrics::Part::Content, self.shared().machine.source());
+    }
+
     /// Asks `dht` for providers when no neighbour has some content, and announces content that is added in place.
     ///
     /// The DHT sees a hash of each id. So a stranger who knows an id learns its providers, even those in a closed

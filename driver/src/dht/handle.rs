@@ -7,7 +7,10 @@ use super::{
     Error, JoinError,
     results::{Collector, Results},
 };
-use crate::{machine::Running, node::Node};
+use crate::{
+    machine::{InboundLimits, Running},
+    node::Node,
+};
 
 /// A node's part in a Kademlia network. Cheap to clone; dropping the last clone leaves the network.
 ///
@@ -45,6 +48,17 @@ impl Dht {
     /// Turn it on in a network that strangers join, before the node connects. By default it is on only for `ipfs`.
     pub fn limit_ip_groups(&self, is_limited: bool) {
         self.running.with(|machine, _| machine.limit_ip_groups(is_limited));
+    }
+
+    /// Limits how fast peers can ask this server; see [`Kademlia::set_inbound_limits`].
+    pub fn set_inbound_limits(&self, limits: InboundLimits) {
+        self.running.with(|machine, _| machine.set_inbound_limits(limits));
+    }
+
+    /// Adds the metrics of the DHT to a registry, which reads them at each scrape and does not keep it running.
+    #[cfg(feature = "metrics")]
+    pub fn register_metrics(&self, registry: &mut prometheus_client::registry::Registry) {
+        crate::metrics::register(registry, crate::metrics::Part::Dht, self.running.source());
     }
 
     /// Finds a peer and connects to it. `None` if no server knows an address at which it can be reached.

@@ -12,8 +12,8 @@ mod wakeups;
 use std::{fmt, future::poll_fn, sync::Arc, task::Poll};
 
 pub use septa_core::machine::{
-    Arrival, Dialogue, DialogueId, Exchange, Failure, Handover, Inquiry, Limits, Machine, Opening, Out, Peer, Protocol,
-    Question, Reply, Runnable, Step, Violation, Wish,
+    Arrival, Dialogue, DialogueId, Exchange, Failure, Handover, InboundLimits, Inquiry, Limits, Machine, Opening, Out,
+    Peer, Protocol, Question, Reply, Runnable, Step, Violation, Wish,
 };
 use septa_core::{Instant, machine::Carrier};
 
@@ -155,6 +155,16 @@ impl<M: Protocol> Running<M> {
             Poll::Ready(taken)
         })
         .await
+    }
+}
+
+#[cfg(all(feature = "metrics", any(feature = "cluster", feature = "dht", feature = "gossip")))]
+impl<M: Protocol<Event: Send> + Send + 'static> Running<M> {
+    /// Returns the machine as a source of metrics that does not keep it running.
+    pub(crate) fn source(&self) -> crate::metrics::Sources {
+        let sources = crate::metrics::Sources::default();
+        sources.add(&self.owner.0);
+        sources
     }
 }
 

@@ -19,6 +19,7 @@ use super::{
     wakeups::{Source, Wakeups},
 };
 use crate::{
+    metrics::{self, Metrics, Sources},
     node::{EventFilter, IncomingStreams, Node, Subscription},
     runtime::{Runtime, Timer},
     waiters::{Waiters, Woken},
@@ -53,6 +54,15 @@ impl<M: Protocol> Shared<M> {
     #[inline]
     pub(super) fn lock(&self) -> MutexGuard<'_, State<M>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<M: Protocol<Event: Send> + Send> metrics::Source for Shared<M> {
+    fn collect(&self, metrics: &mut Metrics) {
+        let state = self.lock();
+        if state.transport.is_some() {
+            state.carrier.collect_metrics(self.runtime.now(), metrics);
+        }
     }
 }
 
@@ -94,6 +104,7 @@ impl<M: Protocol<Event: Send> + Send + 'static> Task<M> {
         let (waiters, wakes_at) = (Waiters::default(), Instant::EPOCH);
         let state = Mutex::new(State { carrier, transport, waiters, should_stop: false, incoming, wakes_at });
         let shared = Arc::new(Shared { state, wakeups, runtime: node.runtime().clone() });
+        node.extension::<Sources>().add(&shared);
         let mut task = Self { shared: shared.clone(), events, observer, timer: node.runtime().timer(), armed: None };
         node.spawn(name, poll_fn(move |cx| task.poll(cx)));
         Ok(shared)

@@ -16,7 +16,7 @@ use septa_mesh::{
 };
 
 use super::{discovery::Discovery, mailboxes::Mailboxes};
-use crate::{machine::Running, node::Node, tasks::yield_now};
+use crate::{machine::Running, metrics::Sources, node::Node, tasks::yield_now};
 
 /// Messages that a task publishes before it yields.
 const MESSAGES_PER_TURN: usize = 32;
@@ -49,6 +49,7 @@ impl Mesh {
         mailboxes: Arc<Mailboxes>,
         discovery: Discovery,
     ) -> Self {
+        node.extension::<Sources>().add(&mailboxes);
         let (sender, closer) = (machine.clone(), Closer(machine.clone(), mailboxes.clone()));
         let hook = node.before_closing(move |_| sender.send_now());
         // Keeps the machine and the hook while queued messages leave, which can be after the last handle is dropped.
@@ -106,6 +107,14 @@ impl Mesh {
     /// `read` runs under the machine's lock, so it must not block, or use the mesh or its node.
     pub fn inspect<T>(&self, read: impl FnOnce(&Gossip) -> T) -> T {
         self.0.machine.without_waking(|mesh, _| read(mesh.gossip()))
+    }
+
+    /// Adds the metrics of the mesh to a registry, which reads them at each scrape and does not keep it running.
+    #[cfg(feature = "metrics")]
+    pub fn register_metrics(&self, registry: &mut prometheus_client::registry::Registry) {
+        let sources = self.0.machine.source();
+        sources.add(&self.0.mailboxes);
+        crate::metrics::register(registry, crate::metrics::Part::Mesh, sources);
     }
 
     /// Gives queued messages up to 2 s to leave, and stops the mesh for all handles. The node runs on.

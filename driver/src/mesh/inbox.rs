@@ -74,7 +74,7 @@ impl<T> Inbox<T> {
         readers.wake_into(woken);
     }
 
-    fn lock(&self) -> MutexGuard<'_, (Queue<T>, Waiters)> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, (Queue<T>, Waiters)> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -11,7 +11,11 @@ use septa_core::{Instant, machine::Carrier};
 use septa_mesh::topics::{Event, Mesh, Message, Notice, Queue, Ticket};
 
 use super::inbox::Inbox;
-use crate::{machine::Observer, waiters::Woken};
+use crate::{
+    machine::Observer,
+    metrics::{Metrics, Source},
+    waiters::Woken,
+};
 
 /// Maximum number of unread notices. Stops strangers that connect in a loop from filling memory.
 const MAX_NOTICES: usize = 256;
@@ -54,6 +58,12 @@ impl Mailboxes {
         }
         self.notices.change(&mut woken, Queue::close);
         woken
+    }
+}
+
+impl Source for Mailboxes {
+    fn collect(&self, metrics: &mut Metrics) {
+        self.topics().iter().for_each(|(name, joined)| joined.messages.lock().0.collect_metrics(name, metrics));
     }
 }
 

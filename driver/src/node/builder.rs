@@ -8,6 +8,7 @@ use septa_core::{
     crypto::Provider,
     node::{Config, Node as Core, Restored},
     noise::KeyLog,
+    trace::Propagator,
     validation::Checker,
 };
 use septa_nat::{Config as NatConfig, RelayConfig};
@@ -63,6 +64,7 @@ pub struct NodeBuilder {
     limits: NodeLimits,
     storage: Option<Arc<dyn Storage>>,
     nat: NatConfig,
+    propagator: Option<Propagator>,
 }
 
 impl NodeBuilder {
@@ -74,6 +76,7 @@ impl NodeBuilder {
             limits: NodeLimits::default(),
             storage: None,
             nat: NatConfig::default(),
+            propagator: None,
         }
     }
 
@@ -215,6 +218,14 @@ impl NodeBuilder {
         self
     }
 
+    /// Continues the traces of requests and cache calls at the peers that do the same. Default: off.
+    #[must_use]
+    #[doc(alias("opentelemetry", "traceparent"))]
+    pub fn propagate_traces(mut self, propagator: Propagator) -> Self {
+        self.propagator = Some(propagator);
+        self
+    }
+
     /// Creates the node and spawns its task.
     ///
     /// The node dials the persistent peers from its storage, and listens only when told to. This reads the storage and
@@ -257,7 +268,7 @@ impl NodeBuilder {
             && recollection.restored == Restored { peers: recollection.restored.peers, ..Restored::default() };
         let persister = Persister::new(self.storage, limits.store_interval, runtime.now(), core.revision(), is_whole);
         let node = Arc::new(NodeShared::new(endpoint.into_inner(), core, &persister, limits));
-        Ok(Prepared { node, persister, recollection, nat: self.nat })
+        Ok(Prepared { node, persister, recollection, nat: self.nat, propagator: self.propagator })
     }
 }
 
@@ -267,11 +278,15 @@ struct Prepared {
     persister: Persister,
     recollection: Recollection,
     nat: NatConfig,
+    propagator: Option<Propagator>,
 }
 
 impl Prepared {
     fn start(self) -> Node {
         let node = Node::new(self.node.clone(), self.recollection);
+        if let Some(propagator) = self.propagator {
+            node.extension::<std::sync::OnceLock<Propagator>>().get_or_init(|| propagator);
+        }
         // First, because a stored peer with a circuit address would start it with the defaults.
         if self.nat != NatConfig::default() {
             node.start_nat(self.nat);

@@ -146,6 +146,27 @@ pub enum PeerError {
     ShutDown(#[from] ShutDown),
 }
 
+septa_core::error_codes!(ReachError {
+    Self::Refused { error, .. } => error.classify(),
+    // One address that may work later is enough.
+    Self::Failed { attempts, .. } => {
+        let best = attempts.iter().find(|attempt| attempt.why.is_retriable()).or(attempts.first());
+        best.map_or(("no_address", false), |attempt| attempt.why.classify())
+    },
+    Self::Ended { state: PeerState::Cooldown, .. } => ("cooldown", true),
+    Self::Ended { .. } => ("lost", true),
+    Self::Lost { reason, .. } => reason.classify(),
+    Self::OnlyLimitedRelay { .. } => ("limited_relay", true),
+    Self::NoPeer { .. } | Self::Unsupported { .. } => ("invalid_address", false),
+    Self::ShutDown(_) => ("closed", false),
+});
+
+septa_core::error_codes!(OpenError {
+    Self::NotConnected { .. } => ("not_connected", true),
+    Self::Stream { error, .. } => error.classify(),
+    Self::ShutDown(_) => ("closed", false),
+});
+
 /// Describes why a dial ended, given the peer's state.
 fn because(state: PeerState) -> &'static str {
     match state {

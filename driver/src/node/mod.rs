@@ -17,6 +17,7 @@ mod incoming;
 mod interfaces;
 mod known;
 mod lag;
+mod metrics;
 mod persister;
 mod reach;
 mod shared;
@@ -26,7 +27,13 @@ mod task;
 
 pub(crate) use attempt::connect_failure;
 
-use std::{fmt, future::poll_fn, sync::Arc, task::Poll, time::Duration};
+use std::{
+    fmt,
+    future::poll_fn,
+    sync::{Arc, OnceLock},
+    task::Poll,
+    time::Duration,
+};
 
 pub use builder::{NodeBuilder, NodeLimits, Recollection};
 pub use error::{BanError, BuildError, OpenError, PeerError, ReachError, ShutDown};
@@ -36,10 +43,10 @@ pub use incoming::{InboundStream, IncomingStreams};
 pub use septa_core::machine::AcceptError;
 pub use septa_core::node::{
     Backoff, Ban, BanSubject, BookError, Component, Config, DebugSnapshot, DialError, DialFailure, Dialed, Event,
-    EventKind, FailedAttempt, Intent, KnownAddr, KnownPeer, NodeStats, PeerInfo, PeerState, Provenance, Scope,
-    WallTime,
+    EventKind, FailedAttempt, Intent, KnownAddr, KnownPeer, Misbehaviour, NodeStats, PeerInfo, PeerState, PeerTotals,
+    Provenance, Rate, Scope, WallTime,
 };
-use septa_core::{Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, node::Node as Core};
+use septa_core::{Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, node::Node as Core, trace::Propagator};
 use shared::NodeShared;
 pub use subscription::{EventFilter, MAX_WAITING_EVENTS, Subscription};
 
@@ -245,6 +252,11 @@ impl Node {
             })
         })
         .await
+    }
+
+    /// The tracer that the builder was given.
+    pub(crate) fn propagator(&self) -> Option<Propagator> {
+        self.find_extension::<OnceLock<Propagator>>()?.get().copied()
     }
 
     /// The identity and the cryptography with which to sign in this node's name.

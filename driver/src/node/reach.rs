@@ -10,7 +10,8 @@ use std::{
 use septa_core::{
     Multiaddr, PeerId,
     node::{
-        Backoff, Ban, BanSubject, DialError, DialId, Dialed, Event, EventKind, Intent, PeerState, Provenance, Scope,
+        Backoff, Ban, BanSubject, DialError, DialId, Dialed, Event, EventKind, Intent, Misbehaviour, PeerState,
+        Provenance, Scope,
     },
 };
 
@@ -218,6 +219,18 @@ impl Node {
     pub fn unban(&self, subject: impl Into<BanSubject>) -> Result<bool, ShutDown> {
         let subject = subject.into();
         self.shared.try_update_and_wake(|state, now| state.core.unban(now, subject))
+    }
+
+    /// Reports that a peer has misbehaved, for example by an [invalid message](Misbehaviour::InvalidMessage).
+    ///
+    /// Each report adds its [penalty](Misbehaviour::penalty) to the peer's score. By default the score halves every
+    /// 10 minutes, and 100 points ban the peer.
+    ///
+    /// # Errors
+    /// The node was shut down.
+    #[doc(alias("penalize", "report_peer"))]
+    pub fn report(&self, peer: PeerId, misbehaviour: Misbehaviour) -> Result<(), ShutDown> {
+        self.command_core(|core, now| core.report(now, peer, misbehaviour))
     }
 
     /// The bans that are in force.

@@ -53,7 +53,8 @@ pub use septa_core::{
         IntoMessage, Payload, Watermarks,
         rpc::{ClientStats, Config, ServerStats},
     },
-    requests::{Refusal, RequestError, RequestOptions, RequestsError, RespondError, Violation},
+    machine::InboundLimits,
+    requests::{CircuitBreaker, Refusal, RequestError, RequestOptions, RequestsError, RespondError, Violation},
 };
 
 use self::request::Interest;
@@ -120,12 +121,23 @@ impl Node {
 impl Requests {
     fn run(node: &Node, machine: Machine) -> Result<Self, RequestsError> {
         let protocol = machine.protocol().clone();
+        let machine = node.propagator().into_iter().fold(machine, Machine::propagate_traces);
         Ok(Self { machine: Arc::new(HandleOwner::run(node, "requests", machine)?), protocol })
     }
 
     /// The protocol ID of the streams.
     pub fn protocol(&self) -> &ProtocolId {
         &self.protocol
+    }
+
+    /// Limits how fast peers can ask. Only the application knows what a request costs. Default: no rates.
+    pub fn set_inbound_limits(&self, limits: InboundLimits) {
+        self.machine.with(|requests| requests.set_inbound_limits(limits));
+    }
+
+    /// Gives each peer a circuit breaker, or none. It forgets earlier timeouts. Default: none.
+    pub fn set_circuit_breaker(&self, breaker: Option<CircuitBreaker>) {
+        self.machine.with(|requests| requests.set_circuit_breaker(breaker));
     }
 
     /// Sends a request to a peer and waits for the response.

@@ -63,6 +63,12 @@ impl Request {
         &self.request.body
     }
 
+    /// Returns the span `serve_request`, which lasts until the request is answered. Work on the request inside it.
+    #[cfg(feature = "tracing")]
+    pub fn span(&self) -> septa_core::logging::tracing::Span {
+        self.machine.with(|requests| requests.span(self.request.id))
+    }
+
     /// Answers the request. Does not wait: the response is queued and sent as the peer reads it.
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 use core::{mem, time::Duration};
 
-use septa_core::{Instant, PeerId, SeedStream};
+use septa_core::{Instant, PeerId, SeedStream, span, trace::Span};
 
 use super::{
     config::{Config, Request},
@@ -65,6 +65,7 @@ pub(super) struct Fetch {
     pub(super) starved: u32,
     /// Ticks without a new piece and without a peer that offers one.
     deserted: u32,
+    pub(super) span: Span,
 }
 
 impl Fetch {
@@ -72,6 +73,8 @@ impl Fetch {
         Self {
             id,
             request,
+            // Not the id, with which a reader of the trace could fetch the content.
+            span: span!("fetch", "client"),
             sources: Sources::default(),
             claims: BTreeMap::new(),
             proven: None,

@@ -81,6 +81,9 @@ impl Transfers {
     /// Handles the outcome of a write, or of a check if `from` is `None`.
     pub(super) fn take_outcome(&mut self, now: Instant, piece: &Piece, from: Option<PeerId>, outcome: &Outcome) {
         let Some(fetch) = self.fetches.get_mut(&piece.content) else { return };
+        if from.is_some() && matches!(outcome, Outcome::Good | Outcome::Listing { .. }) {
+            self.fetched = self.fetched.saturating_add(piece.layout.piece_len(piece.number) as u64);
+        }
         match outcome {
             Outcome::Good => fetch.accept(piece, from, 0),
             Outcome::Listing { pieces } => fetch.accept(piece, from, *pieces),
@@ -136,6 +139,7 @@ impl Transfers {
     }
 
     fn fail(&mut self, id: ContentId, error: FetchError) {
+        self.end_fetch(&id, Err("failed"));
         self.remove(&id);
         self.events.push_back(Event::Failed(id, error));
     }

@@ -47,6 +47,7 @@ pub use record::Record;
 use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId, Seed, SeedStream,
     machine::{Inquiry, Wish},
+    metrics::Tally,
 };
 use uploads::Uploads;
 
@@ -79,6 +80,10 @@ pub struct Transfers {
     replies: VecDeque<(Inquiry, Bytes)>,
     commands: VecDeque<Wish>,
     events: VecDeque<Event>,
+    outcomes: Tally,
+    /// Bytes of the pieces that were verified and written, and of those that were read for peers.
+    fetched: u64,
+    served: u64,
 }
 
 #[derive(Default, Debug)]
@@ -126,12 +131,15 @@ impl Transfers {
             replies: VecDeque::new(),
             commands: VecDeque::new(),
             events: VecDeque::new(),
+            outcomes: Tally::default(),
+            fetched: 0,
+            served: 0,
         }
     }
 
     /// Serves content of which every piece can be read. A running fetch of it ends with [`Event::Fetched`].
     pub fn hold(&mut self, list: HashList) {
-        if self.fetches.remove(&list.id()).is_some() {
+        if self.end_fetch(&list.id(), Ok("ok")) {
             self.events.push_back(Event::Fetched(list.clone()));
         }
         let entry = self.contents.entry(list.id()).or_default();
@@ -146,7 +154,7 @@ impl Transfers {
     /// Stops fetching and serving content, without an event. Jobs that were polled still need their outcomes.
     pub fn remove(&mut self, id: &ContentId) {
         self.contents.remove(id);
-        self.fetches.remove(id);
+        self.end_fetch(id, Ok("cancelled"));
         let dropped: VecDeque<_>;
         (dropped, self.jobs) = mem::take(&mut self.jobs).into_iter().partition(|job| job.piece.content == *id);
         for job in dropped {
@@ -234,6 +242,14 @@ impl Transfers {
         if is_current {
             self.take_outcome(now, &piece, from, &outcome);
         }
+    }
+
+    /// Removes a fetch, and counts its outcome. False if there is none.
+    fn end_fetch(&mut self, id: &ContentId, outcome: Result<&'static str, &'static str>) -> bool {
+        let Some(mut fetch) = self.fetches.remove(id) else { return false };
+        self.outcomes.count(outcome.unwrap_or_else(|code| code));
+        fetch.span.end(outcome);
+        true
     }
 
     fn next_serial(&mut self) -> u64 {

@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use septa_core::{
     Instant, PeerId, ProtocolId,
-    machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
+    machine::{Arrival, Exchange, Failure, InboundLimits, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
+    metrics::Metrics,
+    node::Rate,
     protocol::identify::RemoteInfo,
 };
 
@@ -38,6 +40,24 @@ impl Protocol for Transfers {
             max_inbound_per_peer: uploads.saturating_add(SPARE_STREAMS),
             inbound_timeout: self.config.answer_timeout,
             ..Limits::default()
+        }
+    }
+
+    /// More than any line carries in pieces. It stops a flood of requests that cost no upload.
+    fn inbound_limits(&self) -> InboundLimits {
+        InboundLimits::default().per_peer(Rate::per_second(50_000)).total(Rate::per_second(200_000))
+    }
+
+    fn collect_metrics(&self, _: Instant, metrics: &mut Metrics) {
+        let held = self.contents.len().saturating_sub(self.fetches.len());
+        metrics.add("septa_content_held", "Files and folders that this node has and serves.", &[], held);
+        metrics.add("septa_content_fetches_running", "Fetches that are running.", &[], self.fetches.len());
+        for (outcome, count) in self.outcomes.with(&["ok", "failed"]) {
+            metrics.add("septa_content_fetches_total", "Fetches that have ended.", &[("outcome", outcome)], count);
+        }
+        for (direction, bytes) in [("in", self.fetched), ("out", self.served)] {
+            let help = "Bytes of the pieces that were fetched and verified, and of those that were served.";
+            metrics.add("septa_content_bytes_total", help, &[("direction", direction)], bytes);
         }
     }
 

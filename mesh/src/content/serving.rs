@@ -101,12 +101,14 @@ impl Transfers {
         let id = piece.content;
         if is_current && !matches!(outcome, Outcome::Read(_)) {
             self.events.push_back(if self.holds(&id) { Event::Lost(id) } else { Event::Failed(id, FetchError::Disk) });
+            self.end_fetch(&id, Err("failed"));
             self.remove(&id);
         }
         let Some(upload) = self.uploads.awaited(request_id) else { return self.end_upload(request_id) };
         let response = match (outcome, self.contents.get_mut(&id)) {
             (Outcome::Read(response), Some(entry)) => {
-                entry.served = entry.served.saturating_add(piece.layout.piece_len(piece.number) as u64);
+                let len = piece.layout.piece_len(piece.number) as u64;
+                (entry.served, self.served) = (entry.served.saturating_add(len), self.served.saturating_add(len));
                 response
             }
             _ => self.header(&upload.peer, &upload.query, Status::NoData).into(),

@@ -13,7 +13,7 @@ use core::{
 use bytes::Bytes;
 use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId, Seed,
-    machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
+    machine::{Arrival, Exchange, Failure, InboundLimits, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
     node::{Component, Dialed, FailedAttempt},
     protocol::identify::RemoteInfo,
 };
@@ -122,6 +122,10 @@ impl Protocol for Discovery {
 
     fn limits(&self) -> Limits {
         self.exchange.as_ref().map(Protocol::limits).unwrap_or_default()
+    }
+
+    fn inbound_limits(&self) -> InboundLimits {
+        self.exchange.as_ref().map(Protocol::inbound_limits).unwrap_or_default()
     }
 
     fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {

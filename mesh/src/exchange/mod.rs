@@ -24,7 +24,8 @@ pub use client::MAX_DIALS_PER_ANSWER;
 use neighbour::Neighbour;
 use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId, Seed, SeedStream,
-    machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
+    machine::{Arrival, Exchange, Failure, InboundLimits, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
+    node::Rate,
     node::{Dialed, FailedAttempt, Scope},
     protocol::identify::RemoteInfo,
 };
@@ -148,6 +149,11 @@ impl Protocol for PeerExchange {
             inbound_timeout: Duration::from_secs(10),
             ..Limits::default()
         }
+    }
+
+    /// A peer that behaves asks once in some seconds.
+    fn inbound_limits(&self) -> InboundLimits {
+        InboundLimits::default().per_peer(Rate::per_second(100)).total(Rate::per_second(10_000))
     }
 
     fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {

@@ -50,3 +50,4 @@ pub use error::{InvalidConfig, PublishError, SubscribeError};
 pub use event::{Event, Loss, Message, Ticket, Verdict};
 pub use report::{Memory, Reason, Stats};
 pub use router::Gossip;
+pub(crate) use router::metrics;

@@ -82,6 +82,9 @@ impl Kademlia {
         }
         if query.origin == Origin::Application {
             self.events.push_back(Event::Finished { query: id, complete });
+            self.lookups.count(if complete { "ok" } else { "incomplete" });
+            self.lookup_times.observe(now.saturating_duration_since(query.started));
+            query.span.end(if complete { Ok("ok") } else { Err("incomplete") });
         }
         if let (Origin::Search(search), Goal::Peer(peer)) = (query.origin, query.goal)
             && let Some(search) = self.queries.get_mut(&search)

@@ -9,8 +9,9 @@ use core::{slice, time::Duration};
 use bytes::Bytes;
 use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId, Role, Seed, SeedStream,
-    machine::{Arrival, Exchange, Failure, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
-    node::{Dialed, Scope},
+    machine::{Arrival, Exchange, Failure, InboundLimits, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
+    metrics::{Histogram, Metrics, Tally},
+    node::{Dialed, Rate, Scope},
     protocol::identify::RemoteInfo,
 };
 
@@ -29,6 +30,11 @@ use super::{
 
 /// Time after which an unused stream of a peer is reset, as in go-libp2p.
 const IDLE_STREAM: Duration = Duration::from_secs(60);
+
+/// The burst lets a stock peer announce 10,000 keys at once. A peer that waits for its responses, with fewer than 50
+/// requests in flight, is never refused; rust-libp2p has at most 32.
+const PEER_RATE: Rate = Rate { burst: 20_000, interval: Duration::from_millis(2) };
+const TOTAL_RATE: Rate = Rate { burst: 100_000, interval: Duration::from_micros(100) };
 
 /// The state machine of Kademlia, as a client or a server.
 #[derive(Debug)]
@@ -55,6 +61,11 @@ pub struct Kademlia {
     pub(super) has_refused: bool,
     pub(super) commands: VecDeque<Wish>,
     pub(super) events: VecDeque<Event>,
+    inbound_limits: InboundLimits,
+    /// The outcomes and times of the application's queries.
+    pub(super) lookups: Tally,
+    pub(super) lookup_times: Histogram,
+    requests_served: u64,
 }
 
 impl Kademlia {
@@ -79,7 +90,18 @@ impl Kademlia {
             has_refused: false,
             commands: VecDeque::new(),
             events: VecDeque::new(),
+            inbound_limits: InboundLimits::default().per_peer(PEER_RATE).total(TOTAL_RATE),
+            lookups: Tally::default(),
+            lookup_times: Histogram::default(),
+            requests_served: 0,
         }
+    }
+
+    /// Limits how fast peers can ask this server.
+    ///
+    /// Default: 500 requests a second for each peer after a burst of 20,000, and 10,000 for all after one of 100,000.
+    pub fn set_inbound_limits(&mut self, limits: InboundLimits) {
+        self.inbound_limits = limits;
     }
 
     /// Sets the addresses that this node announces with its keys. go-libp2p ignores a provider without any.
@@ -239,6 +261,26 @@ impl Protocol for Kademlia {
         }
     }
 
+    fn inbound_limits(&self) -> InboundLimits {
+        self.inbound_limits
+    }
+
+    fn collect_metrics(&self, _: Instant, metrics: &mut Metrics) {
+        let protocol = ("protocol", self.config.protocol.as_str());
+        metrics.add("septa_dht_peers", "Servers in the routing table.", &[protocol], self.table.len());
+        metrics.add("septa_dht_records", "Provider records that this node stores.", &[protocol], self.records());
+        metrics.add("septa_dht_own_keys", "Keys that this node announces.", &[protocol], self.own_keys.len());
+        let help = "Requests of peers that this server has handled.";
+        metrics.add("septa_dht_requests_served_total", help, &[protocol], self.requests_served);
+        let help = "Running queries, including those of the background.";
+        metrics.add("septa_dht_lookups_running", help, &[protocol], self.queries.len());
+        for (outcome, count) in self.lookups.with(&["ok", "incomplete"]) {
+            let help = "Queries of the application that have finished.";
+            metrics.add("septa_dht_lookups_total", help, &[protocol, ("outcome", outcome)], count);
+        }
+        metrics.add("septa_dht_lookup_seconds", "Time of those queries.", &[protocol], &self.lookup_times);
+    }
+
     fn handle_connected(&mut self, now: Instant, connection_info: &Arrival) {
         let neighbour = Neighbour::new(connection_info);
         if neighbour.crosses_nat && connection_info.role == Role::Listener {
@@ -309,6 +351,7 @@ impl Exchange for Kademlia {
     }
 
     fn handle_question(&mut self, now: Instant, from: &PeerId, _: Inquiry, request: Bytes) -> Result<Reply, Violation> {
+        self.requests_served = self.requests_served.saturating_add(1);
         self.answer(now, *from, &request)
     }
 

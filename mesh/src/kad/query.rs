@@ -6,7 +6,7 @@ use alloc::{
 };
 use core::{mem, time::Duration};
 
-use septa_core::{Instant, PeerId};
+use septa_core::{Instant, PeerId, span, trace::Span};
 
 use super::{
     Contact, Event, K, Key, QueryId,
@@ -26,6 +26,17 @@ pub(super) enum Goal {
     Providers,
     Closest,
     Provide,
+}
+
+impl Goal {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Peer(_) => "peer",
+            Self::Providers => "providers",
+            Self::Closest => "closest",
+            Self::Provide => "provide",
+        }
+    }
 }
 
 /// Only the application's queries have events. One refresh and one renewal run at a time.
@@ -50,12 +61,17 @@ pub(super) struct Query {
     pub(super) deferred: Deferred,
     enough: usize,
     found: BTreeSet<PeerId>,
-    started: Instant,
+    pub(super) started: Instant,
+    /// Only for a query of the application.
+    pub(super) span: Span,
 }
 
 impl Query {
     pub(super) fn new(now: Instant, id: QueryId, origin: Origin, goal: Goal, key: Key, enough: usize) -> Self {
         let (lookup, found) = (Lookup::new(key.point()), BTreeSet::new());
+        // Not the key, which leads to the content that it stands for.
+        let span =
+            if origin == Origin::Application { span!("lookup", "client", goal = goal.name()) } else { Span::default() };
         Self {
             id,
             origin,
@@ -67,6 +83,7 @@ impl Query {
             enough,
             found,
             started: now,
+            span,
         }
     }
 

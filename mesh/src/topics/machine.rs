@@ -4,6 +4,7 @@ use bytes::Bytes;
 use septa_core::{
     Instant, ProtocolId,
     machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation},
+    metrics::Metrics,
 };
 
 use super::{Event, Mesh};
@@ -23,6 +24,10 @@ impl Protocol for Mesh {
 
     fn limits(&self) -> Limits {
         Limits { max_events: MAX_EVENTS, ..self.gate.limits() }
+    }
+
+    fn collect_metrics(&self, now: Instant, metrics: &mut Metrics) {
+        self.add_metrics(now, metrics);
     }
 
     fn bounds_events(&self) -> bool {

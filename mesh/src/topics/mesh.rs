@@ -14,6 +14,7 @@ use septa_core::{
     Instant, PeerId, ProtocolId,
     group::{self, Gate, Group},
     machine::{Carrier, Protocol},
+    metrics::{Metrics, Stopwatch},
 };
 
 use super::{
@@ -56,6 +57,8 @@ pub struct Mesh {
 struct Topic {
     messages: Queue<Message>,
     validation: Validation,
+    /// Runs while the topic is among the blocked ones.
+    backpressure: Stopwatch,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -88,7 +91,8 @@ impl Mesh {
         let config = TopicConfig { validate: options.validate > 0, expected_interval: options.expected_interval };
         self.gate.inner_mut().subscribe_with(now, topic, config)?;
         let validation = Validation::new(options.validate, self.gossip().config().validation_timeout);
-        self.topics.insert(topic.into(), Topic { messages: options.queue(), validation });
+        let backpressure = Stopwatch::default();
+        self.topics.insert(topic.into(), Topic { messages: options.queue(), validation, backpressure });
         Ok(())
     }
 
@@ -117,6 +121,7 @@ impl Mesh {
             return Err(PublishError::Closed);
         } else if !self.gossip().can_publish(topic, data.len()) {
             self.blocked.insert((topic.into(), data.len()));
+            self.topics.get_mut(topic).into_iter().for_each(|topic| topic.backpressure.set(now, true));
             return Err(gossip::PublishError::QueuesFull.into());
         }
         Ok(self.gate.inner_mut().publish(now, topic, data)?)
@@ -189,6 +194,7 @@ impl Mesh {
         self.state = State::Lingering(now.saturating_add(LINGER));
         for topic in self.topics.values_mut() {
             topic.messages.close();
+            topic.backpressure.set(now, false);
             topic.validation.abandon(now, self.gate.inner_mut());
         }
         (self.blocked, self.awaited) = Default::default();
@@ -258,6 +264,16 @@ impl Mesh {
             self.end_waits();
         }
         self.events.pop_front()
+    }
+
+    pub(super) fn add_metrics(&self, now: Instant, metrics: &mut Metrics) {
+        self.gate.collect_metrics(now, metrics);
+        self.discovery.iter().for_each(|carrier| carrier.collect_metrics(now, metrics));
+        for (name, Topic { messages, backpressure, .. }) in &self.topics {
+            messages.collect_metrics(name, metrics);
+            let help = "Time in which publishing had to wait, because the queues of subscribers were full.";
+            metrics.add("septa_topic_backpressure_seconds_total", help, &[("topic", name)], backpressure.total(now));
+        }
     }
 
     /// The next deadline besides those of gossip.
@@ -335,6 +351,9 @@ impl Mesh {
         blocked.retain(|(topic, len)| {
             let has_room = self.gossip().can_publish(topic, *len);
             self.events.extend(has_room.then(|| Event::Writable(topic.clone())));
+            if let Some(joined) = self.topics.get_mut(topic) {
+                joined.backpressure.set(self.gate.inner().now(), !has_room);
+            }
             !has_room
         });
         awaited.retain(|(topic, count)| {

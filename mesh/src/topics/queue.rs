@@ -3,7 +3,10 @@
 use alloc::collections::VecDeque;
 use core::mem;
 
+use septa_core::metrics::Metrics;
+
 use super::RecvError;
+use crate::gossip::metrics::{DROPPED, QUEUED, QUEUED_BYTES};
 
 /// A bounded queue that drops its oldest items, so that a slow reader delays nothing else. Public for `septa-driver`.
 #[derive(Debug)]
@@ -61,6 +64,14 @@ impl<T> Queue<T> {
     /// The number of items that were ever dropped.
     pub fn dropped(&self) -> u64 {
         self.dropped
+    }
+
+    /// Adds the numbers of a queue that holds a topic's messages.
+    pub fn collect_metrics(&self, topic: &str, metrics: &mut Metrics) {
+        let (topic, direction) = (("topic", topic), ("direction", "in"));
+        metrics.add("septa_topic_dropped_total", DROPPED, &[topic, ("reason", "slow_reader")], self.dropped);
+        metrics.add("septa_topic_queued_messages", QUEUED, &[topic, direction], self.items.len());
+        metrics.add("septa_topic_queued_bytes", QUEUED_BYTES, &[topic, direction], self.bytes);
     }
 
     fn pop(&mut self) -> Option<T> {

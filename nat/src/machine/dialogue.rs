@@ -5,8 +5,11 @@ use core::time::Duration;
 use bytes::Bytes;
 use septa_core::{
     Instant, PeerId, ProtocolId, Role,
-    machine::{Arrival, Dialogue, DialogueId, Failure, Limits, Opening, Protocol, Step, Violation, Wish},
-    node::{Dialed, Path},
+    machine::{
+        Arrival, Dialogue, DialogueId, Failure, InboundLimits, Limits, Opening, Protocol, Step, Violation, Wish,
+    },
+    metrics::Metrics,
+    node::{Dialed, Path, Rate},
     protocol::identify::RemoteInfo,
 };
 
@@ -142,6 +145,20 @@ impl Protocol for Nat {
             identify_timeout: Duration::ZERO,
             restricted_circuits: true,
             ..defaults
+        }
+    }
+
+    /// A relay asks on behalf of strangers, who must not be able to get it banned here.
+    fn inbound_limits(&self) -> InboundLimits {
+        let limits = InboundLimits::default().per_peer(Rate::per_second(200)).total(Rate::per_second(10_000));
+        limits.reports(!self.served.contains(&STOP))
+    }
+
+    fn collect_metrics(&self, now: Instant, metrics: &mut Metrics) {
+        self.servers.iter().for_each(|servers| servers.relay.collect_metrics(now, metrics));
+        if self.served.contains(&STOP) {
+            let help = "Addresses at which peers reach this node through its relays.";
+            metrics.add("septa_relayed_addresses", help, &[], self.relay_addrs().len());
         }
     }
 

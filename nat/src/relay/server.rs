@@ -12,8 +12,9 @@ use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
 
 use septa_core::{
-    Instant, Multiaddr, PeerId,
+    Instant, Multiaddr, PeerId, log,
     machine::{DialogueId, Step, Violation},
+    metrics::{Metrics, Tally},
     node::Prefix,
 };
 
@@ -62,11 +63,27 @@ pub(crate) struct Server {
     reservations: BTreeMap<PeerId, Reservation>,
     /// By the source's stream.
     circuits: BTreeMap<Key, Circuit>,
+    reservation_outcomes: Tally,
+    circuit_outcomes: Tally,
 }
 
 impl Server {
     pub(crate) fn new(config: RelayConfig) -> Self {
-        Self { config, reservations: BTreeMap::new(), circuits: BTreeMap::new() }
+        let (reservations, circuits, reservation_outcomes, circuit_outcomes) = Default::default();
+        Self { config, reservations, circuits, reservation_outcomes, circuit_outcomes }
+    }
+
+    pub(crate) fn collect_metrics(&self, now: Instant, metrics: &mut Metrics) {
+        let held = self.reservations.values().filter(|reservation| reservation.is_held(now)).count();
+        metrics.add("septa_relay_reservations", "Reservations that this relay has granted and that last.", &[], held);
+        metrics.add("septa_relay_circuits", "Circuits through this relay.", &[], self.circuits.len());
+        for (outcome, count) in self.reservation_outcomes.with(&["ok", "denied", "full"]) {
+            let help = "Requests for a reservation or its renewal.";
+            metrics.add("septa_relay_reservations_total", help, &[("outcome", outcome)], count);
+        }
+        for (outcome, count) in self.circuit_outcomes.with(&["ok", "no_reservation", "full"]) {
+            metrics.add("septa_relay_circuits_total", "Requests for a circuit.", &[("outcome", outcome)], count);
+        }
     }
 
     /// The peers whose connections are in use.
@@ -96,15 +113,25 @@ impl Server {
     ) {
         let answer = match Hop::decode(message) {
             _ if cx.direct(&peer).is_none() => Status::PERMISSION_DENIED.into(),
-            Ok(Hop::Reserve) => self.reserve(cx, own, peer).unwrap_or_else(Answer::from),
+            Ok(Hop::Reserve) => self.reserve(cx, own, peer).unwrap_or_else(|refusal| {
+                self.reservation_outcomes.count(label(refusal));
+                log!(DEBUG, "reservation refused", peer = peer, reason = label(refusal));
+                refusal.into()
+            }),
             Ok(Hop::Connect(target)) => match self.connect(cx, key, peer, target) {
                 Ok(()) => return,
-                Err(refusal) => refusal.into(),
+                Err(refusal) => self.refuse_circuit(peer, target, refusal),
             },
             Ok(Hop::Status(_)) => Status::UNEXPECTED_MESSAGE.into(),
             Err(Violation) => Status::MALFORMED_MESSAGE.into(),
         };
         cx.streams.answer(key, Hop::Status(answer).encode());
+    }
+
+    fn refuse_circuit(&mut self, source: PeerId, target: PeerId, refusal: Status) -> Answer {
+        self.circuit_outcomes.count(label(refusal));
+        log!(DEBUG, "circuit refused", source = source, destination = target, reason = label(refusal));
+        refusal.into()
     }
 
     fn reserve(&mut self, cx: &Context, own: &Addresses, peer: PeerId) -> Result<Answer, Status> {
@@ -125,8 +152,11 @@ impl Server {
         if is_full(&self.reservations) {
             return Err(Status::RESERVATION_REFUSED);
         }
-        self.reservations
-            .insert(peer, Reservation { network, expires: cx.after(config.reservation_duration), left: None });
+        let reservation = Reservation { network, expires: cx.after(config.reservation_duration), left: None };
+        self.reservation_outcomes.count("ok");
+        if self.reservations.insert(peer, reservation).is_none() {
+            log!(DEBUG, "reservation granted", peer = peer);
+        }
 
         // rust-libp2p refuses a reservation without an address.
         let (mut addrs, _) = own.public();
@@ -178,8 +208,10 @@ impl Server {
             let answer = Hop::Status(Answer { peer, limit: self.config.limit(), ..Status::OK.into() });
             cx.streams.then(hop, [Step::Send(answer.encode()), Step::HandOver]);
         } else {
+            let (source, target) = (circuit.source, circuit.target);
             self.circuits.remove(&hop);
-            cx.streams.answer(hop, Hop::Status(Status::CONNECTION_FAILED.into()).encode());
+            cx.streams
+                .answer(hop, Hop::Status(self.refuse_circuit(source, target, Status::CONNECTION_FAILED)).encode());
         }
         true
     }
@@ -189,6 +221,8 @@ impl Server {
         match (circuit.state, end) {
             (State::Confirmed { stop }, End::HandedOver(source)) => {
                 circuit.state = State::Running;
+                self.circuit_outcomes.count("ok");
+                log!(DEBUG, "circuit opened", source = circuit.source, destination = circuit.target);
                 self.circuits.insert(hop, circuit);
                 let duration = self.config.circuit_duration;
                 cx.events.push_back(Event::Splice {
@@ -205,7 +239,9 @@ impl Server {
     }
 
     pub(crate) fn handle_spliced(&mut self, CircuitId(hop): CircuitId) {
-        self.circuits.remove(&hop);
+        if let Some(circuit) = self.circuits.remove(&hop) {
+            log!(DEBUG, "circuit closed", source = circuit.source, destination = circuit.target);
+        }
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
@@ -213,7 +249,12 @@ impl Server {
     }
 
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
-        self.reservations.retain(|_, reservation| now < reservation.end());
+        self.reservations.retain(|peer, reservation| {
+            if reservation.end() <= now {
+                log!(DEBUG, "reservation ended", peer = peer);
+            }
+            now < reservation.end()
+        });
     }
 }
 
@@ -224,6 +265,15 @@ impl Reservation {
 
     fn end(&self) -> Instant {
         self.left.map_or(self.expires, |left| self.expires.min(left.saturating_add(MOVE_TIMEOUT)))
+    }
+}
+
+fn label(refusal: Status) -> &'static str {
+    match refusal {
+        Status::PERMISSION_DENIED => "denied",
+        Status::NO_RESERVATION => "no_reservation",
+        Status::CONNECTION_FAILED => "unreachable",
+        _ => "full",
     }
 }
 

@@ -52,7 +52,7 @@ fn unconfirmed_copies_are_bounded() {
     keys().take(10).for_each(|key| net.put(0, &key, &"x".repeat(40_000)));
     net.add(Joining);
     net.collect();
-    let is_copies = |bytes: &&Bytes| matches!(Message::decode(bytes), Ok(Some((_, Message::Copies(_)))));
+    let is_copies = |bytes: &&Bytes| matches!(Message::decode(bytes), Ok(Some((_, Message::Copies(_), _))));
     assert_eq!(net.wires[&(0, 1)].iter().filter(is_copies).count(), MAX_UNCONFIRMED);
 }
 

@@ -105,3 +105,16 @@ pub enum TrySendError {
     #[error(transparent)]
     Failed(#[from] SendError),
 }
+
+crate::error_codes!(SendError {
+    Self::TooLong { .. } => ("too_long", false),
+    Self::TooManyWaiting { .. } | Self::TooManyPeers { .. } => ("limit_reached", true),
+    Self::PeerGone { .. } => ("not_connected", true),
+    Self::ToSelf { .. } => ("to_self", false),
+    Self::Closed { .. } => ("closed", false),
+});
+
+crate::error_codes!(TrySendError {
+    Self::Full { .. } => ("blocked", true),
+    Self::Failed(error) => error.classify(),
+});

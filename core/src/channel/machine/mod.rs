@@ -5,6 +5,7 @@ mod codec;
 mod compression;
 mod error;
 mod event;
+mod metrics;
 mod options;
 mod rounds;
 mod sender;

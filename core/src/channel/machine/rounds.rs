@@ -7,6 +7,7 @@ use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     channel::Epoch,
     machine::{AsUnmanaged, Carrier, Io, Protocol, Runnable, Unmanaged},
+    metrics::Metrics,
     stream_id::StreamId,
 };
 
@@ -39,6 +40,10 @@ impl Protocol for Channel {
     fn poll_timeout(&self) -> Option<Instant> {
         let is_due = self.streams.readers.due.len() > 0 || !self.too_long.is_empty();
         if is_due { Some(Instant::EPOCH) } else { self.senders.poll_timeout() }
+    }
+
+    fn collect_metrics(&self, now: Instant, metrics: &mut Metrics) {
+        self.add_metrics(now, metrics);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Sends to one peer: opens a stream, reopens it, and moves to another connection.
 
-use core::{mem, task::Poll, time::Duration};
+use core::{mem, slice, task::Poll, time::Duration};
 
 use super::{
     setup::{Mode, Setup},
@@ -33,6 +33,8 @@ pub(super) struct Sender {
     retry: Duration,
     /// The stream has taken every message, so the next one needs a turn.
     pub(super) is_idle: bool,
+    /// The queue counts among those under backpressure.
+    pub(super) is_stalled: bool,
     /// The application has found the queue full, and has not been told of room since.
     pub(super) is_watched: bool,
     /// The peer's connection for new streams may have changed since the last turn.
@@ -109,12 +111,18 @@ impl Sender {
             state: State::Start,
             retry: RETRY.0,
             is_idle: true,
+            is_stalled: false,
             is_watched: false,
             is_changed: false,
             has_inbound: false,
             is_served: false,
             unread: None,
         }
+    }
+
+    /// Whether the last turn has left messages that the stream did not take.
+    pub(super) fn is_pushed_back(&self) -> bool {
+        matches!(self.state, State::Sending(_)) && !self.is_idle
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -212,7 +220,10 @@ impl Sender {
         let shared = role.and_then(|role| streams.inboxes.preferred(&self.peer, connection, role));
         let (inbox, stream) = match shared {
             Some((key, stream)) => (Some(key), *stream),
-            None => (None, io.open((self.peer, connection), &setup.protocol, setup.options.config.priority)?),
+            None => {
+                let protocols = slice::from_ref(&setup.protocol);
+                (None, io.open((self.peer, connection), protocols, setup.options.config.priority)?)
+            }
         };
         streams.begin_sending(self.peer, stream);
         let attempt = Attempt { stream, begun: io.now, sent: self.outbox.stats().sent_messages, role, inbox };

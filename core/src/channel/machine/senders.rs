@@ -14,6 +14,7 @@ use crate::{
     Instant, PeerId,
     channel::{DropReason, OutboxStats, PushError, Pushed, message::TooLong},
     machine::{Deadlines, UniqueQueue},
+    metrics::Stopwatch,
 };
 
 /// The peers with queued messages or an open stream to them. Bounded by `max_peers`.
@@ -27,6 +28,9 @@ pub(super) struct Senders {
     deadlines: Deadlines<PeerId>,
     /// At most two for each peer that the application has sent to, and one for each waiting sender.
     pub(super) events: BTreeSet<Event>,
+    /// The number of queues whose stream takes no more, and the time for which there has been any.
+    stalled: usize,
+    pub(super) backpressure: Stopwatch,
     is_closed: bool,
 }
 
@@ -158,6 +162,11 @@ impl Senders {
             let Some(sender) = self.of.get_mut(&peer) else { continue };
             let gone = sender.drive(turn);
             report_room(sender, &mut self.events);
+            if sender.is_stalled != sender.is_pushed_back() {
+                sender.is_stalled = !sender.is_stalled;
+                self.stalled = self.stalled.saturating_add_signed(if sender.is_stalled { 1 } else { -1 });
+                self.backpressure.set(turn.io.now, self.stalled > 0);
+            }
             match (gone, sender.deadline()) {
                 (Some(Gone::Done), _) => self.remove(peer, DropReason::Closed),
                 (Some(Gone::GivenUp), _) => {

@@ -16,7 +16,7 @@ use super::{
     frame::{Frame, FrameReader, Head, Kind},
     pending::{Match, Pending},
 };
-use crate::Instant;
+use crate::{Instant, trace::TraceContext};
 
 /// Why a request was not sent. The state is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -153,7 +153,18 @@ impl Client {
         body: impl Into<Payload<'m>>,
         timeout: Duration,
     ) -> Result<RequestId, RequestError> {
-        self.try_request(None, now, body.into(), timeout)
+        self.try_request(None, now, body.into(), timeout, None)
+    }
+
+    /// Works like [`request`](Self::request). A context is only for a stream of version 1.1.0.
+    pub(crate) fn request_in(
+        &mut self,
+        context: Option<TraceContext>,
+        now: Instant,
+        body: &Bytes,
+        timeout: Duration,
+    ) -> Result<RequestId, RequestError> {
+        self.try_request(None, now, body.into(), timeout, context)
     }
 
     /// Whether [`request`](Self::request) would accept a request now, provided that it is not too long.
@@ -174,7 +185,7 @@ impl Client {
         body: impl Into<Payload<'m>>,
         timeout: Duration,
     ) -> Result<RequestId, RequestError> {
-        let outcome = self.try_request(*ticket, now, body.into(), timeout);
+        let outcome = self.try_request(*ticket, now, body.into(), timeout, None);
         if outcome == Err(RequestError::Full) {
             return self.waiting.wait(ticket).map_or(Err(RequestError::TooManyWaiting), |()| outcome);
         }
@@ -320,6 +331,7 @@ impl Client {
         now: Instant,
         body: Payload<'_>,
         timeout: Duration,
+        context: Option<TraceContext>,
     ) -> Result<RequestId, RequestError> {
         if self.state != State::Open {
             return Err(RequestError::Closed);
@@ -333,6 +345,9 @@ impl Client {
         }
         self.now = self.now.max(now);
         let id = self.pending.add(self.now.saturating_add(timeout));
+        if let Some(context) = context {
+            self.queue.push(Head::new(Kind::Context, id).as_bytes(), Payload::Copied(&context.to_bytes()));
+        }
         self.queue.push(Head::new(Kind::Request, id).as_bytes(), body);
         self.update_gate();
         Ok(id)
@@ -361,7 +376,7 @@ impl Client {
             let (id, outcome) = match frame {
                 Frame::Response(id, body) => (id, Outcome::Response(body)),
                 Frame::Error(id, reason) => (id, Outcome::Refused(reason)),
-                Frame::Request(..) | Frame::Cancel(_) => {
+                Frame::Request(..) | Frame::Cancel(_) | Frame::Context(..) => {
                     self.fail(Error::UnexpectedKind(frame.kind()));
                     return None;
                 }

@@ -6,7 +6,7 @@ use core::fmt;
 use bytes::{Buf, Bytes};
 
 use super::super::message::{self, MessageReader};
-use crate::varint;
+use crate::{trace::TraceContext, varint};
 
 /// Longest reason of a refusal, in bytes. Stops a peer from filling logs.
 pub const MAX_REASON_LEN: usize = 1024;
@@ -18,6 +18,8 @@ const REQUEST: u8 = 0;
 const RESPONSE: u8 = 1;
 const ERROR: u8 = 2;
 const CANCEL: u8 = 3;
+/// Only in version 1.1.0. It precedes the request with its number.
+const CONTEXT: u8 = 4;
 
 /// The number of a request on its stream: 0, 1, 2 and so on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -78,6 +80,8 @@ pub(super) enum Frame {
     Response(RequestId, Bytes),
     Error(RequestId, Box<str>),
     Cancel(RequestId),
+    /// `None` if it is not valid. The request is served all the same.
+    Context(RequestId, Option<TraceContext>),
 }
 
 /// The kind of a frame, without its data.
@@ -87,6 +91,7 @@ pub(super) enum Kind {
     Response,
     Error,
     Cancel,
+    Context,
 }
 
 /// The bytes before a body.
@@ -102,6 +107,7 @@ impl Head {
             Kind::Response => RESPONSE,
             Kind::Error => ERROR,
             Kind::Cancel => CANCEL,
+            Kind::Context => CONTEXT,
         };
         let mut buffer = [0; varint::MAX_LEN];
         let number = varint::encode(id.0, &mut buffer);
@@ -200,6 +206,7 @@ impl Frame {
             }
             CANCEL if body.is_empty() => Ok(Self::Cancel(id)),
             CANCEL => Err(Error::CancelWithBody),
+            CONTEXT => Ok(Self::Context(id, TraceContext::from_bytes(&body))),
             kind => Err(Error::UnexpectedKind(kind)),
         }
     }
@@ -210,6 +217,7 @@ impl Frame {
             Self::Response(..) => RESPONSE,
             Self::Error(..) => ERROR,
             Self::Cancel(_) => CANCEL,
+            Self::Context(..) => CONTEXT,
         }
     }
 }

@@ -9,6 +9,7 @@ use super::{
     Config, Error, MAX_REASON_LEN, RequestId,
     frame::{Frame, FrameReader, Head, Kind},
 };
+use crate::trace::TraceContext;
 
 /// A request or cancellation of the peer.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -107,6 +108,8 @@ pub struct Server {
     held_bytes: usize,
     max_held: usize,
     max_held_bytes: usize,
+    /// The contexts of the requests that are held or being answered, and of the next. `None` if none is allowed.
+    contexts: Option<BTreeMap<RequestId, TraceContext>>,
     reader: FrameReader,
     stats: ServerStats,
 }
@@ -142,9 +145,20 @@ impl Server {
             held_bytes: 0,
             max_held: config.max_held,
             max_held_bytes: config.max_held_bytes,
+            contexts: None,
             reader: FrameReader::new(config.max_message_len),
             stats: ServerStats::default(),
         }
+    }
+
+    /// Lets the peer send trace contexts, as version 1.1.0 does.
+    pub(crate) fn accept_contexts(&mut self) {
+        self.contexts.get_or_insert_default();
+    }
+
+    /// Returns the context of a request that has not ended.
+    pub(crate) fn context(&self, id: RequestId) -> Option<TraceContext> {
+        self.contexts.as_ref()?.get(&id).copied()
     }
 
     /// Whether [`handle_chunk`](Self::handle_chunk) would take a chunk.
@@ -270,6 +284,7 @@ impl Server {
             return Err(AnswerError::TooLong(TooLong { len, max }));
         }
         self.answering.remove(&id);
+        self.contexts.iter_mut().for_each(|contexts| _ = contexts.remove(&id));
         self.queue.push(Head::new(kind, id).as_bytes(), body);
         self.update_gate();
         Ok(())
@@ -277,6 +292,7 @@ impl Server {
 
     /// Handles a cancellation. Returns true if the request was being answered.
     fn cancel(&mut self, id: RequestId) -> bool {
+        self.contexts.iter_mut().for_each(|contexts| _ = contexts.remove(&id));
         let held = self.held.remove(&id);
         self.held_bytes = self.held_bytes.saturating_sub(held.as_ref().map_or(0, Bytes::len));
         let is_answered = self.answering.remove(&id);
@@ -305,6 +321,9 @@ impl Server {
                     return Some(Read::Held);
                 }
                 Ok(Some(Frame::Request(got, _))) => self.fail(Error::UnexpectedNumber { expected: self.next, got }),
+                Ok(Some(Frame::Context(id, context))) if self.contexts.is_some() && id == self.next => {
+                    self.contexts.iter_mut().for_each(|contexts| contexts.extend(context.map(|it| (id, it))));
+                }
                 Ok(Some(frame)) => self.fail(Error::UnexpectedKind(frame.kind())),
                 Ok(None) if self.reader.is_ended() => self.state = State::Ended,
                 Ok(None) => return None,

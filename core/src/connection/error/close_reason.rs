@@ -202,7 +202,7 @@ pub enum DenyReason {
 
 impl DenyReason {
     /// Returns the GoAway code that tells the peer the reason.
-    pub(in crate::connection) fn code(self) -> u32 {
+    pub(in crate::connection) fn go_away_code(self) -> u32 {
         use crate::connection::codes::connection as codes;
         match self {
             Self::Banned | Self::SelfDial | Self::Cooldown => codes::GATED,

@@ -41,6 +41,8 @@ pub(in crate::connection) struct Entry {
     pub(in crate::connection) traffic: Traffic,
     /// Set by the application, for itself.
     pub(in crate::connection) tag: u64,
+    /// Begins once the protocol is agreed.
+    pub(super) span: crate::trace::Span,
 }
 
 pub(in crate::connection) enum EntryState {
@@ -66,6 +68,7 @@ impl Entry {
             internal: false,
             traffic: Traffic::default(),
             tag: 0,
+            span: Default::default(),
         }
     }
 

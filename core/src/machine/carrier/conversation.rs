@@ -8,9 +8,13 @@ use core::{
 
 use bytes::Bytes;
 
-use super::{form::Context, inbound::Inbound};
+use super::{
+    admission::{Excess, Verdict},
+    form::Context,
+    inbound::Inbound,
+};
 use crate::{
-    PeerId, Role,
+    Instant, PeerId, Role,
     channel::message::{MessageReader, grow},
     machine::{Dialogue, DialogueId, Exchange, Failure, Out, Step, Transport},
     stream_id::StreamId,
@@ -42,6 +46,10 @@ pub(super) struct Conversation {
     pub(super) is_negotiated: bool,
     /// Whether a message has arrived in the current turn.
     pub(super) has_received: bool,
+    /// Whether a message has arrived in any turn. The first was admitted with the stream.
+    has_request: bool,
+    /// The end of a delay for the peer's rate.
+    pub(super) not_before: Option<Instant>,
     /// Whether the machine has asked for a handover, which can have to wait for room.
     hands_over: bool,
     /// Whether the next step waits until the last message has left the stream's buffer.
@@ -58,6 +66,7 @@ pub(super) enum Turn {
     Stalled,
     Closed,
     Reset,
+    Refused(Excess),
     HandedOver,
 }
 
@@ -71,6 +80,8 @@ impl Conversation {
             reader: None,
             is_negotiated: false,
             has_received: false,
+            has_request: false,
+            not_before: None,
             hands_over: false,
             is_flushing: false,
             unsent,
@@ -133,7 +144,18 @@ impl Conversation {
                         None => inbound.poll_exact(cx.transport, &mut cx.shared.buffers),
                     })?;
                     self.has_received = true;
+                    let is_reused = self.role == Role::Listener && cx.shared.limits.reuse_inbound;
+                    if mem::replace(&mut self.has_request, true) && is_reused {
+                        match cx.admit(machine, self.peer) {
+                            Verdict::Admit => {}
+                            Verdict::Delay(until) => self.not_before = Some(until),
+                            Verdict::Refuse(excess) => return Poll::Ready(Ok(Turn::Refused(excess))),
+                        }
+                    }
                     machine.handle_message(cx.now, id, message).map_err(|_| Failure::Violation)?;
+                    if self.not_before.is_some() {
+                        break;
+                    }
                 }
                 Step::Send(message) => {
                     if self.reader.as_ref().is_some_and(|reader| reader.length.is_none()) {

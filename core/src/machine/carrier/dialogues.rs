@@ -7,6 +7,7 @@ use alloc::{
 use core::{mem, task::Poll};
 
 use super::{
+    admission::Verdict,
     conversation::{Conversation, Framing, Turn},
     form::{Context, Form, Input, OPEN_RETRY},
     schedule::{Deadlines, UniqueQueue},
@@ -119,11 +120,17 @@ impl Dialogues {
     }
 
     fn accept<M: Dialogue>(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, peer: PeerId, stream: StreamId) {
+        let not_before = match cx.admit(machine, peer) {
+            Verdict::Admit => None,
+            Verdict::Delay(until) => Some(until),
+            Verdict::Refuse(excess) => return cx.transport.release(stream, Some(excess.code())),
+        };
         if !self.make_room(cx, machine, &peer) {
             return cx.transport.release(stream, Some(RESOURCE_LIMIT));
         }
         cx.transport.set_priority(stream, machine.priority());
         let mut conversation = Conversation::new(peer, Role::Listener);
+        conversation.not_before = not_before;
         conversation.attach(stream, cx.shared.limits.max_message_len, self.framing);
         let id = self.insert(conversation, cx.after(cx.shared.limits.inbound_timeout));
         self.by_stream.insert(stream, id);
@@ -150,6 +157,10 @@ impl Dialogues {
         cx.has_worked = true;
         let Some(conversation) = self.running.get_mut(&id) else { return };
         let peer = conversation.peer;
+        conversation.not_before.take_if(|until| *until <= cx.now);
+        if let Some(until) = conversation.not_before {
+            return self.retries.set(id, until);
+        }
         if conversation.inbound.is_none() {
             let Some(connection) = cx.shared.connected.get(&peer).map(|known| known.connection) else { return };
             let Some(stream) = cx.open(connection, machine.proposals(id), machine.priority()) else {
@@ -180,6 +191,7 @@ impl Dialogues {
                 cx.shared.handovers.push_back(Handover { dialogue: id, peer, stream });
                 self.end(cx, machine, id, Ok(()));
             }
+            Ok(Turn::Refused(excess)) => self.abort(cx, machine, id, excess.code(), Err(Failure::Reset)),
             Ok(Turn::Reset) => self.abort(cx, machine, id, NO_ERROR, Ok(())),
             Err(Failure::Violation) => {
                 cx.transport.grant(cx.now, &Wish::Report(peer));

@@ -13,7 +13,9 @@ use super::{
 use crate::{
     Instant, PeerId, ProtocolId,
     connection::Priority,
-    machine::{Dialogue, DialogueId, Exchange, Failure, Inquiry, Opening, Protocol, Reply, Step, Violation},
+    machine::{
+        Dialogue, DialogueId, Exchange, Failure, InboundLimits, Inquiry, Opening, Protocol, Reply, Step, Violation,
+    },
     stream_id::StreamId,
 };
 
@@ -86,6 +88,10 @@ impl<M: Exchange> Protocol for Adapter<'_, M> {
 
     fn priority(&self) -> Priority {
         self.machine.priority()
+    }
+
+    fn inbound_limits(&self) -> InboundLimits {
+        self.machine.inbound_limits()
     }
 
     fn poll_event(&mut self) -> Option<M::Event> {

@@ -1,6 +1,7 @@
 //! The interface between the carrier and the streams of one form of machine.
 
 use alloc::{
+    boxed::Box,
     collections::{BTreeMap, VecDeque},
     vec::Vec,
 };
@@ -11,6 +12,7 @@ use core::{
 
 use bytes::Bytes;
 
+use super::admission::{Admission, Verdict};
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     connection::Priority,
@@ -92,6 +94,8 @@ pub(super) struct Shared<E> {
     pub(super) buffers: Buffers,
     /// The method of the machine that has reached [`MAX_POLLS`], if one has.
     pub(super) endless_poll: Option<&'static str>,
+    /// Set once a request has met a limit.
+    pub(super) admission: Option<Box<Admission>>,
 }
 
 impl<E> Shared<E> {
@@ -133,6 +137,13 @@ impl<E> Context<'_, E> {
             (self.shared.endless_poll, self.has_worked) = (Some(method), true);
         }
         *polls <= MAX_POLLS
+    }
+
+    /// Decides on a request of a peer.
+    #[inline]
+    pub(super) fn admit(&mut self, machine: &impl Protocol, peer: PeerId) -> Verdict {
+        let Some(limits) = machine.inbound_limits().resolve(machine.priority()) else { return Verdict::Admit };
+        self.shared.admission.get_or_insert_default().admit(self.now, limits, peer, self.transport)
     }
 
     pub(super) fn after(&self, time: Duration) -> Instant {

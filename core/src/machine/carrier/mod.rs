@@ -1,5 +1,6 @@
 //! Runs a machine on real streams. Hosts and the async driver share all of this policy.
 
+mod admission;
 mod conversation;
 mod dialogues;
 mod exchanges;
@@ -21,10 +22,12 @@ use core::fmt;
 use crate::{
     ConnectionId, Instant, PeerId,
     machine::{Buffers, Dialogue, Exchange, Handover, Machine, Protocol, Transport},
+    metrics::Metrics,
     node,
     stream_id::StreamId,
     time::earlier,
 };
+pub(crate) use admission::{Excess, Verdict};
 use form::{Context, Form, Input, Shared};
 use peers::Peers;
 pub(crate) use schedule::{Deadlines, UniqueQueue};
@@ -72,8 +75,16 @@ impl<M: Protocol> Carrier<M> {
     fn with_form(machine: M, form: Box<dyn Form<M>>) -> Self {
         let (connected, events, handovers, dials) = Default::default();
         let buffers = Buffers::new(MAX_BUFFERS);
-        let shared =
-            Shared { buffers, limits: machine.limits(), connected, events, handovers, dials, endless_poll: None };
+        let shared = Shared {
+            buffers,
+            limits: machine.limits(),
+            connected,
+            events,
+            handovers,
+            dials,
+            endless_poll: None,
+            admission: None,
+        };
         Self { machine, form, peers: Peers::default(), shared, accepted: BTreeMap::new(), connections: BTreeSet::new() }
     }
 
@@ -124,6 +135,7 @@ impl<M: Protocol> Carrier<M> {
     #[must_use]
     pub fn drive(&mut self, now: Instant, transport: &mut dyn Transport) -> bool {
         let Self { machine, form, peers, shared, accepted, connections } = self;
+        shared.admission.iter_mut().for_each(|admission| admission.measure_lag(now));
         let cx = &mut Context { now, transport, shared, has_worked: !accepted.is_empty() };
         while let Some((stream, peer)) = accepted.pop_first() {
             form.handle(cx, machine, Input::Accepted(peer, stream));
@@ -166,7 +178,22 @@ impl<M: Protocol> Carrier<M> {
 
     /// The earliest instant at which [`drive`](Self::drive) has something to do without further input.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        earlier(self.machine.poll_timeout(), earlier(self.peers.poll_timeout(), self.form.poll_timeout()))
+        let deadline =
+            earlier(self.machine.poll_timeout(), earlier(self.peers.poll_timeout(), self.form.poll_timeout()));
+        self.shared.admission.as_ref().map_or(deadline, |admission| earlier(deadline, admission.probe))
+    }
+
+    /// Adds the numbers of the machine, and those of its [limits](Protocol::inbound_limits).
+    pub fn collect_metrics(&self, now: Instant, metrics: &mut Metrics) {
+        self.machine.collect_metrics(now, metrics);
+        let is_limited = self.machine.inbound_limits().resolve(self.machine.priority()).is_some();
+        let Some(protocol) = self.machine.protocols().first().filter(|_| is_limited) else { return };
+        let limited = self.shared.admission.as_ref().map(|admission| admission.limited.clone()).unwrap_or_default();
+        for (reason, count) in limited.with(&["delayed", "peer_rate", "total_rate", "lag"]) {
+            let help = "Inbound requests that were delayed, or refused for a rate or the lag of the event loop.";
+            let labels = [("protocol", protocol.as_str()), ("reason", reason)];
+            metrics.add("septa_requests_limited_total", help, &labels, count);
+        }
     }
 
     /// Whether the streams have taken every message that a [`Machine`] has written, so that a stop loses none of them.

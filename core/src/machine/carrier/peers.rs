@@ -262,6 +262,7 @@ impl Peers {
                 Wish::Learn { .. }
                 | Wish::Report(_)
                 | Wish::ReportForgery(_)
+                | Wish::ReportAs(..)
                 | Wish::Reconnect(_)
                 | Wish::Pin(..)
                 | Wish::Punch(_)

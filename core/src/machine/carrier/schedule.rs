@@ -70,6 +70,14 @@ impl<K: Copy + Ord> Deadlines<K> {
         }
     }
 
+    pub(crate) fn get(&self, key: K) -> Option<Instant> {
+        self.by_key.get(&key).copied()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.by_key.len()
+    }
+
     pub(crate) fn is_set(&self, key: K) -> bool {
         self.by_key.contains_key(&key)
     }

@@ -3,17 +3,18 @@
 //! Such a machine hears only that a peer may have changed, so it keeps nothing for peers that it does not talk to.
 
 use alloc::{boxed::Box, collections::BTreeMap};
-use core::{slice, time::Duration};
+use core::time::Duration;
 
 use super::{
     Carrier,
+    admission::{Admission, Verdict},
     form::{Context, Form, Input, OPEN_RETRY},
     schedule::Deadlines,
 };
 use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     connection::Priority,
-    machine::{Protocol, Status, Transport},
+    machine::{InboundLimits, Protocol, Status, Transport},
     node::Event,
     stream_id::StreamId,
 };
@@ -56,6 +57,7 @@ pub(crate) struct Io<'a> {
     pub(crate) now: Instant,
     pub(crate) transport: &'a mut dyn Transport,
     form: &'a mut Forwarder,
+    admission: &'a mut Option<Box<Admission>>,
 }
 
 impl Io<'_> {
@@ -76,16 +78,21 @@ impl Io<'_> {
     pub(crate) fn open(
         &mut self,
         (peer, connection): (PeerId, ConnectionId),
-        protocol: &ProtocolId,
+        protocols: &[ProtocolId],
         priority: Priority,
     ) -> Option<StreamId> {
-        let Some(stream) = self.transport.open_stream(self.now, connection, slice::from_ref(protocol)) else {
+        let Some(stream) = self.transport.open_stream(self.now, connection, protocols) else {
             // For a transport that does not report the end of the stream limit.
             self.recheck(peer, OPEN_RETRY);
             return None;
         };
         self.transport.set_priority(stream, priority);
         Some(stream)
+    }
+
+    /// Decides on a request of a peer, by limits that are [resolved](InboundLimits::resolve).
+    pub(crate) fn admit(&mut self, limits: InboundLimits, peer: PeerId) -> Verdict {
+        self.admission.get_or_insert_default().admit(self.now, limits, peer, self.transport)
     }
 
     /// Reports a message that was longer than `max_len` bytes, once for each connection of a peer. Stops a peer that
@@ -124,7 +131,7 @@ impl<M: Unmanaged> Form<M> for Forwarder {
     }
 
     fn handle(&mut self, cx: &mut Context<'_, M::Event>, machine: &mut M, input: Input) {
-        let io = &mut Io { now: cx.now, transport: cx.transport, form: self };
+        let io = &mut Io { now: cx.now, transport: cx.transport, form: self, admission: &mut cx.shared.admission };
         match input {
             Input::Accepted(peer, stream) => machine.handle_accepted(io, peer, stream),
             Input::Changed(peer) => machine.handle_change(peer),
@@ -148,7 +155,12 @@ impl<M: Unmanaged> Form<M> for Forwarder {
         if cx.transport.is_shutting_down() {
             machine.close();
         }
-        machine.drive(&mut Io { now: cx.now, transport: cx.transport, form: self });
+        machine.drive(&mut Io {
+            now: cx.now,
+            transport: cx.transport,
+            form: self,
+            admission: &mut cx.shared.admission,
+        });
     }
 
     fn poll_timeout(&self) -> Option<Instant> {

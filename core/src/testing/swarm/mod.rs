@@ -431,6 +431,7 @@ impl<M: Protocol> Swarm<M> {
             | Wish::Withdraw(..)
             | Wish::StayRelayed(_)
             | Wish::Report(_)
+            | Wish::ReportAs(..)
             | Wish::ReportForgery(_) => {}
         }
     }

@@ -4,6 +4,7 @@ mod audit;
 mod losses;
 mod membership;
 mod mesh;
+pub(crate) mod metrics;
 mod parts;
 mod penalties;
 mod publish;
@@ -25,6 +26,7 @@ use septa_core::{
     Identity, Instant, PeerId, ProtocolId, Seed, SeedStream,
     crypto::Provider,
     machine::{Arrival, Limits, Machine, Out, Peer, Protocol, Violation},
+    metrics::Metrics,
     protocol::identify::RemoteInfo,
 };
 
@@ -214,6 +216,10 @@ impl Protocol for Gossip {
     fn limits(&self) -> Limits {
         let max_message_len = self.config.max_rpc_len();
         Limits { max_message_len, max_reopens_per_connection: Some(MAX_REOPENS), ..Limits::default() }
+    }
+
+    fn collect_metrics(&self, _: Instant, metrics: &mut Metrics) {
+        self.add_metrics(metrics);
     }
 
     fn handle_connected(&mut self, _: Instant, _: &Arrival) {

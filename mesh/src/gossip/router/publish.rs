@@ -44,6 +44,7 @@ impl Gossip {
         }
         let message = self.seal(topic, data).ok_or(PublishError::Duplicate)?;
         count(&mut self.stats.published, 1);
+        self.topics.get_mut(&topic_key).into_iter().for_each(|topic| count(&mut topic.published, 1));
         if recipients.is_empty() && self.subscribers(topic_key).iter().all(|slot| self.is_ignored(slot)) {
             count(&mut self.stats.dropped, self.held.push(&self.config, message));
             return Ok(0);

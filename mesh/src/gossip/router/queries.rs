@@ -68,6 +68,11 @@ impl Gossip {
         Some((1, if self.peers.find(peer)?.1.reads_idontwant { 2 } else { 1 }))
     }
 
+    /// Returns the time of the latest input.
+    pub(crate) fn now(&self) -> septa_core::Instant {
+        self.now
+    }
+
     /// Returns the counters.
     pub fn stats(&self) -> Stats {
         self.stats

@@ -96,6 +96,7 @@ impl Gossip {
             count(&mut self.stats.duplicates, 1);
         } else {
             count(&mut self.stats.delivered, 1);
+            count(&mut topic.delivered, 1);
             self.events.push_back(Event::Message(message));
         }
         topic.credit_first(&senders, envelope.is_by(&via));

@@ -91,6 +91,10 @@ impl Queue {
         self.load
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Queued> {
+        self.urgent.iter().chain(&self.forwarded)
+    }
+
     /// Whether a message fits, if need be by displacing forwarded ones.
     pub(crate) fn admits(&self, config: &Config, len: usize) -> bool {
         self.urgent_load.admits(config, len)

@@ -2,7 +2,7 @@
 
 use alloc::{boxed::Box, collections::BTreeMap, sync::Arc, vec::Vec};
 
-use septa_core::{Instant, PeerId};
+use septa_core::{Instant, PeerId, metrics::Tally};
 
 use super::peer_set::{PeerSet, Slot};
 use crate::gossip::{Loss, TopicConfig};
@@ -20,6 +20,9 @@ pub(crate) struct Topic {
     pub(crate) losses: Vec<Losses>,
     /// Only with an expected rate.
     pub(crate) audit: Option<Box<Audit>>,
+    pub(crate) published: u64,
+    pub(crate) delivered: u64,
+    pub(crate) dropped: Tally,
 }
 
 /// Messages dropped for one cause.

@@ -16,6 +16,7 @@ use crate::{
         Payload,
         rpc::{AnswerError, RequestId, ServerStats},
     },
+    trace::TraceContext,
 };
 
 /// The reason sent for requests that are unanswered when this end is closed.
@@ -36,6 +37,8 @@ pub struct RequestStream {
     wire: Wire,
     waiting: VecDeque<(RequestId, Bytes)>,
     waiting_bytes: usize,
+    /// The number of the newest waiting requests that have not been checked against the rates. `None` without rates.
+    unchecked: Option<usize>,
     /// Covers the waiting requests and, in an exchange, the one that is arriving.
     reservation: Reservation,
     taken: BTreeSet<RequestId>,
@@ -57,6 +60,7 @@ impl RequestStream {
             wire,
             waiting: VecDeque::new(),
             waiting_bytes: 0,
+            unchecked: None,
             reservation,
             taken: BTreeSet::new(),
             is_announced: false,
@@ -82,6 +86,7 @@ impl RequestStream {
                 Some(Event::Request(id, body)) => {
                     self.waiting_bytes = self.waiting_bytes.saturating_add(body.len());
                     self.waiting.push_back((id, body));
+                    self.unchecked = self.unchecked.map(|count| count.saturating_add(1));
                 }
                 Some(Event::Cancelled(id)) => self.cancel(id, wake),
                 Some(Event::End(ending)) => self.end(ending, wake),
@@ -90,6 +95,7 @@ impl RequestStream {
             room = self.update_reservation();
         }
         if self.ending.is_some()
+            || self.has_unchecked()
             || (self.is_idle && (self.wire.wants_transmit() || self.wire.is_finished()))
             || (self.waits_for_room && self.wire.wants_input(room == Room::Available))
         {
@@ -97,7 +103,7 @@ impl RequestStream {
         }
         let is_stalled = self.ending.is_none() && room == Room::TotalFull;
         Changes {
-            has_request: !self.waiting.is_empty() && !mem::replace(&mut self.is_announced, true),
+            has_request: self.checked() > 0 && !mem::replace(&mut self.is_announced, true),
             is_stalled: is_stalled && !mem::replace(&mut self.is_stalled, true),
             frees_peer: self.reservation.take_frees_peer(),
         }
@@ -166,7 +172,7 @@ impl RequestStream {
     /// `None` if it was cancelled meanwhile. The request of an exchange has the number 0.
     pub fn take_request(&mut self) -> Option<(RequestId, Bytes)> {
         self.is_announced = false;
-        let (id, body) = self.waiting.pop_front()?;
+        let (id, body) = (self.checked() > 0).then(|| self.waiting.pop_front())??;
         self.waiting_bytes = self.waiting_bytes.saturating_sub(body.len());
         self.taken.insert(id);
         Some((id, body))
@@ -201,6 +207,7 @@ impl RequestStream {
         self.ending.get_or_insert(ending);
         mem::take(&mut self.taken).into_iter().for_each(|id| wake(Wake::Cancelled(id)));
         (self.waiting, self.waiting_bytes) = (VecDeque::new(), 0);
+        self.unchecked = self.unchecked.map(|_| 0);
         wake(Wake::Stream);
     }
 
@@ -249,10 +256,56 @@ impl RequestStream {
     fn cancel(&mut self, id: RequestId, wake: &mut dyn FnMut(Wake)) {
         if self.taken.remove(&id) {
             wake(Wake::Cancelled(id));
-        } else if let Some(index) = self.waiting.iter().position(|(waiting, _)| *waiting == id)
-            && let Some((_, body)) = self.waiting.remove(index)
-        {
-            self.waiting_bytes = self.waiting_bytes.saturating_sub(body.len());
+        } else if let Some(index) = self.waiting.iter().position(|(waiting, _)| *waiting == id) {
+            self.remove_waiting(index);
         }
+    }
+
+    fn remove_waiting(&mut self, index: usize) -> Option<RequestId> {
+        if index >= self.checked() {
+            self.pass();
+        }
+        let (id, body) = self.waiting.remove(index)?;
+        self.waiting_bytes = self.waiting_bytes.saturating_sub(body.len());
+        Some(id)
+    }
+
+    /// The number of waiting requests that the application can take.
+    fn checked(&self) -> usize {
+        self.waiting.len().saturating_sub(self.unchecked.unwrap_or(0))
+    }
+}
+
+/// For [`Requests`](crate::requests::Requests), on a multiplexed stream.
+impl RequestStream {
+    /// Sets whether each new request waits for [`pass`](Self::pass) or [`turn_away`](Self::turn_away).
+    #[inline]
+    pub(crate) fn set_checked(&mut self, is_checked: bool) {
+        self.unchecked = is_checked.then(|| self.unchecked.unwrap_or(0));
+    }
+
+    pub(crate) fn has_unchecked(&self) -> bool {
+        self.unchecked > Some(0)
+    }
+
+    /// Lets the application take the oldest unchecked request.
+    pub(crate) fn pass(&mut self) {
+        self.unchecked = self.unchecked.map(|count| count.saturating_sub(1));
+    }
+
+    /// Refuses the oldest unchecked request.
+    pub(crate) fn turn_away(&mut self, reason: &str) {
+        // Fails only if the stream has.
+        let _ = self.remove_waiting(self.checked()).map(|id| self.wire.refuse(id, reason));
+    }
+
+    pub(crate) fn accept_contexts(&mut self) {
+        if let Wire::Multiplexed(server) = &mut self.wire {
+            server.accept_contexts();
+        }
+    }
+
+    pub(crate) fn context(&self, id: RequestId) -> Option<TraceContext> {
+        if let Wire::Multiplexed(server) = &self.wire { server.context(id) } else { None }
     }
 }

@@ -1,0 +1,62 @@
+//! Limits on how fast peers can ask.
+
+use core::time::Duration;
+
+use crate::{connection::Priority, node::Rate};
+
+/// The lag of the event loop from which requests of [`Priority::Low`] are refused, unless another is set.
+const LOW_PRIORITY_LAG: Duration = Duration::from_millis(100);
+
+/// Limits on the requests, exchanges or dialogues that peers begin with one machine.
+///
+/// A request that comes up to 100 ms too early for its peer's rate is delayed, so a peer that waits for its responses
+/// is only slowed down. Further ones are refused. A peer that is refused for a whole second is
+/// [reported](crate::node::Misbehaviour::TooManyRequests), and with the default scores ten reports ban it.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[doc(alias("rate limit", "RateLimit", "load shedding"))]
+pub struct InboundLimits {
+    pub(super) per_peer: Option<Rate>,
+    pub(super) total: Option<Rate>,
+    pub(super) max_lag: Option<Duration>,
+    pub(super) is_lenient: bool,
+}
+
+impl InboundLimits {
+    /// Sets the rate of each peer. Stops one peer from occupying the machine. Default: that of all peers.
+    #[must_use]
+    pub fn per_peer(self, rate: Rate) -> Self {
+        Self { per_peer: Some(rate), ..self }
+    }
+
+    /// Sets the rate of all peers together. Stops a crowd from occupying the machine.
+    ///
+    /// Half of the burst is reserved for peers that have used little of their own, so that a flood does not lock them
+    /// out. A refusal for this rate never counts against a peer. Default: none.
+    #[must_use]
+    pub fn total(self, rate: Rate) -> Self {
+        Self { total: Some(rate), ..self }
+    }
+
+    /// Refuses requests while the machine's timers run at least this late, which means that its event loop lags.
+    ///
+    /// Give the less important protocols the shorter times. Default: 100 ms for [`Priority::Low`], and otherwise none.
+    #[must_use]
+    pub fn max_lag(self, lag: Duration) -> Self {
+        Self { max_lag: Some(lag), ..self }
+    }
+
+    /// Sets whether a peer that keeps exceeding its rate is reported. Turn it off for peers that ask on behalf of
+    /// others. Default: true.
+    #[must_use]
+    pub fn reports(self, is_reported: bool) -> Self {
+        Self { is_lenient: !is_reported, ..self }
+    }
+
+    /// Returns the limits of a machine with this priority. `None` if nothing is limited.
+    #[inline]
+    pub(crate) fn resolve(self, priority: Priority) -> Option<Self> {
+        let max_lag = self.max_lag.or((priority == Priority::Low).then_some(LOW_PRIORITY_LAG));
+        let per_peer = self.per_peer.or(self.total);
+        (per_peer.is_some() || max_lag.is_some()).then_some(Self { per_peer, max_lag, ..self })
+    }
+}

@@ -1,0 +1,192 @@
+//! Sums up the traffic of connections by transport, protocol and peer.
+//!
+//! A connection counts for itself, and the node adds what is new whenever it is told. So the sums never decrease, even
+//! if a reading is overtaken by a later one.
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
+
+use super::{Node, connections::Entry};
+use crate::{
+    ConnectionId, Instant, PeerId, ProtocolId,
+    connection::{ProtocolStats, Usage},
+    metrics::{Histogram, Metrics},
+};
+
+/// Maximum number of peers whose closed connections are remembered. Stops a flood of identities from filling memory.
+/// At the limit, the peer whose last connection closed first is forgotten.
+pub(super) const MAX_PAST_PEERS: usize = 1024;
+/// Maximum number of pairs of a protocol and a transport that are counted apart; the rest counts as `other`. Stops an
+/// application that names protocols after its input from filling memory, and the monitoring's database.
+pub(super) const MAX_PROTOCOLS: usize = 256;
+
+/// The traffic with one peer, over all its connections that have opened.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct PeerTotals {
+    /// The number of those connections.
+    pub connections: u64,
+    /// Bytes received, including handshakes and overhead.
+    pub bytes_received: u64,
+    /// Bytes sent, including handshakes and overhead.
+    pub bytes_sent: u64,
+}
+
+#[derive(Default, Debug)]
+pub(super) struct Traffic {
+    direct: Sums,
+    relayed: Sums,
+    /// With whether the connections are relayed. A list, because there are few.
+    protocols: Vec<(Option<ProtocolId>, bool, Sums)>,
+    round_trips: Histogram,
+    past: BTreeMap<PeerId, (Instant, PeerTotals)>,
+    past_by_age: BTreeSet<(Instant, PeerId)>,
+}
+
+#[derive(Default, Debug)]
+struct Sums {
+    received: u64,
+    sent: u64,
+    streams: u64,
+}
+
+impl Traffic {
+    /// Adds what `usage` has beyond the connection's previous reading.
+    pub(super) fn update(&mut self, entry: &mut Entry, usage: &Usage) {
+        let (is_relayed, counted) = (entry.is_relayed, entry.counted.get_or_insert_default());
+        let sums = if is_relayed { &mut self.relayed } else { &mut self.direct };
+        catch_up(&mut sums.received, &mut counted.bytes_received, usage.bytes_received);
+        catch_up(&mut sums.sent, &mut counted.bytes_sent, usage.bytes_sent);
+        if let Some((number, rtt)) = usage.rtt
+            && counted.rtt.is_none_or(|(last, _)| last < number)
+        {
+            counted.rtt = usage.rtt;
+            self.round_trips.observe(rtt);
+        }
+        for stats in &usage.protocols {
+            if counted.protocols.iter().all(|known| known.protocol != stats.protocol) {
+                counted.protocols.push(ProtocolStats { streams: 0, bytes_received: 0, bytes_sent: 0, ..stats.clone() });
+            }
+            let known = counted.protocols.iter_mut().find(|known| known.protocol == stats.protocol);
+            let (Some(known), Some(sums)) = (known, self.of_protocol(&stats.protocol, is_relayed)) else { continue };
+            catch_up(&mut sums.received, &mut known.bytes_received, stats.bytes_received);
+            catch_up(&mut sums.sent, &mut known.bytes_sent, stats.bytes_sent);
+            catch_up(&mut sums.streams, &mut known.streams, stats.streams);
+            known.open_streams = stats.open_streams;
+        }
+    }
+
+    fn of_protocol(&mut self, protocol: &ProtocolId, is_relayed: bool) -> Option<&mut Sums> {
+        let place = |all: &[(Option<ProtocolId>, bool, Sums)], key: Option<&ProtocolId>| {
+            all.iter().position(|(protocol, relayed, _)| (protocol.as_ref(), *relayed) == (key, is_relayed))
+        };
+        let has_room = self.protocols.len() < MAX_PROTOCOLS || place(&self.protocols, Some(protocol)).is_some();
+        let key = has_room.then_some(protocol);
+        let index = place(&self.protocols, key).unwrap_or(self.protocols.len());
+        if index == self.protocols.len() {
+            self.protocols.reserve_exact(1);
+            self.protocols.push((key.cloned(), is_relayed, Sums::default()));
+        }
+        self.protocols.get_mut(index).map(|(_, _, sums)| sums)
+    }
+
+    /// Counts the last report of a connection, and keeps its totals for its peer.
+    pub(super) fn handle_closed(&mut self, now: Instant, entry: &mut Entry) {
+        if let Some(last) = entry.report.take() {
+            self.update(entry, &last.usage);
+            entry.report = Some(last);
+        }
+        let Some(peer) = entry.peer.filter(|_| entry.since().is_some()) else { return };
+        let mut totals = self.forget(&peer).unwrap_or_default();
+        totals.add(entry);
+        if self.past.len() >= MAX_PAST_PEERS
+            && let Some((_, oldest)) = self.past_by_age.first().copied()
+        {
+            self.forget(&oldest);
+        }
+        self.past.insert(peer, (now, totals));
+        self.past_by_age.insert((now, peer));
+    }
+
+    fn forget(&mut self, peer: &PeerId) -> Option<PeerTotals> {
+        let (at, totals) = self.past.remove(peer)?;
+        self.past_by_age.remove(&(at, *peer));
+        Some(totals)
+    }
+}
+
+/// Raises `counted` to `current`, and `sum` by as much.
+fn catch_up(sum: &mut u64, counted: &mut u64, current: u64) {
+    *sum = sum.saturating_add(current.saturating_sub(*counted));
+    *counted = current.max(*counted);
+}
+
+impl PeerTotals {
+    fn add(&mut self, entry: &Entry) {
+        self.connections = self.connections.saturating_add(1);
+        if let Some(usage) = &entry.counted {
+            self.bytes_received = self.bytes_received.saturating_add(usage.bytes_received);
+            self.bytes_sent = self.bytes_sent.saturating_add(usage.bytes_sent);
+        }
+    }
+}
+
+impl Node {
+    /// Takes the current counters of a connection. Schedulers call it before they read metrics or totals.
+    #[doc(hidden)]
+    pub fn handle_usage(&mut self, id: ConnectionId, usage: &Usage) {
+        if let Some(entry) = self.connections.get_mut(&id) {
+            self.traffic.get_or_insert_default().update(entry, usage);
+        }
+    }
+
+    /// Returns the totals of the connected peers, and of the last 1,024 peers whose connections have closed.
+    #[doc(hidden)]
+    pub fn peer_totals(&self) -> BTreeMap<PeerId, PeerTotals> {
+        let past = self.traffic.iter().flat_map(|traffic| &traffic.past);
+        let mut all: BTreeMap<_, _> = past.map(|(peer, (_, totals))| (*peer, *totals)).collect();
+        for entry in self.connections.values() {
+            entry
+                .peer
+                .filter(|_| entry.since().is_some())
+                .into_iter()
+                .for_each(|peer| all.entry(peer).or_default().add(entry));
+        }
+        all
+    }
+
+    pub(super) fn collect_traffic(&self, metrics: &mut Metrics) {
+        let empty = Traffic::default();
+        let traffic = self.traffic.as_deref().unwrap_or(&empty);
+        let transport = |is_relayed| ("transport", if is_relayed { "relay" } else { "tcp" });
+        let directions = |sums: &Sums| [(("direction", "in"), sums.received), (("direction", "out"), sums.sent)];
+        for (is_relayed, sums) in [(false, &traffic.direct), (true, &traffic.relayed)] {
+            for (direction, bytes) in directions(sums) {
+                let help =
+                    "Bytes of all connections, with overhead. Relayed ones also count on the relay's connection.";
+                metrics.add("septa_bytes_total", help, &[direction, transport(is_relayed)], bytes);
+            }
+        }
+        let mut open = BTreeMap::<&ProtocolId, u64>::new();
+        for stats in self.connections.values().flat_map(|entry| &entry.counted).flat_map(|usage| &usage.protocols) {
+            let count = open.entry(&stats.protocol).or_default();
+            *count = count.saturating_add(stats.open_streams);
+        }
+        for (protocol, is_relayed, sums) in &traffic.protocols {
+            let label = ("protocol", protocol.as_ref().map_or("other", ProtocolId::as_str));
+            for (direction, bytes) in directions(sums) {
+                let labels = [direction, label, transport(*is_relayed)];
+                metrics.add("septa_stream_bytes_total", "Bytes read from and written to streams.", &labels, bytes);
+            }
+            metrics.add("septa_streams_total", "Streams on which the protocol was agreed.", &[label], sums.streams);
+            let count = protocol.as_ref().and_then(|protocol| open.remove(protocol)).unwrap_or(0);
+            metrics.add("septa_streams_open", "Streams that have not ended.", &[label], count);
+        }
+        open.into_values().for_each(|count| metrics.add("septa_streams_open", "", &[("protocol", "other")], count));
+        let help = "Round trips of keep-alive pings: the latest of each connection at each collection, if it is new.";
+        metrics.add("septa_round_trip_seconds", help, &[], &traffic.round_trips);
+    }
+}
