@@ -4,6 +4,7 @@ pub(crate) mod address;
 mod control;
 mod dht;
 mod help;
+mod monitor;
 mod nick;
 mod node;
 mod packages;
@@ -27,6 +28,7 @@ use septa_core::{Multiaddr, ProtocolId};
 use crate::escape;
 pub(crate) use control::{CacheCommand, ControlArgs, ControlCommand, StateCommand};
 pub(crate) use dht::{DhtArgs, DhtCommand, DhtTarget};
+pub(crate) use monitor::MonitorArgs;
 pub(crate) use nick::nick;
 pub(crate) use node::{NodeFlags, SETTINGS, Setting};
 pub(crate) use packages::{
@@ -277,6 +279,8 @@ pub(crate) struct ListenArgs {
     /// Stop after this time. Default: run until Ctrl-C or SIGTERM.
     #[arg(long, value_name = "TIME", value_parser = quantity::seconds)]
     pub(crate) timeout: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) monitor: MonitorArgs,
 }
 
 /// Arguments of `chat`.

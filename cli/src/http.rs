@@ -1,13 +1,21 @@
 //! A bounded HTTP/1 server for read-only pages. Each connection carries one request.
 
-use std::{collections::VecDeque, convert::Infallible, io, mem, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    collections::VecDeque,
+    convert::Infallible,
+    io, mem,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures_util::{FutureExt, future::BoxFuture};
 use http_body_util::Full;
 use hyper::{
     Method, Request, Response, StatusCode,
     body::{Bytes, Incoming},
-    header::{ALLOW, CONTENT_TYPE, HeaderValue},
+    header::{ALLOW, CONTENT_TYPE, HOST, HeaderValue},
+    http::uri::Authority,
     server::conn::http1,
     service::service_fn,
 };
@@ -29,6 +37,8 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
 pub(crate) const JSON: &str = "application/json";
+/// The advice for a request that has no [`local_host`].
+pub(crate) const USE_LOCAL_HOST: &str = "use 127.0.0.1 or localhost as the host";
 
 pub(crate) type Page = Response<Full<Bytes>>;
 type Pages = Arc<dyn Fn(Request<Incoming>) -> BoxFuture<'static, Page> + Send + Sync>;
@@ -102,6 +112,14 @@ async fn route(request: Request<Incoming>, pages: Pages) -> Page {
     let mut refusal = response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n");
     refusal.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
     refusal
+}
+
+/// Returns the host if it is this machine. Stops a web page from reading a loopback port by DNS rebinding.
+pub(crate) fn local_host(request: &Request<Incoming>) -> Option<Authority> {
+    let host: Authority = request.headers().get(HOST)?.to_str().ok()?.parse().ok()?;
+    let ip = host.host().trim_matches(['[', ']']).parse::<IpAddr>();
+    let is_loopback = ip.is_ok_and(|ip| ip.to_canonical().is_loopback());
+    (is_loopback || host.host().eq_ignore_ascii_case("localhost")).then_some(host)
 }
 
 pub(crate) fn response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Page {

@@ -59,16 +59,24 @@ pub(crate) fn to_announce(text: &str, listen: &[Multiaddr]) -> Result<Multiaddr,
     only_tcp(parse(text, Defaults { ip: None, port })?)
 }
 
-/// Parses the address of an HTTP server of this program, which can be a URL.
+/// Parses the address of an HTTP server of this program, which can be a URL. A port alone is on loopback.
 pub(crate) fn to_serve_http(text: &str) -> Result<SocketAddr, String> {
     let text = bare(text);
     let text = ["HTTP ", "CARGO "].iter().find_map(|label| text.strip_prefix(label)).unwrap_or(text);
     let text = text.split_once("http://").and_then(|(_, url)| url.split('/').next()).unwrap_or(text);
     let address = of_anyone(text).ok().and_then(|address| address.socket_addr());
-    address.filter(|address| address.ip().is_loopback()).ok_or_else(|| match Remains::of(text).port {
-        Some(port) => format!("HTTP is served on loopback only; write 127.0.0.1:{port}"),
+    address.ok_or_else(|| match Remains::of(text).port {
+        Some(port) => format!("write an IP address of this machine and a port, such as 127.0.0.1:{port}"),
         None => "write a port, such as 9100".to_owned(),
     })
+}
+
+/// Works like [`to_serve_http`], but only for loopback, because the crates of a closed team are not public.
+pub(crate) fn to_serve_cargo(text: &str) -> Result<SocketAddr, String> {
+    match to_serve_http(text)? {
+        address if address.ip().is_loopback() => Ok(address),
+        address => Err(format!("the index is served on loopback only; write 127.0.0.1:{}", address.port())),
+    }
 }
 
 /// Returns the advice for an address that lacks its peer ID.

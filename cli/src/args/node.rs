@@ -23,7 +23,7 @@ impl Setting {
 
     /// Whether commas separate values in every layer. A label can contain one.
     pub(crate) fn has_addresses(&self) -> bool {
-        self.value_name == "ADDRESS"
+        self.is_list && self.value_name == "ADDRESS"
     }
 }
 
@@ -46,7 +46,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     list("announce", "ADDRESS", "Where others reach this node, if that is a forwarded HOST:PORT; can be repeated"),
     one("identity", "FILE", "The identity file. Default: the home folder's, or a new one for this run"),
     one("socket", "PATH", "Answer septa members, state, cache, ready and leave on this Unix socket"),
-    one("http", "PORT", "Serve /metrics, /health and /ready on this loopback port"),
+    one("http", "ADDRESS", "Serve /metrics, /health and /ready at IP:PORT. A port alone is on loopback"),
     one("home", "FOLDER", "The folder with your key, registries and store. Default: ~/.septa"),
     one("keep", "BYTES", "Disk space for packages to pass on. Default: the last value, at first 10G"),
     one("mirror", SWITCH, "Fetch every release of the followed registries, to serve it while its publisher is away"),

@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use septa_core::{Multiaddr, PeerId};
 
-use super::{address, quantity};
+use super::{MonitorArgs, address, quantity};
 
 /// Arguments of `relay`.
 #[derive(Args, Debug)]
@@ -29,6 +29,8 @@ pub(crate) struct RelayArgs {
     /// Stop after this time. Default: run until Ctrl-C or SIGTERM.
     #[arg(long, value_name = "TIME", value_parser = quantity::seconds)]
     pub(crate) timeout: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) monitor: MonitorArgs,
 }
 
 /// The relays through which a command is reached.

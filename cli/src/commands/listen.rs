@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use super::{
     invitation::Invitation,
     kept_peers::{KeptPeers, named_peer},
+    monitors::Monitors,
     relays,
 };
 use crate::{
@@ -38,6 +39,7 @@ pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failu
         builder = builder.storage(Arc::new(open_book(file)?));
     }
     let node = context.start_node(args.relays.configure(builder), book_failure).await?;
+    let _monitors = Monitors::start(&args.monitor, &node, context.output).await?;
     let mut tasks = JoinSet::new();
     begin(&node, args, context.output, &mut tasks).await?;
     tokio::select! {

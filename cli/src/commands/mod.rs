@@ -13,6 +13,7 @@ mod invitation;
 mod kept_peers;
 pub(crate) mod key;
 pub(crate) mod listen;
+mod monitors;
 pub(crate) mod node;
 pub(crate) mod packages;
 pub(crate) mod perf;

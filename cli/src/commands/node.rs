@@ -1,6 +1,6 @@
 //! `septa node`.
 
-use std::{convert::Infallible, future::pending, io, net::SocketAddr, sync::Arc};
+use std::{convert::Infallible, future::pending, net::SocketAddr, sync::Arc};
 
 use futures_util::future::{OptionFuture, join_all};
 use septa_core::{Identity, Multiaddr, multiaddr::Protocol};
@@ -15,6 +15,7 @@ use tokio::net::lookup_host;
 use super::{
     kept_peers::KeptPeers,
     listen::{listen_addresses, print_listening},
+    monitors::{announce_server, serve_http},
     packages::take_over,
     unless_stopped,
 };
@@ -23,7 +24,7 @@ use crate::{
     context::{AGENT, Context, SHUTDOWN},
     control::{Server, Socket, Target},
     failure::Failure,
-    http, log, monitor,
+    http, log,
     output::{Output, warn},
     packages::{Service, cargo_index},
     settings::{self, ClusterSettings, Role, Stateless},
@@ -143,27 +144,8 @@ fn join(node: &Node, settings: ClusterSettings, announced: &[Multiaddr]) -> Resu
     Cluster::start(node, options).map_err(Failure::bug)
 }
 
-async fn serve_http(address: SocketAddr, target: &Target, output: Output) -> Result<http::Server, Failure> {
-    announce_server("http", address, monitor::serve(address, &target.node, target.cluster.as_ref()).await, output)
-}
-
 async fn serve_cargo(address: SocketAddr, service: Arc<Service>, output: Output) -> Result<http::Server, Failure> {
     announce_server("cargo", address, cargo_index::serve(address, service).await, output)
-}
-
-/// Prints the address of the server that `setting` has asked for, or explains why there is none.
-fn announce_server(
-    setting: &str,
-    asked: SocketAddr,
-    server: io::Result<http::Server>,
-    output: Output,
-) -> Result<http::Server, Failure> {
-    let server = server.map_err(|error| {
-        Failure::new(format_args!("cannot serve HTTP on {asked}: {error}"), format!("choose another --{setting} port"))
-    })?;
-    let address = server.local_addr().to_string();
-    output.print(format_args!("{} {address}", setting.to_uppercase()), json!({ "event": setting, "address": address }));
-    Ok(server)
 }
 
 async fn announce_ready(target: &Target, output: Output) -> Infallible {

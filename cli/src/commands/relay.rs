@@ -8,7 +8,7 @@ use septa_driver::{
     node::Event,
 };
 
-use super::listen::print_listening;
+use super::{listen::print_listening, monitors::Monitors};
 use crate::{
     args::RelayArgs, context::Context, failure::Failure, identity_file, output::warn, own_sockets::own_sockets,
     packages::Home, signals,
@@ -32,6 +32,7 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     for address in &args.listen {
         node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
     }
+    let _monitors = Monitors::start(&args.monitor, &node, context.output).await?;
 
     let mut addresses: Vec<_> = announced.iter().filter_map(Multiaddr::without_peer).collect();
     if addresses.is_empty() {

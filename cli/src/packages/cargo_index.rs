@@ -6,7 +6,7 @@ use std::{
     collections::BTreeSet,
     fmt::Display,
     io,
-    net::{IpAddr, SocketAddr},
+    net::SocketAddr,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicUsize, Ordering::Relaxed},
@@ -18,7 +18,6 @@ use futures_util::future::join_all;
 use hyper::{
     Request, StatusCode,
     body::{Bytes, Incoming},
-    header::HOST,
     http::uri::Authority,
 };
 use percent_encoding::percent_decode_str;
@@ -36,7 +35,7 @@ use tokio::{
 use super::{Crate, Service, index_line, service::not_fetched};
 use crate::{
     escape,
-    http::{JSON, Page, Server, TEXT, response},
+    http::{JSON, Page, Server, TEXT, USE_LOCAL_HOST, local_host, response},
     output::warn,
 };
 
@@ -90,7 +89,7 @@ impl Index {
     async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Page {
         let page = match local_host(&request) {
             Some(host) => self.page(&host, request.uri().path()).await,
-            None => Err((StatusCode::FORBIDDEN, "use 127.0.0.1 or localhost as the host".to_owned())),
+            None => Err((StatusCode::FORBIDDEN, USE_LOCAL_HOST.to_owned())),
         };
         // Cargo prints the text, which can quote a publisher's manifest.
         page.unwrap_or_else(|(status, text)| response(status, TEXT, escape::line(&text) + "\n"))
@@ -238,13 +237,6 @@ impl Scope {
 fn fit(line: String, room: &AtomicUsize) -> Result<String, String> {
     let taken = room.fetch_update(Relaxed, Relaxed, |room| room.checked_sub(line.len()));
     taken.map(|_| line).map_err(|_| format!("it does not fit on a page of {} MiB", MAX_PAGE_LEN >> 20))
-}
-
-/// Returns the host if it is this machine. Stops a web page from reading the crates by DNS rebinding.
-fn local_host(request: &Request<Incoming>) -> Option<Authority> {
-    let host: Authority = request.headers().get(HOST)?.to_str().ok()?.parse().ok()?;
-    let is_loopback = host.host().trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
-    (is_loopback || host.host().eq_ignore_ascii_case("localhost")).then_some(host)
 }
 
 fn not_found() -> Refusal {

@@ -117,7 +117,7 @@ fn check(mut layers: Layers) -> Result<Settings, Failure> {
         role,
         socket: layers.path("socket", Socket::check),
         http: layers.one("http", address::to_serve_http),
-        cargo: layers.one("cargo", address::to_serve_http),
+        cargo: layers.one("cargo", address::to_serve_cargo),
         log: layers.one("log", str::parse).unwrap_or_default(),
     };
     layers.finish().map(|()| settings)

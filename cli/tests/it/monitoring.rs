@@ -1,4 +1,4 @@
-//! The HTTP pages and the log of `septa node`.
+//! The HTTP pages and the log of `septa node`, `relay` and `listen`.
 
 use std::{
     fs,
@@ -7,7 +7,7 @@ use std::{
 };
 
 use crate::support::{
-    DEADLINE, Folder, json_lines,
+    DEADLINE, Folder, command, json_lines,
     node::{Node, eventually},
 };
 
@@ -15,14 +15,20 @@ fn start(folder: &Folder, name: &str, args: &[&str]) -> Node {
     Node::start(folder, name, &[&["--listen", "/ip4/127.0.0.1/tcp/0", "--http", "0"], args].concat())
 }
 
+/// Returns the response, with its head. Each of `headers` ends in a line break.
+fn get(address: &str, path: &str, headers: &str) -> String {
+    let (mut socket, mut answer) = (TcpStream::connect(address).unwrap(), String::new());
+    socket.set_read_timeout(Some(DEADLINE)).unwrap();
+    socket.write_all(format!("GET {path} HTTP/1.1\r\n{headers}\r\n").as_bytes()).unwrap();
+    socket.read_to_string(&mut answer).unwrap();
+    answer
+}
+
 /// Waits until a page has this status and contains `text`. Returns its body.
 #[track_caller]
 fn page(node: &Node, path: &str, status: &str, text: &str) -> String {
     eventually(text, || {
-        let (mut socket, mut answer) = (TcpStream::connect(node.after("HTTP ")).unwrap(), String::new());
-        socket.set_read_timeout(Some(DEADLINE)).unwrap();
-        write!(socket, "GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n").unwrap();
-        socket.read_to_string(&mut answer).unwrap();
+        let answer = get(&node.after("HTTP "), path, "host: localhost\r\n");
         match answer.split_once("\r\n\r\n") {
             Some((head, body)) if &head[9..12] == status && answer.contains(text) => Ok(body.to_owned()),
             _ => Err(answer),
@@ -72,5 +78,52 @@ fn members_count_and_log_without_secrets() {
         node.stop();
         let log = node.log();
         assert!(log.contains("DEBUG septa_core") && !log.contains("secret-") && !log.contains(key.trim()));
+    }
+}
+
+#[test]
+fn only_a_loopback_port_refuses_a_foreign_host() {
+    let folder = Folder::for_sockets("hosts");
+    let (identity, socket) = (folder.identity("identity"), folder.file("node.sock"));
+    for (name, own) in
+        [("node", ["--socket", &socket]), ("relay", ["--identity", &identity]), ("listen", ["--echo", "/e"])]
+    {
+        for (http, status) in [("0", "403"), ("0.0.0.0:0", "200")] {
+            let node =
+                Node::spawn(&folder, name, command(&[name, "--listen", "127.0.0.1:0", "--http", http]).args(own));
+            let address = node.after("HTTP ").replace("0.0.0.0", "127.0.0.1");
+            for path in ["/metrics", "/health", "/ready"] {
+                let hosts = ["host: other.example\r\n", "host: localhost:1\r\n", "host: [::1]\r\n", ""];
+                let statuses = hosts.map(|host| get(&address, path, host)[9..12].to_owned());
+                assert_eq!(statuses, [status, "200", "200", "200"], "{name} {http} {path}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_format_of_the_metrics_follows_accept() {
+    const OPEN: &str = "application/openmetrics-text";
+    let folder = Folder::for_sockets("accept");
+    let node = start(&folder, "plain", &[]);
+    for (accept, is_text) in [
+        ("*/*", false),
+        ("image/png", false),
+        ("text/plain", true),
+        ("TEXT/*", true),
+        ("application/json, text/plain, */*", true),
+        ("text/plain;q=0", false),
+        ("text/plain;version=0.0.4;q=1,*/*;q=0.1", true),
+        (
+            &format!("{OPEN};version=1.0.0;q=0.5,{OPEN};version=0.0.1;q=0.4,text/plain;version=0.0.4;q=0.3,*/*;q=0.2"),
+            false,
+        ),
+        (&format!("{OPEN}; q=0.3\r\naccept: text/plain; q=0.4"), true),
+        (&format!("{OPEN};q=0,*/*"), true),
+    ] {
+        let answer = get(&node.after("HTTP "), "/metrics", &format!("accept: {accept}\r\n"));
+        let signs = ["content-type: text/plain; version=0.0.4", "# TYPE septa_dials_begun_total counter"];
+        assert_eq!(signs.map(|sign| answer.contains(sign)), [is_text; 2], "{accept}");
+        assert_eq!([answer.contains(OPEN), answer.ends_with("# EOF\n")], [!is_text; 2], "{accept}");
     }
 }

@@ -75,11 +75,15 @@ fn an_announced_host_gets_the_port_that_the_node_listens_on() {
 }
 
 #[test]
-fn http_is_served_on_loopback() {
+fn http_is_served_on_loopback_unless_an_address_is_named() {
     for text in ["7", ":7", " '7' ", "localhost:7", "http://localhost:7/metrics", "HTTP 127.0.0.1:7"] {
         assert_eq!(to_serve_http(text), Ok(([127, 0, 0, 1], 7).into()), "{text}");
     }
-    for (text, advice) in [("0.0.0.0:7", "127.0.0.1:7"), ("http://host:7/", "127.0.0.1:7"), ("localhost", "9100")] {
+    for text in ["0.0.0.0:7", "[::]:7", "10.1.2.3:7"] {
+        assert_eq!(to_serve_http(text), Ok(text.parse().unwrap()));
+        assert!(to_serve_cargo(text).unwrap_err().ends_with("127.0.0.1:7"), "{text}");
+    }
+    for (text, advice) in [("http://host:7/", "127.0.0.1:7"), ("localhost", "9100")] {
         assert!(to_serve_http(text).unwrap_err().ends_with(advice) && to_serve_http(advice).is_ok(), "{text}");
     }
 }

@@ -43,7 +43,7 @@ fn all_mistakes_of_all_layers_are_reported_at_once() {
     let (file, identity) = (save(&folder, lines), folder.identity("identity"));
     let mut command = command(&["node", "--json", "--config", &file, "--key-file", &identity, "--leave-timeout", "-1"]);
     command.args(["--identity", "", "--listen", "/dns/localhost/tcp/1", "--zone", "'a'", "--zone", &"z".repeat(129)]);
-    let output = refused(command.envs([("SEPTA_HTTP", "0.0.0.0:9100"), ("SEPTA_CACHE_MEMORY", "256")]));
+    let output = refused(command.envs([("SEPTA_HTTP", "host:9100"), ("SEPTA_CACHE_MEMORY", "256")]));
     let expected = [
         "node.toml:1: ",
         "node.toml:2: soket: not a setting; did you mean socket?",
@@ -52,7 +52,7 @@ fn all_mistakes_of_all_layers_are_reported_at_once() {
         "node.toml:4: log: write text in quotes",
         "node.toml:5: meta: zone is a setting",
         "node.toml:7: node: the only table is [meta]",
-        "SEPTA_HTTP: cannot use \"0.0.0.0:9100\": HTTP is served on loopback only",
+        "SEPTA_HTTP: cannot use \"host:9100\": write an IP address of this machine",
         "SEPTA_CACHE_MEMORY: cannot use \"256\"",
         "identity holds no cluster key",
         "--leave-timeout: cannot use \"-1\"",
