@@ -246,6 +246,8 @@ impl From<RequestError> for Error {
             }
             RequestError::TooLong { .. } | RequestError::ToSelf { .. } => ErrorKind::Invalid,
             RequestError::TooManyWaiting { .. } | RequestError::TooManyPeers { .. } => ErrorKind::Limit,
+            // Not `Lost`, which means that the peer may have acted.
+            RequestError::CircuitOpen { .. } => ErrorKind::Limit,
             RequestError::NotConnected { .. } => ErrorKind::NotConnected,
             RequestError::Closed { .. } => ErrorKind::Ended,
             _ => ErrorKind::Lost,

@@ -125,6 +125,11 @@ impl Host {
         self.timed(septa_capi::Host::shutdown)
     }
 
+    /// Return the current metrics in the text format of Prometheus.
+    fn metrics(&self) -> PyResult<String> {
+        self.timed(septa_capi::Host::metrics)
+    }
+
     /// Report a socket that was accepted, and return its number. If this raises Error, close the socket yourself.
     ///
     /// `local` is the IP address and the port of this end. Hole punching needs it, and so does announcing 0.0.0.0.

@@ -260,3 +260,22 @@ async def test_messages_that_are_left_at_the_end_are_reported(caplog: pytest.Log
             await near.channel("unopened").send(far.addresses[0], b"")
     assert [event.reason.split()[-1] for event in seen if isinstance(event, events.Dropped)] == ["3"]
     assert [record.levelname for record in caplog.records if "unopened" in record.getMessage()] == ["WARNING"]
+
+
+async def test_metrics_count_while_the_connection_is_open() -> None:
+    def received(name: str) -> int:
+        lines = [line for line in far.metrics().splitlines() if line.startswith(name) and 'direction="in"' in line]
+        assert lines
+        return sum(int(line.split()[-1]) for line in lines)
+
+    async with pair() as (near, far):
+        channel = far.channel("chat")
+        before = received("septa_bytes_total")
+        assert received("septa_channel_messages_total") == 0
+        await near.channel("chat").send(far.peer_id, bytes(5000))
+        await channel.recv()
+        assert received("septa_channel_messages_total") == 1
+        assert received("septa_bytes_total") > before + 5000
+    with pytest.raises(septa.ClosedError):
+        far.metrics()
+    assert "\nsepta_connections_open 0\n" in septa.Host().metrics()

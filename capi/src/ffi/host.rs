@@ -131,6 +131,13 @@ pub unsafe extern "C" fn septa_shutdown(host: *mut septa_host, now: u64) -> c_in
     status(unsafe { enter(host, |host| host.shutdown(now)) })
 }
 
+/// See [`Host::metrics`].
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_metrics(host: *mut septa_host, now: u64, out: *mut c_char, len: usize) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live and `out` has `len` bytes.
+    number(unsafe { enter(host, |host| write_text(out, len, &host.metrics(now)?)) })
+}
+
 /// Panics inside the guard, so that tests can see a broken host. Not in the header.
 #[cfg(feature = "test-panic")]
 #[unsafe(no_mangle)]

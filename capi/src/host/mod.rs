@@ -245,6 +245,12 @@ impl Host {
         Ok(())
     }
 
+    /// Returns the current metrics in the text format of Prometheus.
+    pub fn metrics(&mut self, now: u64) -> Result<String> {
+        let (running, now) = self.at(now)?;
+        Ok(running.core.metrics(now).to_string())
+    }
+
     fn publish_info(&mut self) -> Result<()> {
         if let Some(running) = &mut self.running {
             running.core.announce(self.info.clone()).map_err(|error| ErrorKind::Invalid.because(error))?;

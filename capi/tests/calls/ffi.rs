@@ -79,3 +79,14 @@ fn a_long_reason_is_marked_and_does_not_stay_in_the_event() {
         assert_eq!((event.kind, event.error, event.peer[0], event.text[0]), (0, 0, 0, 0));
     });
 }
+
+#[test]
+fn metrics_are_written_like_other_text() {
+    // SAFETY: no length exceeds its buffer.
+    with_host(|host| unsafe {
+        let len = septa_metrics(host, 0, null_mut(), 0);
+        let mut out = vec![b'x'; usize::try_from(len).unwrap() + 1];
+        assert_eq!(septa_metrics(host, 0, out.as_mut_ptr().cast(), out.len()), len);
+        assert!(CStr::from_bytes_with_nul(&out).unwrap().to_str().unwrap().contains("\nsepta_connections_open 0\n"));
+    });
+}

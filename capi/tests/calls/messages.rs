@@ -3,6 +3,7 @@
 use std::{iter::from_fn, time::Duration};
 
 use septa_capi::{ErrorKind, Event, MAX_PROTOCOLS, Output};
+use septa_core::requests::{Refusal, RequestError};
 
 use crate::pair::{Pair, SECOND, assert_fails};
 
@@ -98,4 +99,35 @@ fn a_peer_that_does_not_read_delays_a_shutdown_by_two_seconds() {
     pair.settle_at(2 * SECOND);
     pair.settle_at(3 * SECOND);
     take!(pair.a, Event::Stopped => ());
+}
+
+#[test]
+fn metrics_count_while_the_connection_is_open() {
+    let sample = |pair: &mut Pair, start: &str| -> u64 {
+        let text = pair.b.host.metrics(0).unwrap();
+        let line = text.lines().find(|line| line.starts_with(start) && line.contains("direction=\"in\"")).expect(&text);
+        line.rsplit(' ').next().unwrap().parse().unwrap()
+    };
+    let mut pair = Pair::joined(&[]);
+    let (writer, reader) = (pair.a.host.channel(0, "chat").unwrap(), pair.b.host.channel(0, "chat").unwrap());
+    pair.settle();
+    let bytes = "septa_bytes_total{direction=\"in\",transport=\"tcp\"}";
+    let before = sample(&mut pair, bytes);
+    assert_eq!(sample(&mut pair, "septa_channel_messages_total"), 0);
+    pair.a.host.send(0, writer, &pair.b.id, &[0; 5000]).unwrap();
+    pair.settle();
+    pair.b.host.receive(reader).unwrap();
+    assert_eq!(sample(&mut pair, "septa_channel_messages_total"), 1);
+    assert!(sample(&mut pair, bytes) > before + 5000);
+    assert_fails(crate::pair::host(3).metrics(0), ErrorKind::State, "not started");
+}
+
+#[test]
+fn a_request_that_is_turned_away_does_not_count_as_lost() {
+    let peer = crate::pair::host(1).peer_id();
+    let limited = RequestError::Refused { peer, why: Refusal::Reason("too many requests".into()) };
+    assert_eq!(limited.code(), "rate_limited");
+    assert_fails::<()>(Err(limited.into()), ErrorKind::Refused, "too many requests");
+    let open = RequestError::CircuitOpen { peer, retry_in: TIMEOUT };
+    assert_fails::<()>(Err(open.into()), ErrorKind::Limit, "try again in 5s");
 }

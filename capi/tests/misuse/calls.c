@@ -63,6 +63,7 @@ enum function {
     RECEIVE,
     SET_MAILBOX_USER,
     CLOSE_MAILBOX,
+    METRICS,
     FUNCTIONS
 };
 
@@ -125,6 +126,7 @@ static const struct signature SIGNATURES[FUNCTIONS] = {
     [RECEIVE] = {.name = "septa_receive", .handle = MAILBOX, .buffer = BYTES_OUT, .out_size = sizeof(septa_message)},
     [SET_MAILBOX_USER] = {.name = "septa_set_user of a mailbox", .handle = MAILBOX, .other_handle = STREAM},
     [CLOSE_MAILBOX] = {.name = "septa_close of a mailbox", .handle = MAILBOX, .other_handle = STREAM},
+    [METRICS] = {.name = "septa_metrics", .buffer = TEXT_OUT},
 };
 
 static ptrdiff_t invoke(struct world *world, enum function function, const struct arguments *a) {
@@ -139,6 +141,7 @@ static ptrdiff_t invoke(struct world *world, enum function function, const struc
     case POLL: return septa_poll(a->host, a->now, a->buffer, a->len, a->out);
     case TIMEOUT_MS: return septa_timeout_ms(a->host, a->now);
     case SHUTDOWN: return septa_shutdown(a->host, a->now);
+    case METRICS: return septa_metrics(a->host, a->now, a->buffer, a->len);
     case ACCEPTED: return septa_accepted(a->host, a->now, a->texts[0], (uint16_t)a->value, a->out);
     case CONNECTED: return septa_connected(a->host, a->now, a->number);
     case FAILED: return septa_failed(a->host, a->now, a->number, (int)a->value);

@@ -237,6 +237,10 @@ class Node:
         """Lift the ban of a peer, if it has one."""
         self._command().unban(peer)
 
+    def metrics(self) -> str:
+        """Return the current metrics in the text format of Prometheus. Call it on the node's loop."""
+        return self._command().metrics()
+
     async def serve_forever(self) -> None:
         """Wait until the node is closed or this task is cancelled."""
         if not self._closing:

@@ -434,6 +434,12 @@ int septa_refuse(septa_host *host, uint64_t request, const char *reason);
  *   SEPTA_LOST           the time is over or the connection was lost; the peer may have acted on the request */
 int septa_receive(septa_host *host, uint64_t handle, uint8_t *buffer, size_t len, septa_message *message);
 
+/* ---- Metrics ---- */
+
+/* Writes the current metrics as text, in the format of Prometheus ("text/plain; version=0.0.4"). The text grows with
+ * use, so check the length after every call. It looks at every stream: call it for a scrape, not in each turn. */
+int septa_metrics(septa_host *host, uint64_t now, char *out, size_t len);
+
 #ifdef __cplusplus
 }
 #endif
