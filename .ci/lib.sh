@@ -14,3 +14,19 @@ install_package() {
         "${as_root[@]}" "${apt[@]}" install -y --no-install-recommends "$@"; } >/dev/null ||
         fail "$* is not found, nor could it be installed; install it and run this again"
 }
+
+# Debian starts and enables the service of a package that it installs, which would then listen on all addresses.
+install_without_service() {
+    local as_root=()
+    [[ $EUID -eq 0 ]] || as_root=(sudo -n)
+    if [[ -d /run/systemd/system ]]; then
+        "${as_root[@]}" systemctl --quiet mask "$1"
+        install_package "$1"
+        "${as_root[@]}" systemctl --quiet unmask "$1"
+        "${as_root[@]}" systemctl --quiet disable --now "$1"
+    else
+        install_package "$1"
+        # Containers usually forbid both starting and stopping.
+        "${as_root[@]}" invoke-rc.d --quiet "$1" stop >/dev/null 2>&1 || true
+    fi
+}

@@ -429,9 +429,9 @@ mod tests {
 
     #[test]
     fn the_commands_of_the_kubernetes_manifest_parse() {
-        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/cli/kubernetes.md")).unwrap();
+        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/kubernetes.yaml")).unwrap();
         let commands: Vec<_> = page.lines().filter_map(|line| line.trim().strip_prefix("command: ")).collect();
-        assert_eq!(commands.len(), 3);
+        assert_eq!(commands.len(), 2);
         for command in commands {
             Cli::try_parse_from(serde_json::from_str::<Vec<String>>(command).unwrap()).unwrap();
         }

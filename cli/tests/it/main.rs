@@ -6,6 +6,8 @@ mod chat;
 #[cfg(target_os = "linux")]
 mod chat_terminals;
 mod commands;
+#[cfg(target_os = "linux")]
+mod deploy;
 mod dht;
 mod ending;
 mod formats;
