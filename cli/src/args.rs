@@ -54,7 +54,7 @@ Exit codes:
   0    success, or the reader closed the output early, as head does
   1    failure: a line on standard error says what failed and what to try
   2    wrong usage
-  3    state get or cache get found no value, or dht find no peer
+  3    state get or cache get found no value, dht find no peer, or unban no ban
   130  ended by a second Ctrl-C, or still running 5 s after the first
        (node: plus its --leave-timeout)
   143  the same with SIGTERM";

@@ -7,7 +7,7 @@ use septa_core::{Identity, Seed, connection::DialSecurity};
 use septa_driver::{Endpoint, Node, NodeBuilder, node::BuildError, runtime::Runtime, storage::StorageError};
 use septa_tokio::TokioRuntime;
 
-use crate::{failure::Failure, identity_file, key_log::KeyLogFile, output::Output};
+use crate::{failure::Failure, identity_file, key_log::KeyLogFile, otlp, output::Output};
 
 /// The agent version that identify reports.
 pub(crate) const AGENT: &str = concat!("septa/", env!("CARGO_PKG_VERSION"));
@@ -51,7 +51,7 @@ impl Context {
 
     /// Configures a node with `identity`, whose connection keys go to `keylog`, if given.
     pub(crate) fn node(&self, identity: Identity, keylog: Option<&Path>) -> Result<NodeBuilder, Failure> {
-        let builder = Node::builder(identity).agent_version(AGENT);
+        let builder = otlp::configure(Node::builder(identity).agent_version(AGENT));
         Ok(match keylog {
             Some(file) => builder.dangerous_key_log(KeyLogFile::open(file)?),
             None => builder,

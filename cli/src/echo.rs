@@ -63,6 +63,7 @@ async fn client(
 ) -> Result<(), Failure> {
     let stream = connection.open_stream(std::slice::from_ref(protocol)).await.map_err(|error| {
         Failure::new(format_args!("cannot open a stream: {error}"), "check that the peer serves the protocol")
+            .with_code(error.classify())
     })?;
     let (mut reader, mut writer) = stream.split();
     let (mut sent, mut expected) = twins(seed);
@@ -141,6 +142,7 @@ impl Pattern {
 
 fn broken(error: std::io::Error) -> Failure {
     Failure::new(format_args!("the stream broke: {error}"), "check the peer's log")
+        .with_code(crate::error_code::of_stream(&error))
 }
 
 /// Echoes the data on `stream` until its end, then finishes this side, too. Returns the byte count.

@@ -1,18 +1,25 @@
 //! Writes the log events of Septa's crates to standard error.
 
+pub(crate) mod line;
+pub(crate) mod relay;
 #[cfg(test)]
 mod tests;
 
-use std::{io, str::FromStr};
+use std::str::FromStr;
 
-use tracing::{Subscriber, level_filters::LevelFilter};
-use tracing_subscriber::{Layer, filter::Targets, fmt};
+use tracing::{Event, Level, Metadata, Subscriber, level_filters::LevelFilter};
+use tracing_subscriber::{
+    Layer, Registry,
+    filter::{Targets, filter_fn},
+    layer::{Context, SubscriberExt},
+};
 
 use crate::{
     console::{STDERR, WhenFull},
-    escape, output,
-    settings::advice,
+    failure::Failure,
+    otlp,
 };
+use line::Line;
 
 /// The events to log, such as `debug` or `warn,septa_cluster=debug`. The level is `info` unless it is given.
 #[derive(Clone, PartialEq, Debug)]
@@ -21,6 +28,12 @@ pub(crate) struct Filter(Targets);
 impl Default for Filter {
     fn default() -> Self {
         Self(Targets::new().with_default(LevelFilter::INFO))
+    }
+}
+
+impl Filter {
+    pub(crate) fn off() -> Self {
+        Self(Targets::new())
     }
 }
 
@@ -47,30 +60,48 @@ fn level(name: &str) -> Result<LevelFilter, String> {
     })
 }
 
-/// Logs until the program ends. Later calls do nothing.
+/// Logs until the program ends, and exports spans if `otlp` or the environment names a collector.
 ///
 /// Events can occur under a node's lock, so lines are queued, and dropped if the output is not read.
-pub(crate) fn start(filter: Filter) {
-    let print = |line| STDERR.print(line, WhenFull::Drop(output::dropped));
-    let _ = tracing::subscriber::set_global_default(subscriber(filter, print));
+pub(crate) fn start(filter: Filter, otlp: Option<otlp::Endpoint>) -> Result<(), Failure> {
+    // A list, because an absent layer in `and_then` turns off the filtered layer beside it.
+    let layers = Vec::from_iter([layer(filter, print).boxed()].into_iter().chain(otlp::layer(otlp)?.map(Layer::boxed)));
+    let _ = tracing::subscriber::set_global_default(tracing_subscriber::registry().with(layers));
+    Ok(())
 }
 
-fn subscriber(filter: Filter, print: fn(String)) -> impl Subscriber {
-    let layer = fmt::layer().with_writer(move || Lines(print));
-    layer.and_then(filter.0).with_subscriber(tracing_subscriber::registry())
+fn print(line: String) {
+    STDERR.print(line, WhenFull::Drop(line::dropped));
 }
 
-/// Receives each event in one write.
-struct Lines(fn(String));
+fn layer(Filter(targets): Filter, print: fn(String)) -> impl Layer<Registry> {
+    let has_relay = relay::is_logged();
+    let most = targets
+        .iter()
+        .map(|(_, level)| level)
+        .chain(targets.default_level())
+        .chain(has_relay.then_some(LevelFilter::DEBUG))
+        .max();
+    let lines = Lines { targets: targets.clone(), print };
+    let is_wanted = move |meta: &Metadata<'_>| {
+        // The exporter would repeat its error for each batch. `otlp` reports the first one, with its cause.
+        let is_repeated = meta.target().starts_with("opentelemetry") && *meta.level() == Level::ERROR;
+        let is_enabled = targets.would_enable(meta.target(), meta.level()) && !is_repeated;
+        meta.is_event() && (is_enabled || has_relay && meta.target().starts_with(relay::TARGET))
+    };
+    lines.with_filter(filter_fn(is_wanted).with_max_level_hint(most.unwrap_or(LevelFilter::OFF)))
+}
 
-impl io::Write for Lines {
-    fn write(&mut self, event: &[u8]) -> io::Result<usize> {
-        // Other crates, such as the resolver, do not escape what they log.
-        self.0(escape::line(&advice(String::from_utf8_lossy(event).trim_end())));
-        Ok(event.len())
-    }
+struct Lines {
+    targets: Targets,
+    print: fn(String),
+}
 
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+impl<S: Subscriber> Layer<S> for Lines {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        let mut line = Line::of(event);
+        if !line.target.starts_with(relay::TARGET) || relay::admit(&mut line, &self.targets) {
+            (self.print)(line.render());
+        }
     }
 }

@@ -7,6 +7,7 @@ mod console;
 mod context;
 mod control;
 mod echo;
+mod error_code;
 mod escape;
 mod failure;
 #[cfg(test)]
@@ -18,6 +19,7 @@ mod key_import;
 mod key_log;
 mod log;
 mod monitor;
+mod otlp;
 mod output;
 mod own_sockets;
 mod packages;
@@ -58,6 +60,7 @@ fn main() -> ExitCode {
             // The outcome is printed as soon as it is known, because closing connections takes time.
             let code = report(runtime.block_on(run(command, &context)), output);
             runtime.block_on(context.end());
+            otlp::flush();
             // A resolver or a disk can block a thread for minutes.
             runtime.shutdown_background();
             code

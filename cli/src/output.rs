@@ -6,11 +6,13 @@ use std::{
 };
 
 use serde_json::{Value, json};
+use tracing::Level;
 
 use crate::{
     console::{Console, STDERR, STDOUT, WhenFull},
     escape,
     failure::Failure,
+    log::line::{self, Line},
 };
 
 /// How to print. Printing never waits for a reader, unless the output is [lossless](Self::lossless).
@@ -98,6 +100,13 @@ impl Output {
         if self.json {
             self.result("", failure.to_json());
         }
+        if line::is_json() {
+            let json = failure.to_json();
+            let fields =
+                ["code", "retriable", "mistakes"].into_iter().filter_map(|name| Some((name, json.get(name)?.clone())));
+            let line = fields.fold(Line::new(Level::ERROR, failure), |line, (name, value)| line.with(name, value));
+            return STDERR.print(line.render(), WhenFull::Exceed);
+        }
         STDERR.print(escape::line(&format!("septa: {failure}")), WhenFull::Exceed);
         for mistake in failure.mistakes() {
             STDERR.print(format!("  {}", escape::line(mistake)), WhenFull::Exceed);
@@ -117,12 +126,17 @@ impl Output {
 
 /// Prints a warning on standard error. Never waits for a reader.
 pub(crate) fn warn(what: impl Display) {
-    STDERR.print(escape::line(&format!("septa: warning: {}", crate::settings::advice(what))), WhenFull::Drop(dropped));
+    let line = if line::is_json() {
+        Line::new(Level::WARN, what).render()
+    } else {
+        escape::line(&format!("septa: warning: {}", crate::settings::advice(what)))
+    };
+    STDERR.print(line, WhenFull::Drop(line::dropped));
 }
 
-/// Formats the notice that takes the place of dropped lines.
+/// Formats the notice that takes the place of dropped lines of text.
 pub(crate) fn dropped(lines: u64) -> String {
-    format!("lines dropped because the output was not read: {lines}")
+    format!("{}: {lines}", line::DROPPED)
 }
 
 /// Escapes control characters in a peer's text, so that it can be shown on a terminal and within a line.

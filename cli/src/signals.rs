@@ -1,6 +1,12 @@
 //! The events that ask the program to end: Ctrl-C, SIGTERM, SIGHUP, and a reader that closes the output.
 
-use std::{io, process::exit, sync::OnceLock, thread, time::Duration};
+use std::{
+    io,
+    process::exit,
+    sync::{Mutex, OnceLock, PoisonError},
+    thread,
+    time::Duration,
+};
 
 use tokio::sync::Notify;
 
@@ -20,7 +26,7 @@ pub(crate) enum Stop {
 
 static REQUEST: OnceLock<Stop> = OnceLock::new();
 static REQUESTED: Notify = Notify::const_new();
-static EXTRA_GRACE: OnceLock<Duration> = OnceLock::new();
+static EXTRA_GRACE: Mutex<Duration> = Mutex::new(Duration::ZERO);
 static WATCHED: OnceLock<()> = OnceLock::new();
 
 /// Starts handling signals. The first asks the program to end within [`GRACE`], and a second ends it immediately.
@@ -42,9 +48,10 @@ pub(crate) fn watch() -> Result<(), Failure> {
     Ok(())
 }
 
-/// Adds to the [`GRACE`] of a later signal, for a node that hands off its data first.
+/// Adds to the [`GRACE`] of a later signal, for a node that hands off its data or spans first.
 pub(crate) fn extend_grace(by: Duration) {
-    let _ = EXTRA_GRACE.set(by);
+    let mut extra = EXTRA_GRACE.lock().unwrap_or_else(PoisonError::into_inner);
+    *extra = extra.saturating_add(by);
 }
 
 /// Lets SIGHUP end the program gracefully, too. Must be called within a tokio runtime.
@@ -101,7 +108,7 @@ async fn enforce(mut signals: Signals) {
         }
         _ = stop_requested() => 0,
     };
-    let grace = GRACE.saturating_add(EXTRA_GRACE.get().copied().unwrap_or_default());
+    let grace = GRACE.saturating_add(*EXTRA_GRACE.lock().unwrap_or_else(PoisonError::into_inner));
     let second = tokio::time::timeout(grace, signals.next()).await;
     terminal::restore();
     exit(second.unwrap_or(code));

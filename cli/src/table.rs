@@ -1,5 +1,6 @@
 //! Aligns rows of text in columns.
 
+use serde_json::Value;
 use unicode_width::UnicodeWidthStr;
 
 use crate::escape;
@@ -18,6 +19,20 @@ pub(crate) fn format<const N: usize>(header: [&str; N], rows: impl IntoIterator<
         row.iter().zip(widths).map(pad).collect::<String>().trim_end().to_owned()
     };
     rows.iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// Iterates over a list in a node's response.
+pub(crate) fn items(array: &Value) -> impl Iterator<Item = &Value> {
+    array.as_array().into_iter().flatten()
+}
+
+/// Returns a value of a node's response as text.
+pub(crate) fn cell(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        _ => value.to_string(),
+    }
 }
 
 #[cfg(test)]

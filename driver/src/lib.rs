@@ -37,6 +37,8 @@ mod endpoint;
 mod error;
 mod event_loop;
 mod files;
+#[cfg(feature = "inspect")]
+pub mod inspect;
 pub mod machine;
 #[cfg(feature = "gossip")]
 pub mod mesh;

@@ -1,10 +1,11 @@
 //! The commands that talk to a running `septa node`.
 
-use std::{ffi::OsString, time::Duration};
+use std::{ffi::OsString, net::IpAddr, time::Duration};
 
 use clap::{Args, Subcommand};
+use septa_core::node::{BanSubject, InvalidPrefix, Prefix, leading_ip};
 
-use super::{NodeFlags, quantity};
+use super::{NodeFlags, address, quantity};
 
 /// A command for a running node.
 #[derive(Subcommand, Debug)]
@@ -40,6 +41,64 @@ pub(crate) enum ControlCommand {
     ///
     /// Fails if it is the last member or is cut off from the others, and holds data, which it then keeps.
     Leave(ControlArgs),
+    /// Show a running node's peers, streams, queues, bans, limits and problems.
+    Inspect {
+        #[command(flatten)]
+        control: ControlArgs,
+        /// Repeat until Ctrl-C.
+        #[arg(long)]
+        watch: bool,
+        /// The time over which rates are measured.
+        #[arg(long, default_value = "1", value_name = "TIME", value_parser = some_time)]
+        interval: Duration,
+    },
+    /// Make a running node close and refuse the connections of a peer or a network.
+    Ban {
+        #[command(flatten)]
+        control: ControlArgs,
+        /// A peer ID, an address that ends in one, an IP address, or a network such as 192.0.2.0/24.
+        #[arg(value_parser = subject)]
+        subject: BanSubject,
+        /// End the ban after this time. Default: never.
+        #[arg(long = "for", value_name = "TIME", value_parser = some_time)]
+        length: Option<Duration>,
+    },
+    /// Lift a ban of a running node. Exits with 3 if there is none.
+    Unban {
+        #[command(flatten)]
+        control: ControlArgs,
+        /// The peer or network, as for septa ban.
+        #[arg(value_parser = subject)]
+        subject: BanSubject,
+    },
+}
+
+/// Parses the subject of a ban. An IPv6 address stands for its /64, all of which one host can use.
+fn subject(text: &str) -> Result<BanSubject, String> {
+    let text = text.trim();
+    if let Ok(ip) = text.trim_matches(['[', ']']).parse::<IpAddr>() {
+        return Ok(Prefix::host(ip).into());
+    }
+    let address = address::of_peer(text).ok();
+    if let Some(peer) = text.parse().ok().or_else(|| address.as_ref()?.peer_id()) {
+        return Ok(BanSubject::Peer(peer));
+    }
+    let ip =
+        address.filter(|address| !address.is_circuit() && text.contains(['.', ':'])).and_then(|it| leading_ip(&it));
+    match (text.parse::<Prefix>(), ip) {
+        (Ok(network), _) => Ok(network.into()),
+        (Err(InvalidPrefix::Address | InvalidPrefix::Length), Some(ip)) => {
+            Err(format!("this address names no peer; for all peers at its IP address, write {ip}"))
+        }
+        (Err(InvalidPrefix::Address | InvalidPrefix::Length), None) => {
+            Err("write a peer ID, an IP address, or a network such as 192.0.2.0/24".to_owned())
+        }
+        (Err(error), _) => Err(error.to_string()),
+    }
+}
+
+fn some_time(text: &str) -> Result<Duration, String> {
+    Some(quantity::seconds(text)?).filter(|time| !time.is_zero()).ok_or_else(|| "write a time above 0".to_owned())
 }
 
 /// How to reach the node.

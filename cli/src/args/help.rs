@@ -5,7 +5,7 @@ use std::fmt::Write;
 use clap::{Command, builder::StyledStr};
 
 /// The headings and their commands, in the order in which they are shown.
-const GROUPS: [(&str, &[&str]); 6] = [
+const GROUPS: [(&str, &[&str]); 7] = [
     ("Try the library", &["demo", "sim"]),
     ("Talk to peers", &["listen", "ping", "identify", "echo", "perf", "id", "relay", "dht", "chat"]),
     ("Send files", &["send", "recv"]),
@@ -26,6 +26,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
         ],
     ),
     ("Run a cluster", &["key", "node", "members", "state", "cache", "ready", "leave"]),
+    ("Look into a running node", &["inspect", "ban", "unban"]),
     ("Set up the shell", &["completions"]),
 ];
 

@@ -45,7 +45,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     list("listen", "ADDRESS", "Address to listen on; can be repeated. Default: 127.0.0.1:0; for packages 0.0.0.0:0"),
     list("announce", "ADDRESS", "Where others reach this node, if that is a forwarded HOST:PORT; can be repeated"),
     one("identity", "FILE", "The identity file. Default: the home folder's, or a new one for this run"),
-    one("socket", "PATH", "Answer septa members, state, cache, ready and leave on this Unix socket"),
+    one("socket", "PATH", "Answer septa inspect, ban, members, state, cache, ready and leave on this Unix socket"),
     one("http", "ADDRESS", "Serve /metrics, /health and /ready at IP:PORT. A port alone is on loopback"),
     one("home", "FOLDER", "The folder with your key, registries and store. Default: ~/.septa"),
     one("keep", "BYTES", "Disk space for packages to pass on. Default: the last value, at first 10G"),
@@ -61,6 +61,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
     one("join-timeout", "TIME", "Run alone if no seed answers within this time. Default: 10 s for a seed, else never"),
     one("leave-timeout", "TIME", "Time for handing the cache to the others when leaving. Default: 25 s"),
     one("log", "FILTER", "What to log on standard error, such as warn or info,septa_cluster=debug. Default: info"),
+    one("log-format", "FORMAT", "text, or json for one object a line. Default: text"),
+    one("otlp", "URL", "Export spans to this OpenTelemetry collector, over HTTP. Default: OTEL_EXPORTER_OTLP_ENDPOINT"),
 ];
 
 /// The flags that were given, by name. They are not parsed here, because clap stops at the first mistake.

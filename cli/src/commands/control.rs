@@ -1,36 +1,54 @@
-//! `septa members`, `state`, `cache`, `ready` and `leave`: the commands for a running node.
+//! `septa members`, `state`, `cache`, `ready`, `leave`, `inspect`, `ban` and `unban`: the commands for a running node.
 
 use std::{io, path::Path, time::Duration};
 
+use septa_driver::inspect::Call;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
+use super::inspect::{self, Screen};
 use crate::{
     args::{CacheCommand, ControlArgs, ControlCommand, StateCommand},
     control::{self, MAX_REQUEST_LEN, Request},
+    escape,
     failure::Failure,
     output::{Output, warn},
-    settings, shell, small_file, table,
+    settings, shell, small_file,
+    table::{self, cell, items},
 };
 
 /// Time between two attempts of `ready --wait`.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The commands that failures recommend. The node does not know the path by which the user reaches it.
-const RECOMMENDED: [&str; 3] = ["septa ready --wait", "septa state list", "septa leave"];
+const RECOMMENDED: [&str; 5] =
+    ["septa ready --wait", "septa state list", "septa leave", "septa inspect", "septa unban"];
 
 /// Sends a command to the node and prints the response.
 pub(crate) async fn run(command: ControlCommand, output: Output) -> Result<(), Failure> {
     let retries = matches!(command, ControlCommand::Ready { wait: true, .. });
+    let mut screen = None;
     let (args, request) = match command {
         ControlCommand::Members(control) => (control, Request::Members),
         ControlCommand::State { control, command } => (control, state_request(command)?),
         ControlCommand::Cache { control, cache, command } => (control, cache_request(cache, command)?),
         ControlCommand::Ready { control, .. } => (control, Request::Ready),
         ControlCommand::Leave(control) => (control, Request::Leave),
+        ControlCommand::Inspect { control, watch, interval } => {
+            screen = Some(Screen { output, watch, interval });
+            (control, Request::Inspect { call: Call::Report })
+        }
+        ControlCommand::Ban { control, subject, length } => {
+            (control, Request::Inspect { call: Call::Ban(subject, length) })
+        }
+        ControlCommand::Unban { control, subject } => (control, Request::Inspect { call: Call::Unban(subject) }),
     };
-    let socket = settings::socket(args.flags(), !matches!(request, Request::Ready))?;
-    let outcome = ask(&socket, &args, &request, retries).await.and_then(|response| print(&request, response, output));
+    let socket = settings::socket(args.flags(), !matches!(request, Request::Ready | Request::Inspect { .. }))?;
+    let read = async || ask(&socket, &args, &request, retries).await;
+    let outcome = match screen {
+        Some(screen) => screen.show(read).await,
+        None => read().await.and_then(|response| print(&request, response, output)),
+    };
     outcome.map_err(|failure| failure.with_options(&RECOMMENDED, &format!("--socket {}", shell::path(&socket))))
 }
 
@@ -67,7 +85,8 @@ async fn ask(socket: &Path, args: &ControlArgs, request: &Request, retries: bool
     let mut last = Failure::new(
         format_args!("the node at {} did not answer within {} s", socket.display(), args.timeout.as_secs_f64()),
         "check that it is not paused, or pass a longer --timeout",
-    );
+    )
+    .with_code(("timed_out", true));
     let attempts = async {
         loop {
             match control::ask(socket, request).await {
@@ -116,6 +135,21 @@ fn print(request: &Request, response: Value, output: Output) -> Result<(), Failu
             output.note("the node is in no cluster, so nothing has changed; the process runs until it is stopped");
         }
         Request::Leave => output.note("left; the process runs until it is stopped"),
+        Request::Inspect { call: Call::Ban(..) } => {
+            let length = response["seconds_left"]
+                .as_u64()
+                .map_or("until it is unbanned".to_owned(), |left| format!("for {}", inspect::time(left)));
+            output.note(format_args!("{} is banned {length}", escape::line(&cell(&response["subject"]))));
+            if response["stored"] == false {
+                warn("the ban ends when the node stops, because the node has no address book or cannot store it");
+            }
+        }
+        Request::Inspect { call: Call::Unban(subject) } => {
+            output.note(format_args!("the ban of {subject} is lifted"));
+            if let Some(wider) = response["covered_by"].as_str() {
+                warn(format_args!("the ban of {wider} still covers it"));
+            }
+        }
         // A write that succeeds prints nothing.
         _ => {}
     }
@@ -130,18 +164,6 @@ fn member_row(member: &Value) -> [String; 6] {
     [peer, status, address, zone, version, labels.join(",")]
 }
 
-fn items(array: &Value) -> impl Iterator<Item = &Value> {
-    array.as_array().into_iter().flatten()
-}
-
 fn fields(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
     object.as_object().into_iter().flatten()
-}
-
-fn cell(value: &Value) -> String {
-    match value {
-        Value::Null => String::new(),
-        Value::String(text) => text.clone(),
-        _ => value.to_string(),
-    }
 }

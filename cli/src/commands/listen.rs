@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use super::{
     invitation::Invitation,
     kept_peers::{KeptPeers, named_peer},
-    monitors::Monitors,
+    monitors::{Monitors, start_log},
     relays,
 };
 use crate::{
@@ -22,6 +22,7 @@ use crate::{
     context::{Context, SHUTDOWN},
     echo,
     failure::Failure,
+    log,
     output::{Output, untrusted, warn},
     own_sockets::own_sockets,
     signals,
@@ -29,6 +30,8 @@ use crate::{
 
 /// Accepts connections, keeps those to chosen peers, and prints events until told to stop.
 pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failure> {
+    // Its events are on standard output.
+    start_log(&args.monitor, log::Filter::off())?;
     let timeout = args.timeout;
     args.peer.iter().try_for_each(|address| named_peer(address).map(drop))?;
     let mut builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
@@ -39,7 +42,7 @@ pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failu
         builder = builder.storage(Arc::new(open_book(file)?));
     }
     let node = context.start_node(args.relays.configure(builder), book_failure).await?;
-    let _monitors = Monitors::start(&args.monitor, &node, context.output).await?;
+    let monitors = Monitors::start(&args.monitor, &node, context.output).await?;
     let mut tasks = JoinSet::new();
     begin(&node, args, context.output, &mut tasks).await?;
     tokio::select! {
@@ -48,6 +51,7 @@ pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failu
         () = super::elapsed(timeout) => {}
     }
     let stored = node.try_shutdown(SHUTDOWN).await;
+    monitors.stop().await;
     // These tasks end with the node, after printing how each connection ended.
     let _ = tokio::time::timeout(SHUTDOWN, tasks.join_all()).await;
     stored.map_err(|error| {

@@ -9,6 +9,7 @@ pub(crate) mod echo;
 mod hints;
 pub(crate) mod id;
 pub(crate) mod identify;
+mod inspect;
 mod invitation;
 mod kept_peers;
 pub(crate) mod key;
@@ -79,7 +80,8 @@ async fn unless_stopped<T>(work: impl Future<Output = Result<T, Failure>>) -> Re
 
 async fn within<T>(timeout: Duration, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     tokio::time::timeout(timeout, work).await.unwrap_or_else(|_| {
-        Err(Failure::new(format_args!("not done within {} s", timeout.as_secs_f64()), "pass a longer --timeout"))
+        Err(Failure::new(format_args!("not done within {} s", timeout.as_secs_f64()), "pass a longer --timeout")
+            .with_code(("timed_out", true)))
     })
 }
 
@@ -97,7 +99,8 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
     }
     let (identity, keylog) = (context.identity(args.identity.as_deref())?, args.keylog.as_deref());
     if !is_dialable(address) {
-        return Err(Failure::new(ConnectError::Unsupported { addr: address.clone() }, hints::OTHERWISE));
+        let error = ConnectError::Unsupported { addr: address.clone() };
+        return Err(Failure::new(&error, hints::OTHERWISE).with_code(error.classify()));
     }
     if names_peer {
         let node = context.build_node(context.node(identity, keylog)?.dial_security(args.security.into()))?;
@@ -107,11 +110,14 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
             }
             _ => Err(error),
         });
-        outcome.map_err(|error| match &error {
-            ReachError::Failed { attempts, .. } => dial_failure(&error, attempts, args),
-            ReachError::OnlyLimitedRelay { peer, .. } => relays::limited(&node, *peer),
-            ReachError::Lost { reason, .. } => Failure::new(&error, hints::of_close(reason, args.security)),
-            _ => Failure::new(&error, hints::OTHERWISE),
+        outcome.map_err(|error| {
+            match &error {
+                ReachError::Failed { attempts, .. } => dial_failure(&error, attempts, args),
+                ReachError::OnlyLimitedRelay { peer, .. } => relays::limited(&node, *peer),
+                ReachError::Lost { reason, .. } => Failure::new(&error, hints::of_close(reason, args.security)),
+                _ => Failure::new(&error, hints::OTHERWISE),
+            }
+            .with_code(error.classify())
         })
     } else {
         // A node identifies its peers by their IDs, and here the ID is unknown before the handshake.
@@ -121,14 +127,16 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
                 ConnectError::Upgrade { reason, .. } => hints::of_close(reason, args.security),
                 _ => hints::OTHERWISE.into(),
             };
-            Failure::new(&error, hint)
+            Failure::new(&error, hint).with_code(error.classify())
         })
     }
 }
 
 fn dial_failure(error: &ReachError, attempts: &[FailedAttempt], args: &DialArgs) -> Failure {
     let wrong_peer = attempts.iter().find_map(|attempt| wrong_peer_failure(attempt, &args.address));
-    wrong_peer.unwrap_or_else(|| Failure::new(error, hints::of_attempts(attempts, args.security)))
+    wrong_peer
+        .unwrap_or_else(|| Failure::new(error, hints::of_attempts(attempts, args.security)))
+        .with_code(error.classify())
 }
 
 /// Waits for `timeout`, or forever without one.

@@ -34,7 +34,7 @@ use crate::{
 /// Runs a node until told to stop, and then leaves its cluster.
 pub(crate) async fn run(context: &Context, flags: NodeFlags) -> Result<(), Failure> {
     let (settings, output) = (settings::read(flags)?, context.output);
-    log::start(settings.log);
+    log::start(settings.log, settings.otlp)?;
     let is_further = |path: &_| !matches!(&settings.role, Role::Packages(options) if options.home.socket() == *path);
     // First, so that a node that was started twice ends before it meets the cluster.
     let socket = settings.socket.filter(is_further);

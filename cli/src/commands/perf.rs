@@ -9,7 +9,7 @@ use septa_core::protocol::perf::{Progress, Report};
 use serde_json::{Value, json};
 
 use super::Traffic;
-use crate::{args::DialArgs, context::Context, failure::Failure, output::Output, shell};
+use crate::{args::DialArgs, context::Context, error_code, failure::Failure, output::Output, shell};
 
 /// Interval of the progress lines of `--verbose`.
 const TICK: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ pub(crate) async fn run(
         drop(ticker);
         let report = report.map_err(|error| {
             let hint = "check that the peer serves perf; septa listen needs --perf";
-            Failure::new(format_args!("perf failed: {error}"), hint)
+            Failure::new(format_args!("perf failed: {error}"), hint).with_code(error_code::of_stream(&error))
         })?;
         let mut result = figures(&report);
         result["ok"] = json!(true);

@@ -12,7 +12,7 @@ use septa_driver::{
 use serde_json::json;
 
 use super::{Traffic, relays};
-use crate::{args::DialArgs, context::Context, failure::Failure, output::Output, statistics::Spread};
+use crate::{args::DialArgs, context::Context, error_code, failure::Failure, output::Output, statistics::Spread};
 
 /// Sends `count` pings, `interval` apart, and prints each round-trip time and their statistics, even if the run ends
 /// early.
@@ -91,6 +91,7 @@ async fn ping(
                     format_args!("ping {sequence} failed: {error}"),
                     "check that the peer is alive and serves ping",
                 )
+                .with_code(error_code::of_stream(&error))
             })
         });
         let rtt = rtt.await?;

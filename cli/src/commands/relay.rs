@@ -3,19 +3,28 @@
 use std::path::PathBuf;
 
 use septa_core::Multiaddr;
-use septa_driver::{
-    nat::{RelayConfig, is_public},
-    node::Event,
-};
+use septa_driver::nat::{RelayConfig, is_public};
 
-use super::{listen::print_listening, monitors::Monitors};
+use super::{
+    listen::print_listening,
+    monitors::{Monitors, start_log},
+};
 use crate::{
-    args::RelayArgs, context::Context, failure::Failure, identity_file, output::warn, own_sockets::own_sockets,
-    packages::Home, signals,
+    args::RelayArgs,
+    context::Context,
+    failure::Failure,
+    identity_file,
+    log::{self, relay::RelayLog},
+    output::warn,
+    own_sockets::own_sockets,
+    packages::Home,
+    signals,
 };
 
 /// Prints the addresses to hand out, and relays until told to stop.
 pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failure> {
+    let relay_log = RelayLog::enable();
+    start_log(&args.monitor, log::Filter::default())?;
     let announced = super::announced(&args.announce, &args.listen)?;
     let file = args.identity.map_or_else(default_identity, Ok)?;
     let identity = identity_file::load_or_create(&file, "changes the relay's address")?;
@@ -28,11 +37,10 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     let option = if args.allow.is_empty() { "" } else { " --identity FILE" };
     let config = if args.allow.is_empty() { RelayConfig::default() } else { RelayConfig::allowing(args.allow) };
     let node = context.build_node(context.node(identity, None)?.serve_relay(config).announce(announced.clone()))?;
-    let mut events = node.events();
     for address in &args.listen {
         node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
     }
-    let _monitors = Monitors::start(&args.monitor, &node, context.output).await?;
+    let monitors = Monitors::start(&args.monitor, &node, context.output).await?;
 
     let mut addresses: Vec<_> = announced.iter().filter_map(Multiaddr::without_peer).collect();
     if addresses.is_empty() {
@@ -54,21 +62,12 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
         addresses.for_each(|address| print_listening(&address, context.output));
     }
 
-    let report = async {
-        while let Some(event) = events.next().await {
-            match event {
-                Event::Failing { component, cause } => warn(format_args!("{component} does not work: {cause}")),
-                Event::Recovered { component } => warn(format_args!("{component} works again")),
-                Event::LimitReached { name } => warn(format_args!("the limit {name} is reached, so peers are refused")),
-                _ => {}
-            }
-        }
-    };
     tokio::select! {
         _ = signals::stop_requested() => {}
         () = super::elapsed(args.timeout) => {}
-        () = report => {}
+        never = relay_log.run() => match never {},
     }
+    monitors.stop().await;
     Ok(())
 }
 

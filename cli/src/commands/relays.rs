@@ -31,10 +31,13 @@ impl Relays {
                 } else if error.errors.iter().any(|(_, error)| *error == RelayError::Refused(Status::PERMISSION_DENIED))
                 {
                     Failure::new("the relay serves only the peers on its list", allow(node, node.peer_id()))
+                        .with_code(("denied", false))
                 } else if error.errors.iter().all(|(_, error)| matches!(error, RelayError::Refused(_))) {
                     Failure::new("the relay has no room for this peer", "try later, or with another relay")
+                        .with_code(("overloaded", true))
                 } else {
                     Failure::new(error, "check the address, and that septa relay runs there")
+                        .with_code(("unreachable", true))
                 }
             })
         };
@@ -59,6 +62,7 @@ fn allow(node: &Node, listener: PeerId) -> String {
 /// The failure if only a limited relay leads from or to `listener`.
 pub(super) fn limited(node: &Node, listener: PeerId) -> Failure {
     Failure::new("hole punching has failed, and this relay carries no data", allow(node, listener))
+        .with_code(("limited_relay", true))
 }
 
 pub(super) fn path_events(node: &Node) -> Subscription {

@@ -48,6 +48,7 @@ pub(crate) async fn converse(
             _ => "check that septa node is running with the same --socket or --home",
         };
         Failure::new(format_args!("cannot reach a node at {path}: {error}"), hint)
+            .with_code(("unreachable", error.kind() != ErrorKind::PermissionDenied))
     });
     let mut stream = match connected {
         Ok(stream) => BufReader::new(stream),
@@ -61,13 +62,17 @@ pub(crate) async fn converse(
             return Err(Failure::new(
                 format_args!("the node at {path} does not answer"),
                 "check that it is not paused",
-            ));
+            )
+            .with_code(("timed_out", true)));
         }
         if !line.ends_with(b"\n") && (line.len() as u64) < MAX_ANSWER_LEN {
-            return Ok(Outcome::Gone(Failure::new(
-                format_args!("the node at {path} closed the connection without an answer"),
-                "it may have stopped; try again, or ask another member",
-            )));
+            return Ok(Outcome::Gone(
+                Failure::new(
+                    format_args!("the node at {path} closed the connection without an answer"),
+                    "it may have stopped; try again, or ask another member",
+                )
+                .with_code(("lost", true)),
+            ));
         }
         if !line.ends_with(b"\n") {
             return Err(Failure::new(
@@ -102,5 +107,10 @@ pub(crate) async fn converse(
     drop(black_box(block));
     let response = serde_json::from_slice::<Value>(&line).ok().filter(|response| response["ok"].is_boolean());
     let response = response.ok_or_else(foreign)?;
+    let is_unknown = response["error"].as_str().is_some_and(|error| error.contains("unknown variant `inspect`"));
+    if is_unknown {
+        let what = format!("the node at {path} runs an older version of septa, which lacks this command");
+        return Err(Failure::new(what, "update it and restart it").with_code(("unsupported", false)));
+    }
     Failure::from_json(&response).map_or(Ok(Outcome::Answer(response)), Err)
 }

@@ -6,6 +6,7 @@ use base64ct::{Base64, Encoding};
 use septa_driver::{
     Node,
     cluster::{self, CacheOptions, CacheStats, Cluster, LeaveError, Member, Problem, Status},
+    inspect::{self, Refusal},
 };
 use serde_json::{Value, json};
 
@@ -62,7 +63,8 @@ impl Target {
             return Err(Failure::new(
                 format_args!("no other member {cause}, so this node keeps its data and goes on trying"),
                 "check the network and whether the others run, then repeat septa leave; stopping it loses the data",
-            ));
+            )
+            .with_code((if error == LeaveError::CutOff { "unreachable" } else { "timed_out" }, true)));
         }
         self.leave().await?.map_or(Ok(()), |loss| Err(Failure::explain(loss, "see the node's log")))
     }
@@ -96,18 +98,25 @@ impl Target {
             Request::CacheStats => response = counters(self.cluster()?.stats().cache),
             Request::Packages { call } => response = self.packages()?.answer(&call, events).await?,
             Request::HandOver => self.packages()?.hand_over()?,
+            Request::Inspect { call } => {
+                let problems = self.cluster.iter().flat_map(Cluster::problems).map(advice).collect();
+                response = inspect::answer(&self.node, call, Some(problems))?;
+            }
         }
         response["ok"] = true.into();
         Ok(response)
     }
 
     fn packages(&self) -> Result<&Service, Failure> {
-        self.packages.as_deref().ok_or_else(|| Failure::new("the node serves no packages", "choose another --home"))
+        self.packages.as_deref().ok_or_else(|| {
+            Failure::new("the node serves no packages", "choose another --home").with_code(("unsupported", false))
+        })
     }
 
     fn cluster(&self) -> Result<&Cluster, Failure> {
         self.cluster.as_ref().ok_or_else(|| {
             Failure::new("the node is in no cluster", "start septa node with --cluster NAME --key-file FILE")
+                .with_code(("unsupported", false))
         })
     }
 
@@ -118,12 +127,14 @@ impl Target {
             return Ok(cluster);
         }
         if cluster.inspect(|instance| instance.local().status) == Status::Leaving {
-            return Err(Failure::new("the node is leaving or has left its cluster", "ask another member"));
+            return Err(Failure::new("the node is leaving or has left its cluster", "ask another member")
+                .with_code(("closed", false)));
         }
         Err(match cluster.problems().first() {
             Some(problem) => Failure::explain(format_args!("the node is not ready: {problem}"), "see its log"),
             None => Failure::new("the node is not ready: it is still joining", "wait with septa ready --wait"),
-        })
+        }
+        .with_code(("not_ready", true)))
     }
 
     fn members(&self) -> Result<Value, Failure> {
@@ -173,6 +184,13 @@ impl From<cluster::Error> for Failure {
             &error,
             if error == cluster::Error::Closed { "ask another member" } else { "nothing was changed" },
         )
+        .with_code(error.classify())
+    }
+}
+
+impl From<Refusal> for Failure {
+    fn from(Refusal { error, hint, code }: Refusal) -> Self {
+        Self::new(error, hint).with_code((code, false))
     }
 }
 

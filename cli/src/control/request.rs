@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use septa_driver::inspect;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -38,4 +39,5 @@ pub(crate) enum Request {
     CacheStats,
     Packages { call: Box<Call> },
     HandOver,
+    Inspect { call: inspect::Call },
 }

@@ -118,16 +118,18 @@ async fn send(stream: &mut UnixStream, line: Value) -> io::Result<()> {
 
 fn parse(line: Vec<u8>) -> Result<Request, Failure> {
     if !line.ends_with(b"\n") {
-        return Err(Failure::new(format_args!("the request exceeds {MAX_REQUEST_LEN} bytes"), "store a smaller value"));
+        return Err(Failure::new(format_args!("the request exceeds {MAX_REQUEST_LEN} bytes"), "store a smaller value")
+            .with_code(("too_long", false)));
     }
     if memory_of(&line) > MAX_REQUEST_MEMORY {
         let what = format!("the request would take more than {} MiB of memory", MAX_REQUEST_MEMORY >> 20);
-        return Err(Failure::new(what, "send fewer values at a time"));
+        return Err(Failure::new(what, "send fewer values at a time").with_code(("too_long", false)));
     }
     serde_json::from_slice(&line).map_err(|error| {
         Failure::new(
             format_args!("the node does not understand the request: {}", escape::excerpt(error)),
             "use the node's version of septa",
         )
+        .with_code(("unsupported", false))
     })
 }

@@ -2,7 +2,6 @@ use std::cell::RefCell;
 
 use septa_core::logging::Escaped;
 use septa_sim::{plan_of, play, suite};
-use tracing::Level;
 
 use super::*;
 
@@ -15,7 +14,10 @@ fn logged(work: impl FnOnce()) -> Vec<String> {
     static START: std::sync::Once = std::sync::Once::new();
     START.call_once(|| {
         let keep = |line| LINES.with_borrow_mut(|lines| lines.push(line));
-        tracing::subscriber::set_global_default(subscriber("debug".parse().unwrap(), keep)).unwrap();
+        tracing::subscriber::set_global_default(
+            tracing_subscriber::registry().with(layer("debug".parse().unwrap(), keep)),
+        )
+        .unwrap();
     });
     LINES.take();
     work();

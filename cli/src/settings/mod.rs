@@ -17,7 +17,7 @@ use crate::{
     args::{NodeFlags, address, quantity},
     control::Socket,
     failure::Failure,
-    identity_file, key_file, log,
+    identity_file, key_file, log, otlp,
     output::warn,
     packages::Options,
 };
@@ -48,6 +48,7 @@ pub(crate) struct Settings {
     pub(crate) http: Option<SocketAddr>,
     pub(crate) cargo: Option<SocketAddr>,
     pub(crate) log: log::Filter,
+    pub(crate) otlp: Option<otlp::Endpoint>,
 }
 
 /// The work of a node.
@@ -78,7 +79,9 @@ pub(crate) struct ClusterSettings {
 
 /// Reads the settings and the files that they name. Fails with all mistakes at once.
 pub(crate) fn read(flags: NodeFlags) -> Result<Settings, Failure> {
-    let layers = Layers::read(flags, env::vars_os());
+    let mut layers = Layers::read(flags, env::vars_os());
+    // First, because warnings and mistakes are lines of the log.
+    log::line::set_format(layers.one("log-format", str::parse));
     layers.ignored.iter().for_each(warn);
     check(layers)
 }
@@ -119,6 +122,7 @@ fn check(mut layers: Layers) -> Result<Settings, Failure> {
         http: layers.one("http", address::to_serve_http),
         cargo: layers.one("cargo", address::to_serve_cargo),
         log: layers.one("log", str::parse).unwrap_or_default(),
+        otlp: layers.one("otlp", str::parse),
     };
     layers.finish().map(|()| settings)
 }

@@ -5,14 +5,20 @@ mod advice;
 mod chat;
 #[cfg(target_os = "linux")]
 mod chat_terminals;
+#[cfg(unix)]
+mod codes;
 mod commands;
 #[cfg(target_os = "linux")]
 mod deploy;
 mod dht;
 mod ending;
 mod formats;
+#[cfg(unix)]
+mod inspect;
 mod keeping;
 mod large_input;
+#[cfg(unix)]
+mod logs;
 #[cfg(unix)]
 mod monitoring;
 #[cfg(unix)]
@@ -27,4 +33,6 @@ mod relay;
 mod send;
 mod sim;
 mod support;
+#[cfg(all(unix, feature = "otlp"))]
+mod traces;
 mod unread;

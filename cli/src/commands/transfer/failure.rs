@@ -38,7 +38,7 @@ pub(super) fn of_sender(error: OfferError) -> Failure {
 
 pub(super) fn not_found(code: &Code, why: &str) -> Failure {
     let hint = format!("type the address that septa send has printed, too: septa recv {code} HOST:PORT");
-    Failure::new(format_args!("no sender was found: {why}"), hint)
+    Failure::new(format_args!("no sender was found: {why}"), hint).with_code(("unreachable", true))
 }
 
 pub(super) fn of_receiver(error: OfferError) -> Failure {
@@ -66,5 +66,10 @@ pub(super) fn of_receiver(error: OfferError) -> Failure {
         OfferError::Content(ContentError::InUse(_)) => "wait for it to end, or choose another folder with --out",
         _ => RESUME,
     };
-    Failure::new(cause(&error.to_string()), hint)
+    let failure = Failure::new(cause(&error.to_string()), hint);
+    match &error {
+        OfferError::Sender(SenderError::Unreachable(why)) => failure.with_code(why.classify()),
+        OfferError::Sender(SenderError::Lost) => failure.with_code(("lost", true)),
+        _ => failure,
+    }
 }

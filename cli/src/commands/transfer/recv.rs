@@ -85,7 +85,7 @@ pub(crate) async fn run(context: &Context, args: RecvArgs) -> Result<(), Failure
 async fn stopped(is_piped: bool) -> Failure {
     let is_signal = signals::stop_requested().await == Stop::Signal;
     let hint = if is_piped { "run the same command again" } else { failure::RESUME };
-    Failure::new(if is_signal { "interrupted" } else { "the output was closed" }, hint)
+    Failure::new(if is_signal { "interrupted" } else { "the output was closed" }, hint).with_code(("interrupted", true))
 }
 
 async fn ask_for_code() -> Result<String, Failure> {

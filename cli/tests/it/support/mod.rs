@@ -30,7 +30,9 @@ pub(crate) fn command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_septa"));
     // No home folder can be created there, so a test cannot reach the user's by mistake.
     command.args(args).env(HOME, if cfg!(windows) { "NUL" } else { "/dev/null" });
-    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("SEPTA_")) {
+    for (name, _) in std::env::vars_os()
+        .filter(|(name, _)| ["SEPTA_", "OTEL_"].iter().any(|start| name.to_string_lossy().starts_with(start)))
+    {
         command.env_remove(name);
     }
     command

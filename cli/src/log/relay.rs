@@ -1,0 +1,78 @@
+//! Tells whom a relay serves and whom it refuses.
+//!
+//! The library logs this at `DEBUG`, because a stranger can cause it at will. Here the rate is bounded instead.
+
+use std::{
+    convert::Infallible,
+    sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    time::Duration,
+};
+
+use tracing::Level;
+use tracing_subscriber::filter::Targets;
+
+use super::{line::Line, print};
+
+pub(super) const TARGET: &str = "septa_nat::relay";
+
+/// Maximum number of lines of each kind in a [`WINDOW`]. Stops a stranger from filling the disk.
+const MAX_LINES: u64 = 20;
+const WINDOW: Duration = Duration::from_secs(10);
+
+static IS_LOGGED: AtomicBool = AtomicBool::new(false);
+/// The events of this window. They are counted apart, so that a flood of refusals does not hide who is served.
+static SERVED: AtomicU64 = AtomicU64::new(0);
+static REFUSED: AtomicU64 = AtomicU64::new(0);
+
+/// Makes a log that starts later show the relay's events. Dropping it reports the lines that were left out last.
+pub(crate) struct RelayLog(());
+
+impl RelayLog {
+    pub(crate) fn enable() -> Self {
+        IS_LOGGED.store(true, Relaxed);
+        Self(())
+    }
+
+    /// Begins a new window from time to time.
+    pub(crate) async fn run(&self) -> Infallible {
+        loop {
+            tokio::time::sleep(WINDOW).await;
+            end_window();
+        }
+    }
+}
+
+impl Drop for RelayLog {
+    fn drop(&mut self) {
+        end_window();
+    }
+}
+
+fn end_window() {
+    let [served, refused] = [&SERVED, &REFUSED].map(|count| count.swap(0, Relaxed).saturating_sub(MAX_LINES));
+    if served > 0 || refused > 0 {
+        let line = Line::new(Level::WARN, "lines of the relay were left out; --log septa_nat=debug shows all");
+        print(line.with("served", served).with("refused", refused).render());
+    }
+}
+
+pub(super) fn is_logged() -> bool {
+    IS_LOGGED.load(Relaxed)
+}
+
+/// Raises the level of an event and adds advice to a refusal. False if the line is not to be printed.
+pub(super) fn admit(line: &mut Line, filter: &Targets) -> bool {
+    let is_unbounded = filter.would_enable(line.target, &line.level);
+    let field = |name| line.fields.iter().find(|field| field.0 == name).and_then(|field| field.1.as_str());
+    let advice = field("reason").map(|reason| match (reason, field("peer")) {
+        ("denied", Some(peer)) => format!("to serve this peer, restart with --allow {peer} added"),
+        ("full", Some(_)) => "the relay is full, or too many peers share this IP address; start another relay, or list your peers with --allow".to_owned(),
+        ("full", None) => "the relay or one of the two peers has too many circuits; start another relay".to_owned(),
+        ("no_reservation", _) => "start the destination with --relay and the address of this relay".to_owned(),
+        _ => "the destination did not accept the circuit; check that it runs, and see its log".to_owned(),
+    });
+    let (level, count) = if advice.is_some() { (Level::WARN, &REFUSED) } else { (Level::INFO, &SERVED) };
+    line.level = level;
+    line.fields.extend(advice.map(|advice| ("try", advice.into())));
+    is_unbounded || filter.would_enable(line.target, &level) && count.fetch_add(1, Relaxed) < MAX_LINES
+}

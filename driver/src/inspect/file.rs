@@ -1,0 +1,93 @@
+//! The file of a socket, which belongs to one node at a time.
+
+use std::{
+    fs::{self, File, Permissions},
+    io::{self, ErrorKind},
+    os::unix::{
+        fs::{FileTypeExt, OpenOptionsExt, PermissionsExt},
+        net::{SocketAddr, UnixListener},
+    },
+    path::{Path, PathBuf},
+};
+
+use socket2::{Domain, SockAddr, Socket, Type};
+
+/// Maximum number of clients that wait in the kernel to be served.
+const BACKLOG: i32 = 1024;
+
+/// The right to a socket's path. Dropping it removes the socket's file.
+#[derive(Debug)]
+pub struct Claim {
+    path: PathBuf,
+    /// Without the lock, two nodes that start together could each remove the other's socket as stale.
+    pub lock: File,
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        // If this fails, the next node removes it.
+        let _ = fs::remove_file(&self.path);
+    }
+}
+
+/// Fails if no socket can be at `path`. Changes nothing.
+pub fn check(path: &Path) -> io::Result<()> {
+    let why = if SocketAddr::from_pathname(path).is_err() {
+        "is too long for a socket; choose a path of at most 100 bytes"
+    } else if fs::symlink_metadata(path).is_ok_and(|found| !found.file_type().is_socket()) {
+        "exists and is not a socket; choose another path"
+    } else if path.parent().is_some_and(|folder| !Path::new(".").join(folder).is_dir()) {
+        "is in a folder that does not exist; create the folder"
+    } else {
+        return Ok(());
+    };
+    Err(io::Error::new(ErrorKind::InvalidInput, format!("{} {why}", path.display())))
+}
+
+/// Listens at `path` without blocking, for this user only. Replaces the socket of a killed node, and nothing else.
+pub fn claim(path: &Path) -> io::Result<(UnixListener, Claim)> {
+    check(path)?;
+    bind(path).map_err(|error| {
+        let path = path.display();
+        let text = match error.kind() {
+            ErrorKind::AddrInUse => {
+                format!("a running program uses the socket {path}; stop it, or choose another path")
+            }
+            _ => format!("cannot create the socket {path}: {error}; check that this user can write to its folder"),
+        };
+        io::Error::new(error.kind(), text)
+    })
+}
+
+fn bind(path: &Path) -> io::Result<(UnixListener, Claim)> {
+    let (lock, address) = (lock(path)?, SockAddr::unix(path)?);
+    if fs::symlink_metadata(path).is_ok_and(|found| found.file_type().is_socket())
+        && socket()?.connect(&address).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+    {
+        fs::remove_file(path)?;
+    }
+    let socket = socket()?;
+    socket.bind(&address)?;
+    // The process can change its working directory before the claim is dropped.
+    let claim = Claim { path: std::path::absolute(path).unwrap_or_else(|_| path.to_owned()), lock };
+    // No client can connect before `listen`, so the umask never matters.
+    fs::set_permissions(path, Permissions::from_mode(0o600))?;
+    socket.listen(BACKLOG)?;
+    Ok((socket.into(), claim))
+}
+
+fn socket() -> io::Result<Socket> {
+    let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
+    socket.set_nonblocking(true).map(|()| socket)
+}
+
+fn lock(socket: &Path) -> io::Result<File> {
+    let mut path = socket.as_os_str().to_owned();
+    path.push(".lock");
+    let file = File::options().read(true).append(true).create(true).mode(0o600).open(path)?;
+    match fs4::FileExt::try_lock(&file) {
+        Ok(()) => Ok(file),
+        Err(fs4::TryLockError::WouldBlock) => Err(ErrorKind::AddrInUse.into()),
+        Err(fs4::TryLockError::Error(error)) => Err(error),
+    }
+}
