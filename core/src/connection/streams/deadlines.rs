@@ -1,42 +1,68 @@
 //! Deadlines of streams.
 
-use alloc::collections::BTreeSet;
+use alloc::{boxed::Box, collections::BTreeSet};
 
-use crate::{Instant, room::GiveBack, yamux::StreamId};
+use crate::{Instant, yamux::StreamId};
 
 /// Streams in the order of their deadlines. Bounded by the session's stream limit.
-///
-/// Usually empty, and then holds no memory.
 #[derive(Debug, Default)]
-pub(super) struct Deadlines(BTreeSet<(Instant, StreamId)>);
+pub(super) enum Deadlines {
+    #[default]
+    None,
+    /// Most streams are negotiated alone, and that needs no allocation.
+    One(Instant, StreamId),
+    #[expect(clippy::box_collection, reason = "idle connections would pay for the set")]
+    Many(Box<BTreeSet<(Instant, StreamId)>>),
+}
 
 impl Deadlines {
     pub(super) fn insert(&mut self, deadline: Instant, id: StreamId) {
-        self.0.insert((deadline, id));
+        match self {
+            Self::None => *self = Self::One(deadline, id),
+            Self::One(first, other) => {
+                let mut set = BTreeSet::new();
+                set.extend([(*first, *other), (deadline, id)]);
+                *self = Self::Many(Box::new(set));
+            }
+            Self::Many(set) => _ = set.insert((deadline, id)),
+        }
     }
 
     pub(super) fn remove(&mut self, deadline: Instant, id: StreamId) {
-        if self.0.remove(&(deadline, id)) {
-            self.0.give_back_if_empty();
+        let was_last = match self {
+            Self::None => false,
+            Self::One(only, of) => (*only, *of) == (deadline, id),
+            Self::Many(set) => set.remove(&(deadline, id)) && set.is_empty(),
+        };
+        if was_last {
+            *self = Self::None;
         }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        matches!(self, Self::None)
     }
 
     pub(super) fn next(&self) -> Option<Instant> {
-        self.0.first().map(|(deadline, _)| *deadline)
+        self.first().map(|(deadline, _)| deadline)
     }
 
     /// Removes and returns a stream whose deadline has passed.
     pub(super) fn pop_due(&mut self, now: Instant) -> Option<StreamId> {
-        let (deadline, id) = self.0.first().copied().filter(|(deadline, _)| *deadline <= now)?;
+        let (deadline, id) = self.first().filter(|(deadline, _)| *deadline <= now)?;
         self.remove(deadline, id);
         Some(id)
     }
 
     pub(super) fn memory_used(&self) -> usize {
-        self.0.len().saturating_mul(size_of::<(Instant, StreamId)>())
+        if let Self::Many(set) = self { set.len().saturating_mul(size_of::<(Instant, StreamId)>()) } else { 0 }
+    }
+
+    fn first(&self) -> Option<(Instant, StreamId)> {
+        match self {
+            Self::None => None,
+            Self::One(deadline, id) => Some((*deadline, *id)),
+            Self::Many(set) => set.first().copied(),
+        }
     }
 }
