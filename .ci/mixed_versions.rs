@@ -2,6 +2,8 @@
 //! older API.
 //!
 //! Without an argument it listens and prints its address. With that address it dials. Both ends check what they get.
+//! With `--cfg traced`, which is only for the current crates, it sends a trace context wherever it can.
+#![allow(unexpected_cfgs)]
 
 use std::{env, error::Error, time::Duration};
 
@@ -23,7 +25,15 @@ fn main() -> Result<(), Box<dyn Error>> {
 
 async fn converse() -> Result<(), Box<dyn Error>> {
     let seed = env::args().nth(1).map(|addr| addr.parse()).transpose()?;
-    let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity()?))?;
+    let builder = Node::builder(septa_tokio::new_identity()?);
+    #[cfg(traced)]
+    let builder = {
+        use septa_core::trace::{Propagator, TraceContext};
+        tracing::subscriber::set_global_default(tracing_subscriber::registry())?;
+        let context = |_: &_| Some(TraceContext { trace_id: [1; 16], parent_id: [2; 8], flags: 1 });
+        builder.propagate_traces(Propagator::new(context, |_, _| panic!("the release sends no context")))
+    };
+    let node = septa_tokio::build_node(builder)?;
     let compressed = ChannelOptions { compression: Some(CompressionLevel::new(1)?), ..ChannelOptions::default() };
     let channels = [
         node.channel("plain")?,

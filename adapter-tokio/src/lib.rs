@@ -64,6 +64,14 @@ struct Readme;
 struct Nodes;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/observing.md")]
+struct Observing;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/load.md")]
+struct Load;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/nat.md")]
 struct Nat;
 

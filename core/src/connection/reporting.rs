@@ -140,6 +140,12 @@ impl Connection {
     fn report(&self) -> Report {
         let probe = self.reporting.as_ref().map_or(0, |reporting| reporting.probe);
         let is_twin = self.secured.as_ref().is_some_and(|secured| secured.is_twin);
-        Report { stats: self.stats(), rtt: self.rtt(), probe, is_twin, usage: self.usage() }
+        Report {
+            stats: self.stats(),
+            rtt: self.rtt(),
+            probe,
+            is_twin,
+            usage: self.is_closed().then(|| Box::new(self.usage())),
+        }
     }
 }

@@ -105,7 +105,8 @@ pub(crate) struct Report {
     pub(crate) probe: u32,
     /// Whether the peer is another node with this end's identity.
     pub(crate) is_twin: bool,
-    pub(crate) usage: crate::connection::Usage,
+    /// Only in the last report.
+    pub(crate) usage: Option<Box<crate::connection::Usage>>,
 }
 
 /// An opaque message that the driver carries from a node to one of its connections.

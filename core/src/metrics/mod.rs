@@ -16,7 +16,8 @@ pub use histogram::Histogram;
 
 use crate::Instant;
 
-/// The numbers of a node at one moment. Displays in the text format of Prometheus.
+/// The numbers of a node at one moment. Displays in the text format of Prometheus, without the histograms that are
+/// still empty.
 ///
 /// ```
 /// use septa_core::metrics::{Metrics, Value};

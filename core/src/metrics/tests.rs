@@ -59,3 +59,11 @@ fn a_stopwatch_counts_only_while_it_runs() {
     [(1, true), (3, true), (2, true), (5, false), (9, true)].into_iter().for_each(|(t, on)| watch.set(at(t), on));
     assert_eq!(watch.total(at(10)), MS * 5);
 }
+
+#[test]
+fn only_open_metrics_shows_an_empty_histogram() {
+    let mut metrics = Metrics::default();
+    metrics.add("t", "", &[], &Histogram::default());
+    assert_eq!(metrics.to_string(), "");
+    assert!(metrics.to_open_metrics().contains("t_count 0\n"));
+}

@@ -13,7 +13,9 @@ use super::{Family, Metrics, Value};
 
 impl fmt::Display for Metrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.families().try_for_each(|family| write_family(f, family, false))
+        let is_blank = |value: &Value| matches!(value, Value::Histogram(histogram) if histogram.count() == 0);
+        let mut shown = self.families().filter(|family| !family.samples.values().all(is_blank));
+        shown.try_for_each(|family| write_family(f, family, false))
     }
 }
 

@@ -169,6 +169,7 @@ impl Node {
             NodeMessage::Report(report) => self.reported(from, report),
             NodeMessage::Closed { reason, last } => {
                 let loss = Loss::of(&reason);
+                last.usage.iter().for_each(|usage| self.handle_usage(from, usage));
                 if let Some(entry) = self.connections.get_mut(&from) {
                     entry.report = Some(last);
                 }
@@ -236,7 +237,7 @@ impl Node {
     fn closed(&mut self, id: ConnectionId, reason: CloseReason, loss: Loss) {
         let Some(mut entry) = self.connections.remove(&id) else { return };
         entry.handshake.end(Err(reason.code()));
-        self.traffic.get_or_insert_default().handle_closed(self.now, &mut entry);
+        self.traffic.get_or_insert_default().handle_closed(self.now, &entry);
         let reported = if entry.is_evicted { CloseReason::Denied(DenyReason::Limit) } else { reason.clone() };
         // A connection refuses its own identity without asking the node.
         if entry.phase == Phase::Upgrading && reason == CloseReason::Denied(DenyReason::SelfDial) {

@@ -3,10 +3,7 @@
 //! A connection counts for itself, and the node adds what is new whenever it is told. So the sums never decrease, even
 //! if a reading is overtaken by a later one.
 
-use alloc::{
-    collections::{BTreeMap, BTreeSet},
-    vec::Vec,
-};
+use alloc::{collections::BTreeMap, vec::Vec};
 
 use super::{Node, connections::Entry};
 use crate::{
@@ -42,8 +39,9 @@ pub(super) struct Traffic {
     /// With whether the connections are relayed. A list, because there are few.
     protocols: Vec<(Option<ProtocolId>, bool, Sums)>,
     round_trips: Histogram,
+    /// Each with when its last connection closed. An index by that would double the memory, and save little beside a
+    /// handshake.
     past: BTreeMap<PeerId, (Instant, PeerTotals)>,
-    past_by_age: BTreeSet<(Instant, PeerId)>,
 }
 
 #[derive(Default, Debug)]
@@ -55,7 +53,7 @@ struct Sums {
 
 impl Traffic {
     /// Adds what `usage` has beyond the connection's previous reading.
-    pub(super) fn update(&mut self, entry: &mut Entry, usage: &Usage) {
+    fn update(&mut self, entry: &mut Entry, usage: &Usage) {
         let (is_relayed, counted) = (entry.is_relayed, entry.counted.get_or_insert_default());
         let sums = if is_relayed { &mut self.relayed } else { &mut self.direct };
         catch_up(&mut sums.received, &mut counted.bytes_received, usage.bytes_received);
@@ -93,28 +91,17 @@ impl Traffic {
         self.protocols.get_mut(index).map(|(_, _, sums)| sums)
     }
 
-    /// Counts the last report of a connection, and keeps its totals for its peer.
-    pub(super) fn handle_closed(&mut self, now: Instant, entry: &mut Entry) {
-        if let Some(last) = entry.report.take() {
-            self.update(entry, &last.usage);
-            entry.report = Some(last);
-        }
+    /// Keeps the totals of a connection for its peer.
+    pub(super) fn handle_closed(&mut self, now: Instant, entry: &Entry) {
         let Some(peer) = entry.peer.filter(|_| entry.since().is_some()) else { return };
-        let mut totals = self.forget(&peer).unwrap_or_default();
+        let (_, mut totals) = self.past.remove(&peer).unwrap_or((now, PeerTotals::default()));
         totals.add(entry);
         if self.past.len() >= MAX_PAST_PEERS
-            && let Some((_, oldest)) = self.past_by_age.first().copied()
+            && let Some((&oldest, _)) = self.past.iter().min_by_key(|(_, (closed, _))| *closed)
         {
-            self.forget(&oldest);
+            self.past.remove(&oldest);
         }
         self.past.insert(peer, (now, totals));
-        self.past_by_age.insert((now, peer));
-    }
-
-    fn forget(&mut self, peer: &PeerId) -> Option<PeerTotals> {
-        let (at, totals) = self.past.remove(peer)?;
-        self.past_by_age.remove(&(at, *peer));
-        Some(totals)
     }
 }
 

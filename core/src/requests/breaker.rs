@@ -8,7 +8,7 @@ use crate::{Instant, PeerId, log};
 
 /// Maximum number of peers whose timeouts are remembered. Stops an application that asks every peer it meets from
 /// filling memory. At the limit, the peer with the lowest id gets a fresh start.
-pub(super) const MAX_PEERS: usize = 4096;
+const MAX_PEERS: usize = 4096;
 
 /// Makes requests to a peer fail at once after repeated timeouts.
 ///
@@ -81,5 +81,20 @@ impl Breakers {
     /// The number of peers whose circuit is open.
     pub(super) fn open(&self) -> usize {
         self.peers.values().filter(|circuit| circuit.next_probe.is_some()).count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::swarm::peer_id;
+
+    #[test]
+    fn a_bounded_number_of_circuits_is_kept() {
+        let mut breakers = Breakers::new(CircuitBreaker { timeouts: 0, ..CircuitBreaker::default() });
+        for peer in (0..=MAX_PEERS).map(peer_id) {
+            breakers.handle_result(Instant::EPOCH, peer, Some(&RequestError::TimedOut { peer }));
+        }
+        assert_eq!(breakers.open(), MAX_PEERS);
     }
 }

@@ -102,6 +102,9 @@ macro_rules! contract {
                 a_request_has_its_deadline
                 a_request_can_be_cancelled
                 a_request_is_lost_with_its_connection
+                a_peer_asks_no_faster_than_its_rate
+                timeouts_open_the_circuit_breaker
+                traffic_counts_at_once_and_outlives_its_connection
             }
         }
         $crate::contract! { @cases $ends,

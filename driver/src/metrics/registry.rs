@@ -70,7 +70,7 @@ fn encode(mut encoder: MetricEncoder<'_>, kind: MetricType, value: &Value) -> fm
         (Value::Time(time), _) => encoder.encode_gauge(&time.as_secs_f64()),
         (Value::Histogram(histogram), _) => {
             let buckets =
-                histogram.buckets().map(|(bound, count)| (bound.map_or(f64::MAX, |it| it.as_secs_f64()), count));
+                histogram.buckets().map(|(bound, count)| (bound.map_or(f64::INFINITY, |it| it.as_secs_f64()), count));
             let (sum, buckets) = (histogram.sum().as_secs_f64(), Vec::from_iter(buckets));
             encoder.encode_histogram::<NoLabelSet>(sum, histogram.count(), &buckets, None)
         }

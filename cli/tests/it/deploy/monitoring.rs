@@ -196,3 +196,15 @@ fn each_alert_fires_for_its_fault_alone() {
     let output = Command::new("promtool").args(["test", "rules", &file]).output().expect("promtool is installed");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
 }
+
+#[test]
+fn each_alert_has_a_summary_and_a_section_of_the_runbook() {
+    let (alerts, runbook) = (read(ALERTS), read("docs/cli/runbook.md"));
+    let headings = runbook.lines().filter(|line| line.starts_with("##"));
+    let anchors: Vec<_> =
+        headings.map(|line| line.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-")).collect();
+    for alert in alerts.split("- alert: ").skip(1) {
+        let anchor = alert.split_once("runbook: docs/cli/runbook.md#").and_then(|(_, rest)| rest.lines().next());
+        assert!(alert.contains("summary: ") && anchors.iter().any(|it| Some(&**it) == anchor), "{alert}");
+    }
+}

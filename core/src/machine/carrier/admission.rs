@@ -1,12 +1,15 @@
 //! Enforces [`InboundLimits`]. Every inbound request, exchange and dialogue of a machine with limits passes here.
 
+#[cfg(test)]
+mod tests;
+
 use core::time::Duration;
 
 use super::schedule::Deadlines;
 use crate::{
     Instant, PeerId,
     connection::codes::stream::{RATE_LIMITED, RESOURCE_LIMIT},
-    machine::{InboundLimits, Transport, Wish},
+    machine::{InboundLimits, Wish},
     metrics::Tally,
     node::{Misbehaviour, Rate},
 };
@@ -21,7 +24,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum number of peers in each table. Stops a flood of identities from filling memory. At the limit, the entry that
 /// would expire first is dropped.
-pub(super) const MAX_PEERS: usize = 4096;
+const MAX_PEERS: usize = 4096;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Verdict {
@@ -80,12 +83,12 @@ impl Admission {
         now: Instant,
         limits: InboundLimits,
         peer: PeerId,
-        transport: &mut dyn Transport,
+        report: impl FnOnce(&Wish),
     ) -> Verdict {
         // The peer's tokens go first, so that a flood counts against it even while the node refuses everyone.
         let Some((delay, is_quiet)) = self.take_own(now, limits.per_peer, peer) else {
             if !limits.is_lenient && self.is_persistent(now, peer) {
-                transport.grant(now, &Wish::ReportAs(peer, Misbehaviour::TooManyRequests));
+                report(&Wish::ReportAs(peer, Misbehaviour::TooManyRequests));
             }
             self.limited.count("peer_rate");
             return Verdict::Refuse(Excess::Rate);
@@ -133,11 +136,6 @@ impl Admission {
             return left.is_some();
         }
         false
-    }
-
-    #[cfg(test)]
-    pub(super) fn sizes(&self) -> [usize; 2] {
-        [self.buckets.len(), self.offenders.len()]
     }
 }
 

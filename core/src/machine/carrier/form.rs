@@ -143,7 +143,10 @@ impl<E> Context<'_, E> {
     #[inline]
     pub(super) fn admit(&mut self, machine: &impl Protocol, peer: PeerId) -> Verdict {
         let Some(limits) = machine.inbound_limits().resolve(machine.priority()) else { return Verdict::Admit };
-        self.shared.admission.get_or_insert_default().admit(self.now, limits, peer, self.transport)
+        self.shared
+            .admission
+            .get_or_insert_default()
+            .admit(self.now, limits, peer, |it| self.transport.grant(self.now, it))
     }
 
     pub(super) fn after(&self, time: Duration) -> Instant {

@@ -92,7 +92,7 @@ impl Io<'_> {
 
     /// Decides on a request of a peer, by limits that are [resolved](InboundLimits::resolve).
     pub(crate) fn admit(&mut self, limits: InboundLimits, peer: PeerId) -> Verdict {
-        self.admission.get_or_insert_default().admit(self.now, limits, peer, self.transport)
+        self.admission.get_or_insert_default().admit(self.now, limits, peer, |it| self.transport.grant(self.now, it))
     }
 
     /// Reports a message that was longer than `max_len` bytes, once for each connection of a peer. Stops a peer that

@@ -26,6 +26,7 @@ mod regressions;
 mod remembering;
 mod score;
 mod token_bucket;
+mod traffic;
 mod transition;
 mod trimming;
 mod wall;

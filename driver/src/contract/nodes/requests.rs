@@ -14,7 +14,8 @@ use crate::{
         ends::Ends,
         world::{LONG, pattern},
     },
-    requests::{Refusal, RequestError, RequestOptions, RespondError},
+    node::{Misbehaviour, Rate},
+    requests::{CircuitBreaker, InboundLimits, Refusal, RequestError, RequestOptions, RespondError},
 };
 
 const MODES: [Mode; 2] = [Mode::Multiplexed, Mode::Exchanges];
@@ -22,6 +23,9 @@ const MODES: [Mode; 2] = [Mode::Multiplexed, Mode::Exchanges];
 const MAX_PENDING: usize = 2;
 /// A timeout that failing requests reach quickly.
 const MOMENT: Duration = Duration::from_millis(20);
+
+/// Longer than any case takes.
+const HOUR: Duration = Duration::from_secs(3600);
 
 /// Alice is connected to bob, and both ask and answer.
 struct World {
@@ -156,5 +160,57 @@ pub fn a_request_is_lost_with_its_connection(ends: &Ends) {
         };
         assert_eq!(join(near.request(bob, b"?", LONG), close).await.0, Err(RequestError::Lost { peer: bob.id }));
         alice.until_state(bob, crate::node::PeerState::Backoff).await;
+    });
+}
+
+/// A request beyond its peer's rate is refused before the application sees it.
+pub fn a_peer_asks_no_faster_than_its_rate(ends: &Ends) {
+    each_world(ends, async |World { alice, bob, near, far, .. }| {
+        far.set_inbound_limits(InboundLimits::default().per_peer(Rate { burst: 2, interval: HOUR }));
+        let asks = async {
+            ask(near, bob, 1).await;
+            ask(near, bob, 2).await;
+            let error = near.request(bob, b"?", LONG).await.unwrap_err();
+            assert_eq!((error.code(), error.is_retriable()), ("rate_limited", true));
+        };
+        select(pin!(asks), pin!(answer(far, alice))).await;
+        assert_eq!(bob.count("septa_requests_limited_total", &[("reason", "peer_rate")]), 1);
+        assert_eq!(bob.count("septa_requests_served_total", &[]), 2);
+        far.set_inbound_limits(InboundLimits::default());
+    });
+}
+
+/// After repeated timeouts, requests to the peer fail at once.
+pub fn timeouts_open_the_circuit_breaker(ends: &Ends) {
+    each_world(ends, async |World { alice, bob, near, .. }| {
+        near.set_circuit_breaker(Some(CircuitBreaker { timeouts: 2, pause: HOUR }));
+        for code in ["timed_out", "timed_out", "circuit_open"] {
+            assert_eq!(near.request(bob, b"?", MOMENT).await.unwrap_err().code(), code);
+        }
+        assert_eq!(alice.count("septa_circuit_breakers_open", &[]), 1);
+        near.set_circuit_breaker(None);
+    });
+}
+
+/// Traffic counts while its connection is open, and stays counted after a ban has closed that.
+pub fn traffic_counts_at_once_and_outlives_its_connection(ends: &Ends) {
+    each_pair(ends, async |pair| {
+        let [alice, bob] = pair.connected(Setup::default()).await;
+        let [near, far] = [&alice, &bob].map(|node| node.requests(Mode::Multiplexed, RequestOptions::default()));
+        let labels = [("direction", "in"), ("protocol", "/septa/rpc/contract/1.0.0"), ("transport", "tcp")];
+        select(pin!(ask(&near, &bob, 50_000)), pin!(answer(&far, &alice))).await;
+        // The length, the kind and the number take five bytes.
+        assert_eq!([&alice, &bob].map(|node| node.count("septa_stream_bytes_total", &labels)), [50_005; 2]);
+        for name in ["septa_requests_total", "septa_request_seconds", "septa_dial_seconds", "septa_handshake_seconds"] {
+            assert_eq!(alice.count(name, &[]), 1, "{name}");
+        }
+        select(pin!(ask(&near, &bob, 50_000)), pin!(answer(&far, &alice))).await;
+        (0..4).for_each(|_| bob.report(&alice, Misbehaviour::InvalidMessage));
+        pair.eventually(|| bob.count("septa_connections", &[]) == 0).await;
+        assert_eq!((bob.count("septa_bans", &[]), bob.count("septa_stream_bytes_total", &labels)), (1, 100_010));
+        let totals = bob.totals(&alice);
+        assert!(totals.connections == 1 && totals.bytes_received > 100_010, "{totals:?}");
+        assert_eq!(bob.count("septa_bytes_total", &[("direction", "in")]), totals.bytes_received);
+        end([&alice, &bob]).await;
     });
 }

@@ -1,33 +1,80 @@
 //! Each metric moves in a scene, and each field of the statistics has a metric with its value.
 
+mod machines;
+mod registry;
 mod scenes;
 mod stage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::stage::Stage;
-use super::Snapshot;
+use septa_driver::{
+    metrics::Value,
+    node::{Health, NodeStats},
+    prelude::{Cluster, Metrics, Node, cluster},
+};
+
+use self::{machines::*, scenes::*, stage::Stage};
+
+/// Everything that is reported about a node.
+#[derive(Clone, PartialEq, Debug)]
+struct Snapshot {
+    node: NodeStats,
+    cluster: Option<cluster::Stats>,
+    health: Health,
+    metrics: Metrics,
+}
+
+impl Snapshot {
+    fn take(node: &Node, cluster: Option<&Cluster>) -> Self {
+        Self {
+            node: node.stats(),
+            cluster: cluster.map(Cluster::stats),
+            health: node.health(),
+            metrics: node.metrics(),
+        }
+    }
+}
+
+/// These need a real disk, so `septa-tokio` tests them.
+const ON_DISK: &str = "storage_damaged storing_seconds storage_failing";
 
 /// Defines a test for each scene, which must change the samples that are listed.
 macro_rules! moves {
     ($($scene:ident: $samples:literal;)*) => {
-        const MOVED: &[&str] = &[$($samples),*];
+        const MOVED: &[&str] = &[ON_DISK, $($samples),*];
 
-        $(#[test]
-        fn $scene() {
-            let history: Vec<_> = scenes::$scene().iter().map(checked_samples).collect();
-            for name in $samples.split_whitespace() {
-                let values: BTreeSet<_> = history.iter().filter_map(|samples| samples.get(name)).collect();
-                assert!(values.len() > 1, "{name} stays at {values:?}");
-            }
-        })*
+        mod moves {
+            $(#[test]
+            fn $scene() {
+                super::assert_moved(&super::$scene(), $samples);
+            })*
+        }
     };
+}
+
+/// Also checks that every metric has a scene.
+fn assert_moved(history: &[Snapshot], names: &str) {
+    let samples: Vec<_> = history.iter().map(checked_samples).collect();
+    for name in names.split_whitespace() {
+        let values: BTreeSet<_> = samples.iter().filter_map(|samples| samples.get(name)).collect();
+        assert!(values.len() > 1, "{name} stays at {values:?}");
+    }
+    let listed = families();
+    for family in history.iter().flat_map(|snapshot| snapshot.metrics.families()) {
+        assert!(listed.contains(&family.name["septa_".len()..]), "no test moves {}", family.name);
+    }
+}
+
+fn families() -> BTreeSet<&'static str> {
+    MOVED.iter().flat_map(|samples| samples.split_whitespace()).map(|name| name.split(':').next().unwrap()).collect()
 }
 
 moves! {
     connecting: "known_peers persistent_peers tracked_peers connections connections_inbound connections_outbound
         connections_open connections_pending_inbound dials_running dials_begun_total dials_succeeded_total
-        connections_opened_total connections_closed_total closed_received_bytes_total closed_sent_bytes_total running";
+        connections_opened_total connections_closed_total closed_received_bytes_total closed_sent_bytes_total running
+        bytes_total:in:tcp bytes_total:out:tcp stream_bytes_total streams_total dial_seconds
+        handshake_seconds round_trip_seconds";
     dialing_absent_peers: "dials_queued dials_failed_total book_evictions_total limit_used:book.max_peers";
     dialing_itself: "connections_failed_total connections_refused_total:self_dial";
     banning: "bans bans_begun_total connections_refused_total:banned lost_events_total";
@@ -41,26 +88,50 @@ moves! {
     panicking: "panicked_tasks_total";
     serving_many_protocols: "unannounced";
     using_two_relays: "symmetric_nat";
-    using_a_bad_disk: "storage_damaged storing_seconds storage_failing";
-    changing_members: "ready cluster_problems members members_linked members_joined_total members_left_total
+    changing_members: "cluster_ready cluster_problems members members_linked members_joined_total members_left_total
         members_lost_total cache_settled";
     writing: "state_keys state_tombstones state_cleared state_bytes cache_hits_total cache_misses_total
-        cache_evictions_total cache_entries cache_bytes";
+        cache_evictions_total cache_entries cache_bytes cache_call_seconds:read cache_call_seconds:write
+        cache_failures_total";
+    messaging: "channel_messages_total:/septa/channel/news/1.0.0:in channel_messages_total:/septa/channel/news/1.0.0:out
+        channel_bytes_total channel_queued_messages:/septa/channel/news/1.0.0:in channel_queued_bytes
+        channel_queued_messages:/septa/channel/news/1.0.0:out channel_backpressure_seconds_total
+        channel_dropped_total:/septa/channel/news/1.0.0:queue_full streams_open:/septa/channel/news/1.0.0";
+    requesting: "requests_total:/septa/rpc/sum/1.0.0:ok requests_total:/septa/rpc/sum/1.0.0:timed_out request_seconds
+        requests_pending requests_served_total requests_answering requests_queued requests_limited_total
+        circuit_breakers_open reports_total:invalid_message";
+    gossiping: "gossip_messages_total gossip_peers gossip_penalties_total topic_messages_total:news:in
+        topic_messages_total:news:out topic_dropped_total:news:slow_reader topic_dropped_total
+        topic_queued_messages:news:in topic_queued_messages:news:out topic_queued_bytes topic_peers topic_mesh_peers
+        topic_backpressure_seconds_total";
+    looking_up: "dht_peers dht_records dht_own_keys dht_requests_served_total dht_lookups_running dht_lookups_total
+        dht_lookup_seconds";
+    fetching: "content_held content_fetches_running content_fetches_total:ok content_bytes_total:in
+        content_bytes_total:out";
+    relaying: "relay_reservations relay_circuits relay_reservations_total:ok relay_circuits_total:ok
+        relay_circuits_total:no_reservation";
+    being_relayed: "relayed_addresses";
 }
 
-/// Returns the samples by `name` or `name:label`, after comparing them with the fields of the statistics.
+/// Returns the samples by `name:label:label` and their sums by `name`, after comparing them with the statistics.
 fn checked_samples(snapshot: &Snapshot) -> BTreeMap<String, String> {
-    let page = snapshot.encode().unwrap();
-    let samples = page.lines().filter_map(|line| line.strip_prefix("septa_")?.rsplit_once(' ')).map(|(name, value)| {
-        let name = match name.split(['{', '"']).collect::<Vec<_>>()[..] {
-            [name, _, label, _] => format!("{name}:{label}"),
-            _ => name.to_owned(),
-        };
-        (name, value.to_owned())
-    });
-    let samples: BTreeMap<_, _> = samples.collect();
+    let text = |value: &Value| match value {
+        Value::Count(count) => count.to_string(),
+        Value::Time(time) => format!("{time:?}"),
+        Value::Histogram(histogram) => histogram.count().to_string(),
+    };
+    let mut samples = BTreeMap::new();
+    for family in snapshot.metrics.families() {
+        let name = family.name.strip_prefix("septa_").unwrap();
+        samples.insert(name.to_owned(), text(&snapshot.metrics.get(family.name, &[]).unwrap()));
+        for (labels, value) in &family.samples {
+            samples.insert(labels.iter().fold(name.to_owned(), |name, (_, label)| name + ":" + label), text(value));
+        }
+    }
+    // A cluster that has stopped has no metrics.
+    let cluster = snapshot.cluster.as_ref().filter(|_| samples.contains_key("members"));
     // The structs are not exhaustive, so the compiler cannot tell of a new field. Their debug output does.
-    let (fields, mut parents) = (format!("{:#?}", (&snapshot.node, &snapshot.cluster)), Vec::new());
+    let (fields, mut parents) = (format!("{:#?}", (&snapshot.node, cluster)), Vec::new());
     for line in fields.lines().map(|line| line.trim().trim_end_matches(',')) {
         match line.split_once(": ") {
             Some((field, value)) if value.ends_with('{') => parents.push(field),
@@ -89,45 +160,20 @@ fn sample_name(parent: Option<&str>, field: &str) -> String {
     }
 }
 
-fn of_a_member() -> Snapshot {
-    let stage = Stage::new(|builder| builder);
-    Snapshot::take(&stage.node, Some(&scenes::member(&stage.node, None)))
-}
-
 #[test]
 fn every_field_of_the_health_is_exported() {
-    let health = serde_json::json!(of_a_member().health);
+    let health = serde_json::json!(Stage::new(|builder| builder).node.health());
     let fields: BTreeSet<&str> = health.as_object().unwrap().keys().map(String::as_str).collect();
     let exported = "is_healthy is_running listeners event_loop_lag storage_error unread storing_for panicked_tasks
         limits_near unannounced symmetric_nat";
-    assert_eq!(fields, exported.split_whitespace().collect(), "add the new field to `encode_health`");
+    assert_eq!(fields, exported.split_whitespace().collect(), "add the new field to `collect_health`");
 }
 
 #[test]
-fn every_sample_has_a_scene() {
-    let moved: BTreeSet<&str> = MOVED.iter().flat_map(|samples| samples.split_whitespace()).collect();
-    for name in checked_samples(&of_a_member()).keys() {
-        assert!(moved.contains(&**name), "no test moves {name}");
-    }
-}
-
-#[test]
-fn the_manual_names_every_metric() {
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/cli/monitoring.md")).unwrap();
-    for sample in MOVED.iter().flat_map(|samples| samples.split_whitespace()) {
-        assert!(manual.contains(&format!("`{}`", sample.split(':').next().unwrap())), "{sample}");
-    }
-}
-
-#[test]
-fn the_probes_follow_the_node() {
-    let statuses = |history: Vec<Snapshot>, path| {
-        let mut statuses: Vec<_> = history.iter().map(|it| crate::monitor::page(path, it).status().as_u16()).collect();
-        statuses.dedup();
-        statuses
-    };
-    assert_eq!(statuses(scenes::failing_to_accept(), "/health"), [200, 503, 200]);
-    assert_eq!(statuses(scenes::connecting(), "/ready"), [200, 503]);
-    assert_eq!(statuses(scenes::changing_members(), "/health"), [200]);
-    assert_eq!(statuses(scenes::changing_members(), "/ready"), [503, 200, 503]);
+fn the_manual_names_every_metric_and_no_other() {
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/metrics.md")).unwrap();
+    let rows = manual.lines().filter_map(|line| line.strip_prefix("| `septa_"));
+    let cells = rows.map(|row| row.split('|').next().unwrap());
+    let names = cells.flat_map(|cell| cell.split('`').step_by(2)).map(|name| name.trim_start_matches("septa_"));
+    assert_eq!(names.filter(|name| *name != "ready").collect::<BTreeSet<_>>(), families());
 }

@@ -1,11 +1,6 @@
 //! Things that happen to a node. Each scene returns the snapshots that it went through.
 
-use std::{
-    io::ErrorKind,
-    num::NonZeroU32,
-    sync::{Arc, Mutex, mpsc},
-    time::Duration,
-};
+use std::{io::ErrorKind, num::NonZeroU32, sync::Arc, time::Duration};
 
 use septa_core::{
     Instant,
@@ -14,20 +9,18 @@ use septa_core::{
     node::{self, Config, Endpoints, MAX_EVENTS, Prefix},
     noise::{KeyLog, TransportKeys},
 };
+use septa_driver::prelude::{
+    CacheOptions, Cluster, ClusterOptions, ConnectionConfig, Identity, Intent, Multiaddr, Node, NodeBuilder, PeerId,
+    ProtocolId, nat::RelayConfig,
+};
 use septa_sim::{
     Mapping, NatOptions,
     plan::{Fault, Timed},
 };
-use septa_tokio::{
-    CacheOptions, Cluster, ClusterOptions, ConnectionConfig, Identity, Intent, Multiaddr, Node, NodeBuilder, PeerId,
-    ProtocolId, Storage,
-    nat::RelayConfig,
-    storage::{Loaded, StorageError},
-};
 
 use super::{Snapshot, stage::Stage};
 
-const SECOND: Duration = Duration::from_secs(1);
+pub(super) const SECOND: Duration = Duration::from_secs(1);
 
 fn configured(change: impl FnOnce(&mut Config)) -> Stage {
     let mut config = Config::default();
@@ -35,7 +28,7 @@ fn configured(change: impl FnOnce(&mut Config)) -> Stage {
     Stage::new(|builder| builder.config(config))
 }
 
-fn absent(number: u8) -> PeerId {
+pub(super) fn absent(number: u8) -> PeerId {
     Identity::from_ed25519_seed([number; 32]).peer_id()
 }
 
@@ -117,9 +110,14 @@ pub(super) fn accepting_during_a_shutdown() -> Vec<Snapshot> {
     let (stage, now) = (Stage::new(|builder| builder), Instant::EPOCH);
     let mut core = node::Node::new(Config::default(), absent(1), now, stage.simulation.host("core").seed()).unwrap();
     core.shutdown(now);
-    let before = core.stats();
+    let snapshot = |core: &node::Node| {
+        let mut metrics = Default::default();
+        core.collect_metrics(&mut metrics);
+        Snapshot { node: core.stats(), metrics, ..Snapshot::take(&stage.node, None) }
+    };
+    let before = snapshot(&core);
     assert!(core.handle_incoming(now, Endpoints { local: stage.addr(2), remote: stage.addr(1) }).is_err());
-    [before, core.stats()].map(|node| Snapshot { node, ..Snapshot::take(&stage.node, None) }).into()
+    vec![before, snapshot(&core)]
 }
 
 pub(super) fn failing_to_accept() -> Vec<Snapshot> {
@@ -176,41 +174,6 @@ pub(super) fn using_two_relays() -> Vec<Snapshot> {
     stage.finish()
 }
 
-/// On tokio, because a simulated disk takes no time.
-pub(super) fn using_a_bad_disk() -> Vec<Snapshot> {
-    /// Hangs until the sender is dropped.
-    struct BadDisk(Mutex<mpsc::Receiver<()>>);
-
-    impl Storage for BadDisk {
-        fn load(&self) -> Result<Loaded, StorageError> {
-            Ok(Loaded::Corrupt { set_aside: "book.old".into(), why: "torn".to_owned() })
-        }
-
-        fn store(&self, _: &node::Snapshot) -> Result<(), StorageError> {
-            let _ = self.0.lock().unwrap().recv();
-            Err(StorageError::DiskFull { path: "book".into() })
-        }
-    }
-
-    let scene = async {
-        let (release, held) = mpsc::channel();
-        let builder = || Node::builder(Identity::from_ed25519_seed([1; 32]));
-        let without_disk = Snapshot::take(&septa_tokio::build_node(builder()).unwrap(), None);
-        let node = septa_tokio::build_node(builder().storage(Arc::new(BadDisk(held.into())))).unwrap();
-        let until = async |holds: fn(&Snapshot) -> bool| loop {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-            if let Some(snapshot) = Some(Snapshot::take(&node, None)).filter(holds) {
-                break snapshot;
-            }
-        };
-        node.ban(absent(2), None).unwrap();
-        let storing = until(|it| it.health.storing_for > Some(Duration::ZERO)).await;
-        drop(release);
-        vec![without_disk, storing, until(|it| it.health.storage_error.is_some()).await]
-    };
-    tokio::runtime::Runtime::new().unwrap().block_on(async { tokio::time::timeout(60 * SECOND, scene).await.unwrap() })
-}
-
 pub(super) fn member(node: &Node, seed: Option<Multiaddr>) -> Cluster {
     Cluster::start(node, ClusterOptions::new("shop", Key::from_bytes([7; 32])).seeds(seed).max_bytes(1 << 20)).unwrap()
 }
@@ -246,5 +209,6 @@ pub(super) fn writing() -> Vec<Snapshot> {
     state.remove("0").unwrap();
     stage.wait(1);
     stage.run(cache.clear()).unwrap();
+    stage.run(cache.remove([0; 100_000])).unwrap_err();
     stage.finish()
 }

@@ -7,8 +7,8 @@ use std::{
     time::Duration,
 };
 
+use septa_driver::prelude::{Cluster, Identity, Multiaddr, Node, NodeBuilder};
 use septa_sim::{LinkOptions, Simulation};
-use septa_tokio::{Cluster, Identity, Multiaddr, Node, NodeBuilder};
 
 use super::Snapshot;
 
@@ -44,6 +44,13 @@ impl Stage {
         });
         stage.wait(1);
         stage
+    }
+
+    /// Starts a peer, and connects it to the node.
+    pub(super) fn connected(&self, configure: impl FnOnce(NodeBuilder) -> NodeBuilder) -> Node {
+        let peer = self.peer(configure);
+        self.run(peer.connect_to(&self.node.listen_addrs()[0])).unwrap();
+        peer
     }
 
     /// Restarts the recording, with the node's cluster.
@@ -85,6 +92,10 @@ impl Stage {
     /// Lets timers expire, and returns the snapshots.
     pub(super) fn finish(self) -> Vec<Snapshot> {
         self.wait(30);
+        self.history()
+    }
+
+    pub(super) fn history(&self) -> Vec<Snapshot> {
         std::mem::take(&mut self.recording.lock().unwrap().history)
     }
 }

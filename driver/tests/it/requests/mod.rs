@@ -7,6 +7,7 @@ mod dropped;
 mod ending;
 mod hostile;
 mod limits;
+mod load;
 mod occupying;
 mod opening;
 mod server;

@@ -9,6 +9,7 @@ mod cluster;
 mod dht;
 mod handshake;
 mod hosted;
+mod metrics;
 mod node;
 mod requests;
 mod stream;

@@ -5,7 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use septa_core::{
     PeerId, ProtocolId,
-    requests::{self, Event, OutboundId, RequestError, RequestOptions, RespondError},
+    machine::InboundLimits,
+    requests::{self, CircuitBreaker, Event, OutboundId, RequestError, RequestOptions, RespondError},
 };
 
 use super::{
@@ -53,6 +54,20 @@ impl Subject {
 }
 
 impl Requests {
+    pub(in crate::contract::nodes) fn set_inbound_limits(&self, limits: InboundLimits) {
+        match self {
+            Self::Async(requests) => requests.set_inbound_limits(limits),
+            Self::Host(hosted) => hosted.with(|requests, _| requests.set_inbound_limits(limits)),
+        }
+    }
+
+    pub(in crate::contract::nodes) fn set_circuit_breaker(&self, breaker: Option<CircuitBreaker>) {
+        match self {
+            Self::Async(requests) => requests.set_circuit_breaker(breaker),
+            Self::Host(hosted) => hosted.with(|requests, _| requests.set_circuit_breaker(breaker)),
+        }
+    }
+
     /// Dropping the future cancels the request.
     pub(in crate::contract::nodes) async fn request(
         &self,

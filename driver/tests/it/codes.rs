@@ -1,0 +1,66 @@
+//! The codes of errors, which programs depend on.
+
+use std::{collections::BTreeSet, fs, path::Path, time::Duration};
+
+use septa_driver::prelude::*;
+
+use crate::{
+    node::Nodes,
+    world::{ECHO, calm},
+};
+
+macro_rules! class {
+    ($result:expr) => {{
+        let error = $result.map(drop).unwrap_err();
+        (error.code(), error.is_retriable())
+    }};
+}
+
+#[test]
+fn failures_that_can_pass_are_retriable_and_the_others_are_not() {
+    let nodes = Nodes::new(calm(), 3);
+    let ([alice, bob], moment) = ([&nodes.nodes[0], &nodes.nodes[1]], Duration::from_secs(1));
+    nodes.run(async {
+        let (id, to) = (bob.peer_id(), |number| nodes.addr(1).with_peer(nodes.peer(number)).unwrap());
+        let (channel, requests) = (alice.channel("a").unwrap(), alice.requests("a", Default::default()).unwrap());
+        assert_eq!(class!(alice.connect(id).await), ("no_address", false));
+        assert_eq!(class!(alice.connect_to(&to(1)).await), ("connection_refused", true));
+        assert_eq!(class!(alice.open_stream(&id, &[ECHO]).await), ("not_connected", true));
+        assert_eq!(class!(requests.request(id, "", moment).await), ("not_connected", true));
+        bob.listen(&nodes.addr(1)).await.unwrap();
+        assert_eq!(class!(alice.connect_to(&to(2)).await), ("wrong_peer", false));
+        alice.connect_to(&to(1)).await.unwrap();
+        let unknown = [ECHO, ProtocolId::from_static("/other")];
+        assert_eq!(class!(alice.open_stream(&id, &unknown).await), ("unsupported", false));
+        assert_eq!(class!(requests.request(id, "", moment).await), ("unsupported", false));
+        assert_eq!(class!(channel.send(id, vec![0; 20 << 20]).await), ("too_long", false));
+        assert_eq!(class!(channel.send(alice.peer_id(), "").await), ("to_self", false));
+
+        let cluster = Cluster::join(bob, ClusterOptions::new("shop", cluster::Key::from_bytes([7; 32]))).await.unwrap();
+        let cache = cluster.cache("a", CacheOptions::default()).unwrap();
+        let never = std::future::pending::<Result<String, String>>;
+        assert_eq!(class!(cache.get_or_load("key", never).await), ("timed_out", true));
+        cluster.leave().await.unwrap();
+        assert_eq!(class!(cache.put("key", "value").await), ("closed", false));
+        alice.ban(id, None).unwrap();
+        assert_eq!(class!(alice.connect(id).await), ("banned", false));
+    });
+}
+
+fn collect_codes(path: &Path, codes: &mut BTreeSet<String>) {
+    if path.is_dir() {
+        return fs::read_dir(path).unwrap().for_each(|entry| collect_codes(&entry.unwrap().path(), codes));
+    }
+    for table in fs::read_to_string(path).unwrap_or_default().split("error_codes!(").skip(1) {
+        codes.extend(table.split("\n});").next().unwrap().split('"').skip(1).step_by(2).map(str::to_owned));
+    }
+}
+
+#[test]
+fn the_manual_lists_exactly_the_codes_that_exist() {
+    let (root, mut codes) = (Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), BTreeSet::new());
+    ["core/src", "cluster/src", "driver/src"].iter().for_each(|folder| collect_codes(&root.join(folder), &mut codes));
+    let manual = fs::read_to_string(root.join("docs/guide/load.md")).unwrap();
+    let rows = manual.split("## Error codes").nth(1).unwrap().lines().filter_map(|line| line.strip_prefix("| `"));
+    assert_eq!(rows.map(|row| row.split('`').next().unwrap().to_owned()).collect::<BTreeSet<_>>(), codes);
+}
