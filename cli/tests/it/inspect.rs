@@ -198,3 +198,23 @@ fn a_node_of_the_first_release_is_to_be_updated() {
         assert!(stderr(&run(&folder.file("a"), &["inspect"])).ends_with("update it and restart it\n"));
     });
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unread_messages_and_a_limit_that_is_near_are_shown() {
+    let folder = Folder::for_sockets("queues");
+    let config = septa_core::node::Config { max_inbound: 1, reserved_connections: 0, ..Default::default() };
+    let [node, other] = [1, 2].map(|number| septa_driver::Node::builder(identity(number)).config(config.clone()));
+    let ([node, other], socket) = ([node, other].map(|it| septa_tokio::build_node(it).unwrap()), folder.file("a"));
+    let _served = node.serve_inspection(&socket).unwrap();
+    node.listen(&"/ip4/127.0.0.1/tcp/0".parse().unwrap()).await.unwrap();
+    let (_unread, news) = (node.channel("news").unwrap(), other.channel("news").unwrap());
+    other.connect_to(&node.listen_addrs()[0]).await.unwrap();
+    for _ in 0..3 {
+        news.try_send(node.peer_id(), "hello").unwrap();
+    }
+
+    let seen = report(&socket, |it| find(&it["queues"], "direction", "in")["length"] == 3);
+    assert_eq!(find(&seen["limits"], "limit", "max_inbound"), &json!({ "limit": "max_inbound", "used": 1, "max": 1 }));
+    let text = stdout(&run(&socket, &["inspect", "--interval", "50ms"]));
+    assert!(text.contains("max_inbound") && text.contains("/septa/channel/news/1.0.0"), "{text}");
+}
