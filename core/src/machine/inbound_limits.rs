@@ -12,17 +12,25 @@ const LOW_PRIORITY_LAG: Duration = Duration::from_millis(100);
 /// A request that comes up to 100 ms too early for its peer's rate is delayed, so a peer that waits for its responses
 /// is only slowed down. Further ones are refused. A peer that is refused for a whole second is
 /// [reported](crate::node::Misbehaviour::TooManyRequests), and with the default scores ten reports ban it.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[doc(alias("rate limit", "RateLimit", "load shedding"))]
 pub struct InboundLimits {
     pub(super) per_peer: Option<Rate>,
     pub(super) total: Option<Rate>,
     pub(super) max_lag: Option<Duration>,
-    pub(super) is_lenient: bool,
+    pub(super) reports: bool,
+}
+
+impl Default for InboundLimits {
+    fn default() -> Self {
+        Self { per_peer: None, total: None, max_lag: None, reports: true }
+    }
 }
 
 impl InboundLimits {
-    /// Sets the rate of each peer. Stops one peer from occupying the machine. Default: that of all peers.
+    /// Sets the rate of each peer. Stops one peer from occupying the machine.
+    ///
+    /// Without it, a peer can use the whole [`total`](Self::total). Default: none.
     #[must_use]
     pub fn per_peer(self, rate: Rate) -> Self {
         Self { per_peer: Some(rate), ..self }
@@ -39,7 +47,8 @@ impl InboundLimits {
 
     /// Refuses requests while the machine's timers run at least this late, which means that its event loop lags.
     ///
-    /// Give the less important protocols the shorter times. Default: 100 ms for [`Priority::Low`], and otherwise none.
+    /// Give the less important protocols the shorter times. Without it, a machine of [`Priority::Low`] uses 100 ms.
+    /// Default: none.
     #[must_use]
     pub fn max_lag(self, lag: Duration) -> Self {
         Self { max_lag: Some(lag), ..self }
@@ -49,7 +58,7 @@ impl InboundLimits {
     /// others. Default: true.
     #[must_use]
     pub fn reports(self, is_reported: bool) -> Self {
-        Self { is_lenient: !is_reported, ..self }
+        Self { reports: is_reported, ..self }
     }
 
     /// Returns the limits of a machine with this priority. `None` if nothing is limited.

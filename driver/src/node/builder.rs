@@ -218,7 +218,7 @@ impl NodeBuilder {
         self
     }
 
-    /// Continues the traces of requests and cache calls at the peers that do the same. Default: off.
+    /// Continues the traces of requests and cache calls at the peers that do the same. Default: none.
     #[must_use]
     #[doc(alias("opentelemetry", "traceparent"))]
     pub fn propagate_traces(mut self, propagator: Propagator) -> Self {
@@ -346,6 +346,7 @@ impl fmt::Debug for NodeBuilder {
             .field("limits", &self.limits)
             .field("nat", &self.nat)
             .field("storage", &self.storage.as_ref().map(|_| ..))
+            .field("propagate_traces", &self.propagator)
             .finish_non_exhaustive()
     }
 }

@@ -87,7 +87,7 @@ impl Admission {
     ) -> Verdict {
         // The peer's tokens go first, so that a flood counts against it even while the node refuses everyone.
         let Some((delay, is_quiet)) = self.take_own(now, limits.per_peer, peer) else {
-            if !limits.is_lenient && self.is_persistent(now, peer) {
+            if limits.reports && self.is_persistent(now, peer) {
                 report(&Wish::ReportAs(peer, Misbehaviour::TooManyRequests));
             }
             self.limited.count("peer_rate");

@@ -60,7 +60,11 @@ pub(super) fn gossiping() -> Vec<Snapshot> {
         stage.wait(1);
     }
     stage.simulation.cut_network();
-    stage.simulation.spawn("publisher", async move { while near_topic.publish(vec![0; 60_000]).await.is_ok() {} });
+    stage.simulation.spawn("publisher", async move {
+        for _ in 0..100 {
+            near_topic.publish(vec![0; 30_000]).await.unwrap();
+        }
+    });
     stage.wait(5);
     let history = stage.history();
     assert!(history.iter().all(|snapshot| !snapshot.metrics.to_string().contains("chosen by the peer")));
