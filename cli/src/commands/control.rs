@@ -140,12 +140,17 @@ fn print(request: &Request, response: Value, output: Output) -> Result<(), Failu
                 .as_u64()
                 .map_or("until it is unbanned".to_owned(), |left| format!("for {}", inspect::time(left)));
             output.note(format_args!("{} is banned {length}", escape::line(&cell(&response["subject"]))));
-            if response["stored"] == false {
-                warn("the ban ends when the node stops, because the node has no address book or cannot store it");
+            if let Some(error) = response["storage_error"].as_str() {
+                warn(format_args!("a restart would end the ban, because it is not stored yet: {error}"));
+            } else if response["stored"] == false {
+                warn("the ban ends when the node stops, because it has no address book; repeat it after each start");
             }
         }
         Request::Inspect { call: Call::Unban(subject) } => {
             output.note(format_args!("the ban of {subject} is lifted"));
+            if let Some(error) = response["storage_error"].as_str() {
+                warn(format_args!("a restart would bring the ban back, because the change is not stored yet: {error}"));
+            }
             if let Some(wider) = response["covered_by"].as_str() {
                 warn(format_args!("the ban of {wider} still covers it"));
             }

@@ -100,7 +100,9 @@ impl Target {
             Request::HandOver => self.packages()?.hand_over()?,
             Request::Inspect { call } => {
                 let problems = self.cluster.iter().flat_map(Cluster::problems).map(advice).collect();
-                response = inspect::answer(&self.node, call, Some(problems))?;
+                let node = self.node.clone();
+                let answer = tokio::task::spawn_blocking(move || inspect::answer(&node, call, Some(problems)));
+                response = answer.await.map_err(Failure::bug)??;
             }
         }
         response["ok"] = true.into();

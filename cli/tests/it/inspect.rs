@@ -218,3 +218,21 @@ async fn unread_messages_and_a_limit_that_is_near_are_shown() {
     let text = stdout(&run(&socket, &["inspect", "--interval", "50ms"]));
     assert!(text.contains("max_inbound") && text.contains("/septa/channel/news/1.0.0"), "{text}");
 }
+
+#[test]
+fn a_ban_is_on_the_disk_when_the_command_says_so() {
+    let folder = Folder::for_sockets("ban-stored");
+    let (socket, books) = (folder.file("a"), folder.file("books"));
+    std::fs::create_dir(&books).unwrap();
+    let start = || Listen::start(&[&ANY_PORT[..], &["--socket", &socket, "--book", &format!("{books}/book")]].concat());
+    let ban = |subject| json_lines(&stdout(&run(&socket, &["ban", subject, "--json"]))).remove(0);
+    let killed = start();
+    assert_eq!(ban("192.0.2.1")["stored"], true);
+    drop(killed);
+
+    let _listen = start();
+    assert_eq!(report(&socket, |_| true)["bans"].as_array().unwrap().len(), 1);
+    std::fs::remove_dir_all(&books).unwrap();
+    let response = ban("192.0.2.2");
+    assert!(response["stored"] == false && response["storage_error"].is_string(), "{response}");
+}

@@ -33,6 +33,8 @@ pub struct Refusal {
 }
 
 /// Returns the response to a call. A node only counts its cluster's problems, so a caller that has them passes them.
+///
+/// Blocks until a change of the bans is stored.
 pub fn answer(node: &Node, call: Call, cluster_problems: Option<Vec<String>>) -> Result<Value, Refusal> {
     let refusal = |error: String, hint, code| Refusal { error, hint, code };
     let failed = |error: BanError| match error {
@@ -50,20 +52,30 @@ pub fn answer(node: &Node, call: Call, cluster_problems: Option<Vec<String>>) ->
             let ban = node.bans().into_iter().find(|ban| ban.subject == subject);
             let now = node.runtime().now();
             let left = ban.map_or(length, |ban| ban.ends.map(|ends| ends.saturating_duration_since(now)));
-            let (seconds, is_stored) = (left.map(|left| left.as_secs_f64().ceil() as u64), node.has_working_storage());
-            Ok(json!({ "ok": true, "subject": subject.to_string(), "seconds_left": seconds, "stored": is_stored }))
+            let seconds = left.map(|left| left.as_secs_f64().ceil() as u64);
+            Ok(stored(node, json!({ "ok": true, "subject": subject.to_string(), "seconds_left": seconds })))
         }
         Call::Unban(subject) => {
             let was_banned = node.unban(subject).map_err(|error| failed(error.into()))?;
             let wider = node.bans().into_iter().map(|ban| ban.subject).find(|other| covers(*other, subject));
             let wider = wider.map(|wider| wider.to_string());
             if was_banned {
-                return Ok(json!({ "ok": true, "subject": subject.to_string(), "covered_by": wider }));
+                return Ok(stored(node, json!({ "ok": true, "subject": subject.to_string(), "covered_by": wider })));
             }
             let other = wider.map(|wider| format!(", but one of {wider} covers it")).unwrap_or_default();
             Err(refusal(format!("there is no ban of {subject}{other}"), "septa inspect lists the bans", "not_found"))
         }
     }
+}
+
+/// Stores the bans, and adds the outcome to the response.
+fn stored(node: &Node, mut response: Value) -> Value {
+    let outcome = node.store_now();
+    response["stored"] = matches!(outcome, Some(Ok(()))).into();
+    if let Some(Err(error)) = outcome {
+        response["storage_error"] = error.to_string().into();
+    }
+    response
 }
 
 fn covers(ban: BanSubject, subject: BanSubject) -> bool {

@@ -95,12 +95,6 @@ impl Node {
         })
     }
 
-    /// Whether the node has a storage whose last store has not failed.
-    #[cfg(feature = "inspect")]
-    pub(crate) fn has_working_storage(&self) -> bool {
-        self.shared.with_lock(|state| state.storage.is_used && state.storage.error.is_none())
-    }
-
     /// Returns the current sizes and the counters since the node was created. Cheap to call.
     pub fn stats(&self) -> NodeStats {
         self.shared.with_lock(|state| state.core.stats())

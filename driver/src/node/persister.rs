@@ -28,7 +28,7 @@ const MAX_AGE: Duration = Duration::from_secs(600);
 /// | state | next | when |
 /// |---|---|---|
 /// | `Clean` | `Dirty` | something has changed, bans have run for [`MAX_AGE`], or the node shuts down |
-/// | `Dirty` | `Storing` | the interval has passed, or the node shuts down |
+/// | `Dirty` | `Storing` | the interval has passed, a caller waits for the store, or the node shuts down |
 /// | `Storing` | `Clean` | the store succeeded |
 /// | | `Dirty` | the store failed; retried after an interval, but not if the node shuts down |
 pub(super) struct Persister {
@@ -77,6 +77,30 @@ impl StorageHealth {
     }
 }
 
+#[cfg(feature = "inspect")]
+impl super::Node {
+    /// Stores all changes at once, and blocks until that has ended. `None` without a storage.
+    #[allow(clippy::disallowed_methods, reason = "the caller is a thread that serves a real process")]
+    pub(crate) fn store_now(&self) -> Option<Result<(), StorageError>> {
+        const PAUSE: Duration = Duration::from_millis(5);
+        /// Less than a client waits for its response.
+        const MAX_PAUSES: usize = 500;
+
+        let awaited = self.shared.update_and_wake(|state, _| {
+            state.awaited_revision = state.core.revision();
+            state.storage.is_used.then_some(state.awaited_revision)
+        })?;
+        for _ in 0..MAX_PAUSES {
+            let health = self.shared.with_lock(|state| state.storage.clone());
+            if health.revision >= awaited && health.storing_since.is_none() {
+                return Some(health.error.map_or(Ok(()), Err));
+            }
+            std::thread::sleep(PAUSE);
+        }
+        Some(Err(StorageError::Unfinished))
+    }
+}
+
 impl Persister {
     /// `revision` is the one that the storage holds, complete or as far as it could be read.
     pub(super) fn new(
@@ -112,7 +136,8 @@ impl Persister {
     /// Advances the state. True if it changed.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>, node: &Arc<NodeShared>, now: Instant, ends: bool) -> bool {
         let Some(storage) = self.storage.clone() else { return false };
-        let (revision, bans) = node.with_lock(|state| (state.core.revision(), state.core.stats().bans));
+        let (revision, bans, awaited) =
+            node.with_lock(|state| (state.core.revision(), state.core.stats().bans, state.awaited_revision));
         self.ages = bans > 0;
         match &self.state {
             State::Clean if revision != self.revision => {
@@ -124,7 +149,7 @@ impl Persister {
                 true
             }
             State::Clean => false,
-            State::Dirty { due } if *due > now && !ends => false,
+            State::Dirty { due } if *due > now && !ends && awaited <= self.revision => false,
             State::Dirty { .. } => {
                 (self.revision, self.stored, self.is_last) = (revision, now, ends);
                 let wall = wall_time(node);

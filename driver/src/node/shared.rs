@@ -60,6 +60,8 @@ pub(super) struct State {
     max_handshakes: usize,
     pub(super) handshaking: Waiters,
     pub(super) storage: StorageHealth,
+    /// The revision of the book that is stored without the usual delay.
+    pub(super) awaited_revision: u64,
     pub(super) failing: Failing,
     pub(super) lag: Lag,
     /// Whether a connection or a dial has ever left the machine.
@@ -106,6 +108,7 @@ impl NodeShared {
             max_handshakes: limits.max_waiting_handshakes,
             handshaking: Waiters::default(),
             storage: persister.health(),
+            awaited_revision: 0,
             failing: Failing::new(),
             lag: Lag::default(),
             uses_network: false,
