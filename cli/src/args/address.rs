@@ -67,7 +67,10 @@ pub(crate) fn to_serve_http(text: &str) -> Result<SocketAddr, String> {
     let address = of_anyone(text).ok().and_then(|address| address.socket_addr());
     address.ok_or_else(|| match Remains::of(text).port {
         Some(port) => format!("write an IP address of this machine and a port, such as 127.0.0.1:{port}"),
-        None => "write a port, such as 9100".to_owned(),
+        None => match text.trim_matches(['[', ']']).parse() {
+            Ok(ip) => format!("add a port, as in {}", SocketAddr::new(ip, 9100)),
+            Err(_) => "write a port, such as 9100".to_owned(),
+        },
     })
 }
 

@@ -1,16 +1,20 @@
 //! What to try after a failed attempt to connect.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, error::Error};
 
 use septa_core::{
     connection::{CloseReason, Layer, ProtocolError},
     node::{DialFailure, FailedAttempt},
 };
 
-use crate::{args::Security, shell};
+use crate::{args::Security, error_code, failure::Failure, shell};
 
 /// The hint for an unknown cause.
 pub(super) const OTHERWISE: &str = "check the address and that the peer is running";
+
+/// The hint for a peer that has denied this node.
+const TURNED_DOWN: &str =
+    "the peer is running but turned the connection down; try again later, or check its bans and limits";
 
 /// The hint for a dial that has failed at its relay. The cause says which of the two is missing.
 pub(super) const RELAYED: &str = "both the relay and the peer must be running";
@@ -30,8 +34,10 @@ pub(super) fn of_close(reason: &CloseReason, security: Security) -> Cow<'static,
     // A key log works only with Noise, and cannot be combined with the option.
     let retry = |added| format!("the peer is running; try: {}", shell::rerun(&["--security", "--keylog"], added));
     Cow::Borrowed(match reason {
-        CloseReason::DeniedByRemote | CloseReason::Remote { .. } => {
-            "the peer is running but turned the connection down; try again later"
+        CloseReason::DeniedByRemote | CloseReason::Remote { .. } => TURNED_DOWN,
+        // A node closes the socket of a banned address before the handshake.
+        CloseReason::Eof | CloseReason::Io | CloseReason::Truncated => {
+            "check that the peer is running, and that it is not full and has not banned this address"
         }
         CloseReason::NothingInCommon(Layer::Security) => match security {
             Security::TlsOrNoise => "the peer is running; allow Noise or TLS there",
@@ -47,4 +53,11 @@ pub(super) fn of_close(reason: &CloseReason, security: Security) -> Cow<'static,
         }
         _ => OTHERWISE,
     })
+}
+
+/// The failure of the first exchange on a connection, which is where a dialer learns that it is denied.
+pub(super) fn of_exchange(what: &str, error: &(impl Error + 'static), hint: &'static str) -> Failure {
+    let code = error_code::of_stream(error);
+    Failure::new(format_args!("{what} failed: {error}"), if code.0 == "denied" { TURNED_DOWN } else { hint })
+        .with_code(code)
 }

@@ -8,7 +8,6 @@ use super::Traffic;
 use crate::{
     args::DialArgs,
     context::Context,
-    error_code,
     failure::Failure,
     output::{Output, untrusted},
 };
@@ -19,10 +18,10 @@ pub(crate) async fn run(context: &Context, args: DialArgs) -> Result<(), Failure
 }
 
 async fn identify(connection: Connection, output: Output) -> Result<(), Failure> {
-    let received = connection.identify().await.map_err(|error| {
-        Failure::new(format_args!("identify failed: {error}"), "check that the peer serves identify")
-            .with_code(error_code::of_stream(&error))
-    })?;
+    let received = connection
+        .identify()
+        .await
+        .map_err(|error| super::hints::of_exchange("identify", &error, "check that the peer serves identify"))?;
     let addresses: Vec<String> = received.addrs().iter().map(ToString::to_string).collect();
     let Received { info, peer_record, .. } = received;
     let (peer, signed) = (connection.peer_id(), peer_record.valid().is_some());

@@ -162,6 +162,8 @@ async fn report(node: Node, mut events: Subscription, mut kept: KeptPeers, outpu
                 let json = json!({ "event": "disconnected", "peer": peer.to_string(), "reason": reason.to_string() });
                 output.print(text, json);
             }
+            // The log has its own record of these.
+            Event::Failing { .. } | Event::Recovered { .. } if log::line::is_json() => {}
             Event::Failing { component, cause } => warn(format_args!("{component} does not work: {cause}")),
             Event::Recovered { component } => warn(format_args!("{component} works again")),
             Event::Denied { remote, reason, .. } => refused(&format!("{remote}: {reason}"), output),

@@ -12,7 +12,7 @@ use septa_driver::{
 use serde_json::json;
 
 use super::{Traffic, relays};
-use crate::{args::DialArgs, context::Context, error_code, failure::Failure, output::Output, statistics::Spread};
+use crate::{args::DialArgs, context::Context, failure::Failure, output::Output, statistics::Spread};
 
 /// Sends `count` pings, `interval` apart, and prints each round-trip time and their statistics, even if the run ends
 /// early.
@@ -87,11 +87,8 @@ async fn ping(
         }
         let rtt = super::within(timeout, async {
             connection().ping().await.map_err(|error| {
-                Failure::new(
-                    format_args!("ping {sequence} failed: {error}"),
-                    "check that the peer is alive and serves ping",
-                )
-                .with_code(error_code::of_stream(&error))
+                let hint = "check that the peer is alive and serves ping";
+                super::hints::of_exchange(&format!("ping {sequence}"), &error, hint)
             })
         });
         let rtt = rtt.await?;

@@ -3,7 +3,10 @@
 use std::path::PathBuf;
 
 use septa_core::Multiaddr;
-use septa_driver::nat::{RelayConfig, is_public};
+use septa_driver::{
+    nat::{RelayConfig, is_public},
+    node::{EventFilter, EventKind},
+};
 
 use super::{
     listen::print_listening,
@@ -37,6 +40,7 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     let option = if args.allow.is_empty() { "" } else { " --identity FILE" };
     let config = if args.allow.is_empty() { RelayConfig::default() } else { RelayConfig::allowing(args.allow) };
     let node = context.build_node(context.node(identity, None)?.serve_relay(config).announce(announced.clone()))?;
+    let denials = node.subscribe(EventFilter::new().kind(EventKind::Denied));
     for address in &args.listen {
         node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
     }
@@ -65,7 +69,7 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     tokio::select! {
         _ = signals::stop_requested() => {}
         () = super::elapsed(args.timeout) => {}
-        never = relay_log.run() => match never {},
+        never = relay_log.run(denials) => match never {},
     }
     monitors.stop().await;
     Ok(())

@@ -45,7 +45,7 @@ pub(crate) async fn converse(
         let hint = match error.kind() {
             ErrorKind::PermissionDenied => "run this command as the node's user",
             ErrorKind::WouldBlock => "the node is overloaded or paused; try again",
-            _ => "check that septa node is running with the same --socket or --home",
+            _ => "check that septa node is running with the same --socket or --home, or relay or listen with this --socket",
         };
         Failure::new(format_args!("cannot reach a node at {path}: {error}"), hint)
             .with_code(("unreachable", error.kind() != ErrorKind::PermissionDenied))

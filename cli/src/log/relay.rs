@@ -8,6 +8,9 @@ use std::{
     time::Duration,
 };
 
+use septa_core::connection::DenyReason;
+use septa_driver::node::{Event, Subscription};
+use tokio::time::{Instant, interval_at};
 use tracing::Level;
 use tracing_subscriber::filter::Targets;
 
@@ -33,11 +36,18 @@ impl RelayLog {
         Self(())
     }
 
-    /// Begins a new window from time to time.
-    pub(crate) async fn run(&self) -> Infallible {
+    /// Logs the connections that the node refuses, and begins a new window from time to time.
+    pub(crate) async fn run(&self, mut events: Subscription) -> Infallible {
+        let mut windows = interval_at(Instant::now() + WINDOW, WINDOW);
         loop {
-            tokio::time::sleep(WINDOW).await;
-            end_window();
+            tokio::select! {
+                _ = windows.tick() => end_window(),
+                Some(Event::Denied { remote, reason, .. }) = events.next() => {
+                    if matches!(reason, DenyReason::Banned | DenyReason::Limit | DenyReason::RateLimited) {
+                        tracing::debug!(target: TARGET, %remote, reason = "connection", cause = %reason, "connection refused");
+                    }
+                }
+            }
         }
     }
 }
@@ -68,6 +78,7 @@ pub(super) fn admit(line: &mut Line, filter: &Targets) -> bool {
         ("denied", Some(peer)) => format!("to serve this peer, restart with --allow {peer} added"),
         ("full", Some(_)) => "the relay is full, or too many peers share this IP address; start another relay, or list your peers with --allow".to_owned(),
         ("full", None) => "the relay or one of the two peers has too many circuits; start another relay".to_owned(),
+        ("connection", _) => "septa inspect lists the bans, and the limits that are near".to_owned(),
         ("no_reservation", _) => "start the destination with --relay and the address of this relay".to_owned(),
         _ => "the destination did not accept the circuit; check that it runs, and see its log".to_owned(),
     });

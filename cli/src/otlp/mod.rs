@@ -32,6 +32,7 @@ impl Endpoint {
                     .to_owned())
             }
             _ if url.contains('@') => Err("put credentials into OTEL_EXPORTER_OTLP_HEADERS".to_owned()),
+            _ if url.contains(['?', '#']) => Err("leave out the part from ? or # on".to_owned()),
             // A wrong port would read as none.
             Some(uri)
                 if uri.scheme_str() == Some("http")

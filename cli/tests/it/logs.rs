@@ -91,6 +91,23 @@ fn a_relay_says_whom_it_serves_and_whom_it_refuses() {
     }
 }
 
+#[test]
+fn a_banned_address_is_logged_by_the_relay_and_gets_fitting_advice() {
+    let folder = Folder::for_sockets("relay-ban");
+    let mut relay = Relay::start(&folder, &["--socket", &folder.file("a")]);
+    for subject in [relay_client(&folder), "127.0.0.1".to_owned()] {
+        assert!(septa(&["ban", &subject, "--socket", &folder.file("a")]).status.success());
+        let advice = stderr(&septa(&["ping", &relay.address, "--identity", &folder.file("key")]));
+        assert!(advice.contains("check its bans") || advice.contains("has not banned this address"), "{advice}");
+        while !relay.errors.line().contains("reason=connection cause=the peer is banned try=septa inspect") {}
+    }
+}
+
+/// Creates the identity file `key`, and returns its id.
+fn relay_client(folder: &Folder) -> String {
+    crate::support::stdout(&septa(&["id", "new", "--out", &folder.file("key")])).trim().to_owned()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_flood_of_refusals_is_counted_instead_of_logged() {
     const ATTEMPTS: u8 = 100;
