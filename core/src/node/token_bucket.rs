@@ -33,7 +33,8 @@ impl Rate {
     /// is empty.
     ///
     /// That instant is the bucket's whole state. Each token moves it by one interval, so there is no rounding or drift.
-    pub(crate) fn take(self, full_at: Instant, now: Instant) -> Option<Instant> {
+    /// A new bucket is full at any earlier time.
+    pub fn take(self, full_at: Instant, now: Instant) -> Option<Instant> {
         let full_at = full_at.max(now).saturating_add(self.interval);
         // Once time saturates, every bucket would look full, so refuse instead.
         let has_token = full_at != Instant::NEVER && full_at.saturating_duration_since(now) <= self.fill_time();

@@ -2,6 +2,7 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
+use septa_core::node::Rate;
 use septa_mesh::topics::{self, Message, Verdict};
 
 use crate::runtime::BoxFuture;
@@ -48,6 +49,21 @@ impl TopicOptions {
     /// See [`TopicConfig::expected_interval`](septa_mesh::gossip::TopicConfig::expected_interval). Default: none.
     pub fn expected_interval(self, interval: Duration) -> Self {
         Self { pure: self.pure.expected_interval(interval), ..self }
+    }
+
+    /// Sets the rate of the new messages of each connected peer, which applies before their signatures are checked.
+    ///
+    /// Stops a peer that invents authors. Allow several times the traffic of the whole topic. See
+    /// [`Gossip::set_rates`](septa_mesh::gossip::Gossip::set_rates). Default: none.
+    pub fn forwarder_rate(self, rate: Rate) -> Self {
+        Self { pure: self.pure.forwarder_rate(rate), ..self }
+    }
+
+    /// Sets the rate of the messages of each author. `publish` keeps to it, with half the burst.
+    ///
+    /// Stops one member from flooding the topic. See [`Gossip::set_rates`](septa_mesh::gossip::Gossip::set_rates). Default: none.
+    pub fn author_rate(self, rate: Rate) -> Self {
+        Self { pure: self.pure.author_rate(rate), ..self }
     }
 
     /// Sets a function that judges each message of other nodes before it is delivered or forwarded.

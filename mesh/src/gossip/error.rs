@@ -40,7 +40,11 @@ pub enum PublishError {
     /// A recent message has the same id, so peers would drop this one. Only happens with ids made from the content.
     #[error("a message with the same id was seen within `seen_time`; make the data differ, for example by a counter")]
     Duplicate,
-    /// No subscriber's queue has room; see [`Gossip::can_publish`](super::Gossip::can_publish).
-    #[error("every subscriber's queue is full (`max_queue_messages`, `max_queue_bytes`); try again later")]
+    /// No subscriber's queue has room, or the topic's rate for authors is used up; see
+    /// [`Gossip::can_publish`](super::Gossip::can_publish).
+    #[error(
+        "every subscriber's queue is full (`max_queue_messages`, `max_queue_bytes`), or the `author_rate` is used up; \
+         try again later"
+    )]
     QueuesFull,
 }

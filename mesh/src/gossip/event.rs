@@ -32,7 +32,8 @@ pub enum Event {
         topic: Arc<str>,
         /// Why it was dropped.
         cause: Loss,
-        /// The peer that sent it, or for [`Loss::QueueFull`] the one that misses it.
+        /// The peer that sent it, for [`Loss::QueueFull`] the one that misses it, and for [`Loss::AuthorRate`] its
+        /// author.
         peer: PeerId,
     },
     /// No message was dropped for this cause for a minute.
@@ -103,6 +104,10 @@ pub enum Loss {
     Refused,
     /// The queue for a peer is full.
     QueueFull,
+    /// The peer exceeds the topic's [rate for forwarders](super::Gossip::set_rates).
+    ForwarderRate,
+    /// Its author exceeds the topic's [rate for authors](super::Gossip::set_rates).
+    AuthorRate,
 }
 
 impl fmt::Display for Loss {
@@ -121,6 +126,8 @@ impl fmt::Display for Loss {
             Self::SlowValidator => {
                 "the validator is too slow for `validation_timeout`, `max_pending_messages` or `max_pending_bytes`"
             }
+            Self::ForwarderRate => "the peer passes on more messages than the topic's rate allows",
+            Self::AuthorRate => "the peer writes more messages than the topic's rate allows",
             Self::Refused => "the validator did not accept them",
             Self::QueueFull => {
                 "the peer reads too slowly; send less, or raise `max_queue_messages`, `max_queue_bytes` and, for \

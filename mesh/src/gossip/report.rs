@@ -73,6 +73,8 @@ pub struct Memory {
     pub backoffs: usize,
     /// Remembered penalties, including those of at most 4,096 disconnected peers.
     pub penalties: usize,
+    /// Forwarders and authors whose rate is tracked; for each topic at most 4,096 of either.
+    pub rate_buckets: usize,
 }
 
 /// A reason why messages of a topic may not arrive. Displays as a sentence for people.

@@ -90,6 +90,7 @@ impl Mesh {
         }
         let config = TopicConfig { validate: options.validate > 0, expected_interval: options.expected_interval };
         self.gate.inner_mut().subscribe_with(now, topic, config)?;
+        self.gate.inner_mut().set_rates(topic, options.forwarder_rate, options.author_rate);
         let validation = Validation::new(options.validate, self.gossip().config().validation_timeout);
         let backpressure = Stopwatch::default();
         self.topics.insert(topic.into(), Topic { messages: options.queue(), validation, backpressure });
@@ -114,8 +115,8 @@ impl Mesh {
     /// [`hold_time`](gossip::Config::hold_time). This node does not receive it.
     ///
     /// # Errors
-    /// See [`PublishError`]. Nothing was sent. While [subscribers' queues are full](Gossip::can_publish), it is
-    /// [`QueuesFull`](gossip::PublishError::QueuesFull), and [`Event::Writable`] follows.
+    /// See [`PublishError`]. Nothing was sent. While [queues are full or the rate is used up](Gossip::can_publish), it
+    /// is [`QueuesFull`](gossip::PublishError::QueuesFull), and [`Event::Writable`] follows.
     pub fn publish(&mut self, now: Instant, topic: &str, data: &[u8]) -> Result<usize, PublishError> {
         if self.is_closed() {
             return Err(PublishError::Closed);

@@ -2,6 +2,8 @@
 
 use core::time::Duration;
 
+use septa_core::node::Rate;
+
 use super::{Message, Queue};
 
 /// The settings for [`Mesh::subscribe_with`](super::Mesh::subscribe_with).
@@ -11,6 +13,8 @@ pub struct TopicOptions {
     capacity: usize,
     capacity_bytes: usize,
     pub(super) expected_interval: Option<Duration>,
+    pub(super) forwarder_rate: Option<Rate>,
+    pub(super) author_rate: Option<Rate>,
     /// The maximum number of messages that the validator has at once.
     pub(super) validate: usize,
 }
@@ -18,7 +22,14 @@ pub struct TopicOptions {
 impl TopicOptions {
     /// Returns the defaults.
     pub fn new() -> Self {
-        Self { capacity: 1024, capacity_bytes: 8 << 20, expected_interval: None, validate: 0 }
+        Self {
+            capacity: 1024,
+            capacity_bytes: 8 << 20,
+            expected_interval: None,
+            forwarder_rate: None,
+            author_rate: None,
+            validate: 0,
+        }
     }
 
     /// Sets the maximum number of unread messages. A further one displaces the oldest; one always fits.
@@ -40,6 +51,21 @@ impl TopicOptions {
     /// See [`TopicConfig::expected_interval`](crate::gossip::TopicConfig::expected_interval). Default: none.
     pub fn expected_interval(self, interval: Duration) -> Self {
         Self { expected_interval: Some(interval), ..self }
+    }
+
+    /// Sets the rate of the new messages of each connected peer, which applies before their signatures are checked.
+    ///
+    /// Stops a peer that invents authors. Allow several times the traffic of the whole topic. See
+    /// [`Gossip::set_rates`](crate::gossip::Gossip::set_rates). Default: none.
+    pub fn forwarder_rate(self, rate: Rate) -> Self {
+        Self { forwarder_rate: Some(rate), ..self }
+    }
+
+    /// Sets the rate of the messages of each author. `publish` keeps to it, with half the burst.
+    ///
+    /// Stops one member from flooding the topic. See [`Gossip::set_rates`](crate::gossip::Gossip::set_rates). Default: none.
+    pub fn author_rate(self, rate: Rate) -> Self {
+        Self { author_rate: Some(rate), ..self }
     }
 
     /// Asks for a verdict on each message before it is delivered or forwarded, for at most `max_calls` at once.

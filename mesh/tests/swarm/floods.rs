@@ -1,19 +1,16 @@
 //! Floods of each control message, while honest nodes publish.
 
-use std::{mem, ops::Range};
+use std::ops::Range;
 
 use septa_mesh::{
-    adversary::{Adversary, Sybil, Tactic},
+    adversary::{Adversary, Tactic},
     gossip::{
         Config, Memory,
         wire::{IdForm, MessageId, Origin, RpcBuilder},
     },
 };
 
-use crate::{
-    network::{INTERVAL, Network, SECOND, Settings, TOPIC, size},
-    node::Node,
-};
+use crate::network::{INTERVAL, Network, SECOND, Settings, TOPIC, size};
 
 const JOINED: &[u8] = TOPIC.as_bytes();
 const VICTIM: usize = 0;
@@ -65,12 +62,10 @@ fn flood(name: &str, table: fn(&Memory) -> usize, write: impl Fn(&mut RpcBuilder
     // Long enough for the last message, and too short for the tables to empty.
     net.run(3 * INTERVAL);
     let (delays, stats) = (net.delays(|_, _| true), net.node(VICTIM).gossip.stats());
-    // The allocator also sees tables that `Memory` might leave out.
-    let victim = mem::replace(net.swarm.machine_mut(VICTIM), Node::Hostile(Adversary::new(Sybil)));
-    let heap = allocation_counter::measure(|| drop(victim)).bytes_current.unsigned_abs() as usize;
-    println!("flood of {name}: {delays}; peak {peak}; heap {} KiB", heap / KIB);
+    let heap = net.heap(VICTIM);
+    println!("flood of {name}: {delays}; peak {peak}; heap {heap} KiB");
     assert!(delays.percentile(100) < 3 * INTERVAL);
-    assert!(heap < 2048 * KIB);
+    assert!(heap < 2048);
     assert!(stats.answered <= stats.delivered * (FLOODERS * Config::default().max_answers_per_id) as u64);
     net.assert_no_honest_peer_was_penalised();
     peak

@@ -190,6 +190,17 @@ fn publishing_waits_for_room_and_closing_sends_the_rest() {
 }
 
 #[test]
+fn a_host_drops_what_exceeds_its_rate_and_waits_to_keep_it() {
+    let mut all = Meshes::star(3, TopicOptions::new().author_rate(node::Rate { burst: 4, interval: 9 * SECOND }));
+    all.publish(1, 9, 1);
+    assert_eq!([0, 2].map(|reader| all.received(reader)), [[0, 1, 2, 3]; 2]);
+    all.events[0].clear();
+    assert_eq!(all.publish(0, 9, 1), 2);
+    all.wait(10 * SECOND);
+    assert!(all.events[0].contains(&Event::Writable(NEWS.into())));
+}
+
+#[test]
 fn a_peer_that_does_not_read_delays_the_end_by_two_seconds() {
     let mut all = Meshes::star(2, TopicOptions::new());
     // Host 0 takes no events from here on.

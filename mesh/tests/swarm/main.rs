@@ -21,6 +21,7 @@ mod hosts;
 mod kad;
 mod network;
 mod node;
+mod rates;
 mod registry;
 mod scale;
 mod sybils;

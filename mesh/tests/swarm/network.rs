@@ -1,17 +1,17 @@
 //! Honest nodes and adversaries on links of 10 to 100 ms, with 20 Mbit/s of upload each.
 
-use std::{collections::BTreeSet, env, hash::Hasher, ops::Range, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, env, hash::Hasher, mem, ops::Range, sync::Arc, time::Duration};
 
-use septa_core::{Identity, Instant, PeerId, Seed, SeedStream, crypto::RustCrypto, testing::swarm::Swarm};
+use septa_core::{Identity, Instant, PeerId, Seed, SeedStream, crypto::RustCrypto, node::Rate, testing::swarm::Swarm};
 use septa_mesh::{
-    adversary::{Adversary, Outbox},
+    adversary::{Adversary, Outbox, Sybil},
     gossip::{Config, Gossip, Stats, TopicConfig},
 };
 use siphasher::sip::SipHasher13;
 
 use crate::{
     delays::{DEADLINE, Delays},
-    node::{Honest, Node, payload},
+    node::{Honest, MESSAGE_LEN, Node, payload},
 };
 
 pub(crate) const TOPIC: &str = "news";
@@ -41,6 +41,8 @@ pub(crate) fn rng() -> SeedStream {
 pub(crate) struct Settings {
     pub(crate) config: Config,
     pub(crate) expected_interval: Option<Duration>,
+    pub(crate) forwarder_rate: Option<Rate>,
+    pub(crate) author_rate: Option<Rate>,
 }
 
 impl Settings {
@@ -50,6 +52,7 @@ impl Settings {
         let mut gossip = Gossip::new(config, identity.clone(), Arc::new(RustCrypto), seed, now, unix_nanos).unwrap();
         let topic = TopicConfig { validate: true, expected_interval: self.expected_interval };
         gossip.subscribe_with(now, TOPIC, topic).unwrap();
+        gossip.set_rates(TOPIC, self.forwarder_rate, self.author_rate);
         Node::honest(gossip)
     }
 }
@@ -160,8 +163,12 @@ impl Network {
     }
 
     pub(crate) fn publish(&mut self, author: usize) {
+        self.publish_part(author, MESSAGE_LEN);
+    }
+
+    pub(crate) fn publish_part(&mut self, author: usize, len: usize) {
         let (at, data) = (self.swarm.now(), payload(self.published.len() as u64));
-        self.node_mut(author).gossip.publish(at, TOPIC, &data).unwrap();
+        self.node_mut(author).gossip.publish(at, TOPIC, &data[..len]).unwrap();
         self.published.push(Published { author, at });
     }
 
@@ -188,6 +195,17 @@ impl Network {
             self.node(node).arrivals.get(&number).map(|at| at.saturating_duration_since(message.at))
         })
         .collect()
+    }
+
+    /// Ends an honest node, and returns the KiB that its gossip had allocated. That includes tables which `Memory` might
+    /// leave out.
+    pub(crate) fn heap(&mut self, node: usize) -> usize {
+        let Node::Honest(ended) = mem::replace(self.swarm.machine_mut(node), Node::Hostile(Adversary::new(Sybil)))
+        else {
+            panic!("node {node} is hostile")
+        };
+        let gossip = ended.gossip;
+        allocation_counter::measure(|| drop(gossip)).bytes_current.unsigned_abs() as usize / 1024
     }
 
     /// Adds up a counter of all honest nodes.

@@ -19,6 +19,9 @@ const VALIDATION: Duration = Duration::from_millis(5);
 /// The length of the data of every message, which is enough for IDONTWANT.
 pub(crate) const MESSAGE_LEN: usize = 2048;
 
+/// The length of the data where the upload would otherwise limit the rate.
+pub(crate) const SHORT_LEN: usize = 104;
+
 pub(crate) fn payload(number: u64) -> Vec<u8> {
     number.to_be_bytes().repeat(MESSAGE_LEN / 8)
 }
@@ -58,7 +61,8 @@ impl Node {
                 Event::Validate { ticket, .. } => node.verdicts.push_back((now.saturating_add(VALIDATION), ticket)),
                 Event::Message(message) => {
                     let number = u64::from_be_bytes(*message.data.first_chunk().unwrap());
-                    assert!(message.data == payload(number), "a forgery was delivered");
+                    let genuine = payload(number);
+                    assert!(message.data == genuine || message.data == genuine[..SHORT_LEN], "a forgery was delivered");
                     assert!(node.arrivals.insert(number, now).is_none(), "message {number} was delivered twice");
                     node.last_seqno = message.seqno;
                 }

@@ -60,5 +60,7 @@ pub(super) fn label(cause: Loss) -> &'static str {
         Loss::SlowValidator => "slow_validator",
         Loss::Refused => "refused",
         Loss::QueueFull => "queue_full",
+        Loss::ForwarderRate => "forwarder_rate",
+        Loss::AuthorRate => "author_rate",
     }
 }

@@ -9,6 +9,7 @@ mod parts;
 mod penalties;
 mod publish;
 mod queries;
+mod rates;
 mod receive;
 mod repair;
 mod send;
@@ -92,6 +93,8 @@ pub struct Gossip {
     /// Peers whose control waits for its rate limit, and when the first can go on.
     throttled: PeerSet,
     throttled_until: Instant,
+    /// The first time at which a topic whose own rate is used up has a token again.
+    publishable_at: Instant,
     /// Peers that are not read until the queues that they have filled have had a turn.
     yielding: PeerSet,
     /// Peers that are not read until the validator has caught up.
@@ -153,6 +156,7 @@ impl Gossip {
             foreign_ids: Recent::new(MAX_FOREIGN_IDS),
             throttled: PeerSet::default(),
             throttled_until: Instant::NEVER,
+            publishable_at: Instant::NEVER,
             yielding: PeerSet::default(),
             paused: PeerSet::default(),
             splitters: BTreeMap::new(),
@@ -242,12 +246,14 @@ impl Protocol for Gossip {
 
     fn poll_timeout(&self) -> Option<Instant> {
         let verdict = self.pending.first().map_or(Instant::NEVER, |(_, deadline)| deadline);
-        Some(self.next_heartbeat.min(self.throttled_until).min(verdict)).filter(|next| *next < Instant::NEVER)
+        Some(self.next_heartbeat.min(self.throttled_until).min(self.publishable_at).min(verdict))
+            .filter(|next| *next < Instant::NEVER)
     }
 
     fn handle_timeout(&mut self, now: Instant) {
         self.advance(now);
         self.expire_tickets();
+        self.end_own_pauses();
         if self.throttled_until <= now {
             self.throttled_until = Instant::NEVER;
             mem::take(&mut self.throttled).iter().for_each(|slot| self.peers.wake(slot));

@@ -28,7 +28,8 @@ impl Gossip {
     /// no event for it.
     ///
     /// # Errors
-    /// The topic or the data is too long, the id is not new, or every queue is full.
+    /// The topic or the data is too long, the id is not new, every queue is full, or the topic's
+    /// [rate for authors](Self::set_rates) is used up.
     pub fn publish(&mut self, now: Instant, topic: &str, data: &[u8]) -> Result<usize, PublishError> {
         self.advance(now);
         if !is_valid_topic(topic) {
@@ -38,11 +39,15 @@ impl Gossip {
             return Err(PublishError::TooLong { len: data.len(), limit: self.config.max_message_len });
         }
         let topic_key = self.keys.topic(topic);
+        if self.own_pause(topic_key).is_some() {
+            return Err(PublishError::QueuesFull);
+        }
         let recipients = self.recipients(topic_key);
         if !recipients.is_empty() && recipients.iter().all(|slot| self.full_queue(*slot, topic, data.len()).is_some()) {
             return Err(PublishError::QueuesFull);
         }
         let message = self.seal(topic, data).ok_or(PublishError::Duplicate)?;
+        self.charge_own(topic_key);
         count(&mut self.stats.published, 1);
         self.topics.get_mut(&topic_key).into_iter().for_each(|topic| count(&mut topic.published, 1));
         if recipients.is_empty() && self.subscribers(topic_key).iter().all(|slot| self.is_ignored(slot)) {
@@ -56,9 +61,14 @@ impl Gossip {
     ///
     /// Unless no peer has room, a peer does not count if a message has waited 2 seconds for it, or if most of its queue
     /// answers its IWANT. So a slow subscriber can limit a caller that waits to one queue in about 2 seconds. Also true
-    /// if [`publish`](Self::publish) would fail for a reason that waiting does not change.
+    /// if [`publish`](Self::publish) would fail for a reason that waiting does not change. False while the topic's
+    /// [rate for authors](Self::set_rates) is used up.
     pub fn can_publish(&self, topic: &str, len: usize) -> bool {
-        let recipients = self.recipients(self.keys.topic(topic));
+        let key = self.keys.topic(topic);
+        if len <= self.config.max_message_len && self.own_pause(key).is_some() {
+            return false;
+        }
+        let recipients = self.recipients(key);
         let full = || recipients.iter().filter_map(|slot| self.full_queue(*slot, topic, len));
         len > self.config.max_message_len
             || recipients.is_empty()

@@ -97,6 +97,7 @@ impl Gossip {
             foreign_ids: self.foreign_ids.len(),
             backoffs: self.backoffs.len(),
             penalties: self.departed.len().saturating_add(penalised),
+            rate_buckets: self.topics.values().filter_map(|topic| topic.rates.as_ref()).map(|rates| rates.len()).sum(),
         }
     }
 

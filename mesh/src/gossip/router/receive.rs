@@ -56,7 +56,10 @@ impl Gossip {
                 count(&mut self.stats.refused, 1);
             } else if let Err(cause) = self.receive(key, slot, &message) {
                 count(&mut self.stats.refused, 1);
-                self.report_loss_at(key, slot, cause);
+                match message.origin().filter(|_| cause == Loss::AuthorRate) {
+                    Some(origin) => self.report_loss(key, origin.author, cause),
+                    None => self.report_loss_at(key, slot, cause),
+                }
             }
         }
 
@@ -115,7 +118,7 @@ impl Gossip {
             peer.sends_authors = peer.sends_authors.max(Some(origin.is_some()));
         }
         let id = (origin.is_some() || !is_signed).then(|| self.identify(&name, origin, message.data)).flatten();
-        let Some((key, custom_id)) = id else { return self.verify(slot, message) };
+        let Some((key, custom_id)) = id else { return self.verify(topic, slot, message) };
 
         let (fingerprint, forwarder) = (self.keys.hash(message.encoded), self.keys.hash(via.as_bytes()));
         let first = self.seen.get(key);
@@ -124,19 +127,22 @@ impl Gossip {
                 return Ok(());
             }
             if let Outcome::Accepted(_) = first.outcome {
-                return self.verify(slot, message).map(|()| self.note_sender(topic, slot, first.outcome));
+                return self.verify(topic, slot, message).map(|()| self.note_sender(topic, slot, first.outcome));
             }
         } else if proved.is_some_and(|origin| self.is_replay(&origin)) {
             return Err(Loss::Replayed);
         } else if !self.seen.has_room(&self.config, forwarder, self.peers.slots().len()) {
             return Err(Loss::SeenFull);
         }
+        if origin.is_some_and(|origin| self.exceeds_rate(topic, &origin.author)) {
+            return Err(Loss::AuthorRate);
+        }
         if validate && !self.pending.admits(&self.config, len) {
             return Err(Loss::SlowValidator);
         }
 
         let expiry = self.after(self.config.seen_time);
-        self.verify(slot, message)?;
+        self.verify(topic, slot, message)?;
         match origin {
             // From before a restart.
             Some(origin) if origin.author == self.identity.peer_id() => return Ok(()),
@@ -145,6 +151,7 @@ impl Gossip {
             }
             _ => {}
         }
+        proved.iter().for_each(|origin| self.charge_author(topic, &origin.author));
 
         let (frame, data) = copy_out(message);
         let envelope = Arc::new(Envelope { frame, topic, key, origin, custom_id });
@@ -218,8 +225,10 @@ impl Gossip {
         }
     }
 
-    /// Checks a message against the signing policy, and penalises the peer if every implementation refuses it.
-    fn verify(&mut self, slot: Slot, message: &wire::Message<'_>) -> Result<(), Loss> {
+    /// Checks a message against the forwarder's rate and the signing policy. Penalises the peer if every implementation
+    /// refuses the message.
+    fn verify(&mut self, topic: TopicKey, slot: Slot, message: &wire::Message<'_>) -> Result<(), Loss> {
+        self.charge_forwarder(topic, slot, message)?;
         let validity = match self.config.signing {
             Signing::Signed => {
                 count(&mut self.stats.verifications, message.signature.is_some().into());

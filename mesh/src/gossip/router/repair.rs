@@ -69,7 +69,11 @@ impl Gossip {
                 }
                 false
             }
-            Some((None, Some(origin))) => origin.author != self.identity.peer_id() && !self.is_replay(&origin),
+            Some((None, Some(origin))) => {
+                origin.author != self.identity.peer_id()
+                    && !self.is_replay(&origin)
+                    && !self.exceeds_rate(topic, &origin.author)
+            }
             Some((None, None)) => true,
             // It may name a seen message, so it is requested only once.
             None => self.foreign_ids.get(&self.keys.id(id)).is_none(),

@@ -11,6 +11,7 @@ pub(super) mod peer_set;
 pub(super) mod penalty;
 pub(super) mod pending;
 pub(super) mod queue;
+pub(super) mod rates;
 pub(super) mod recent;
 pub(super) mod replay;
 pub(super) mod seen;

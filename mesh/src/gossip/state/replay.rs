@@ -63,6 +63,10 @@ impl Replays {
         now.as_nanos().checked_div(self.epoch_nanos).unwrap_or(0)
     }
 
+    pub(crate) fn knows(&self, author: u64) -> bool {
+        self.windows.get(&author).is_some()
+    }
+
     pub(crate) fn is_replay(&self, now: Instant, author: u64, seqno: u64) -> bool {
         let runs = self.windows.get(&author).into_iter().flatten();
         runs.filter_map(|run| run.before(self.epoch(now))[1]).any(|(low, high)| (low..=high).contains(&seqno))

@@ -4,7 +4,10 @@ use alloc::{boxed::Box, collections::BTreeMap, sync::Arc, vec::Vec};
 
 use septa_core::{Instant, PeerId, metrics::Tally};
 
-use super::peer_set::{PeerSet, Slot};
+use super::{
+    peer_set::{PeerSet, Slot},
+    rates::Rates,
+};
 use crate::gossip::{Loss, TopicConfig};
 
 #[derive(Default)]
@@ -20,6 +23,8 @@ pub(crate) struct Topic {
     pub(crate) losses: Vec<Losses>,
     /// Only with an expected rate.
     pub(crate) audit: Option<Box<Audit>>,
+    /// Only with a rate.
+    pub(crate) rates: Option<Box<Rates>>,
     pub(crate) published: u64,
     pub(crate) delivered: u64,
     pub(crate) dropped: Tally,

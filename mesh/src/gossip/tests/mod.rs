@@ -8,6 +8,7 @@ mod penalties;
 mod properties;
 mod publishing;
 mod queues;
+mod rates;
 mod receiving;
 mod repair;
 mod seen;
