@@ -15,7 +15,7 @@ const DISTANCES: [usize; 5] = [1, 3, 8, 17, 28];
 /// The pause after each message has reached all nodes. Its last copies are processed meanwhile.
 const PAUSE: Duration = Duration::from_millis(50);
 /// The default of both implementations.
-const HEARTBEAT: Duration = Duration::from_secs(1);
+pub(crate) const HEARTBEAT: Duration = Duration::from_secs(1);
 
 /// Returns the median and the 99th percentile in seconds, the CPU seconds of a delivery, and the mean size of a mesh.
 pub(crate) async fn run<I: Implementation>(count: usize, messages: usize) -> Result<[f64; 4], Failure> {
@@ -54,7 +54,7 @@ pub(crate) async fn run<I: Implementation>(count: usize, messages: usize) -> Res
     Ok([median, tail, cpu.as_secs_f64() / delays.len() as f64, links as f64 / count as f64])
 }
 
-async fn network<I: Implementation>(
+pub(crate) async fn network<I: Implementation>(
     count: usize,
     on_message: impl Fn() + Clone + Send + 'static,
 ) -> Result<Vec<I>, Failure> {

@@ -4,6 +4,7 @@ mod feeder;
 mod implementation;
 mod latency;
 mod process;
+mod rate;
 mod rust_libp2p;
 mod scenarios;
 mod septa;
@@ -21,7 +22,7 @@ use crate::{
     septa::Septa,
 };
 
-const USAGE: &str = "usage: benches/gossip/run [--rounds N] [--only copies|new-authors|latency|memory] [--smoke]";
+const USAGE: &str = "usage: benches/gossip/run [--rounds N] [--only copies|new-authors|latency|rate|memory] [--smoke]";
 
 /// Runs the program. `heap` returns the allocated bytes, if the program counts them.
 pub fn main(heap: Option<fn() -> usize>) -> ExitCode {

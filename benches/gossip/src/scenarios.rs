@@ -17,12 +17,13 @@ use crate::{
 const TIMED: &str = "gossip-race";
 const COUNTED: &str = "gossip-race-counting";
 
-pub(crate) const SCENARIOS: [(&str, Scenario); 6] = [
+pub(crate) const SCENARIOS: [(&str, Scenario); 7] = [
     ("copies-1", Scenario::Receive { copies: 1, authors: 16 }),
     ("copies-3", Scenario::Receive { copies: 3, authors: 16 }),
     ("copies-6", Scenario::Receive { copies: 6, authors: 16 }),
     ("new-authors", Scenario::Receive { copies: 1, authors: usize::MAX }),
     ("latency", Scenario::Latency),
+    ("rate", Scenario::Rate),
     ("memory", Scenario::Memory),
 ];
 
@@ -33,6 +34,7 @@ pub(crate) type Figure = (&'static str, f64);
 pub(crate) enum Scenario {
     Receive { copies: usize, authors: usize },
     Latency,
+    Rate,
     Memory,
 }
 
@@ -41,15 +43,24 @@ pub(crate) struct Size {
     received: usize,
     nodes: usize,
     published: usize,
+    /// The nodes, the milliseconds of a step and the highest rate to try.
+    rate: &'static str,
     peers: usize,
     /// Time for heartbeats and for releasing buffers, before the heap is read.
     rest: Duration,
 }
 
 impl Size {
-    pub(crate) const FULL: Self =
-        Self { received: 3000, nodes: 64, published: 64, peers: 1000, rest: Duration::from_millis(1200) };
-    pub(crate) const SMOKE: Self = Self { received: 10, nodes: 4, published: 4, peers: 3, rest: Duration::ZERO };
+    pub(crate) const FULL: Self = Self {
+        received: 3000,
+        nodes: 64,
+        published: 64,
+        rate: "20 2000 1000000",
+        peers: 1000,
+        rest: Duration::from_millis(1200),
+    };
+    pub(crate) const SMOKE: Self =
+        Self { received: 10, nodes: 4, published: 4, rate: "4 50 200", peers: 3, rest: Duration::ZERO };
 }
 
 impl Scenario {
@@ -67,6 +78,10 @@ impl Scenario {
                     ("CPU µs per delivery", cpu * 1e6),
                     ("peers in a mesh", mesh),
                 ]
+            }
+            Self::Rate => {
+                let [rate] = Process::start(TIMED, implementation)?.ask(&format!("rate {}", size.rate))?;
+                vec![("messages a second", rate)]
             }
             Self::Memory => {
                 let (all, bare) =

@@ -1,13 +1,13 @@
 //! The measured process. It answers each line of its input with a line of numbers, and ends with its input.
 
-use std::{io, sync::Arc};
+use std::{io, sync::Arc, time::Duration};
 
 use septa_race_scenarios::{Failure, cpu_time};
 use tokio::{sync::Semaphore, time::timeout};
 
 use crate::{
     implementation::{Implementation, TIMEOUT},
-    latency,
+    latency, rate,
 };
 
 struct Subject<I> {
@@ -43,6 +43,11 @@ impl<I: Implementation> Subject<I> {
             (["heap"], _) => return Ok(vec![self.heap.ok_or("this program does not count")?() as f64]),
             (["latency", nodes, messages], None) => {
                 return Ok(latency::run::<I>(nodes.parse()?, messages.parse()?).await?.into());
+            }
+            (["rate", nodes, millis, max], None) => {
+                return Ok(vec![
+                    rate::run::<I>(nodes.parse()?, Duration::from_millis(millis.parse()?), max.parse()?).await?,
+                ]);
             }
             _ => return Err(format!("unexpected command: {line}").into()),
         }
