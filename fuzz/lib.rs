@@ -17,9 +17,19 @@ mod program {
 
     pub(crate) mod args {
         pub(crate) mod address;
+        mod nick;
         mod node;
         pub(crate) mod quantity;
+        pub(crate) use nick::nick;
         pub(crate) use node::{SETTINGS, Setting};
+    }
+
+    pub(crate) mod commands {
+        pub(crate) mod chat {
+            mod authorized_keys;
+            pub(crate) mod fuzz;
+            mod wire;
+        }
     }
 
     pub(crate) mod packages {

@@ -18,7 +18,8 @@ const MAX_BYTES: usize = 256 * 1024;
 /// The target whose body is written in C. `capi/sanitize` runs its corpus.
 const C_TARGET: &str = "c_calls";
 /// The targets for files. The tests of the program run their corpora.
-const FILE_TARGETS: [&str; 4] = ["address_book", "crate_file", "lock_file", "settings_file"];
+const FILE_TARGETS: [&str; 6] =
+    ["address_book", "authorized_keys", "chat_message", "crate_file", "lock_file", "settings_file"];
 
 fn fuzz() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz")

@@ -10,6 +10,7 @@ mod node;
 mod packages;
 pub(crate) mod quantity;
 mod relay;
+mod ssh;
 mod transfer;
 
 use std::{
@@ -36,6 +37,7 @@ pub(crate) use packages::{
     version,
 };
 pub(crate) use relay::{RelayArgs, Relays};
+pub(crate) use ssh::SshArgs;
 pub(crate) use transfer::{NetworkArgs, RecvArgs, SendArgs};
 
 /// The topic of `chat` without `--topic`.
@@ -295,8 +297,8 @@ pub(crate) struct ChatArgs {
     /// Your name. Default: your login name.
     #[arg(long, value_parser = nick)]
     pub(crate) nick: Option<String>,
-    /// Address to listen on; can be repeated.
-    #[arg(long, default_value = "0.0.0.0:0", value_name = "ADDRESS")]
+    /// Address to listen on; can be repeated. Default: 0.0.0.0:0, and the same for IPv6.
+    #[arg(long, value_name = "ADDRESS")]
     #[arg(value_delimiter = ',', value_parser = address::to_listen)]
     pub(crate) listen: Vec<Multiaddr>,
     #[command(flatten)]
@@ -310,9 +312,11 @@ pub(crate) struct ChatArgs {
     /// Append the keys of every connection to this file, to decrypt a packet capture.
     #[arg(long, value_name = "FILE")]
     pub(crate) keylog: Option<PathBuf>,
-    /// Give up if a line from a pipe finds no peer within this time.
+    /// Give up if a line from a pipe finds no peer within this time, or the last one is not confirmed.
     #[arg(long, default_value = "30", value_name = "TIME", value_parser = quantity::seconds)]
     pub(crate) timeout: Duration,
+    #[command(flatten)]
+    pub(crate) ssh: SshArgs,
 }
 
 /// Arguments of every command that dials.

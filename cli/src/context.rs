@@ -41,6 +41,11 @@ impl Context {
         self.runtime.seed()
     }
 
+    #[cfg(feature = "ssh")]
+    pub(crate) fn runtime(&self) -> &dyn Runtime {
+        &*self.runtime
+    }
+
     /// Reads the identity in `file`, or creates one for this process.
     pub(crate) fn identity(&self, file: Option<&Path>) -> Result<Identity, Failure> {
         match file {

@@ -1,16 +1,18 @@
-//! The fuzz targets for files. `fuzz/lib.rs` includes this file and those that it needs.
+//! The fuzz targets of the program. `fuzz/lib.rs` includes this file and those that it needs.
 
 use std::fmt::Display;
 
 use septa_core::testing::fuzz::Target;
 
-use crate::{packages, settings};
+use crate::{commands::chat, packages, settings};
 
 const KIB: usize = 1024;
 
 /// Each limit is for an input of 4 KiB, which in a crate can inflate to the longest manifest.
 pub(crate) const TARGETS: &[Target] = &[
     Target { name: "address_book", run: address_book, max_heap: 512 * KIB },
+    Target { name: "authorized_keys", run: chat::fuzz::authorized_keys, max_heap: 512 * KIB },
+    Target { name: "chat_message", run: chat::fuzz::chat_message, max_heap: 128 * KIB },
     Target { name: "crate_file", run: packages::fuzz::crate_file, max_heap: 64 * 1024 * KIB },
     Target { name: "lock_file", run: packages::fuzz::lock_file, max_heap: 4 * 1024 * KIB },
     Target { name: "settings_file", run: settings::fuzz::settings_file, max_heap: 4 * 1024 * KIB },

@@ -12,7 +12,7 @@ pub(crate) fn load(file: &Path) -> Result<Identity, Failure> {
     adapter::load_identity(file).map_err(explain).inspect(|_| warn_if_readable(file))
 }
 
-fn warn_if_readable(file: &Path) {
+pub(crate) fn warn_if_readable(file: &Path) {
     if adapter::is_readable_by_others(file).unwrap_or(false) {
         let (name, file) = (file.display(), shell::path(file));
         warn(format_args!("other users can read the private key in {name}; protect it with chmod 600 {file}"));

@@ -74,6 +74,12 @@ pub(crate) fn to_serve_http(text: &str) -> Result<SocketAddr, String> {
     })
 }
 
+/// Parses the address of the chat's SSH server. A port alone is on loopback.
+pub(super) fn to_serve_ssh(text: &str) -> Result<SocketAddr, String> {
+    let text = bare(text);
+    to_serve_http(text.strip_prefix("ssh://").unwrap_or(text)).map_err(|advice| advice.replace("9100", "2222"))
+}
+
 /// Works like [`to_serve_http`], but only for loopback, because the crates of a closed team are not public.
 pub(crate) fn to_serve_cargo(text: &str) -> Result<SocketAddr, String> {
     match to_serve_http(text)? {

@@ -53,8 +53,8 @@ pub(crate) struct RecvArgs {
 /// How one end of a transfer is found by the other.
 #[derive(Args, Debug)]
 pub(crate) struct NetworkArgs {
-    /// Address to listen on; can be repeated.
-    #[arg(long, default_value = "0.0.0.0:0", value_name = "ADDRESS")]
+    /// Address to listen on; can be repeated. Default: 0.0.0.0:0, and the same for IPv6.
+    #[arg(long, value_name = "ADDRESS")]
     #[arg(value_delimiter = ',', value_parser = address::to_listen)]
     pub(crate) listen: Vec<Multiaddr>,
     /// Neither search the local network nor announce this node there.

@@ -1,7 +1,5 @@
 //! `septa relay`.
 
-use std::path::PathBuf;
-
 use septa_core::Multiaddr;
 use septa_driver::{
     nat::{RelayConfig, is_public},
@@ -29,7 +27,7 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     let relay_log = RelayLog::enable();
     start_log(&args.monitor, log::Filter::default())?;
     let announced = super::announced(&args.announce, &args.listen)?;
-    let file = args.identity.map_or_else(default_identity, Ok)?;
+    let file = args.identity.map_or_else(|| Home::usual_file("relay.key", "pass --identity FILE"), Ok)?;
     let identity = identity_file::load_or_create(&file, "changes the relay's address")?;
     let terms = match args.allow.len() {
         0 => "It serves anyone for hole punching, and cuts a circuit after 2 minutes or 128 KiB.".to_owned(),
@@ -73,11 +71,4 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     }
     monitors.stop().await;
     Ok(())
-}
-
-fn default_identity() -> Result<PathBuf, Failure> {
-    let home = Home::usual().ok_or_else(|| Failure::new("this user has no home folder", "pass --identity FILE"))?;
-    home.create()
-        .map_err(|_| Failure::new(format_args!("cannot create {}", home.0.display()), "pass --identity FILE"))?;
-    Ok(home.0.join("relay.key"))
 }

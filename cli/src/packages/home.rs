@@ -19,6 +19,13 @@ impl Home {
         Some(Self(std::env::home_dir()?.join(".septa")))
     }
 
+    /// Creates the usual folder, and returns the path of a file in it. `hint` tells how to name another file.
+    pub(crate) fn usual_file(name: &str, hint: &'static str) -> Result<PathBuf, Failure> {
+        let home = Self::usual().ok_or_else(|| Failure::new("this user has no home folder", hint))?;
+        home.create().map_err(|_| Failure::new(format_args!("cannot create {}", home.0.display()), hint))?;
+        Ok(home.0.join(name))
+    }
+
     /// Creates the folder, for this user only.
     pub(crate) fn create(&self) -> Result<(), Failure> {
         let mut builder = DirBuilder::new();

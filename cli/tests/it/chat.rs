@@ -1,70 +1,13 @@
 //! `septa chat` with pipes, on loopback and without multicast.
-#![allow(clippy::disallowed_methods, reason = "a test that waits for a process needs threads and a clock")]
-
-use std::{
-    io::{BufRead, BufReader, PipeWriter, Write, pipe},
-    sync::mpsc::{Receiver, channel},
-    thread,
-};
 
 use septa_tokio::{Mesh, Node};
 
-use crate::support::{ClosedPort, DEADLINE, Folder, Running, command, json_lines, relay::Relay};
-
-struct Chat {
-    process: Running,
-    input: Option<PipeWriter>,
-    stdout: Lines,
-    stderr: Lines,
-}
-
-struct Lines(Receiver<String>);
-
-impl Lines {
-    fn new() -> (Self, PipeWriter) {
-        let ((reader, writer), (sender, receiver)) = (pipe().unwrap(), channel());
-        thread::spawn(move || BufReader::new(reader).lines().try_for_each(|line| sender.send(line.unwrap())));
-        (Self(receiver), writer)
-    }
-
-    /// Skips to the next line that contains `part`.
-    fn find(&self, part: &str) -> String {
-        let lines = std::iter::from_fn(|| self.0.recv_timeout(DEADLINE).ok());
-        let found = lines.inspect(|line| println!("{line:.200}")).find(|line| line.contains(part));
-        found.unwrap_or_else(|| panic!("no line has {part:?}"))
-    }
-
-    fn next(&self) -> String {
-        self.find("")
-    }
-}
-
-impl Chat {
-    fn start(args: &[&str]) -> Self {
-        let ((stdin, input), (stdout, out), (stderr, err)) = (pipe().unwrap(), Lines::new(), Lines::new());
-        let mut command = command(&["chat", "--no-mdns", "--listen", "/ip4/127.0.0.1/tcp/0"]);
-        let process = Running::start(command.args(args).stdin(stdin).stdout(out).stderr(err));
-        Self { process, input: Some(input), stdout, stderr }
-    }
-
-    fn write(&self, text: &str) {
-        self.input.as_ref().unwrap().write_all(text.as_bytes()).unwrap();
-    }
-
-    fn address(&self) -> String {
-        self.write("/who\n");
-        self.stderr.find("septa chat ").rsplit(' ').next().unwrap().to_owned()
-    }
-
-    fn end(&mut self) -> Option<i32> {
-        self.input = None;
-        self.process.wait().code()
-    }
-}
-
-fn tag(id: &str) -> &str {
-    &id[id.len() - 8..]
-}
+use crate::support::{
+    ClosedPort, DEADLINE, Folder,
+    chat::{Chat, tag},
+    json_lines,
+    relay::Relay,
+};
 
 #[test]
 fn every_line_of_a_pipe_arrives_although_the_sender_ends_at_once() {
@@ -153,4 +96,69 @@ fn wrong_arguments_are_usage_errors() {
     for argument in ["--nick=a b", "--topic=", "nonsense", "/ip4/127.0.0.1/udp/1"] {
         assert_eq!(Chat::start(&[argument]).end(), Some(2), "{argument}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_flood_is_cut_and_reported_and_a_long_pipe_keeps_to_the_rate() {
+    let chat = Chat::start(&[]);
+    let address = chat.address();
+    let node = septa_tokio::build_node(Node::builder(septa_tokio::new_identity().unwrap())).unwrap();
+    let mesh = Mesh::builder(&node).exchange(false).bootstrap([address.parse().unwrap()]).build().unwrap();
+    let topic = mesh.subscribe("septa-chat").unwrap();
+    topic.wait_for_peers(1).await.unwrap();
+    let flood = tokio::spawn(async move { while topic.publish("flood").await.is_ok() {} });
+    let notice = chat.stderr.find("writes more messages than the topic's rate allows");
+    assert!(notice.contains(&node.peer_id().to_string()), "{notice}");
+    flood.abort();
+    node.shutdown(DEADLINE).await;
+
+    let mut honest = Chat::start(&[&address]);
+    (0..1200).for_each(|number| honest.write(&format!("line {number}\n")));
+    assert_eq!(honest.end(), Some(0));
+    assert_eq!(chat.stdout.until("> line 1199").iter().filter(|line| line.contains("> line ")).count(), 1200);
+}
+
+#[cfg(unix)]
+#[test]
+fn a_writer_learns_that_a_peer_does_not_respond_and_what_became_of_the_lines() {
+    let alice = Chat::start(&["--nick", "alice"]);
+    let mut bob = Chat::start(&[&alice.address()]);
+    bob.stderr.find(" joined");
+    alice.process.signal("STOP");
+    bob.write("one\ntwo\n");
+    bob.stderr.find(r#" does not respond; your line "one" and 1 more after it may not have arrived yet"#);
+    alice.process.signal("CONT");
+    bob.stderr.find(" responds again");
+    alice.stdout.find("> two");
+
+    alice.process.signal("STOP");
+    bob.write("three\n");
+    bob.stderr.find(" does not respond");
+    drop(alice);
+    assert!(bob.stderr.find(r#"broke; your line "three" may not have arrived"#).contains("alice#"));
+    bob.stderr.find("the connection to the others is lost");
+    assert_eq!(bob.end(), Some(1));
+    bob.stderr.find("septa: 1 of your lines may not have arrived");
+}
+
+#[test]
+fn the_advice_of_a_chat_that_is_alone_fits_the_cause() {
+    let home = Folder::new("chat-alone");
+    let relay = Relay::start(&home, &[]);
+    let alice = Chat::start(&["--relay", &relay.address]);
+    let circuit = alice.stderr.find("septa chat ");
+    assert!(alice.stderr.find("no one else is here").ends_with("others need this chat's address"));
+    drop(relay);
+    alice.stderr.find("addresses have changed; on this machine, others can join");
+    let direct = alice.stderr.next();
+    assert!(circuit.contains("p2p-circuit") && !direct.contains("p2p-circuit"), "{direct}");
+
+    let address = direct.rsplit(' ').next().unwrap();
+    let other = Chat::start(&["--topic", "other", address]);
+    alice.stderr.find("none is in this chat; check --topic");
+    drop(other);
+    let mut bob = Chat::start(&[address]);
+    alice.stderr.find(" joined");
+    assert_eq!(bob.end(), Some(0));
+    alice.stderr.find("no one else is here; the others have left");
 }

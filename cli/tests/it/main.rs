@@ -4,6 +4,8 @@
 mod advice;
 mod chat;
 #[cfg(target_os = "linux")]
+mod chat_networks;
+#[cfg(target_os = "linux")]
 mod chat_terminals;
 #[cfg(unix)]
 mod codes;
@@ -32,6 +34,8 @@ mod relay;
 #[cfg(unix)]
 mod send;
 mod sim;
+#[cfg(all(target_os = "linux", feature = "ssh"))]
+mod ssh;
 mod support;
 #[cfg(all(unix, feature = "otlp"))]
 mod traces;

@@ -8,7 +8,7 @@ use std::{collections::VecDeque, mem};
 use unicode_segmentation::UnicodeSegmentation;
 use unicode_width::UnicodeWidthStr;
 
-use super::input::{Input, MAX_LINE};
+use super::{input::Input, wire::MAX_LINE};
 use crate::escape;
 
 const PROMPT: &str = "> ";

@@ -2,13 +2,12 @@
 
 use std::{
     io::{self, BufRead, Read, stdin},
-    thread,
+    mem, thread,
 };
 
 use tokio::sync::mpsc::{Receiver, channel};
 
-/// Maximum length of a line that is sent or shown, in bytes. Stops one message from filling many screens.
-pub(super) const MAX_LINE: usize = 4096;
+use super::wire::MAX_LINE;
 
 pub(super) enum Input {
     /// A byte for the editor.
@@ -39,11 +38,35 @@ fn key(input: &mut dyn BufRead) -> io::Result<Input> {
 }
 
 fn line(input: &mut dyn BufRead) -> io::Result<Input> {
-    let (mut line, limit) = (Vec::new(), MAX_LINE + "\r\n".len());
-    let len = input.take(limit as u64).read_until(b'\n', &mut line)?;
-    if line.pop_if(|byte| *byte == b'\n').is_none() && len == limit {
-        input.skip_until(b'\n')?;
+    let mut splitter = Splitter::default();
+    for byte in input.bytes() {
+        if let Some(line) = splitter.handle(byte?) {
+            return Ok(line);
+        }
     }
-    line.pop_if(|byte| *byte == b'\r');
-    Ok(if len == 0 { Input::End } else { Input::Line(String::from_utf8_lossy(&line).into_owned()) })
+    Ok(splitter.finish().unwrap_or(Input::End))
+}
+
+/// Cuts bytes into lines.
+#[derive(Default)]
+pub(super) struct Splitter(Vec<u8>);
+
+impl Splitter {
+    pub(super) fn handle(&mut self, byte: u8) -> Option<Input> {
+        if byte == b'\n' {
+            return self.finish();
+        }
+        // A line that is too long must stay so without its carriage return.
+        if self.0.len() < MAX_LINE + "\r\n".len() {
+            self.0.push(byte);
+        }
+        None
+    }
+
+    /// Returns the incomplete line, unless it is empty.
+    pub(super) fn finish(&mut self) -> Option<Input> {
+        let mut line = mem::take(&mut self.0);
+        line.pop_if(|byte| *byte == b'\r');
+        (!line.is_empty()).then(|| Input::Line(String::from_utf8_lossy(&line).into_owned()))
+    }
 }

@@ -1,46 +1,55 @@
-//! The messages of a chat.
-//!
-//! The topic carries each line as plain UTF-8, so that any gossipsub peer can take part. `TOPIC/presence` carries
-//! `here NICK` and `bye`.
+//! A joined chat: it passes lines between the people at this node and the topic.
 
 use std::{
     cell::{Cell, RefCell},
+    collections::BTreeSet,
+    iter,
+    rc::Rc,
+    sync::Arc,
     time::Duration,
 };
 
-use septa_core::{Instant, PeerId};
+use septa_core::{Instant, PeerId, node::Rate};
 use septa_driver::{
     Node,
-    mesh::{Mesh, Message, RecvError, Topic},
+    mesh::{Mesh, Message, RecvError, Topic, TopicOptions},
 };
-use serde_json::json;
 
 use super::{
-    input::MAX_LINE,
-    roster::{ANNOUNCE_INTERVAL, Change, Roster, label},
-    screen::Screen,
+    announcer::Announcer,
+    network::{Company, Network},
+    person::{Outlet, Person},
+    receipts::Receipts,
+    roster::{Change, Name, Roster},
+    wire::{Guest, MAX_LINE, Presence},
 };
-use crate::{args, failure::Failure};
+use crate::failure::Failure;
 
-/// Time without a peer after which the room explains why.
-const EXPLAIN_AFTER: Duration = Duration::from_secs(3);
+/// The lines of one node, with those of its guests. A pasted file passes at once.
+const LINES_OF_AUTHOR: Rate = Rate { burst: 1000, interval: Duration::from_millis(10) };
+/// The announcements of one node. It needs about five a second while people come and go.
+const PRESENCE_OF_AUTHOR: Rate = Rate { burst: 100, interval: Duration::from_millis(100) };
+/// The messages of a topic that one neighbour passes on: enough for the announcements of a full roster.
+const OF_FORWARDER: Rate = Rate { burst: 8000, interval: Duration::from_micros(500) };
 /// Maximum number of announcements handled ahead of a line. Stops a flood of them from hiding all lines.
 const ANNOUNCEMENTS_PER_LINE: usize = 64;
 
-/// A joined chat. Its methods run concurrently in one task.
+/// Its methods run concurrently in one task, and never wait for a person's output.
 pub(super) struct Room {
-    pub(super) screen: Screen,
+    pub(super) owner: Rc<Person>,
+    pub(super) network: Network,
+    pub(super) receipts: Receipts,
+    pub(super) announcer: Announcer,
+    /// Whether guests can come.
+    pub(super) is_open: bool,
+    guests: RefCell<Vec<Rc<Person>>>,
     node: Node,
     lines: Topic,
     presence: Topic,
-    invitations: Vec<String>,
-    nick: RefCell<String>,
     roster: RefCell<Roster>,
-    /// The neighbours at the last announcement.
-    announced_to: RefCell<Vec<PeerId>>,
-    announce_at: Cell<Instant>,
-    /// `None` once the lack of peers was explained.
-    alone_since: Cell<Option<Instant>>,
+    /// How the last other node has gone.
+    company: Cell<Company>,
+    had_neighbours: Cell<bool>,
 }
 
 impl Room {
@@ -48,26 +57,67 @@ impl Room {
         node: &Node,
         mesh: &Mesh,
         topic: &str,
-        nick: String,
-        invitations: Vec<String>,
-        screen: Screen,
+        owner: Person,
+        network: Network,
+        is_open: bool,
     ) -> Result<Self, Failure> {
-        let subscribe = |name: &str| mesh.subscribe(name).map_err(Failure::usage);
-        let (presence, lines) = (subscribe(&format!("{topic}/presence"))?, subscribe(topic)?);
-        screen.notice(format_args!("you are {} in {topic}; try /help", label(&node.peer_id(), Some(&nick))));
-        let now = node.runtime().now();
-        Ok(Self {
-            screen,
+        let subscribe = |name: &str, rate| {
+            let options = TopicOptions::new().forwarder_rate(OF_FORWARDER).author_rate(rate);
+            mesh.subscribe_with(name, options).map_err(Failure::usage)
+        };
+        let presence = subscribe(&format!("{topic}/presence"), PRESENCE_OF_AUTHOR)?;
+        let room = Self {
+            owner: Rc::new(owner),
+            network,
+            receipts: Receipts::default(),
+            announcer: Announcer::new(presence.clone()),
+            is_open,
+            guests: RefCell::default(),
             node: node.clone(),
-            lines,
+            lines: subscribe(topic, LINES_OF_AUTHOR)?,
             presence,
-            invitations,
-            nick: nick.into(),
-            roster: RefCell::default(),
-            announced_to: RefCell::default(),
-            announce_at: now.into(),
-            alone_since: Some(now).into(),
-        })
+            roster: Roster::new(node.peer_id()).into(),
+            company: Company::None.into(),
+            had_neighbours: true.into(),
+        };
+        room.greet(&room.owner);
+        Ok(room)
+    }
+
+    fn greet(&self, person: &Person) {
+        person.notice(format_args!("you are {} in {}; try /help", person.name(), self.lines.name()));
+        self.count_own_people();
+    }
+
+    pub(super) fn admit(&self, guest: &Rc<Person>) {
+        self.guests.borrow_mut().push(guest.clone());
+        self.greet(guest);
+    }
+
+    pub(super) fn dismiss(&self, guest: &Rc<Person>) {
+        self.guests.borrow_mut().retain(|other| !Rc::ptr_eq(other, guest));
+        self.count_own_people();
+    }
+
+    pub(super) fn rename(&self, person: &Person, nick: String) {
+        person.name.borrow_mut().nick = Some(nick);
+        person.notice(format_args!("you are now {}", person.name()));
+        self.count_own_people();
+    }
+
+    /// Enters this node's people in the roster as the other nodes will, so that all see the same changes.
+    fn count_own_people(&self) {
+        let nick = self.owner.name().nick.unwrap_or_default();
+        let guests =
+            BTreeSet::from_iter(self.guests.borrow().iter().filter_map(|guest| guest.name.borrow().to_guest()));
+        self.announcer.set(nick.clone(), guests.clone());
+        for presence in [Presence::Here(nick), Presence::Guests(guests)] {
+            self.handle_presence(self.node.peer_id(), presence);
+        }
+    }
+
+    fn people(&self) -> Vec<Rc<Person>> {
+        iter::once(&self.owner).chain(&*self.guests.borrow()).cloned().collect()
     }
 
     /// Prints the messages of others until the mesh stops.
@@ -78,7 +128,7 @@ impl Room {
                 line = self.lines.recv() => match line {
                     Ok(message) => self.hear_line(message),
                     Err(RecvError::Closed) => return,
-                    Err(lagged) => self.screen.notice(lagged),
+                    Err(lagged) => self.people().iter().for_each(|person| person.notice(lagged)),
                 },
             }
             // A flood must not keep the keyboard from being read.
@@ -88,87 +138,85 @@ impl Room {
 
     fn hear_line(&self, Message { from, data, .. }: Message) {
         // The author's announcement may still be in the other queue.
-        let announcements = std::iter::from_fn(|| self.presence.try_recv().ok()?);
+        let announcements = iter::from_fn(|| self.presence.try_recv().ok()?);
         announcements.take(ANNOUNCEMENTS_PER_LINE).for_each(|message| self.hear_presence(&message));
         let (shown, cut) = data.split_at(data.len().min(MAX_LINE));
         // Programs that publish their input often include the line break.
-        let mut text = String::from_utf8_lossy(shown).trim_end_matches(['\r', '\n']).to_owned();
+        let mut line = String::from_utf8_lossy(shown).trim_end_matches(['\r', '\n']).to_owned();
         if !cut.is_empty() {
-            text += &format!(" [{} more bytes]", cut.len());
+            line += &format!(" [{} more bytes]", cut.len());
         }
-        self.show(from, self.roster.borrow().nick(&from), &text);
+        let (name, text) = self.roster.borrow().attribute(from, &line);
+        self.show(&name, text, None);
     }
 
-    fn show(&self, peer: PeerId, nick: Option<&str>, text: &str) {
-        let json = json!({ "event": "message", "peer": peer.to_string(), "nick": nick, "text": text });
-        self.screen.message(&label(&peer, nick), text, json);
+    /// Shows a message to the people at this node. Its writer sees it only in place of the editor's row.
+    fn show(&self, name: &Name, text: &str, writer: Option<&Rc<Person>>) {
+        let line = Arc::<str>::from(format!("<{name}> {text}"));
+        for person in self.people().iter().filter(|it| it.has_editor() || writer.is_none_or(|own| !Rc::ptr_eq(it, own)))
+        {
+            match &person.outlet {
+                Outlet::Screen(screen) => {
+                    let mut json = name.json("message");
+                    json["text"] = text.into();
+                    screen.message(&line, json);
+                }
+                Outlet::Session(outbox) => outbox.push(line.clone()),
+            }
+        }
     }
 
     fn hear_presence(&self, Message { from, data, .. }: &Message) {
-        if data == "bye" {
-            return self.roster.borrow_mut().leave(self.now(), from);
-        }
-        let nick = str::from_utf8(data).ok().and_then(|text| args::nick(text.strip_prefix("here ")?).ok());
-        let Some(nick) = nick else { return };
-        let Some(change) = self.roster.borrow_mut().insert(self.now(), *from, &nick) else { return };
-        let name = label(from, Some(&nick));
+        Presence::parse(data).into_iter().for_each(|presence| self.handle_presence(*from, presence));
+    }
+
+    fn handle_presence(&self, peer: PeerId, presence: Presence) {
+        let changes = self.roster.borrow_mut().handle(self.now(), peer, presence);
+        changes.iter().for_each(|(name, change)| self.show_change(name, change));
+    }
+
+    fn show_change(&self, name: &Name, change: &Change) {
         let (event, text) = match change {
-            Change::Joined => {
-                self.announce_at.set(self.now());
-                ("joined", format!("{name} joined"))
-            }
-            Change::Renamed { from: old } => ("renamed", format!("{} is now {name}", label(from, Some(&old)))),
+            Change::Joined => ("joined", format!("{name} joined")),
+            Change::Renamed { from } => ("renamed", format!("{from} is now {name}")),
+            Change::Left => ("left", format!("{name} left")),
+            Change::FellSilent => ("left", format!("{name} left, or can no longer be reached")),
         };
-        self.screen.event(text, json!({ "event": event, "peer": from.to_string(), "nick": nick }));
-        self.warn_of_namesake(from, &nick);
-    }
-
-    fn warn_of_namesake(&self, peer: &PeerId, nick: &str) {
-        let (roster, own) = (self.roster.borrow(), self.nick.borrow());
-        let mut all = roster.iter().chain([(self.node.peer_id(), own.as_str())]);
-        if let Some((other, same)) = all.find(|(other, same)| other != peer && same.eq_ignore_ascii_case(nick)) {
-            let (new, old) = (label(peer, Some(nick)), label(&other, Some(same)));
-            self.screen.notice(format_args!("{new} has the nick of {old}, but another key"));
-        }
-    }
-
-    /// Announces this participant, removes those that have left, and explains a lack of peers.
-    pub(super) async fn tick(&self) {
-        let now = self.now();
-        for (peer, nick) in self.roster.borrow_mut().expire(now) {
-            let json = json!({ "event": "left", "peer": peer.to_string(), "nick": nick });
-            self.screen.event(format_args!("{} left", label(&peer, Some(&nick))), json);
-        }
-        if !self.lines.peers().is_empty() {
-            if self.alone_since.replace(Some(now)).is_none() && self.presence.peers().is_empty() {
-                self.screen.notice("a peer without a nick is here");
+        let (people, roster) = (self.people(), self.roster.borrow());
+        people.iter().filter(|it| *it.name.borrow() != *name).for_each(|person| person.event(&text, name.json(event)));
+        if name.guest.is_none() && name.peer != self.node.peer_id() {
+            match change {
+                Change::Joined => self.announcer.repeat(),
+                Change::Left => self.company.set(Company::Left),
+                Change::FellSilent => self.company.set(Company::Lost),
+                Change::Renamed { .. } => {}
             }
-        } else if self.alone_since.get().is_some_and(|since| since.saturating_add(EXPLAIN_AFTER) <= now) {
-            self.alone_since.set(None);
-            self.screen.notice(if self.node.connected_peers().is_empty() {
-                "no one else is here; if someone should be, check the firewalls or use an address"
-            } else {
-                "peers were found, but none is in this chat; check --topic"
-            });
-            self.invite();
         }
-        self.announce_if_due().await;
-    }
-
-    async fn announce_if_due(&self) {
-        let peers = self.presence.peers();
-        let has_changed = self.announced_to.replace(peers.clone()) != peers;
-        if !peers.is_empty() && (has_changed || self.announce_at.get() <= self.now()) {
-            self.announce_at.set(self.now().saturating_add(ANNOUNCE_INTERVAL));
-            let announcement = format!("here {}", self.nick.borrow());
-            // It only fails if the mesh has stopped, which ends `listen`.
-            let _ = self.presence.publish(announcement).await;
+        let is_namesake = |other: &&Name| {
+            *other != name
+                && other.nick.as_ref().zip(name.nick.as_ref()).is_some_and(|(a, b)| a.eq_ignore_ascii_case(b))
+        };
+        if let Some(other) = roster.iter().find(is_namesake).filter(|_| event != "left") {
+            people
+                .iter()
+                .for_each(|person| person.notice(format_args!("{name} has the nick of {other}, but another key")));
         }
     }
 
-    pub(super) fn invite(&self) {
-        self.screen.notice("others can join by typing:");
-        self.invitations.iter().for_each(|command| self.screen.notice(format_args!("  {command}")));
+    /// Removes those that have left, and looks after the links to the others.
+    pub(super) async fn tick(&self) {
+        let expired = self.roster.borrow_mut().expire(self.now());
+        expired.iter().for_each(|(name, change)| self.show_change(name, change));
+        let others = self.roster.borrow().iter().map(|name| name.peer).collect::<BTreeSet<_>>();
+        let others = Vec::from_iter(others.into_iter().filter(|peer| *peer != self.node.peer_id()));
+        let neighbours = self.lines.peers().len();
+        if !self.had_neighbours.replace(neighbours > 0) && neighbours > 0 && self.presence.peers().is_empty() {
+            self.owner.notice("a peer without a nick is here");
+        }
+        let company = if others.is_empty() || neighbours > 0 { self.company.get() } else { Company::Lost };
+        self.company.set(company);
+        self.network.meet(others, neighbours);
+        self.network.report(&self.owner, neighbours > 0, company).await;
     }
 
     pub(super) async fn wait_for_peer(&self, peer_timeout: Duration) -> Result<(), Failure> {
@@ -179,43 +227,52 @@ impl Room {
         })
     }
 
-    pub(super) async fn say(&self, text: &str) -> Result<(), Failure> {
-        self.announce_if_due().await;
-        let told =
-            self.lines.publish(text).await.map_err(|error| Failure::new(error, "report this as a bug in septa"))?;
-        if self.screen.has_editor() {
-            self.show(self.node.peer_id(), Some(&self.nick.borrow()), text);
+    /// Returns the message for a line of `writer`.
+    pub(super) fn message(&self, writer: &Person, text: &str) -> String {
+        match writer.name.borrow().to_guest() {
+            Some(guest) => guest.sign(text),
+            // The owner's input can come from strangers, and must not pass for a guest's line.
+            None if self.is_open && Guest::of_line(text).is_some() => format!(" {text}"),
+            None => text.to_owned(),
         }
-        if told == 0 {
-            self.screen.notice("no one is here; the line reaches only those who join within 10 s");
+    }
+
+    /// Waits while the neighbours read too slowly, or the node has used up its rate.
+    pub(super) async fn say(&self, writer: &Rc<Person>, text: &str) -> Result<(), Failure> {
+        let name = writer.name();
+        self.announcer.introduce(name.to_guest()).await;
+        let told = self.lines.publish(self.message(writer, text)).await.map_err(Failure::bug)?;
+        self.show(&name, text, Some(writer));
+        let was_told = writer.knows_of_isolation.replace(told == 0);
+        if told > 0 {
+            let roster = self.roster.borrow();
+            let links = self
+                .lines
+                .peers()
+                .into_iter()
+                .filter_map(|peer| Some((self.node.connection(&peer)?, roster.name(peer))));
+            self.receipts.expect(writer, text, links);
+        } else if !self.is_open {
+            writer.notice("no one is here; the line reaches only those who join within 10 s");
+        } else if !was_told {
+            writer.notice("no other node is connected; until one is, a line reaches only the people at this node");
         }
         Ok(())
     }
 
-    pub(super) async fn rename(&self, nick: String) {
-        self.screen.notice(format_args!("you are now {}", label(&self.node.peer_id(), Some(&nick))));
-        self.warn_of_namesake(&self.node.peer_id(), &nick);
-        self.nick.replace(nick);
-        self.announce_at.set(self.now());
-        self.announce_if_due().await;
-    }
-
     /// Lists the participants, and the neighbours that subscribe without announcing themselves.
-    pub(super) fn who(&self) {
-        let (roster, own) = (self.roster.borrow(), self.nick.borrow());
-        let named = [(self.node.peer_id(), own.as_str())].into_iter().chain(roster.iter());
-        let unnamed = self.lines.peers().into_iter().filter(|peer| roster.nick(peer).is_none());
-        for (peer, nick) in named.map(|(peer, nick)| (peer, Some(nick))).chain(unnamed.map(|peer| (peer, None))) {
-            let you = if peer == self.node.peer_id() { " (you)" } else { "" };
-            let json = json!({ "event": "present", "peer": peer.to_string(), "nick": nick });
-            self.screen.event(format_args!("{peer} {}{you}", label(&peer, nick)), json);
+    pub(super) fn who(&self, person: &Person) {
+        let (roster, own, neighbours) = (self.roster.borrow(), person.name(), self.lines.peers());
+        let unnamed =
+            Vec::from_iter(neighbours.iter().map(|peer| roster.name(*peer)).filter(|name| name.nick.is_none()));
+        for name in iter::once(&own).chain(roster.iter().filter(|name| **name != own)).chain(&unnamed) {
+            let remark = match () {
+                () if *name == own => " (you)",
+                () if name.peer != own.peer && neighbours.is_empty() => " (cannot be reached)",
+                () => "",
+            };
+            person.event(format_args!("{} {name}{remark}", name.peer), name.json("present"));
         }
-        self.invite();
-    }
-
-    pub(super) async fn leave(&self) {
-        // Without it, the others notice the silence.
-        let _ = self.presence.publish("bye").await;
     }
 
     fn now(&self) -> Instant {

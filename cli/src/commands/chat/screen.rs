@@ -19,7 +19,7 @@ use crate::{
     signals, terminal,
 };
 
-const CLEAR_ROW: &str = "\r\x1b[K";
+pub(super) const CLEAR_ROW: &str = "\r\x1b[K";
 
 /// Escapes everything that it prints. Dropping it restores the terminal.
 pub(super) struct Screen {
@@ -49,13 +49,11 @@ impl Screen {
     }
 
     /// Prints a message of a participant.
-    pub(super) fn message(&self, label: &str, text: &str, json: Value) {
-        let line = format!("<{label}> {text}");
+    pub(super) fn message(&self, line: &str, json: Value) {
         if !self.output.is_for_people() {
             return self.output.print(line, json);
         }
-        // If the terminal wrapped the line, a padded message could begin a row with another participant's name.
-        let rows = textwrap::fill(&escape::line(&line), textwrap::Options::new(columns()).subsequent_indent("  | "));
+        let rows = rows(line, columns());
         if self.has_editor() { self.draw(&(rows + "\n")) } else { self.output.note(rows) }
     }
 
@@ -91,6 +89,11 @@ impl Drop for Screen {
             terminal::restore();
         }
     }
+}
+
+/// Escapes a line and wraps it. If the terminal did, a padded message could begin a row with another participant's name.
+pub(super) fn rows(line: &str, columns: usize) -> String {
+    textwrap::fill(&escape::line(line), textwrap::Options::new(columns).subsequent_indent("  | "))
 }
 
 fn columns() -> usize {

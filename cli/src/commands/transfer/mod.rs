@@ -17,7 +17,7 @@ use septa_driver::{
     offer::Stage,
 };
 
-use crate::{args::NetworkArgs, context::Context, failure::Failure};
+use crate::{args::NetworkArgs, context::Context, failure::Failure, own_sockets};
 
 /// How often the state of a transfer is shown.
 const TICK: Duration = Duration::from_millis(50);
@@ -25,9 +25,7 @@ const TICK: Duration = Duration::from_millis(50);
 async fn start(context: &Context, builder: NodeBuilder, network: &NetworkArgs) -> Result<Node, Failure> {
     // TLS has AES, which most processors run faster than the cipher of Noise. A relay may have only Noise.
     let node = context.build_node(builder.dial_security(DialSecurity::TlsOrNoise))?;
-    for address in &network.listen {
-        node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
-    }
+    own_sockets::listen(&node, &network.listen).await?;
     Ok(node)
 }
 

@@ -128,7 +128,7 @@ impl Service {
     }
 }
 
-/// Listens, by default on every IPv4 address. Port 0 stands for `last` if that is free. Returns the port to remember.
+/// Listens, by default on every address. Port 0 stands for `last` if that is free. Returns the port to remember.
 async fn listen(node: &Node, addresses: &[Multiaddr], mut last: Option<u16>) -> Result<Option<u16>, Failure> {
     let default = addresses.is_empty().then_some((Ipv4Addr::UNSPECIFIED, 0).into());
     for socket in addresses.iter().filter_map(Multiaddr::socket_addr).chain(default) {
@@ -141,6 +141,9 @@ async fn listen(node: &Node, addresses: &[Multiaddr], mut last: Option<u16>) -> 
         let bound = node.listen(&at(socket.port())).await;
         let bound = bound.map_err(|error| Failure::new(error, "choose another --listen address"))?;
         last = bound.socket_addr().map(|bound| bound.port());
+    }
+    if addresses.is_empty() {
+        crate::own_sockets::listen_on_ipv6(node, last.unwrap_or(0)).await;
     }
     Ok(last)
 }

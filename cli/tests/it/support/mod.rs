@@ -2,6 +2,7 @@
 #![cfg_attr(not(unix), allow(dead_code, reason = "many tests need Unix"))]
 #![allow(clippy::disallowed_methods, reason = "a test that waits for a process needs threads")]
 
+pub(crate) mod chat;
 #[cfg(unix)]
 pub(crate) mod node;
 pub(crate) mod relay;
@@ -75,6 +76,14 @@ impl Running {
         let descriptors = std::fs::read_dir(format!("/proc/{}/fd", self.0.id())).expect("the process is ours");
         let targets = descriptors.filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok());
         targets.filter(|target| target.to_string_lossy().starts_with("socket:")).count()
+    }
+
+    /// The resident memory, in KiB.
+    #[cfg(all(target_os = "linux", feature = "ssh"))]
+    pub(crate) fn memory(&self) -> usize {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.0.id())).expect("the process is ours");
+        let mut words = status.split_whitespace().skip_while(|word| *word != "RssAnon:");
+        words.nth(1).and_then(|kib| kib.parse().ok()).expect("it has memory")
     }
 
     pub(crate) fn is_running(&mut self) -> bool {

@@ -148,6 +148,24 @@ async fn two_homes_chat() {
     .await;
 }
 
+#[tokio::test]
+async fn guests_in_two_homes_keep_each_other_when_their_host_leaves() {
+    in_lab(HOMES, async |folder| {
+        let (_relay, relay) = relay(folder, "").await;
+        let mut host = Running::start("relay", folder, &format!("chat --no-mdns --nick host --relay {relay}")).await;
+        let pasted = after(&mut host.errors, "septa chat").await;
+        let mut first = Running::start("a", folder, &format!("chat --nick first {pasted}")).await;
+        let mut second = Running::start("b", folder, &format!("chat --nick second {pasted}")).await;
+        after(&mut first.errors, "* second#").await;
+        after(&mut second.errors, "* first#").await;
+        host.child.stdin = None;
+        host.child.wait().await.unwrap();
+        second.child.stdin.as_mut().unwrap().write_all(b"still here\n").await.unwrap();
+        assert_eq!(after(&mut first.out, "> ").await, "still here");
+    })
+    .await;
+}
+
 mod go {
     use super::*;
     use crate::peer::{Peer, Program};

@@ -1,0 +1,89 @@
+//! Reads OpenSSH's file of authorized keys.
+
+use std::collections::BTreeSet;
+
+use ssh_key::{PublicKey, public::KeyData};
+
+const TYPES: [&str; 5] =
+    ["ssh-ed25519", "ecdsa-sha2-nistp256", "ecdsa-sha2-nistp384", "ecdsa-sha2-nistp521", "ssh-rsa"];
+
+/// The contents of a file. Its texts never quote it, because it could be a private key.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub(super) struct AuthorizedKeys {
+    pub(super) keys: BTreeSet<KeyData>,
+    /// The first line that is wrong.
+    pub(super) mistake: Option<String>,
+    /// The first line with a key of another type. It admits no one, so the others stay valid.
+    pub(super) skipped: Option<String>,
+}
+
+impl AuthorizedKeys {
+    pub(super) fn parse(text: &str) -> Self {
+        let mut file = Self::default();
+        let lines = (1_usize..).zip(text.lines().map(str::trim));
+        for (number, line) in lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')) {
+            match key_of(line) {
+                Ok(Some(key)) => _ = file.keys.insert(key),
+                Ok(None) => _ = file.skipped.get_or_insert(format!("line {number} is no Ed25519, ECDSA or RSA key")),
+                Err(mistake) => _ = file.mistake.get_or_insert(format!("line {number} {mistake}")),
+            }
+        }
+        file
+    }
+
+    pub(super) fn admits(&self, key: &KeyData) -> bool {
+        self.mistake.is_none() && self.keys.contains(key)
+    }
+}
+
+/// Returns `None` for a key of another type.
+fn key_of(line: &str) -> Result<Option<KeyData>, &'static str> {
+    let is_type = |word: &str| ["ssh-", "ecdsa-", "sk-"].iter().any(|start| word.starts_with(start));
+    // These only forbid what no guest can do anyway. Ignoring another one, such as `from=`, would admit too many.
+    let is_harmless = |option: &str| {
+        let option = option.to_ascii_lowercase();
+        option == "restrict" || (option.starts_with("no-") && !option.contains(['=', '"']))
+    };
+    let mut words = line.split_whitespace().peekable();
+    if words.next_if(|word| !is_type(word)).is_some_and(|options| !options.split(',').all(is_harmless)) {
+        return Err(if words.any(is_type) { "has an option other than restrict and no-*" } else { "is no public key" });
+    }
+    match words.next().filter(|word| is_type(word)).zip(words.next()) {
+        Some((kind, data)) if TYPES.contains(&kind) => PublicKey::from_openssh(&format!("{kind} {data}"))
+            .map(|key| Some(key.key_data().clone()))
+            .map_err(|_| "has a damaged or incomplete key"),
+        Some(_) => Ok(None),
+        None => Err("is no public key"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB";
+
+    #[test]
+    fn harmless_options_comments_and_other_types_are_taken() {
+        let tabbed = KEY.replace(' ', "\t ");
+        let text = format!("# team\n\n sk-ssh-ed25519@openssh.com AAAA\nrestrict,No-Pty {tabbed} Ann from=x\n");
+        let file = AuthorizedKeys::parse(&text);
+        assert!(file.admits(file.keys.first().unwrap()));
+        assert_eq!(file.skipped.unwrap(), "line 3 is no Ed25519, ECDSA or RSA key");
+    }
+
+    #[test]
+    fn one_wrong_line_admits_no_one() {
+        for (line, mistake) in [
+            (format!("from=\"10.0.0.1\" {KEY}"), "has an option"),
+            (format!("no-pty,command=\"a b\" {KEY}"), "has an option"),
+            (format!("cert-authority {KEY}"), "has an option"),
+            (KEY[..KEY.len() - 4].to_owned(), "has a damaged"),
+            ("-----BEGIN OPENSSH PRIVATE KEY-----".to_owned(), "is no public key"),
+        ] {
+            let file = AuthorizedKeys::parse(&format!("{KEY}\n{line}"));
+            assert!(!file.admits(file.keys.first().unwrap()));
+            assert!(file.mistake.unwrap().starts_with(&format!("line 2 {mistake}")), "{line}");
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! The key by which SSH clients recognise this chat. It is not the node's identity, which is usually new in each run.
+
+use std::{
+    io::{ErrorKind, Write},
+    path::{Path, PathBuf},
+};
+
+use septa_core::Seed;
+use ssh_key::{LineEnding, PrivateKey, private::Ed25519Keypair};
+use zeroize::Zeroizing;
+
+use crate::{failure::Failure, identity_file, packages::Home, small_file, whole_file::cannot_write};
+
+/// Maximum length of the file, in bytes. An RSA key of 16,384 bits fits.
+const MAX_LEN: usize = 16 * 1024;
+
+/// Reads a key in OpenSSH's format. If the file is missing, creates an Ed25519 key that only this user can read.
+pub(super) fn load_or_create(file: Option<PathBuf>, seed: Seed) -> Result<PrivateKey, Failure> {
+    let file = file.map_or_else(|| Home::usual_file("ssh_host.key", "pass --host-key FILE"), Ok)?;
+    if file.symlink_metadata().is_err() {
+        create(&file, seed)?;
+    }
+    let text = Zeroizing::new(small_file::read_text(&file, MAX_LEN)?);
+    let key = PrivateKey::from_openssh(text.trim()).ok().filter(|key| !key.is_encrypted()).ok_or_else(|| {
+        Failure::new(
+            format_args!("{} holds no private OpenSSH key without a passphrase", file.display()),
+            "restore it, or name a missing file with --host-key to get a new key, about which the guests' ssh will warn",
+        )
+    })?;
+    identity_file::warn_if_readable(&file);
+    Ok(key)
+}
+
+/// The file appears whole. Of two chats that start together, both use the key of the first.
+fn create(file: &Path, mut seed: Seed) -> Result<(), Failure> {
+    let key = PrivateKey::from(Ed25519Keypair::from_seed(&Zeroizing::new(seed.secret_stream().next_key())));
+    let text = key.to_openssh(LineEnding::LF).map_err(Failure::bug)?;
+    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let created = tempfile::NamedTempFile::new_in(folder).and_then(|mut temporary| {
+        temporary.write_all(text.as_bytes()).and_then(|()| temporary.as_file().sync_all())?;
+        temporary.persist_noclobber(file).map(drop).map_err(|failed| failed.error)
+    });
+    created
+        .or_else(|error| if error.kind() == ErrorKind::AlreadyExists { Ok(()) } else { Err(cannot_write(file, error)) })
+}

@@ -1,0 +1,150 @@
+//! Responds to a client's requests. It gets one channel with a shell, and nothing else.
+//!
+//! The library refuses what has no method here: passwords, certificates, the agent and every kind of forwarding.
+
+use std::time::Duration;
+
+use russh::{
+    Channel, ChannelId, MethodKind, Pty,
+    server::{Auth, ChannelOpenHandle, Config, Handler, Msg, PublicKeyOffer, Session, VerifiedPublicKey},
+};
+use ssh_key::{Algorithm, PrivateKey, PublicKey};
+use tokio::sync::{oneshot, watch};
+
+use crate::commands::chat::authorized_keys::AuthorizedKeys;
+
+/// Maximum number of refused attempts of a connection.
+const MAX_ATTEMPTS: usize = 6;
+/// Maximum size of a session's unread input, in bytes.
+const WINDOW: u32 = 64 * 1024;
+
+pub(super) fn config(host_key: PrivateKey) -> Config {
+    let mut config = Config::default();
+    config.keys = vec![host_key];
+    config.methods = [MethodKind::PublicKey][..].into();
+    // The request with which a client asks for the methods counts, too.
+    config.max_auth_attempts = MAX_ATTEMPTS + 1;
+    // A client tries its keys in turn. Public keys cannot be guessed, so a long delay would protect nothing.
+    (config.auth_rejection_time, config.auth_rejection_time_initial) =
+        (Duration::from_millis(50), Some(Duration::ZERO));
+    (config.max_channels, config.window_size, config.channel_buffer_size) = (1, WINDOW, 8);
+    // A guest can read for hours without typing.
+    config.inactivity_timeout = None;
+    (config.keepalive_interval, config.keepalive_max) = (Some(Duration::from_secs(30)), 3);
+    config.nodelay = true;
+    config
+}
+
+/// A client that has proved its key, and has opened its channel.
+pub(super) struct Client {
+    pub(super) user: String,
+    pub(super) key: PublicKey,
+    pub(super) channel: Channel<Msg>,
+}
+
+pub(super) struct Login {
+    keys: watch::Receiver<AuthorizedKeys>,
+    proved: Option<(String, PublicKey)>,
+    opened: Option<oneshot::Sender<Client>>,
+    has_shell: bool,
+}
+
+impl Login {
+    pub(super) fn new(keys: watch::Receiver<AuthorizedKeys>, opened: oneshot::Sender<Client>) -> Self {
+        Self { keys, proved: None, opened: Some(opened), has_shell: false }
+    }
+
+    fn judge(&self, key: &PublicKey, algorithm: &Algorithm) -> Auth {
+        let is_sha1 = *algorithm == Algorithm::Rsa { hash: None };
+        if !is_sha1 && self.keys.borrow().admits(key.key_data()) { Auth::Accept } else { only_keys() }
+    }
+}
+
+/// Without the list, the library would stop offering keys after a wrong one.
+fn only_keys() -> Auth {
+    Auth::Reject { proceed_with_methods: Some([MethodKind::PublicKey][..].into()), partial_success: false }
+}
+
+impl Handler for Login {
+    type Error = russh::Error;
+
+    async fn auth_publickey_offered(&mut self, _: &str, offer: PublicKeyOffer<'_>) -> Result<Auth, Self::Error> {
+        Ok(self.judge(offer.public_key, offer.algorithm))
+    }
+
+    /// Only this call follows a check of the signature.
+    async fn auth_publickey(&mut self, user: &str, key: VerifiedPublicKey<'_>) -> Result<Auth, Self::Error> {
+        let verdict = self.judge(key.public_key, key.algorithm);
+        self.proved = (verdict == Auth::Accept).then(|| (user.to_owned(), key.public_key.clone()));
+        Ok(verdict)
+    }
+
+    async fn channel_open_session(
+        &mut self,
+        channel: Channel<Msg>,
+        reply: ChannelOpenHandle,
+        _: &mut Session,
+    ) -> Result<(), Self::Error> {
+        // Dropping the reply refuses the channel.
+        if let Some(((user, key), opened)) = self.proved.take().zip(self.opened.take())
+            && opened.send(Client { user, key, channel }).is_ok()
+        {
+            reply.accept().await;
+        }
+        Ok(())
+    }
+
+    async fn pty_request(
+        &mut self,
+        channel: ChannelId,
+        _: &str,
+        _: u32,
+        _: u32,
+        _: u32,
+        _: u32,
+        _: &[(Pty, u32)],
+        session: &mut Session,
+    ) -> Result<(), Self::Error> {
+        if self.has_shell { session.channel_failure(channel) } else { session.channel_success(channel) }
+    }
+
+    async fn shell_request(&mut self, channel: ChannelId, session: &mut Session) -> Result<(), Self::Error> {
+        let had_shell = std::mem::replace(&mut self.has_shell, true);
+        if had_shell { session.channel_failure(channel) } else { session.channel_success(channel) }
+    }
+
+    async fn exec_request(&mut self, channel: ChannelId, _: &[u8], session: &mut Session) -> Result<(), Self::Error> {
+        session.channel_failure(channel)
+    }
+
+    async fn subsystem_request(
+        &mut self,
+        channel: ChannelId,
+        _: &str,
+        session: &mut Session,
+    ) -> Result<(), Self::Error> {
+        session.channel_failure(channel)
+    }
+
+    async fn env_request(
+        &mut self,
+        channel: ChannelId,
+        _: &str,
+        _: &str,
+        session: &mut Session,
+    ) -> Result<(), Self::Error> {
+        session.channel_failure(channel)
+    }
+
+    async fn x11_request(
+        &mut self,
+        channel: ChannelId,
+        _: bool,
+        _: &str,
+        _: &str,
+        _: u32,
+        session: &mut Session,
+    ) -> Result<(), Self::Error> {
+        session.channel_failure(channel)
+    }
+}

@@ -1,0 +1,97 @@
+//! `septa chat` with its defaults, on networks that change. `.ci/run multicast` provides the namespaces.
+
+use std::{env, process::Command};
+
+use crate::support::{Folder, chat::Chat};
+
+fn shell(script: &str) {
+    assert!(env::var_os("SEPTA_NETNS").is_some(), "run this test under interop/netns");
+    assert!(Command::new("bash").args(["-euc", script]).status().unwrap().success(), "{script}");
+}
+
+/// The hosts `desk` and `laptop`, with a cable between them and no other network.
+struct Cable;
+
+impl Cable {
+    fn new(addresses: [&str; 2]) -> Self {
+        shell(
+            "ip netns add desk; ip netns add laptop; ip link add eth0 netns desk type veth peer name eth0 netns laptop",
+        );
+        for (host, address) in ["desk", "laptop"].into_iter().zip(addresses) {
+            shell(&format!(
+                "ip -n {host} link set lo up; ip -n {host} link set eth0 up; ip -n {host} address add {address} dev eth0"
+            ));
+        }
+        Self
+    }
+
+    fn septa(&self, host: &str, args: &[&str]) -> Chat {
+        let mut command = Command::new("nsenter");
+        command.args([&format!("--net=/run/netns/{host}"), env!("CARGO_BIN_EXE_septa")]).args(args);
+        Chat::run(command)
+    }
+
+    fn chats(&self) -> [Chat; 2] {
+        let chats = ["desk", "laptop"].map(|host| self.septa(host, &["chat", "--nick", host]));
+        chats.iter().for_each(|chat| drop(chat.stderr.find(" joined")));
+        chats
+    }
+}
+
+impl Drop for Cable {
+    fn drop(&mut self) {
+        shell("ip netns delete desk; ip netns delete laptop");
+    }
+}
+
+#[test]
+#[ignore = "sends multicast: run it under interop/netns"]
+fn a_chat_and_a_transfer_meet_by_multicast_with_only_ipv6() {
+    let cable = Cable::new(["fd00::1/64 nodad", "fd00::2/64 nodad"]);
+    let [desk, laptop] = cable.chats();
+    assert!(desk.address().starts_with("/ip6/fd00::1/tcp/"));
+    laptop.write("hello\n");
+    desk.stdout.find("> hello");
+
+    let folder = Folder::new("send-ipv6");
+    std::fs::write(folder.file("a"), "text").unwrap();
+    let sender = cable.septa("desk", &["send", &folder.file("a")]);
+    let code = sender.stdout.find("septa recv ").rsplit(' ').next().unwrap().to_owned();
+    let mut receiver = cable.septa("laptop", &["recv", &code, "--search", "50", "--out", &folder.file("b")]);
+    assert_eq!(receiver.end(), Some(0), "{}", receiver.stderr.rest());
+}
+
+#[test]
+#[ignore = "sends multicast: run it under interop/netns"]
+fn after_a_change_of_address_multicast_heals_and_no_line_is_lost_in_silence() {
+    let cable = Cable::new(["10.9.1.1/24", "10.9.1.2/24"]);
+    let [desk, laptop] = cable.chats();
+    assert!(laptop.address().starts_with("/ip4/10.9.1.2/"));
+    shell("ip -n laptop address flush dev eth0");
+    for chat in [&desk, &laptop] {
+        chat.write("into the void\n");
+        chat.stderr.find(r#"does not respond; your line "into the void" may not have arrived yet"#);
+    }
+    shell("ip -n laptop address add 10.9.1.22/24 dev eth0");
+    let mut seen = laptop.stderr.until("septa chat /ip4/10.9.1.22/").concat();
+    if !seen.contains("broke") {
+        seen = laptop.stderr.find("broke");
+    }
+    assert!(seen.contains(r#"broke; your line "into the void" may not have arrived there"#));
+    assert!(desk.stderr.find("laptop#").contains(r#"broke; your line "into the void" may not have arrived there"#));
+    laptop.write("back\n");
+    desk.stdout.find("> back");
+}
+
+#[test]
+#[ignore = "sends multicast: run it under interop/netns"]
+fn a_chat_without_a_network_says_so_and_finds_others_by_multicast_later() {
+    let cable = Cable::new(["10.9.1.1/24", "10.9.1.2/24"]);
+    shell("ip -n laptop address flush dev eth0");
+    let laptop = cable.septa("laptop", &["chat"]);
+    laptop.stderr.find("this machine has no network address");
+    shell("ip -n laptop address add 10.9.1.22/24 dev eth0");
+    laptop.stderr.find("septa chat /ip4/10.9.1.22/");
+    let _desk = cable.septa("desk", &["chat"]);
+    laptop.stderr.find(" joined");
+}
