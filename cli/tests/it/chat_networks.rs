@@ -83,6 +83,22 @@ fn after_a_change_of_address_multicast_heals_and_no_line_is_lost_in_silence() {
     desk.stdout.find("> back");
 }
 
+#[cfg(feature = "ssh")]
+#[test]
+#[ignore = "changes addresses: run it under interop/netns"]
+fn the_ssh_command_follows_the_address_as_multicast_does() {
+    let (cable, folder) = (Cable::new(["10.9.1.1/24", "10.9.1.2/24"]), Folder::new("ssh-address"));
+    std::fs::write(folder.file("keys"), "").unwrap();
+    let (keys, host_key) = (folder.file("keys"), folder.file("host"));
+    let desk =
+        cable.septa("desk", &["chat", "--ssh", "0.0.0.0:2222", "--authorized-keys", &keys, "--host-key", &host_key]);
+    desk.stderr.find("ssh -p 2222 NICK@10.9.1.1");
+    shell("ip -n desk address flush dev eth0; ip -n desk address add 10.9.1.9/24 dev eth0");
+    desk.stderr.find("ssh -p 2222 NICK@10.9.1.9");
+    shell("ip -n desk address add fd00::1/64 nodad dev eth0; ip -n desk -4 address flush dev eth0");
+    desk.stderr.find("guests there need --ssh [::]:2222");
+}
+
 #[test]
 #[ignore = "sends multicast: run it under interop/netns"]
 fn a_chat_without_a_network_says_so_and_finds_others_by_multicast_later() {

@@ -7,6 +7,9 @@ use ssh_key::{PublicKey, public::KeyData};
 const TYPES: [&str; 5] =
     ["ssh-ed25519", "ecdsa-sha2-nistp256", "ecdsa-sha2-nistp384", "ecdsa-sha2-nistp521", "ssh-rsa"];
 
+/// `cat` leaves that of each file at the start of its line.
+const BOM: char = '\u{feff}';
+
 /// The contents of a file. Its texts never quote it, because it could be a private key.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub(super) struct AuthorizedKeys {
@@ -20,7 +23,7 @@ pub(super) struct AuthorizedKeys {
 impl AuthorizedKeys {
     pub(super) fn parse(text: &str) -> Self {
         let mut file = Self::default();
-        let lines = (1_usize..).zip(text.lines().map(str::trim));
+        let lines = (1_usize..).zip(text.lines().map(|line| line.trim_start_matches(BOM).trim()));
         for (number, line) in lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')) {
             match key_of(line) {
                 Ok(Some(key)) => _ = file.keys.insert(key),
@@ -44,11 +47,23 @@ fn key_of(line: &str) -> Result<Option<KeyData>, &'static str> {
         let option = option.to_ascii_lowercase();
         option == "restrict" || (option.starts_with("no-") && !option.contains(['=', '"']))
     };
+    if line.starts_with("----") {
+        return Err(if line.contains("PRIVATE") {
+            "is no public key, but the start of a private one"
+        } else {
+            "is no public key in OpenSSH's format; convert it with ssh-keygen -i"
+        });
+    }
     let mut words = line.split_whitespace().peekable();
     if words.next_if(|word| !is_type(word)).is_some_and(|options| !options.split(',').all(is_harmless)) {
         return Err(if words.any(is_type) { "has an option other than restrict and no-*" } else { "is no public key" });
     }
-    match words.next().filter(|word| is_type(word)).zip(words.next()) {
+    let key = words.next().filter(|word| is_type(word)).zip(words.next());
+    match key {
+        // The data of every key begins with the length of its type. In a comment, it admits no one.
+        Some(_) if words.any(|word| word.starts_with("AAAA") && word.len() > 60) => {
+            Err("has two keys; put a line break before the second")
+        }
         Some((kind, data)) if TYPES.contains(&kind) => PublicKey::from_openssh(&format!("{kind} {data}"))
             .map(|key| Some(key.key_data().clone()))
             .map_err(|_| "has a damaged or incomplete key"),
@@ -66,7 +81,7 @@ mod tests {
     #[test]
     fn harmless_options_comments_and_other_types_are_taken() {
         let tabbed = KEY.replace(' ', "\t ");
-        let text = format!("# team\n\n sk-ssh-ed25519@openssh.com AAAA\nrestrict,No-Pty {tabbed} Ann from=x\n");
+        let text = format!("# team\n\n sk-ssh-ed25519@openssh.com AAAA\n{BOM}restrict,No-Pty {tabbed} Ann from=x\n");
         let file = AuthorizedKeys::parse(&text);
         assert!(file.admits(file.keys.first().unwrap()));
         assert_eq!(file.skipped.unwrap(), "line 3 is no Ed25519, ECDSA or RSA key");
@@ -79,6 +94,8 @@ mod tests {
             (format!("no-pty,command=\"a b\" {KEY}"), "has an option"),
             (format!("cert-authority {KEY}"), "has an option"),
             (KEY[..KEY.len() - 4].to_owned(), "has a damaged"),
+            (format!("{KEY} ann@home{KEY} bob@work"), "has two keys"),
+            ("---- BEGIN SSH2 PUBLIC KEY ----".to_owned(), "is no public key in OpenSSH's format"),
             ("-----BEGIN OPENSSH PRIVATE KEY-----".to_owned(), "is no public key"),
         ] {
             let file = AuthorizedKeys::parse(&format!("{KEY}\n{line}"));

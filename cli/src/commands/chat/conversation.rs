@@ -2,7 +2,7 @@
 
 use std::{io, ops::ControlFlow, rc::Rc, time::Duration};
 
-use tokio::sync::mpsc::Receiver;
+use tokio::sync::{mpsc::Receiver, oneshot};
 
 use super::{
     input::{self, Input},
@@ -33,6 +33,8 @@ pub(super) struct Visit {
     pub(super) has_terminal: bool,
     pub(super) lines: Receiver<String>,
     pub(super) outbox: Outbox,
+    /// Takes whether all lines have arrived, as far as is known.
+    pub(super) is_whole: oneshot::Sender<bool>,
 }
 
 /// Handles standard input. A line from a pipe waits up to `peer_timeout` for a peer, and for its confirmation at the end.
@@ -67,7 +69,7 @@ pub(super) async fn of_owner(room: &Room, peer_timeout: Duration) -> Result<(), 
     }
 }
 
-pub(super) async fn of_guest(room: &Room, Visit { guest, has_terminal, mut lines, outbox }: Visit) {
+pub(super) async fn of_guest(room: &Room, Visit { guest, has_terminal, mut lines, outbox, is_whole }: Visit) {
     let name = Name::of_guest(room.owner.name().peer, guest);
     let guest = Rc::new(Person::new(name, Outlet::Session(outbox.clone()), has_terminal));
     room.admit(&guest);
@@ -75,6 +77,7 @@ pub(super) async fn of_guest(room: &Room, Visit { guest, has_terminal, mut lines
         && matches!(handle_line(room, &guest, &line, None).await, Ok(ControlFlow::Continue(())))
     {}
     warn_of_last_lines(&guest).await;
+    let _ = is_whole.send(guest.unconfirmed.get() + guest.lost.get() == 0);
     room.dismiss(&guest);
     outbox.close();
 }
@@ -102,7 +105,10 @@ async fn handle_line(
     let too_long = || Failure::new(format_args!("a line of more than {max_len} bytes was not sent"), "split it");
     match line.split_once(' ').unwrap_or((line, "")) {
         _ if line.len() > max_len && peer_timeout.is_some() => return Err(too_long()),
-        _ if line.len() > max_len => person.notice(too_long()),
+        _ if line.len() > max_len => {
+            person.lost.update(|count| count + 1);
+            person.notice(too_long());
+        }
         _ if line.trim().is_empty() => {}
         ("/quit", _) => return Ok(ControlFlow::Break(())),
         ("/who", _) => {

@@ -73,7 +73,7 @@ pub(crate) async fn run(context: &Context, args: ChatArgs) -> Result<(), Failure
     args.relays.reserve(&node).await?.into_iter().for_each(listening);
     let mesh =
         Mesh::builder(&node).mdns(!args.no_mdns).bootstrap(args.address.clone()).build().map_err(Failure::bug)?;
-    let name = Name::of_node(node.peer_id(), Some(args.nick.clone().unwrap_or_else(login_name)));
+    let name = Name::of_node(node.peer_id(), Some(args.nick.clone().unwrap_or_else(|| login_name(server.is_some()))));
     let owner = Person::new(name, Outlet::Screen(Screen::new(context.output)), io::stdin().is_terminal());
     let room = Room::join(&node, &mesh, &args.topic, owner, Network::new(&node, &mesh, &args), server.is_some())?;
     // Those in other networks cannot find this chat by themselves.
@@ -99,7 +99,7 @@ pub(crate) async fn run(context: &Context, args: ChatArgs) -> Result<(), Failure
     // Announcing can wait for a dead link, which is when the others have most to say.
     let (tick, announce) =
         (each_tick(async || room.tick().await), each_tick(async || room.announcer.announce_if_due().await));
-    let guests = OptionFuture::from(server.as_ref().map(|server| server.run(&room)));
+    let guests = OptionFuture::from(server.as_ref().map(|server| server.run(context, &room)));
     let background = async {
         tokio::join!(tick, announce, room.receipts.run(&mesh), guests, report_node, report_mesh, report_relays).0
     };
@@ -132,7 +132,7 @@ async fn each_tick(work: impl AsyncFn()) -> Infallible {
     }
 }
 
-fn login_name() -> String {
+fn login_name(has_guests: bool) -> String {
     let name = ["USER", "USERNAME"].into_iter().find_map(|variable| args::nick(&env::var(variable).ok()?).ok());
-    name.unwrap_or_else(|| "guest".to_owned())
+    name.unwrap_or_else(|| if has_guests { "host" } else { "guest" }.to_owned())
 }

@@ -48,7 +48,9 @@ pub(super) struct Network {
     /// The relays of `--relay`, and then the borrowed ones.
     relays: Vec<Multiaddr>,
     borrowed: Vec<Multiaddr>,
-    has_addresses: bool,
+    pub(super) has_addresses: bool,
+    /// Whether it accepts only certain peers at those addresses.
+    names_ids: bool,
     has_mdns: bool,
     has_guests: bool,
     /// The addresses of the last invitation.
@@ -83,6 +85,7 @@ impl Network {
             relays: [&args.relays.relay[..], &borrowed].concat(),
             borrowed,
             has_addresses: !args.address.is_empty(),
+            names_ids: args.address.iter().any(|address| address.peer_id().is_some()),
             has_mdns: !args.no_mdns,
             has_guests: args.ssh.ssh.is_some(),
             invited: RefCell::default(),
@@ -187,9 +190,14 @@ impl Network {
             self.node.listen_addrs().iter().filter_map(Multiaddr::socket_addr).all(|at| at.ip().is_loopback());
         let alone = if self.has_guests { "no other node is here" } else { "no one else is here" };
         let advice = match company {
-            _ if is_offline && !is_local => "this machine has no network address, so check its Wi-Fi or cable",
+            _ if is_offline && !is_local => {
+                "this machine has no network address that others can dial, so check its Wi-Fi or cable"
+            }
             Company::Lost => {
-                return "the connection to the others is lost; the chat keeps trying to reach them".to_owned();
+                let lost = "the connection to the others is lost; the chat keeps trying to reach them";
+                let restart =
+                    ". A chat that was started again has a new id: join it by HOST:PORT, or its new invitation";
+                return format!("{lost}{}", if self.names_ids { restart } else { "" });
             }
             Company::Left => "the others have left",
             // A relay is a peer, too, but speaks no gossip.

@@ -10,7 +10,7 @@ impl Server {
         args.ssh.map_or(Ok(None), |_| Err(Failure::usage("this septa was built without the feature ssh")))
     }
 
-    pub(super) async fn run(&self, _: &Room) {
+    pub(super) async fn run(&self, _: &Context, _: &Room) {
         let _ = conversation::of_guest;
     }
 

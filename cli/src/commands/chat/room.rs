@@ -254,7 +254,7 @@ impl Room {
             self.receipts.expect(writer, text, links);
         } else if !self.is_open {
             writer.notice("no one is here; the line reaches only those who join within 10 s");
-        } else if !was_told {
+        } else if !was_told && (self.network.has_addresses || self.company.get() != Company::None) {
             writer.notice("no other node is connected; until one is, a line reaches only the people at this node");
         }
         Ok(())

@@ -44,6 +44,7 @@ fn everything_but_a_known_key_and_a_shell_fails() {
         assert!(errors.contains(words), "{args:?}: {errors}");
     };
     refused("ann", "c", &[], "Permission denied (publickey)");
+    hub.chat.stderr.find("none of its keys is in");
     refused("ann", "a", &["-oPreferredAuthentications=password,keyboard-interactive"], "Permission denied (publickey)");
     refused("a+b", "a", &[], "a nick has 1 to 20");
     refused("ann", "a", &["-oRemoteCommand=id"], "exec request failed");

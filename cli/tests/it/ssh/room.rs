@@ -185,3 +185,15 @@ fn the_released_chat_reads_and_answers_guests() {
     old.write("welcome\n");
     assert!(ann.stdout.find("> welcome").starts_with("<old#"));
 }
+
+#[test]
+#[ignore = "needs OpenSSH: .ci/run ssh"]
+fn a_pipe_fails_only_if_a_line_was_not_sent() {
+    let hub = Hub::start("ssh-pipe", &[]);
+    for (line, code) in [("short".to_owned(), 0), ("x".repeat(5000), 1)] {
+        let mut guest = hub.enter("ann", "a", &[]);
+        guest.write(&format!("{line}\n"));
+        assert_eq!(guest.end(), Some(code));
+        assert!(!guest.stdout.rest().contains("no other node"));
+    }
+}

@@ -24,7 +24,7 @@ pub(super) fn load_or_create(file: Option<PathBuf>, seed: Seed) -> Result<Privat
     let key = PrivateKey::from_openssh(text.trim()).ok().filter(|key| !key.is_encrypted()).ok_or_else(|| {
         Failure::new(
             format_args!("{} holds no private OpenSSH key without a passphrase", file.display()),
-            "restore it, or name a missing file with --host-key to get a new key, about which the guests' ssh will warn",
+            "name the private key, or a missing file to get a new key, about which the guests' ssh will warn",
         )
     })?;
     identity_file::warn_if_readable(&file);
@@ -36,6 +36,12 @@ fn create(file: &Path, mut seed: Seed) -> Result<(), Failure> {
     let key = PrivateKey::from(Ed25519Keypair::from_seed(&Zeroizing::new(seed.secret_stream().next_key())));
     let text = key.to_openssh(LineEnding::LF).map_err(Failure::bug)?;
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    if !folder.is_dir() {
+        return Err(Failure::new(
+            format_args!("there is no folder {}", folder.display()),
+            "create it, or change --host-key",
+        ));
+    }
     let created = tempfile::NamedTempFile::new_in(folder).and_then(|mut temporary| {
         temporary.write_all(text.as_bytes()).and_then(|()| temporary.as_file().sync_all())?;
         temporary.persist_noclobber(file).map(drop).map_err(|failed| failed.error)

@@ -2,14 +2,14 @@
 //!
 //! The library refuses what has no method here: passwords, certificates, the agent and every kind of forwarding.
 
-use std::time::Duration;
+use std::{net::IpAddr, time::Duration};
 
 use russh::{
     Channel, ChannelId, MethodKind, Pty,
     server::{Auth, ChannelOpenHandle, Config, Handler, Msg, PublicKeyOffer, Session, VerifiedPublicKey},
 };
 use ssh_key::{Algorithm, PrivateKey, PublicKey};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::commands::chat::authorized_keys::AuthorizedKeys;
 
@@ -47,16 +47,33 @@ pub(super) struct Login {
     proved: Option<(String, PublicKey)>,
     opened: Option<oneshot::Sender<Client>>,
     has_shell: bool,
+    /// Whether the last key was refused.
+    is_refused: bool,
+    report: (mpsc::Sender<IpAddr>, IpAddr),
 }
 
 impl Login {
-    pub(super) fn new(keys: watch::Receiver<AuthorizedKeys>, opened: oneshot::Sender<Client>) -> Self {
-        Self { keys, proved: None, opened: Some(opened), has_shell: false }
+    pub(super) fn new(
+        keys: watch::Receiver<AuthorizedKeys>,
+        opened: oneshot::Sender<Client>,
+        report: (mpsc::Sender<IpAddr>, IpAddr),
+    ) -> Self {
+        Self { keys, proved: None, opened: Some(opened), has_shell: false, is_refused: false, report }
     }
 
-    fn judge(&self, key: &PublicKey, algorithm: &Algorithm) -> Auth {
+    fn judge(&mut self, key: &PublicKey, algorithm: &Algorithm) -> Auth {
         let is_sha1 = *algorithm == Algorithm::Rsa { hash: None };
-        if !is_sha1 && self.keys.borrow().admits(key.key_data()) { Auth::Accept } else { only_keys() }
+        self.is_refused = is_sha1 || !self.keys.borrow().admits(key.key_data());
+        if self.is_refused { only_keys() } else { Auth::Accept }
+    }
+}
+
+impl Drop for Login {
+    fn drop(&mut self) {
+        if self.is_refused {
+            // The owner is told only now and then anyway.
+            let _ = self.report.0.try_send(self.report.1);
+        }
     }
 }
 

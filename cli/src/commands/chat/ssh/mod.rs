@@ -6,7 +6,15 @@ mod login;
 mod places;
 mod session;
 
-use std::{cell::Cell, convert::Infallible, fmt::Display, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    cell::Cell,
+    convert::Infallible,
+    fmt::Display,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    path::PathBuf,
+    sync::Arc,
+    time::Duration,
+};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use russh::server::Config;
@@ -30,8 +38,7 @@ const GOODBYE: Duration = Duration::from_secs(1);
 
 pub(super) struct Server {
     listener: TcpListener,
-    /// The addresses that guests can type.
-    sockets: Vec<SocketAddr>,
+    local: SocketAddr,
     fingerprint: String,
     key_file: PathBuf,
     config: Arc<Config>,
@@ -51,13 +58,14 @@ impl Server {
         let cannot = |error: std::io::Error| {
             let hint = match error.kind() {
                 std::io::ErrorKind::AddrNotAvailable => "give --ssh an IP address of this machine",
-                _ => "choose another --ssh port, such as one above 1024",
+                std::io::ErrorKind::PermissionDenied => "choose an --ssh port above 1023",
+                _ => "choose another --ssh port",
             };
             Failure::new(format_args!("cannot serve SSH on {address}: {error}"), hint)
         };
         let listener = TcpListener::bind(address).await.map_err(cannot)?;
         Ok(Some(Self {
-            sockets: served_sockets(context.runtime(), &[listener.local_addr().map_err(cannot)?]).await,
+            local: listener.local_addr().map_err(cannot)?,
             listener,
             fingerprint: host_key.fingerprint(ssh_key::HashAlg::Sha256).to_string(),
             key_file,
@@ -70,8 +78,9 @@ impl Server {
     }
 
     /// Accepts guests, and carries out their lines.
-    pub(super) async fn run(&self, room: &Room) -> Infallible {
-        self.introduce(&room.owner);
+    pub(super) async fn run(&self, context: &Context, room: &Room) -> Infallible {
+        let json = json!({ "event": "ssh", "address": self.local.to_string(), "fingerprint": self.fingerprint });
+        room.owner.event(format_args!("SSH listens on {}, with the host key {}", self.local, self.fingerprint), json);
         // A session that waits here holds a place, so their number is bounded.
         let (door, mut arrivals) = mpsc::channel(1);
         let host = async {
@@ -85,22 +94,50 @@ impl Server {
             }
         };
         let watch_keys = key_file::watch(&self.key_file, &self.keys, |text| room.owner.notice(text));
-        let (never, (), ()) = tokio::join!(self.accept(&room.owner, door), watch_keys, host);
-        never
+        let (refused, mut refusals) = mpsc::channel(1);
+        let report = async {
+            while let Some(ip) = refusals.recv().await {
+                self.report_refusal(
+                    &room.owner,
+                    ip,
+                    format_args!("none of its keys is in {}", self.key_file.display()),
+                );
+            }
+        };
+        let (accept, invite) = (self.accept(&room.owner, door, refused), self.invite(context, &room.owner));
+        tokio::join!(accept, invite, watch_keys, host, report).0
     }
 
-    fn introduce(&self, owner: &Person) {
-        let json = |address: SocketAddr| json!({ "event": "ssh", "address": address.to_string(), "fingerprint": self.fingerprint });
-        if let Ok(address) = self.listener.local_addr() {
-            owner
-                .event(format_args!("SSH listens on {address}, with the host key {}", self.fingerprint), json(address));
-        }
-        for socket in &self.sockets {
-            owner.notice(format_args!("  ssh -p {} NICK@{}", socket.port(), socket.ip()));
+    /// Prints the commands that guests can type, and again whenever the machine's addresses change.
+    async fn invite(&self, context: &Context, owner: &Person) {
+        let (runtime, mut printed) = (context.runtime(), None);
+        loop {
+            let sockets = served_sockets(runtime, &[self.local]).await;
+            if printed.as_ref() != Some(&sockets) {
+                if printed.is_some() {
+                    owner.notice("the address for SSH has changed; guests can join by typing:");
+                }
+                sockets.iter().for_each(|at| owner.notice(format_args!("  ssh -p {} NICK@{}", at.port(), at.ip())));
+                let other_family = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), self.local.port());
+                let is_remote = |at: &SocketAddr| !at.ip().is_loopback() && !at.ip().is_unspecified();
+                if self.local.ip() == Ipv4Addr::UNSPECIFIED
+                    && !sockets.iter().any(is_remote)
+                    && served_sockets(runtime, &[other_family]).await.iter().any(is_remote)
+                {
+                    owner.notice(format_args!("this network has only IPv6; guests there need --ssh {other_family}"));
+                }
+                printed = Some(sockets);
+            }
+            runtime.interfaces_changed().await;
         }
     }
 
-    async fn accept(&self, owner: &Person, door: mpsc::Sender<conversation::Visit>) -> Infallible {
+    async fn accept(
+        &self,
+        owner: &Person,
+        door: mpsc::Sender<conversation::Visit>,
+        refused: mpsc::Sender<IpAddr>,
+    ) -> Infallible {
         let mut is_failing = false;
         loop {
             let accepted = self.listener.accept().await;
@@ -118,19 +155,19 @@ impl Server {
                 Ok(place) => {
                     let (config, keys, is_closing) =
                         (self.config.clone(), self.keys.subscribe(), self.is_closing.subscribe());
-                    let shared =
-                        session::Shared { config, gate: self.gate.clone(), keys, is_closing, door: door.clone() };
+                    let (gate, door, refused) = (self.gate.clone(), door.clone(), refused.clone());
+                    let shared = session::Shared { config, gate, keys, is_closing, door, refused };
                     tokio::spawn(session::serve(socket, from.ip(), place, shared));
                 }
-                Err(why) => self.report_refusal(owner, from, why),
+                Err(why) => self.report_refusal(owner, from.ip(), why),
             }
         }
     }
 
-    fn report_refusal(&self, owner: &Person, from: SocketAddr, why: impl Display) {
+    fn report_refusal(&self, owner: &Person, from: IpAddr, why: impl Display) {
         if self.next_refusal.get().is_none_or(|next| next <= Instant::now()) {
             self.next_refusal.set(Some(Instant::now() + REFUSAL_GAP));
-            owner.notice(format_args!("SSH refused {}: {why}", from.ip()));
+            owner.notice(format_args!("SSH refused {from}: {why}"));
         }
     }
 

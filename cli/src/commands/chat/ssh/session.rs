@@ -52,12 +52,15 @@ pub(super) struct Shared {
     pub(super) keys: watch::Receiver<AuthorizedKeys>,
     pub(super) is_closing: watch::Receiver<bool>,
     pub(super) door: mpsc::Sender<Visit>,
+    /// Takes the addresses of clients whose keys were all refused.
+    pub(super) refused: mpsc::Sender<IpAddr>,
 }
 
 pub(super) async fn serve(socket: TcpStream, ip: IpAddr, place: Place<Prefix>, mut shared: Shared) {
     let _ = socket.set_nodelay(true);
     let (opened, client) = oneshot::channel();
-    let (config, login) = (shared.config.clone(), Login::new(shared.keys.clone(), opened));
+    let (config, login) =
+        (shared.config.clone(), Login::new(shared.keys.clone(), opened, (shared.refused.clone(), ip)));
     // Dropping this future closes the socket.
     let mut connection = pin!(async { russh::server::start_stream(config, socket, login).await?.1.await });
     tokio::select! {
@@ -97,8 +100,8 @@ async fn attend(
     let tag = fingerprint.trim_start_matches("SHA256:").chars().take(TAG_LEN).collect();
     let ((lines, for_room), outbox) = (mpsc::channel(1), Outbox::default());
     let keyboard = Keyboard::new(columns, outbox.clone(), lines);
-    let visit =
-        Visit { guest: Guest { nick, tag }, has_terminal: columns.is_some(), lines: for_room, outbox: outbox.clone() };
+    let ((is_whole, mut verdict), has_terminal) = (oneshot::channel(), columns.is_some());
+    let visit = Visit { guest: Guest { nick, tag }, has_terminal, lines: for_room, outbox: outbox.clone(), is_whole };
     shared.door.send(visit).await.ok()?;
 
     let (mut writing, mut status) = (pin!(write(&outbox, &output)), 0);
@@ -124,7 +127,8 @@ async fn attend(
         outbox.close();
     }
     timeout(if goodbye.is_some() { LINGER } else { STALL_TIMEOUT }, writing).await.ok()??;
-    end(&output, status).await
+    let has_lost = !has_terminal && verdict.try_recv() == Ok(false);
+    end(&output, status.max(has_lost.into())).await
 }
 
 /// Returns the width of the terminal, if the client has asked for one.
