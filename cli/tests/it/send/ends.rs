@@ -119,7 +119,7 @@ impl Folders {
     }
 }
 
-/// A transfer of 16 MiB that has stalled after at least 2 and at most 8.
+/// A transfer that has stalled, by default after at least 2 MiB and at most 8.
 pub(super) struct Stalled {
     pub(super) sender: End,
     pub(super) receiver: End,
@@ -131,6 +131,10 @@ pub(super) struct Stalled {
 
 impl Stalled {
     pub(super) fn new(folders: &Folders, args: &[&str]) -> Self {
+        Self::between(2 * MIB, 8 * MIB, folders, args)
+    }
+
+    pub(super) fn between(least: u64, most: u64, folders: &Folders, args: &[&str]) -> Self {
         let (sender, relay) = (folders.send("trip"), TcpListener::bind("127.0.0.1:0").unwrap());
         let [code, address] = sender.offered();
         let receiver = folders.recv(&[&[&*code, &relay.local_addr().unwrap().to_string()], args].concat());
@@ -139,7 +143,7 @@ impl Stalled {
             let (near, far) = (relay.accept().unwrap().0, TcpStream::connect(target).unwrap());
             thread::scope(|scope| {
                 scope.spawn(|| (io::copy(&mut &near, &mut &far), far.shutdown(Shutdown::Write)));
-                if io::copy(&mut (&far).take(8 * MIB), &mut &near).is_ok() && released.recv().is_ok() {
+                if io::copy(&mut (&far).take(most), &mut &near).is_ok() && released.recv().is_ok() {
                     let _ = io::copy(&mut &far, &mut &near);
                 }
                 let _ = near.shutdown(Shutdown::Both);
@@ -147,7 +151,7 @@ impl Stalled {
             // The port stays bound, so that redials cannot reach another test.
             relay.incoming().for_each(drop);
         });
-        receiver.until(|line| line["step"] == "receiving" && line["bytes"].as_u64() >= Some(2 * MIB));
+        receiver.until(|line| line["step"] == "receiving" && line["bytes"].as_u64() >= Some(least));
         Self { sender, receiver, code, address, link }
     }
 }

@@ -197,8 +197,10 @@ fn a_hidden_name_among_several_needs_a_new_folder() {
 
 #[test]
 fn a_changed_folder_resumes_by_file_and_each_hidden_folder_is_mentioned() {
-    let folders = Folders::new("send-by-file", 16 * MIB);
-    let stalled = Stalled::new(&folders, &[]);
+    let folders = Folders::new("send-by-file", 40 * MIB);
+    // Pieces come in random order, and a moved piece needs two that were neighbours. Any 88 of 161 have 14 such pairs.
+    // Up to 16 MiB more can be under way in pieces that are not complete.
+    let stalled = Stalled::between(22 * MIB, 39 * MIB, &folders, &[]);
     stalled.receiver.process.signal("INT");
     let hidden = stalled.receiver.event("unfinished")["path"].as_str().unwrap().to_owned();
     stalled.receiver.fails_with("interrupted");
