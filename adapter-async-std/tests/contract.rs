@@ -11,6 +11,7 @@ fn ends() -> Ends {
 }
 
 septa_driver::contract!(crate::ends());
+septa_driver::contract!(quic crate::ends());
 septa_driver::cluster_contract!(crate::ends());
 septa_driver::mesh_contract!(crate::ends());
 septa_driver::udp_contract!(crate::ends());

@@ -89,7 +89,7 @@ impl Runtime for SmolRuntime {
     fn bind_udp(&self, bind: UdpBind) -> BoxFuture<'static, io::Result<Box<dyn UdpSocket>>> {
         Box::pin(async move {
             let socket = Async::new_nonblocking(adapter::bind_udp(&bind)?)?;
-            Ok(adapter::udp_socket(socket, Async::poll_readable, Async::poll_writable))
+            adapter::udp_socket_for(&bind, socket, Async::poll_readable, Async::poll_writable)
         })
     }
 

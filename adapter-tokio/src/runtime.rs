@@ -117,7 +117,8 @@ impl Runtime for TokioRuntime {
     fn bind_udp(&self, bind: UdpBind) -> BoxFuture<'static, io::Result<Box<dyn UdpSocket>>> {
         self.within(async move {
             let socket = tokio::net::UdpSocket::from_std(bind_udp(&bind)?)?;
-            Ok(Box::new(TokioUdpSocket(socket)) as Box<dyn UdpSocket>)
+            let io = septa_driver::adapter::UdpIo::new(&socket2::SockRef::from(&socket), &bind)?;
+            Ok(Box::new(TokioUdpSocket(socket, io)) as Box<dyn UdpSocket>)
         })
     }
 

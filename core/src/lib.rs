@@ -124,6 +124,8 @@ pub mod peer_record;
 pub mod protobuf;
 pub mod protocol;
 mod protocol_id;
+#[doc(hidden)]
+pub mod quic;
 pub mod requests;
 mod room;
 mod seed;

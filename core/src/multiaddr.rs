@@ -10,19 +10,17 @@
 pub(crate) mod base64url;
 mod binary;
 mod circuit;
+mod location;
 mod protocol;
 #[cfg(test)]
 mod tests;
 mod text;
 
 use alloc::{sync::Arc, vec::Vec};
-use core::{
-    fmt,
-    net::{IpAddr, SocketAddr},
-    str::FromStr,
-};
+use core::{fmt, net::SocketAddr, str::FromStr};
 
 pub use binary::MAX_NAME_LEN;
+pub use location::{Location, Transport};
 pub use protocol::Protocol;
 use text::Parts;
 
@@ -134,14 +132,7 @@ impl Multiaddr {
     /// Flow and scope of an IPv6 address are left out, as they mean nothing to other hosts. An IPv4-mapped address, as
     /// dual-stack sockets report it, becomes the IPv4 address.
     pub fn from_socket_addr(addr: SocketAddr) -> Self {
-        let mut bytes = Vec::new();
-        match addr.ip().to_canonical() {
-            IpAddr::V4(ip) => Protocol::Ip4(ip),
-            IpAddr::V6(ip) => Protocol::Ip6(ip),
-        }
-        .encode_to(&mut bytes);
-        Protocol::Tcp(addr.port()).encode_to(&mut bytes);
-        Self(bytes.into())
+        Transport::Tcp.at(addr)
     }
 
     /// The binary form, from 1 to [`MAX_LEN`] bytes.
@@ -156,17 +147,7 @@ impl Multiaddr {
 
     /// Returns the socket address, if this is an IP address with a TCP port, optionally followed by a peer id.
     pub fn socket_addr(&self) -> Option<SocketAddr> {
-        let mut protocols = self.protocols();
-        let ip = match protocols.next()? {
-            Protocol::Ip4(ip) => IpAddr::V4(ip),
-            Protocol::Ip6(ip) => IpAddr::V6(ip),
-            _ => return None,
-        };
-        let Protocol::Tcp(port) = protocols.next()? else { return None };
-        match (protocols.next(), protocols.next()) {
-            (None | Some(Protocol::P2p(_)), None) => Some(SocketAddr::new(ip, port)),
-            _ => None,
-        }
+        self.socket().filter(|(transport, _)| *transport == Transport::Tcp).map(|(_, addr)| addr)
     }
 
     /// Returns the peer id at the end of the address, if there is one. A `/http-path` can follow it.

@@ -21,7 +21,7 @@ use septa_core::{
 use crate::{
     endpoint::Target,
     node::connect_failure,
-    runtime::{Acceptor, BoxFuture, Runtime, Socket, Timer},
+    runtime::{Acceptor, BoxFuture, Runtime, Socket, Timer, UdpBind, UdpSocket},
 };
 
 /// Maximum number of turns of the sockets before the task yields, so that a busy peer cannot hold up other tasks.
@@ -41,6 +41,7 @@ pub struct EventLoop {
     lookups: BTreeMap<AttemptId, BoxFuture<'static, io::Result<Vec<SocketAddr>>>>,
     dials: BTreeMap<ConnectionId, BoxFuture<'static, io::Result<Socket>>>,
     sockets: BTreeMap<ConnectionId, Open>,
+    udp: BTreeMap<SocketAddr, Box<dyn UdpSocket>>,
     timer: Box<dyn Timer>,
     buffer: Vec<u8>,
     /// Turns since the task last yielded.
@@ -59,9 +60,9 @@ struct Open {
 impl EventLoop {
     /// Creates a loop without sockets.
     pub fn new(runtime: Arc<dyn Runtime>) -> Self {
-        let (acceptors, accept_at, lookups, dials, sockets, turns) = Default::default();
+        let (acceptors, accept_at, lookups, dials, sockets, udp, turns) = Default::default();
         let (timer, buffer) = (runtime.timer(), vec![0; TRANSMIT_BUFFER]);
-        Self { runtime, acceptors, accept_at, lookups, dials, sockets, timer, buffer, turns }
+        Self { runtime, acceptors, accept_at, lookups, dials, sockets, udp, timer, buffer, turns }
     }
 
     /// Accepts connections at `addr` until the host shuts down. Returns the address with its port.
@@ -74,6 +75,19 @@ impl EventLoop {
         let acceptor = self.runtime.listen(addr).await?;
         let local = acceptor.local_addr()?;
         self.acceptors.push(acceptor);
+        Ok(local)
+    }
+
+    /// Binds a UDP socket at `addr` until the host shuts down. Returns the address with its port.
+    ///
+    /// Give that to the host with `septa_quic::Quic`.
+    ///
+    /// # Errors
+    /// The runtime cannot bind there.
+    pub async fn bind_udp(&mut self, addr: SocketAddr) -> io::Result<SocketAddr> {
+        let socket = self.runtime.bind_udp(UdpBind::quic(addr)).await?;
+        let local = socket.local_addr()?;
+        self.udp.insert(local, socket);
         Ok(local)
     }
 
@@ -108,7 +122,7 @@ impl EventLoop {
     /// Whether there is no socket of any kind.
     #[cfg(feature = "contract")]
     pub(crate) fn is_empty(&self) -> bool {
-        self.acceptors.is_empty() && self.sockets.is_empty() && self.dials.is_empty()
+        self.acceptors.is_empty() && self.sockets.is_empty() && self.udp.is_empty() && self.dials.is_empty()
     }
 
     fn poll_host(&mut self, cx: &mut Context<'_>, host: &mut Host, now: Instant) -> Option<Event> {
@@ -123,6 +137,7 @@ impl EventLoop {
                 Output::Event(event) => {
                     if event == Event::ShutDown {
                         self.acceptors.clear();
+                        self.udp.clear();
                     }
                     return Some(event);
                 }
@@ -135,7 +150,7 @@ impl EventLoop {
         match action {
             Action::Resolve { id, addr } => {
                 let target = Target::of(&addr).ok_or(io::ErrorKind::Unsupported);
-                self.lookups.insert(id, Box::pin(async move { target?.resolve(&*runtime).await }));
+                self.lookups.insert(id, Box::pin(async move { target?.1.resolve(&*runtime).await }));
             }
             Action::Connect { id, addr } => {
                 let remote = addr.socket_addr().ok_or(io::ErrorKind::Unsupported);
@@ -148,6 +163,9 @@ impl EventLoop {
             }
             Action::Shutdown { id, .. } => self.sockets.get_mut(&id).into_iter().for_each(|it| it.is_closing = true),
             Action::Close { id, .. } => drop((self.dials.remove(&id), self.sockets.remove(&id))),
+            Action::SendDatagrams(datagrams) => {
+                let _ = self.udp.get(&datagrams.socket).map(|socket| socket.send_datagrams(&datagrams, &self.buffer));
+            }
             // Actions of later versions.
             _ => {}
         }
@@ -195,6 +213,13 @@ impl EventLoop {
     /// Gives each socket one write and one read. Returns true if any was ready.
     fn poll_sockets(&mut self, cx: &mut Context<'_>, host: &mut Host, now: Instant) -> bool {
         let mut is_busy = false;
+        for (local, socket) in &self.udp {
+            let received = socket.poll_recv(cx, &mut self.buffer);
+            is_busy |= received.is_ready();
+            if let Poll::Ready(Ok(meta)) = received {
+                host.handle_datagrams(now, &meta.at(*local), &self.buffer);
+            }
+        }
         for (id, open) in &mut self.sockets {
             let flushed = open.write(cx, host.unsent(*id));
             host.handle_flushed(now, *id, flushed);

@@ -3,7 +3,7 @@
 use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;
 
-use septa_core::{Multiaddr, PeerId, multiaddr::Protocol, node::CircuitLimit};
+use septa_core::{Multiaddr, PeerId, node::CircuitLimit};
 
 /// Maximum number of addresses in [`Config::relays`].
 pub const MAX_RELAYS: usize = 32;
@@ -110,16 +110,9 @@ impl Config {
     }
 }
 
-/// Returns the id and the address of a relay that is reached over TCP. People also copy its address with the circuit.
+/// Returns the id and the address of a relay that is reached directly. People also copy its address with the circuit.
 pub(crate) fn relay_at(addr: &Multiaddr) -> Option<(PeerId, Multiaddr)> {
     let addr = if addr.is_circuit() { addr.relay_addr()? } else { addr.clone() };
-    let id = match addr.protocols().collect::<Vec<_>>()[..] {
-        [
-            Protocol::Ip4(_) | Protocol::Ip6(_) | Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_),
-            Protocol::Tcp(_),
-            Protocol::P2p(id),
-        ] => id,
-        _ => return None,
-    };
+    let id = addr.location().and(addr.peer_id())?;
     Some((id, addr))
 }

@@ -4,7 +4,7 @@ use alloc::{
     collections::{BTreeMap, VecDeque},
     vec::Vec,
 };
-use core::{net::SocketAddr, time::Duration};
+use core::time::Duration;
 
 use septa_core::{
     Instant, Multiaddr, PeerId, Role, SeedStream,
@@ -13,7 +13,7 @@ use septa_core::{
     protocol::identify::RemoteInfo,
 };
 
-use crate::{autonat::DIAL_REQUEST, dcutr::DCUTR, event::Event, public::allows, relay::HOP, streams::Streams};
+use crate::{autonat::DIAL_REQUEST, dcutr::DCUTR, event::Event, public::allows, relay::HOP, socket::Socket, streams::Streams};
 
 #[derive(Debug)]
 pub(crate) struct Context {
@@ -57,9 +57,9 @@ pub(crate) struct PeerLink {
     pub(crate) role: Role,
     pub(crate) path: Path,
     /// `None` on a circuit.
-    pub(crate) local: Option<SocketAddr>,
+    pub(crate) local: Option<Socket>,
     /// `None` on a circuit.
-    pub(crate) remote: Option<SocketAddr>,
+    pub(crate) remote: Option<Socket>,
     /// `None` until the peer has identified itself.
     pub(crate) claims: Option<Claims>,
 }
@@ -68,9 +68,9 @@ pub(crate) struct PeerLink {
 #[derive(Clone, Debug)]
 pub(crate) struct Claims {
     /// The address at which the peer sees this node.
-    pub(crate) observed: Option<SocketAddr>,
+    pub(crate) observed: Option<Socket>,
     /// Some of its public addresses, if it is relayed.
-    pub(crate) public: Vec<SocketAddr>,
+    pub(crate) public: Vec<Socket>,
     pub(crate) is_relay: bool,
     pub(crate) is_autonat_server: bool,
     pub(crate) punches: bool,
@@ -79,7 +79,7 @@ pub(crate) struct Claims {
 impl PeerLink {
     pub(crate) fn new(connection_info: &Arrival) -> Self {
         let socket = |addr: Option<&Multiaddr>| {
-            addr.and_then(Multiaddr::socket_addr).filter(|_| connection_info.path == Path::Direct)
+            addr.and_then(Socket::of).filter(|_| connection_info.path == Path::Direct)
         };
         let (local, remote) = (socket(connection_info.local.as_ref()), socket(Some(&connection_info.remote)));
         let mut link = Self { role: connection_info.role, path: connection_info.path, local, remote, claims: None };
@@ -89,18 +89,18 @@ impl PeerLink {
 
     pub(crate) fn identified(&mut self, remote: &RemoteInfo) {
         let (info, is_direct) = (remote.info(), self.path == Path::Direct);
-        let addrs = remote.addrs().iter().filter_map(Multiaddr::socket_addr);
+        let addrs = remote.addrs().iter().filter_map(Socket::of);
         self.claims = Some(Claims {
-            observed: info.observed_addr.as_ref().and_then(Multiaddr::socket_addr).filter(|_| is_direct),
+            observed: info.observed_addr.as_ref().and_then(Socket::of).filter(|_| is_direct),
             // Half of the addresses that a peer can name are left for the punch.
-            public: addrs.filter(|addr| !is_direct && allows(Scope::Global, *addr)).take(MAX_PUNCH_ADDRS / 2).collect(),
+            public: addrs.filter(|addr| !is_direct && allows(Scope::Global, addr.addr)).take(MAX_PUNCH_ADDRS / 2).collect(),
             is_relay: info.protocols.contains(&HOP),
             is_autonat_server: info.protocols.contains(&DIAL_REQUEST),
             punches: info.protocols.contains(&DCUTR),
         });
     }
 
-    pub(crate) fn observed(&self) -> Option<SocketAddr> {
+    pub(crate) fn observed(&self) -> Option<Socket> {
         self.claims.as_ref()?.observed
     }
 }

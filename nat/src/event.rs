@@ -4,7 +4,7 @@ use alloc::{boxed::Box, string::ToString};
 use core::net::SocketAddr;
 
 use bytes::Bytes;
-use septa_core::{
+use septa_core::{multiaddr::Transport, 
     Instant, PeerId,
     machine::{DialogueId, Failure},
     node::{AttemptId, Circuit, DialFailure},
@@ -72,7 +72,7 @@ pub struct CircuitId(pub(crate) u64);
 
 /// Identifies a [`DialBack`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct DialBackId(pub(crate) u64);
+pub struct DialBackId(pub(crate) u64, pub(crate) Transport);
 
 /// A test of a peer's address, by an AutoNAT server.
 ///
@@ -85,10 +85,17 @@ pub struct DialBack {
     pub id: DialBackId,
     /// The peer to expect.
     pub peer: PeerId,
-    /// Its address.
+    /// Its address, of the [transport](Self::transport).
     pub addr: SocketAddr,
     /// The bytes to send, including their length. Empty for AutoNAT v1: then the connection is the answer.
     pub message: Bytes,
+}
+
+impl DialBack {
+    /// The transport to dial. It is QUIC only after [`Nat::set_listen_addrs`](crate::Nat::set_listen_addrs) has named it.
+    pub fn transport(&self) -> Transport {
+        self.id.1
+    }
 }
 
 /// The result of a [`DialBack`].

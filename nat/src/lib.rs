@@ -21,6 +21,7 @@ mod on_host;
 mod public;
 mod reachability;
 pub mod relay;
+mod socket;
 mod streams;
 #[cfg(feature = "testing")]
 pub mod testing;

@@ -2,7 +2,7 @@
 
 use std::{net::Ipv4Addr, sync::Arc};
 
-use rustls::{ClientConnection, Connection, ServerConnection};
+use rustls::{ClientConnection, CommonState, Connection, ServerConnection};
 use septa_core::{
     Role,
     tls::{Alert, CipherSuite, Error, Finished, Handshake},
@@ -11,7 +11,7 @@ use septa_core::{
 use crate::{config::Setup, crypto::Lent};
 
 /// The label of the `tls-exporter` channel binding (RFC 9266).
-const CHANNEL_BINDING: &[u8] = b"EXPORTER-Channel-Binding";
+pub(crate) const CHANNEL_BINDING: &[u8] = b"EXPORTER-Channel-Binding";
 
 pub(crate) struct Running {
     /// An error means that rustls refused the configuration. The first record reports it.
@@ -72,16 +72,20 @@ fn finished(connection: &Connection, setup: &Setup) -> Option<Finished> {
         has_own_certificate: **connection.peer_certificates()?.first()? == *setup.certificate.as_der(),
         alpn: connection.alpn_protocol().map(<[u8]>::to_vec),
         channel_binding: connection.export_keying_material([0; 32], CHANNEL_BINDING, Some(&[])).ok()?,
-        suite: match connection.negotiated_cipher_suite()?.suite() {
-            rustls::CipherSuite::TLS13_AES_128_GCM_SHA256 => CipherSuite::Aes128Gcm,
-            rustls::CipherSuite::TLS13_CHACHA20_POLY1305_SHA256 => CipherSuite::ChaCha20Poly1305,
-            _ => return None,
-        },
+        suite: suite(connection)?,
         sending,
         receiving,
     })
 }
 
-fn failed(cause: &dyn std::fmt::Display) -> Error {
+pub(crate) fn suite(connection: &CommonState) -> Option<CipherSuite> {
+    match connection.negotiated_cipher_suite()?.suite() {
+        rustls::CipherSuite::TLS13_AES_128_GCM_SHA256 => Some(CipherSuite::Aes128Gcm),
+        rustls::CipherSuite::TLS13_CHACHA20_POLY1305_SHA256 => Some(CipherSuite::ChaCha20Poly1305),
+        _ => None,
+    }
+}
+
+pub(crate) fn failed(cause: &dyn std::fmt::Display) -> Error {
     Error::Handshake(cause.to_string())
 }

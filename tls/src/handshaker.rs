@@ -23,8 +23,8 @@ const EARLIEST_REAL_TIME: Duration = Duration::from_secs(1_767_225_600);
 /// It offers X25519 with AES-128-GCM or ChaCha20-Poly1305, and never resumes a session. The first handshake generates
 /// the certificate, so a node that never uses TLS does not pay for one.
 pub struct Tls {
-    identity: Arc<Identity>,
-    provider: Arc<dyn Provider>,
+    pub(crate) identity: Arc<Identity>,
+    pub(crate) provider: Arc<dyn Provider>,
     certificate_seed: Zeroizing<[u8; 32]>,
     certificate: OnceLock<Arc<Certificate>>,
     has_aes_instructions: bool,
@@ -73,16 +73,21 @@ impl Tls {
     }
 }
 
-impl Handshaker for Tls {
-    fn start(&self, role: Role, expected: ExpectedPeer, alpn: &[&[u8]], seed: Seed) -> Box<dyn Handshake> {
+impl Tls {
+    pub(crate) fn setup(&self, expected: ExpectedPeer) -> Setup {
         let unix_time = self.clock.as_ref().map(|clock| clock()).filter(|time| *time >= EARLIEST_REAL_TIME);
-        let setup = Setup {
+        Setup {
             certificate: self.certificate().clone(),
             verifier: Arc::new(Verifier::new(self.provider.clone(), expected, unix_time)),
             secrets: Arc::default(),
             has_aes_instructions: self.has_aes_instructions,
-        };
-        Box::new(Running::start(role, setup, alpn, Lent::new(self.provider.clone(), seed)))
+        }
+    }
+}
+
+impl Handshaker for Tls {
+    fn start(&self, role: Role, expected: ExpectedPeer, alpn: &[&[u8]], seed: Seed) -> Box<dyn Handshake> {
+        Box::new(Running::start(role, self.setup(expected), alpn, Lent::new(self.provider.clone(), seed)))
     }
 }
 

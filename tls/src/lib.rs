@@ -9,6 +9,9 @@ mod config;
 mod crypto;
 mod handshake;
 mod handshaker;
+#[cfg(feature = "quic")]
+#[doc(hidden)]
+pub mod quic;
 mod signer;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

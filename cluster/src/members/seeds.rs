@@ -39,7 +39,7 @@ struct Seed {
 impl Seed {
     fn new(addr: &Multiaddr) -> Self {
         // A member can restart with a new identity, and it proves the key anyway. Other addresses need their peer id.
-        let is_direct = addr.protocols().any(|part| matches!(part, Protocol::Tcp(_))) && !addr.is_circuit();
+        let is_direct = addr.protocols().any(|part| matches!(part, Protocol::Tcp(_) | Protocol::QuicV1)) && !addr.is_circuit();
         let addr = addr.without_peer().filter(|_| is_direct).unwrap_or_else(|| addr.clone());
         Self { addr, asked: None, outcome: None, is_own: false, is_announced: false, self_dials: 0, is_stale: false }
     }
@@ -97,7 +97,7 @@ impl Seeds {
     /// Dials the vacant seeds, and those that were last asked `interval` ago.
     pub(super) fn ask(&mut self, now: Instant, interval: Duration, roster: &Roster, commands: &mut impl Extend<Wish>) {
         for seed in &mut self.0 {
-            let is_known = seed.addr.socket_addr().is_some() && seed.is_exhausted(roster);
+            let is_known = seed.addr.socket().is_some() && seed.is_exhausted(roster);
             let interval = interval.saturating_mul(if is_known { KNOWN_IP_SLOWDOWN } else { 1 });
             let is_due = |asked: Instant| asked.saturating_add(interval) <= now || seed.is_vacant(roster);
             if seed.asked.is_none_or(is_due) {

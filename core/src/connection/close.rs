@@ -34,7 +34,7 @@ impl Connection {
         self.advance(now);
         match self.phase {
             Phase::Open(_) => self.drain(code),
-            Phase::Negotiating(_) | Phase::Handshaking(_) | Phase::Secured(_) => {
+            Phase::Negotiating(_) | Phase::Handshaking(_) | Phase::QuicHandshake(_) | Phase::Secured(_) => {
                 self.send_go_away(code, CloseReason::Local);
             }
             Phase::Lingering(_) | Phase::Closed(_) => {}
@@ -92,7 +92,7 @@ impl Connection {
         if streams.draining.is_none() {
             streams.session.refuse_inbound(codes::stream::SHUTDOWN);
             // A GoAway as the only frame, soon after the start, would tell the dialer that it was denied.
-            streams.session.ping_now();
+            streams.session.yamux_mut().into_iter().for_each(yamux::Session::ping_now);
             streams.answer_all();
             streams.draining = Some(code);
             streams.wake_open(&mut self.events);
@@ -201,6 +201,10 @@ impl Connection {
 
     /// Sends a GoAway and lingers if Yamux is negotiated and the peer has not closed; closes at once otherwise.
     pub(super) fn send_go_away(&mut self, code: u32, reason: CloseReason) {
+        if self.quic().is_some() {
+            self.close_quic(Some(code));
+            return self.linger(reason);
+        }
         let speaks_yamux = match &self.phase {
             Phase::Open(_) => true,
             Phase::Secured(upgrade) => !matches!(upgrade.muxer, Muxer::Negotiating(_)) && !upgrade.ended,
@@ -221,10 +225,7 @@ impl Connection {
 
     pub(super) fn linger(&mut self, reason: CloseReason) {
         self.record_reason(reason);
-        let mut streams = match mem::replace(&mut self.phase, Phase::Closed(None)) {
-            Phase::Open(streams) => Some(streams),
-            _ => None,
-        };
+        let mut streams = mem::replace(&mut self.phase, Phase::Closed(None)).into_streams(self.now);
         if let Some(streams) = &mut streams {
             streams.end(&mut self.events);
         }
@@ -238,14 +239,16 @@ impl Connection {
     }
 
     pub(super) fn closed(&mut self, reason: CloseReason) {
-        if self.is_closed() {
-            return;
+        if !self.is_closed() {
+            self.close_quic(None);
+            self.end(reason);
         }
+    }
+
+    /// Enters `Closed`.
+    pub(super) fn end(&mut self, reason: CloseReason) {
         self.record_reason(reason);
-        let mut streams = match mem::replace(&mut self.phase, Phase::Closed(None)) {
-            Phase::Open(streams) | Phase::Lingering(Some(streams)) => Some(streams),
-            _ => None,
-        };
+        let mut streams = mem::replace(&mut self.phase, Phase::Closed(None)).into_streams(self.now);
         if let Some(streams) = &mut streams {
             streams.end(&mut self.events);
         }
@@ -267,7 +270,7 @@ impl Connection {
             Phase::Secured(_) => true,
             Phase::Open(streams) => {
                 let early = self.now.saturating_duration_since(streams.since) < DENIAL_WINDOW;
-                early && streams.draining.is_none() && streams.session.stats().frames_received <= frames
+                early && streams.draining.is_none() && streams.session.frames_received() <= frames
             }
             _ => false,
         };
@@ -276,6 +279,6 @@ impl Connection {
 
     pub(super) fn is_inside_message(&self) -> bool {
         self.records.is_inside_record()
-            || matches!(&self.phase, Phase::Open(streams) if !streams.session.is_at_frame_boundary())
+            || matches!(&self.phase, Phase::Open(streams) if streams.session.yamux().is_some_and(|session| !session.is_at_frame_boundary()))
     }
 }

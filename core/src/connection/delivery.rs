@@ -29,9 +29,10 @@ impl Connection {
     /// Ends a connection whose transport has taken no bytes for the write-stall timeout, unless the peer has granted
     /// credit in that time. The buffers of a slow line can take longer than that to make room.
     pub(super) fn write_stall_timed_out(&mut self) {
-        let deadline = match (&self.phase, self.blocked_at) {
-            (Phase::Open(streams), Some(since)) if streams.session.may_have_backlog() => {
-                let granted = streams.session.last_granted.min(since.saturating_add(MAX_STALL));
+        let session = if let Phase::Open(streams) = &self.phase { streams.session.yamux() } else { None };
+        let deadline = match (session, self.blocked_at) {
+            (Some(session), Some(since)) if session.may_have_backlog() => {
+                let granted = session.last_granted.min(since.saturating_add(MAX_STALL));
                 granted.saturating_add(self.config.write_stall_timeout)
             }
             _ => self.now,

@@ -56,7 +56,7 @@ impl Connection {
             Phase::Negotiating(clear) => (&mut clear.negotiation, Layer::Security),
             Phase::Secured(upgrade) => match &mut upgrade.muxer {
                 Muxer::Negotiating(negotiation) => (negotiation, Layer::Muxer),
-                Muxer::AgreedEarly | Muxer::Agreed => return None,
+                Muxer::AgreedEarly | Muxer::Agreed | Muxer::Quic(_) => return None,
             },
             _ => return None,
         };

@@ -1,16 +1,19 @@
 //! One secure, multiplexed connection over any ordered byte stream.
 //!
 //! [`Connection`] runs the whole libp2p upgrade (multistream-select, Noise or TLS, multistream-select or early
-//! muxer negotiation, Yamux) and then carries streams, each with its own negotiated protocol.
+//! muxer negotiation, Yamux) and then carries streams, each with its own negotiated protocol. In a host or a node, it
+//! also runs over QUIC, which brings its own encryption and streams.
 
 mod close;
 pub mod codes;
 mod config;
+mod datagrams;
 mod delivery;
 mod error;
 mod event;
 mod failure;
 mod handshake;
+mod mux;
 mod negotiation;
 mod phase;
 mod receive;
@@ -47,7 +50,7 @@ pub use streams::MAX_ANSWER_DELAY;
 
 pub use crate::yamux::{Priority, StreamId};
 use crate::{
-    Instant, Link, PeerId, ProtocolId, ProtocolSet, PublicKey, Role,
+    ExpectedPeer, Instant, Link, PeerId, ProtocolId, ProtocolSet, PublicKey, Role, Seed,
     buf::SpareBlocks,
     multistream::FirstBytes,
     noise::{self, Credentials},
@@ -56,6 +59,7 @@ use crate::{
 };
 use event::Events;
 use handshake::ApplicationHandshake;
+use mux::Mux;
 use negotiation::Negotiation;
 use phase::{Clear, Phase};
 use records::Records;
@@ -159,29 +163,37 @@ impl TimerKey for Timer {
 
 impl Connection {
     /// Creates a connection over a transport that was established at `now`.
-    pub fn new(link: Link, mut config: Arc<Config>, credentials: Arc<Credentials>, now: Instant) -> Self {
-        let Link { role, expected, mut seed, id, keeps_streams } = link;
+    pub fn new(link: Link, config: Arc<Config>, credentials: Arc<Credentials>, now: Instant) -> Self {
+        let (mut connection, expected, mut seed) = Self::without_phase(link, config, credentials, now);
+        let local = Local { role: connection.role, config: &connection.config, credentials: &connection.credentials };
+        let (negotiation, handshake) =
+            Prepared::new(local, expected, seed.child("noise handshake"), &mut connection.clear_output);
+        connection.phase = Phase::Negotiating(Box::new(Clear { negotiation, handshake, first: FirstBytes::default() }));
+        connection
+    }
+
+    /// Creates a connection whose first phase the caller sets, and returns what its handshake needs.
+    fn without_phase(
+        link: Link,
+        mut config: Arc<Config>,
+        credentials: Arc<Credentials>,
+        now: Instant,
+    ) -> (Self, ExpectedPeer, Seed) {
+        let Link { role, expected, seed, id, keeps_streams } = link;
         if keeps_streams {
             Arc::make_mut(&mut config).retire_timeout = Duration::MAX;
         }
-        let mut clear_output = Vec::new();
-        let local = Local { role, config: &config, credentials: &credentials };
-        let (negotiation, prepared) = Prepared::new(local, expected, seed.child("noise handshake"), &mut clear_output);
         let mut timers = TimerTable::default();
         timers.set(Timer::Upgrade, now.saturating_add(config.upgrade_timeout));
         let handshake = config.handshake_timeout().map(|_| Box::new(ApplicationHandshake::new(&config)));
-        Self {
+        let connection = Self {
             role,
             served: handshake.as_ref().map_or_else(|| config.protocols.clone(), |handshake| handshake.served()),
             config,
             credentials,
             now,
-            phase: Phase::Negotiating(Box::new(Clear {
-                negotiation,
-                handshake: prepared,
-                first: FirstBytes::default(),
-            })),
-            clear_output,
+            phase: Phase::Closed(None),
+            clear_output: Vec::new(),
             sealed_output: Vec::new(),
             records: Records::None,
             secured: None,
@@ -193,7 +205,8 @@ impl Connection {
             discarded: 0,
             counters: Counters::default(),
             reporting: id.map(|_| Box::default()),
-        }
+        };
+        (connection, expected, seed)
     }
 
     /// The earliest instant at which [`handle_timeout`](Self::handle_timeout) has something to do.
@@ -201,7 +214,8 @@ impl Connection {
     pub fn poll_timeout(&self) -> Option<Instant> {
         let streams = match &self.phase {
             Phase::Open(streams) => streams.poll_timeout(),
-            _ => None,
+            Phase::Closed(_) => None,
+            _ => self.quic_ref().and_then(|session| session.poll_timeout()),
         };
         earlier(self.timers.next(), streams)
     }
@@ -211,7 +225,7 @@ impl Connection {
         self.advance(now);
         let now = self.now;
         if self.timers.expire(Timer::Upgrade, now) {
-            return self.closed(CloseReason::UpgradeTimeout);
+            return self.closed(self.reason_of_upgrade_timeout());
         }
         if self.timers.expire(Timer::WriteStall, now) {
             self.write_stall_timed_out();
@@ -233,8 +247,10 @@ impl Connection {
                 return self.closed(CloseReason::KeepAliveTimeout);
             }
             streams.expire_negotiations(now, &mut cx);
+        } else if let Some(session) = self.quic() {
+            let _ = session.handle_timeout(now);
         }
-        self.after_input();
+        self.after_quic();
     }
 
     /// Whether [`poll_event`](Self::poll_event) may have an event. False means that it has none, true that one is
@@ -341,15 +357,19 @@ impl Connection {
     ///
     /// For a driver that shares blocks among many connections. Does nothing unless the connection is open or draining.
     pub fn lend_spare_blocks(&mut self, spares: &mut SpareBlocks) {
-        if let Phase::Open(streams) = &mut self.phase {
-            streams.session.lend_spare_blocks(spares);
+        if let Phase::Open(streams) = &mut self.phase
+            && let Some(session) = streams.session.yamux_mut()
+        {
+            session.lend_spare_blocks(spares);
         }
     }
 
     /// Moves the full-size blocks of the connection's list to `spares`, and frees those for which there is no room.
     pub fn reclaim_spare_blocks(&mut self, spares: &mut SpareBlocks) {
-        if let Phase::Open(streams) = &mut self.phase {
-            streams.session.reclaim_spare_blocks(spares);
+        if let Phase::Open(streams) = &mut self.phase
+            && let Some(session) = streams.session.yamux_mut()
+        {
+            session.reclaim_spare_blocks(spares);
         }
     }
 
@@ -394,7 +414,7 @@ impl Connection {
 
     /// Whether no stream is live.
     pub fn is_idle(&self) -> bool {
-        self.streams().is_none_or(|streams| streams.session.is_idle())
+        self.streams().is_none_or(|streams| streams.session.stream_count() == 0)
     }
 
     /// Whether it belongs to a node.
@@ -413,20 +433,20 @@ impl Connection {
         self.reason.as_deref()
     }
 
-    /// Round-trip time of the last Yamux ping that was answered.
+    /// Round-trip time of the last Yamux ping that was answered, or the smoothed one of QUIC.
     pub fn rtt(&self) -> Option<Duration> {
         self.streams()?.session.rtt()
     }
 
     /// When the last authenticated bytes arrived, or when the connection opened. `None` before [`Event::Open`].
     pub fn last_received(&self) -> Option<Instant> {
-        Some(self.streams()?.session.last_received)
+        Some(self.streams()?.session.last_received())
     }
 
     /// Counters since the connection was created.
     pub fn stats(&self) -> Stats {
         let session = self.streams().map(|streams| &streams.session);
-        self.counters.stats(session.map(yamux::Session::stream_count), session.map(yamux::Session::stats))
+        self.counters.stats(session.map(Mux::stream_count), session.and_then(Mux::yamux).map(yamux::Session::stats))
     }
 
     /// Traffic of the streams by protocol, for the first [`MAX_COUNTED_PROTOCOLS`] protocols. Excludes streams of the

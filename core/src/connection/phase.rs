@@ -3,11 +3,12 @@
 use alloc::{boxed::Box, vec::Vec};
 
 use super::{
+    mux::Mux,
     negotiation::Negotiation,
     security::{Prepared, Securing},
     streams::Streams,
 };
-use crate::multistream::FirstBytes;
+use crate::{Instant, multistream::FirstBytes, quic};
 
 /// The phase of a connection. Phases are entered only in this order, and any of them can be skipped on the way to
 /// `Closed`.
@@ -20,6 +21,9 @@ use crate::multistream::FirstBytes;
 /// | `Handshaking` | `Secured` | the handshake is done and the peer is the expected one |
 /// | | `Lingering` | the TLS handshake failed: an alert tells the peer |
 /// | | `Closed` | error, end of stream, timeout, `close` |
+/// | `QuicHandshake` | `Secured` | the same, over QUIC. It is the first phase there |
+/// | | `Lingering` | error or `close`: a CONNECTION_CLOSE tells the peer |
+/// | | `Closed` | timeout |
 /// | `Secured` | `Open` | the muxer is agreed *and* the peer is admitted |
 /// | | `Lingering` | denied or broken, and Yamux was agreed early: a GoAway tells the peer |
 /// | | `Closed` | error, end of stream with nothing waiting, timeout, `close`, otherwise denied |
@@ -33,6 +37,8 @@ pub(super) enum Phase {
     Negotiating(Box<Clear>),
     /// The handshake of Noise or TLS.
     Handshaking(Box<Securing>),
+    /// The handshake of QUIC.
+    QuicHandshake(Box<quic::Session>),
     /// The peer is authenticated. The muxer is being negotiated and admission is being decided.
     Secured(Box<Upgrade>),
     /// Streams can be used. Includes draining.
@@ -42,6 +48,23 @@ pub(super) enum Phase {
     Lingering(Option<Box<Streams>>),
     /// The transport can be dropped. Buffered stream data stays readable.
     Closed(Option<Box<Streams>>),
+}
+
+impl Phase {
+    /// Ends the phase, and returns its streams. Those of QUIC exist in every phase, and hold its last datagrams.
+    pub(super) fn into_streams(self, now: Instant) -> Option<Box<Streams>> {
+        let session = match self {
+            Self::Open(streams) => return Some(streams),
+            Self::Lingering(streams) | Self::Closed(streams) => return streams,
+            Self::QuicHandshake(session) => session,
+            Self::Secured(upgrade) => match upgrade.muxer {
+                Muxer::Quic(session) => session,
+                _ => return None,
+            },
+            Self::Negotiating(_) | Self::Handshaking(_) => return None,
+        };
+        Some(Box::new(Streams::new(Mux::Quic(session), now, false)))
+    }
 }
 
 /// State of the first phase.
@@ -70,4 +93,6 @@ pub(super) enum Muxer {
     AgreedEarly,
     /// Agreed by multistream-select.
     Agreed,
+    /// The transport has its own streams.
+    Quic(Box<quic::Session>),
 }

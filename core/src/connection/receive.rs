@@ -5,10 +5,11 @@ use core::mem;
 
 use super::{
     Admission, CloseReason, Connection, DenyReason, Event, Layer, MAX_RECV, NoRoom, ProtocolError,
+    mux::Mux,
     negotiation::{Negotiation, YAMUX},
     phase::{Muxer, Phase, Upgrade},
     records::{End, Opened, Records},
-    security::{Established, Local},
+    security::{Established, Local, Secured},
     streams::{Ending, Streams},
 };
 use crate::{
@@ -64,7 +65,7 @@ impl Connection {
                     self.discard(rest.len());
                     break;
                 }
-                Phase::Closed(_) => break,
+                Phase::QuicHandshake(_) | Phase::Closed(_) => break,
             };
             rest = mem::take(&mut rest).get_mut(consumed..).unwrap_or_default();
         }
@@ -86,7 +87,7 @@ impl Connection {
         self.after_input();
     }
 
-    fn count_received(&mut self, len: usize) {
+    pub(super) fn count_received(&mut self, len: usize) {
         self.counters.bytes_received =
             self.counters.bytes_received.saturating_add(u64::try_from(len).unwrap_or(u64::MAX));
     }
@@ -155,9 +156,7 @@ impl Connection {
     }
 
     fn secure(&mut self, Established { secured, records, has_muxer }: Established) {
-        let peer = secured.peer;
-        (self.records, self.secured) = (records, Some(Box::new(secured)));
-        self.events.push(Event::Secured { peer });
+        self.records = records;
         let muxer = if has_muxer {
             Muxer::AgreedEarly
         } else {
@@ -165,6 +164,13 @@ impl Connection {
             negotiation.drain_into(&mut self.sealed_output);
             Muxer::Negotiating(negotiation)
         };
+        self.await_admission(secured, muxer);
+    }
+
+    pub(super) fn await_admission(&mut self, secured: Secured, muxer: Muxer) {
+        let peer = secured.peer;
+        self.secured = Some(Box::new(secured));
+        self.events.push(Event::Secured { peer });
         let admitted = self.config.admission == Admission::Automatic && self.reporting.is_none();
         self.phase = Phase::Secured(Box::new(Upgrade { muxer, admitted, pending: Default::default(), ended: false }));
         if peer == self.credentials.peer_id() {
@@ -223,7 +229,7 @@ impl Connection {
             }
             Phase::Secured(upgrade) => upgrade.pending.extend_from_slice(plaintext),
             Phase::Open(streams) => {
-                let session = &mut streams.session;
+                let Some(session) = streams.session.yamux_mut() else { return };
                 let nothing_yet = session.stats().frames_received == 0 && session.is_at_frame_boundary();
                 if nothing_yet && plaintext.first() == Some(&MULTISTREAM_FIRST_BYTE) {
                     self.abort(ProtocolError::MuxerMismatch);
@@ -271,13 +277,16 @@ impl Connection {
         let pending = mem::take(&mut upgrade.pending);
         let ended = upgrade.ended;
         let takes_early_end = self.secured.as_ref().is_some_and(|secured| secured.takes_early_end);
-        let session = Session::new(self.role, self.config.yamux.clone(), self.now);
+        let session = match mem::replace(&mut upgrade.muxer, Muxer::Agreed) {
+            Muxer::Quic(session) => Mux::Quic(session),
+            _ => Mux::Yamux(Session::new(self.role, self.config.yamux.clone(), self.now)),
+        };
         self.phase = Phase::Open(Box::new(Streams::new(session, self.now, takes_early_end)));
         self.timers.stop(super::Timer::Upgrade);
         self.events.push(Event::Open);
         self.begin_handshake();
         self.recv_plaintext(&pending);
-        self.after_input();
+        self.after_quic();
         if ended {
             self.handle_recv_eof(self.now);
         }

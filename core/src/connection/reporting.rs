@@ -134,7 +134,7 @@ impl Connection {
     }
 
     fn frames_received(&self) -> u64 {
-        self.streams().map_or(0, |streams| streams.session.stats().frames_received)
+        self.streams().map_or(0, |streams| streams.session.frames_received())
     }
 
     fn report(&self) -> Report {

@@ -31,14 +31,16 @@ pub enum Security {
     Noise,
     /// TLS 1.3.
     Tls(CipherSuite),
+    /// QUIC, whose handshake is that of TLS 1.3.
+    Quic(CipherSuite),
 }
 
 impl Security {
-    /// The protocol's name in multistream-select.
+    /// The protocol's name in multistream-select. For QUIC, which needs none, it is that of TLS.
     pub fn protocol(self) -> ProtocolId {
         match self {
             Self::Noise => noise::PROTOCOL,
-            Self::Tls(_) => tls::PROTOCOL,
+            Self::Tls(_) | Self::Quic(_) => tls::PROTOCOL,
         }
     }
 }
@@ -49,6 +51,8 @@ impl fmt::Display for Security {
             Self::Noise => "Noise (ChaCha20-Poly1305)",
             Self::Tls(CipherSuite::Aes128Gcm) => "TLS 1.3 (AES-128-GCM)",
             Self::Tls(CipherSuite::ChaCha20Poly1305) => "TLS 1.3 (ChaCha20-Poly1305)",
+            Self::Quic(CipherSuite::Aes128Gcm) => "QUIC (AES-128-GCM)",
+            Self::Quic(CipherSuite::ChaCha20Poly1305) => "QUIC (ChaCha20-Poly1305)",
         })
     }
 }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::{
     Connection, ReadError, WriteError,
+    mux::Mux,
     streams::{Entry, EntryState},
 };
 use crate::{
@@ -99,7 +100,7 @@ impl Stream<'_> {
     /// Lets the peer send `len` bytes without waiting for credit, if the limits on windows and memory allow it.
     pub fn grow_window(&mut self, len: u32) {
         if let (Some(streams), None) = self.connection.streams_mut()
-            && let Some((session, _)) = streams.held(self.id)
+            && let Some((Mux::Yamux(session), _)) = streams.held(self.id)
         {
             session.grow_window(self.id, len);
         }
@@ -158,7 +159,7 @@ impl Stream<'_> {
 
     fn read_with<T>(
         &mut self,
-        read: impl FnOnce(&mut yamux::Session, StreamId) -> Result<T, yamux::ReadError>,
+        read: impl FnOnce(&mut Mux, StreamId) -> Result<T, yamux::ReadError>,
         len: impl FnOnce(&T) -> usize,
     ) -> Result<T, ReadError> {
         let is_lost = self.connection.is_lost();
@@ -194,7 +195,7 @@ impl Stream<'_> {
 
     fn write_with(
         &mut self,
-        write: impl FnOnce(&mut yamux::Session, StreamId) -> Result<usize, yamux::WriteError>,
+        write: impl FnOnce(&mut Mux, StreamId) -> Result<usize, yamux::WriteError>,
     ) -> Result<usize, WriteError> {
         if self.connection.is_lost() {
             return Err(self.connection.lost().map_or(WriteError::Unknown, WriteError::ConnectionLost));

@@ -1,4 +1,4 @@
-//! The streams of an open connection: the Yamux session and the negotiation on each stream.
+//! The streams of an open connection: the multiplexer and the negotiation on each stream.
 
 mod deadlines;
 mod direct;
@@ -24,6 +24,7 @@ pub(super) use retiring::{CHECKS as RETIRE_CHECKS, Retiring};
 use super::{
     Event, RefuseReason, codes,
     event::{Events, Wake},
+    mux::Mux,
     negotiation::Negotiation,
     stats::{Counters, ProtocolCounters, ProtocolStats},
 };
@@ -33,7 +34,7 @@ use crate::{
     logging::or_unknown,
     time::earlier,
     trace::Span,
-    yamux::{self, Session, StreamId, Violation},
+    yamux::{self, StreamId, Violation},
 };
 
 /// How long the answer to an inbound stream's proposal waits for the application to write, so that both are sent
@@ -46,7 +47,7 @@ pub const MAX_ANSWER_DELAY: Duration = Duration::from_millis(5);
 
 /// The session, its streams, and the state of each as the application sees it.
 pub(super) struct Streams {
-    pub(super) session: Session,
+    pub(super) session: Mux,
     /// Boxed because most connections have few streams, and a leaf of the tree has room for eleven.
     entries: BTreeMap<StreamId, Box<Entry>>,
     /// Whether the peer can handle a stream that ends before its protocol is agreed.
@@ -105,7 +106,7 @@ impl Context<'_> {
 }
 
 impl Streams {
-    pub(super) fn new(session: Session, since: Instant, takes_early_end: bool) -> Self {
+    pub(super) fn new(session: Mux, since: Instant, takes_early_end: bool) -> Self {
         Self {
             session,
             entries: BTreeMap::new(),
@@ -123,7 +124,7 @@ impl Streams {
     }
 
     /// Returns a stream that the application holds, and its session.
-    pub(super) fn held(&mut self, id: StreamId) -> Option<(&mut Session, &mut Entry)> {
+    pub(super) fn held(&mut self, id: StreamId) -> Option<(&mut Mux, &mut Entry)> {
         let entry = self.entries.get_mut(&id).filter(|entry| entry.is_held())?;
         Some((&mut self.session, entry))
     }
@@ -200,7 +201,7 @@ impl Streams {
                 yamux::Event::GoAway { code } => go_away = Some(Ending::GoAway(code)),
             }
         }
-        go_away.or_else(|| self.session.violation().map(Ending::Broke))
+        go_away.or_else(|| self.session.yamux()?.violation().map(Ending::Broke))
     }
 
     /// Emits the event for a blocked `open`, which would now return something else.
@@ -330,7 +331,7 @@ impl Streams {
         }
         self.deadlines.remove(entry.deadline, id);
         if entry.unaccepted && matches!(reason, RefuseReason::Reset(_)) {
-            self.session.count_unwanted_reset();
+            self.session.yamux_mut().into_iter().for_each(yamux::Session::count_unwanted_reset);
         }
         if let (true, Some(handshake)) = (entry.internal, &mut cx.handshake) {
             handshake.stream_refused(reason.clone());
@@ -502,6 +503,6 @@ impl Streams {
 }
 
 /// Whether a read would return something. If not, the session reports when it would.
-fn has_something_to_read(session: &mut Session, id: StreamId) -> bool {
+fn has_something_to_read(session: &mut Mux, id: StreamId) -> bool {
     !matches!(session.peek(id), Err(yamux::ReadError::Blocked | yamux::ReadError::Unknown))
 }

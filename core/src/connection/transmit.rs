@@ -42,8 +42,8 @@ impl Connection {
                         || streams.is_retired()
                         || (streams.draining.is_some() && streams.is_flushed())
                 }
-                Phase::Lingering(_) => self.records.framer().is_some_and(|framer| !framer.has_closed()),
-                _ => false,
+                Phase::Lingering(_) if self.records.framer().is_some_and(|framer| !framer.has_closed()) => true,
+                _ => self.quic_ref().is_some_and(|session| session.may_transmit && !self.is_holding_back()),
             }
     }
 
@@ -54,7 +54,7 @@ impl Connection {
     pub fn transmit_needs_time(&self) -> bool {
         match &self.phase {
             Phase::Open(streams) => {
-                streams.session.may_frame_control() || streams.draining.is_some() || streams.retiring.is_some()
+                streams.session.yamux().is_none_or(yamux::Session::may_frame_control) || streams.draining.is_some() || streams.retiring.is_some()
             }
             _ => true,
         }
@@ -223,7 +223,7 @@ impl Connection {
         len
     }
 
-    fn count_sent(&mut self, len: usize) {
+    pub(super) fn count_sent(&mut self, len: usize) {
         self.counters.bytes_sent = self.counters.bytes_sent.saturating_add(u64::try_from(len).unwrap_or(u64::MAX));
     }
 
@@ -231,8 +231,8 @@ impl Connection {
         self.drain_if_retired();
         let mut len = take_front(&mut self.sealed_output, body);
         if let (Phase::Open(streams), Some(rest)) = (&mut self.phase, body.get_mut(len..)) {
-            if rest.len() >= yamux::MIN_TRANSMIT_LEN {
-                len = len.saturating_add(streams.session.poll_transmit(self.now, rest));
+            if let Some(session) = streams.session.yamux_mut().filter(|_| rest.len() >= yamux::MIN_TRANSMIT_LEN) {
+                len = len.saturating_add(session.poll_transmit(self.now, rest));
             }
             if let Some(code) = streams.draining.filter(|_| streams.is_flushed()) {
                 // The GoAway is sent after all data, because the peer drops every stream when it arrives.

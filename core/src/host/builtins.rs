@@ -185,7 +185,7 @@ impl Host {
     fn describe(&mut self, connection: ConnectionId) -> Option<Listener> {
         let (Builtins { info, profile, clock, .. }, node) = (&mut **self.builtins.as_mut()?, &self.node);
         let (endpoints, slots) = (node.endpoints(connection)?, &self.slots);
-        let local_ip = |id| Some(node.endpoints(id)?.local.socket_addr()?.ip());
+        let local_ip = |id| Some(node.endpoints(id)?.local.socket()?.1.ip());
         let in_use = || slots.connections().into_iter().filter_map(local_ip).collect();
         let unix_time = clock.1.saturating_add(self.now.saturating_duration_since(clock.0));
         let ends = (&endpoints.local, Some(&endpoints.remote).filter(|_| node.path(connection) == Some(Path::Direct)));

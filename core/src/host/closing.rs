@@ -24,8 +24,10 @@ impl Host {
             self.deadlines.remove(&(armed, index));
         }
         let (now, has_services) = (self.now, entry.services.is_some());
-        let action = Action::Close { id: entry.id, tag: entry.tag };
-        self.push(Output::Action(action));
+        if !entry.is_quic {
+            let action = Action::Close { id: entry.id, tag: entry.tag };
+            self.push(Output::Action(action));
+        }
         if has_services {
             self.with_services(index, |services, connection| services.handle_event(connection, now, &Event::Closed));
         }

@@ -27,6 +27,7 @@ pub(super) struct Entry {
     pub(super) may_accept: bool,
     /// Whether it is in the queue of closed connections that can still be read.
     pub(super) is_kept: bool,
+    pub(super) is_quic: bool,
 }
 
 /// The sending side of a socket.
@@ -45,6 +46,8 @@ pub(super) enum Socket {
     Writing,
     Stalled,
     HalfClosed,
+    /// A share of a UDP socket, which is never full. It is left only for `Closed`.
+    Udp,
     Closed,
 }
 
@@ -62,6 +65,7 @@ impl Entry {
             is_queued: false,
             may_accept: false,
             is_kept: false,
+            is_quic: false,
         }
     }
 

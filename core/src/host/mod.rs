@@ -29,6 +29,7 @@ mod transmitting;
 mod transport;
 #[doc(hidden)]
 pub mod traversal;
+mod udp;
 
 use alloc::{
     boxed::Box,
@@ -41,6 +42,8 @@ pub use machines::{MachineId, Running};
 pub use output::{Action, Event, Output, PingError, Transmit};
 pub use parts::Parts;
 
+#[doc(inline)]
+pub use crate::quic::Datagrams;
 pub use crate::stream_id::StreamId;
 use crate::{
     Connection, ConnectionId, Instant, PeerId, ProtocolSet, Seed,
@@ -57,6 +60,7 @@ use entry::Entry;
 use machines::Machines;
 use slots::Slots;
 use traversal::Traversing;
+use udp::Udp;
 
 /// Maximum number of closed connections whose streams the application can still read. Beyond it, the oldest is
 /// [forgotten](Host::forget). Stops peers that send data and leave from filling the memory of an application that does
@@ -75,7 +79,7 @@ pub const MAX_CLOSED: usize = 256;
 ///   [`handle_recv`](Self::handle_recv), [`handle_recv_eof`](Self::handle_recv_eof),
 ///   [`handle_reset`](Self::handle_reset), [`handle_failure`](Self::handle_failure),
 ///   [`handle_sent`](Self::handle_sent), [`handle_flushed`](Self::handle_flushed),
-///   [`handle_timeout`](Self::handle_timeout).
+///   [`handle_datagrams`](Self::handle_datagrams), [`handle_timeout`](Self::handle_timeout).
 /// * **Commands**: those of [`node_mut`](Self::node_mut), [`open`](Self::open), [`stream`](Self::stream),
 ///   [`run`](Self::run), [`ping`](Self::ping), [`announce`](Self::announce), [`shutdown`](Self::shutdown).
 /// * **Outputs**: [`poll`](Self::poll) until it returns `None`, then [`poll_timeout`](Self::poll_timeout).
@@ -124,6 +128,8 @@ pub struct Host {
     circuits: Option<Box<Circuits>>,
     /// `None` unless NAT traversal runs.
     traversing: Option<Box<Traversing>>,
+    /// `None` without QUIC.
+    udp: Option<Box<Udp>>,
     shares_ports: bool,
     shutdown: Shutdown,
     /// When a shutdown cuts off the connections that are left.
@@ -187,6 +193,7 @@ impl Host {
             machines: None,
             circuits: None,
             traversing: None,
+            udp: None,
             shares_ports: false,
             shutdown: Shutdown::Running,
             cut_at: None,

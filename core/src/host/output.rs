@@ -65,6 +65,8 @@ pub enum Action {
         /// The local ports, which the socket must share. Use the next if the system refuses one. 0 is any port.
         ports: Vec<u16>,
     },
+    /// Send the datagrams at the front of the buffer. Drop them if the socket is full or fails: QUIC repeats them.
+    SendDatagrams(super::Datagrams),
 }
 
 /// Bytes for one socket. Write them and report the result to [`handle_sent`](super::Host::handle_sent).

@@ -6,6 +6,7 @@ use super::{Action, Event, Host, Output, Shutdown, StreamId, Transmit, entry::So
 use crate::{
     Instant, connection,
     link::ConnectionMessage,
+    multiaddr::Transport,
     node,
     room::{self, GiveBack},
     time::earlier,
@@ -37,7 +38,7 @@ impl Host {
     pub(super) fn poll_parts(&mut self, now: Instant, out: &mut [u8]) -> Option<Output> {
         loop {
             if self.has_backlog
-                && let Some(output) = self.poll_backlog()
+                && let Some(output) = self.poll_backlog(out)
             {
                 return Some(output);
             }
@@ -85,6 +86,16 @@ impl Host {
                     self.queue.rotate_left(1);
                 }
                 return Some(Output::Transmit(Transmit { id: entry.id, tag: entry.tag, len }));
+            }
+            if entry.is_quic {
+                if let Some(datagrams) = entry.connection.poll_datagrams(now, out) {
+                    self.queue.rotate_left(1);
+                    return Some(Output::Action(Action::SendDatagrams(datagrams)));
+                }
+                // Passing data to QUIC has made room for writers.
+                if entry.may_have_event() {
+                    continue;
+                }
             }
             self.end_turn(index);
         }
@@ -136,6 +147,9 @@ impl Host {
     #[cold]
     pub(super) fn report_to_node(&mut self, index: u32) {
         let Some(entry) = self.slots.at(index) else { return };
+        if let Some(local) = entry.connection.quic_local_addr() {
+            self.node.set_local_addr(entry.id, Transport::Quic.at(local));
+        }
         while let Some(message) = entry.connection.poll_node() {
             self.node.handle_connection(self.now, entry.id, message);
             self.has_backlog = true;
@@ -152,8 +166,11 @@ impl Host {
     /// Returns the next queued output or event of the node.
     #[cold]
     #[inline(never)]
-    fn poll_backlog(&mut self) -> Option<Output> {
+    fn poll_backlog(&mut self, out: &mut [u8]) -> Option<Output> {
         self.run_node_actions();
+        if let Some(reply) = self.poll_reply(out) {
+            return Some(reply);
+        }
         while let Some(output) = self.backlog.pop_front() {
             match output {
                 Output::Action(Action::Connect { id, .. } | Action::ConnectFrom { id, .. })
@@ -179,6 +196,7 @@ impl Host {
             match action {
                 node::Action::Resolve { id, addr } => self.push(Output::Action(Action::Resolve { id, addr })),
                 node::Action::StartDial { id, addr } => self.start_dial(id, addr),
+                node::Action::PunchUdp { addr } => self.punch_udp(addr),
                 node::Action::AbortDial { id } => match self.dialing.remove(&id) {
                     Some(id) => self.drop_dial(id),
                     None => self.request(Request::Cancel(id)),

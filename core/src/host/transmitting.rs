@@ -34,7 +34,7 @@ impl Host {
         match entry.socket {
             Socket::Writing => {}
             Socket::Stalled => entry.connection.handle_transmitted(now),
-            Socket::Ready | Socket::HalfClosed | Socket::Closed => return,
+            Socket::Ready | Socket::HalfClosed | Socket::Udp | Socket::Closed => return,
         }
         if unsent.is_empty() {
             entry.socket = Socket::Ready;

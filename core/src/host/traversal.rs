@@ -2,12 +2,13 @@
 
 use alloc::{boxed::Box, collections::VecDeque, sync::Arc, vec::Vec};
 
-use super::{Action, Entry, Event, Host, MachineId, Output, Running, StreamId};
+use super::{Action, Entry, Event, Host, MachineId, Output, Running, StreamId, udp::Settings};
 use crate::{
     Connection, ConnectionId, ExpectedPeer, Identity, Instant, Link, Multiaddr, PeerId, Seed,
     connection::{Config, codes},
     crypto::Provider,
     machine::{AcceptError, Carrier, Protocol, Runnable},
+    multiaddr::Transport,
     node::{self, AttemptId, Circuit, DialFailure, Route},
     noise::Credentials,
     services,
@@ -155,6 +156,12 @@ impl Host {
     ///
     /// Its events arrive as [`Event::Connection`], or else [`Request::GuestFailed`] does.
     pub fn dial_as_guest(&mut self, addr: Multiaddr, peer: PeerId) -> Option<ConnectionId> {
+        if let Some((Transport::Quic, remote)) = addr.socket() {
+            let (identity, link, parts) = self.new_guest(peer)?;
+            let (pending, id) = (self.prepare_dial(remote, Some(Arc::new(identity)))?, self.slots.reserve(None)?);
+            self.begin_quic(id, link, pending, parts);
+            return Some(id);
+        }
         let id = self.builtins.as_ref().and_then(|_| self.slots.reserve(None))?;
         self.slots.reserved(id)?.guest_of = Some(peer);
         self.push(Output::Action(Action::Connect { id, addr }));
@@ -185,6 +192,9 @@ impl Host {
         if matches!(route, Route::Circuit { .. }) && self.traversing.is_some() {
             return self.request(Request::Dial(attempt, addr, route));
         }
+        if let Some((Transport::Quic, remote)) = addr.socket().filter(|_| self.udp.is_some()) {
+            return self.dial_quic(attempt, remote);
+        }
         let Some(id) = self.slots.reserve(Some(attempt)) else {
             return self.node.handle_dial_failed(self.now, attempt, DialFailure::Other);
         };
@@ -206,13 +216,18 @@ impl Host {
 
     /// Sets up the connection of a guest on its socket.
     pub(super) fn begin_guest(&mut self, id: ConnectionId, peer: PeerId, tag: u64) {
-        let Some(mut seed) = self.builtins.as_mut().map(|builtins| builtins.seeds.child("guest")) else { return };
-        let (identity, provider) = (Identity::generate(seed.child("identity")), self.credentials.provider().clone());
-        let credentials = Arc::new(Credentials::new(&identity, provider, seed.child("credentials")));
-        let link = Link::dialer(ExpectedPeer::Exactly(peer), seed);
-        let connection = Connection::new(link, Arc::new(Config::default()), credentials, self.now);
+        let Some((_, link, (config, credentials))) = self.new_guest(peer) else { return };
+        let connection = Connection::new(link, config, credentials, self.now);
         let serial = self.slots.next_serial();
         self.slots.fill(Box::new(Entry::new(id, serial, connection, tag)));
         self.touch(id);
+    }
+
+    /// Returns a new identity, and what a connection needs to reach `peer` with it.
+    fn new_guest(&mut self, peer: PeerId) -> Option<(Identity, Link, Settings)> {
+        let mut seed = self.builtins.as_mut()?.seeds.child("guest");
+        let (identity, provider) = (Identity::generate(seed.child("identity")), self.credentials.provider().clone());
+        let credentials = Arc::new(Credentials::new(&identity, provider, seed.child("credentials")));
+        Some((identity, Link::dialer(ExpectedPeer::Exactly(peer), seed), (Arc::new(Config::default()), credentials)))
     }
 }

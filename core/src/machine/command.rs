@@ -64,6 +64,8 @@ pub enum Wish {
     Withdraw(PeerId, Multiaddr),
     /// Report the peer for any misbehaviour; see [`Node::report`].
     ReportAs(PeerId, Misbehaviour),
+    /// The same as [`Punch`](Self::Punch), for QUIC addresses. The port is that of the listener, whatever it names.
+    PunchQuic(Punch),
 }
 
 impl Wish {
@@ -83,6 +85,7 @@ impl Wish {
             Self::ReportAs(peer, misbehaviour) => node.report(now, *peer, *misbehaviour),
             Self::Pin(peer, port) => node.pin(now, *peer, *port),
             Self::Punch(punch) => node.punch(now, punch),
+            Self::PunchQuic(punch) => node.punch_over(now, crate::multiaddr::Transport::Quic, punch),
             Self::StayRelayed(peer) => node.stay_relayed(now, *peer),
             Self::Withdraw(peer, addr) => node.withdraw_addr(now, peer, addr),
             // The carrier handles these itself.

@@ -42,6 +42,11 @@ pub enum Action {
         /// The message.
         message: ToConnection,
     },
+    /// Send any datagram from the socket of a QUIC listener, so that the NAT lets the peer's dial in.
+    PunchUdp {
+        /// The peer's address.
+        addr: core::net::SocketAddr,
+    },
 }
 
 /// An event for the application. At most [`MAX_EVENTS`](super::MAX_EVENTS) are queued.

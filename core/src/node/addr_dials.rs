@@ -59,7 +59,7 @@ impl Node {
     /// shutting down. The state is unchanged, and no event follows.
     pub fn dial_addr(&mut self, now: Instant, addr: &Multiaddr, scope: Scope) -> Result<DialId, DialFailure> {
         self.advance(now);
-        let bare = addr.without_peer().filter(self.is_dialable).ok_or(DialFailure::Unsupported)?;
+        let bare = addr.without_peer().filter(|bare| self.can_dial(bare)).ok_or(DialFailure::Unsupported)?;
         if let Some(running) = self.addr_dials().find(|running| running.addr == *addr && running.scope == scope) {
             return Ok(running.dial.id);
         }

@@ -5,11 +5,12 @@
 use alloc::{collections::BTreeMap, vec::Vec};
 
 use super::{
-    AttemptId, Circuit, Endpoints, Event, Node, Path, Scope, connections::Entry, dial::Target, punching::Punching,
+    AttemptId, Circuit, Endpoints, Event, Node, Path, Scope, alternate_families, connections::Entry, dial::Target, punching::Punching,
 };
 use crate::{
     ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId,
     connection::{DenyReason, codes},
+    multiaddr::Transport,
 };
 
 /// Maximum number of inbound circuits that are not open yet; a further one replaces the oldest. Stops a relay from
@@ -24,7 +25,7 @@ pub(super) struct Relaying {
     circuits: BTreeMap<ConnectionId, Relayed>,
     /// Number of circuits through each relay.
     carried: BTreeMap<PeerId, usize>,
-    pub(super) punches: BTreeMap<PeerId, Punching>,
+    pub(super) punches: BTreeMap<(PeerId, Transport), Punching>,
 }
 
 /// How the driver must carry out an [`Action::StartDial`](super::Action::StartDial).
@@ -260,7 +261,9 @@ struct Relayed {
 /// Moves circuits after the direct addresses, but the first one into the last of the `at_once` slots of a dial.
 /// Otherwise silent direct addresses would keep it waiting until they time out.
 pub(super) fn circuits_last<'a>(addrs: impl Iterator<Item = &'a Multiaddr>, at_once: usize) -> Vec<Multiaddr> {
-    let (mut circuits, mut ordered): (Vec<_>, Vec<_>) = addrs.cloned().partition(Multiaddr::is_circuit);
+    let (mut circuits, direct): (Vec<_>, Vec<_>) = addrs.cloned().partition(Multiaddr::is_circuit);
+    // Where UDP is blocked, QUIC addresses are silent, and would otherwise fill every slot of the dial.
+    let mut ordered = alternate_families(direct, |addr| addr.first_transport() == Some(Transport::Quic));
     if !circuits.is_empty() {
         ordered.insert(ordered.len().min(at_once.saturating_sub(1).max(1)), circuits.remove(0));
     }

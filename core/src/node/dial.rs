@@ -195,7 +195,13 @@ impl Dial {
         let addrs = alternate_families(addrs.iter().collect(), |addr| leading_ip(addr).is_some_and(|ip| ip.is_ipv6()));
         for addr in addrs.into_iter().take(room).rev() {
             self.taken = self.taken.saturating_add(1);
-            self.race.waiting.push_front(Candidate { addr: addr.clone(), origin: attempt.candidate.origin.clone() });
+            // A resolver knows only IPs and ports.
+            let transport = attempt.candidate.addr.first_transport();
+            let addr = transport.zip(addr.socket()).filter(|(wanted, (given, _))| wanted != given).map_or_else(
+                || addr.clone(),
+                |(wanted, (_, socket))| wanted.at(socket),
+            );
+            self.race.waiting.push_front(Candidate { addr, origin: attempt.candidate.origin.clone() });
         }
         Some(attempt)
     }

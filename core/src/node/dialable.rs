@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::{Event, Node, Provenance, book::AddrAdded, book::BookError};
-use crate::{Multiaddr, PeerId};
+use crate::{Multiaddr, PeerId, multiaddr::Transport};
 
 impl Node {
     /// Sets the filter for addresses that the driver can dial. By default, all addresses pass.
@@ -13,6 +13,18 @@ impl Node {
     /// Addresses already in the book are not affected.
     pub fn set_dialable(&mut self, is_dialable: fn(&Multiaddr) -> bool) {
         self.is_dialable = is_dialable;
+    }
+
+    /// Declares that the scheduler can dial QUIC, so that the QUIC addresses of peers are learned.
+    #[doc(hidden)]
+    pub fn enable_quic(&mut self) {
+        self.dials_quic = true;
+    }
+
+    /// Whether an address that may come from a peer can be dialed. The filter alone would not do: by default it passes
+    /// everything, and an event loop that was written for TCP expects nothing else.
+    pub(super) fn can_dial(&self, addr: &Multiaddr) -> bool {
+        (self.is_dialable)(addr) && (self.dials_quic || addr.first_transport() != Some(Transport::Quic))
     }
 
     /// Adds the addresses that the user has listed for a peer, to be dialed in that order. Returns true if one of them
@@ -46,7 +58,7 @@ impl Node {
     /// Adds one address of a peer. If it cannot be dialed, nothing is added, except the peer itself if the user gave the
     /// address.
     pub(super) fn take_addr(&mut self, id: PeerId, addr: &Multiaddr, provenance: Provenance) -> Result<(), BookError> {
-        if (self.is_dialable)(addr) {
+        if self.can_dial(addr) || (provenance == Provenance::Manual && (self.is_dialable)(addr)) {
             let added = self.book.add_addr(id, addr, provenance, self.now);
             return self.noted(added).map(drop);
         }

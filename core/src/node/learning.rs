@@ -11,8 +11,8 @@ use crate::{
 impl Node {
     /// Adds the addresses that a connection's peer announced to the address book.
     ///
-    /// Signed addresses rank above unsigned ones. Only TCP addresses with a literal IP are used, and circuits through
-    /// such addresses if they are [enabled](Self::enable_circuits). Those with a narrower
+    /// Signed addresses rank above unsigned ones. Only those with a literal IP and a transport of this node are used,
+    /// and circuits through such addresses if they are [enabled](Self::enable_circuits). Those with a narrower
     /// scope than the connection's remote address are dropped, so that a peer cannot make this node dial into its own
     /// machine or private network.
     ///
@@ -71,6 +71,12 @@ impl Node {
         self.connection(&connection).map(|entry| &entry.endpoints)
     }
 
+    /// Replaces the address of this end. A UDP socket on every address has its IP only once the peer has responded.
+    #[doc(hidden)]
+    pub fn set_local_addr(&mut self, connection: ConnectionId, local: Multiaddr) {
+        self.connections.entry(connection).and_modify(|entry| entry.endpoints.local = local);
+    }
+
     /// The scope of a connection's peer. At an address without one, the peer can be anywhere, and is trusted least.
     fn scope_of(&self, connection: ConnectionId) -> Option<Scope> {
         Some(match self.path(connection)? {
@@ -114,7 +120,9 @@ mod tests {
             ("/ip6/::ffff:0.0.0.0/tcp/1", [false; 3]),
             ("/ip4/0.0.0.0/tcp/1", [false; 3]),
             ("/dns4/example.org/tcp/1", [false; 3]),
-            ("/ip4/198.51.100.1/udp/1/quic-v1", [false; 3]),
+            ("/ip4/198.51.100.1/udp/1/quic-v1", [true; 3]),
+            ("/ip4/10.0.0.1/udp/1/quic-v1", [false, true, true]),
+            ("/ip4/198.51.100.1/udp/1/quic", [false; 3]),
             ("/ip4/198.51.100.1/tcp/1/ws", [false; 3]),
         ] {
             let found =

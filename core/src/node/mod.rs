@@ -235,6 +235,7 @@ pub struct Node {
     served: Option<ProtocolSet>,
     /// Whether the driver can dial an address.
     is_dialable: fn(&Multiaddr) -> bool,
+    dials_quic: bool,
     dials_circuits: bool,
     reports_handshakes: bool,
     shutting_down: bool,
@@ -287,6 +288,7 @@ impl Node {
             limits_reached: BTreeSet::new(),
             served: None,
             is_dialable: |_| true,
+            dials_quic: false,
             dials_circuits: false,
             reports_handshakes: false,
             shutting_down: false,

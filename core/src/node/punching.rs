@@ -4,13 +4,16 @@ use alloc::vec::Vec;
 use core::{net::SocketAddr, time::Duration};
 
 use super::{Action, AttemptId, Endpoints, Node, connections::Entry};
-use crate::{ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId, Role, connection::DenyReason};
+use crate::{ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId, Role, connection::DenyReason, multiaddr::Transport};
 
 /// Maximum number of addresses of one punch; the rest is ignored. Stops a peer from aiming many packets at others.
 pub const MAX_PUNCH_ADDRS: usize = 8;
 
 /// How long a socket from an address of a punch takes the role of the punch.
 const MEMORY: Duration = Duration::from_secs(10);
+
+/// The pause between two datagrams that open a NAT. The DCUtR spec asks for 10 to 200 ms.
+const UDP_PAUSE: Duration = Duration::from_millis(100);
 
 /// One try to connect directly to a relayed peer.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -27,12 +30,14 @@ pub struct Punch {
     pub window: Duration,
 }
 
-/// The last punch of a peer.
+/// The last punch of a peer over one transport.
 #[derive(Debug)]
 pub(super) struct Punching {
     punch: Punch,
     attempts: Vec<(AttemptId, SocketAddr)>,
     dials_until: Option<Instant>,
+    /// When the listener of a QUIC punch sends its next datagrams.
+    next_datagram: Option<Instant>,
     expects_until: Instant,
     /// Accepted sockets that can still take the role. Bounds the harm of a peer that names the address of another.
     sockets_left: usize,
@@ -44,17 +49,24 @@ impl Node {
     /// It does not wait for a dial slot, because its timing matters: the caller bounds the punches. If it succeeds,
     /// [`Event::PathChanged`](super::Event::PathChanged) follows.
     pub fn punch(&mut self, now: Instant, punch: &Punch) {
+        self.punch_over(now, Transport::Tcp, punch);
+    }
+
+    /// Over QUIC, only the end with the dialer's role dials. The other sends datagrams from its listener, and accepts.
+    pub(crate) fn punch_over(&mut self, now: Instant, transport: Transport, punch: &Punch) {
         self.advance(now);
         let path = self.connection_to(&punch.peer).and_then(|id| self.path(id));
         let Some(circuit) = path.as_ref().and_then(|path| path.circuit()) else { return };
         let is_allowed = |addr: &SocketAddr| {
-            let addr = Multiaddr::from_socket_addr(*addr);
-            circuit.scope.allows(&addr) && !self.is_banned_addr(&addr)
+            let addr = transport.at(*addr);
+            circuit.scope.allows(&addr) && (transport == Transport::Tcp || self.dials_quic) && !self.is_banned_addr(&addr)
         };
         let addrs: Vec<SocketAddr> = punch.addrs.iter().copied().filter(is_allowed).take(MAX_PUNCH_ADDRS).collect();
-        let last = self.relaying.get_or_insert_default().punches.remove(&punch.peer);
+        let last = self.relaying.get_or_insert_default().punches.remove(&(punch.peer, transport));
         let mut attempts = last.map(|last| last.attempts).unwrap_or_default();
-        let dialed = if punch.window.is_zero() { &[][..] } else { &addrs };
+        let is_running = !punch.window.is_zero() && !addrs.is_empty();
+        let only_opens = transport == Transport::Quic && punch.role == Role::Listener;
+        let dialed = if is_running && !only_opens { &addrs[..] } else { &[] };
 
         // An attempt that still runs is kept: a new one between the same ports could not begin before it has ended.
         let outdated = attempts.extract_if(.., |(_, addr)| !dialed.contains(addr));
@@ -63,17 +75,18 @@ impl Node {
             if attempts.iter().all(|(_, running)| running != addr) {
                 let id = AttemptId(self.new_id());
                 attempts.push((id, *addr));
-                self.actions.push_back(Action::StartDial { id, addr: Multiaddr::from_socket_addr(*addr) });
+                self.actions.push_back(Action::StartDial { id, addr: transport.at(*addr) });
             }
         }
         let punching = Punching {
-            dials_until: (!dialed.is_empty()).then(|| self.now.saturating_add(punch.window)),
+            dials_until: is_running.then(|| self.now.saturating_add(punch.window)),
+            next_datagram: (is_running && only_opens).then_some(self.now),
             punch: Punch { addrs, ..*punch },
             attempts,
             expects_until: self.now.saturating_add(MEMORY.max(punch.window)),
-            sockets_left: MAX_PUNCH_ADDRS,
+            sockets_left: if transport == Transport::Tcp { MAX_PUNCH_ADDRS } else { 0 },
         };
-        self.relaying.get_or_insert_default().punches.insert(punch.peer, punching);
+        self.relaying.get_or_insert_default().punches.insert((punch.peer, transport), punching);
     }
 
     fn punches(&self) -> impl Iterator<Item = &Punching> {
@@ -144,12 +157,14 @@ impl Node {
     }
 
     pub(super) fn end_punch(&mut self, peer: &PeerId) {
-        let ended = self.relaying.as_mut().and_then(|relaying| relaying.punches.remove(peer));
-        self.actions.extend(ended.into_iter().flat_map(|ended| ended.attempts).map(|(id, _)| Action::AbortDial { id }));
+        let Some(relaying) = &mut self.relaying else { return };
+        let ended = [Transport::Tcp, Transport::Quic].map(|transport| relaying.punches.remove(&(*peer, transport)));
+        let attempts = ended.into_iter().flatten().flat_map(|ended| ended.attempts);
+        self.actions.extend(attempts.map(|(id, _)| Action::AbortDial { id }));
     }
 
     pub(super) fn next_punch_deadline(&self) -> Option<Instant> {
-        self.punches().map(|known| known.dials_until.unwrap_or(known.expects_until)).min()
+        self.punches().map(|known| known.next_datagram.or(known.dials_until).unwrap_or(known.expects_until)).min()
     }
 
     pub(super) fn expire_punches(&mut self) {
@@ -157,6 +172,10 @@ impl Node {
         relaying.punches.retain(|_, known| {
             if known.dials_until.take_if(|until| *until <= self.now).is_some() {
                 self.actions.extend(known.attempts.drain(..).map(|(id, _)| Action::AbortDial { id }));
+            }
+            if known.next_datagram.take_if(|at| *at <= self.now).is_some() && known.dials_until.is_some() {
+                self.actions.extend(known.punch.addrs.iter().map(|addr| Action::PunchUdp { addr: *addr }));
+                known.next_datagram = Some(self.now.saturating_add(UDP_PAUSE));
             }
             self.now < known.expects_until
         });

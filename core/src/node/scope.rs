@@ -21,10 +21,10 @@ pub enum Scope {
 }
 
 impl Scope {
-    /// Returns the scope of a TCP address with the IP of one host. `None` for all others: a name could lead anywhere.
+    /// Returns the scope of a TCP or QUIC address with the IP of one host. `None` for all others: a name could lead anywhere.
     pub fn of(addr: &Multiaddr) -> Option<Self> {
         // IPv4-mapped IPv6 is dialed as IPv4.
-        let ip = addr.socket_addr()?.ip().to_canonical();
+        let ip = addr.socket()?.1.ip().to_canonical();
         let is_private = match ip {
             IpAddr::V4(ip) if ip.is_broadcast() => return None,
             IpAddr::V4(ip) => {

@@ -111,6 +111,8 @@ fn of_protocol_error(error: &ProtocolError) -> Option<Misbehaviour> {
             yamux::Violation::PingFlood | yamux::Violation::RapidReset | yamux::Violation::EmptyFrameFlood,
         ) => Some(Misbehaviour::Flood),
         ProtocolError::Yamux(_) => Some(Misbehaviour::ProtocolViolation),
+        // The library also reports its own limits this way, and anybody can forge the first packets.
+        ProtocolError::Quic(_) => None,
     }
 }
 

@@ -10,6 +10,7 @@ use crate::{
     ConnectionId, Instant, PeerId, ProtocolId,
     connection::{ProtocolStats, Usage},
     metrics::{Histogram, Metrics},
+    multiaddr::Transport,
 };
 
 /// Maximum number of peers whose closed connections are remembered. Stops a flood of identities from filling memory.
@@ -34,14 +35,34 @@ pub struct PeerTotals {
 
 #[derive(Default, Debug)]
 pub(super) struct Traffic {
-    direct: Sums,
-    relayed: Sums,
-    /// With whether the connections are relayed. A list, because there are few.
-    protocols: Vec<(Option<ProtocolId>, bool, Sums)>,
+    /// By [`Way`].
+    all: [Sums; WAYS.len()],
+    /// A list, because there are few.
+    protocols: Vec<(Option<ProtocolId>, Way, Sums)>,
     round_trips: Histogram,
     /// Each with when its last connection closed. An index by that would double the memory, and save little beside a
     /// handshake.
     past: BTreeMap<PeerId, (Instant, PeerTotals)>,
+}
+
+/// The value of the label `transport`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Way {
+    Tcp,
+    Relay,
+    Quic,
+}
+
+const WAYS: [(Way, &str); 3] = [(Way::Tcp, "tcp"), (Way::Relay, "relay"), (Way::Quic, "quic")];
+
+impl Way {
+    fn of(entry: &Entry) -> Self {
+        match entry.endpoints.remote.first_transport() {
+            _ if entry.is_relayed => Self::Relay,
+            Some(Transport::Quic) => Self::Quic,
+            Some(Transport::Tcp) | None => Self::Tcp,
+        }
+    }
 }
 
 #[derive(Default, Debug)]
@@ -54,8 +75,8 @@ struct Sums {
 impl Traffic {
     /// Adds what `usage` has beyond the connection's previous reading.
     fn update(&mut self, entry: &mut Entry, usage: &Usage) {
-        let (is_relayed, counted) = (entry.is_relayed, entry.counted.get_or_insert_default());
-        let sums = if is_relayed { &mut self.relayed } else { &mut self.direct };
+        let (way, counted) = (Way::of(entry), entry.counted.get_or_insert_default());
+        let Some(sums) = self.all.get_mut(way as usize) else { return };
         catch_up(&mut sums.received, &mut counted.bytes_received, usage.bytes_received);
         catch_up(&mut sums.sent, &mut counted.bytes_sent, usage.bytes_sent);
         if let Some((number, rtt)) = usage.rtt
@@ -69,7 +90,7 @@ impl Traffic {
                 counted.protocols.push(ProtocolStats { streams: 0, bytes_received: 0, bytes_sent: 0, ..stats.clone() });
             }
             let known = counted.protocols.iter_mut().find(|known| known.protocol == stats.protocol);
-            let (Some(known), Some(sums)) = (known, self.of_protocol(&stats.protocol, is_relayed)) else { continue };
+            let (Some(known), Some(sums)) = (known, self.of_protocol(&stats.protocol, way)) else { continue };
             catch_up(&mut sums.received, &mut known.bytes_received, stats.bytes_received);
             catch_up(&mut sums.sent, &mut known.bytes_sent, stats.bytes_sent);
             catch_up(&mut sums.streams, &mut known.streams, stats.streams);
@@ -77,16 +98,16 @@ impl Traffic {
         }
     }
 
-    fn of_protocol(&mut self, protocol: &ProtocolId, is_relayed: bool) -> Option<&mut Sums> {
-        let place = |all: &[(Option<ProtocolId>, bool, Sums)], key: Option<&ProtocolId>| {
-            all.iter().position(|(protocol, relayed, _)| (protocol.as_ref(), *relayed) == (key, is_relayed))
+    fn of_protocol(&mut self, protocol: &ProtocolId, way: Way) -> Option<&mut Sums> {
+        let place = |all: &[(Option<ProtocolId>, Way, Sums)], key: Option<&ProtocolId>| {
+            all.iter().position(|(protocol, other, _)| (protocol.as_ref(), *other) == (key, way))
         };
         let has_room = self.protocols.len() < MAX_PROTOCOLS || place(&self.protocols, Some(protocol)).is_some();
         let key = has_room.then_some(protocol);
         let index = place(&self.protocols, key).unwrap_or(self.protocols.len());
         if index == self.protocols.len() {
             self.protocols.reserve_exact(1);
-            self.protocols.push((key.cloned(), is_relayed, Sums::default()));
+            self.protocols.push((key.cloned(), way, Sums::default()));
         }
         self.protocols.get_mut(index).map(|(_, _, sums)| sums)
     }
@@ -148,13 +169,13 @@ impl Node {
     pub(super) fn collect_traffic(&self, metrics: &mut Metrics) {
         let empty = Traffic::default();
         let traffic = self.traffic.as_deref().unwrap_or(&empty);
-        let transport = |is_relayed| ("transport", if is_relayed { "relay" } else { "tcp" });
+        let transport = |way: Way| ("transport", WAYS.get(way as usize).map_or("", |(_, name)| name));
         let directions = |sums: &Sums| [(("direction", "in"), sums.received), (("direction", "out"), sums.sent)];
-        for (is_relayed, sums) in [(false, &traffic.direct), (true, &traffic.relayed)] {
+        for ((way, _), sums) in WAYS.into_iter().zip(&traffic.all) {
             for (direction, bytes) in directions(sums) {
                 let help =
                     "Bytes of all connections, with overhead. Relayed ones also count on the relay's connection.";
-                metrics.add("septa_bytes_total", help, &[direction, transport(is_relayed)], bytes);
+                metrics.add("septa_bytes_total", help, &[direction, transport(way)], bytes);
             }
         }
         let mut open = BTreeMap::<&ProtocolId, u64>::new();
@@ -162,10 +183,10 @@ impl Node {
             let count = open.entry(&stats.protocol).or_default();
             *count = count.saturating_add(stats.open_streams);
         }
-        for (protocol, is_relayed, sums) in &traffic.protocols {
+        for (protocol, way, sums) in &traffic.protocols {
             let label = ("protocol", protocol.as_ref().map_or("other", ProtocolId::as_str));
             for (direction, bytes) in directions(sums) {
-                let labels = [direction, label, transport(*is_relayed)];
+                let labels = [direction, label, transport(*way)];
                 metrics.add("septa_stream_bytes_total", "Bytes read from and written to streams.", &labels, bytes);
             }
             metrics.add("septa_streams_total", "Streams on which the protocol was agreed.", &[label], sums.streams);

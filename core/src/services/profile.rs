@@ -61,7 +61,7 @@ impl Profile {
             return self.without_lost(traversal.addrs(true));
         }
         let mut addrs = self.without_lost(listening.iter().flat_map(|addr| concrete(addr, self.interfaces.iter())));
-        addrs.sort_by_key(Multiaddr::socket_addr);
+        addrs.sort_by_key(Multiaddr::socket);
         addrs.dedup();
         addrs
     }
@@ -79,7 +79,7 @@ impl Profile {
         (local, remote): (&Multiaddr, Option<&Multiaddr>),
         in_use: impl FnOnce() -> BTreeSet<IpAddr>,
     ) -> Option<(Listener, usize)> {
-        let ip = |addr: &Multiaddr| addr.socket_addr().map(|addr| addr.ip());
+        let ip = |addr: &Multiaddr| addr.socket().map(|(_, addr)| addr.ip());
         let (local, listening) = (own_ip(local, &info.listen_addrs), &info.listen_addrs);
         if let Some(local) = local.filter(|_| listening.iter().filter_map(ip).any(|ip| ip.is_unspecified())) {
             self.interfaces.note(now, local, in_use);
@@ -123,16 +123,16 @@ impl Profile {
     }
 
     fn without_lost(&self, addrs: impl IntoIterator<Item = Multiaddr>) -> Vec<Multiaddr> {
-        let is_lost = |addr: &Multiaddr| addr.socket_addr().is_some_and(|addr| self.interfaces.is_lost(addr.ip()));
+        let is_lost = |addr: &Multiaddr| addr.socket().is_some_and(|(_, addr)| self.interfaces.is_lost(addr.ip()));
         addrs.into_iter().filter(|addr| !is_lost(addr)).collect()
     }
 }
 
 /// The IP of this end of a connection. An IPv4 connection to a listener on `::` counts as one of IPv6.
 fn own_ip(local: &Multiaddr, listening: &[Multiaddr]) -> Option<IpAddr> {
-    let local = local.socket_addr()?;
+    let (transport, local) = local.socket()?;
     let listens =
-        |ip: IpAddr| listening.iter().any(|addr| addr.socket_addr() == Some(SocketAddr::new(ip, local.port())));
+        |ip: IpAddr| listening.iter().any(|addr| addr.socket() == Some((transport, SocketAddr::new(ip, local.port()))));
     Some(match local.ip() {
         IpAddr::V4(ip) if listens(Ipv6Addr::UNSPECIFIED.into()) && !listens(Ipv4Addr::UNSPECIFIED.into()) => {
             ip.to_ipv6_mapped().into()
@@ -143,7 +143,7 @@ fn own_ip(local: &Multiaddr, listening: &[Multiaddr]) -> Option<IpAddr> {
 
 /// The addresses where peers can reach a listener: not 0.0.0.0, but the addresses of this machine.
 fn concrete(addr: &Multiaddr, interfaces: impl IntoIterator<Item = IpAddr>) -> Vec<Multiaddr> {
-    let Some(any) = addr.socket_addr().filter(|addr| addr.ip().is_unspecified()) else { return [addr.clone()].into() };
+    let Some((transport, any)) = addr.socket().filter(|(_, addr)| addr.ip().is_unspecified()) else { return [addr.clone()].into() };
     let same_family = interfaces.into_iter().filter(|ip| ip.is_ipv4() == any.is_ipv4() && !ip.is_unspecified());
-    same_family.map(|ip| Multiaddr::from_socket_addr(SocketAddr::new(ip, any.port()))).collect()
+    same_family.map(|ip| transport.at(SocketAddr::new(ip, any.port()))).collect()
 }

@@ -184,6 +184,7 @@ impl Net {
                 self.others.remove(&end);
             }
             Action::Resolve { id, .. } => self.hosts[index].handle_resolved(self.now, id, &[]),
+            Action::SendDatagrams(_) => panic!("no host has a UDP socket"),
         }
     }
 

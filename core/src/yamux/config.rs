@@ -148,7 +148,7 @@ impl Config {
     }
 
     /// Bytes by which the windows of all streams together can grow.
-    pub(super) fn max_tuned_extra(&self) -> usize {
+    pub(crate) fn max_tuned_extra(&self) -> usize {
         self.memory_budget.saturating_sub(self.guaranteed())
     }
 

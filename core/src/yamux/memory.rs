@@ -117,21 +117,21 @@ impl fmt::Debug for MemoryPool {
 
 /// One session's usage of the pool, which is returned when the account is dropped.
 #[derive(Debug)]
-pub(super) struct Account {
+pub(crate) struct Account {
     pool: MemoryPool,
     lent: usize,
     used: usize,
 }
 
 impl Account {
-    pub(super) fn new(pool: MemoryPool) -> Self {
+    pub(crate) fn new(pool: MemoryPool) -> Self {
         pool.0.sessions.fetch_add(1, Relaxed);
         Self { pool, lent: 0, used: 0 }
     }
 
     /// Borrows all of `bytes` or nothing. Fails if the session would exceed `limit`, or if memory is short.
     #[must_use]
-    pub(super) fn borrow(&mut self, bytes: usize, limit: usize) -> bool {
+    pub(crate) fn borrow(&mut self, bytes: usize, limit: usize) -> bool {
         let Some(lent) = self.lent.checked_add(bytes).filter(|lent| *lent <= limit) else { return false };
         let borrowed = !self.pool.is_short() && self.pool.lend(bytes);
         if borrowed {
@@ -140,14 +140,14 @@ impl Account {
         borrowed
     }
 
-    pub(super) fn give_back(&mut self, bytes: usize) {
+    pub(crate) fn give_back(&mut self, bytes: usize) {
         let bytes = bytes.min(self.lent);
         self.lent = self.lent.saturating_sub(bytes);
         self.pool.0.lent.fetch_sub(bytes, Relaxed);
     }
 
     /// The blocks of a queue occupied `before` bytes and now occupy `after`.
-    pub(super) fn recount(&mut self, before: usize, after: usize) {
+    pub(crate) fn recount(&mut self, before: usize, after: usize) {
         let used = &self.pool.0.used;
         if after > before {
             let more = after.saturating_sub(before);
@@ -161,7 +161,7 @@ impl Account {
     }
 
     /// Whether blocks for `more` bytes fit under the hard cap.
-    pub(super) fn has_room(&self, more: usize) -> bool {
+    pub(crate) fn has_room(&self, more: usize) -> bool {
         self.pool.used().saturating_add(more).saturating_add(BLOCK_LEN) <= self.pool.limits().hard_cap
     }
 
@@ -171,7 +171,7 @@ impl Account {
     }
 
     /// Bytes that the blocks of the session occupy.
-    pub(super) fn used(&self) -> usize {
+    pub(crate) fn used(&self) -> usize {
         self.used
     }
 

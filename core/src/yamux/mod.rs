@@ -36,6 +36,7 @@ pub(crate) use header::go_away_frame;
 pub(crate) use header::recode_header;
 pub use keep_alive::MAX_RTT;
 pub use lingering::MAX_DISCARDED;
+pub(crate) use memory::Account;
 pub use memory::{MemoryLimits, MemoryPool};
 pub use scheduler::Priority;
 pub use session::{Event, Session, SessionStats};

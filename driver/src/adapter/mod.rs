@@ -8,6 +8,7 @@ mod connect;
 mod identity;
 mod interfaces;
 mod listen;
+mod offload;
 mod sockets;
 mod system;
 mod timer;
@@ -23,11 +24,13 @@ pub use identity::{
 };
 pub use interfaces::interfaces;
 pub use listen::listen;
+#[doc(hidden)]
+pub use offload::{Offload, UdpIo};
 pub use septa_tls::has_aes_instructions;
 pub use sockets::{AcceptByFuture, socket};
 pub use system::{MonotonicClock, OsSeeds, unix_time};
 pub use timer::SleepTimer;
 #[cfg(feature = "dns")]
 pub use txt::resolve_txt;
-pub use udp::{bind_udp, udp_socket};
+pub use udp::{bind_udp, udp_socket, udp_socket_for};
 pub use write_last::write_last;

@@ -6,8 +6,9 @@ use std::{
     task::{Context, Poll, ready},
 };
 
-use socket2::{Domain, Protocol, Socket, Type};
+use socket2::{Domain, Protocol, SockRef, Socket, Type};
 
+use super::offload::UdpIo;
 use crate::runtime::{InterfaceAddr, RecvMeta, Transmit, UdpBind, UdpSocket};
 
 /// The hop limit of multicast. Some receivers of mDNS drop packets with a lower one (RFC 6762, section 11).
@@ -79,11 +80,29 @@ pub fn udp_socket<S>(socket: S, poll_readable: PollReady<S>, poll_writable: Poll
 where
     S: AsRef<net::UdpSocket> + Send + Sync + 'static,
 {
-    Box::new(Registered { socket, poll_readable, poll_writable })
+    Box::new(Registered { socket, io: UdpIo::default(), poll_readable, poll_writable })
+}
+
+/// Works like [`udp_socket`], and [offloads](UdpBind::offloads) if `bind` asks for that.
+///
+/// # Errors
+/// The system has refused an option.
+pub fn udp_socket_for<S>(
+    bind: &UdpBind,
+    socket: S,
+    poll_readable: PollReady<S>,
+    poll_writable: PollReady<S>,
+) -> io::Result<Box<dyn UdpSocket>>
+where
+    S: AsRef<net::UdpSocket> + Send + Sync + 'static,
+{
+    let io = UdpIo::new(&SockRef::from(socket.as_ref()), bind)?;
+    Ok(Box::new(Registered { socket, io, poll_readable, poll_writable }))
 }
 
 struct Registered<S> {
     socket: S,
+    io: UdpIo,
     poll_readable: PollReady<S>,
     poll_writable: PollReady<S>,
 }
@@ -110,12 +129,19 @@ impl<S: AsRef<net::UdpSocket> + Send + Sync> UdpSocket for Registered<S> {
     }
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
-        self.socket.as_ref().send_to(transmit.data, transmit.to).map(drop)
+        self.io.send(&SockRef::from(self.socket.as_ref()), transmit)
     }
 
     fn poll_recv(&self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<RecvMeta>> {
-        let received = self.poll_io(cx, self.poll_readable, || self.socket.as_ref().recv_from(buffer));
-        received.map_ok(|(len, from)| RecvMeta::new(from, len))
+        let socket = self.socket.as_ref();
+        self.poll_io(cx, self.poll_readable, || match self.io.if_offloading() {
+            Some(io) => io.recv(&SockRef::from(socket), buffer),
+            None => socket.recv_from(buffer).map(|(len, from)| RecvMeta::new(from, len)),
+        })
+    }
+
+    fn max_segments(&self) -> usize {
+        self.io.max_segments()
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {

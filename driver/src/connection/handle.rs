@@ -2,7 +2,6 @@
 
 use std::{
     fmt,
-    net::SocketAddr,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -10,7 +9,7 @@ use std::{
 use septa_core::{
     ConnectionId, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, Role,
     connection::{CloseReason, OpenError, Security, Stats, StreamId, codes},
-    node::{Endpoints, Path},
+    node::Path,
 };
 
 use super::{shared::Shared, stream::Stream};
@@ -72,12 +71,12 @@ impl Connection {
     /// The address of the peer, without its peer ID. On a circuit, it is the one through the relay.
     #[doc(alias = "remote_address")]
     pub fn remote_addr(&self) -> Multiaddr {
-        remote_addr(self.handle.shared().remote, self.path())
+        self.handle.shared().ends().endpoints(self.path()).remote
     }
 
     /// The address of this end. On a circuit, it is that of the connection to the relay.
     pub fn local_addr(&self) -> Multiaddr {
-        Multiaddr::from_socket_addr(self.handle.shared().local)
+        self.handle.shared().ends().local_addr()
     }
 
     /// Opens a stream for the first of `protocols` that the peer supports.
@@ -187,13 +186,6 @@ impl Connection {
     }
 }
 
-/// The address of a connection's peer, given the other end of its socket, which on a circuit is the relay.
-pub(crate) fn remote_addr(remote: SocketAddr, path: Path) -> Multiaddr {
-    let addr = Multiaddr::from_socket_addr(remote);
-    let Some(circuit) = path.circuit() else { return addr };
-    circuit.endpoints(&Endpoints { local: addr.clone(), remote: addr }).remote
-}
-
 /// Opens a stream for the first of `protocols` that the peer supports, once the stream limit allows it.
 async fn open(shared: &Arc<Shared>, protocols: &[ProtocolId]) -> Result<StreamId, OpenStreamError> {
     let id = shared.wait(
@@ -217,7 +209,7 @@ impl fmt::Debug for Connection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Connection")
             .field("peer", &self.peer)
-            .field("remote", &self.handle.shared().remote)
+            .field("remote", &self.handle.shared().ends().remote)
             .field("close_reason", &self.close_reason())
             .finish_non_exhaustive()
     }

@@ -10,20 +10,24 @@ mod handshake;
 mod inner;
 mod output;
 mod owner;
+mod port;
+mod quic_task;
 mod schedule;
 mod services;
 mod shared;
 mod stream;
 mod task;
 mod try_lock;
+mod wire;
 mod worker;
 mod writing;
 
 pub use self::{handle::Connection, stream::Stream};
 pub(crate) use self::{
-    handle::{Handle, remote_addr},
+    handle::Handle,
     inner::{Fetched, Inner},
     owner::{Owner, Report},
+    port::Port,
     shared::Shared,
-    task::ConnectionTask,
+    wire::{Ends, Wire},
 };

@@ -26,7 +26,7 @@ const GATHERS: usize = 4;
 /// Its lock is held across system calls, so senders do not wait for it. A sender that finds it locked leaves the work
 /// to the holder ([`Shared::lock_output`]).
 pub(super) struct Output {
-    /// `None` once the task has ended: remaining handles must not keep the socket open.
+    /// `None` over QUIC, and once the task has ended: remaining handles must not keep the socket open.
     writer: Option<Box<dyn SocketWriter>>,
     /// Set once the record layer is detached; until then the core encrypts.
     sealer: Option<RecordSealer>,
@@ -51,9 +51,9 @@ enum State {
 }
 
 impl Output {
-    pub(super) fn new(writer: Box<dyn SocketWriter>) -> Self {
+    pub(super) fn new(writer: Option<Box<dyn SocketWriter>>) -> Self {
         let (sealer, unsent, error) = (None, Vec::new(), None);
-        Self { writer: Some(writer), sealer, unsent, sent: 0, stalled: false, state: State::Open, error }
+        Self { writer, sealer, unsent, sent: 0, stalled: false, state: State::Open, error }
     }
 
     /// Releases memory, because nothing will be sent for some time.

@@ -1,7 +1,6 @@
 //! State shared by a connection's handles and its task.
 
 use std::{
-    net::SocketAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicUsize},
     task::{Context, Poll, Waker},
 };
@@ -15,6 +14,7 @@ use super::{
     owner::Owner,
     schedule::TaskStep,
     try_lock::TryLock,
+    wire::Ends,
     worker::{FLUSH_LEN, Worker},
 };
 use crate::{
@@ -31,8 +31,7 @@ use crate::{
 pub(crate) struct Shared {
     pub(crate) owner: Box<dyn Owner>,
     pub(crate) tasks: Arc<Tasks>,
-    pub(crate) local: SocketAddr,
-    pub(crate) remote: SocketAddr,
+    ends: Ends,
     pub(crate) role: Role,
     /// Number of the application's handles. The connection closes when the last one is dropped.
     pub(super) handles: AtomicUsize,
@@ -44,21 +43,28 @@ impl Shared {
     pub(crate) fn new(
         owner: Box<dyn Owner>,
         tasks: Arc<Tasks>,
-        (local, remote): (SocketAddr, SocketAddr),
+        ends: Ends,
         core: Core,
-        writer: Box<dyn SocketWriter>,
+        writer: Option<Box<dyn SocketWriter>>,
     ) -> Arc<Self> {
         let has_node = owner.id().is_some();
         Arc::new(Self {
             owner,
             tasks,
-            local,
-            remote,
+            ends,
             role: core.role(),
             handles: AtomicUsize::new(0),
             inner: Mutex::new(Inner::new(core, has_node)),
             output: TryLock::new(Output::new(writer)),
         })
+    }
+
+    /// The addresses of its socket. Can take the connection's lock.
+    pub(crate) fn ends(&self) -> Ends {
+        // A dial from a UDP socket on every address learns its IP from the first response.
+        let is_vague = self.ends.local.ip().is_unspecified();
+        let learned = is_vague.then(|| self.with_lock(|inner| inner.core().ok()?.quic_local_addr())).flatten();
+        Ends { local: learned.unwrap_or(self.ends.local), ..self.ends }
     }
 
     pub(crate) fn runtime(&self) -> &dyn Runtime {

@@ -5,7 +5,6 @@ use std::{
     fmt,
     future::poll_fn,
     io,
-    net::SocketAddr,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
@@ -182,8 +181,8 @@ impl Stream {
     }
 
     /// The local and the remote address of its connection's socket.
-    pub(crate) fn socket_addrs(&self) -> (SocketAddr, SocketAddr) {
-        (self.shared.local, self.shared.remote)
+    pub(crate) fn ends(&self) -> super::wire::Ends {
+        self.shared.ends()
     }
 
     pub(crate) fn poll_read_slice(&self, cx: &mut Context<'_>, out: &mut [u8]) -> Poll<Result<usize, ReadError>> {

@@ -10,8 +10,9 @@ use std::{
 };
 
 use septa_core::{
-    Host, Identity, Instant, Multiaddr, connection, host::Event, node, noise::Credentials, protocol::identify::Info,
+    Host, Identity, Instant, Multiaddr, connection, host::Event, multiaddr::Transport, node, noise::Credentials, protocol::identify::Info,
 };
+use septa_quic::Quic;
 use septa_tls::Tls;
 
 use crate::{EventLoop, Runtime};
@@ -24,7 +25,7 @@ struct Loop {
     host: Host,
     events: Vec<Event>,
     runtime: Arc<dyn Runtime>,
-    local: SocketAddr,
+    local: Multiaddr,
     sockets: EventLoop,
     task: Option<Waker>,
     /// Callers that wait for the next event.
@@ -38,7 +39,7 @@ impl Embedded {
         let mut config = connection::Config::default();
         // Less than a full record, so that the stream of a circuit is often full.
         Arc::make_mut(&mut config.yamux).send_quota = 16 * 1024;
-        Self::start_with(runtime, identity, node, config, ([0; 4], port).into()).await.unwrap()
+        Self::start_with(runtime, identity, node, config, (Transport::Tcp, ([0; 4], port).into())).await.unwrap()
     }
 
     /// Starts a host for `node` that listens on `addr`.
@@ -47,16 +48,21 @@ impl Embedded {
         identity: Identity,
         node: node::Node,
         config: connection::Config,
-        addr: SocketAddr,
+        (transport, addr): (Transport, SocketAddr),
     ) -> io::Result<Self> {
         let mut sockets = EventLoop::new(runtime.clone());
-        let local = sockets.listen(addr).await?;
+        let is_quic = transport == Transport::Quic;
+        let bound = if is_quic { sockets.bind_udp(addr).await? } else { sockets.listen(addr).await? };
+        let local = transport.at(bound);
         let (now, identity, clock) = (runtime.now(), Arc::new(identity), runtime.clone());
         let tls = Tls::new(identity.clone(), runtime.provider(), runtime.seed());
-        let tls = tls.aes_instructions(runtime.has_aes_instructions()).clock(move || clock.unix_time());
-        let credentials = Credentials::new(&identity, runtime.provider(), runtime.seed()).with_tls(Arc::new(tls));
+        let tls = Arc::new(tls.aes_instructions(runtime.has_aes_instructions()).clock(move || clock.unix_time()));
+        let credentials = Credentials::new(&identity, runtime.provider(), runtime.seed()).with_tls(tls.clone());
         let mut host = Host::new(node, config, Arc::new(credentials), now, runtime.seed()).unwrap();
-        host.announce(Info { listen_addrs: vec![Multiaddr::from_socket_addr(local)], ..Info::default() }).unwrap();
+        if is_quic {
+            Quic::new(tls, runtime.seed()).listen(&mut host, bound);
+        }
+        host.announce(Info { listen_addrs: vec![local.clone()], ..Info::default() }).unwrap();
         assert!(host.sign_addrs(now, runtime.unix_time(), identity));
         let (events, task, waiters) = Default::default();
         let state = Loop { host, events, runtime: runtime.clone(), local, sockets, task, waiters };
@@ -67,8 +73,8 @@ impl Embedded {
     }
 
     /// The address that the host listens on.
-    pub(super) fn local_addr(&self) -> SocketAddr {
-        self.0.lock().unwrap().local
+    pub(super) fn local_addr(&self) -> Multiaddr {
+        self.0.lock().unwrap().local.clone()
     }
 
     /// Uses the host and the events that it has returned, and wakes its loop.

@@ -2,7 +2,7 @@
 
 use std::{fmt, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
-use septa_core::Multiaddr;
+use septa_core::{Multiaddr, multiaddr::Transport};
 
 use crate::{
     runtime::{Runtime, Timer},
@@ -21,6 +21,8 @@ pub struct Ends {
     pub(super) dialer: Arc<dyn Runtime>,
     pub(super) listener: Arc<dyn Runtime>,
     block_on: Box<BlockOn>,
+    /// On which the cases of `nodes` listen.
+    pub(super) transport: Transport,
 }
 
 impl Ends {
@@ -30,7 +32,13 @@ impl Ends {
         listener: Arc<dyn Runtime>,
         block_on: impl Fn(Pin<Box<dyn Future<Output = ()> + '_>>) + 'static,
     ) -> Self {
-        Self { dialer, listener, block_on: Box::new(block_on) }
+        Self { dialer, listener, block_on: Box::new(block_on), transport: Transport::Tcp }
+    }
+
+    /// Lets the nodes of the cases listen on QUIC instead of TCP.
+    #[must_use]
+    pub fn over_quic(self) -> Self {
+        Self { transport: Transport::Quic, ..self }
     }
 
     /// Runs one case. Panics if it fails or hangs.

@@ -43,16 +43,20 @@ pub use ends::Ends;
 /// Generates a test for each case of the [contract], in submodules of the caller.
 ///
 /// Each test evaluates the argument to create its [`Ends`](crate::contract::Ends), as in `contract!(crate::ends())`.
+/// With `quic` before the argument, it generates the cases of nodes over QUIC.
 ///
 /// [contract]: mod@crate::contract
 #[macro_export]
 #[doc(hidden)]
 macro_rules! contract {
-    ($ends:expr) => {
-        $crate::contract! { @nodes $ends, nodes,
+    (quic $ends:expr) => {
+        $crate::contract! { @any_transport $ends.over_quic(), quic, }
+    };
+    (@any_transport $ends:expr, $outer:ident, $($more:ident)*) => {
+        $crate::contract! { @nodes $ends, $outer,
             connections {
+                $($more)*
                 both_ends_know_each_other
-                the_dialer_chooses_the_security
                 identify_reports_the_peer_and_its_changes
                 a_name_leads_to_a_peer
                 a_dial_fails_with_its_reason
@@ -107,6 +111,9 @@ macro_rules! contract {
                 traffic_counts_at_once_and_outlives_its_connection
             }
         }
+    };
+    ($ends:expr) => {
+        $crate::contract! { @any_transport $ends, nodes, the_dialer_chooses_the_security }
         $crate::contract! { @cases $ends,
             runtime {
                 timers_fire_from_their_deadline_on

@@ -8,16 +8,18 @@ use std::{
     time::Duration,
 };
 
-use septa_core::{Link, Multiaddr};
+use septa_core::{Link, Multiaddr, multiaddr::Transport};
 
 use super::{
     inner::{EndpointInner, NoSlot},
     listener::{Listener, ListenerShared},
+    listening::ListeningSocket,
     owner::{ListenerStatus, Origin, Supervisor},
 };
 use crate::{
+    connection::Wire,
     error::{AcceptError, ListenError},
-    runtime::{Socket, Timer},
+    runtime::Timer,
     system_error::{self, is_of_dialer},
     tasks::yield_now,
     time::after,
@@ -39,16 +41,24 @@ pub(crate) async fn listen(
     node: Option<Arc<dyn Supervisor>>,
 ) -> Result<Listener, ListenError> {
     let own = addr.peer_id().is_none_or(|peer| peer == endpoint.credentials.peer_id());
-    let socket_addr = addr.socket_addr().filter(|_| own);
-    let socket_addr = socket_addr.ok_or_else(|| ListenError::Unsupported { addr: addr.clone() })?;
+    let socket = addr.socket().filter(|(transport, _)| own && endpoint.has(*transport));
+    let (transport, socket_addr) = socket.ok_or_else(|| ListenError::Unsupported { addr: addr.clone() })?;
     let io_error = |error: std::io::Error| ListenError::of_system(socket_addr, &error);
     if endpoint.is_shut_down() {
         return Err(ListenError::ShutDown);
     }
-    let acceptor = endpoint.runtime.listen(socket_addr).await.map_err(io_error)?;
-    let local = acceptor.local_addr().map_err(io_error)?;
+    let (local, socket) = match endpoint.ports.as_ref().filter(|_| transport == Transport::Quic) {
+        Some(ports) => {
+            let port = ports.listen(&endpoint.tasks, socket_addr).await.map_err(io_error)?;
+            (port.local, ListeningSocket::of_port(port))
+        }
+        None => {
+            let acceptor = endpoint.runtime.listen(socket_addr).await.map_err(io_error)?;
+            (acceptor.local_addr().map_err(io_error)?, ListeningSocket::new(acceptor))
+        }
+    };
     let limits = &endpoint.limits;
-    let shared = Arc::new(ListenerShared::new(acceptor, local, limits.max_pending_upgrades, limits.accept_backlog));
+    let shared = Arc::new(ListenerShared::new(socket, transport.at(local), limits.max_pending_upgrades, limits.accept_backlog));
     let id = endpoint.add_listener(&shared)?;
     let backoff = MIN_BACKOFF;
     let task = ListenerTask { endpoint: endpoint.clone(), shared: shared.clone(), id, node, backoff, aborted: 0 };
@@ -88,7 +98,7 @@ impl ListenerTask {
         }
     }
 
-    async fn accept(&mut self) -> Option<io::Result<Socket>> {
+    async fn accept(&mut self) -> Option<io::Result<Wire>> {
         poll_fn(|cx| match self.shared.poll_room(cx) {
             Poll::Ready(Some(())) => {
                 let accepted = self.shared.socket.poll_accept(cx);
@@ -97,7 +107,7 @@ impl ListenerTask {
                 if !matches!(accepted, Poll::Ready(Err(_))) {
                     self.works();
                 }
-                accepted.map(|accepted| Some(accepted.map(Socket::with_canonical_remote)))
+                accepted.map(Some)
             }
             Poll::Ready(None) => Poll::Ready(None),
             Poll::Pending => Poll::Pending,
@@ -105,7 +115,7 @@ impl ListenerTask {
         .await
     }
 
-    fn upgrade(&self, socket: Socket) {
+    fn upgrade(&self, socket: Wire) {
         match self.endpoint.reserve() {
             Ok(slot) => {
                 let upgrade = self.shared.begin_upgrade();
@@ -115,7 +125,7 @@ impl ListenerTask {
             Err(NoSlot::Full) => {
                 self.endpoint.count_refused();
                 let limit = self.endpoint.limits.max_connections;
-                self.shared.report(AcceptError::TooManyConnections { remote: socket.remote, limit });
+                self.shared.report(AcceptError::TooManyConnections { remote: socket.ends().remote, limit });
             }
             Err(NoSlot::ShutDown) => {}
         }
@@ -137,7 +147,7 @@ impl ListenerTask {
             ListenerStatus::Closed => {}
         }
         if let Some(node) = &self.node {
-            node.listener_changed(self.shared.local, status);
+            node.listener_changed(self.shared.local.clone(), status);
         }
     }
 

@@ -12,7 +12,7 @@ use septa_core::{
 };
 use septa_tls::Tls;
 
-use super::{Endpoint, inner::EndpointInner, profile::Profile};
+use super::{Endpoint, inner::EndpointInner, ports::Ports, profile::Profile};
 use crate::{
     error::{ConfigError, ConfigErrors},
     runtime::Runtime,
@@ -55,6 +55,7 @@ pub struct EndpointBuilder {
     /// Replaces that of `config`.
     dial_security: Option<DialSecurity>,
     has_tls: bool,
+    has_quic: bool,
     protocols: Vec<ProtocolId>,
     agent_version: String,
     max_perf_download: Option<u64>,
@@ -71,6 +72,7 @@ impl EndpointBuilder {
             own_handshake: None,
             dial_security: None,
             has_tls: true,
+            has_quic: true,
             protocols: Vec::new(),
             agent_version: concat!("septa/", env!("CARGO_PKG_VERSION")).to_owned(),
             max_perf_download: None,
@@ -109,6 +111,14 @@ impl EndpointBuilder {
     #[must_use]
     pub fn tls(mut self, is_enabled: bool) -> Self {
         self.has_tls = is_enabled;
+        self
+    }
+
+    /// Sets whether the endpoint dials and listens on QUIC addresses. It also needs [TLS](Self::tls). Default: true.
+    #[cfg(feature = "quic")]
+    #[must_use]
+    pub fn quic(mut self, is_enabled: bool) -> Self {
+        self.has_quic = is_enabled;
         self
     }
 
@@ -176,10 +186,12 @@ impl EndpointBuilder {
         let (identity, mut seed) = (Arc::new(self.identity), runtime.seed());
         let tls = Tls::new(identity.clone(), provider.clone(), seed.child("tls"));
         let mut credentials = Credentials::new(&identity, provider.clone(), seed);
+        let mut ports = None;
         if self.has_tls {
             let clock = runtime.clone();
-            let tls = tls.aes_instructions(runtime.has_aes_instructions()).clock(move || clock.unix_time());
-            credentials = credentials.with_tls(Arc::new(tls));
+            let tls = Arc::new(tls.aes_instructions(runtime.has_aes_instructions()).clock(move || clock.unix_time()));
+            ports = Ports::new(tls.clone()).filter(|_| self.has_quic && self.key_log.is_none());
+            credentials = credentials.with_tls(tls);
         }
         let credentials = match self.key_log {
             Some(log) => credentials.dangerous_key_log(log),
@@ -188,7 +200,7 @@ impl EndpointBuilder {
         let profile = Profile::new(identity, provider, self.agent_version, self.max_perf_download);
         profile.serve(self.protocols.into_iter().chain(self.config.protocols.iter().cloned()));
         let config = Config { admission: Admission::Automatic, protocols: profile.protocols(), ..self.config };
-        let inner = EndpointInner::new(runtime, credentials, config, profile, self.limits);
+        let inner = EndpointInner::new(runtime, credentials, config, profile, self.limits, ports);
         Ok(Endpoint::new(inner))
     }
 
@@ -227,6 +239,7 @@ impl fmt::Debug for EndpointBuilder {
             .field("own_handshake", &self.own_handshake)
             .field("dial_security", &self.dial_security)
             .field("tls", &self.has_tls)
+            .field("quic", &self.has_quic)
             .field("serve", &self.protocols)
             .field("serve_perf", &self.max_perf_download)
             .field("agent_version", &self.agent_version)

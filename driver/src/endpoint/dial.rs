@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use septa_core::{ExpectedPeer, Instant, Link, Multiaddr, node::Race};
+use septa_core::{ExpectedPeer, Instant, Link, Multiaddr, multiaddr::Transport, node::Race};
 
 use super::{
     inner::{EndpointInner, NoSlot, Slot},
@@ -42,7 +42,8 @@ pub(crate) async fn connect(
     expected: ExpectedPeer,
 ) -> Result<Connection, ConnectError> {
     let expected = agree(addr, expected)?;
-    let target = Target::of(addr).ok_or_else(|| ConnectError::Unsupported { addr: addr.clone() })?;
+    let target = Target::of(addr).filter(|(transport, _)| endpoint.has(*transport));
+    let (transport, target) = target.ok_or_else(|| ConnectError::Unsupported { addr: addr.clone() })?;
     if endpoint.is_shut_down() {
         return Err(ConnectError::ShutDown);
     }
@@ -53,7 +54,7 @@ pub(crate) async fn connect(
     let resolved = within(runtime, deadline, target.resolve(runtime)).await.ok_or_else(timed_out)?;
     let addrs = resolved.map_err(|error| ConnectError::of_resolver(host, &error))?;
     let race = Race::new(runtime.now(), addrs.into());
-    let mut dial = Dial { endpoint, expected, race, deadline, awaits_slot: false, timer: None };
+    let mut dial = Dial { endpoint, transport, expected, race, deadline, awaits_slot: false, timer: None };
     let won = within(runtime, deadline, poll_fn(|cx| dial.poll(cx))).await;
     won.unwrap_or_else(|| Err(if dial.is_crowded_out() { dial.too_many() } else { timed_out() }))
 }
@@ -65,6 +66,7 @@ type Attempt<'a> = Pin<Box<dyn Future<Output = Result<Connection, ConnectError>>
 /// The first connection that opens wins. Dropping this abandons the others.
 struct Dial<'a> {
     endpoint: &'a Arc<EndpointInner>,
+    transport: Transport,
     expected: ExpectedPeer,
     race: Race<SocketAddr, Attempt<'a>>,
     /// When all attempts are abandoned.
@@ -113,7 +115,7 @@ impl Dial<'_> {
             };
             self.awaits_slot = false;
             if let Some(addr) = self.race.take_next(next) {
-                self.race.begin(Box::pin(attempt(endpoint, slot, addr, self.expected)), after(runtime, STAGGER));
+                self.race.begin(Box::pin(attempt(endpoint, slot, (self.transport, addr), self.expected)), after(runtime, STAGGER));
             }
         }
     }
@@ -131,11 +133,11 @@ impl Dial<'_> {
 async fn attempt(
     endpoint: &Arc<EndpointInner>,
     slot: Slot,
-    addr: SocketAddr,
+    (transport, addr): (Transport, SocketAddr),
     expected: ExpectedPeer,
 ) -> Result<Connection, ConnectError> {
     let io_error = |error: std::io::Error| ConnectError::of_system(addr, &error);
-    let socket = endpoint.runtime.connect(addr).await.map_err(io_error)?;
+    let socket = endpoint.connect(transport, addr).await.map_err(io_error)?;
     if endpoint.is_shut_down() {
         return Err(ConnectError::ShutDown);
     }

@@ -2,14 +2,17 @@
 
 use std::{
     collections::BTreeMap,
+    io,
     net::{IpAddr, SocketAddr},
     sync::{Arc, Mutex, PoisonError, Weak},
     time::Duration,
 };
 
 use septa_core::{
-    Connection as Core, Link, Multiaddr, ProtocolId,
+    Link, Multiaddr, ProtocolId,
     connection::{Config, codes},
+    multiaddr::Transport,
+    node::Path,
     noise::Credentials,
     protocol::identify,
 };
@@ -20,12 +23,14 @@ use super::{
     builder::Limits,
     listener::ListenerShared,
     owner::{Membership, Origin},
+    ports::Ports,
     profile::Profile,
+    target::is_dialable,
 };
 use crate::{
-    connection::{ConnectionTask, Shared},
+    connection::{Ends, Shared, Wire},
     error::ListenError,
-    runtime::{Runtime, Socket},
+    runtime::Runtime,
     tasks::Tasks,
     time::{after, within},
 };
@@ -38,6 +43,8 @@ pub(crate) struct EndpointInner {
     pub(crate) limits: Limits,
     pub(crate) tasks: Arc<Tasks>,
     pub(crate) profile: Profile,
+    /// `None` without QUIC.
+    pub(super) ports: Option<Ports>,
     state: Mutex<State>,
 }
 
@@ -66,6 +73,7 @@ impl EndpointInner {
         config: Config,
         profile: Profile,
         limits: Limits,
+        ports: Option<Ports>,
     ) -> Self {
         Self {
             tasks: Tasks::new(runtime.clone()),
@@ -74,8 +82,32 @@ impl EndpointInner {
             config: Arc::new(config),
             limits,
             profile,
+            ports,
             state: Mutex::default(),
         }
+    }
+
+    pub(crate) fn has(&self, transport: Transport) -> bool {
+        transport == Transport::Tcp || (transport == Transport::Quic && self.ports.is_some())
+    }
+
+    /// The filter for the addresses that this endpoint can dial.
+    pub(crate) fn dialable(&self) -> fn(&Multiaddr) -> bool {
+        if self.has(Transport::Quic) { is_dialable::<true> } else { is_dialable::<false> }
+    }
+
+    /// Connects a socket, over a transport that the endpoint [has](Self::has).
+    pub(crate) async fn connect(&self, transport: Transport, addr: SocketAddr) -> io::Result<Wire> {
+        match self.ports.as_ref().filter(|_| transport == Transport::Quic) {
+            // Boxed, so that the dials over TCP stay small.
+            Some(ports) => Ok(Wire::Quic(Box::pin(ports.find_or_bind(&self.tasks, addr)).await?.dial(addr))),
+            None => self.runtime.connect(addr).await.map(Wire::from),
+        }
+    }
+
+    /// Opens this end's NAT for a QUIC dial from `remote`.
+    pub(crate) fn punch_udp(&self, remote: SocketAddr) {
+        self.ports.iter().filter_map(|ports| ports.find(remote)).for_each(|port| port.punch(remote));
     }
 
     /// Reserves a slot for a new connection.
@@ -100,27 +132,24 @@ impl EndpointInner {
     pub(crate) fn start(
         &self,
         slot: Slot,
-        socket: Socket,
+        socket: Wire,
         link: Link,
         origin: Origin,
         register: impl FnOnce(&Arc<Shared>),
     ) -> Arc<Shared> {
-        let (key, addrs) = (slot.id, (socket.local, socket.remote));
-        let core = Core::new(link, self.config.clone(), self.credentials.clone(), self.runtime.now());
-        let owner = Box::new(Membership { slot, origin });
-        let shared = Shared::new(owner, self.tasks.clone(), addrs, core, socket.writer);
-        register(&shared);
-        let shut_down = self.state(|state| {
-            state.connections.insert(key, Arc::downgrade(&shared));
-            state.shut_down
-        });
-        // The configuration only holds the protocols that were known when the endpoint was built.
-        self.serve_on(&shared);
-        if shut_down {
-            shared.kill();
-        }
-        self.tasks.spawn_unpin("connection", ConnectionTask::new(shared.clone(), socket.reader));
-        shared
+        let (key, owner) = (slot.id, Box::new(Membership { slot, origin }));
+        socket.start((link, self.config.clone(), self.credentials.clone()), owner, &self.tasks, |shared| {
+            register(shared);
+            let shut_down = self.state(|state| {
+                state.connections.insert(key, Arc::downgrade(shared));
+                state.shut_down
+            });
+            // The configuration only holds the protocols that were known when the endpoint was built.
+            self.serve_on(shared);
+            if shut_down {
+                shared.kill();
+            }
+        })
     }
 
     pub(crate) fn add_listener(&self, listener: &Arc<ListenerShared>) -> Result<u64, ListenError> {
@@ -184,13 +213,13 @@ impl EndpointInner {
         self.state(|state| state.shut_down)
     }
 
-    /// Encodes the identify message for a peer whose connection goes from `local` to `remote`, or through a relay.
+    /// Encodes the identify message for the peer of a connection.
     /// `None` if it cannot be encoded.
-    pub(super) fn describe(&self, local: SocketAddr, remote: Option<SocketAddr>) -> Option<identify::Listener> {
-        let (local, remote) = (Multiaddr::from_socket_addr(local), remote.map(Multiaddr::from_socket_addr));
+    pub(super) fn describe(&self, ends: Ends, path: Path) -> Option<identify::Listener> {
+        let (local, remote) = (ends.local_addr(), (path == Path::Direct).then(|| ends.endpoints(path).remote));
         let (now, unix_time, info) =
-            (self.runtime.now(), self.runtime.unix_time(), self.profile.info(self.listening()));
-        let in_use = || self.live_connections().iter().map(|connection| connection.local.ip()).collect();
+            (self.runtime.now(), self.runtime.unix_time(), self.profile.info(self.listen_addrs()));
+        let in_use = || self.live_connections().iter().map(|connection| connection.ends().local.ip()).collect();
         let (message, unannounced) =
             self.profile.addrs().describe(now, unix_time, info, (&local, remote.as_ref()), in_use)?;
         self.state(|state| state.unannounced = unannounced);
@@ -200,12 +229,8 @@ impl EndpointInner {
     /// The addresses for a peer in this node's network.
     #[cfg(feature = "dht")]
     pub(crate) fn announced_addrs(&self) -> Vec<Multiaddr> {
-        let listening = self.listening();
+        let listening = self.listen_addrs();
         self.profile.addrs().addrs(&listening)
-    }
-
-    fn listening(&self) -> Vec<Multiaddr> {
-        self.listen_addrs().into_iter().map(Multiaddr::from_socket_addr).collect()
     }
 
     pub(crate) fn stats(&self) -> EndpointStats {
@@ -219,8 +244,8 @@ impl EndpointInner {
         })
     }
 
-    pub(crate) fn listen_addrs(&self) -> Vec<SocketAddr> {
-        self.state(|state| state.listeners.values().map(|listener| listener.local).collect())
+    pub(crate) fn listen_addrs(&self) -> Vec<Multiaddr> {
+        self.state(|state| state.listeners.values().map(|listener| listener.local.clone()).collect())
     }
 
     /// Whether the endpoint itself serves the protocol.

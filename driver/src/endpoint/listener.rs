@@ -4,7 +4,6 @@ use std::{
     collections::VecDeque,
     fmt,
     future::poll_fn,
-    net::SocketAddr,
     sync::{Arc, Mutex, PoisonError},
     task::{Context, Poll, Waker},
 };
@@ -15,7 +14,6 @@ use super::listening::ListeningSocket;
 use crate::{
     connection::{Connection, Handle, Shared},
     error::AcceptError,
-    runtime::Acceptor,
     waiters::{Waiters, Woken},
 };
 
@@ -31,7 +29,7 @@ pub struct Listener {
 impl Listener {
     /// The address that it listens on, with the actual port and without the peer ID.
     pub fn local_addr(&self) -> Multiaddr {
-        Multiaddr::from_socket_addr(self.shared.local)
+        self.shared.local.clone()
     }
 
     /// Whether the listener accepts connections.
@@ -69,7 +67,7 @@ impl fmt::Debug for Listener {
 }
 
 pub(crate) struct ListenerShared {
-    pub(crate) local: SocketAddr,
+    pub(crate) local: Multiaddr,
     max_upgrades: usize,
     backlog: usize,
     pub(super) socket: ListeningSocket,
@@ -89,8 +87,8 @@ struct State {
 }
 
 impl ListenerShared {
-    pub(super) fn new(acceptor: Box<dyn Acceptor>, local: SocketAddr, max_upgrades: usize, backlog: usize) -> Self {
-        Self { local, max_upgrades, backlog, socket: ListeningSocket::new(acceptor), state: Mutex::default() }
+    pub(super) fn new(socket: ListeningSocket, local: Multiaddr, max_upgrades: usize, backlog: usize) -> Self {
+        Self { local, max_upgrades, backlog, socket, state: Mutex::default() }
     }
 
     /// Frees the address, stops the task and drops the connections that were not accepted.
@@ -193,7 +191,7 @@ impl Upgrade {
                 drop(unwanted);
             }
             Err(reason) => {
-                self.listener.report(AcceptError::Upgrade { remote: connection.remote, reason: Box::new(reason) })
+                self.listener.report(AcceptError::Upgrade { remote: connection.ends().remote, reason: Box::new(reason) })
             }
         }
     }

@@ -2,32 +2,57 @@
 
 use std::{
     io,
-    sync::{Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError},
     task::{Context, Poll},
 };
 
-use crate::runtime::{Acceptor, Socket};
+use crate::{
+    connection::{Port, Wire},
+    runtime::Acceptor,
+};
 
 /// The socket of a listener.
 ///
 /// The task accepts from it. The handle can close it without waiting for the task, which frees the address at once.
-pub(crate) struct ListeningSocket(Mutex<Option<Box<dyn Acceptor>>>);
+pub(crate) struct ListeningSocket(Mutex<Option<Listening>>);
+
+enum Listening {
+    Tcp(Box<dyn Acceptor>),
+    Quic(Arc<Port>),
+}
+
+impl Drop for Listening {
+    fn drop(&mut self) {
+        // Its connections keep the socket open.
+        if let Self::Quic(port) = self {
+            port.set_listening(false);
+        }
+    }
+}
 
 impl ListeningSocket {
     pub(crate) fn new(acceptor: Box<dyn Acceptor>) -> Self {
-        Self(Mutex::new(Some(acceptor)))
+        Self(Mutex::new(Some(Listening::Tcp(acceptor))))
+    }
+
+    pub(crate) fn of_port(port: Arc<Port>) -> Self {
+        Self(Mutex::new(Some(Listening::Quic(port))))
     }
 
     /// Polls for the next connection. Pending forever once closed.
-    pub(crate) fn poll_accept(&self, cx: &mut Context<'_>) -> Poll<io::Result<Socket>> {
-        let mut acceptor = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        acceptor.as_mut().map_or(Poll::Pending, |acceptor| acceptor.poll_accept(cx))
+    pub(crate) fn poll_accept(&self, cx: &mut Context<'_>) -> Poll<io::Result<Wire>> {
+        match &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some(Listening::Tcp(acceptor)) => acceptor.poll_accept(cx).map_ok(|it| it.with_canonical_remote().into()),
+            Some(Listening::Quic(port)) => port.poll_accept(cx).map(|begun| Ok(Wire::Quic(begun))),
+            None => Poll::Pending,
+        }
     }
 
     /// Lets other sockets connect from its port. If the runtime cannot, hole punching finds that out by itself.
     pub(crate) fn share_port(&self) {
-        let acceptor = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let _ = acceptor.as_ref().map(|acceptor| acceptor.share_port());
+        if let Some(Listening::Tcp(acceptor)) = &*self.0.lock().unwrap_or_else(PoisonError::into_inner) {
+            let _ = acceptor.share_port();
+        }
     }
 
     /// Frees the address. May wait for a task in the middle of `poll_accept`, which does not block.
@@ -41,10 +66,11 @@ impl ListeningSocket {
 mod tests {
     use std::{
         net::SocketAddr,
-        sync::{Arc, Weak, mpsc},
+        sync::{Weak, mpsc},
     };
 
     use super::*;
+    use crate::runtime::Socket;
 
     /// Reports whether a second `close` would wait while this is dropped.
     struct Probe(Weak<ListeningSocket>, mpsc::Sender<bool>);

@@ -9,6 +9,7 @@ mod inner;
 mod listener;
 mod listening;
 mod owner;
+mod ports;
 mod profile;
 mod target;
 
@@ -20,7 +21,7 @@ pub(crate) use self::{
     accept::listen,
     inner::EndpointInner,
     owner::{ListenerStatus, Origin, Supervisor},
-    target::{Target, is_dialable},
+    target::Target,
 };
 pub use self::{
     builder::{EndpointBuilder, Limits},
@@ -91,7 +92,7 @@ impl Endpoint {
 
     /// The addresses that the endpoint listens on, with their actual ports.
     pub fn listen_addrs(&self) -> Vec<Multiaddr> {
-        self.0.listen_addrs().into_iter().map(Multiaddr::from_socket_addr).collect()
+        self.0.listen_addrs()
     }
 
     /// The current counters.
@@ -99,7 +100,8 @@ impl Endpoint {
         self.0.stats()
     }
 
-    /// Listens on `/ip4/../tcp/..` or `/ip6/../tcp/..`; port 0 selects a free port.
+    /// Listens on `/ip4/../tcp/..` or `/ip6/../tcp/..`; port 0 selects a free port. With the feature `quic`, also on
+    /// `../udp/../quic-v1`.
     ///
     /// [`Listener::local_addr`] returns the actual port. When this returns, connections are being accepted.
     ///

@@ -1,28 +1,26 @@
 //! The endpoint as the owner of its connections, and its interface to a node.
 
 use std::{
-    net::SocketAddr,
     sync::{Arc, Mutex, PoisonError},
 };
 
 use septa_core::{
-    ConnectionId, Instant,
+    ConnectionId, Instant, Multiaddr,
     node::{Circuit, Path},
 };
 
 use super::{inner::Slot, listener::Upgrade};
 use crate::{
-    connection::{Owner, Report, Shared},
-    runtime::Socket,
+    connection::{Owner, Report, Shared, Wire},
 };
 
 /// The node that manages an endpoint's listeners and connections in place of the application.
 pub(crate) trait Supervisor: Send + Sync {
     /// Takes a socket that a listener has accepted.
-    fn accepted(self: Arc<Self>, socket: Socket);
+    fn accepted(self: Arc<Self>, socket: Wire);
 
     /// Records the status of the listener on `local`.
-    fn listener_changed(&self, local: SocketAddr, status: ListenerStatus);
+    fn listener_changed(&self, local: Multiaddr, status: ListenerStatus);
 
     /// Handles the results of an operation on a connection. The streams of services are already being answered.
     fn notify(&self, id: ConnectionId, connection: &Arc<Shared>, report: Report);
@@ -78,8 +76,7 @@ impl Owner for Membership {
     fn notify(&self, connection: &Arc<Shared>, report: Report) {
         let endpoint = &self.slot.endpoint;
         for id in &report.to_describe {
-            let remote = Some(connection.remote).filter(|_| self.path() == Path::Direct);
-            let (now, message) = (self.now(), endpoint.describe(connection.local, remote));
+            let (now, message) = (self.now(), endpoint.describe(connection.ends(), self.path()));
             connection.with_services(|services, core| services.handle_description(core, now, *id, message));
         }
         match &self.origin {

@@ -1,15 +1,15 @@
-//! The TCP destination of an address.
+//! The destination of an address.
 
 use std::{io, net::SocketAddr};
 
-use septa_core::{Multiaddr, multiaddr::Protocol, node::alternate_families};
+use septa_core::{Multiaddr, multiaddr::{Location, Protocol, Transport}, node::alternate_families};
 
 use crate::runtime::Runtime;
 
 /// Maximum number of addresses to try for one name. Stops a name server from making this node dial forever.
 const MAX_ADDRS: usize = 16;
 
-/// The TCP part of an address.
+/// The host and port of an address.
 pub(crate) enum Target {
     Addr(SocketAddr),
     Name { host: String, port: u16, family: Family },
@@ -22,29 +22,23 @@ pub(crate) enum Family {
     V6,
 }
 
-/// Whether a node can dial `addr`. That is TCP to an IP address or a name, followed by nothing except perhaps a peer
-/// ID, or a circuit through a relay at such an address.
-pub(crate) fn is_dialable(addr: &Multiaddr) -> bool {
-    Target::of(addr).or_else(|| Target::of(&addr.relay_addr()?)).is_some()
+/// Whether `addr` has a location, or is a circuit through a relay that has one. Without `QUIC`, only TCP counts.
+pub(super) fn is_dialable<const QUIC: bool>(addr: &Multiaddr) -> bool {
+    let transport = |addr: &Multiaddr| Some(addr.location()?.transport);
+    let first = transport(addr).or_else(|| transport(&addr.relay_addr()?));
+    first == Some(Transport::Tcp) || (QUIC && first == Some(Transport::Quic))
 }
 
 impl Target {
-    pub(crate) fn of(addr: &Multiaddr) -> Option<Self> {
-        if let Some(addr) = addr.socket_addr() {
-            return Some(Self::Addr(addr));
-        }
-        let mut protocols = addr.protocols();
-        let (host, family) = match protocols.next()? {
+    pub(crate) fn of(addr: &Multiaddr) -> Option<(Transport, Self)> {
+        let Location { host, port, transport, .. } = addr.location()?;
+        let (host, family) = match host {
             Protocol::Dns(host) => (host, Family::Any),
             Protocol::Dns4(host) => (host, Family::V4),
             Protocol::Dns6(host) => (host, Family::V6),
-            _ => return None,
+            _ => return Some((transport, Self::Addr(addr.socket()?.1))),
         };
-        let Protocol::Tcp(port) = protocols.next()? else { return None };
-        match (protocols.next(), protocols.next()) {
-            (None | Some(Protocol::P2p(_)), None) => Some(Self::Name { host: host.to_owned(), port, family }),
-            _ => None,
-        }
+        Some((transport, Self::Name { host: host.to_owned(), port, family }))
     }
 
     /// The name; empty if there is none.

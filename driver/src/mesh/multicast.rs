@@ -39,8 +39,10 @@ impl Sockets {
         self.addrs.retain(|addr| !addr.is_point_to_point);
         let interfaces: Vec<Interface> = self.addrs.iter().map(interface_of).collect();
         let interfaces = scanned.map(|()| &*interfaces).map_err(|error| error.to_string());
-        let listeners: Vec<_> = node.listen_addrs().iter().filter_map(Multiaddr::socket_addr).collect();
+        let listen_addrs = node.listen_addrs();
+        let listeners: Vec<_> = listen_addrs.iter().filter_map(Multiaddr::socket_addr).collect();
         let needed: Vec<_> = machine.with(|machine, now| {
+            machine.set_quic_listeners(&listen_addrs);
             machine.handle_interfaces(now, interfaces, &listeners);
             machine.interfaces().collect()
         });

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use septa_core::{ExpectedPeer, Identity, Multiaddr, node::DialFailure};
+use septa_core::{ExpectedPeer, Identity, node::DialFailure};
 use septa_nat::{DialBack, DialBackOutcome, Nat, autonat::DialBackRun};
 
 use crate::{endpoint::Endpoint, error::ConnectError, machine::Running, node::Node, time::within};
@@ -38,7 +38,7 @@ pub(super) async fn dial_back(node: Node, nat: Running<Nat>, request: DialBack) 
 
 /// `None` if the connection has panicked.
 async fn deliver(endpoint: &Endpoint, mut run: DialBackRun) -> Option<DialBackOutcome> {
-    let (runtime, addr) = (&**endpoint.runtime(), Multiaddr::from_socket_addr(run.request().addr));
+    let (runtime, addr) = (&**endpoint.runtime(), run.request().transport().at(run.request().addr));
     let dial = endpoint.connect(&addr, ExpectedPeer::Exactly(run.request().peer));
     let dialed = within(runtime, run.poll_timeout(), dial).await;
     match &dialed {

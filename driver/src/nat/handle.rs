@@ -104,9 +104,7 @@ impl Node {
         let Some(nat) = self.running_nat() else { return };
         self.share_listening_ports();
         // Read under the machine's lock, so that concurrent changes cannot end with an old list.
-        nat.with(|nat, now| {
-            nat.set_listeners(now, &self.listen_addrs().iter().filter_map(Multiaddr::socket_addr).collect::<Vec<_>>());
-        });
+        nat.with(|nat, now| nat.set_listen_addrs(now, &self.listen_addrs()));
     }
 
     pub(crate) fn spare_port(&self) -> Option<u16> {

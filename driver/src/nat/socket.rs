@@ -12,14 +12,15 @@ use septa_core::{
 };
 
 use crate::{
-    connection::Stream,
+    connection::{Ends, Stream, Wire},
     runtime::{Socket, SocketReader, SocketWriter},
 };
 
 /// Wraps a stream of the connection to a relay. The socket has the addresses of that connection.
-pub(super) fn socket(stream: Stream) -> Socket {
-    let ((local, remote), stream) = (stream.socket_addrs(), Arc::new(stream));
-    Socket { reader: Box::new(Half(stream.clone())), writer: Box::new(Half(stream)), local, remote }
+pub(super) fn socket(stream: Stream) -> Wire {
+    let (Ends { transport, local, remote }, stream) = (stream.ends(), Arc::new(stream));
+    let (reader, writer) = (Box::new(Half(stream.clone())), Box::new(Half(stream)));
+    Wire::Stream(Socket { reader, writer, local, remote }, transport)
 }
 
 struct Half(Arc<Stream>);

@@ -11,6 +11,7 @@ use std::{
 
 use septa_core::{
     Multiaddr,
+    multiaddr::Transport,
     node::{AttemptId, DialFailure, Route},
 };
 
@@ -84,7 +85,7 @@ pub(super) fn start(node: &Arc<NodeShared>, id: AttemptId, addr: Multiaddr, step
 }
 
 async fn resolve(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
-    let Some(target) = Target::of(addr) else { return node.dial_failed(id, DialFailure::Unsupported) };
+    let Some((_, target)) = Target::of(addr) else { return node.dial_failed(id, DialFailure::Unsupported) };
     match target.resolve(&*node.endpoint.runtime).await {
         Ok(addrs) => {
             let addrs: Vec<Multiaddr> = addrs.into_iter().map(Multiaddr::from_socket_addr).collect();
@@ -103,11 +104,11 @@ async fn dial(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
             let dialed = Box::pin(handle().dial_circuit(id, addr, (peer, scope, is_manual))).await;
             return dialed.unwrap_or_else(|why| node.dial_failed(id, why));
         }
-        (Route::Punch(_) | Route::Preferably(_), Some(Target::Addr(addr))) => {
+        (Route::Punch(_) | Route::Preferably(_), Some((Transport::Tcp, Target::Addr(addr)))) => {
             let ports = route.local_ports(handle().spare_port());
-            Box::pin(connect_from(&*node.endpoint.runtime, ports, addr)).await
+            Box::pin(connect_from(&*node.endpoint.runtime, ports, addr)).await.map(Into::into)
         }
-        (_, Some(Target::Addr(addr))) => node.endpoint.runtime.connect(addr).await,
+        (_, Some((transport, Target::Addr(addr)))) if node.endpoint.has(transport) => node.endpoint.connect(transport, addr).await,
         _ => return node.dial_failed(id, DialFailure::Unsupported),
     };
     match connected {

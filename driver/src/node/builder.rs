@@ -3,6 +3,7 @@
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
 use septa_core::{
+    multiaddr::Transport,
     Identity, Multiaddr,
     connection::{Config as ConnectionConfig, DialSecurity, OwnHandshake},
     crypto::Provider,
@@ -22,7 +23,7 @@ use super::{
 };
 use crate::{
     blocking::Blocking,
-    endpoint::{Endpoint, EndpointBuilder, Limits, is_dialable},
+    endpoint::{Endpoint, EndpointBuilder, Limits},
     error::{ConfigError, ConfigErrors},
     runtime::Runtime,
     storage::{Damage, Recovered, Storage, StorageError, UnreadLines},
@@ -201,6 +202,14 @@ impl NodeBuilder {
         self
     }
 
+    /// Sets whether the node speaks QUIC as well as TCP; see [`EndpointBuilder::quic`]. Default: true.
+    #[cfg(feature = "quic")]
+    #[must_use]
+    pub fn quic(mut self, is_enabled: bool) -> Self {
+        self.endpoint = self.endpoint.quic(is_enabled);
+        self
+    }
+
     /// Sets an override for the [runtime's cryptography provider](Runtime::provider). Default: none.
     #[must_use]
     #[doc(alias = "CryptoProvider")]
@@ -261,13 +270,17 @@ impl NodeBuilder {
         let recovered = self.storage.as_ref().map_or(Ok(Recovered::default()), |storage| storage.recover())?;
         let endpoint = endpoint.build(runtime.clone())?;
         let (mut core, recollection) = restore(config, &endpoint, &*runtime, recovered)?;
-        core.set_dialable(is_dialable);
+        let endpoint = endpoint.into_inner();
+        core.set_dialable(endpoint.dialable());
+        if endpoint.has(Transport::Quic) {
+            core.enable_quic();
+        }
         core.enable_circuits();
         core.report_failed_handshakes();
         let is_whole = recollection.set_aside.is_none()
             && recollection.restored == Restored { peers: recollection.restored.peers, ..Restored::default() };
         let persister = Persister::new(self.storage, limits.store_interval, runtime.now(), core.revision(), is_whole);
-        let node = Arc::new(NodeShared::new(endpoint.into_inner(), core, &persister, limits));
+        let node = Arc::new(NodeShared::new(endpoint, core, &persister, limits));
         Ok(Prepared { node, persister, recollection, nat: self.nat, propagator: self.propagator })
     }
 }

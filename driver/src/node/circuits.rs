@@ -7,11 +7,11 @@ use septa_core::{
 use septa_nat::Announcement;
 
 use super::Node;
-use crate::runtime::Socket;
+use crate::connection::Wire;
 
 impl Node {
     /// Sets up a connection on a circuit that an attempt has asked for, if it is still wanted.
-    pub(crate) fn circuit_dialed(&self, id: AttemptId, socket: Socket, circuit: Circuit) {
+    pub(crate) fn circuit_dialed(&self, id: AttemptId, socket: Wire, circuit: Circuit) {
         self.shared.adopt(socket, Some(circuit), |core, now, endpoints| {
             core.handle_dialed_circuit(now, id, endpoints, circuit)
         });
@@ -22,7 +22,7 @@ impl Node {
     }
 
     /// Sets up a connection on a circuit that a relay has offered, if it is admitted.
-    pub(crate) fn circuit_accepted(&self, source: PeerId, socket: Socket, circuit: Circuit) {
+    pub(crate) fn circuit_accepted(&self, source: PeerId, socket: Wire, circuit: Circuit) {
         self.shared.adopt(socket, Some(circuit), |core, now, endpoints| {
             core.handle_incoming_circuit(now, endpoints, circuit, source).ok()
         });

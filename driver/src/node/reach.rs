@@ -21,7 +21,7 @@ use super::{
     error::{BanError, PeerError, ReachError, ShutDown},
     shared::{NodeShared, State},
 };
-use crate::{connection::Connection, endpoint::is_dialable};
+use crate::connection::Connection;
 
 impl Node {
     /// Adds a peer or further addresses to the address book, and sets the intent.
@@ -123,7 +123,7 @@ impl Node {
     #[doc(alias = "dial")]
     pub async fn connect_to(&self, addr: &Multiaddr) -> Result<Connection, ReachError> {
         let peer = addr.peer_id().ok_or_else(|| ReachError::NoPeer { addr: addr.clone() })?;
-        if !is_dialable(addr) {
+        if !self.shared.endpoint.dialable()(addr) {
             return Err(ReachError::Unsupported { addr: addr.clone() });
         }
         let added = self.shared.try_update_and_wake(|state, now| {

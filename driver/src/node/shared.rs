@@ -7,7 +7,7 @@ use std::{
 };
 
 use septa_core::{
-    ConnectionId, Instant, Link, Multiaddr, PeerId,
+    ConnectionId, Instant, Link, PeerId,
     link::{Mailbox, ToConnection, ToNode},
     node::{AttemptId, Circuit, DialFailure, Endpoints, Event, Node as Core, Path, PeerState},
 };
@@ -24,9 +24,8 @@ use super::{
     subscription::Subscribers,
 };
 use crate::{
-    connection::{Fetched, Handle, Shared, remote_addr},
+    connection::{Fetched, Handle, Shared, Wire},
     endpoint::{EndpointInner, Listener, Origin},
-    runtime::Socket,
     waiters::{Waiters, Woken},
 };
 
@@ -160,7 +159,7 @@ impl NodeShared {
     }
 
     /// Sets up a connection on a dialed socket, if it is still wanted.
-    pub(super) fn dialed(self: &Arc<Self>, id: AttemptId, socket: Socket) {
+    pub(super) fn dialed(self: &Arc<Self>, id: AttemptId, socket: Wire) {
         self.adopt(socket, None, |core, now, endpoints| core.handle_dialed(now, id, endpoints));
     }
 
@@ -171,13 +170,12 @@ impl NodeShared {
     /// Sets up a connection on a socket with the link that `link` returns. Drops the socket if it returns none.
     pub(super) fn adopt(
         self: &Arc<Self>,
-        socket: Socket,
+        socket: Wire,
         circuit: Option<Circuit>,
         link: impl FnOnce(&mut Core, Instant, Endpoints) -> Option<Link>,
     ) {
         let Ok(slot) = self.endpoint.reserve() else { return };
-        let remote = remote_addr(socket.remote, circuit.map_or(Path::Direct, Path::Relayed));
-        let endpoints = Endpoints { local: Multiaddr::from_socket_addr(socket.local), remote };
+        let endpoints = socket.ends().endpoints(circuit.map_or(Path::Direct, Path::Relayed));
         let link = self.update_and_wake(|state, now| link(&mut state.core, now, endpoints));
         if let Some((id, link)) = link.and_then(|link| link.id().map(|id| (id, link))) {
             let origin = match circuit {

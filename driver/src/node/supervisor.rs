@@ -1,23 +1,21 @@
 //! Handles the reports of a node's listeners and connections.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::sync::Arc;
 
-use septa_core::{ConnectionId, Multiaddr, node::Component};
+use septa_core::{ConnectionId, Multiaddr, multiaddr::Transport, node::Component};
 
 use super::shared::NodeShared;
 use crate::{
-    connection::{Handle, Report, Shared, Stream},
+    connection::{Handle, Report, Shared, Stream, Wire},
     endpoint::{ListenerStatus, Supervisor},
-    runtime::Socket,
 };
 
 impl Supervisor for NodeShared {
-    fn accepted(self: Arc<Self>, socket: Socket) {
+    fn accepted(self: Arc<Self>, socket: Wire) {
         self.adopt(socket, None, |core, now, endpoints| core.handle_incoming(now, endpoints).ok());
     }
 
-    fn listener_changed(&self, local: SocketAddr, status: ListenerStatus) {
-        let addr = Multiaddr::from_socket_addr(local);
+    fn listener_changed(&self, addr: Multiaddr, status: ListenerStatus) {
         let listener = Component::Listener(addr.clone().with_peer(self.endpoint.credentials.peer_id()).unwrap_or(addr));
         match status {
             ListenerStatus::Working => self.component_works(&listener),
@@ -28,6 +26,10 @@ impl Supervisor for NodeShared {
 
     fn notify(&self, id: ConnectionId, connection: &Arc<Shared>, report: Report) {
         if report.has_messages {
+            let ends = connection.ends();
+            if ends.transport == Transport::Quic {
+                self.with_lock(|state| state.core.set_local_addr(id, ends.local_addr()));
+            }
             self.called_by(id);
         }
         for received in &report.identified {

@@ -52,6 +52,7 @@ enum Todo {
     Forget(Handle),
     Attempt(AttemptId, Multiaddr, AttemptStep, Arc<Abort>),
     Abort(Arc<Abort>),
+    PunchUdp(std::net::SocketAddr),
     /// Asks the peer to identify itself.
     Identify(Arc<Shared>),
 }
@@ -141,6 +142,7 @@ impl NodeTask {
                 Todo::Forget(connection) => drop(connection),
                 Todo::Attempt(id, addr, step, abort) => attempt::start(&self.node, id, addr, step, abort),
                 Todo::Abort(attempt) => attempt.abort(),
+                Todo::PunchUdp(addr) => self.node.endpoint.punch_udp(addr),
                 Todo::Identify(connection) => {
                     let now = self.node.now();
                     connection.with_services(|services, core| services.identify(core, now));
@@ -202,6 +204,7 @@ impl State {
                 },
                 Action::Resolve { id, addr } => Some(self.attempt(id, addr, AttemptStep::Resolve)),
                 Action::StartDial { id, addr } => Some(self.attempt(id, addr, AttemptStep::Dial)),
+                Action::PunchUdp { addr } => Some(Todo::PunchUdp(addr)),
                 Action::AbortDial { id } => self.attempts.remove(&id).map(Todo::Abort),
                 _ => None,
             };

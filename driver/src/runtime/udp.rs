@@ -6,6 +6,8 @@ use std::{
     task::{Context, Poll},
 };
 
+use septa_core::host::Datagrams;
+
 /// A bound UDP socket. Dropping it closes it.
 ///
 /// Tasks can share it. Each direction wakes only its last caller, so one task receives, one waits to send, and the
@@ -22,6 +24,26 @@ pub trait UdpSocket: Send + Sync {
 
     /// The address that it is bound to, with the actual port.
     fn local_addr(&self) -> io::Result<SocketAddr>;
+
+    /// The most datagrams that one [`Transmit`] can hold. It can fall after a send has failed. The default is 1.
+    fn max_segments(&self) -> usize {
+        1
+    }
+}
+
+impl dyn UdpSocket {
+    /// Sends the datagrams at the front of `buffer`. What a full socket does not take is lost, as on the network.
+    pub(crate) fn send_datagrams(&self, datagrams: &Datagrams, buffer: &[u8]) -> io::Result<()> {
+        let Datagrams { remote: to, len, segment_len, local_ip: from, ecn, .. } = *datagrams;
+        let batch_len = segment_len.saturating_mul(self.max_segments()).max(1);
+        buffer[..len].chunks(batch_len).try_for_each(|data| {
+            let segment_len = Some(segment_len).filter(|len| *len < data.len());
+            match self.try_send(&Transmit { to, data, segment_len, from, ecn }) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(()),
+                sent => sent,
+            }
+        })
+    }
 }
 
 /// A datagram to send.
@@ -32,12 +54,18 @@ pub struct Transmit<'a> {
     pub to: SocketAddr,
     /// The payload.
     pub data: &'a [u8],
+    /// If set, the payload is cut into datagrams of this length; see [`UdpSocket::max_segments`].
+    pub segment_len: Option<usize>,
+    /// The IP to send from, on a socket that is bound to every address. A runtime can ignore it.
+    pub from: Option<IpAddr>,
+    /// The two ECN bits of the IP header. A runtime can ignore them.
+    pub ecn: u8,
 }
 
 impl<'a> Transmit<'a> {
     /// Describes a datagram.
     pub fn new(to: SocketAddr, data: &'a [u8]) -> Self {
-        Self { to, data }
+        Self { to, data, segment_len: None, from: None, ecn: 0 }
     }
 }
 
@@ -49,12 +77,25 @@ pub struct RecvMeta {
     pub from: SocketAddr,
     /// The number of bytes that were written to the buffer.
     pub len: usize,
+    /// Less than `len` if the buffer holds several datagrams of this length; see [`UdpBind::offloads`].
+    pub segment_len: usize,
+    /// The IP at which it has arrived, if the runtime knows.
+    pub to: Option<IpAddr>,
+    /// The two ECN bits of the IP header. 0 if the runtime does not know them.
+    pub ecn: u8,
 }
 
 impl RecvMeta {
     /// Describes a datagram.
     pub fn new(from: SocketAddr, len: usize) -> Self {
-        Self { from, len }
+        Self { from, len, segment_len: len, to: None, ecn: 0 }
+    }
+
+    /// Describes it for QUIC, as it has arrived at the socket that is bound to `socket`.
+    pub(crate) fn at(self, socket: SocketAddr) -> Datagrams {
+        let mut datagrams = Datagrams::new(socket, self.from, self.len);
+        (datagrams.segment_len, datagrams.local_ip, datagrams.ecn) = (self.segment_len, self.to, self.ecn);
+        datagrams
     }
 }
 
@@ -66,12 +107,19 @@ pub struct UdpBind {
     pub addr: SocketAddr,
     /// The interface on which to join the group. `None` for unicast.
     pub interface: Option<InterfaceAddr>,
+    /// Whether the socket should use GSO, GRO and ECN, and forbid fragments. Its receiver has a buffer of 64 KiB.
+    pub offloads: bool,
 }
 
 impl UdpBind {
     /// A socket that has its port to itself. Port 0 selects a free port. An IPv6 socket receives no IPv4.
     pub fn unicast(addr: SocketAddr) -> Self {
-        Self { addr, interface: None }
+        Self { addr, interface: None, offloads: false }
+    }
+
+    /// A socket for QUIC.
+    pub(crate) fn quic(addr: SocketAddr) -> Self {
+        Self { offloads: true, ..Self::unicast(addr) }
     }
 
     /// A member of `group` on one interface, whose address must be of the group's family.
@@ -79,7 +127,7 @@ impl UdpBind {
     /// It shares the port with other members, including those of other processes. Its datagrams to the group leave by
     /// that interface, and also reach the members on this machine, itself included. It may not receive unicast.
     pub fn multicast(group: SocketAddr, interface: InterfaceAddr) -> Self {
-        Self { addr: group, interface: Some(interface) }
+        Self { addr: group, interface: Some(interface), offloads: false }
     }
 }
 

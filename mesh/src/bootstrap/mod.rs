@@ -214,7 +214,7 @@ impl Protocol for Bootstrap {
     }
 
     fn handle_dialed(&mut self, now: Instant, Dialed { addr, reached, failed }: &Dialed) {
-        if let Some(peer) = reached.first().filter(|_| addr.socket_addr().is_some() && self.addrs.contains(addr)) {
+        if let Some(peer) = reached.first().filter(|_| addr.socket().is_some() && self.addrs.contains(addr)) {
             self.found.insert(addr.clone(), *peer);
         }
         let Some(round) = &mut self.round else { return };

@@ -36,8 +36,8 @@ struct Neighbour {
 
 impl Neighbours {
     pub(super) fn insert(&mut self, connection_info: &Arrival) {
-        let dialed = connection_info.remote.socket_addr().filter(|_| connection_info.role == Role::Dialer);
-        let listens_on = dialed.map(Multiaddr::from_socket_addr);
+        let dialed = connection_info.remote.socket().filter(|_| connection_info.role == Role::Dialer);
+        let listens_on = dialed.map(|(transport, addr)| transport.at(addr));
         self.connected
             .insert(connection_info.id, Neighbour { remote: connection_info.remote.clone(), listens_on, speed: None });
         self.identify(&connection_info.id, connection_info.addrs());
@@ -45,10 +45,12 @@ impl Neighbours {
 
     /// Takes only an address on the IP that the peer has connected from. With others, it could aim a crowd at a victim.
     pub(super) fn identify(&mut self, peer: &PeerId, addrs: &[Multiaddr]) {
-        let Some(neighbour) = self.connected.get_mut(peer).filter(|known| known.listens_on.is_none()) else { return };
+        let Some(neighbour) = self.connected.get_mut(peer) else { return };
         let ip = leading_ip(&neighbour.remote);
-        let own = addrs.iter().filter(|addr| leading_ip(addr) == ip).find_map(Multiaddr::socket_addr);
-        neighbour.listens_on = own.map(Multiaddr::from_socket_addr);
+        let own = neighbour.listens_on.iter().chain(addrs.iter().filter(|addr| leading_ip(addr) == ip));
+        // TCP first, because not every peer has QUIC.
+        let best = own.filter_map(Multiaddr::socket).min_by_key(|(transport, _)| *transport);
+        neighbour.listens_on = best.map(|(transport, addr)| transport.at(addr));
     }
 
     pub(super) fn remove(&mut self, peer: &PeerId) {

@@ -199,9 +199,9 @@ fn parse_peer(entry: &[u8]) -> Option<(PeerId, Multiaddr)> {
     for field in Reader::new(entry) {
         match field.ok()? {
             (PEER_ID, value) => peer = PeerId::from_bytes(value.bytes().ok()?).ok(),
-            (PEER_ADDR, value) => addr = Multiaddr::from_bytes(value.bytes().ok()?).ok()?.socket_addr(),
+            (PEER_ADDR, value) => addr = Multiaddr::from_bytes(value.bytes().ok()?).ok()?.socket(),
             _ => {}
         }
     }
-    peer.zip(addr.map(Multiaddr::from_socket_addr))
+    peer.zip(addr.map(|(transport, addr)| transport.at(addr)))
 }

@@ -70,6 +70,15 @@ impl Discovery {
         }
     }
 
+    /// Takes the QUIC addresses among those that the node listens on. The next scan announces them.
+    pub fn set_quic_listeners(&mut self, listen_addrs: &[septa_core::Multiaddr]) {
+        let sockets = listen_addrs.iter().filter_map(septa_core::Multiaddr::socket);
+        let quic = sockets.filter(|(transport, _)| *transport == septa_core::multiaddr::Transport::Quic);
+        if let Some(local) = &mut self.local {
+            local.mdns.set_quic_listeners(quic.map(|(_, addr)| addr));
+        }
+    }
+
     /// The interfaces that need a socket. It is joined to their [group](Interface::group), and receives its own packets.
     pub fn interfaces(&self) -> impl Iterator<Item = Interface> {
         self.local.iter().flat_map(|local| local.mdns.interfaces())

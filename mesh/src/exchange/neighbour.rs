@@ -52,8 +52,11 @@ impl Neighbour {
     /// too.
     pub(super) fn offer(&self, scope: Scope) -> Option<Offer<'_>> {
         let (record, addr) = (self.record.as_ref()?, self.confirmed.as_ref()?);
+        // Not every requester has QUIC. The dial has proved the IP, so a TCP port on it aims at no victim.
+        let is_twin = |other: &&Multiaddr| other.socket_addr().is_some() && leading_ip(other) == leading_ip(addr);
+        let offered = record.addrs().iter().find(is_twin).filter(|_| addr.socket_addr().is_none()).unwrap_or(addr);
         (scope.allows(addr) && is_signed(record, addr))
-            .then(|| Offer { record: record.envelope(), addr: addr.as_bytes() })
+            .then(|| Offer { record: record.envelope(), addr: offered.as_bytes() })
     }
 
     /// The signed addresses on the IP that the peer has connected from. With others, it could aim dials at a victim.

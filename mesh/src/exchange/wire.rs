@@ -37,7 +37,7 @@ impl<'a> Offer<'a> {
     ///
     /// A failure is no violation: the sender may support a key type or a transport that this node does not.
     pub(crate) fn verify(&self) -> Option<(PeerId, Multiaddr)> {
-        let addr = Multiaddr::from_socket_addr(Multiaddr::from_bytes(self.addr).ok()?.socket_addr()?);
+        let addr = Multiaddr::from_bytes(self.addr).ok()?.socket().map(|(transport, addr)| transport.at(addr))?;
         let record = SignedPeerRecord::open(self.record).ok()?;
         is_signed(&record, &addr).then(|| (record.peer_id(), addr))
     }
@@ -57,7 +57,7 @@ impl<'a> Offer<'a> {
 
 /// Whether `addr` is an IP and a port that `record` lists.
 pub(super) fn is_signed(record: &SignedPeerRecord, addr: &Multiaddr) -> bool {
-    addr.socket_addr().is_some_and(|addr| record.addrs().iter().any(|signed| signed.socket_addr() == Some(addr)))
+    addr.socket().is_some_and(|addr| record.addrs().iter().any(|signed| signed.socket() == Some(addr)))
 }
 
 pub(crate) fn encode_request(protocol: Option<&ProtocolId>) -> Bytes {

@@ -4,7 +4,6 @@ use alloc::vec::Vec;
 
 use septa_core::{
     Multiaddr, PeerId,
-    multiaddr::Protocol,
     node::{Scope, leading_ip},
 };
 
@@ -53,17 +52,14 @@ pub(super) fn reaches(addr: &Multiaddr, scope: Scope) -> bool {
     scope.allows(addr) || leading_ip(addr).is_none_or(|ip| scope.allows(&Multiaddr::from_socket_addr((ip, 1).into())))
 }
 
-/// Whether `addr` is a TCP address with a literal IP, or a circuit through one. Only these can enter the node's book.
+/// Whether `addr` is a TCP or QUIC address with a literal IP, or a circuit through one. Only these can enter the node's book.
 pub(super) fn has_ip(addr: &Multiaddr) -> bool {
     Scope::of(addr).or_else(|| Scope::of(&addr.relay_addr()?)).is_some()
 }
 
-/// Whether `addr` is a TCP address with a DNS name, or a circuit through one. A name could lead anywhere.
+/// Whether `addr` is a TCP or QUIC address with a DNS name, or a circuit through one. A name could lead anywhere.
 pub(super) fn is_name(addr: &Multiaddr) -> bool {
     let relay = addr.relay_addr().and_then(|relay| relay.without_peer());
-    let mut protocols = relay.as_ref().unwrap_or(addr).protocols();
-    matches!(
-        [protocols.next(), protocols.next(), protocols.next()],
-        [Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)), Some(Protocol::Tcp(_)), None]
-    )
+    let addr = relay.as_ref().unwrap_or(addr);
+    addr.location().is_some() && addr.socket().is_none()
 }

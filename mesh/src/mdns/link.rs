@@ -6,7 +6,7 @@ use core::{
     time::Duration,
 };
 
-use septa_core::{Instant, PeerId, SeedStream};
+use septa_core::{Instant, PeerId, SeedStream, multiaddr::Transport};
 
 use super::{
     config::TTL,
@@ -51,7 +51,7 @@ pub enum Problem {
 #[derive(Debug)]
 pub(super) struct LinkState {
     pub(super) network: Network,
-    pub(super) announced: Vec<SocketAddr>,
+    pub(super) announced: Vec<(Transport, SocketAddr)>,
     name: u128,
     since: Instant,
     next_query: Instant,
@@ -78,8 +78,9 @@ impl LinkState {
         }
     }
 
-    pub(super) fn set_listeners(&mut self, now: Instant, listeners: &[SocketAddr], rng: &mut SeedStream) {
-        let addrs = self.network.listen_addrs(listeners);
+    pub(super) fn set_listeners(&mut self, now: Instant, [tcp, quic]: [&[SocketAddr]; 2], rng: &mut SeedStream) {
+        let of = |transport, listeners| self.network.listen_addrs(listeners).into_iter().map(move |at| (transport, at));
+        let addrs: Vec<_> = of(Transport::Tcp, tcp).chain(of(Transport::Quic, quic)).take(super::MAX_ADDRS).collect();
         if addrs != self.announced {
             self.announced = addrs;
             // go ignores further answers under a name that it knows.

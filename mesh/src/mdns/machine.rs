@@ -26,6 +26,7 @@ pub struct Mdns {
     local: PeerId,
     rng: SeedStream,
     links: BTreeMap<Interface, LinkState>,
+    quic_listeners: Vec<SocketAddr>,
     peers: Peers,
     problem: Option<Problem>,
 }
@@ -34,14 +35,19 @@ impl Mdns {
     /// Creates the machine of the node `local`, without interfaces.
     pub fn new(config: Config, local: PeerId, mut seed: Seed) -> Self {
         let peers = Peers::new(config, local);
-        let (service, links) = Default::default();
-        Self { service, local, rng: seed.public_stream(), links, peers, problem: None }
+        let (service, links, quic_listeners) = Default::default();
+        Self { service, local, rng: seed.public_stream(), links, quic_listeners, peers, problem: None }
     }
 
     /// Sets the service to ask for and to announce.
     #[must_use]
     pub fn with_service(self, service: Service) -> Self {
         Self { service, ..self }
+    }
+
+    /// Sets the node's QUIC listeners, which the next [`handle_interfaces`](Self::handle_interfaces) announces.
+    pub fn set_quic_listeners(&mut self, listeners: impl IntoIterator<Item = SocketAddr>) {
+        self.quic_listeners = listeners.into_iter().collect();
     }
 
     /// Sets the addresses of this machine and the node's TCP listeners, which can be wildcards.
@@ -57,7 +63,7 @@ impl Mdns {
                 }
                 None => LinkState::new(now, network),
             };
-            link.set_listeners(now, listeners, &mut self.rng);
+            link.set_listeners(now, [listeners, &self.quic_listeners], &mut self.rng);
             self.links.insert(link.network.source, link);
         }
         self.update_problem();

@@ -6,7 +6,7 @@ use core::{
     time::Duration,
 };
 
-use septa_core::{Multiaddr, PeerId};
+use septa_core::{Multiaddr, PeerId, multiaddr::Transport};
 use simple_dns::{
     CLASS, Name, OPCODE, Packet, PacketFlag, QTYPE, Question, RCODE, ResourceRecord, TYPE, header_buffer,
     rdata::{RData, SRV, TXT},
@@ -32,10 +32,11 @@ pub(super) struct Contents {
     pub(super) claims: Vec<Claim>,
 }
 
-/// An unproven TCP address of a peer.
-#[derive(Debug)]
+/// An unproven address of a peer.
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Claim {
     pub(super) peer: PeerId,
+    pub(super) transport: Transport,
     pub(super) addr: SocketAddr,
     /// Zero withdraws the address.
     pub(super) ttl: Duration,
@@ -84,9 +85,14 @@ fn claims(service: &str, packet: &Packet<'_>) -> Vec<Claim> {
             let values = txt.iter_raw().filter(|(key, _)| is_address_key(key));
             claims.extend(values.filter_map(|(_, value)| {
                 let addr: Multiaddr = str::from_utf8(value?).ok()?.parse().ok()?;
-                Some(Claim { peer: addr.peer_id()?, addr: addr.socket_addr()?, ttl })
+                let (transport, socket) = addr.socket()?;
+                Some(Claim { peer: addr.peer_id()?, transport, addr: socket, ttl })
             }));
         }
+    }
+    // One way to a peer suffices, since identify tells the others. Every node has TCP.
+    if claims.iter().any(|claim| claim.transport == Transport::Tcp) {
+        claims.retain(|claim| claim.transport == Transport::Tcp);
     }
     claims
 }
@@ -117,14 +123,14 @@ pub(super) fn answer(
     Service(service): &Service,
     name: u128,
     peer: PeerId,
-    addrs: &[SocketAddr],
+    addrs: &[(Transport, SocketAddr)],
     ttl: Duration,
 ) -> Option<Vec<u8>> {
-    let first = addrs.first()?;
+    let (_, first) = addrs.first()?;
     let (instance, host) = (format!("{name:032x}.{service}"), format!("{name:032x}.local"));
     let mut txt = TXT::new();
-    for addr in addrs {
-        txt.add_char_string(format!("dnsaddr={}/p2p/{peer}", Multiaddr::from_socket_addr(*addr)).try_into().ok()?);
+    for (transport, addr) in addrs {
+        txt.add_char_string(format!("dnsaddr={}/p2p/{peer}", transport.at(*addr)).try_into().ok()?);
     }
     let srv = SRV { priority: 0, weight: 0, port: first.port(), target: Name::new_unchecked(&host) };
     let ip = match first.ip() {

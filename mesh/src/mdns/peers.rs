@@ -6,7 +6,7 @@ use alloc::{
 };
 use core::{
     cmp::Reverse,
-    net::{IpAddr, SocketAddr},
+    net::IpAddr,
     time::Duration,
 };
 
@@ -71,7 +71,7 @@ struct Entry {
 
 #[derive(Debug)]
 struct Address {
-    addr: SocketAddr,
+    addr: Multiaddr,
     heard: Instant,
     until: Instant,
     /// Each announcement allows one dial, so a peer that has left is not dialed again.
@@ -82,7 +82,7 @@ struct Address {
 
 impl Address {
     fn expired(&self, peer: PeerId) -> Event {
-        Event::Expired { peer, addr: Multiaddr::from_socket_addr(self.addr) }
+        Event::Expired { peer, addr: self.addr.clone() }
     }
 }
 
@@ -102,7 +102,7 @@ impl Peers {
     }
 
     pub(super) fn handle_claim(&mut self, now: Instant, sender: IpAddr, claim: &Claim, rng: &mut SeedStream) {
-        let Claim { peer, addr, ttl } = *claim;
+        let (Claim { peer, ttl, .. }, addr) = (*claim, claim.transport.at(claim.addr));
         if peer == self.local || self.events.len() >= MAX_EVENTS {
             return;
         }
@@ -119,7 +119,7 @@ impl Peers {
             (known.heard, known.until, known.is_fresh) = (now, until, true);
         } else {
             let dial_from = if self.local < peer { now } else { now.saturating_add(HEAD_START) };
-            let new = Address { addr, heard: now, until, is_fresh: true, dials: 0, dial_from };
+            let new = Address { addr: addr.clone(), heard: now, until, is_fresh: true, dials: 0, dial_from };
             if addrs.len() < MAX_ADDRS {
                 addrs.push(new);
             } else {
@@ -129,7 +129,7 @@ impl Peers {
                 self.events.push_back(core::mem::replace(oldest, new).expired(peer));
             }
             septa_core::log!(DEBUG, "found a peer by mDNS", peer = peer, addr = addr);
-            self.events.push_back(Event::Found { peer, addr: Multiaddr::from_socket_addr(addr) });
+            self.events.push_back(Event::Found { peer, addr });
         }
         self.next_expiry = self.next_expiry.min(until);
         self.next_dial = now;
@@ -208,7 +208,7 @@ impl Peers {
         known.dial_from = now.saturating_add(Duration::from_secs(2_u64.pow(known.dials.min(MAX_DOUBLINGS))));
         (known.is_fresh, known.dials) = (false, known.dials.saturating_add(1));
         self.dialing.insert(peer);
-        Multiaddr::from_socket_addr(known.addr).with_peer(peer).ok()
+        known.addr.with_peer(peer).ok()
     }
 
     pub(super) fn handle_dialed(&mut self, now: Instant, addr: &Multiaddr) {

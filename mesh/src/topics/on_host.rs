@@ -158,6 +158,7 @@ impl OnHost {
                 discovery::Event::Lookup { id, name } => mesh.events.push_back(Event::Lookup { id, name }),
                 discovery::Event::Scan => {
                     mesh.listeners = host.listen_addrs().iter().filter_map(Multiaddr::socket_addr).collect();
+                    mesh.discover(|discovery, _| discovery.set_quic_listeners(host.listen_addrs()));
                     mesh.events.push_back(Event::Scan);
                 }
                 discovery::Event::Packet { interface, packet } => {

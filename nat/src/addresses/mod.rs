@@ -18,7 +18,8 @@ use core::{
 pub use announcement::Announcement;
 use septa_core::{
     Instant, Multiaddr, PeerId, Role,
-    node::{MAX_PUNCH_ADDRS, Scope},
+    multiaddr::Transport,
+    node::{MAX_PUNCH_ADDRS, Scope, alternate_families},
 };
 use verdict::RETEST;
 pub(crate) use verdict::Verdict;
@@ -27,6 +28,7 @@ use crate::{
     context::{Context, PeerLink},
     public::{allows, is_public},
     reachability::Reason,
+    socket::Socket,
 };
 
 /// Maximum number of listeners, and of interface addresses, that are considered; further ones are ignored.
@@ -43,20 +45,20 @@ const FIRST_SHARED_PORT: u16 = 61_440;
 /// How a peer that this node has dialed sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Observation {
-    local_port: u16,
-    addr: SocketAddr,
+    local_port: (Transport, u16),
+    addr: Socket,
 }
 
 #[derive(Debug)]
 pub(crate) struct Addresses {
     announce: Vec<Multiaddr>,
-    listeners: Vec<SocketAddr>,
+    listeners: Vec<Socket>,
     /// The port from which relays are dialed if there is no listener, or its port cannot be used.
     pub(crate) spare_port: u16,
     /// The local IPs of connections, with the time at which each is checked again.
     interfaces: BTreeMap<IpAddr, Instant>,
     observations: BTreeMap<PeerId, Observation>,
-    pub(crate) candidates: BTreeMap<SocketAddr, Verdict>,
+    pub(crate) candidates: BTreeMap<Socket, Verdict>,
 }
 
 impl Addresses {
@@ -72,8 +74,8 @@ impl Addresses {
         }
     }
 
-    pub(crate) fn set_listeners(&mut self, listeners: &[SocketAddr]) {
-        self.listeners = listeners.iter().copied().take(MAX_LISTENERS).collect();
+    pub(crate) fn set_listeners(&mut self, listeners: impl Iterator<Item = Socket>) {
+        self.listeners = listeners.take(MAX_LISTENERS).collect();
         self.choose_candidates();
     }
 
@@ -114,33 +116,29 @@ impl Addresses {
     }
 
     /// The addresses of the listeners on each interface.
-    fn own(&self) -> BTreeSet<SocketAddr> {
+    fn own(&self) -> BTreeSet<Socket> {
         let mut own = BTreeSet::new();
         for listener in &self.listeners {
             let ips = self
                 .interfaces
                 .keys()
                 .filter(|ip| listener.ip().is_unspecified() && ip.is_ipv4() == listener.is_ipv4());
-            own.extend(ips.map(|ip| SocketAddr::new(*ip, listener.port())));
+            own.extend(ips.map(|ip| listener.at(*ip)));
             own.extend(Some(*listener).filter(|listener| !listener.ip().is_unspecified()));
         }
         own
     }
 
     /// The addresses at which an observation suggests a listener: its own port, and ports that the NAT may forward.
-    fn suggested(&self, Observation { local_port, addr }: Observation) -> BTreeSet<SocketAddr> {
+    fn suggested(&self, Observation { local_port, addr }: Observation) -> BTreeSet<Socket> {
         let listeners = self.listeners.iter().filter(|own| own.is_ipv4() == addr.is_ipv4() && !own.ip().is_loopback());
-        let ports =
-            listeners.flat_map(|own| [Some(own.port()), Some(addr.port()).filter(|_| own.port() == local_port)]);
-        ports
-            .flatten()
-            .map(|port| SocketAddr::new(addr.ip(), port))
-            .filter(|addr| allows(Scope::Global, *addr))
-            .collect()
+        let mapped = |own: &Socket| Some(addr).filter(|_| own.port() == local_port);
+        let addrs = listeners.flat_map(|own| [Some(own.at(addr.ip())), mapped(own)]).flatten();
+        addrs.filter(|addr| allows(Scope::Global, addr.addr)).collect()
     }
 
     fn choose_candidates(&mut self) {
-        let mut observers: BTreeMap<SocketAddr, usize> = BTreeMap::new();
+        let mut observers: BTreeMap<Socket, usize> = BTreeMap::new();
         for addr in self.observations.values().flat_map(|observation| self.suggested(*observation)) {
             let count = observers.entry(addr).or_default();
             *count = count.saturating_add(1);
@@ -148,7 +146,7 @@ impl Addresses {
         let mut observed: Vec<_> = observers.into_iter().map(|(addr, count)| (Reverse(count), addr)).collect();
         observed.sort_unstable();
         let own = self.own().into_iter().filter(|addr| is_public(addr.ip()));
-        let chosen: BTreeSet<SocketAddr> =
+        let chosen: BTreeSet<Socket> =
             own.chain(observed.into_iter().take(MAX_CANDIDATES).map(|(_, addr)| addr)).collect();
 
         // Losing the last observer, as when a relay restarts, is no evidence against an address.
@@ -170,7 +168,7 @@ impl Addresses {
             return (self.announce.clone(), Reason::Announced);
         }
         let is_reachable =
-            |(addr, verdict): &(&SocketAddr, &Verdict)| verdict.is_reachable().unwrap_or(self.is_own_ip(addr.ip()));
+            |(addr, verdict): &(&Socket, &Verdict)| verdict.is_reachable().unwrap_or(self.is_own_ip(addr.ip()));
         let addrs: Vec<_> = self.candidates.iter().filter(is_reachable).map(|(addr, _)| *addr).collect();
         let has = |wanted| self.candidates.values().any(|verdict| verdict.is_reachable() == Some(wanted));
         let reason = match () {
@@ -180,14 +178,14 @@ impl Addresses {
             () if self.listeners.is_empty() => Reason::NotListening,
             () => Reason::PrivateAddresses,
         };
-        (addrs.into_iter().map(Multiaddr::from_socket_addr).collect(), reason)
+        (addrs.into_iter().map(Socket::to_multiaddr).collect(), reason)
     }
 
     /// Whether peers may need a relay to reach the node.
     ///
     /// A confirmed address of a NAT is not enough: one that filters by IP lets in the server that the node has dialed.
     pub(crate) fn needs_relays(&self) -> bool {
-        let is_own = |addr: &Multiaddr| addr.socket_addr().is_some_and(|addr| self.is_own_ip(addr.ip()));
+        let is_own = |addr: &Multiaddr| Socket::of(addr).is_some_and(|addr| self.is_own_ip(addr.ip()));
         self.announce.is_empty() && !self.public().0.iter().any(is_own)
     }
 
@@ -196,7 +194,7 @@ impl Addresses {
         if self.needs_relays() {
             public.extend(circuits);
         }
-        let private = self.own().into_iter().filter(|addr| !is_public(addr.ip())).map(Multiaddr::from_socket_addr);
+        let private = self.own().into_iter().filter(|addr| !is_public(addr.ip())).map(Socket::to_multiaddr);
         let own_ips: BTreeSet<IpAddr> = self.observations.values().map(|observation| observation.addr.ip()).collect();
         Announcement {
             public,
@@ -223,47 +221,60 @@ impl Addresses {
         })
     }
 
-    pub(crate) fn listens_on(&self, port: u16) -> bool {
+    pub(crate) fn listens_on(&self, port: (Transport, u16)) -> bool {
         self.listeners.iter().any(|listener| listener.port() == port)
     }
 
     /// Whether further sockets can connect from a local port.
-    fn is_shared(&self, port: u16) -> bool {
-        port == self.spare_port || self.listens_on(port)
+    fn is_shared(&self, port: (Transport, u16)) -> bool {
+        port == (Transport::Tcp, self.spare_port) || self.listens_on(port)
     }
 
-    /// The port from which relays are dialed.
+    /// Whether the node can take part in a punch, or test an address, of this transport.
+    pub(crate) fn has(&self, transport: Transport) -> bool {
+        transport == Transport::Tcp || self.listeners.iter().any(|listener| listener.transport == transport)
+    }
+
+    /// The TCP port from which relays are dialed.
     pub(crate) fn shared_port(&self) -> u16 {
         self.listeners
             .iter()
+            .filter_map(|listener| listener.only(Transport::Tcp))
             .min_by_key(|listener| listener.ip().is_loopback())
-            .map_or(self.spare_port, SocketAddr::port)
+            .map_or(self.spare_port, |listener| listener.port())
     }
 
-    /// The local port and the addresses for a punch with a peer of `scope` behind `relay`, the likeliest first.
+    /// The local TCP port and the addresses for a punch with a peer of `scope` behind `relay`, the likeliest first.
     ///
     /// One observer suffices here, because a wrong address only makes the punch fail.
-    pub(crate) fn for_punch(&self, relay: &PeerLink, scope: Scope) -> (u16, Vec<SocketAddr>) {
-        let shared = relay.local.map(|local| local.port()).filter(|port| self.is_shared(*port));
-        let port = shared.unwrap_or_else(|| self.shared_port());
+    pub(crate) fn for_punch(&self, relay: &PeerLink, scope: Scope) -> (u16, Vec<Socket>) {
+        let shared = relay.local.filter(|local| self.is_shared(local.port()));
+        let tcp = shared.and_then(|local| local.only(Transport::Tcp));
+        let port = tcp.map_or_else(|| self.shared_port(), |local| local.port());
         let mut addrs = Vec::new();
         if let (Some(local), Some(addr)) = (relay.local, relay.observed()) {
+            let from = Socket::tcp(SocketAddr::new(local.ip(), port));
+            // Over QUIC, every dial leaves from the listener, so any peer's observation counts.
+            let others = self.observations.values().filter(|it| it.addr.transport == Transport::Quic);
+            let others = others.filter(|it| it.addr.ip() == addr.ip() && self.is_shared(it.local_port));
+            addrs.extend(shared.map(|_| addr).into_iter().chain(others.map(|it| it.addr).take(1)));
             // Most NATs keep the local port if they can.
-            addrs.push(if shared.is_some() { addr } else { SocketAddr::new(addr.ip(), port) });
+            addrs.extend(tcp.is_none().then(|| from.at(addr.ip())));
             addrs.extend(self.suggested(Observation { local_port: local.port(), addr }));
-            addrs.push(SocketAddr::new(local.ip(), port));
+            addrs.push(from);
         }
-        addrs.extend(self.public().0.iter().filter_map(Multiaddr::socket_addr).chain(self.own()));
+        addrs.extend(self.public().0.iter().filter_map(Socket::of).chain(self.own()));
         let mut named = BTreeSet::new();
-        addrs.retain(|addr| allows(scope, *addr) && named.insert(*addr));
+        addrs.retain(|addr| allows(scope, addr.addr) && self.has(addr.transport) && named.insert(*addr));
+        let mut addrs = alternate_families(addrs, |addr| addr.transport == Transport::Quic);
         addrs.truncate(MAX_PUNCH_ADDRS);
         (port, addrs)
     }
 
     /// Whether `addr` leads to this node itself.
-    pub(crate) fn is_own(&self, addr: SocketAddr) -> bool {
+    pub(crate) fn is_own(&self, addr: Socket) -> bool {
         self.own().contains(&addr)
             || self.observations.values().any(|observation| observation.addr == addr)
-            || self.announce.iter().any(|announced| announced.socket_addr() == Some(addr))
+            || self.announce.iter().any(|announced| Socket::of(announced) == Some(addr))
     }
 }

@@ -4,7 +4,7 @@ use alloc::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     vec::Vec,
 };
-use core::{net::SocketAddr, time::Duration};
+use core::time::Duration;
 
 use bytes::Bytes;
 use septa_core::{
@@ -21,6 +21,7 @@ use crate::{
     addresses::Addresses,
     context::Context,
     public::is_public,
+    socket::Socket,
     streams::{Key, Kind},
 };
 
@@ -36,7 +37,7 @@ const DATA_LEN: u64 = 4000;
 struct Test {
     server: PeerId,
     network: Prefix,
-    addr: SocketAddr,
+    addr: Socket,
     nonce: u64,
     has_paid: bool,
     /// The nonce has arrived at a listener. Only that proves a success, whatever the server says.
@@ -76,7 +77,7 @@ impl Client {
     }
 
     /// Number of networks with a server of the address's family.
-    fn networks(&self, addr: SocketAddr) -> usize {
+    fn networks(&self, addr: Socket) -> usize {
         self.servers
             .values()
             .filter(|network| network.network().is_ipv4() == addr.is_ipv4())
@@ -96,7 +97,7 @@ impl Client {
                 let running = self.tests.values().filter(|test| test.server == *server).count();
                 if self.begun.len() < MAX_TESTS_PER_HOUR && running < MAX_RUNNING && verdict.wants(network, networks) {
                     let nonce = self.nonces.next_u64();
-                    let request = Message::Request { addrs: [Some(*addr)].into(), nonce }.encode();
+                    let request = wire::encode_request([Some(*addr)], nonce);
                     let test = Test {
                         server: *server,
                         network: *network,
@@ -153,7 +154,8 @@ impl Client {
         // On a connection that this node has dialed, or through a relay, the nonce would prove nothing.
         let local = cx.direct(&peer).filter(|link| link.role == Role::Listener).and_then(|link| link.local);
         let is_dialed = |test: &Test| {
-            local.is_some_and(|local| own.listens_on(local.port()) && local.is_ipv4() == test.addr.is_ipv4())
+            let kind = |addr: Socket| (addr.transport, addr.is_ipv4());
+            local.is_some_and(|local| own.listens_on(local.port()) && kind(local) == kind(test.addr))
         };
         match self.tests.values_mut().find(|test| test.nonce == nonce && is_dialed(test)) {
             Some(test) => {

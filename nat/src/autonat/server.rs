@@ -11,7 +11,7 @@ use alloc::{
     collections::{BTreeMap, VecDeque},
     vec::Vec,
 };
-use core::{net::SocketAddr, time::Duration};
+use core::time::Duration;
 
 use bytes::Bytes;
 use septa_core::{
@@ -30,6 +30,7 @@ use crate::{
     context::Context,
     event::{DialBack, DialBackId, DialBackOutcome, Event},
     public::allows,
+    socket::Socket,
     streams::Key,
 };
 
@@ -44,7 +45,7 @@ const MIN_DATA_LEN: u64 = 100;
 struct Request {
     peer: PeerId,
     index: u64,
-    addr: SocketAddr,
+    addr: Socket,
     /// `None` in AutoNAT v1, where a connection is proof enough.
     nonce: Option<u64>,
     state: State,
@@ -73,8 +74,9 @@ impl Server {
         (key, peer): (Key, PeerId),
         message: &[u8],
     ) -> Result<(), Violation> {
-        match (Message::decode(message)?, self.requests.get_mut(&key)) {
-            (Message::Request { addrs, nonce }, None) => {
+        let (message, addrs) = Message::decode_with_addrs(message)?;
+        match (message, self.requests.get_mut(&key)) {
+            (Message::Request { nonce, .. }, None) => {
                 if let Err(status) = self.take(cx, own, (key, peer), &addrs, Some(nonce)) {
                     cx.streams.answer(key, Message::Response { status, index: 0, dial_status: 0 }.encode());
                 }
@@ -103,7 +105,7 @@ impl Server {
         message: &[u8],
     ) -> Result<(), Violation> {
         let observed = cx.direct(&peer).and_then(|link| link.remote);
-        let addr = observed.map(|observed| v1::choose(message, observed)).transpose()?;
+        let addr = observed.map(|observed| v1::choose(message, observed.addr).map(Socket::tcp)).transpose()?;
         if self.take(cx, own, (key, peer), &[addr], None).is_err() {
             cx.streams.answer(key, v1::response(v1::DIAL_REFUSED, None));
         }
@@ -115,13 +117,13 @@ impl Server {
         cx: &mut Context,
         own: &Addresses,
         (key, peer): (Key, PeerId),
-        addrs: &[Option<SocketAddr>],
+        addrs: &[Option<Socket>],
         nonce: Option<u64>,
     ) -> Result<(), u64> {
         let client = cx.direct(&peer).and_then(|link| link.remote).ok_or(wire::REQUEST_REJECTED)?.ip();
         // A dial of the server's own IP would pass its firewall.
         let is_allowed =
-            |addr: &SocketAddr| allows(Scope::Global, *addr) && (addr.ip() == client || !own.is_own_ip(addr.ip()));
+            |addr: &Socket| own.has(addr.transport) && allows(Scope::Global, addr.addr) && (addr.ip() == client || !own.is_own_ip(addr.ip()));
         let chosen = (0..).zip(addrs).find_map(|(index, addr)| Some((index, addr.filter(is_allowed)?)));
         let (index, addr) = chosen.ok_or(wire::DIAL_REFUSED)?;
         let is_foreign = addr.ip() != client;
@@ -156,7 +158,7 @@ impl Server {
     pub(crate) fn handle_dialed_back(
         &mut self,
         cx: &mut Context,
-        DialBackId(key): DialBackId,
+        DialBackId(key, _): DialBackId,
         outcome: DialBackOutcome,
     ) {
         let Some(Request { index, addr, nonce, .. }) = self.requests.remove(&key) else { return };
@@ -164,7 +166,7 @@ impl Server {
             let response = match outcome {
                 DialBackOutcome::NotDialed => v1::response(v1::DIAL_REFUSED, None),
                 DialBackOutcome::Unreachable => v1::response(v1::DIAL_ERROR, None),
-                DialBackOutcome::Unanswered | DialBackOutcome::Answered => v1::response(v1::OK, Some(addr)),
+                DialBackOutcome::Unanswered | DialBackOutcome::Answered => v1::response(v1::OK, Some(addr.addr)),
             };
             return cx.streams.answer(key, response);
         }
@@ -187,7 +189,7 @@ impl Server {
             if matches!(state, State::Pausing { until } if *until <= cx.now) {
                 *state = State::Dialing;
                 let message = nonce.map(delivery).unwrap_or_default();
-                let dial = DialBack { id: DialBackId(*key), peer: *peer, addr: *addr, message };
+                let dial = DialBack { id: DialBackId(*key, addr.transport), peer: *peer, addr: addr.addr, message };
                 cx.events.push_back(Event::DialBack(dial));
             }
         }

@@ -7,10 +7,11 @@ use bytes::Bytes;
 use septa_core::{
     Multiaddr,
     machine::Violation,
+    multiaddr::Transport,
     protobuf::{Value, Writer},
 };
 
-use crate::fields::read;
+use crate::{fields::read, socket::Socket};
 
 /// Maximum length of a message, as in go-libp2p.
 pub const MAX_LEN: usize = 8192;
@@ -70,13 +71,7 @@ impl Message {
                 .for_each(|(field, number)| _ = writer.uint64(field, *number));
         };
         let field = match self {
-            Self::Request { addrs, nonce } => {
-                for addr in addrs.iter().map(|addr| addr.map(Multiaddr::from_socket_addr)) {
-                    writer.bytes(1, addr.as_ref().map_or(&[], Multiaddr::as_bytes));
-                }
-                writer.fixed64(2, *nonce);
-                1
-            }
+            Self::Request { addrs, nonce } => return encode_request(addrs.iter().map(|it| it.map(Socket::tcp)), *nonce),
             Self::Response { status, index, dial_status } => {
                 numbers(&[*status, *index, *dial_status]);
                 2
@@ -99,6 +94,11 @@ impl Message {
     /// # Errors
     /// It is too long, malformed or of no known kind.
     pub fn decode(message: &[u8]) -> Result<Self, Violation> {
+        Ok(Self::decode_with_addrs(message)?.0)
+    }
+
+    /// Also returns the addresses of a request for all transports.
+    pub(super) fn decode_with_addrs(message: &[u8]) -> Result<(Self, Vec<Option<Socket>>), Violation> {
         let mut chosen = None;
         read(message, MAX_LEN, |field, value| {
             if field <= 4 { value.bytes().ok().map(|body| chosen = Some((field, body))) } else { Some(()) }
@@ -108,9 +108,7 @@ impl Message {
         read(body, MAX_LEN, |field, value| {
             match (kind, field) {
                 (1, 1) if addrs.len() >= MAX_ADDRS => {}
-                (1, 1) => {
-                    addrs.push(Multiaddr::from_bytes(value.bytes().ok()?).ok().and_then(|addr| addr.socket_addr()))
-                }
+                (1, 1) => addrs.push(Socket::decode(value.bytes().ok()?)),
                 (1, 2) => nonce = fixed64(value)?,
                 (2, 1..=3) | (3, 1..=2) => *numbers.get_mut(field.saturating_sub(1) as usize)? = value.uint64().ok()?,
                 (4, 1) => len = value.bytes().ok()?.len(),
@@ -118,13 +116,25 @@ impl Message {
             }
             Some(())
         })?;
-        Ok(match (kind, numbers) {
-            (1, _) => Self::Request { addrs, nonce },
+        let message = match (kind, numbers) {
+            (1, _) => Self::Request { addrs: addrs.iter().map(|addr| (*addr)?.only(Transport::Tcp)).collect(), nonce },
             (2, [status, index, dial_status]) => Self::Response { status, index, dial_status },
             (3, [index, bytes, _]) => Self::DataRequest { index, bytes },
             _ => Self::Data(len),
-        })
+        };
+        Ok((message, addrs))
     }
+}
+
+pub(super) fn encode_request(addrs: impl IntoIterator<Item = Option<Socket>>, nonce: u64) -> Bytes {
+    let (mut body, mut out) = (Vec::new(), Vec::new());
+    let mut writer = Writer::new(&mut body);
+    for addr in addrs.into_iter().map(|addr| addr.map(Socket::to_multiaddr)) {
+        writer.bytes(1, addr.as_ref().map_or(&[], Multiaddr::as_bytes));
+    }
+    writer.fixed64(2, nonce);
+    Writer::new(&mut out).bytes(1, &body);
+    out.into()
 }
 
 /// Encodes the message that delivers a nonce, without its length. The answer to it is an empty message.

@@ -9,19 +9,21 @@
 //! of the circuit gives up when no try comes, but still takes part in a late one.
 
 use alloc::vec::Vec;
-use core::{net::SocketAddr, time::Duration};
+use core::time::Duration;
 
 use septa_core::{
-    Instant, Multiaddr, PeerId, Role,
+    Instant, PeerId, Role,
     machine::{Failure, Step, Violation, Wish},
+    multiaddr::Transport,
     node::{Circuit, MAX_PUNCH_ADDRS, Punch, Scope},
 };
 
-use super::{MAX_TRIES, wire::Message};
+use super::{MAX_TRIES, wire::{self, Message}};
 use crate::{
     addresses::Addresses,
     context::Context,
     public::allows,
+    socket::Socket,
     streams::{Key, Kind},
 };
 
@@ -58,9 +60,9 @@ pub(super) struct Upgrade {
     tries: u8,
     window: Duration,
     /// The addresses of the current try.
-    addrs: Vec<SocketAddr>,
+    addrs: Vec<Socket>,
     /// Every address that the peer has made this node dial on this circuit, at most [`MAX_PUNCH_ADDRS`].
-    named: Vec<SocketAddr>,
+    named: Vec<Socket>,
     has_dialed_plainly: bool,
     /// Whether the peer has refused the protocol in the first try.
     was_unsupported: bool,
@@ -125,7 +127,7 @@ impl Upgrade {
             return false;
         }
         self.tries = self.tries.saturating_add(1);
-        let key = cx.streams.ask(self.peer, Kind::Punch, EXCHANGE_TIMEOUT, Message::Connect(addrs).encode());
+        let key = cx.streams.ask(self.peer, Kind::Punch, EXCHANGE_TIMEOUT, wire::encode_connect(addrs));
         self.enter(cx, State::Asking(key, cx.now), EXCHANGE_TIMEOUT);
         true
     }
@@ -137,7 +139,7 @@ impl Upgrade {
             return;
         };
         if !core::mem::replace(&mut self.has_dialed_plainly, true) {
-            let addrs = self.admit(own, public).into_iter().map(Multiaddr::from_socket_addr);
+            let addrs = self.admit(own, public).into_iter().map(Socket::to_multiaddr);
             let addrs = addrs.filter_map(|addr| addr.with_peer(self.peer).ok());
             cx.commands.extend(addrs.map(|addr| Wish::Dial { addr, scope: Scope::Global }));
         }
@@ -160,19 +162,19 @@ impl Upgrade {
         own: &Addresses,
         message: &[u8],
     ) -> Result<(), Violation> {
-        match (self.state, Message::decode(message)?) {
-            (State::Asking(key, sent), Message::Connect(addrs)) => {
+        match (self.state, wire::decode(message, |transport| own.has(transport))?) {
+            (State::Asking(key, sent), Some(addrs)) => {
                 self.addrs = self.admit(own, addrs);
                 let rtt = self.measure(cx, sent);
                 cx.streams.answer(key, Message::Sync.encode());
                 self.enter(cx, State::Pausing, rtt.checked_div(2).unwrap_or_default());
             }
-            (State::Reading(key), Message::Connect(addrs)) => {
+            (State::Reading(key), Some(addrs)) => {
                 self.addrs = self.admit(own, addrs);
                 self.request_punch(cx, own, Duration::ZERO);
                 self.enter(cx, State::Answering(key), Duration::ZERO);
             }
-            (State::AwaitingSync(key, sent), Message::Sync) => {
+            (State::AwaitingSync(key, sent), None) => {
                 self.measure(cx, sent);
                 cx.streams.then(key, [Step::Close]);
                 self.punch(cx, own);
@@ -197,7 +199,7 @@ impl Upgrade {
             State::Punching => self.end_try(cx, own),
             State::Answering(key) => {
                 let (_, addrs) = self.own_addrs(cx, own);
-                cx.streams.then(key, [Step::Send(Message::Connect(addrs).encode()), Step::Receive]);
+                cx.streams.then(key, [Step::Send(wire::encode_connect(addrs)), Step::Receive]);
                 self.enter(cx, State::AwaitingSync(key, cx.now), EXCHANGE_TIMEOUT);
             }
             State::Asking(key, _) | State::Reading(key) | State::AwaitingSync(key, _) => {
@@ -215,9 +217,9 @@ impl Upgrade {
     }
 
     /// Returns those of the peer's addresses that can be dialed. Stops it from aiming this node's packets at others.
-    fn admit(&mut self, own: &Addresses, mut addrs: Vec<SocketAddr>) -> Vec<SocketAddr> {
+    fn admit(&mut self, own: &Addresses, mut addrs: Vec<Socket>) -> Vec<Socket> {
         let mut admitted = Vec::new();
-        addrs.retain(|addr| allows(self.circuit.scope, *addr) && !own.is_own(*addr));
+        addrs.retain(|addr| allows(self.circuit.scope, addr.addr) && own.has(addr.transport) && !own.is_own(*addr));
         for addr in addrs {
             if !self.named.contains(&addr) && self.named.len() < MAX_PUNCH_ADDRS {
                 self.named.push(addr);
@@ -229,20 +231,19 @@ impl Upgrade {
         admitted
     }
 
-    fn own_addrs(&self, cx: &Context, own: &Addresses) -> (u16, Vec<SocketAddr>) {
+    fn own_addrs(&self, cx: &Context, own: &Addresses) -> (u16, Vec<Socket>) {
         let relay = cx.direct(&self.circuit.relay);
         relay.map_or((own.shared_port(), Vec::new()), |relay| own.for_punch(relay, self.circuit.scope))
     }
 
     fn request_punch(&self, cx: &mut Context, own: &Addresses, window: Duration) {
         let (port, _) = self.own_addrs(cx, own);
-        cx.commands.push_back(Wish::Punch(Punch {
-            peer: self.peer,
-            addrs: self.addrs.clone(),
-            role: self.role,
-            port,
-            window,
-        }));
+        let [tcp, quic] = [Transport::Tcp, Transport::Quic].map(|transport| {
+            let addrs = self.addrs.iter().filter_map(|addr| addr.only(transport)).collect();
+            Punch { peer: self.peer, addrs, role: self.role, port, window }
+        });
+        cx.commands.push_back(Wish::Punch(tcp));
+        cx.commands.extend((!quic.addrs.is_empty()).then_some(Wish::PunchQuic(quic)));
     }
 
     fn punch(&mut self, cx: &mut Context, own: &Addresses) {

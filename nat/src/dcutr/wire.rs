@@ -4,13 +4,13 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use bytes::Bytes;
-use septa_core::{Multiaddr, machine::Violation, protobuf::Writer};
+use septa_core::{machine::Violation, multiaddr::Transport, protobuf::Writer};
 
-use crate::fields::read;
+use crate::{fields::read, socket::Socket};
 
 /// Maximum length of a message, as in all implementations.
 pub const MAX_LEN: usize = 4096;
-/// Maximum number of TCP addresses that are read of a message; the rest is ignored.
+/// Maximum number of usable addresses that are read of a message; the rest is ignored.
 pub const MAX_ADDRS: usize = 32;
 
 const CONNECT: u64 = 100;
@@ -28,16 +28,14 @@ pub enum Message {
 impl Message {
     /// Encodes the message, without its length.
     pub fn encode(&self) -> Bytes {
-        let mut out = Vec::new();
-        let mut writer = Writer::new(&mut out);
         match self {
-            Self::Connect(addrs) => {
-                writer.uint64(1, CONNECT);
-                addrs.iter().for_each(|addr| _ = writer.bytes(2, Multiaddr::from_socket_addr(*addr).as_bytes()));
+            Self::Connect(addrs) => encode_connect(addrs.iter().copied().map(Socket::tcp)),
+            Self::Sync => {
+                let mut out = Vec::new();
+                Writer::new(&mut out).uint64(1, SYNC);
+                out.into()
             }
-            Self::Sync => _ = writer.uint64(1, SYNC),
         }
-        out.into()
     }
 
     /// Decodes a message.
@@ -45,21 +43,35 @@ impl Message {
     /// # Errors
     /// It is too long, malformed or of no known type.
     pub fn decode(message: &[u8]) -> Result<Self, Violation> {
-        let (mut kind, mut addrs) = (0, Vec::new());
-        read(message, MAX_LEN, |field, value| {
-            match field {
-                1 => kind = value.uint64().ok()?,
-                2 if addrs.len() < MAX_ADDRS => {
-                    addrs.extend(Multiaddr::from_bytes(value.bytes().ok()?).ok().and_then(|addr| addr.socket_addr()));
-                }
-                _ => {}
+        let addrs = decode(message, |transport| transport == Transport::Tcp)?;
+        Ok(addrs.map_or(Self::Sync, |addrs| Self::Connect(addrs.into_iter().map(|addr| addr.addr).collect())))
+    }
+}
+
+pub(super) fn encode_connect(addrs: impl IntoIterator<Item = Socket>) -> Bytes {
+    let mut out = Vec::new();
+    let mut writer = Writer::new(&mut out);
+    writer.uint64(1, CONNECT);
+    addrs.into_iter().for_each(|addr| _ = writer.bytes(2, addr.to_multiaddr().as_bytes()));
+    out.into()
+}
+
+/// Returns the addresses of a CONNECT whose transport is `wanted`, or `None` for a SYNC.
+pub(super) fn decode(message: &[u8], wanted: impl Fn(Transport) -> bool) -> Result<Option<Vec<Socket>>, Violation> {
+    let (mut kind, mut addrs) = (0, Vec::new());
+    read(message, MAX_LEN, |field, value| {
+        match field {
+            1 => kind = value.uint64().ok()?,
+            2 if addrs.len() < MAX_ADDRS => {
+                addrs.extend(Socket::decode(value.bytes().ok()?).filter(|addr| wanted(addr.transport)));
             }
-            Some(())
-        })?;
-        match kind {
-            CONNECT => Ok(Self::Connect(addrs)),
-            SYNC => Ok(Self::Sync),
-            _ => Err(Violation),
+            _ => {}
         }
+        Some(())
+    })?;
+    match kind {
+        CONNECT => Ok(Some(addrs)),
+        SYNC => Ok(None),
+        _ => Err(Violation),
     }
 }

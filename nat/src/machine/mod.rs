@@ -12,6 +12,7 @@ use septa_core::{
 };
 
 use crate::{
+    socket::Socket,
     addresses::{Addresses, Announcement},
     autonat::{self, DIAL_BACK, DIAL_REQUEST},
     config::{Config, InvalidRelay},
@@ -103,7 +104,13 @@ impl Nat {
     /// Sets the addresses on which the node listens. Other sockets must be able to connect from their ports.
     pub fn set_listeners(&mut self, now: Instant, listeners: &[SocketAddr]) {
         self.advance(now);
-        self.addresses.set_listeners(listeners);
+        self.addresses.set_listeners(listeners.iter().copied().map(Socket::tcp));
+    }
+
+    /// Works like [`set_listeners`](Self::set_listeners), for TCP and QUIC.
+    pub fn set_listen_addrs(&mut self, now: Instant, addrs: &[Multiaddr]) {
+        self.advance(now);
+        self.addresses.set_listeners(addrs.iter().filter_map(Socket::of));
     }
 
     /// Asks the relay of `addr` for a circuit, with the values of the attempt's `Route::Circuit`.

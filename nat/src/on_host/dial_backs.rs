@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeMap;
 
-use septa_core::{ConnectionId, Host, Instant, Multiaddr, connection::Event, node::DialFailure};
+use septa_core::{ConnectionId, Host, Instant, connection::Event, node::DialFailure};
 
 use crate::{DialBack, DialBackOutcome, Nat, autonat::DialBackRun};
 
@@ -14,9 +14,9 @@ pub(super) struct DialBacks {
 
 impl DialBacks {
     pub(super) fn begin(&mut self, now: Instant, request: DialBack, nat: &mut Nat, host: &mut Host) {
-        let DialBack { id, addr, peer, .. } = request;
+        let (DialBack { id, peer, .. }, addr) = (request.clone(), request.transport().at(request.addr));
         let begun = DialBackRun::begin(now, request, host.node()).and_then(|run| {
-            Ok((host.dial_as_guest(Multiaddr::from_socket_addr(addr), peer).ok_or(DialBackOutcome::NotDialed)?, run))
+            Ok((host.dial_as_guest(addr, peer).ok_or(DialBackOutcome::NotDialed)?, run))
         });
         match begun {
             Ok((connection, run)) => _ = self.running.insert(connection, run),

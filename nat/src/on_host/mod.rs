@@ -4,7 +4,7 @@ mod dial_backs;
 mod splices;
 
 use alloc::{boxed::Box, collections::BTreeMap, string::ToString, vec::Vec};
-use core::{iter::from_fn, net::SocketAddr};
+use core::iter::from_fn;
 
 use septa_core::{
     Host, Instant, Multiaddr,
@@ -37,7 +37,7 @@ impl Nat {
 
 #[derive(Default)]
 struct OnHost {
-    listeners: Vec<SocketAddr>,
+    listeners: Vec<Multiaddr>,
     /// Streams that were handed over, until an event names them. At most one for each circuit that is being opened.
     streams: BTreeMap<DialogueId, StreamId>,
     splices: Splices,
@@ -58,10 +58,9 @@ impl Companion<Nat> for OnHost {
 
     fn drive(&mut self, now: Instant, carrier: &mut Carrier<Nat>, host: &mut Host) -> bool {
         let mut has_worked = false;
-        let listeners = || host.listen_addrs().iter().filter_map(Multiaddr::socket_addr);
-        if listeners().ne(self.listeners.iter().copied()) {
-            (self.listeners, has_worked) = (listeners().collect(), true);
-            carrier.machine_mut().set_listeners(now, &self.listeners);
+        if host.listen_addrs() != self.listeners {
+            (self.listeners, has_worked) = (host.listen_addrs().to_vec(), true);
+            carrier.machine_mut().set_listen_addrs(now, &self.listeners);
         }
         while let Some(request) = host.poll_request() {
             has_worked = true;

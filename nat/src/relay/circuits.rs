@@ -234,9 +234,9 @@ impl Circuits {
 ///
 /// A peer's own claim to be in this node's network proves nothing: it learns the node's public IP in the punch.
 fn scope_of_peer(cx: &Context, relay: &PeerId, seen: &Multiaddr) -> Option<Scope> {
-    let (link, seen) = (cx.direct(relay)?, seen.socket_addr()?);
+    let (link, seen) = (cx.direct(relay)?, seen.socket()?.1);
     let shares_nat = link.observed().is_some_and(|own| own.ip() == seen.ip());
-    let scope = scope_of(seen)?.max(scope_of(link.remote?)?);
+    let scope = scope_of(seen)?.max(scope_of(link.remote?.addr)?);
     Some(if shares_nat { scope.min(Scope::Network) } else { scope })
 }
 

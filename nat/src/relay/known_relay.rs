@@ -129,8 +129,8 @@ impl Relay {
 
     /// The circuits to announce: through the address in use, and through the public ones that the relay has named.
     pub(super) fn circuits(&self, named: &[Multiaddr]) -> Vec<Multiaddr> {
-        let is_private = |addr: &Multiaddr| addr.socket_addr().is_some_and(|addr| !is_public(addr.ip()));
-        let named = named.iter().filter(|addr| addr.socket_addr().is_some() && !is_private(addr));
+        let is_private = |addr: &Multiaddr| addr.socket().is_some_and(|(_, addr)| !is_public(addr.ip()));
+        let named = named.iter().filter(|addr| addr.socket().is_some() && !is_private(addr));
         let mut addrs: Vec<Multiaddr> = self.addrs.first().cloned().into_iter().collect();
         for addr in named.filter_map(|addr| addr.with_peer(self.id).ok()) {
             if addrs.len() < MAX_CIRCUIT_ADDRS && !addrs.contains(&addr) {

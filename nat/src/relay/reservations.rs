@@ -98,7 +98,7 @@ impl Reservations {
         let dialed = link.remote.filter(|remote| link.role == Role::Dialer && is_public(remote.ip()));
         let has_room = self.relays.iter().filter(|relay| !relay.is_listed).count() < MAX_FOUND;
         if self.finds_relays && needs_relays && has_room && link.claims.as_ref().is_some_and(|claims| claims.is_relay) {
-            let addr = dialed.and_then(|remote| Multiaddr::from_socket_addr(remote).with_peer(peer).ok());
+            let addr = dialed.and_then(|remote| remote.to_multiaddr().with_peer(peer).ok());
             self.relays.extend(addr.map(|addr| Relay::new(peer, addr, false)));
         }
     }

@@ -161,7 +161,7 @@ impl Server {
         // rust-libp2p refuses a reservation without an address.
         let (mut addrs, _) = own.public();
         if addrs.is_empty() {
-            addrs.extend(link.and_then(|link| link.local).map(Multiaddr::from_socket_addr));
+            addrs.extend(link.and_then(|link| link.local).map(|local| local.to_multiaddr()));
         }
         let addrs = addrs.iter().filter_map(|addr| addr.with_peer(cx.local).ok()).take(wire::MAX_ADDRS).collect();
         let expire = cx.unix_time().saturating_add(config.reservation_duration).as_secs();
@@ -284,5 +284,6 @@ fn if_near(cx: &Context, peer: &PeerId, other: &PeerId) -> Vec<Multiaddr> {
     let remote = |peer| cx.direct(peer).and_then(|link| link.remote);
     let both = remote(peer).zip(remote(other));
     let near = both.filter(|(one, other)| one.ip() == other.ip() || !(is_public(one.ip()) || is_public(other.ip())));
-    near.map(|(addr, _)| Multiaddr::from_socket_addr(addr)).into_iter().collect()
+    // Only the IP matters, and a peer without QUIC reads no other form.
+    near.map(|(addr, _)| Multiaddr::from_socket_addr(addr.addr)).into_iter().collect()
 }

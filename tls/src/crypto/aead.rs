@@ -12,13 +12,13 @@ use septa_core::crypto::{AeadKey, TAG_LEN};
 
 use super::lent::Lent;
 
-pub(super) enum Aead {
+pub(crate) enum Aead {
     Aes128Gcm,
     ChaCha20Poly1305,
 }
 
 impl Aead {
-    fn keyed(&self, key: &[u8], iv: Iv) -> Box<Keyed> {
+    pub(super) fn keyed(&self, key: &[u8], iv: Iv) -> Box<Keyed> {
         let key = Lent::with(|lent| match self {
             Self::Aes128Gcm => key.try_into().ok().map(|key| lent.provider.aes_128_gcm(key)),
             Self::ChaCha20Poly1305 => key.try_into().ok().map(|key| lent.provider.chacha20_poly1305(key)),
@@ -48,10 +48,10 @@ impl Tls13AeadAlgorithm for Aead {
     }
 }
 
-struct Keyed {
+pub(super) struct Keyed {
     /// `None` if no provider was lent. Every record then fails.
-    key: Option<Box<dyn AeadKey>>,
-    iv: Iv,
+    pub(super) key: Option<Box<dyn AeadKey>>,
+    pub(super) iv: Iv,
 }
 
 impl MessageEncrypter for Keyed {

@@ -4,6 +4,8 @@ mod aead;
 mod hash;
 mod key_exchange;
 mod lent;
+#[cfg(feature = "quic")]
+mod packets;
 
 use std::sync::Arc;
 
@@ -18,10 +20,10 @@ use rustls::{
 };
 use septa_core::tls::MAX_RECORDS_PER_KEY;
 
-use aead::Aead;
+pub(crate) use aead::Aead;
 pub(crate) use lent::Lent;
 
-static AES: Tls13CipherSuite = suite(CipherSuite::TLS13_AES_128_GCM_SHA256, &Aead::Aes128Gcm);
+pub(crate) static AES: Tls13CipherSuite = suite(CipherSuite::TLS13_AES_128_GCM_SHA256, &Aead::Aes128Gcm);
 static CHACHA: Tls13CipherSuite = suite(CipherSuite::TLS13_CHACHA20_POLY1305_SHA256, &Aead::ChaCha20Poly1305);
 
 const fn suite(suite: CipherSuite, aead_alg: &'static Aead) -> Tls13CipherSuite {
@@ -30,7 +32,9 @@ const fn suite(suite: CipherSuite, aead_alg: &'static Aead) -> Tls13CipherSuite 
         common: CipherSuiteCommon { suite, hash_provider: &hash::Sha256, confidentiality_limit },
         hkdf_provider: &HkdfUsingHmac(&hash::Sha256),
         aead_alg,
-        // Header protection would go here.
+        #[cfg(feature = "quic")]
+        quic: Some(aead_alg),
+        #[cfg(not(feature = "quic"))]
         quic: None,
     }
 }

@@ -19,7 +19,7 @@ pub enum CloseReason {
     /// This end closed the connection, but the peer did not take all written data within the drain timeout.
     #[error("closed by this node; the peer did not take all data in time")]
     DrainTimeout,
-    /// The peer closed with a Yamux GoAway. Code 0 is an ordinary close; some peers send it when a connection has
+    /// The peer closed with a Yamux GoAway, or the same code in QUIC. Code 0 is an ordinary close; some peers send it when a connection has
     /// carried no stream for a while.
     #[error("closed by the peer with {}", Named::of_connection(*code))]
     Remote {
@@ -154,6 +154,9 @@ pub enum ProtocolError {
     /// negotiation): one speaks multistream-select and the other Yamux.
     #[error("the peer does not agree how the stream multiplexer was chosen")]
     MuxerMismatch,
+    /// A rule of QUIC, as its library describes it.
+    #[error("quic: {0}")]
+    Quic(String),
 }
 
 /// Displays the error, and blames the peer only if it broke the protocol.

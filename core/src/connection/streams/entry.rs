@@ -7,11 +7,12 @@ use crate::{
     connection::{
         Event, RefuseReason, codes,
         event::{Events, Wake},
+        mux::Mux,
         negotiation::Negotiation,
         stats::Traffic,
     },
     multistream::Progress,
-    yamux::{self, Delivery, Session, StreamId},
+    yamux::{self, Delivery, StreamId},
 };
 
 /// A stream as the application sees it.
@@ -130,7 +131,7 @@ impl Entry {
     pub(super) fn advance_negotiation(
         &mut self,
         id: StreamId,
-        session: &mut Session,
+        session: &mut Mux,
     ) -> Option<Result<ProtocolId, RefuseReason>> {
         loop {
             let EntryState::Negotiating(negotiation) = &mut self.state else { return None };
@@ -163,7 +164,7 @@ impl Entry {
     }
 
     /// Writes the output of the negotiation to the stream. Returns false if the stream's quota is full.
-    pub(super) fn transmit_negotiation(&mut self, id: StreamId, session: &mut Session) -> bool {
+    pub(super) fn transmit_negotiation(&mut self, id: StreamId, session: &mut Mux) -> bool {
         let EntryState::Negotiating(negotiation) = &mut self.state else { return true };
         let mut message = Vec::new();
         negotiation.drain_into(&mut message);

@@ -4,9 +4,9 @@ use alloc::vec::Vec;
 
 use super::{Context, Entry, EntryState, Streams};
 use crate::{
-    connection::{RefuseReason, negotiation::Negotiation},
+    connection::{RefuseReason, mux::Mux, negotiation::Negotiation},
     multistream::Progress,
-    yamux::{self, Session, StreamId},
+    yamux::{self, StreamId},
 };
 
 impl Streams {
@@ -25,7 +25,7 @@ impl Streams {
     }
 
     /// Returns the connection's own stream, and its session.
-    pub(in crate::connection) fn internal(&mut self, id: StreamId) -> Option<(&mut Session, &mut Entry)> {
+    pub(in crate::connection) fn internal(&mut self, id: StreamId) -> Option<(&mut Mux, &mut Entry)> {
         let entry = self.entries.get_mut(&id).filter(|entry| entry.internal)?;
         Some((&mut self.session, entry))
     }

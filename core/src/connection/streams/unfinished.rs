@@ -7,6 +7,6 @@ impl Streams {
     pub(in crate::connection) fn is_unfinished(&self) -> bool {
         let is_unanswered =
             self.entries.values().any(|entry| !entry.unaccepted && matches!(entry.state, EntryState::Negotiating(_)));
-        is_unanswered || self.session.has_data_under_way()
+        is_unanswered || self.session.yamux().is_none_or(|session| session.has_data_under_way())
     }
 }

@@ -266,6 +266,7 @@ impl Peers {
                 | Wish::Reconnect(_)
                 | Wish::Pin(..)
                 | Wish::Punch(_)
+                | Wish::PunchQuic(_)
                 | Wish::Withdraw(..)
                 | Wish::StayRelayed(_) => cx.transport.grant(cx.now, &command),
             }

@@ -42,6 +42,7 @@ pub(super) struct Driver {
     pub(super) dials: BTreeMap<AttemptId, Multiaddr>,
     pub(super) resolves: BTreeMap<AttemptId, Multiaddr>,
     pub(super) aborted: Vec<AttemptId>,
+    pub(super) punched: Vec<core::net::SocketAddr>,
     pub(super) sent: Vec<(ConnectionId, ToConnection)>,
     pub(super) events: Vec<Event>,
 }
@@ -55,7 +56,7 @@ impl Driver {
         let now = Instant::from_nanos(1_000_000_000);
         let node = Node::new(config, local, now, Seed::from_bytes([9; 32])).unwrap();
         let (dials, resolves) = (BTreeMap::new(), BTreeMap::new());
-        Self { node, now, dials, resolves, aborted: vec![], sent: vec![], events: vec![] }
+        Self { node, now, dials, resolves, aborted: vec![], punched: vec![], sent: vec![], events: vec![] }
     }
 
     /// Carries out what the node wants, as far as that needs nobody else.
@@ -64,6 +65,7 @@ impl Driver {
             match action {
                 Action::StartDial { id, addr } => drop(self.dials.insert(id, addr)),
                 Action::Resolve { id, addr } => drop(self.resolves.insert(id, addr)),
+                Action::PunchUdp { addr } => self.punched.push(addr),
                 Action::AbortDial { id } => {
                     let known = self.dials.remove(&id).or_else(|| self.resolves.remove(&id));
                     assert!(known.is_some(), "{id:?} is aborted, but is not under way");

@@ -433,6 +433,7 @@ impl World {
                     self.attempts.push(id);
                     assert!(self.resolves.insert(id), "an id is used twice");
                 }
+                Action::PunchUdp { .. } => panic!("QUIC is off"),
                 // A result may still arrive.
                 Action::AbortDial { id } => {
                     assert!(self.attempts.contains(&id), "nobody knows what is aborted");

@@ -115,7 +115,7 @@ impl Star {
                     Output::Action(Action::Connect { id, .. } | Action::ConnectFrom { id, .. }) => {
                         self.join(number, id)
                     }
-                    Output::Action(Action::Resolve { .. }) => panic!("all addresses are numeric"),
+                    Output::Action(Action::Resolve { .. } | Action::SendDatagrams(_)) => panic!("all addresses are numeric TCP"),
                 }
             }
         }

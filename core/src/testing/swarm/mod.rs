@@ -428,6 +428,7 @@ impl<M: Protocol> Swarm<M> {
             Wish::Learn { .. }
             | Wish::Pin(..)
             | Wish::Punch(_)
+            | Wish::PunchQuic(_)
             | Wish::Withdraw(..)
             | Wish::StayRelayed(_)
             | Wish::Report(_)

@@ -6,11 +6,12 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::{join, join_all};
+use futures_util::future::{OptionFuture, join, join_all};
 use septa_core::{
     Multiaddr, Role,
     channel::handshake::{Party, Rejection},
     connection::{CloseReason, DialSecurity, HandshakeMode, Security, codes},
+    multiaddr::Transport,
     node::{DialFailure, Event, Path, PeerState},
 };
 
@@ -20,9 +21,12 @@ use super::{
     streams::{exchange, stream},
     subject::{Form, Setup, Subject},
 };
-use crate::contract::{
-    ends::{Ends, any_port},
-    world::{ECHO, LONG, identity, pattern},
+use crate::{
+    contract::{
+        ends::{Ends, any_port},
+        world::{ECHO, LONG, identity, pattern},
+    },
+    runtime::{Transmit, UdpBind},
 };
 
 /// How often a case restarts because another process took the port of the stopped listener.
@@ -89,8 +93,7 @@ pub fn identify_reports_the_peer_and_its_changes(ends: &Ends) {
 pub fn a_name_leads_to_a_peer(ends: &Ends) {
     each_pair(ends, async |pair| {
         let [alice, bob] = pair.apart(Setup::default()).await;
-        let port = bob.addr.socket_addr().unwrap().port();
-        alice.connect(&format!("/dns4/localhost/tcp/{port}/p2p/{}", bob.id).parse().unwrap()).await.unwrap();
+        alice.connect(&bob.addr.to_string().replace("/ip4/127.0.0.1", "/dns4/localhost").parse().unwrap()).await.unwrap();
         exchange(&alice, &bob, b"found").await;
         end([&alice, &bob]).await;
     });
@@ -100,13 +103,17 @@ pub fn a_name_leads_to_a_peer(ends: &Ends) {
 pub fn a_dial_fails_with_its_reason(ends: &Ends) {
     each_pair(ends, async |pair| {
         let [alice, bob] = pair.apart(Setup::default()).await;
-        let of = |addr, number| Multiaddr::from_socket_addr(addr).with_peer(identity(number).peer_id()).unwrap();
-        let impostor = alice.connect(&of(bob.addr.socket_addr().unwrap(), 8)).await.unwrap_err();
-        assert!(matches!(impostor[..], [DialFailure::Closed(_)]), "{impostor:?}");
-        let closed = pair.listener.listen(any_port()).await.unwrap().local_addr().unwrap();
-        let refused = alice.connect(&of(closed, 9)).await.unwrap_err();
-        // Another test can have taken the port.
-        assert!(matches!(refused[..], [DialFailure::Refused | DialFailure::Closed(_)]), "{refused:?}");
+        let of = |addr, number| pair.transport.at(addr).with_peer(identity(number).peer_id()).unwrap();
+        let impostor = alice.connect(&of(bob.addr.socket().unwrap().1, 8)).await.unwrap_err();
+        let [DialFailure::Closed(reason)] = &impostor[..] else { panic!("{impostor:?}") };
+        assert!(reason.to_string().starts_with("another peer answered"), "{reason}");
+        // Over UDP, a closed port is a silent one.
+        if pair.transport == Transport::Tcp {
+            let closed = pair.listener.listen(any_port()).await.unwrap().local_addr().unwrap();
+            let refused = alice.connect(&of(closed, 9)).await.unwrap_err();
+            // Another test can have taken the port.
+            assert!(matches!(refused[..], [DialFailure::Refused | DialFailure::Closed(_)]), "{refused:?}");
+        }
         alice.connect(&bob.addr).await.unwrap();
         end([&alice, &bob]).await;
     });
@@ -118,6 +125,18 @@ pub fn a_silent_peer_is_given_up(ends: &Ends) {
         let mut setup = Setup::default();
         setup.connections.upgrade_timeout = Duration::from_millis(50);
         let [alice, bob] = pair.apart(setup).await;
+        if pair.transport == Transport::Quic {
+            let silent = pair.listener.bind_udp(UdpBind::unicast(any_port())).await.unwrap();
+            let failures = alice.connect(&pair.transport.at(silent.local_addr().unwrap()).with_peer(bob.id).unwrap()).await;
+            assert!(format!("{failures:?}").contains("no response over UDP"), "{failures:?}");
+            // Its first packet begins a handshake that nobody continues.
+            let mut first = [0; 1500];
+            let len = poll_fn(|cx| silent.poll_recv(cx, &mut first)).await.unwrap().len;
+            silent.try_send(&Transmit::new(bob.addr.socket().unwrap().1, &first[..len])).unwrap();
+            let failed = |event| if let Event::HandshakeFailed { reason, .. } = event { Some(reason) } else { None };
+            assert_eq!(bob.event(failed).await, CloseReason::UpgradeTimeout);
+            return end([&alice, &bob]).await;
+        }
         let mut silent = pair.listener.listen(any_port()).await.unwrap();
         let addr = Multiaddr::from_socket_addr(silent.local_addr().unwrap()).with_peer(bob.id).unwrap();
         let failures = alice.connect(&addr).await.unwrap_err();
@@ -177,7 +196,7 @@ pub fn a_deadline_cuts_off_what_does_not_end(ends: &Ends) {
         let mut setup = Setup::default();
         setup.connections.drain_timeout = Duration::from_secs(10);
         let [alice, bob] = pair.connected(setup).await;
-        let _silent = pair.dialer.connect(alice.addr.socket_addr().unwrap()).await.unwrap();
+        let _silent = OptionFuture::from(alice.addr.socket_addr().map(|addr| pair.dialer.connect(addr))).await;
         let (mut stream, _unread) = stream(&alice, &bob).await;
         fill(&alice, &bob, &mut stream).await;
         alice.shutdown_within(Duration::from_millis(5)).await;

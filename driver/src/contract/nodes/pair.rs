@@ -27,7 +27,7 @@ pub(super) fn each_pair(ends: &Ends, case: impl AsyncFn(&Pair<'_>)) {
 impl Pair<'_> {
     /// Starts a node of the dialing kind, with the identity `number`.
     pub(super) async fn start_dialer(&self, number: u8, setup: Setup) -> Subject {
-        start(self.dialer, &self.ends.dialer, number, setup).await.unwrap()
+        self.start(self.dialer, &self.ends.dialer, number, setup).await.unwrap()
     }
 
     /// Starts a node of the listening kind, with the identity `number`.
@@ -37,7 +37,12 @@ impl Pair<'_> {
 
     /// `None` if the address is in use.
     pub(super) async fn try_listener(&self, number: u8, setup: Setup) -> Option<Subject> {
-        start(self.listener, &self.ends.listener, number, setup).await
+        self.start(self.listener, &self.ends.listener, number, setup).await
+    }
+
+    async fn start(&self, kind: Kind, runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Option<Subject> {
+        let listen = self.transport.at(setup.listen.socket()?.1);
+        Box::pin(Subject::start(kind, runtime.clone(), number, Setup { listen, ..setup })).await
     }
 
     /// Starts a dialer and a listener that do not know each other.
@@ -60,10 +65,6 @@ impl Deref for Pair<'_> {
     fn deref(&self) -> &Ends {
         self.ends
     }
-}
-
-async fn start(kind: Kind, runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Option<Subject> {
-    Box::pin(Subject::start(kind, runtime.clone(), number, setup)).await
 }
 
 /// Shuts the nodes down, and checks that nothing is left of them.

@@ -31,8 +31,12 @@ fn addrs(list: &str) -> Vec<SocketAddr> {
     list.split_whitespace().map(|addr| addr.parse().unwrap()).collect()
 }
 
+fn tcp(list: &str) -> Vec<(septa_core::multiaddr::Transport, core::net::SocketAddr)> {
+    addrs(list).into_iter().map(|addr| (septa_core::multiaddr::Transport::Tcp, addr)).collect()
+}
+
 fn answer(number: u16, list: &str) -> Vec<u8> {
-    packet::answer(&Service::default(), 0, peer(number), &addrs(list), TTL).unwrap()
+    packet::answer(&Service::default(), 0, peer(number), &tcp(list), TTL).unwrap()
 }
 
 struct Rig {

@@ -59,7 +59,7 @@ fn the_largest_answer_fits_one_frame_and_has_what_each_peer_needs() {
     let longest = PeerId::from_bytes(&[&[0, 42][..], &[255; 42]].concat()).unwrap();
     let types = |records: &[ResourceRecord<'_>]| records.iter().map(|one| one.rdata.type_code()).collect::<Vec<_>>();
     for (addr, ip) in [("10.1.0.1:7 ", TYPE::A), ("[fd01:1111:1111:1111:1111:1111:1111:1111]:65535 ", TYPE::AAAA)] {
-        let bytes = packet::answer(&Service::default(), 0, longest, &addrs(&addr.repeat(MAX_ADDRS)), TTL).unwrap();
+        let bytes = packet::answer(&Service::default(), 0, longest, &tcp(&addr.repeat(MAX_ADDRS)), TTL).unwrap();
         assert!(bytes.len() <= 1500 - 48, "{} bytes, plus the headers of IPv6 and UDP", bytes.len());
         let packet = Packet::parse(&bytes).unwrap();
         assert_eq!(types(&packet.answers), [TYPE::PTR]);
@@ -80,7 +80,7 @@ fn a_service_of_the_application_replaces_the_default() {
     rig.service = "chat".parse().unwrap();
     rig.mdns = rig.mdns.with_service(rig.service.clone());
     rig.hear(NEIGHBOUR, &answer(2, "10.1.0.2:7"));
-    rig.hear(NEIGHBOUR, &packet::answer(&rig.service, 0, peer(3), &addrs("10.1.0.2:8"), TTL).unwrap());
+    rig.hear(NEIGHBOUR, &packet::answer(&rig.service, 0, peer(3), &tcp("10.1.0.2:8"), TTL).unwrap());
     rig.run(500);
     assert_eq!(rig.found(), "10.1.0.2:8");
     assert_eq!([rig.times(|sent| sent.asks_for_peers).len(), rig.times(|sent| !sent.claims.is_empty()).len()], [1, 1]);

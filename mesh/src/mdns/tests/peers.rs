@@ -37,7 +37,7 @@ fn an_address_expires_two_minutes_after_its_last_answer() {
     for _ in 0..2 {
         rig.hear(
             NEIGHBOUR,
-            &packet::answer(&Service::default(), 0, peer(2), &addrs("10.1.0.2:7"), Duration::MAX).unwrap(),
+            &packet::answer(&Service::default(), 0, peer(2), &tcp("10.1.0.2:7"), Duration::MAX).unwrap(),
         );
         rig.run(119_999);
         assert_eq!(rig.found(), "10.1.0.2:7");
@@ -51,7 +51,7 @@ fn only_its_own_host_withdraws_an_address() {
     let mut rig = Rig::new();
     rig.hear(NEIGHBOUR, &answer(2, "10.1.0.2:7"));
     for (from, left) in [("10.1.0.66", 1), (NEIGHBOUR, 0)] {
-        rig.hear(from, &packet::answer(&Service::default(), 0, peer(2), &addrs("10.1.0.2:7"), Duration::ZERO).unwrap());
+        rig.hear(from, &packet::answer(&Service::default(), 0, peer(2), &tcp("10.1.0.2:7"), Duration::ZERO).unwrap());
         assert_eq!(rig.book.len(), left);
     }
 }
@@ -81,7 +81,7 @@ fn invented_peers_neither_displace_nor_delay_a_real_one() {
 fn unread_events_are_bounded() {
     let Rig { mut mdns, now, .. } = Rig::new();
     for ttl in [TTL, Duration::ZERO].repeat(MAX_EVENTS) {
-        let packet = packet::answer(&Service::default(), 0, peer(2), &addrs("10.1.0.2:7"), ttl).unwrap();
+        let packet = packet::answer(&Service::default(), 0, peer(2), &tcp("10.1.0.2:7"), ttl).unwrap();
         mdns.handle_packet(now, interface(1, "10.1.0.1/24"), NEIGHBOUR.parse().unwrap(), &packet);
     }
     assert_eq!(core::iter::from_fn(|| mdns.poll_event(now)).count(), MAX_EVENTS);

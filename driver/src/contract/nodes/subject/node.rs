@@ -351,7 +351,7 @@ async fn start_host(runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Opt
     let (node, _) = node::Node::restored(config, id, now, runtime.seed(), snapshot, wall_time(&**runtime)).unwrap();
     let connections = connection::Config { protocols: [serves].into_iter().collect(), ..connections };
     let embedded =
-        Embedded::start_with(runtime.clone(), identity(number), node, connections, listen.socket_addr()?).await.ok()?;
+        Embedded::start_with(runtime.clone(), identity(number), node, connections, listen.socket()?).await.ok()?;
     if let Some(max_download) = perf {
         embedded.with(|host, now, _| host.serve_perf(now, max_download));
     }
@@ -360,7 +360,7 @@ async fn start_host(runtime: &Arc<dyn Runtime>, number: u8, setup: Setup) -> Opt
         let nat = Nat::new(config, id, runtime.seed(), now, runtime.unix_time()).unwrap();
         embedded.with(|host, now, _| nat.run_on(host, now)).unwrap()
     });
-    let addr = Multiaddr::from_socket_addr(embedded.local_addr());
+    let addr = embedded.local_addr();
     Some((Inner::Host { embedded, nat, book }, addr))
 }
 

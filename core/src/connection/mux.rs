@@ -1,0 +1,107 @@
+//! The multiplexer of an open connection: Yamux over a byte stream, or the streams of QUIC.
+
+use alloc::boxed::Box;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use crate::{
+    Instant, quic,
+    yamux::{
+        self, Delivery, DeliveryStatus, Event, KeepAliveTimeout, OpenError, Priority, ReadError, StreamId, StreamStats,
+        WriteError,
+    },
+};
+
+/// Both have the calls, errors and events that [`yamux::Session`] documents.
+#[expect(clippy::large_enum_variant, reason = "always boxed as a whole")]
+pub(super) enum Mux {
+    Yamux(yamux::Session),
+    Quic(Box<quic::Session>),
+}
+
+/// Passes calls on to either multiplexer.
+macro_rules! forward {
+    ($($name:ident($self:ident: $kind:ty $(, $argument:ident: $type:ty)*) $(-> $result:ty)?;)*) => {
+        $(
+            #[inline]
+            pub(super) fn $name($self: $kind $(, $argument: $type)*) $(-> $result)? {
+                match $self {
+                    Self::Yamux(session) => session.$name($($argument),*),
+                    Self::Quic(session) => session.$name($($argument),*),
+                }
+            }
+        )*
+    };
+}
+
+impl Mux {
+    forward! {
+        open(self: &mut Self) -> Result<StreamId, OpenError>;
+        accept(self: &mut Self) -> Option<StreamId>;
+        refuse_inbound(self: &mut Self, code: u32);
+        read(self: &mut Self, id: StreamId, out: &mut [u8]) -> Result<usize, ReadError>;
+        read_chunk(self: &mut Self, id: StreamId, max: usize) -> Result<Option<Bytes>, ReadError>;
+        peek(self: &mut Self, id: StreamId) -> Result<&[u8], ReadError>;
+        consume(self: &mut Self, id: StreamId, len: usize);
+        is_receiving(self: &Self, id: StreamId) -> bool;
+        write(self: &mut Self, id: StreamId, data: &[u8]) -> Result<usize, WriteError>;
+        write_chunk(self: &mut Self, id: StreamId, data: &mut Bytes) -> Result<usize, WriteError>;
+        lost(self: &mut Self, id: StreamId) -> WriteError;
+        flushed(self: &mut Self, id: StreamId) -> Result<(), WriteError>;
+        cork(self: &mut Self, id: StreamId);
+        uncork(self: &mut Self, id: StreamId);
+        set_priority(self: &mut Self, id: StreamId, priority: Priority);
+        finish(self: &mut Self, id: StreamId) -> Result<(), WriteError>;
+        stop(self: &mut Self, id: StreamId, code: u32);
+        reset(self: &mut Self, id: StreamId, code: u32);
+        release(self: &mut Self, id: StreamId);
+        stream_stats(self: &Self, id: StreamId) -> Option<StreamStats>;
+        stream_count(self: &Self) -> usize;
+        has_events(self: &Self) -> bool;
+        poll_event(self: &mut Self) -> Option<Event>;
+        poll_timeout(self: &Self) -> Option<Instant>;
+        handle_timeout(self: &mut Self, now: Instant) -> Result<(), KeepAliveTimeout>;
+        wants_transmit(self: &Self) -> bool;
+        is_flushed(self: &Self) -> bool;
+        probe(self: &mut Self) -> bool;
+        rtt(self: &Self) -> Option<Duration>;
+        last_pong(self: &Self) -> u32;
+        memory_used(self: &Self) -> usize;
+        end(self: &mut Self);
+    }
+
+    /// The session, for what only Yamux has: frames, pings that overtake nothing, and spare blocks.
+    #[inline]
+    pub(super) fn yamux(&self) -> Option<&yamux::Session> {
+        if let Self::Yamux(session) = self { Some(session) } else { None }
+    }
+
+    #[inline]
+    pub(super) fn yamux_mut(&mut self) -> Option<&mut yamux::Session> {
+        if let Self::Yamux(session) = self { Some(session) } else { None }
+    }
+
+    pub(super) fn last_received(&self) -> Instant {
+        match self {
+            Self::Yamux(session) => session.last_received,
+            Self::Quic(session) => session.last_received,
+        }
+    }
+
+    pub(super) fn frames_received(&self) -> u64 {
+        match self {
+            Self::Yamux(session) => session.stats().frames_received,
+            Self::Quic(session) => session.status.frames_received,
+        }
+    }
+
+    /// Whether a message may be queued behind the data of other streams. QUIC interleaves them.
+    pub(super) fn may_have_backlog(&self) -> bool {
+        self.yamux().is_some_and(yamux::Session::may_have_backlog)
+    }
+
+    pub(super) fn check_delivery(&mut self, delivery: &mut Delivery, now: Instant) -> DeliveryStatus {
+        self.yamux_mut().map_or(DeliveryStatus::Over, |session| session.check_delivery(delivery, now))
+    }
+}

@@ -1,0 +1,16 @@
+//! The interface to a QUIC library, and Septa's streams on those of QUIC.
+//!
+//! `septa-quic` implements the traits, which need `std`. They are not for applications, and can change in any release.
+
+mod datagrams;
+mod interface;
+mod receiving;
+mod sending;
+mod session;
+mod stream;
+mod window;
+
+pub use datagrams::{Datagrams, MAX_DATAGRAM_LEN, can_reach};
+pub use interface::{Connection, Endpoint, EndpointEvent, Event, Pending, Read, Setup, Status};
+pub(crate) use session::Session;
+pub use window::{BASE_WINDOW, STREAM_WINDOW};

@@ -1,0 +1,145 @@
+//! The input of streams: from the library to their queues, and from there to the application.
+
+use core::mem;
+
+use bytes::Bytes;
+
+use super::{
+    Read, Session,
+    session::held,
+    stream::{Input, to_wire},
+};
+use crate::{
+    buf::{BLOCK_LEN, ChunkQueue, SpareBlocks},
+    yamux::{INITIAL_WINDOW, MAX_DISCARDED, ReadError, StreamId},
+};
+
+/// The most unread bytes in the queue of a stream. The rest stays in the library, which then grants no more credit.
+const QUEUE_LEN: usize = INITIAL_WINDOW as usize;
+
+impl Session {
+    pub(super) fn handle_readable(&mut self, id: StreamId) {
+        // When the node's memory is short, input waits in the library until the application reads.
+        self.fill(id, if self.account.has_room(QUEUE_LEN) { QUEUE_LEN } else { 0 });
+        let Some(stream) = self.streams.get_mut(&id) else { return };
+        if stream.stopped.is_some() {
+            self.stop_if_due(id);
+        } else if !stream.recv.is_empty() || stream.input != Input::Open || stream.is_lagging {
+            stream.wake_reader(id, &mut self.events);
+        }
+    }
+
+    /// Takes input from the library until the stream's queue has `limit` bytes.
+    pub(super) fn fill(&mut self, id: StreamId, limit: usize) {
+        let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.input == Input::Open) else { return };
+        let (occupied, mut taken) = (stream.recv.capacity(), 0_usize);
+        let room = if stream.stopped.is_some() { usize::MAX } else { limit.saturating_sub(stream.recv.len()) };
+        let next = self.quic.read(to_wire(id), room, &mut |data| {
+            taken = taken.saturating_add(data.len());
+            match &mut stream.stopped {
+                Some((_, dropped)) => *dropped = dropped.saturating_add(data.len()),
+                None => stream.recv.append_received(data, usize::MAX, &mut self.spares),
+            }
+        });
+        stream.input = match next {
+            Read::More | Read::Blocked => Input::Open,
+            Read::Finished => Input::Finished,
+            Read::Reset(code) => Input::Reset(code),
+        };
+        stream.stats.bytes_received = stream.stats.bytes_received.saturating_add(taken as u64);
+        let was_lagging = mem::replace(&mut stream.is_lagging, next == Read::More);
+        self.window.lagging =
+            self.window.lagging.saturating_add(stream.is_lagging.into()).saturating_sub(was_lagging.into());
+        self.account.recount(occupied, stream.recv.capacity());
+        if !self.is_over {
+            let window = self.window.update(self.now, self.status.rtt, taken, &mut self.account);
+            window.into_iter().for_each(|len| self.quic.set_window(len));
+            self.may_transmit = true;
+        }
+    }
+
+    pub(crate) fn read(&mut self, id: StreamId, out: &mut [u8]) -> Result<usize, ReadError> {
+        if out.is_empty() {
+            return Ok(0);
+        }
+        Ok(self.take(id, |queue, spares| queue.read(out, spares))?.unwrap_or_default())
+    }
+
+    pub(crate) fn read_chunk(&mut self, id: StreamId, max: usize) -> Result<Option<Bytes>, ReadError> {
+        self.take(id, |queue, spares| queue.take_chunk(max, spares).unwrap_or_default())
+    }
+
+    pub(crate) fn peek(&mut self, id: StreamId) -> Result<&[u8], ReadError> {
+        self.take(id, |_, _| {})?;
+        Ok(self.streams.get(&id).map(|stream| stream.recv.front()).unwrap_or_default())
+    }
+
+    pub(crate) fn consume(&mut self, id: StreamId, len: usize) {
+        if self.streams.get(&id).is_some_and(|stream| !stream.recv.is_empty()) {
+            // With data in the queue, it cannot fail.
+            let _ = self.take(id, |queue, spares| queue.consume(len, spares));
+        }
+    }
+
+    /// Takes data out of the queue; `None` at the end of the stream. Without data, returns `Blocked` and arms the event.
+    fn take<T>(
+        &mut self,
+        id: StreamId,
+        take: impl FnOnce(&mut ChunkQueue, &mut SpareBlocks) -> T,
+    ) -> Result<Option<T>, ReadError> {
+        if self.streams.get(&id).is_some_and(|stream| stream.is_lagging && stream.recv.is_empty()) {
+            self.fill(id, if self.account.has_room(QUEUE_LEN) { QUEUE_LEN } else { BLOCK_LEN });
+        }
+        let stream = held(&mut self.streams, id).filter(|stream| stream.stopped.is_none()).ok_or(ReadError::Unknown)?;
+        match stream.input {
+            _ if !stream.recv.is_empty() => {}
+            Input::Finished => return Ok(None),
+            Input::Reset(code) => return Err(ReadError::Reset(code)),
+            Input::Open => {
+                stream.read_armed = true;
+                return Err(ReadError::Blocked);
+            }
+        }
+        let occupied = stream.recv.capacity();
+        let taken = take(&mut stream.recv, &mut self.spares);
+        self.account.recount(occupied, stream.recv.capacity());
+        Ok(Some(taken))
+    }
+
+    pub(crate) fn is_receiving(&self, id: StreamId) -> bool {
+        self.streams.get(&id).is_some_and(|stream| stream.input == Input::Open)
+    }
+
+    pub(crate) fn stop(&mut self, id: StreamId, code: u32) {
+        if self.held(id).is_some() {
+            self.discard_input(id, code);
+        }
+    }
+
+    /// Drops received and future input.
+    pub(super) fn discard_input(&mut self, id: StreamId, code: u32) {
+        let Some(stream) = self.streams.get_mut(&id) else { return };
+        stream.stopped.get_or_insert((code, 0));
+        self.account.recount(mem::take(&mut stream.recv).capacity(), 0);
+        if stream.is_lagging {
+            self.fill(id, 0);
+        }
+        self.stop_if_due(id);
+    }
+
+    /// Tells the peer that its input is dropped, once it has all output. Earlier, it might give up the response.
+    ///
+    /// After a release alone, the peer can still finish in order, unless it sends too much.
+    pub(super) fn stop_if_due(&mut self, id: StreamId) {
+        let Some(stream) = self.streams.get_mut(&id) else { return };
+        if let Some((code, dropped)) = stream.stopped
+            && stream.input == Input::Open
+            && stream.is_output_over()
+            && (stream.released.is_none() || code != 0 || dropped as u64 > MAX_DISCARDED)
+        {
+            self.quic.stop(to_wire(id), code);
+            (stream.input, self.may_transmit) = (Input::Reset(code), true);
+        }
+        self.forget_if_done(id);
+    }
+}

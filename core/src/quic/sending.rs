@@ -1,0 +1,160 @@
+//! The output of streams: from the application to their queues, and from there to the library.
+
+use bytes::Bytes;
+
+use super::{
+    Datagrams, Session,
+    session::held,
+    stream::{Output, from_wire, to_wire},
+};
+use crate::{
+    Instant,
+    buf::{SendQueue, SpareBlocks},
+    yamux::{Priority, StreamId, WriteError},
+};
+
+/// The most bytes that a stream passes to the library in one turn.
+const TURN_LEN: usize = 64 * 1024;
+
+impl Session {
+    pub(crate) fn write(&mut self, id: StreamId, data: &[u8]) -> Result<usize, WriteError> {
+        self.write_with(id, data.is_empty(), |queue, quota, spares| queue.write(data, quota, spares))
+    }
+
+    pub(crate) fn write_chunk(&mut self, id: StreamId, data: &mut Bytes) -> Result<usize, WriteError> {
+        self.write_with(id, data.is_empty(), |queue, quota, spares| queue.write_chunk(data, quota, spares))
+    }
+
+    fn write_with(
+        &mut self,
+        id: StreamId,
+        is_empty: bool,
+        write: impl FnOnce(&mut SendQueue, usize, &mut SpareBlocks) -> usize,
+    ) -> Result<usize, WriteError> {
+        let stream = held(&mut self.streams, id).ok_or(WriteError::Unknown)?;
+        stream.check_writable()?;
+        if is_empty {
+            return Ok(0);
+        }
+        if stream.queued() >= self.config.send_quota {
+            stream.write_armed = true;
+            return Err(WriteError::Blocked);
+        }
+        let was_scheduled = stream.has_output();
+        let written = write(&mut stream.send, self.config.send_quota.saturating_sub(stream.head.len()), &mut self.spares);
+        stream.is_corked = false;
+        if !was_scheduled {
+            self.schedule(id);
+        }
+        Ok(written)
+    }
+
+    pub(crate) fn lost(&mut self, id: StreamId) -> WriteError {
+        let Some(stream) = self.held(id) else { return WriteError::Unknown };
+        stream.check_writable().err().unwrap_or_else(|| {
+            stream.write_armed = true;
+            WriteError::Blocked
+        })
+    }
+
+    pub(crate) fn flushed(&mut self, id: StreamId) -> Result<(), WriteError> {
+        if self.held(id).is_some_and(|stream| stream.queued() == 0) { Ok(()) } else { Err(self.lost(id)) }
+    }
+
+    pub(crate) fn finish(&mut self, id: StreamId) -> Result<(), WriteError> {
+        let stream = self.held(id).ok_or(WriteError::Unknown)?;
+        stream.check_writable()?;
+        (stream.output, stream.is_corked, stream.write_armed) = (Output::Finishing, false, false);
+        self.schedule(id);
+        Ok(())
+    }
+
+    pub(crate) fn cork(&mut self, id: StreamId) {
+        self.held(id).into_iter().for_each(|stream| stream.is_corked = stream.output == Output::Open);
+    }
+
+    pub(crate) fn uncork(&mut self, id: StreamId) {
+        self.held(id).into_iter().for_each(|stream| stream.is_corked = false);
+        self.schedule(id);
+    }
+
+    pub(crate) fn set_priority(&mut self, id: StreamId, priority: Priority) {
+        let Some(stream) = held(&mut self.streams, id) else { return };
+        self.ready.remove(&stream.place(id));
+        stream.priority = priority;
+        self.quic.set_priority(to_wire(id), priority);
+        self.schedule(id);
+    }
+
+    /// Gives the stream a turn if it has output.
+    pub(super) fn schedule(&mut self, id: StreamId) {
+        if let Some(stream) = self.streams.get(&id).filter(|stream| stream.has_output()) {
+            self.ready.insert(stream.place(id));
+            self.may_transmit = true;
+        }
+    }
+
+    pub(super) fn end_output(&mut self, wire: u64, output: Output) {
+        let Some(id) = from_wire(wire) else { return };
+        let Some(stream) = self.streams.get_mut(&id).filter(|stream| !stream.is_output_over()) else { return };
+        self.ready.remove(&stream.place(id));
+        (stream.head, stream.send) = Default::default();
+        stream.output = output;
+        stream.wake_writer(id, &mut self.events);
+        self.stop_if_due(id);
+    }
+
+    /// Passes queued output to the library, as far as it has credit and room.
+    ///
+    /// This waits for the transmission, so that small writes share a frame.
+    pub(crate) fn pump(&mut self) {
+        while let Some((_, _, id)) = self.ready.pop_first() {
+            let Some(stream) = self.streams.get_mut(&id).filter(|stream| stream.has_output()) else { continue };
+            if stream.head.is_empty() {
+                stream.head = stream.send.take_chunk(TURN_LEN, &mut self.spares).unwrap_or_default();
+            }
+            if let before @ 1.. = stream.head.len() {
+                self.quic.write(to_wire(id), &mut stream.head);
+                // A blocked stream keeps its turn, and so is the first when there is room again.
+                let taken @ 1.. = before.saturating_sub(stream.head.len()) else { continue };
+                stream.stats.bytes_sent = stream.stats.bytes_sent.saturating_add(taken as u64);
+                self.turns = self.turns.saturating_add(1);
+                stream.turn = self.turns;
+            }
+            if stream.queued() > 0 {
+                self.ready.insert(stream.place(id));
+            } else if stream.output == Output::Finishing {
+                self.quic.finish(to_wire(id));
+                stream.output = Output::Finished;
+            }
+            if stream.queued() <= self.config.send_quota / 2 {
+                stream.wake_writer(id, &mut self.events);
+            }
+        }
+    }
+
+    pub(crate) fn poll_transmit(&mut self, now: Instant, out: &mut [u8]) -> Option<Datagrams> {
+        self.now = self.now.max(now);
+        let datagrams = self.quic.poll_transmit(self.now, out);
+        self.may_transmit = datagrams.is_some();
+        datagrams
+    }
+
+    pub(crate) fn wants_transmit(&self) -> bool {
+        self.may_transmit
+    }
+
+    /// Finds out whether the peer has all that was written. Closing drops what it has not acknowledged.
+    pub(crate) fn check_flushed(&mut self) {
+        let mut unfinished = self.streams.iter().filter(|(_, stream)| stream.output == Output::Open).peekable();
+        let is_queued = self.streams.values().any(|stream| {
+            stream.queued() > 0 || matches!(stream.output, Output::Finishing | Output::Finished)
+        });
+        self.is_flushed =
+            !is_queued && (unfinished.peek().is_none() || unfinished.any(|(id, _)| self.quic.is_acknowledged(to_wire(*id))));
+    }
+
+    pub(crate) fn is_flushed(&self) -> bool {
+        self.is_flushed
+    }
+}

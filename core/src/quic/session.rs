@@ -1,0 +1,301 @@
+//! The streams of a QUIC connection, with the calls, errors and events of a Yamux session.
+
+use alloc::{
+    boxed::Box,
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+    vec::Vec,
+};
+use core::{mem, time::Duration};
+
+use super::{
+    Connection, Event, STREAM_WINDOW, Status,
+    stream::{Input, Output, Stream, from_wire, to_wire},
+    window::Window,
+};
+use crate::{
+    Instant,
+    buf::SpareBlocks,
+    connection::{CloseReason, codes},
+    time::earlier,
+    yamux::{self, Account, KeepAliveTimeout, OpenError, StreamId, StreamStats},
+};
+
+/// A released stream is aborted after this many checks without progress, which are a
+/// [`linger_timeout`](yamux::Config::linger_timeout) apart.
+const LINGER_CHECKS: u8 = 2;
+
+/// Buffers the streams of a QUIC library, so that they behave as those of Yamux do.
+///
+/// A write is queued whatever the peer's credit. Input is taken as it arrives, so it counts in the node's pool, and
+/// stays readable after a reset or the end of the connection.
+pub(crate) struct Session {
+    pub(crate) quic: Box<dyn Connection>,
+    pub(super) config: Arc<yamux::Config>,
+    pub(super) now: Instant,
+    pub(crate) status: Status,
+    pub(crate) last_received: Instant,
+    pub(super) streams: BTreeMap<StreamId, Box<Stream>>,
+    /// At most two for each stream, and two others.
+    pub(super) events: VecDeque<yamux::Event>,
+    /// The streams that have output and may have credit, by [`Stream::place`].
+    pub(super) ready: BTreeSet<(u8, u64, StreamId)>,
+    pub(super) turns: u64,
+    pub(super) account: Account,
+    pub(super) window: Window,
+    /// Always empty. The library takes blocks for good, so keeping others would only cost memory.
+    pub(super) spares: SpareBlocks,
+    /// The library does not tell whether it has output, so this is set by whatever may cause some.
+    pub(crate) may_transmit: bool,
+    /// The result of the last [`check_flushed`](Self::check_flushed).
+    pub(super) is_flushed: bool,
+    /// Until the connection has taken it.
+    pub(crate) secured: Option<Event>,
+    /// Until the connection has taken it.
+    pub(crate) ended: Option<CloseReason>,
+    check_released_at: Option<Instant>,
+    refusing: Option<u32>,
+    open_armed: bool,
+    incoming_armed: bool,
+    pub(super) is_over: bool,
+}
+
+impl Session {
+    pub(crate) fn new(quic: Box<dyn Connection>, config: Arc<yamux::Config>, now: Instant) -> Self {
+        Self {
+            quic,
+            now,
+            status: Status::default(),
+            last_received: now,
+            streams: BTreeMap::new(),
+            events: VecDeque::new(),
+            ready: BTreeSet::new(),
+            turns: 0,
+            account: Account::new(config.memory.clone()),
+            window: Window::new(config.max_window.min(STREAM_WINDOW) as usize, config.max_tuned_extra(), now),
+            spares: SpareBlocks::new(0),
+            may_transmit: true,
+            is_flushed: false,
+            secured: None,
+            ended: None,
+            check_released_at: None,
+            refusing: None,
+            open_armed: false,
+            incoming_armed: true,
+            is_over: false,
+            config,
+        }
+    }
+
+    /// Processes the queued datagrams, and returns their length.
+    pub(crate) fn handle_datagrams(&mut self, now: Instant) -> usize {
+        self.now = self.now.max(now);
+        let len = self.quic.handle_datagrams(self.now);
+        if len > 0 {
+            let before = mem::replace(&mut self.status, self.quic.status());
+            if self.status.frames_received != before.frames_received {
+                self.last_received = self.now;
+            }
+            self.take_events();
+        }
+        len
+    }
+
+    /// Never fails: the library detects a silent peer, and the session has then [ended](Self::ended).
+    pub(crate) fn handle_timeout(&mut self, now: Instant) -> Result<(), KeepAliveTimeout> {
+        self.now = self.now.max(now);
+        if self.quic.poll_timeout().is_some_and(|deadline| deadline <= self.now) {
+            self.quic.handle_timeout(self.now);
+            self.take_events();
+        }
+        if self.check_released_at.take_if(|at| *at <= self.now).is_some() {
+            self.check_released();
+        }
+        Ok(())
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        earlier(self.quic.poll_timeout(), self.check_released_at)
+    }
+
+    pub(super) fn take_events(&mut self) {
+        self.may_transmit = true;
+        while let Some(event) = self.quic.poll_event() {
+            match event {
+                Event::Secured { .. } => self.secured = Some(event),
+                Event::Incoming if mem::take(&mut self.incoming_armed) => self.events.push_back(yamux::Event::Incoming),
+                Event::Incoming => {}
+                Event::MayOpen => self.unblock_open(),
+                Event::Readable(id) => from_wire(id).into_iter().for_each(|id| self.handle_readable(id)),
+                Event::Writable(id) => from_wire(id).into_iter().for_each(|id| self.schedule(id)),
+                Event::Delivered(id) => self.end_output(id, Output::Delivered),
+                Event::Stopped(id, code) => {
+                    // The stream counts against the peer's limit until this end has aborted it (RFC 9000, section 3.5).
+                    self.quic.reset(id, code);
+                    self.end_output(id, Output::Stopped(code));
+                }
+                Event::Ended(reason) => self.ended = Some(reason),
+            }
+        }
+    }
+
+    pub(crate) fn has_events(&self) -> bool {
+        !self.events.is_empty()
+    }
+
+    pub(crate) fn poll_event(&mut self) -> Option<yamux::Event> {
+        self.events.pop_front()
+    }
+
+    pub(crate) fn open(&mut self) -> Result<StreamId, OpenError> {
+        let opened = (self.streams.len() < self.config.max_streams).then(|| self.quic.open()).flatten();
+        self.open_armed = opened.is_none();
+        let wire = opened.ok_or(OpenError::Blocked)?;
+        let id = from_wire(wire).ok_or(OpenError::IdsExhausted)?;
+        self.streams.insert(id, Box::new(Stream { read_armed: true, ..Stream::default() }));
+        Ok(id)
+    }
+
+    pub(crate) fn accept(&mut self) -> Option<StreamId> {
+        while let Some(wire) = self.quic.accept() {
+            let is_full = self.streams.len() >= self.config.max_streams;
+            match (from_wire(wire), self.refusing) {
+                (Some(id), None) if !is_full => {
+                    self.streams.insert(id, Box::default());
+                    self.handle_readable(id);
+                    // The event may have come before the stream was known here.
+                    if let Some(code) = self.quic.stopped(wire) {
+                        self.quic.reset(wire, code);
+                        self.end_output(wire, Output::Stopped(code));
+                    }
+                    return Some(id);
+                }
+                (_, code) => self.abort(wire, code.unwrap_or(codes::stream::RESOURCE_LIMIT)),
+            }
+        }
+        self.incoming_armed = true;
+        None
+    }
+
+    pub(crate) fn refuse_inbound(&mut self, code: u32) {
+        (self.refusing, self.may_transmit) = (Some(code), true);
+    }
+
+    pub(crate) fn reset(&mut self, id: StreamId, code: u32) {
+        if self.held(id).is_some() {
+            self.abort(to_wire(id), code);
+            self.forget(id);
+        }
+    }
+
+    pub(crate) fn release(&mut self, id: StreamId) {
+        let (is_over, check_at) = (self.is_over, self.now.saturating_add(self.config.linger_timeout));
+        let Some(stream) = self.held(id) else { return };
+        if stream.output == Output::Open || is_over {
+            return self.reset(id, codes::stream::NO_ERROR);
+        }
+        stream.released = Some((stream.stats.bytes_sent, 0));
+        self.check_released_at.get_or_insert(check_at);
+        self.discard_input(id, codes::stream::NO_ERROR);
+    }
+
+    /// Aborts released streams whose peer grants no credit or never finishes.
+    fn check_released(&mut self) {
+        let mut stuck = Vec::new();
+        for (id, stream) in &mut self.streams {
+            let Some((sent, checks)) = &mut stream.released else { continue };
+            // What the library holds is under way, however slow the line is.
+            let has_moved = mem::replace(sent, stream.stats.bytes_sent) != *sent || stream.output == Output::Finished;
+            *checks = if has_moved { 0 } else { checks.saturating_add(1) };
+            stuck.extend((*checks >= LINGER_CHECKS).then_some(*id));
+            self.check_released_at = Some(self.now.saturating_add(self.config.linger_timeout));
+        }
+        for id in stuck {
+            self.abort(to_wire(id), codes::stream::NO_ERROR);
+            self.forget(id);
+        }
+    }
+
+    fn abort(&mut self, wire: u64, code: u32) {
+        self.quic.reset(wire, code);
+        self.quic.stop(wire, code);
+        self.may_transmit = true;
+    }
+
+    /// Forgets a released stream once both of its halves are over.
+    pub(super) fn forget_if_done(&mut self, id: StreamId) {
+        let is_done =
+            |stream: &Stream| stream.released.is_some() && stream.is_output_over() && stream.input != Input::Open;
+        if self.streams.get(&id).is_some_and(|stream| is_done(stream)) {
+            self.forget(id);
+        }
+    }
+
+    fn forget(&mut self, id: StreamId) {
+        let Some(stream) = self.streams.remove(&id) else { return };
+        self.ready.remove(&stream.place(id));
+        self.account.recount(stream.recv.capacity(), 0);
+        self.window.lagging = self.window.lagging.saturating_sub(stream.is_lagging.into());
+        self.unblock_open();
+    }
+
+    fn unblock_open(&mut self) {
+        self.events.extend(mem::take(&mut self.open_armed).then_some(yamux::Event::OpenUnblocked));
+    }
+
+    /// Returns a stream that was not released.
+    pub(super) fn held(&mut self, id: StreamId) -> Option<&mut Stream> {
+        held(&mut self.streams, id)
+    }
+
+    /// Drops the output, and keeps all input readable.
+    pub(crate) fn end(&mut self) {
+        if mem::replace(&mut self.is_over, true) {
+            return;
+        }
+        self.check_released_at = None;
+        for id in Vec::from_iter(self.streams.keys().copied()) {
+            self.fill(id, usize::MAX);
+            match self.held(id) {
+                Some(stream) => (stream.head, stream.send) = Default::default(),
+                None => self.forget(id),
+            }
+        }
+        self.ready.clear();
+        self.account.give_back(usize::MAX);
+    }
+
+    /// Asks for a sign of life. Returns false if keep-alive is off.
+    pub(crate) fn probe(&mut self) -> bool {
+        self.quic.ping();
+        self.may_transmit = true;
+        self.config.keep_alive.is_some()
+    }
+
+    pub(crate) fn rtt(&self) -> Option<Duration> {
+        (self.status.acks_received > 0).then_some(self.status.rtt)
+    }
+
+    /// A number that increases with each measurement of [`rtt`](Self::rtt).
+    pub(crate) fn last_pong(&self) -> u32 {
+        u32::try_from(self.status.acks_received).unwrap_or(u32::MAX)
+    }
+
+    pub(crate) fn stream_count(&self) -> usize {
+        self.streams.len()
+    }
+
+    pub(crate) fn stream_stats(&self, id: StreamId) -> Option<StreamStats> {
+        self.streams.get(&id).map(|stream| stream.stats)
+    }
+
+    /// The queues, without what the library holds.
+    pub(crate) fn memory_used(&self) -> usize {
+        let output = self.streams.values().map(|stream| stream.send.capacity().saturating_add(stream.head.len()));
+        output.fold(self.account.used(), usize::saturating_add)
+    }
+}
+
+pub(super) fn held(streams: &mut BTreeMap<StreamId, Box<Stream>>, id: StreamId) -> Option<&mut Stream> {
+    streams.get_mut(&id).map(|stream| &mut **stream).filter(|stream| stream.released.is_none())
+}

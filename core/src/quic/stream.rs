@@ -1,0 +1,127 @@
+//! One stream, and its id.
+
+use alloc::collections::VecDeque;
+use core::mem;
+
+use bytes::Bytes;
+
+use crate::{
+    buf::{ChunkQueue, SendQueue},
+    yamux::{Event, Priority, StreamId, StreamStats, WriteError},
+};
+
+/// Maps a QUIC id. The dialer's streams 0, 4, 8 become 1, 3, 5, and the listener's 1, 5, 9 become 2, 4, 6, so that an odd
+/// id still means the dialer. `None` for a unidirectional stream, and beyond 32 bits.
+pub(super) fn from_wire(id: u64) -> Option<StreamId> {
+    let number = (id >> 1 | id & 1).checked_add(1).filter(|_| id & 2 == 0)?;
+    StreamId::new(u32::try_from(number).ok()?)
+}
+
+pub(super) fn to_wire(id: StreamId) -> u64 {
+    let number = u64::from(id.get()).saturating_sub(1);
+    (number & !1) << 1 | number & 1
+}
+
+#[derive(Default, Debug)]
+pub(super) struct Stream {
+    pub(super) recv: ChunkQueue,
+    pub(super) input: Input,
+    /// Whether the library may have input that did not fit `recv`.
+    pub(super) is_lagging: bool,
+    /// Set once the application reads no further: the code for the peer, and the bytes dropped since.
+    pub(super) stopped: Option<(u32, usize)>,
+    /// The front of the output, of which the library has taken only a part.
+    pub(super) head: Bytes,
+    pub(super) send: SendQueue,
+    pub(super) output: Output,
+    pub(super) is_corked: bool,
+    pub(super) priority: Priority,
+    /// When it last passed data to the library, in turns of the session.
+    pub(super) turn: u64,
+    /// Set once the application has released it: the bytes sent by the last check, and the checks without progress.
+    pub(super) released: Option<(u64, u8)>,
+    pub(super) read_armed: bool,
+    pub(super) write_armed: bool,
+    pub(super) stats: StreamStats,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub(super) enum Input {
+    #[default]
+    Open,
+    Finished,
+    Reset(u32),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub(super) enum Output {
+    #[default]
+    Open,
+    /// The end follows the queued data.
+    Finishing,
+    /// The library has the end.
+    Finished,
+    /// The peer has acknowledged everything.
+    Delivered,
+    /// The peer reads no further.
+    Stopped(u32),
+}
+
+impl Stream {
+    pub(super) fn queued(&self) -> usize {
+        self.head.len().saturating_add(self.send.len())
+    }
+
+    /// Whether it has something for the library.
+    pub(super) fn has_output(&self) -> bool {
+        self.output == Output::Finishing || (self.queued() > 0 && !self.is_corked)
+    }
+
+    /// Whether nothing more can be sent, and nothing that was sent is still under way.
+    pub(super) fn is_output_over(&self) -> bool {
+        matches!(self.output, Output::Delivered | Output::Stopped(_))
+    }
+
+    pub(super) fn check_writable(&self) -> Result<(), WriteError> {
+        match self.output {
+            Output::Open => Ok(()),
+            Output::Finishing | Output::Finished | Output::Delivered => Err(WriteError::Finished),
+            Output::Stopped(code) => Err(WriteError::Reset(code)),
+        }
+    }
+
+    pub(super) fn wake_reader(&mut self, id: StreamId, events: &mut VecDeque<Event>) {
+        events.extend(mem::take(&mut self.read_armed).then_some(Event::Readable(id)));
+    }
+
+    pub(super) fn wake_writer(&mut self, id: StreamId, events: &mut VecDeque<Event>) {
+        events.extend(mem::take(&mut self.write_armed).then_some(Event::Writable(id)));
+    }
+
+    /// Its place among the streams that have output: by priority, then the one that has waited longest.
+    pub(super) fn place(&self, id: StreamId) -> (u8, u64, StreamId) {
+        let rank = match self.priority {
+            Priority::High => 0,
+            Priority::Normal => 1,
+            Priority::Low => 2,
+        };
+        (rank, self.turn, id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn odd_ids_belong_to_the_dialer_and_none_repeats() {
+        let last = (u64::from(u32::MAX) - 1) * 2;
+        for (wire, id) in [(0, 1), (1, 2), (4, 3), (5, 4), (8, 5), (last, u32::MAX)] {
+            assert_eq!(from_wire(wire).map(StreamId::get), Some(id));
+            assert_eq!(to_wire(StreamId::new(id).unwrap()), wire);
+        }
+        for wire in [2, 3, 6, last + 1, last + 4, u64::MAX - 2] {
+            assert_eq!(from_wire(wire), None, "{wire}");
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! The task of one QUIC connection: takes its datagrams from the port, and sends its own.
+
+use std::{
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll, Waker},
+};
+
+use septa_core::{Instant, connection::TRANSMIT_BUFFER, quic::Datagrams};
+
+use super::{inner::Inner, port::Place, schedule::Demand, shared::Shared, worker::Worker};
+use crate::{error::explain_connect, runtime::Timer};
+
+/// Batches sent before other tasks get their turn.
+const ROUNDS: usize = 8;
+
+/// Drives a connection until it has ended. Handles never send by themselves here: they wake the task.
+pub(super) struct QuicTask {
+    shared: Arc<Shared>,
+    /// `None` once it is dropped, which comes before the node hears of the end.
+    place: Option<Place>,
+    /// The waker that the port has.
+    registered: Option<Waker>,
+    timer: Box<dyn Timer>,
+    deadline: Option<Instant>,
+}
+
+enum Step {
+    Send(Datagrams),
+    Again,
+    Sleep(Option<Instant>),
+    End,
+}
+
+impl QuicTask {
+    pub(super) fn new(shared: Arc<Shared>, place: Place) -> Self {
+        Self { timer: shared.runtime().timer(), shared, place: Some(place), registered: None, deadline: None }
+    }
+
+    fn drive(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<()> {
+        if !self.registered.as_ref().is_some_and(|known| known.will_wake(cx.waker())) {
+            self.place.iter().for_each(|place| place.register(cx.waker()));
+            self.registered = Some(cx.waker().clone());
+        }
+        for _ in 0..ROUNDS {
+            match self.step(cx, buffer) {
+                Step::Send(datagrams) => self.send(&datagrams, buffer),
+                Step::Again => {}
+                Step::Sleep(deadline) => {
+                    if std::mem::replace(&mut self.deadline, deadline) != deadline {
+                        self.timer.reset(deadline);
+                    }
+                    std::task::ready!(self.timer.poll_expired(cx));
+                }
+                Step::End => return Poll::Ready(()),
+            }
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    }
+
+    /// Handles input and timers, then the events that they cause, then takes one batch of output.
+    fn step(&self, cx: &Context<'_>, buffer: &mut [u8]) -> Step {
+        let now = self.shared.now();
+        self.shared.update(|inner| {
+            inner.schedule.set_task(cx.waker());
+            inner.core().into_iter().for_each(|core| core.handle_datagrams(now));
+            inner.expire(now);
+        });
+        let transmit = |inner: &mut Inner| inner.core().ok()?.poll_datagrams(now, buffer);
+        self.shared.update_then(transmit, |inner, datagrams| {
+            inner.with_schedule(|schedule, core| {
+                schedule.framed(core, 0);
+                match datagrams {
+                    Some(datagrams) => Step::Send(datagrams),
+                    None if core.is_done() => Step::End,
+                    None if core.has_output() => Step::Again,
+                    None => Step::Sleep(schedule.arm(core, now)),
+                }
+            })
+        })
+    }
+
+    fn send(&self, datagrams: &Datagrams, buffer: &[u8]) {
+        if let Some(Err(error)) = self.place.as_ref().map(|place| place.send(datagrams, buffer)) {
+            let (now, cause) = (self.shared.now(), explain_connect(&error));
+            self.shared.update(|inner| inner.core().map(|core| core.handle_send_failed(now, &cause)).ok());
+        }
+    }
+}
+
+impl Future for QuicTask {
+    type Output = ();
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        let mut worker = Worker::take();
+        let outcome = self.get_mut().drive(cx, &mut worker.scratch[..TRANSMIT_BUFFER]);
+        worker.put_back();
+        outcome
+    }
+}
+
+impl Drop for QuicTask {
+    fn drop(&mut self) {
+        // Closing a UDP socket tells the peer nothing.
+        let (now, buffer) = (self.shared.now(), &mut [0; septa_core::quic::MAX_DATAGRAM_LEN]);
+        let last = self.shared.update(|inner| {
+            let core = inner.core().ok()?;
+            core.handle_io_error(now);
+            core.poll_datagrams(now, buffer)
+        });
+        last.iter().for_each(|last| self.send(last, buffer));
+        self.place = None;
+        self.shared.task_ended();
+    }
+}

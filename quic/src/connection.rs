@@ -1,0 +1,288 @@
+//! One connection of quinn, behind the interface that core asks for.
+
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+};
+
+use bytes::Bytes;
+use quinn_proto::{
+    ConnectionError, ConnectionHandle, Dir, EndpointEvent, ReadError, Side, StreamEvent, StreamId, TransportErrorCode,
+    VarInt,
+};
+use septa_core::{
+    Instant,
+    connection::{CloseReason, Priority, ProtocolError, codes},
+    quic::{self, Datagrams, Event, MAX_DATAGRAM_LEN, Read, Status},
+    tls::Alert,
+};
+
+use crate::{
+    config::{MAX_SEND_WINDOW, SEND_MARGIN},
+    endpoint::Shared,
+    handshake::Starter,
+};
+
+/// The reason of a close that may have lost data. It tells the peer what a reset of TCP would.
+const ABORTED: &[u8] = b"aborted";
+/// The most datagrams in one batch, which is also the limit of Linux for GSO.
+const MAX_SEGMENTS: usize = 64;
+
+pub(crate) struct Connection {
+    shared: Arc<Shared>,
+    /// `None` once the endpoint has forgotten it, and can give the handle to another.
+    handle: Option<ConnectionHandle>,
+    quinn: quinn_proto::Connection,
+    starter: Arc<Starter>,
+    /// Whether it counts among the handshakes whose address may be forged.
+    is_unproven: bool,
+    local_ip: Option<IpAddr>,
+    /// quinn needs `&mut` to tell it.
+    deadline: Option<Instant>,
+    /// Whether waiting after the close is useless: the peer has closed, too, or has never been heard.
+    is_alone: bool,
+    /// The length of the last batch, as a guess for the next.
+    last_len: usize,
+}
+
+impl Connection {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        handle: ConnectionHandle,
+        quinn: quinn_proto::Connection,
+        starter: Arc<Starter>,
+        is_unproven: bool,
+    ) -> Self {
+        let (handle, local_ip) = (Some(handle), quinn.local_ip());
+        Self { shared, handle, quinn, starter, is_unproven, local_ip, deadline: None, is_alone: false, last_len: 0 }
+    }
+
+    /// Follows every call that can concern the endpoint or the timers.
+    fn settle(&mut self) {
+        while let Some((handle, event)) = self.handle.zip(self.quinn.poll_endpoint_events()) {
+            if event.is_drained() {
+                self.leave();
+            } else {
+                let response = self.shared.lock().quinn.handle_event(handle, event);
+                response.into_iter().for_each(|response| self.quinn.handle_event(response));
+            }
+        }
+        self.deadline = self.quinn.poll_timeout().map(|at| self.shared.clock.to_core(at));
+    }
+
+    /// Makes the endpoint forget it. Further packets of the peer then get a stateless reset.
+    fn leave(&mut self) {
+        if let Some(handle) = self.handle.take() {
+            let mut state = self.shared.lock();
+            state.routes.remove(handle);
+            state.quinn.handle_event(handle, EndpointEvent::drained());
+        }
+    }
+
+    fn send_window(&self) -> u64 {
+        self.quinn.congestion_state().window().saturating_mul(2).saturating_add(SEND_MARGIN).min(MAX_SEND_WINDOW)
+    }
+
+    fn secured(&mut self) -> Event {
+        if std::mem::take(&mut self.is_unproven) {
+            self.shared.lock().unproven.prove(self.quinn.remote_address().ip());
+        }
+        let secured = self.quinn.crypto_session().peer_identity().and_then(|it| it.downcast().ok());
+        secured.map_or_else(|| Event::Ended(broken("the handshake has ended without an authenticated peer")), |it| *it)
+    }
+}
+
+impl quic::Connection for Connection {
+    fn handle_datagrams(&mut self, _: Instant) -> usize {
+        let Some(queue) = self.handle.map(|handle| self.shared.lock().routes.take(handle)).filter(|it| it.len > 0) else {
+            return 0;
+        };
+        self.local_ip = self.local_ip.or(queue.local_ip);
+        queue.datagrams.into_iter().for_each(|datagram| self.quinn.handle_event(datagram));
+        self.quinn.set_send_window(self.send_window());
+        self.is_alone |= self.quinn.is_closed() && self.quinn.stats().frame_rx.connection_close > 0;
+        self.settle();
+        queue.len
+    }
+
+    fn handle_timeout(&mut self, now: Instant) {
+        self.quinn.handle_timeout(self.shared.clock.to_std(now));
+        self.settle();
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        self.deadline
+    }
+
+    fn poll_transmit(&mut self, now: Instant, out: &mut [u8]) -> Option<Datagrams> {
+        let segments @ 1.. = (out.len() / MAX_DATAGRAM_LEN).min(MAX_SEGMENTS) else { return None };
+        let mut buffer = Vec::with_capacity(self.last_len);
+        let transmit = self.quinn.poll_transmit(self.shared.clock.to_std(now), segments, &mut buffer);
+        self.settle();
+        let transmit = transmit?;
+        self.last_len = buffer.len().next_multiple_of(MAX_DATAGRAM_LEN);
+        out.get_mut(..transmit.size)?.copy_from_slice(buffer.get(..transmit.size)?);
+        Some(self.shared.describe(&transmit))
+    }
+
+    fn poll_event(&mut self) -> Option<Event> {
+        loop {
+            return Some(match self.quinn.poll()? {
+                quinn_proto::Event::Connected => self.secured(),
+                quinn_proto::Event::ConnectionLost { reason } => {
+                    self.is_alone |= !matches!(reason, ConnectionError::TransportError(_));
+                    Event::Ended(reason_of(reason, &self.starter))
+                }
+                quinn_proto::Event::Stream(event) => match event {
+                    StreamEvent::Opened { .. } => Event::Incoming,
+                    StreamEvent::Available { .. } => Event::MayOpen,
+                    StreamEvent::Readable { id } => Event::Readable(id.into()),
+                    StreamEvent::Writable { id } => Event::Writable(id.into()),
+                    StreamEvent::Finished { id } => Event::Delivered(id.into()),
+                    StreamEvent::Stopped { id, error_code } => Event::Stopped(id.into(), stream_code(error_code)),
+                },
+                _ => continue,
+            });
+        }
+    }
+
+    fn status(&self) -> Status {
+        let frames = self.quinn.stats().frame_rx;
+        Status {
+            rtt: self.quinn.rtt(),
+            acks_received: frames.acks,
+            frames_received: frames.acks + frames.stream + frames.ping,
+            has_stream_input: frames.stream > 0,
+        }
+    }
+
+    fn local_addr(&self) -> SocketAddr {
+        SocketAddr::new(self.local_ip.unwrap_or(self.shared.socket.ip()), self.shared.socket.port())
+    }
+
+    fn ping(&mut self) {
+        self.quinn.ping();
+    }
+
+    fn close(&mut self, now: Instant, code: Option<u32>) {
+        // A peer that has never acknowledged anything may not exist.
+        self.is_alone |= self.quinn.stats().frame_rx.acks == 0;
+        let (code, reason) = code.map_or((codes::connection::INTERNAL_ERROR, ABORTED), |code| (code, &[]));
+        self.quinn.close(self.shared.clock.to_std(now), code.into(), Bytes::from_static(reason));
+        self.settle();
+    }
+
+    fn is_over(&self) -> bool {
+        self.is_alone || self.quinn.is_drained()
+    }
+
+    fn leave(&mut self) {
+        self.leave();
+    }
+
+    fn set_window(&mut self, len: usize) {
+        self.quinn.set_receive_window(VarInt::try_from(len).unwrap_or(VarInt::MAX));
+    }
+
+    fn open(&mut self) -> Option<u64> {
+        self.quinn.streams().open(Dir::Bi).map(u64::from)
+    }
+
+    fn accept(&mut self) -> Option<u64> {
+        self.quinn.streams().accept(Dir::Bi).map(u64::from)
+    }
+
+    fn read(&mut self, id: u64, mut max: usize, take: &mut dyn FnMut(&[u8])) -> Read {
+        let mut stream = self.quinn.recv_stream(stream_id(id));
+        let Ok(mut chunks) = stream.read(true) else { return Read::Reset(codes::stream::NO_ERROR) };
+        while max > 0 {
+            match chunks.next(max) {
+                Ok(Some(chunk)) => {
+                    max -= chunk.bytes.len();
+                    take(&chunk.bytes);
+                }
+                Ok(None) => return Read::Finished,
+                Err(ReadError::Blocked) => return Read::Blocked,
+                Err(ReadError::Reset(code)) => return Read::Reset(stream_code(code)),
+            }
+        }
+        Read::More
+    }
+
+    fn write(&mut self, id: u64, data: &mut Bytes) {
+        // An event follows each error that matters.
+        let _ = self.quinn.send_stream(stream_id(id)).write_chunks(std::slice::from_mut(data));
+    }
+
+    fn finish(&mut self, id: u64) {
+        let _ = self.quinn.send_stream(stream_id(id)).finish();
+    }
+
+    fn reset(&mut self, id: u64, code: u32) {
+        let _ = self.quinn.send_stream(stream_id(id)).reset(code.into());
+    }
+
+    fn stop(&mut self, id: u64, code: u32) {
+        let _ = self.quinn.recv_stream(stream_id(id)).stop(code.into());
+    }
+
+    fn stopped(&mut self, id: u64) -> Option<u32> {
+        self.quinn.send_stream(stream_id(id)).stopped().map_or(Some(0), |code| code.map(stream_code))
+    }
+
+    fn set_priority(&mut self, id: u64, priority: Priority) {
+        let _ = self.quinn.send_stream(stream_id(id)).set_priority(priority as i32 - Priority::Normal as i32);
+    }
+
+    fn is_acknowledged(&mut self, unfinished: u64) -> bool {
+        // quinn does not tell what it holds. With a send window of one byte, it takes a write only if that is nothing.
+        self.quinn.set_send_window(1);
+        let is_empty = self.quinn.send_stream(stream_id(unfinished)).write(&[]).is_ok();
+        self.quinn.set_send_window(self.send_window());
+        is_empty
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.leave();
+    }
+}
+
+fn stream_id(id: u64) -> StreamId {
+    StreamId::new(if id & 1 == 0 { Side::Client } else { Side::Server }, Dir::Bi, id >> 2)
+}
+
+fn stream_code(code: VarInt) -> u32 {
+    code.into_inner().try_into().unwrap_or(codes::stream::CODE_OUT_OF_RANGE)
+}
+
+fn broken(rule: &str) -> CloseReason {
+    CloseReason::Protocol(ProtocolError::Quic(rule.to_owned()))
+}
+
+/// The peer's own words are left out, since they could be anything.
+pub(crate) fn reason_of(error: ConnectionError, starter: &Starter) -> CloseReason {
+    if let Some(failure) = starter.failure.get() {
+        return CloseReason::Protocol(failure.clone().into());
+    }
+    match error {
+        ConnectionError::ApplicationClosed(close) if close.reason == ABORTED => CloseReason::Io,
+        ConnectionError::ApplicationClosed(close) => CloseReason::Remote {
+            code: close.error_code.into_inner().try_into().unwrap_or(codes::connection::CODE_OUT_OF_RANGE),
+        },
+        ConnectionError::ConnectionClosed(close) => match (close.error_code, u64::from(close.error_code)) {
+            (TransportErrorCode::CONNECTION_REFUSED, _) => CloseReason::DeniedByRemote,
+            // An application's code is not sent during the handshake.
+            (TransportErrorCode::NO_ERROR | TransportErrorCode::APPLICATION_ERROR, _) => CloseReason::Eof,
+            (_, code @ 0x100..0x200) => CloseReason::Protocol(ProtocolError::Tls(Alert(code as u8).into())),
+            (code, _) => CloseReason::Failed { cause: format!("the peer ended QUIC with an error: {code}") },
+        },
+        ConnectionError::TransportError(error) => broken(&error.to_string()),
+        ConnectionError::VersionMismatch => broken("the peer does not speak version 1"),
+        ConnectionError::TimedOut => CloseReason::KeepAliveTimeout,
+        ConnectionError::Reset => CloseReason::Io,
+        ConnectionError::LocallyClosed => CloseReason::Local,
+        ConnectionError::CidsExhausted => CloseReason::Failed { cause: error.to_string() },
+    }
+}

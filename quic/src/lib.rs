@@ -1,0 +1,49 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod clock;
+mod config;
+mod connection;
+mod endpoint;
+mod handshake;
+mod keys;
+mod pending;
+mod routes;
+mod unproven;
+
+use std::{net::SocketAddr, sync::Arc};
+
+use septa_core::{Host, Seed, quic};
+use septa_tls::Tls;
+
+/// Adds QUIC to a [`Host`], on UDP sockets that its event loop has bound.
+#[derive(Debug)]
+pub struct Quic {
+    tls: Arc<Tls>,
+    seed: Seed,
+}
+
+impl Quic {
+    /// Creates the QUIC side of the identity of `tls`, which must be that of the host.
+    pub fn new(tls: Arc<Tls>, seed: Seed) -> Self {
+        Self { tls, seed }
+    }
+
+    /// Accepts connections on the socket that is bound to `socket`, and dials from it.
+    ///
+    /// Tell peers its address with [`Host::announce`].
+    pub fn listen(&mut self, host: &mut Host, socket: SocketAddr) {
+        host.add_udp_socket(self.endpoint(socket), true);
+    }
+
+    /// Dials from the socket that is bound to `socket`, if no listening one reaches the peer.
+    pub fn dial_from(&mut self, host: &mut Host, socket: SocketAddr) {
+        host.add_udp_socket(self.endpoint(socket), false);
+    }
+
+    /// Creates the endpoint of a socket, for another scheduler than `Host`.
+    #[doc(hidden)]
+    pub fn endpoint(&mut self, socket: SocketAddr) -> Box<dyn quic::Endpoint> {
+        Box::new(endpoint::Endpoint::new(self.tls.clone(), socket, self.seed.child("endpoint")))
+    }
+}
