@@ -105,13 +105,16 @@ int main(int argc, char **argv) {
         for (size_t i = 0; i < sizeof pattern; i++) pattern[i] = (uint8_t)(i % PERIOD);
         message = argc > 4 ? number(argv[4], 1, PTRDIFF_MAX) : 100;
         total = message * (argc > 5 ? number(argv[5], 1, PTRDIFF_MAX / message) : 1);
+        if (strstr(argv[2], "/quic-v1")) open_udp(0);
         check(septa_connect(host, now(), argv[2]));
     } else {
         check(septa_serve(host, protocol));
         uint16_t port = listen_on(argc > 2 ? (uint16_t)number(argv[2], 0, UINT16_MAX) : 0);
+        open_udp(port);
         char peer[SEPTA_PEER_SIZE];
         check(septa_peer_id(host, peer, sizeof peer));
         printf("listening on /ip4/127.0.0.1/tcp/%d/p2p/%s\n", port, peer);
+        printf("and on /ip4/127.0.0.1/udp/%d/quic-v1/p2p/%s\n", port, peer);
     }
     run_host(handle);
     return dialing && !echoed;

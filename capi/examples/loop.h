@@ -27,7 +27,8 @@ struct sock {
 };
 
 static septa_host *host;
-static int epoll, listener, signals;
+static int epoll, listener, signals, udp;
+static uint64_t udp_id;
 static uint8_t buffer[SEPTA_BUFFER];
 /* If it is set, the loop calls it when standard input can be read. */
 static void (*on_input)(void);
@@ -101,6 +102,32 @@ static uint16_t local_address(int fd, char ip[INET_ADDRSTRLEN]) {
     return ntohs(at.sin_port);
 }
 
+/* Opens the socket of QUIC. With a port it listens on 127.0.0.1, and with 0 it only dials. */
+static inline void open_udp(uint16_t port) {
+    struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(port)};
+    at.sin_addr.s_addr = htonl(port ? INADDR_LOOPBACK : INADDR_ANY);
+    udp = socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK, 0);
+    if (udp < 0 || bind(udp, (struct sockaddr *)&at, sizeof at)) err(1, "cannot bind UDP port %d", port);
+    watch(EPOLL_CTL_ADD, udp, EPOLLIN, &udp);
+    char ip[INET_ADDRSTRLEN];
+    uint16_t bound = local_address(udp, ip);
+    check(septa_udp_socket(host, ip, bound, port != 0, &udp_id));
+}
+
+static void send_datagram(const char *ip, uint16_t port, size_t len) {
+    struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(port)};
+    if (inet_pton(AF_INET, ip, &to.sin_addr)) sendto(udp, buffer, len, 0, (struct sockaddr *)&to, sizeof to);
+}
+
+static void receive_datagrams(void) {
+    struct sockaddr_in from = {0};
+    for (int i = 0; i < MAX_READY; i++) {
+        ssize_t len = recvfrom(udp, buffer, sizeof buffer, 0, (struct sockaddr *)&from, &(socklen_t){sizeof from});
+        if (len < 0) return;
+        septa_udp_recv(host, now(), udp_id, inet_ntoa(from.sin_addr), ntohs(from.sin_port), buffer, (size_t)len);
+    }
+}
+
 /* Listens on 127.0.0.1, and returns the port. With relays, set SO_REUSEPORT too. */
 static inline uint16_t listen_on(uint16_t port) {
     struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
@@ -167,6 +194,7 @@ static bool carry_out(const septa_event *event) {
     case SEPTA_RESOLVE: septa_resolved(host, now(), event->socket, ""); break;
     case SEPTA_CONNECT: connect_socket(event->socket, event->text, (uint16_t)event->value); break;
     case SEPTA_SEND: send_buffer(sock, event->value); break;
+    case SEPTA_SEND_UDP: send_datagram(event->text, (uint16_t)event->stream, event->value); break;
     case SEPTA_SHUTDOWN: shutdown(sock->fd, SHUT_WR); break;
     case SEPTA_CLOSE:
         if (sock) close(sock->fd);
@@ -188,6 +216,7 @@ static void wait_for_sockets(int timeout) {
     if (count < 0 && errno != EINTR) err(1, "epoll_wait");
     for (int i = 0; i < count; i++) {
         if (ready[i].data.ptr == &listener) accept_sockets();
+        else if (ready[i].data.ptr == &udp) receive_datagrams();
         else if (ready[i].data.ptr == &signals) septa_shutdown(host, now());
         else socket_ready(ready[i].data.ptr, ready[i].events);
     }

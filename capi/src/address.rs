@@ -2,7 +2,7 @@
 
 use std::{fmt::Display, net::IpAddr, str::FromStr};
 
-use septa_core::{Multiaddr, PeerId, multiaddr::Protocol};
+use septa_core::{Multiaddr, PeerId, multiaddr::{Location, Protocol}};
 use septa_mesh::mdns::Interface;
 
 use crate::{ErrorKind, Result};
@@ -65,7 +65,7 @@ pub(crate) fn parse_interface(text: &str) -> Result<Interface> {
     Ok(Interface { index, ip: parse(ip, "an IP address")?, prefix_len })
 }
 
-/// The parts of a TCP address with a DNS name.
+/// The parts of an address with a DNS name.
 pub(crate) struct Named<'a> {
     pub(crate) name: &'a str,
     pub(crate) port: u16,
@@ -75,10 +75,7 @@ pub(crate) struct Named<'a> {
 
 impl<'a> Named<'a> {
     pub(crate) fn of(address: &'a Multiaddr) -> Option<Self> {
-        let mut parts = address.protocols();
-        let (Some(host), Some(Protocol::Tcp(port)), None) = (parts.next(), parts.next(), parts.next()) else {
-            return None;
-        };
+        let Location { host, port, .. } = address.location()?;
         match host {
             Protocol::Dns(name) => Some(Self { name, port, accepts: |_| true }),
             Protocol::Dns4(name) => Some(Self { name, port, accepts: IpAddr::is_ipv4 }),
@@ -88,12 +85,12 @@ impl<'a> Named<'a> {
     }
 }
 
-/// Whether an address is plain TCP.
+/// Whether an address is plain TCP or QUIC. The node itself ignores QUIC while it has no UDP socket.
 pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
-    address.without_peer().is_some_and(|address| address.socket_addr().is_some() || Named::of(&address).is_some())
+    address.location().is_some()
 }
 
-/// Whether an address is plain TCP, or a circuit through a relay at such an address.
+/// Whether an address is dialable, or a circuit through a relay at such an address.
 pub(crate) fn is_reachable(address: &Multiaddr) -> bool {
     is_dialable(address) || address.relay_addr().is_some_and(|relay| is_dialable(&relay))
 }
@@ -102,5 +99,5 @@ pub(crate) fn check_reachable(address: &Multiaddr) -> Result<()> {
     if is_reachable(address) {
         return Ok(());
     }
-    Err(ErrorKind::Invalid.because(format_args!("{address} cannot be dialed; only plain TCP can, or a relay on it")))
+    Err(ErrorKind::Invalid.because(format_args!("{address} cannot be dialed; only plain TCP can, /quic-v1, or a relay on them")))
 }

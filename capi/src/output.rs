@@ -1,4 +1,6 @@
-//! The results of polling a host that uses channels, topics, requests or relays.
+//! The results of polling a host that uses QUIC, channels, topics, requests or relays.
+
+use std::net::SocketAddr;
 
 use bytes::Bytes;
 use septa_core::PeerId;
@@ -67,6 +69,15 @@ pub enum Output {
     Recovered {
         /// The name of that part.
         part: String,
+    },
+    /// Send the front of the buffer as one datagram. Drop it if the socket is full.
+    SendUdp {
+        /// The number from [`Host::udp_socket`].
+        socket: u64,
+        /// The receiver.
+        to: SocketAddr,
+        /// The number of bytes.
+        len: usize,
     },
 }
 

@@ -298,9 +298,11 @@ pub(crate) struct ChatArgs {
     #[arg(long, value_parser = nick)]
     pub(crate) nick: Option<String>,
     /// Address to listen on; can be repeated. Default: 0.0.0.0:0, and the same for IPv6.
+    ///
+    /// HOST:PORT stands for both TCP and QUIC. A multiaddr, tcp://HOST:PORT or quic://HOST:PORT names one of them.
     #[arg(long, value_name = "ADDRESS")]
-    #[arg(value_delimiter = ',', value_parser = address::to_listen)]
-    pub(crate) listen: Vec<Multiaddr>,
+    #[arg(value_delimiter = ',', value_parser = address::to_listen_on_both)]
+    pub(crate) listen: Vec<address::Listen>,
     #[command(flatten)]
     pub(crate) relays: Relays,
     /// Neither search the local network nor announce this node there.
@@ -322,7 +324,7 @@ pub(crate) struct ChatArgs {
 /// Arguments of every command that dials.
 #[derive(Args, Debug)]
 pub(crate) struct DialArgs {
-    /// The peer's address, such as /ip4/127.0.0.1/tcp/4001/p2p/12D3Koo...
+    /// The peer's address, such as /ip4/127.0.0.1/tcp/4001/p2p/12D3Koo..., or with /udp/4001/quic-v1 for QUIC.
     #[arg(value_parser = address::of_peer)]
     pub(crate) address: Multiaddr,
     /// Accept any peer at the address. Required if the address has no /p2p part. An impostor then goes undetected.
@@ -335,7 +337,7 @@ pub(crate) struct DialArgs {
     /// everything that the connections carried.
     #[arg(long, value_name = "FILE")]
     pub(crate) keylog: Option<PathBuf>,
-    /// The security protocol to propose. TLS is faster between processors with AES instructions.
+    /// The security protocol to propose over TCP. TLS is faster between processors with AES instructions.
     #[arg(long, value_enum, default_value_t, ignore_case = true, conflicts_with = "keylog")]
     pub(crate) security: Security,
     /// Give up after this time, and print what was measured. Default: 30 s; for `ping`, 30 s for the connection and for

@@ -2,22 +2,45 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use septa_core::Multiaddr;
-use septa_driver::{Node, Runtime};
+use septa_core::{Multiaddr, multiaddr::Transport};
+use septa_driver::{ListenError, Node, Runtime};
 
-use crate::failure::Failure;
+use crate::{args::address::Listen, failure::Failure, output::warn};
 
-/// Listens on `addresses`, or without any on a free port of every address. Returns the listeners.
-pub(crate) async fn listen(node: &Node, addresses: &[Multiaddr]) -> Result<Vec<Multiaddr>, Failure> {
-    let any_ipv4 = [Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, 0).into())];
-    let mut bound = Vec::new();
-    for address in if addresses.is_empty() { &any_ipv4 } else { addresses } {
-        bound.push(node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?);
+/// Listens on `addresses`, or without any on a free port of every address. Returns the listeners, those of TCP first.
+pub(crate) async fn listen(node: &Node, addresses: &[Listen]) -> Result<Vec<Multiaddr>, Failure> {
+    let any_ipv4 = [Listen { address: Transport::Tcp.at((Ipv4Addr::UNSPECIFIED, 0).into()), adds_quic: true }];
+    let (mut bound, mut twins) = (Vec::new(), Vec::new());
+    for Listen { address, adds_quic } in if addresses.is_empty() { &any_ipv4 } else { addresses } {
+        let listener =
+            node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
+        let is_any_port = address.socket_addr().is_some_and(|at| at.port() == 0);
+        twins.extend(listener.socket_addr().filter(|_| *adds_quic).map(|at| (at, is_any_port)));
+        bound.push(listener);
     }
-    if addresses.is_empty() {
-        bound.extend(listen_on_ipv6(node, bound[0].socket_addr().map_or(0, |at| at.port())).await);
+    if addresses.is_empty()
+        && let Some(listener) = listen_on_ipv6(node, twins[0].0.port()).await
+    {
+        twins.extend(listener.socket_addr().map(|at| (at, true)));
+        bound.push(listener);
+    }
+    for (at, is_any_port) in twins {
+        if !bound.iter().any(|named| named.socket() == Some((Transport::Quic, at))) {
+            bound.extend(add_quic(node, at, is_any_port).await);
+        }
     }
     Ok(bound)
+}
+
+/// Listens on the UDP port with the number of a TCP listener. A failure leaves TCP, which reaches every peer.
+async fn add_quic(node: &Node, at: SocketAddr, is_any_port: bool) -> Option<Multiaddr> {
+    let listening = match node.listen(&Transport::Quic.at(at)).await {
+        Err(_) if is_any_port => node.listen(&Transport::Quic.at(SocketAddr::new(at.ip(), 0))).await,
+        listening => listening,
+    };
+    // With --keylog, the node has no QUIC.
+    let is_off = matches!(listening, Err(ListenError::Unsupported { .. }));
+    listening.inspect_err(|error| _ = (!is_off).then(|| warn(format_args!("{error}; only TCP is used there")))).ok()
 }
 
 /// Listens on every IPv6 address, at `port` if that is free. `None` on a machine without IPv6.
@@ -29,13 +52,25 @@ pub(crate) async fn listen_on_ipv6(node: &Node, port: u16) -> Option<Multiaddr> 
     }
 }
 
-/// Returns each IP and port on which the node listens. Loopback is left out unless there is nothing else.
-pub(crate) async fn own_sockets(node: &Node) -> Vec<SocketAddr> {
-    served_sockets(&**node.runtime(), &Vec::from_iter(node.listen_addrs().iter().filter_map(Multiaddr::socket_addr)))
-        .await
+/// Returns each address at which the node listens on a transport. Loopback is left out unless there is nothing else.
+pub(crate) async fn own_addresses_of(node: &Node, transport: Transport) -> Vec<Multiaddr> {
+    let listeners = node.listen_addrs().iter().filter_map(Multiaddr::socket).collect::<Vec<_>>();
+    let listeners = Vec::from_iter(listeners.into_iter().filter(|(own, _)| *own == transport).map(|(_, at)| at));
+    served_sockets(&**node.runtime(), &listeners).await.into_iter().map(|at| transport.at(at)).collect()
 }
 
-/// Works like [`own_sockets`], for any listeners.
+/// Returns the addresses for people to type: those of TCP, which every firewall and version passes, or else of QUIC.
+pub(crate) async fn own_addresses(node: &Node) -> Vec<Multiaddr> {
+    let tcp = own_addresses_of(node, Transport::Tcp).await;
+    if tcp.is_empty() { own_addresses_of(node, Transport::Quic).await } else { tcp }
+}
+
+/// The IP of an address of any transport.
+pub(crate) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
+    address.socket().map(|(_, at)| at.ip())
+}
+
+/// Returns each IP and port that the listeners serve.
 pub(crate) async fn served_sockets(runtime: &dyn Runtime, listeners: &[SocketAddr]) -> Vec<SocketAddr> {
     let interfaces = runtime.interfaces().await.unwrap_or_default();
     let has_ipv4 = listeners.iter().any(SocketAddr::is_ipv4);

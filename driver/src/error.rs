@@ -5,6 +5,7 @@ use std::{io, net::SocketAddr, time::Duration};
 use septa_core::{
     Multiaddr, PeerId,
     connection::{self, CloseReason, OpenError, ReadError, RefuseReason, WriteError},
+    multiaddr::Transport,
     multistream,
     node::InvalidValues,
     protocol::{identify, perf, ping},
@@ -59,12 +60,24 @@ pub enum ConfigError {
     },
 }
 
+/// Completes the advice for an address that is not supported.
+fn quic_advice(addr: &Multiaddr) -> &'static str {
+    match (addr.location().map(|at| at.transport), cfg!(feature = "quic")) {
+        (Some(Transport::Quic), false) => "; QUIC needs the feature `quic`",
+        (Some(Transport::Quic), true) if addr.socket().is_some() => {
+            "; QUIC is off with `quic(false)`, `tls(false)` or a key log"
+        }
+        (_, true) => ", or with /udp/<port>/quic-v1",
+        (_, false) => "",
+    }
+}
+
 /// The listener was not created.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ListenError {
     /// The address is not suitable for listening.
-    #[error("cannot listen on {addr}: use /ip4/<address>/tcp/<port> or /ip6/<address>/tcp/<port>")]
+    #[error("cannot listen on {addr}: use /ip4/<address>/tcp/<port> or /ip6/<address>/tcp/<port>{}", quic_advice(addr))]
     Unsupported {
         /// The address.
         addr: Multiaddr,
@@ -138,8 +151,8 @@ pub enum AcceptError {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConnectError {
-    /// The address has no TCP host and port, or uses an unsupported transport.
-    #[error("cannot connect to {addr}: use /ip4, /ip6, /dns, /dns4 or /dns6 with /tcp/<port>")]
+    /// The address has no host and port, or a transport that is unknown or turned off.
+    #[error("cannot connect to {addr}: use /ip4, /ip6, /dns, /dns4 or /dns6 with /tcp/<port>{}", quic_advice(addr))]
     Unsupported {
         /// The address.
         addr: Multiaddr,
@@ -174,7 +187,7 @@ pub enum ConnectError {
         /// The operating system's description.
         cause: String,
     },
-    /// The TCP connection failed. If several addresses were tried, this is the error of the last.
+    /// The socket failed. If several addresses were tried, this is the error of the last.
     #[error("cannot connect to {addr}: {}", describe_with(*kind, CONNECT_HINTS))]
     Io {
         /// The address.
@@ -182,7 +195,7 @@ pub enum ConnectError {
         /// The cause. `QuotaExceeded` means that there are too many open files.
         kind: io::ErrorKind,
     },
-    /// The TCP connection failed for a reason that has no [`ErrorKind`](io::ErrorKind).
+    /// The socket failed for a reason that has no [`ErrorKind`](io::ErrorKind).
     #[error("cannot connect to {addr}: {cause}")]
     System {
         /// The address.
@@ -196,7 +209,7 @@ pub enum ConnectError {
         /// The address passed by the caller.
         addr: Multiaddr,
     },
-    /// TCP connected, but the handshake failed.
+    /// The handshake failed. Over QUIC, that includes a peer that never responded.
     #[error("cannot connect to {addr}: {reason}")]
     Upgrade {
         /// The address.

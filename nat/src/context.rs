@@ -13,7 +13,9 @@ use septa_core::{
     protocol::identify::RemoteInfo,
 };
 
-use crate::{autonat::DIAL_REQUEST, dcutr::DCUTR, event::Event, public::allows, relay::HOP, socket::Socket, streams::Streams};
+use crate::{
+    autonat::DIAL_REQUEST, dcutr::DCUTR, event::Event, public::allows, relay::HOP, socket::Socket, streams::Streams,
+};
 
 #[derive(Debug)]
 pub(crate) struct Context {
@@ -78,9 +80,8 @@ pub(crate) struct Claims {
 
 impl PeerLink {
     pub(crate) fn new(connection_info: &Arrival) -> Self {
-        let socket = |addr: Option<&Multiaddr>| {
-            addr.and_then(Socket::of).filter(|_| connection_info.path == Path::Direct)
-        };
+        let socket =
+            |addr: Option<&Multiaddr>| addr.and_then(Socket::of).filter(|_| connection_info.path == Path::Direct);
         let (local, remote) = (socket(connection_info.local.as_ref()), socket(Some(&connection_info.remote)));
         let mut link = Self { role: connection_info.role, path: connection_info.path, local, remote, claims: None };
         connection_info.info.iter().for_each(|info| link.identified(info));
@@ -93,7 +94,10 @@ impl PeerLink {
         self.claims = Some(Claims {
             observed: info.observed_addr.as_ref().and_then(Socket::of).filter(|_| is_direct),
             // Half of the addresses that a peer can name are left for the punch.
-            public: addrs.filter(|addr| !is_direct && allows(Scope::Global, addr.addr)).take(MAX_PUNCH_ADDRS / 2).collect(),
+            public: addrs
+                .filter(|addr| !is_direct && allows(Scope::Global, addr.addr))
+                .take(MAX_PUNCH_ADDRS / 2)
+                .collect(),
             is_relay: info.protocols.contains(&HOP),
             is_autonat_server: info.protocols.contains(&DIAL_REQUEST),
             punches: info.protocols.contains(&DCUTR),

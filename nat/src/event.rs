@@ -4,9 +4,10 @@ use alloc::{boxed::Box, string::ToString};
 use core::net::SocketAddr;
 
 use bytes::Bytes;
-use septa_core::{multiaddr::Transport, 
+use septa_core::{
     Instant, PeerId,
     machine::{DialogueId, Failure},
+    multiaddr::Transport,
     node::{AttemptId, Circuit, DialFailure},
 };
 

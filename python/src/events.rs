@@ -9,7 +9,7 @@ use septa_capi::{Event, InfoField, Output};
 
 use crate::errors::exception;
 
-/// Converts an event. `data` is that of a `Send` or a `Multicast`, and `info` lists a field of the peer on a socket.
+/// Converts an event. `data` is that of an event that sends, and `info` lists a field of the peer on a socket.
 pub(crate) fn convert<'py>(
     py: Python<'py>,
     output: Output,
@@ -31,6 +31,7 @@ pub(crate) fn convert<'py>(
             return new!(Dropped, handle, peer.map(|peer| peer.to_string()), error.to_string());
         }
         Output::Cancelled { request, .. } => return new!(Cancelled, request),
+        Output::SendUdp { socket, to, .. } => return new!(SendUdp, socket, to.ip().to_string(), to.port(), data),
         Output::Reserved => return new!(Reserved),
         Output::Failing { part, cause } => return new!(Failing, part, cause),
         Output::Recovered { part } => return new!(Recovered, part),

@@ -104,7 +104,7 @@ impl Host {
         let (now, mut data) = (self.clock.now()?, None);
         let event = self.with(|host, scratch| {
             let event = host.poll_output(now, &mut scratch[..BUFFER])?;
-            if let Some(Output::Event(Event::Send { len, .. }) | Output::Multicast { len, .. }) = event {
+            if let Some(Output::Event(Event::Send { len, .. }) | Output::Multicast { len, .. } | Output::SendUdp { len, .. }) = event {
                 data = Some(PyBytes::new(py, &scratch[..len]));
             }
             Ok(event)
@@ -192,6 +192,19 @@ impl Host {
     #[pyo3(signature = (socket, rest = None))]
     fn sent(&self, socket: u64, rest: Option<&[u8]>) -> PyResult<()> {
         self.timed(|host, now| host.sent(now, socket, rest.unwrap_or_default()))
+    }
+
+    /// Add a UDP socket that you have bound to `ip` and `port`, and return its number. The host then dials QUIC from it.
+    ///
+    /// With `listen` it also accepts connections; tell peers with `announce`. Close the socket after `Stopped`.
+    #[pyo3(signature = (ip, port, listen = true))]
+    fn udp_socket(&self, ip: &str, port: u16, listen: bool) -> PyResult<u64> {
+        self.with(|host, _| host.udp_socket(address(ip, port)?, listen))
+    }
+
+    /// Pass in a datagram that a UDP socket has received from `ip` and `port`.
+    fn udp_recv(&self, socket: u64, ip: &str, port: u16, data: &[u8]) -> PyResult<()> {
+        self.timed(|host, now| host.udp_recv(now, socket, address(ip, port)?, data))
     }
 
     /// Report that a socket has room. If it has a rest, `Send` follows.

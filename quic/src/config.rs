@@ -40,9 +40,9 @@ const VERSION: u32 = 1;
 
 pub(crate) fn endpoint(reset_key: ResetKey, seed: Seed) -> EndpointConfig {
     let (mut config, seed) = (EndpointConfig::new(Arc::new(reset_key)), Mutex::new(seed));
-    config.supported_versions(vec![VERSION]).cid_generator(move || {
-        Box::new(Ids(seed.lock().unwrap_or_else(PoisonError::into_inner).public_stream()))
-    });
+    config
+        .supported_versions(vec![VERSION])
+        .cid_generator(move || Box::new(Ids(seed.lock().unwrap_or_else(PoisonError::into_inner).public_stream())));
     config
 }
 

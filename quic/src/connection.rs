@@ -3,6 +3,7 @@
 use std::{
     net::{IpAddr, SocketAddr},
     sync::Arc,
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -39,6 +40,8 @@ pub(crate) struct Connection {
     local_ip: Option<IpAddr>,
     /// quinn needs `&mut` to tell it.
     deadline: Option<Instant>,
+    /// No deadline is earlier.
+    earliest: Instant,
     /// Whether waiting after the close is useless: the peer has closed, too, or has never been heard.
     is_alone: bool,
     /// The length of the last batch, as a guess for the next.
@@ -54,7 +57,18 @@ impl Connection {
         is_unproven: bool,
     ) -> Self {
         let (handle, local_ip) = (Some(handle), quinn.local_ip());
-        Self { shared, handle, quinn, starter, is_unproven, local_ip, deadline: None, is_alone: false, last_len: 0 }
+        Self {
+            shared,
+            handle,
+            quinn,
+            starter,
+            is_unproven,
+            local_ip,
+            deadline: None,
+            earliest: Instant::EPOCH,
+            is_alone: false,
+            last_len: 0,
+        }
     }
 
     /// Follows every call that can concern the endpoint or the timers.
@@ -67,7 +81,7 @@ impl Connection {
                 response.into_iter().for_each(|response| self.quinn.handle_event(response));
             }
         }
-        self.deadline = self.quinn.poll_timeout().map(|at| self.shared.clock.to_core(at));
+        self.deadline = self.quinn.poll_timeout().map(|at| self.shared.clock.to_core(at).max(self.earliest));
     }
 
     /// Makes the endpoint forget it. Further packets of the peer then get a stateless reset.
@@ -94,7 +108,8 @@ impl Connection {
 
 impl quic::Connection for Connection {
     fn handle_datagrams(&mut self, _: Instant) -> usize {
-        let Some(queue) = self.handle.map(|handle| self.shared.lock().routes.take(handle)).filter(|it| it.len > 0) else {
+        let Some(queue) = self.handle.map(|handle| self.shared.lock().routes.take(handle)).filter(|it| it.len > 0)
+        else {
             return 0;
         };
         self.local_ip = self.local_ip.or(queue.local_ip);
@@ -107,6 +122,8 @@ impl quic::Connection for Connection {
 
     fn handle_timeout(&mut self, now: Instant) {
         self.quinn.handle_timeout(self.shared.clock.to_std(now));
+        // With a tiny round-trip time, quinn's pacer asks for the same instant again. A simulated clock would stand still.
+        self.earliest = now.saturating_add(Duration::from_micros(1));
         self.settle();
     }
 

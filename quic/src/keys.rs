@@ -47,11 +47,13 @@ impl HeaderKey {
 // quinn has no way to fail here. A packet that is left as it was fails authentication instead.
 impl crypto::HeaderKey for HeaderKey {
     fn decrypt(&self, number_at: usize, packet: &mut [u8]) {
-        let _ = self.split(number_at, packet).map(|(sample, first, number)| self.0.decrypt_in_place(sample, first, number));
+        let _ =
+            self.split(number_at, packet).map(|(sample, first, number)| self.0.decrypt_in_place(sample, first, number));
     }
 
     fn encrypt(&self, number_at: usize, packet: &mut [u8]) {
-        let _ = self.split(number_at, packet).map(|(sample, first, number)| self.0.encrypt_in_place(sample, first, number));
+        let _ =
+            self.split(number_at, packet).map(|(sample, first, number)| self.0.encrypt_in_place(sample, first, number));
     }
 
     fn sample_size(&self) -> usize {

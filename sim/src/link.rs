@@ -1,4 +1,4 @@
-//! How a simulated TCP connection behaves.
+//! How the links between simulated hosts behave.
 
 use std::{
     sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed},
@@ -43,12 +43,14 @@ pub struct LinkOptions {
     pub write_cut: Cut,
     /// The one-way delay. A dial takes a round trip. Default: 0 s.
     pub latency: Duration,
-    /// The maximum random delay that is added to the latency of each write. Data is never reordered. Default: 0 s.
+    /// The maximum random delay that is added to the latency of each write. It reorders datagrams, but never the
+    /// data of TCP. Default: 0 s.
     pub jitter: Duration,
     /// Bytes per second in each direction; 0 counts as 1, and `None` is unlimited.
     ///
     /// Writes queue for the link, and each arrives as a whole when its last byte does. Throughput is also limited to
-    /// one [`capacity`](Self::capacity) per [`latency`](Self::latency). Default: none.
+    /// one [`capacity`](Self::capacity) per [`latency`](Self::latency). Datagrams have a queue of their own, of one
+    /// capacity and at least 16 KiB, beyond which they are lost. Default: none.
     pub bandwidth: Option<u64>,
     /// Resets both directions once either has carried this many bytes. Default: none.
     pub reset_after: Option<u64>,

@@ -6,6 +6,7 @@ use std::{
     net::{IpAddr, SocketAddr},
     sync::{Arc, Mutex, PoisonError, Weak},
     task::{Context, Poll, Waker},
+    time::Duration,
 };
 
 use septa_core::{Instant, Seed};
@@ -28,6 +29,8 @@ use crate::{
 
 /// Maximum number of connections that wait for an accept, per listener; further ones are refused.
 const BACKLOG: usize = 128;
+/// The bytes that a line queues at least, before it drops datagrams. A first flight of QUIC must fit.
+const MIN_DATAGRAM_QUEUE: usize = 16 * 1024;
 /// The first of the ports that are chosen when port 0 is requested.
 pub(crate) const FIRST_FREE_PORT: u16 = 49152;
 
@@ -58,6 +61,8 @@ struct State {
     /// Dials that are blocked by stalls, in the order in which they were blocked.
     held_dials: BTreeMap<u64, Waker>,
     last_held_dial: u64,
+    /// When each direction with a limited bandwidth has sent its datagrams.
+    lines_free: BTreeMap<(HostId, HostId), Instant>,
     /// The randomness of dials and datagrams.
     rng: LazyRng,
 }
@@ -114,6 +119,7 @@ impl Network {
             dial_faults: Vec::new(),
             held_dials: BTreeMap::new(),
             last_held_dial: 0,
+            lines_free: BTreeMap::new(),
             rng,
         };
         Self { schedule, sink, state: Mutex::new(state), topology: Mutex::default(), sockets: Mutex::default() }
@@ -311,16 +317,22 @@ impl Network {
         self.directions(|(from, _)| from == host).iter().for_each(Direction::count_as_lost);
     }
 
-    /// When a datagram that is sent now arrives. `None` if a cut or a stall loses it; the stall is counted.
-    pub(crate) fn datagram_arrival(&self, from: HostId, to: HostId) -> Option<Instant> {
+    /// When a datagram of `len` bytes that is sent now arrives. `None` if a cut, a stall or a full line loses it.
+    pub(crate) fn datagram_arrival(&self, from: HostId, to: HostId, len: usize) -> Option<Instant> {
         if from == to {
             return Some(self.now());
         }
-        let is_lost = self.lock(|state| {
+        let waits = self.lock(|state| {
             let stall = state.stalls.iter().find(|stall| stall.fault.cuts(from, to));
-            stall.inspect(|stall| self.sink.fired_between(stall.why.kind, from, to)).is_some() || state.is_cut
-        });
-        (!is_lost).then(|| self.draw_arrival(from, to))
+            let is_lost = stall.inspect(|stall| self.sink.fired_between(stall.why.kind, from, to)).is_some();
+            (!is_lost && !state.is_cut).then(|| state.queue_datagram(self.now(), (from, to), len))?
+        })?;
+        Some(self.draw_arrival(from, to).saturating_add(waits))
+    }
+
+    /// Draws a number less than `below`, for the faults of datagrams.
+    pub(crate) fn draw(&self, below: u64) -> u64 {
+        self.lock(|state| state.rng.next_u64()) % below.max(1)
     }
 
     /// Lets a dial pass in these directions, or wakes it when it can ask again.
@@ -459,6 +471,20 @@ impl Network {
 }
 
 impl State {
+    /// Returns the time until a datagram has left. `None` if the queue of the line is full.
+    fn queue_datagram(&mut self, now: Instant, way: (HostId, HostId), len: usize) -> Option<Duration> {
+        let LinkOptions { bandwidth: Some(bandwidth), capacity, .. } = self.common.options else {
+            return Some(Duration::ZERO);
+        };
+        let time_of = |len: usize| Duration::from_nanos((len as u64).saturating_mul(1_000_000_000) / bandwidth.max(1));
+        let free = self.lines_free.entry(way).or_insert(now);
+        let waits = free.saturating_duration_since(now);
+        (waits <= time_of(capacity.max(MIN_DATAGRAM_QUEUE))).then(|| {
+            *free = now.saturating_add(waits + time_of(len));
+            waits + time_of(len)
+        })
+    }
+
     fn is_accepting(&self, to: HostId, remote: SocketAddr) -> bool {
         let accepts = |bound: IpAddr| bound == remote.ip() || bound.is_unspecified();
         let listening = self.listeners.get(&port_of(to, remote));

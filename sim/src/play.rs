@@ -7,13 +7,14 @@ use std::{
     time::Duration,
 };
 
-use septa_core::Instant;
+use septa_core::{Instant, multiaddr::Transport};
 
 use crate::{
     Broken, Failed, Panicked, Run, Scenario, Simulation, Stats, TraceHash,
     export::Exported,
     plan::{FaultKind, Plan},
     report::{Report, escape},
+    scenario::transport_of,
     simulation::NO_PANICS,
 };
 
@@ -49,7 +50,12 @@ impl Outcome {
 /// Returns the plan for a seed of a scenario, with `nodes` hosts or the default number.
 pub fn plan_of(scenario: &dyn Scenario, seed: u64, nodes: Option<u32>) -> Plan {
     let hosts = nodes.unwrap_or_else(|| scenario.nodes());
-    let mut plan = scenario.menu(hosts).draw_among(seed, Some(hosts));
+    let (menu, is_quic) = (scenario.menu(hosts), transport_of(scenario, seed) == Transport::Quic);
+    let mut plan = if is_quic { menu.over_quic() } else { menu }.draw_among(seed, Some(hosts));
+    if is_quic {
+        // Jitter reorders datagrams, which QUIC takes for loss. Only a fault may do that, since the run must recover.
+        plan.link.latency += std::mem::take(&mut plan.link.jitter);
+    }
     plan.scenario = Some(scenario.name().to_owned());
     plan.nodes = nodes;
     plan
@@ -112,7 +118,8 @@ pub fn play_exported(
 
 fn play_in(simulation: Simulation, scenario: &dyn Scenario, plan: &Plan) -> (Outcome, Simulation) {
     let nodes = plan.nodes.unwrap_or_else(|| scenario.nodes());
-    let run = Run::new(simulation, plan, nodes, scenario.coverage());
+    let mut run = Run::new(simulation, plan, nodes, scenario.coverage());
+    run.transport = transport_of(scenario, plan.seed);
     run.simulation.forbid_panics();
     let result = catch_unwind(AssertUnwindSafe(|| scenario.play(&run).and_then(|()| run.confirm())));
     let result = result.unwrap_or_else(|payload| Err(Failed::Panicked(crate::executor::message(&*payload))));

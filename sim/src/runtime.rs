@@ -115,10 +115,10 @@ impl Runtime for SimRuntime {
     }
 
     fn bind_udp(&self, bind: UdpBind) -> BoxFuture<'static, io::Result<Box<dyn UdpSocket>>> {
-        let (udp, id, alive) = (self.world.udp.clone(), self.host.id, self.check_alive());
+        let (udp, host, alive) = (self.world.udp.clone(), self.host.clone(), self.check_alive());
         Box::pin(async move {
             alive?;
-            udp.bind(id, &bind)
+            udp.bind(host, &bind)
         })
     }
 

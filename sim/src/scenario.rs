@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt, sync::OnceLock, time::Duration};
 
-use septa_core::Instant;
+use septa_core::{Instant, multiaddr::Transport};
 
 use crate::{
     Broken, Coverage, Menu, Simulation, Stalled, Stats,
@@ -33,6 +33,14 @@ pub trait Scenario: Sync {
         Menu::standard(nodes)
     }
 
+    /// The transports that its nodes can use, of which each seed draws [one](Run::transport). Default: TCP.
+    ///
+    /// Beside TCP, two seeds of seven draw QUIC. If the menu has faults that only TCP has, such as resets and failing
+    /// dials, their plans have the [faults of datagrams](crate::plan::UdpFault) instead.
+    fn transports(&self) -> &'static [Transport] {
+        &[Transport::Tcp]
+    }
+
     /// The situations that its runs are expected to [meet](Coverage::note). Default: none.
     ///
     /// Each must occur at least once in many seeds: otherwise the scenario tests less than it seems to.
@@ -54,6 +62,12 @@ pub trait Scenario: Sync {
     fn play(&self, run: &Run<'_>) -> Result<(), Failed>;
 }
 
+/// Returns the transport that a seed draws for a scenario.
+pub(crate) fn transport_of(scenario: &dyn Scenario, seed: u64) -> Transport {
+    let drawn = if matches!(seed % 7, 3 | 5) { Transport::Quic } else { Transport::Tcp };
+    scenario.transports().first().filter(|_| !scenario.transports().contains(&drawn)).copied().unwrap_or(drawn)
+}
+
 /// One run of a [`Scenario`].
 #[derive(Debug)]
 pub struct Run<'p> {
@@ -63,6 +77,8 @@ pub struct Run<'p> {
     pub plan: &'p Plan,
     /// The number of hosts to create.
     pub nodes: u32,
+    /// The transport to listen and dial with; see [`Scenario::transports`] and [`Transport::at`].
+    pub transport: Transport,
     /// Records the situations that the run has met.
     pub coverage: Coverage,
     /// The former name of [`coverage`](Self::coverage), with the same counts.
@@ -170,6 +186,7 @@ impl<'p> Run<'p> {
             simulation,
             plan,
             nodes,
+            transport: Transport::Tcp,
             sights: coverage.clone(),
             coverage,
             fired: OnceLock::new(),

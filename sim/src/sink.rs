@@ -82,6 +82,12 @@ impl Sink {
         }
     }
 
+    /// Counts a datagram that a host has read.
+    pub(crate) fn count_datagram(&self, host: HostId, len: usize) {
+        self.counters.add_delivery(len);
+        self.traffic.count(|| host);
+    }
+
     /// Counts the connection of a socket as lost, once.
     pub(crate) fn count_as_lost(&self, socket: u64) {
         if self.lost.lock().unwrap_or_else(PoisonError::into_inner).insert(socket / 2) {

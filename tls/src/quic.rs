@@ -2,11 +2,11 @@
 
 use std::{net::Ipv4Addr, sync::Arc};
 
+pub use rustls::quic::{HeaderProtectionKey, Keys, PacketKey, PacketKeySet};
 use rustls::{
     Side,
     quic::{ClientConnection, Connection, KeyChange, ServerConnection, Space, Version},
 };
-pub use rustls::quic::{HeaderProtectionKey, Keys, PacketKey, PacketKeySet};
 use septa_core::{
     ExpectedPeer, Identity, Role, Seed,
     crypto::Provider,
@@ -54,14 +54,22 @@ impl Handshake {
     ///
     /// # Errors
     /// rustls has refused the configuration.
-    pub fn start(tls: &Tls, role: Role, expected: ExpectedPeer, parameters: Vec<u8>, seed: Seed) -> Result<Self, Error> {
+    pub fn start(
+        tls: &Tls,
+        role: Role,
+        expected: ExpectedPeer,
+        parameters: Vec<u8>,
+        seed: Seed,
+    ) -> Result<Self, Error> {
         let (setup, mut lent) = (tls.setup(expected), Some(Lent::new(tls.provider.clone(), seed)));
         let connection = Lent::during(&mut lent, || match role {
             Role::Dialer => {
                 let (config, name) = (Arc::new(setup.client(&ALPN)?), Ipv4Addr::UNSPECIFIED.into());
                 ClientConnection::new(config, Version::V1, name, parameters).map(Connection::from)
             }
-            Role::Listener => ServerConnection::new(Arc::new(setup.server(&ALPN)?), Version::V1, parameters).map(Into::into),
+            Role::Listener => {
+                ServerConnection::new(Arc::new(setup.server(&ALPN)?), Version::V1, parameters).map(Into::into)
+            }
         });
         let connection = connection.map_err(|error| failed(&error))?;
         Ok(Self { connection, setup, lent, space: Space::Initial, next_secrets: None, budget: MAX_HANDSHAKE_LEN })

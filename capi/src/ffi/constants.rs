@@ -38,6 +38,7 @@ pub const SEPTA_SEND: c_int = 3;
 pub const SEPTA_SHUTDOWN: c_int = 4;
 pub const SEPTA_CLOSE: c_int = 5;
 pub const SEPTA_MULTICAST: c_int = 6;
+pub const SEPTA_SEND_UDP: c_int = 7;
 pub const SEPTA_OPENED: c_int = 10;
 pub const SEPTA_CLOSED: c_int = 11;
 pub const SEPTA_DIAL_FAILED: c_int = 12;

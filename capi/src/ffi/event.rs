@@ -138,6 +138,9 @@ impl From<Output> for Fields {
                 of_handle(SEPTA_DROPPED, handle, user).peer(peer).error(&error)
             }
             Output::Cancelled { request, user } => of_handle(SEPTA_CANCELLED, request, user),
+            Output::SendUdp { socket, to, len } => {
+                Self { stream: to.port().into(), ..Self::new(SEPTA_SEND_UDP, socket) }.text(to.ip()).value(len)
+            }
             Output::Reserved => Self::new(SEPTA_RESERVED, 0),
             Output::Failing { part, cause } => Self::new(SEPTA_FAILING, 0).text(format_args!("{part}: {cause}")),
             Output::Recovered { part } => Self::new(SEPTA_RECOVERED, 0).text(part),

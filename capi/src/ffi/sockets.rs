@@ -138,3 +138,37 @@ pub unsafe extern "C" fn septa_set_socket_user(host: *mut septa_host, socket: u6
     // SAFETY: by the contract, unless null, `host` is live.
     status(unsafe { enter(host, |host| host.set_socket_user(socket, user_bits(user))) })
 }
+
+/// See [`Host::udp_socket`](crate::Host::udp_socket).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_udp_socket(
+    host: *mut septa_host,
+    ip: *const c_char,
+    port: u16,
+    listens: c_int,
+    socket: *mut u64,
+) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live, `ip` is terminated and `socket` is writable.
+    status(unsafe {
+        enter(host, |host| {
+            let socket = place(socket)?;
+            socket.write(host.udp_socket((parse_ip(text(ip)?)?, port).into(), listens != 0)?);
+            Ok(())
+        })
+    })
+}
+
+/// See [`Host::udp_recv`](crate::Host::udp_recv).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_udp_recv(
+    host: *mut septa_host,
+    now: u64,
+    socket: u64,
+    ip: *const c_char,
+    port: u16,
+    data: *const u8,
+    len: usize,
+) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live, `ip` is terminated and `data` has `len` bytes.
+    status(unsafe { enter(host, |host| host.udp_recv(now, socket, (parse_ip(text(ip)?)?, port).into(), bytes(data, len)?)) })
+}

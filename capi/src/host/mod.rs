@@ -11,6 +11,7 @@ mod requests;
 mod sockets;
 mod streams;
 mod topics;
+mod udp;
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -31,6 +32,7 @@ use septa_core::{
     protocol::{identify, ping},
 };
 use septa_mesh::topics::Mesh;
+use septa_quic::Quic;
 use septa_tls::Tls;
 use zeroize::Zeroizing;
 
@@ -82,6 +84,7 @@ struct Running {
     sockets: BTreeMap<u64, sockets::Socket>,
     /// Sockets that have room for their rest, each at most once.
     flushable: VecDeque<u64>,
+    udp: udp::Udp,
     lookups: BTreeMap<u64, (AttemptId, Multiaddr)>,
     /// By handle, which is also the stream's tag in the core.
     streams: BTreeMap<u64, streams::Held>,
@@ -201,8 +204,8 @@ impl Host {
         let credentials = Credentials::new(&self.identity, Arc::new(Crypto), self.seed.child("noise"));
         // The library follows no clock, so the dates of certificates are not checked.
         let tls = Tls::new(self.identity.clone(), Arc::new(Crypto), self.seed.child("tls"));
-        let credentials =
-            Arc::new(credentials.with_tls(Arc::new(tls.aes_instructions(septa_tls::has_aes_instructions()))));
+        let tls = Arc::new(tls.aes_instructions(septa_tls::has_aes_instructions()));
+        let credentials = Arc::new(credentials.with_tls(tls.clone()));
         let mut core = septa_core::Host::new(node, config, credentials, now, self.seed.child("host"))
             .map_err(|errors| ErrorKind::Invalid.because(errors))?;
         // The credentials are those of this identity.
@@ -228,6 +231,7 @@ impl Host {
             announcing: None,
             pending: VecDeque::new(),
             phase: machines::Phase::Running,
+            udp: udp::Udp::new(Quic::new(tls, self.seed.child("quic"))),
         };
         if running.nat.relays.is_some() || running.nat.serve_relay.is_some() {
             running.start_nat()?;

@@ -102,7 +102,7 @@ impl Running {
     /// Puts a peer and its address into the book. A kept peer stays kept.
     fn add_peer(&mut self, target: &str, intent: Intent) -> Result<PeerId> {
         let (peer, address) = parse_target(target)?;
-        address.iter().try_for_each(check_reachable)?;
+        address.iter().try_for_each(|address| check_reachable(address).and_then(|()| self.check_transport(address)))?;
         if address.as_ref().is_some_and(Multiaddr::is_circuit) {
             self.start_nat()?;
         }

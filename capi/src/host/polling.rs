@@ -15,7 +15,7 @@ impl Host {
     ///
     /// `buffer` receives the bytes of [`Event::Send`]. It needs [`MIN_BUFFER`] bytes, and [`BUFFER`](crate::BUFFER) is best.
     ///
-    /// With channels, topics, requests or relays, call [`poll_output`](Self::poll_output): this skips their events.
+    /// With QUIC, channels, topics, requests or relays, call [`poll_output`](Self::poll_output): this skips their events.
     #[inline]
     pub fn poll(&mut self, now: u64, buffer: &mut [u8]) -> Result<Option<Event>> {
         loop {
@@ -27,7 +27,7 @@ impl Host {
         }
     }
 
-    /// Works like [`poll`](Self::poll), and also returns the events of channels, topics, requests and relays.
+    /// Works like [`poll`](Self::poll), and also returns the events of QUIC, channels, topics, requests and relays.
     #[inline]
     pub fn poll_output(&mut self, now: u64, buffer: &mut [u8]) -> Result<Option<Output>> {
         if buffer.len() < MIN_BUFFER {
@@ -43,13 +43,17 @@ impl Host {
         running.core.handle_timeout(now);
         loop {
             let running = self.running()?;
-            if let Some(output) = running.poll_machines(buffer) {
+            if let Some(output) = running.udp.poll(buffer)?.or_else(|| running.poll_machines(buffer)) {
                 return Ok(Some(output));
             }
             let event = match running.core.poll(now, buffer) {
                 None if running.end_lingering() => continue,
                 None => return Ok(running.poll_reservations()),
                 Some(host::Output::Transmit(transmit)) => running.send(transmit.id.to_bits(), transmit.len, false),
+                Some(host::Output::Action(host::Action::SendDatagrams(datagrams))) => {
+                    running.udp.queue(&datagrams, buffer);
+                    None
+                }
                 Some(host::Output::Action(action)) => running.request(action),
                 Some(host::Output::Event(event)) => self.translate(event),
             };
@@ -63,7 +67,8 @@ impl Host {
     #[inline]
     pub fn timeout(&mut self, now: u64) -> Result<Option<Duration>> {
         let (running, now) = self.at(now)?;
-        let deadline = if running.flushable.is_empty() { running.core.poll_timeout() } else { Some(now) };
+        let is_busy = !running.flushable.is_empty() || running.udp.has_output();
+        let deadline = if is_busy { Some(now) } else { running.core.poll_timeout() };
         let deadline = match running.phase {
             Phase::Lingering { until, .. } => Some(deadline.map_or(until, |deadline| deadline.min(until))),
             _ => deadline,

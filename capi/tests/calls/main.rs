@@ -20,3 +20,4 @@ mod pair;
 mod peers;
 mod setup;
 mod streams;
+mod udp;

@@ -5,7 +5,10 @@ mod tests;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use septa_core::{Multiaddr, PeerId, multiaddr::Protocol};
+use septa_core::{
+    Multiaddr, PeerId,
+    multiaddr::{Protocol, Transport},
+};
 
 /// The usual port of libp2p, and that of `septa relay`.
 const PORT: u16 = 4001;
@@ -17,14 +20,32 @@ struct Defaults {
     port: Option<u16>,
 }
 
+/// An address that stands for both transports, unless it was written as a multiaddr, which names one.
+#[derive(Clone, Debug)]
+pub(crate) struct Listen {
+    pub(crate) address: Multiaddr,
+    pub(crate) adds_quic: bool,
+}
+
+/// Works like [`to_listen`], for the commands that listen on both transports.
+pub(super) fn to_listen_on_both(text: &str) -> Result<Listen, String> {
+    let address = to_listen(text)?;
+    Ok(Listen { adds_quic: !names_transport(text), address })
+}
+
+pub(crate) fn names_transport(text: &str) -> bool {
+    ["tcp", "quic"].iter().any(|name| text.split([':', '/', '-']).any(|word| word == *name))
+}
+
 /// Parses an address to listen on. A port alone stands for every IPv4 address of this machine.
 pub(crate) fn to_listen(text: &str) -> Result<Multiaddr, String> {
     check_brackets(bare(text))?;
     let defaults = Defaults { ip: Some(Ipv4Addr::UNSPECIFIED), port: Some(PORT) };
-    parse(text, defaults).ok().filter(|address| address.socket_addr().is_some()).ok_or_else(|| {
+    parse(text, defaults).ok().filter(|address| address.socket().is_some()).ok_or_else(|| {
         let Remains { host, port, .. } = Remains::of(text);
         let port = port.unwrap_or(PORT);
         match host.and_then(ip) {
+            Some(ip) if is_meant_for_quic(text) => format!("for QUIC, write {}", Transport::Quic.at((ip, port).into())),
             Some(ip) => format!("write an IP address and a TCP port, such as {}", SocketAddr::new(ip, port)),
             None => format!("write an IP address of this machine and a TCP port, or for all of them 0.0.0.0:{port}"),
         }
@@ -41,22 +62,22 @@ pub(crate) fn of_anyone(text: &str) -> Result<Multiaddr, String> {
     parse(text, Defaults { ip: Some(Ipv4Addr::LOCALHOST), port: None })
 }
 
-/// Works like [`of_peer`], but only for TCP.
+/// Works like [`of_peer`], but not through a relay.
 pub(crate) fn of_seed(text: &str) -> Result<Multiaddr, String> {
-    only_tcp(of_peer(text)?)
+    only_direct(of_peer(text)?)
 }
 
 /// Parses the address of a relay. That of a circuit through it will do, too.
 pub(super) fn of_relay(text: &str) -> Result<Multiaddr, String> {
-    let address = of_peer(text).and_then(|address| only_tcp(address.relay_addr().unwrap_or(address)));
+    let address = of_peer(text).and_then(|address| only_direct(address.relay_addr().unwrap_or(address)));
     let named = address.and_then(|address| address.peer_id().ok_or_else(|| how_to_name(&address)).map(|_| address));
     named.map_err(|advice| format!("copy the address that septa relay prints, or {advice}"))
 }
 
 /// Parses the address at which others reach this node. A host alone gets the first fixed port of `listen`.
 pub(crate) fn to_announce(text: &str, listen: &[Multiaddr]) -> Result<Multiaddr, String> {
-    let port = listen.iter().filter_map(Multiaddr::socket_addr).map(|at| at.port()).find(|port| *port != 0);
-    only_tcp(parse(text, Defaults { ip: None, port })?)
+    let port = listen.iter().filter_map(Multiaddr::socket).map(|(_, at)| at.port()).find(|port| *port != 0);
+    only_direct(parse(text, Defaults { ip: None, port })?)
 }
 
 /// Parses the address of an HTTP server of this program, which can be a URL. A port alone is on loopback.
@@ -90,30 +111,32 @@ pub(crate) fn to_serve_cargo(text: &str) -> Result<SocketAddr, String> {
 
 /// Returns the advice for an address that lacks its peer ID.
 pub(crate) fn how_to_name(address: &Multiaddr) -> String {
-    if is_tcp(address) {
+    if is_direct(address) {
         format!("write {address}/p2p/PEER_ID with the ID from: septa identify {address} --any-peer")
     } else {
         "copy the whole address that the peer prints, which ends in /p2p/PEER_ID".to_owned()
     }
 }
 
-/// Whether an address is reachable over TCP, or names a peer behind a relay that is.
+/// Whether an address has a transport that this program speaks, or names a peer behind a relay that has.
 pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
-    is_tcp(address) || (address.peer_id().is_some() && address.relay_addr().is_some_and(|relay| is_tcp(&relay)))
+    is_direct(address) || (address.peer_id().is_some() && address.relay_addr().is_some_and(|relay| is_direct(&relay)))
 }
 
-/// Whether an address is reachable over TCP. A node would only report that the transport failed.
-pub(crate) fn is_tcp(address: &Multiaddr) -> bool {
-    let mut protocols = address.protocols();
-    let is_name = matches!(protocols.next(), Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)));
-    let has_port = matches!(protocols.next(), Some(Protocol::Tcp(_)));
-    let is_all = matches!(protocols.next(), None | Some(Protocol::P2p(_))) && protocols.next().is_none();
-    address.socket_addr().is_some() || (is_name && has_port && is_all)
+/// Whether an address is a host with a port of TCP or QUIC. A node would only report that the transport failed.
+fn is_direct(address: &Multiaddr) -> bool {
+    address.location().is_some()
 }
 
-fn only_tcp(address: Multiaddr) -> Result<Multiaddr, String> {
-    let advice = format!("write a TCP address, such as {}", Remains::of(&address.to_string()).example());
-    Some(address).filter(is_tcp).ok_or(advice)
+fn only_direct(address: Multiaddr) -> Result<Multiaddr, String> {
+    let text = address.to_string();
+    let advice = format!("write an address of TCP or QUIC, such as {}", Remains::of(&text).example_like(&text));
+    Some(address).filter(is_direct).ok_or(advice)
+}
+
+/// Whether a text that is no usable address asks for QUIC, as `/udp/4001/quic` does.
+fn is_meant_for_quic(text: &str) -> bool {
+    text.split([':', '/', '-']).any(|word| matches!(word, "udp" | "quic"))
 }
 
 fn parse(text: &str, defaults: Defaults) -> Result<Multiaddr, String> {
@@ -139,7 +162,7 @@ fn parse(text: &str, defaults: Defaults) -> Result<Multiaddr, String> {
                 _ if remains.port.is_some() && remains.host.is_none() => "the host is missing".to_owned(),
                 _ => "this is no address".to_owned(),
             };
-            Err(format!("{problem}; write one such as {}", remains.example()))
+            Err(format!("{problem}; write one such as {}", remains.example_like(text)))
         }
     }
 }
@@ -158,6 +181,9 @@ fn check_brackets(text: &str) -> Result<(), String> {
 
 /// Converts one address in any notation to a multiaddr.
 fn meant(text: &str, defaults: Defaults) -> Option<Multiaddr> {
+    if let Some(rest) = text.strip_prefix("quic://").filter(|rest| !rest.contains("://")) {
+        return over_quic(&meant(rest, defaults)?);
+    }
     let text = text.strip_prefix("tcp://").unwrap_or(text);
     if let Ok(address) = text.parse().or_else(|_| format!("/{text}").parse()) {
         return Some(address);
@@ -178,6 +204,14 @@ fn meant(text: &str, defaults: Defaults) -> Option<Multiaddr> {
         Some(ip) => Some(Multiaddr::from_socket_addr(SocketAddr::new(ip, port))),
         None => Multiaddr::from_protocols([Protocol::Dns(host), Protocol::Tcp(port)]).ok().filter(|_| is_name(host)),
     }
+}
+
+/// Returns the address of QUIC with the same host, port and peer.
+pub(crate) fn over_quic(address: &Multiaddr) -> Option<Multiaddr> {
+    let mut location = address.location()?;
+    location.transport = Transport::Quic;
+    let quic = location.to_multiaddr().ok()?;
+    address.peer_id().map_or(Some(quic.clone()), |peer| quic.with_peer(peer).ok())
 }
 
 fn ip(host: &str) -> Option<IpAddr> {
@@ -223,7 +257,12 @@ impl<'a> Remains<'a> {
         }
     }
 
-    /// Completes the parts to an address.
+    /// Completes the parts to an address of the transport that `text` asks for.
+    fn example_like(&self, text: &str) -> String {
+        let quic = meant(&self.example(), Defaults::default()).filter(|_| is_meant_for_quic(text));
+        quic.as_ref().and_then(over_quic).map_or_else(|| self.example(), |quic| quic.to_string())
+    }
+
     fn example(&self) -> String {
         let (host, port) = (self.host.unwrap_or("192.0.2.1"), self.port.unwrap_or(PORT));
         let peer = self.peer.map(|peer| format!("/p2p/{peer}")).unwrap_or_default();

@@ -16,9 +16,11 @@ pub(crate) struct RelayArgs {
     #[arg(long, value_name = "PEER_ID", num_args = 1.., value_delimiter = ',', value_parser = peer)]
     pub(crate) allow: Vec<PeerId>,
     /// Address to listen on; can be repeated.
+    ///
+    /// HOST:PORT stands for both TCP and QUIC. A multiaddr, tcp://HOST:PORT or quic://HOST:PORT names one of them.
     #[arg(long, default_value = "0.0.0.0:4001", value_name = "ADDRESS")]
-    #[arg(value_delimiter = ',', value_parser = address::to_listen)]
-    pub(crate) listen: Vec<Multiaddr>,
+    #[arg(value_delimiter = ',', value_parser = address::to_listen_on_both)]
+    pub(crate) listen: Vec<address::Listen>,
     /// The public host or address, if no interface of this machine has it; can be repeated.
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
     pub(crate) announce: Vec<String>,

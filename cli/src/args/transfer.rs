@@ -54,9 +54,11 @@ pub(crate) struct RecvArgs {
 #[derive(Args, Debug)]
 pub(crate) struct NetworkArgs {
     /// Address to listen on; can be repeated. Default: 0.0.0.0:0, and the same for IPv6.
+    ///
+    /// HOST:PORT stands for both TCP and QUIC. A multiaddr, tcp://HOST:PORT or quic://HOST:PORT names one of them.
     #[arg(long, value_name = "ADDRESS")]
-    #[arg(value_delimiter = ',', value_parser = address::to_listen)]
-    pub(crate) listen: Vec<Multiaddr>,
+    #[arg(value_delimiter = ',', value_parser = address::to_listen_on_both)]
+    pub(crate) listen: Vec<address::Listen>,
     /// Neither search the local network nor announce this node there.
     #[arg(long)]
     pub(crate) no_mdns: bool,

@@ -20,10 +20,10 @@ pub(crate) async fn run(
     let compared = AtomicU64::new(0);
     let echoed = super::dial(context, &args, Traffic::Data, async |connection| {
         let report = echo::run(&connection, &protocol, bytes, streams, context.seed(), &compared).await?;
-        let rate = report.megabytes_per_second();
+        let (rate, (over, transport)) = (report.megabytes_per_second(), super::transport_of(&connection));
         context.output.result(
-            format_args!("{bytes} bytes echoed over {streams} streams and compared: {rate:.1} MB/s"),
-            json!({ "ok": true, "bytes": bytes, "streams": streams, "MBps": rate }),
+            format_args!("{bytes} bytes echoed over {streams} streams and compared: {rate:.1} MB/s ({over})"),
+            json!({ "ok": true, "bytes": bytes, "streams": streams, "MBps": rate, "transport": transport }),
         );
         Ok(())
     });

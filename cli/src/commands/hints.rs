@@ -4,10 +4,16 @@ use std::{borrow::Cow, error::Error};
 
 use septa_core::{
     connection::{CloseReason, Layer, ProtocolError},
+    multiaddr::Transport,
     node::{DialFailure, FailedAttempt},
 };
 
-use crate::{args::Security, error_code, failure::Failure, shell};
+use crate::{
+    args::{DialArgs, Security},
+    error_code,
+    failure::Failure,
+    shell,
+};
 
 /// The hint for an unknown cause.
 pub(super) const OTHERWISE: &str = "check the address and that the peer is running";
@@ -20,9 +26,9 @@ const TURNED_DOWN: &str =
 pub(super) const RELAYED: &str = "both the relay and the peer must be running";
 
 /// The hint for the first attempt that reached something, or else the general one.
-pub(super) fn of_attempts(attempts: &[FailedAttempt], security: Security) -> Cow<'static, str> {
+pub(super) fn of_attempts(attempts: &[FailedAttempt], args: &DialArgs) -> Cow<'static, str> {
     let reached = attempts.iter().find_map(|attempt| match &attempt.why {
-        DialFailure::Closed(reason) => Some(of_close(reason, security)),
+        DialFailure::Closed(reason) => Some(of_close(reason, args)),
         DialFailure::Relay { .. } => Some(RELAYED.into()),
         _ => None,
     });
@@ -30,7 +36,8 @@ pub(super) fn of_attempts(attempts: &[FailedAttempt], security: Security) -> Cow
 }
 
 /// The hint for a connection that has closed for this reason.
-pub(super) fn of_close(reason: &CloseReason, security: Security) -> Cow<'static, str> {
+pub(super) fn of_close(reason: &CloseReason, args: &DialArgs) -> Cow<'static, str> {
+    let (security, is_quic) = (args.security, args.address.transport() == Some(Transport::Quic));
     // A key log works only with Noise, and cannot be combined with the option.
     let retry = |added| format!("the peer is running; try: {}", shell::rerun(&["--security", "--keylog"], added));
     Cow::Borrowed(match reason {
@@ -44,6 +51,9 @@ pub(super) fn of_close(reason: &CloseReason, security: Security) -> Cow<'static,
             _ => return retry("--security tls-or-noise").into(),
         },
         CloseReason::NothingInCommon(Layer::Muxer) => "the peer is running; allow Yamux there",
+        CloseReason::Failed { .. } | CloseReason::UpgradeTimeout | CloseReason::Protocol(_) if is_quic => {
+            "check that the peer listens on QUIC there and that firewalls let UDP pass, or use its TCP address"
+        }
         CloseReason::Protocol(ProtocolError::Tls(_)) => return retry("--security noise").into(),
         CloseReason::Protocol(ProtocolError::Multistream(_)) | CloseReason::UpgradeTimeout => {
             "the host is running; check that a libp2p node listens on that port"

@@ -26,11 +26,13 @@ async fn identify(connection: Connection, output: Output) -> Result<(), Failure>
     let Received { info, peer_record, .. } = received;
     let (peer, signed) = (connection.peer_id(), peer_record.valid().is_some());
     let protocols: Vec<&str> = info.protocols.iter().map(|protocol| protocol.as_str()).collect();
+    let (over, transport) = super::transport_of(&connection);
     output.result(
-        text(&peer.to_string(), &info, (&addresses, signed), &protocols),
+        text((&peer.to_string(), &over), &info, (&addresses, signed), &protocols),
         json!({
             "ok": true,
             "peer": peer.to_string(),
+            "transport": transport,
             "agent": info.agent_version,
             "protocol_version": info.protocol_version,
             "listen_addresses": addresses,
@@ -42,7 +44,12 @@ async fn identify(connection: Connection, output: Output) -> Result<(), Failure>
     Ok(())
 }
 
-fn text(peer: &str, info: &Info, (addresses, signed): (&[String], bool), protocols: &[&str]) -> String {
+fn text(
+    (peer, transport): (&str, &str),
+    info: &Info,
+    (addresses, signed): (&[String], bool),
+    protocols: &[&str],
+) -> String {
     let observed = info.observed_addr.as_ref().map_or_else(|| "-".to_owned(), ToString::to_string);
     let said = |text: &Option<String>| text.as_deref().map_or_else(|| "-".to_owned(), untrusted);
     let mut lines = vec![
@@ -50,6 +57,7 @@ fn text(peer: &str, info: &Info, (addresses, signed): (&[String], bool), protoco
         format!("agent             {}", said(&info.agent_version)),
         format!("protocol version  {}", said(&info.protocol_version)),
         format!("sees us as        {observed}"),
+        format!("transport         {transport}"),
     ];
     let mark = if signed { " (signed)" } else { "" };
     lines.extend(addresses.iter().map(|address| format!("listens on        {address}{mark}")));

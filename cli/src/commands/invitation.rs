@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use septa_core::{Multiaddr, ProtocolId};
 
-use crate::{output::untrusted, shell};
+use crate::{output::untrusted, own_sockets::ip_of, shell};
 
 /// The services of a listener that can be tried from the other end.
 pub(super) struct Invitation {
@@ -17,7 +17,7 @@ impl Invitation {
     pub(super) fn text(&self, addresses: &[Multiaddr]) -> String {
         let mut text = String::new();
         for address in addresses {
-            let ip = address.socket_addr().map(|address| address.ip());
+            let ip = ip_of(address);
             let place = match ip {
                 Some(ip) if ip.is_loopback() => "in another terminal of this machine, type".to_owned(),
                 Some(ip) if ip.is_unspecified() => {
@@ -44,7 +44,7 @@ impl Invitation {
 }
 
 fn is_loopback(address: &Multiaddr) -> bool {
-    address.socket_addr().is_some_and(|address| address.ip().is_loopback())
+    ip_of(address).is_some_and(|ip| ip.is_loopback())
 }
 
 #[cfg(test)]

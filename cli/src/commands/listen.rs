@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, net::Ipv4Addr, path::Path, sync::Arc};
 
-use septa_core::{ConnectionId, Multiaddr, PeerId, ProtocolId};
+use septa_core::{ConnectionId, Multiaddr, PeerId, ProtocolId, multiaddr::Transport};
 use septa_driver::{
     FileStorage, Node, nat,
     node::{Event, InboundStream, IncomingStreams, Recollection, Subscription},
@@ -24,7 +24,7 @@ use crate::{
     failure::Failure,
     log,
     output::{Output, untrusted, warn},
-    own_sockets::own_sockets,
+    own_sockets::{ip_of, own_addresses_of},
     signals,
 };
 
@@ -92,9 +92,9 @@ async fn begin(node: &Node, args: ListenArgs, output: Output, tasks: &mut JoinSe
     }
     let relayed = args.relays.reserve(node).await?;
     if output.is_for_people() {
-        if addresses.iter().filter_map(Multiaddr::socket_addr).any(|at| at.ip().is_unspecified()) {
-            let own = own_sockets(node).await.into_iter().map(Multiaddr::from_socket_addr);
-            addresses = own.filter_map(|address| address.with_peer(node.peer_id()).ok()).collect();
+        if addresses.iter().filter_map(ip_of).any(|ip| ip.is_unspecified()) {
+            let own = [own_addresses_of(node, Transport::Tcp).await, own_addresses_of(node, Transport::Quic).await];
+            addresses = own.iter().flatten().filter_map(|address| address.with_peer(node.peer_id()).ok()).collect();
         }
         output.note(invitation.text(if has_relays { &relayed } else { &addresses }));
     } else {

@@ -30,6 +30,7 @@ use std::{future::Future, time::Duration};
 use septa_core::{
     ExpectedPeer, Multiaddr, PeerId,
     connection::{CloseReason, ProtocolError, codes},
+    multiaddr::Transport,
     node::{DialFailure, FailedAttempt},
     noise, tls,
 };
@@ -102,6 +103,9 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
         let error = ConnectError::Unsupported { addr: address.clone() };
         return Err(Failure::new(&error, hints::OTHERWISE).with_code(error.classify()));
     }
+    if keylog.is_some() && address.transport() == Some(Transport::Quic) {
+        return Err(Failure::usage("--keylog cannot log the keys of QUIC").with_hint("use the peer's TCP address"));
+    }
     if names_peer {
         let node = context.build_node(context.node(identity, keylog)?.dial_security(args.security.into()))?;
         let outcome = node.connect_to(address).await.or_else(|error| match &error {
@@ -114,7 +118,7 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
             match &error {
                 ReachError::Failed { attempts, .. } => dial_failure(&error, attempts, args),
                 ReachError::OnlyLimitedRelay { peer, .. } => relays::limited(&node, *peer),
-                ReachError::Lost { reason, .. } => Failure::new(&error, hints::of_close(reason, args.security)),
+                ReachError::Lost { reason, .. } => Failure::new(&error, hints::of_close(reason, args)),
                 _ => Failure::new(&error, hints::OTHERWISE),
             }
             .with_code(error.classify())
@@ -124,7 +128,7 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
         let endpoint = context.endpoint(identity, keylog, args.security.into())?;
         endpoint.connect(address, ExpectedPeer::Any).await.map_err(|error| {
             let hint = match &error {
-                ConnectError::Upgrade { reason, .. } => hints::of_close(reason, args.security),
+                ConnectError::Upgrade { reason, .. } => hints::of_close(reason, args),
                 _ => hints::OTHERWISE.into(),
             };
             Failure::new(&error, hint).with_code(error.classify())
@@ -134,9 +138,14 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
 
 fn dial_failure(error: &ReachError, attempts: &[FailedAttempt], args: &DialArgs) -> Failure {
     let wrong_peer = attempts.iter().find_map(|attempt| wrong_peer_failure(attempt, &args.address));
-    wrong_peer
-        .unwrap_or_else(|| Failure::new(error, hints::of_attempts(attempts, args.security)))
-        .with_code(error.classify())
+    wrong_peer.unwrap_or_else(|| Failure::new(error, hints::of_attempts(attempts, args))).with_code(error.classify())
+}
+
+/// The transport of a connection for people, and for JSON. That of a circuit is the one to its relay.
+fn transport_of(connection: &Connection) -> (String, String) {
+    let name = connection.local_addr().transport().unwrap_or(Transport::Tcp).to_string();
+    let relayed = if connection.path().circuit().is_some() { ", relayed" } else { "" };
+    (format!("{name}{relayed}"), name.to_lowercase())
 }
 
 /// Waits for `timeout`, or forever without one.

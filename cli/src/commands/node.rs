@@ -3,7 +3,10 @@
 use std::{convert::Infallible, future::pending, net::SocketAddr, sync::Arc};
 
 use futures_util::future::{OptionFuture, join_all};
-use septa_core::{Identity, Multiaddr, multiaddr::Protocol};
+use septa_core::{
+    Identity, Multiaddr,
+    multiaddr::{Location, Protocol},
+};
 use septa_driver::{
     Node,
     cluster::{Cluster, ClusterOptions},
@@ -83,29 +86,34 @@ async fn start(
 /// Adds the IPs of the names among the addresses, because peers do not pass names on.
 async fn resolve(mut addresses: Vec<Multiaddr>) -> Result<Vec<Multiaddr>, Failure> {
     for address in addresses.clone() {
-        let parts: Vec<_> = address.protocols().collect();
-        let [Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name), Protocol::Tcp(port)] = parts[..] else {
+        let Some(Location {
+            host: Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name),
+            port,
+            transport,
+            ..
+        }) = address.location()
+        else {
             continue;
         };
         let found = lookup_host((name, port)).await.map_err(|error| {
             Failure::new(format_args!("cannot resolve {name}: {error}"), "check --announce, or give an IP address")
         })?;
-        addresses.extend(found.map(Multiaddr::from_socket_addr));
+        addresses.extend(found.map(|at| transport.at(at)));
     }
     Ok(addresses)
 }
 
 /// Listens. Port 0 stands for the last port of the node with this socket, which other members may have as a seed.
 async fn listen(node: &Node, address: &Multiaddr, socket: Option<&Socket>) -> Result<Multiaddr, Failure> {
-    let free = address.socket_addr().filter(|at| at.port() == 0).zip(socket);
-    if let Some((at, socket)) = free
+    let free = address.socket().filter(|(_, at)| at.port() == 0).zip(socket);
+    if let Some(((transport, at), socket)) = free
         && let Some(port) = socket.last_port()
-        && let Ok(bound) = node.listen(&Multiaddr::from_socket_addr(SocketAddr::new(at.ip(), port))).await
+        && let Ok(bound) = node.listen(&transport.at(SocketAddr::new(at.ip(), port))).await
     {
         return Ok(bound);
     }
     let bound = node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
-    if let Some(((_, socket), at)) = free.zip(bound.socket_addr())
+    if let Some(((_, socket), (_, at))) = free.zip(bound.socket())
         && let Err(error) = socket.note_port(at.port())
     {
         warn(format_args!("cannot note the port for the next start: {error}; pass a fixed port to --listen"));

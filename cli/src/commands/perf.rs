@@ -40,7 +40,9 @@ pub(crate) async fn run(
         let mut result = figures(&report);
         result["ok"] = json!(true);
         result["peer"] = json!(connection.peer_id().to_string());
-        output.result(text(&report, upload > 0, download > 0), result);
+        let (over, transport) = super::transport_of(&connection);
+        result["transport"] = json!(transport);
+        output.result(format_args!("{} ({over})", text(&report, upload > 0, download > 0)), result);
         Ok(())
     });
     let outcome = measured.await;

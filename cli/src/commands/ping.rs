@@ -85,16 +85,18 @@ async fn ping(
         if sequence > 1 {
             tokio::time::sleep(interval).await;
         }
+        let connection = connection();
+        let (over, transport) = super::transport_of(&connection);
         let rtt = super::within(timeout, async {
-            connection().ping().await.map_err(|error| {
+            connection.ping().await.map_err(|error| {
                 let hint = "check that the peer is alive and serves ping";
                 super::hints::of_exchange(&format!("ping {sequence}"), &error, hint)
             })
         });
         let rtt = rtt.await?;
         output.print(
-            format_args!("{peer}: ping {sequence}: {:.3} ms", milliseconds(rtt)),
-            json!({ "event": "ping", "peer": peer.to_string(), "seq": sequence, "rtt_ms": milliseconds(rtt) }),
+            format_args!("{peer}: ping {sequence}: {:.3} ms ({over})", milliseconds(rtt)),
+            json!({ "event": "ping", "peer": peer.to_string(), "seq": sequence, "rtt_ms": milliseconds(rtt), "transport": transport }),
         );
         times.borrow_mut().push(rtt);
     }

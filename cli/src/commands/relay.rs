@@ -1,6 +1,6 @@
 //! `septa relay`.
 
-use septa_core::Multiaddr;
+use septa_core::{Multiaddr, multiaddr::Transport};
 use septa_driver::{
     nat::{RelayConfig, is_public},
     node::{EventFilter, EventKind},
@@ -11,13 +11,13 @@ use super::{
     monitors::{Monitors, start_log},
 };
 use crate::{
-    args::RelayArgs,
+    args::{RelayArgs, address},
     context::Context,
     failure::Failure,
     identity_file,
     log::{self, relay::RelayLog},
     output::warn,
-    own_sockets::own_sockets,
+    own_sockets::{self, ip_of, own_addresses_of},
     packages::Home,
     signals,
 };
@@ -26,7 +26,7 @@ use crate::{
 pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failure> {
     let relay_log = RelayLog::enable();
     start_log(&args.monitor, log::Filter::default())?;
-    let announced = super::announced(&args.announce, &args.listen)?;
+    let announced = announced(&args)?;
     let file = args.identity.map_or_else(|| Home::usual_file("relay.key", "pass --identity FILE"), Ok)?;
     let identity = identity_file::load_or_create(&file, "changes the relay's address")?;
     let terms = match args.allow.len() {
@@ -39,24 +39,28 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     let config = if args.allow.is_empty() { RelayConfig::default() } else { RelayConfig::allowing(args.allow) };
     let node = context.build_node(context.node(identity, None)?.serve_relay(config).announce(announced.clone()))?;
     let denials = node.subscribe(EventFilter::new().kind(EventKind::Denied));
-    for address in &args.listen {
-        node.listen(address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
-    }
+    own_sockets::listen(&node, &args.listen).await?;
     let monitors = Monitors::start(&args.monitor, &node, context.output).await?;
 
     let mut addresses: Vec<_> = announced.iter().filter_map(Multiaddr::without_peer).collect();
     if addresses.is_empty() {
-        let mut sockets = own_sockets(&node).await;
-        if sockets.iter().any(|socket| is_public(socket.ip())) {
-            sockets.retain(|socket| is_public(socket.ip()));
+        addresses =
+            [own_addresses_of(&node, Transport::Tcp).await, own_addresses_of(&node, Transport::Quic).await].concat();
+        let has_public_ip = |address: &Multiaddr| ip_of(address).is_some_and(is_public);
+        if addresses.iter().any(has_public_ip) {
+            addresses.retain(has_public_ip);
         } else {
             warn("this machine has no public address; if one is forwarded to it, name that with --announce");
         }
-        addresses.extend(sockets.into_iter().map(Multiaddr::from_socket_addr));
     }
     let addresses = addresses.iter().filter_map(|address| address.with_peer(node.peer_id()).ok());
     if context.output.is_for_people() {
-        let commands: String = addresses.map(|address| format!("  septa listen --relay {address}{option}\n")).collect();
+        let (tcp, quic): (Vec<_>, Vec<_>) = addresses.partition(|it| it.transport() == Some(Transport::Tcp));
+        let list = |addresses: &[Multiaddr]| {
+            String::from_iter(addresses.iter().map(|address| format!("  septa listen --relay {address}{option}\n")))
+        };
+        let between = if tcp.is_empty() || quic.is_empty() { "" } else { "\nOr over QUIC, if UDP gets here:\n\n" };
+        let commands = format!("{}{between}{}", list(&tcp), list(&quic));
         context
             .output
             .note(format_args!("Relaying. On a machine that others want to reach, type:\n\n{commands}\n{terms}"));
@@ -71,4 +75,18 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     }
     monitors.stop().await;
     Ok(())
+}
+
+/// Returns the addresses of `--announce`. A host stands for each transport on which the relay listens.
+fn announced(args: &RelayArgs) -> Result<Vec<Multiaddr>, Failure> {
+    let listen = Vec::from_iter(args.listen.iter().map(|listen| listen.address.clone()));
+    let has = |transport| listen.iter().any(|address| address.transport() == Some(transport));
+    let has_quic = has(Transport::Quic) || args.listen.iter().any(|listen| listen.adds_quic);
+    let (mut named, mut twins) = (Vec::new(), Vec::new());
+    for (text, address) in args.announce.iter().zip(super::announced(&args.announce, &listen)?) {
+        let is_host = !address::names_transport(text);
+        twins.extend(address::over_quic(&address).filter(|_| is_host && has_quic));
+        named.extend((!is_host || has(Transport::Tcp)).then_some(address));
+    }
+    Ok([named, twins].concat())
 }

@@ -198,7 +198,7 @@ fn peer(text: &str) -> Result<Multiaddr, String> {
 fn announced(text: &str, listen: &[Multiaddr]) -> Result<Multiaddr, String> {
     let address = address::to_announce(text, listen)?.without_peer();
     let is_wildcard =
-        |address: &Multiaddr| address.socket_addr().is_some_and(|at| at.ip().is_unspecified() || at.port() == 0);
+        |address: &Multiaddr| address.socket().is_some_and(|(_, at)| at.ip().is_unspecified() || at.port() == 0);
     let address = address.filter(|address| !is_wildcard(address));
     address.ok_or_else(|| "write the host and the port that other nodes dial, such as 10.0.0.1:4001".to_owned())
 }

@@ -39,7 +39,8 @@ struct Seed {
 impl Seed {
     fn new(addr: &Multiaddr) -> Self {
         // A member can restart with a new identity, and it proves the key anyway. Other addresses need their peer id.
-        let is_direct = addr.protocols().any(|part| matches!(part, Protocol::Tcp(_) | Protocol::QuicV1)) && !addr.is_circuit();
+        let is_direct =
+            addr.protocols().any(|part| matches!(part, Protocol::Tcp(_) | Protocol::QuicV1)) && !addr.is_circuit();
         let addr = addr.without_peer().filter(|_| is_direct).unwrap_or_else(|| addr.clone());
         Self { addr, asked: None, outcome: None, is_own: false, is_announced: false, self_dials: 0, is_stale: false }
     }

@@ -54,7 +54,9 @@ impl Connection {
     pub fn transmit_needs_time(&self) -> bool {
         match &self.phase {
             Phase::Open(streams) => {
-                streams.session.yamux().is_none_or(yamux::Session::may_frame_control) || streams.draining.is_some() || streams.retiring.is_some()
+                streams.session.yamux().is_none_or(yamux::Session::may_frame_control)
+                    || streams.draining.is_some()
+                    || streams.retiring.is_some()
             }
             _ => true,
         }

@@ -122,7 +122,11 @@ impl Host {
     ) {
         let connection = Connection::over_quic(link, config, credentials, self.now, (pending, id.0));
         let serial = self.slots.next_serial();
-        self.slots.fill(Box::new(Entry { socket: Socket::Udp, is_quic: true, ..Entry::new(id, serial, connection, 0) }));
+        self.slots.fill(Box::new(Entry {
+            socket: Socket::Udp,
+            is_quic: true,
+            ..Entry::new(id, serial, connection, 0)
+        }));
         self.touch(id);
     }
 

@@ -96,7 +96,7 @@ impl Multiaddr {
     }
 
     /// The transport that a dial of this address begins with. For a circuit, it is that of the relay.
-    pub(crate) fn first_transport(&self) -> Option<Transport> {
+    pub fn transport(&self) -> Option<Transport> {
         let of = |addr: &Self| Some(addr.location()?.transport);
         of(self).or_else(|| of(&self.relay_addr()?))
     }

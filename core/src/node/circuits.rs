@@ -5,7 +5,8 @@
 use alloc::{collections::BTreeMap, vec::Vec};
 
 use super::{
-    AttemptId, Circuit, Endpoints, Event, Node, Path, Scope, alternate_families, connections::Entry, dial::Target, punching::Punching,
+    AttemptId, Circuit, Endpoints, Event, Node, Path, Scope, alternate_families, connections::Entry, dial::Target,
+    punching::Punching,
 };
 use crate::{
     ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId,
@@ -263,7 +264,7 @@ struct Relayed {
 pub(super) fn circuits_last<'a>(addrs: impl Iterator<Item = &'a Multiaddr>, at_once: usize) -> Vec<Multiaddr> {
     let (mut circuits, direct): (Vec<_>, Vec<_>) = addrs.cloned().partition(Multiaddr::is_circuit);
     // Where UDP is blocked, QUIC addresses are silent, and would otherwise fill every slot of the dial.
-    let mut ordered = alternate_families(direct, |addr| addr.first_transport() == Some(Transport::Quic));
+    let mut ordered = alternate_families(direct, |addr| addr.transport() == Some(Transport::Quic));
     if !circuits.is_empty() {
         ordered.insert(ordered.len().min(at_once.saturating_sub(1).max(1)), circuits.remove(0));
     }

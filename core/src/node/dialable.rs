@@ -24,7 +24,7 @@ impl Node {
     /// Whether an address that may come from a peer can be dialed. The filter alone would not do: by default it passes
     /// everything, and an event loop that was written for TCP expects nothing else.
     pub(super) fn can_dial(&self, addr: &Multiaddr) -> bool {
-        (self.is_dialable)(addr) && (self.dials_quic || addr.first_transport() != Some(Transport::Quic))
+        (self.is_dialable)(addr) && (self.dials_quic || addr.transport() != Some(Transport::Quic))
     }
 
     /// Adds the addresses that the user has listed for a peer, to be dialed in that order. Returns true if one of them

@@ -4,7 +4,9 @@ use alloc::vec::Vec;
 use core::{net::SocketAddr, time::Duration};
 
 use super::{Action, AttemptId, Endpoints, Node, connections::Entry};
-use crate::{ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId, Role, connection::DenyReason, multiaddr::Transport};
+use crate::{
+    ConnectionId, ExpectedPeer, Instant, Link, Multiaddr, PeerId, Role, connection::DenyReason, multiaddr::Transport,
+};
 
 /// Maximum number of addresses of one punch; the rest is ignored. Stops a peer from aiming many packets at others.
 pub const MAX_PUNCH_ADDRS: usize = 8;
@@ -59,7 +61,9 @@ impl Node {
         let Some(circuit) = path.as_ref().and_then(|path| path.circuit()) else { return };
         let is_allowed = |addr: &SocketAddr| {
             let addr = transport.at(*addr);
-            circuit.scope.allows(&addr) && (transport == Transport::Tcp || self.dials_quic) && !self.is_banned_addr(&addr)
+            circuit.scope.allows(&addr)
+                && (transport == Transport::Tcp || self.dials_quic)
+                && !self.is_banned_addr(&addr)
         };
         let addrs: Vec<SocketAddr> = punch.addrs.iter().copied().filter(is_allowed).take(MAX_PUNCH_ADDRS).collect();
         let last = self.relaying.get_or_insert_default().punches.remove(&(punch.peer, transport));

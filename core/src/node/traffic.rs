@@ -57,7 +57,7 @@ const WAYS: [(Way, &str); 3] = [(Way::Tcp, "tcp"), (Way::Relay, "relay"), (Way::
 
 impl Way {
     fn of(entry: &Entry) -> Self {
-        match entry.endpoints.remote.first_transport() {
+        match entry.endpoints.remote.transport() {
             _ if entry.is_relayed => Self::Relay,
             Some(Transport::Quic) => Self::Quic,
             Some(Transport::Tcp) | None => Self::Tcp,

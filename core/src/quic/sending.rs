@@ -41,7 +41,8 @@ impl Session {
             return Err(WriteError::Blocked);
         }
         let was_scheduled = stream.has_output();
-        let written = write(&mut stream.send, self.config.send_quota.saturating_sub(stream.head.len()), &mut self.spares);
+        let written =
+            write(&mut stream.send, self.config.send_quota.saturating_sub(stream.head.len()), &mut self.spares);
         stream.is_corked = false;
         if !was_scheduled {
             self.schedule(id);
@@ -147,11 +148,12 @@ impl Session {
     /// Finds out whether the peer has all that was written. Closing drops what it has not acknowledged.
     pub(crate) fn check_flushed(&mut self) {
         let mut unfinished = self.streams.iter().filter(|(_, stream)| stream.output == Output::Open).peekable();
-        let is_queued = self.streams.values().any(|stream| {
-            stream.queued() > 0 || matches!(stream.output, Output::Finishing | Output::Finished)
-        });
-        self.is_flushed =
-            !is_queued && (unfinished.peek().is_none() || unfinished.any(|(id, _)| self.quic.is_acknowledged(to_wire(*id))));
+        let is_queued = self
+            .streams
+            .values()
+            .any(|stream| stream.queued() > 0 || matches!(stream.output, Output::Finishing | Output::Finished));
+        self.is_flushed = !is_queued
+            && (unfinished.peek().is_none() || unfinished.any(|(id, _)| self.quic.is_acknowledged(to_wire(*id))));
     }
 
     pub(crate) fn is_flushed(&self) -> bool {

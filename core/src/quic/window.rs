@@ -38,7 +38,8 @@ impl Window {
             self.is_fast = now.saturating_duration_since(self.since) < rtt.saturating_mul(2);
             (self.taken, self.since) = (0, now);
         }
-        let (wanted, before) = (self.lagging.saturating_add(self.is_fast.into()).saturating_mul(self.per_stream), self.loan);
+        let (wanted, before) =
+            (self.lagging.saturating_add(self.is_fast.into()).saturating_mul(self.per_stream), self.loan);
         while self.loan < wanted && account.borrow(self.per_stream, self.max_loan) {
             self.loan = self.loan.saturating_add(self.per_stream);
         }

@@ -43,7 +43,8 @@ impl UdpIo {
         if let Some(Offload(state)) = &self.0 {
             let Transmit { to: destination, data: contents, segment_len: segment_size, from: src_ip, ecn } = *transmit;
             let ecn = quinn_udp::EcnCodepoint::from_bits(ecn);
-            return state.try_send(socket.into(), &quinn_udp::Transmit { destination, ecn, contents, segment_size, src_ip });
+            return state
+                .try_send(socket.into(), &quinn_udp::Transmit { destination, ecn, contents, segment_size, src_ip });
         }
         socket.send_to(transmit.data, &transmit.to.into()).map(drop)
     }

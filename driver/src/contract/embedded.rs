@@ -10,7 +10,8 @@ use std::{
 };
 
 use septa_core::{
-    Host, Identity, Instant, Multiaddr, connection, host::Event, multiaddr::Transport, node, noise::Credentials, protocol::identify::Info,
+    Host, Identity, Instant, Multiaddr, connection, host::Event, multiaddr::Transport, node, noise::Credentials,
+    protocol::identify::Info,
 };
 use septa_quic::Quic;
 use septa_tls::Tls;

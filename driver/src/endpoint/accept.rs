@@ -58,7 +58,8 @@ pub(crate) async fn listen(
         }
     };
     let limits = &endpoint.limits;
-    let shared = Arc::new(ListenerShared::new(socket, transport.at(local), limits.max_pending_upgrades, limits.accept_backlog));
+    let shared =
+        Arc::new(ListenerShared::new(socket, transport.at(local), limits.max_pending_upgrades, limits.accept_backlog));
     let id = endpoint.add_listener(&shared)?;
     let backoff = MIN_BACKOFF;
     let task = ListenerTask { endpoint: endpoint.clone(), shared: shared.clone(), id, node, backoff, aborted: 0 };

@@ -115,7 +115,10 @@ impl Dial<'_> {
             };
             self.awaits_slot = false;
             if let Some(addr) = self.race.take_next(next) {
-                self.race.begin(Box::pin(attempt(endpoint, slot, (self.transport, addr), self.expected)), after(runtime, STAGGER));
+                self.race.begin(
+                    Box::pin(attempt(endpoint, slot, (self.transport, addr), self.expected)),
+                    after(runtime, STAGGER),
+                );
             }
         }
     }

@@ -190,9 +190,9 @@ impl Upgrade {
                 });
                 drop(unwanted);
             }
-            Err(reason) => {
-                self.listener.report(AcceptError::Upgrade { remote: connection.ends().remote, reason: Box::new(reason) })
-            }
+            Err(reason) => self
+                .listener
+                .report(AcceptError::Upgrade { remote: connection.ends().remote, reason: Box::new(reason) }),
         }
     }
 }

@@ -1,8 +1,6 @@
 //! The endpoint as the owner of its connections, and its interface to a node.
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use septa_core::{
     ConnectionId, Instant, Multiaddr,
@@ -10,9 +8,7 @@ use septa_core::{
 };
 
 use super::{inner::Slot, listener::Upgrade};
-use crate::{
-    connection::{Owner, Report, Shared, Wire},
-};
+use crate::connection::{Owner, Report, Shared, Wire};
 
 /// The node that manages an endpoint's listeners and connections in place of the application.
 pub(crate) trait Supervisor: Send + Sync {

@@ -2,7 +2,11 @@
 
 use std::{io, net::SocketAddr};
 
-use septa_core::{Multiaddr, multiaddr::{Location, Protocol, Transport}, node::alternate_families};
+use septa_core::{
+    Multiaddr,
+    multiaddr::{Location, Protocol, Transport},
+    node::alternate_families,
+};
 
 use crate::runtime::Runtime;
 

@@ -108,7 +108,9 @@ async fn dial(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
             let ports = route.local_ports(handle().spare_port());
             Box::pin(connect_from(&*node.endpoint.runtime, ports, addr)).await.map(Into::into)
         }
-        (_, Some((transport, Target::Addr(addr)))) if node.endpoint.has(transport) => node.endpoint.connect(transport, addr).await,
+        (_, Some((transport, Target::Addr(addr)))) if node.endpoint.has(transport) => {
+            node.endpoint.connect(transport, addr).await
+        }
         _ => return node.dial_failed(id, DialFailure::Unsupported),
     };
     match connected {

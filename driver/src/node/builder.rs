@@ -3,10 +3,10 @@
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
 use septa_core::{
-    multiaddr::Transport,
     Identity, Multiaddr,
     connection::{Config as ConnectionConfig, DialSecurity, OwnHandshake},
     crypto::Provider,
+    multiaddr::Transport,
     node::{Config, Node as Core, Restored},
     noise::KeyLog,
     trace::Propagator,

@@ -4,11 +4,7 @@ use alloc::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     vec::Vec,
 };
-use core::{
-    cmp::Reverse,
-    net::IpAddr,
-    time::Duration,
-};
+use core::{cmp::Reverse, net::IpAddr, time::Duration};
 
 use septa_core::{Instant, Multiaddr, PeerId, SeedStream};
 

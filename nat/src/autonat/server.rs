@@ -122,8 +122,11 @@ impl Server {
     ) -> Result<(), u64> {
         let client = cx.direct(&peer).and_then(|link| link.remote).ok_or(wire::REQUEST_REJECTED)?.ip();
         // A dial of the server's own IP would pass its firewall.
-        let is_allowed =
-            |addr: &Socket| own.has(addr.transport) && allows(Scope::Global, addr.addr) && (addr.ip() == client || !own.is_own_ip(addr.ip()));
+        let is_allowed = |addr: &Socket| {
+            own.has(addr.transport)
+                && allows(Scope::Global, addr.addr)
+                && (addr.ip() == client || !own.is_own_ip(addr.ip()))
+        };
         let chosen = (0..).zip(addrs).find_map(|(index, addr)| Some((index, addr.filter(is_allowed)?)));
         let (index, addr) = chosen.ok_or(wire::DIAL_REFUSED)?;
         let is_foreign = addr.ip() != client;

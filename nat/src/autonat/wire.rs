@@ -71,7 +71,9 @@ impl Message {
                 .for_each(|(field, number)| _ = writer.uint64(field, *number));
         };
         let field = match self {
-            Self::Request { addrs, nonce } => return encode_request(addrs.iter().map(|it| it.map(Socket::tcp)), *nonce),
+            Self::Request { addrs, nonce } => {
+                return encode_request(addrs.iter().map(|it| it.map(Socket::tcp)), *nonce);
+            }
             Self::Response { status, index, dial_status } => {
                 numbers(&[*status, *index, *dial_status]);
                 2

@@ -18,7 +18,10 @@ use septa_core::{
     node::{Circuit, MAX_PUNCH_ADDRS, Punch, Scope},
 };
 
-use super::{MAX_TRIES, wire::{self, Message}};
+use super::{
+    MAX_TRIES,
+    wire::{self, Message},
+};
 use crate::{
     addresses::Addresses,
     context::Context,

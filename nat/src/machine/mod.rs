@@ -12,7 +12,6 @@ use septa_core::{
 };
 
 use crate::{
-    socket::Socket,
     addresses::{Addresses, Announcement},
     autonat::{self, DIAL_BACK, DIAL_REQUEST},
     config::{Config, InvalidRelay},
@@ -21,6 +20,7 @@ use crate::{
     event::{CircuitId, DialBackId, DialBackOutcome, RelayError},
     reachability::Reachability,
     relay::{self, HOP, STOP, circuits::Circuits, reservations::Reservations},
+    socket::Socket,
 };
 
 /// NAT traversal for one node.

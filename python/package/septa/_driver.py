@@ -7,9 +7,23 @@ from functools import partial
 
 from ._native import Host
 from ._sockets import Sockets
+from ._udp import Udp
 from ._wakeup import Wakeup
 from .errors import Error
-from .events import Close, Connect, Event, Negotiated, Readable, Refused, Resolve, Send, Shutdown, Stopped, Writable
+from .events import (
+    Close,
+    Connect,
+    Event,
+    Negotiated,
+    Readable,
+    Refused,
+    Resolve,
+    Send,
+    SendUdp,
+    Shutdown,
+    Stopped,
+    Writable,
+)
 
 # uvloop's clock counts milliseconds: a deadline appears to move by that much, and a shorter timer would spin.
 TIMER_SLACK = 0.002
@@ -22,6 +36,7 @@ class Driver:
         self.host = host
         self.loop = asyncio.get_running_loop()
         self.sockets = Sockets(host, self._poll, self.poll_soon)
+        self.udp = Udp(host, self._poll)
         self.new_wakeup = partial(Wakeup, loop=self.loop)
         self.readers: dict[int, Wakeup] = {}
         self.writers: dict[int, Wakeup] = {}
@@ -57,6 +72,7 @@ class Driver:
     def abort(self) -> None:
         """Drop all sockets and stop polling."""
         self.sockets.abort()
+        self.udp.close()
         if self._timer:
             self._timer.cancel()
 
@@ -120,6 +136,8 @@ class Driver:
                 if isinstance(event, Refused) and event.stream in self._refusals:
                     self._refusals[event.stream] = event.error
                 self.wake_stream(event.stream)
+            elif type(event) is SendUdp:
+                self.udp.send(event)
             elif isinstance(event, Connect | Resolve | Shutdown | Close):
                 self.sockets.handle(event)
             else:

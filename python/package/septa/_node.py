@@ -10,7 +10,7 @@ from typing import Self
 from weakref import WeakSet
 
 from . import events
-from ._addresses import dialable, multiaddr, parse_listen
+from ._addresses import dialable, multiaddr, split_listen
 from ._channel import Channel
 from ._driver import Driver
 from ._handlers import MAX_HANDLERS, RESOURCE_LIMIT, Handler, Handlers, log
@@ -34,12 +34,14 @@ RETRY_INTERVAL, RETRY_TIMEOUT = 0.004, 10
 class Node:
     """A libp2p node for asyncio. It runs inside `async with`, and belongs to that event loop and process.
 
-    A `peer` is an address such as "/ip4/192.0.2.1/tcp/4001/p2p/12D3KooW...", also with ip6 or dns. For a peer that is
-    connected or was dialed before, its id is enough. Every coroutine can be cancelled.
+    A `peer` is an address such as "/ip4/192.0.2.1/tcp/4001/p2p/12D3KooW...", also with ip6 or dns, or with
+    "/udp/4001/quic-v1" for QUIC. For a peer that is connected or was dialed before, its id is enough.
+    Every coroutine can be cancelled.
 
     Args:
         key: The private key, from `load_or_create_key` or `Node.key`. Default: a new one.
-        listen: (host, port), "/ip4/0.0.0.0/tcp/4001", or None to only dial. Default: a free port on loopback.
+        listen: (host, port), "/ip4/0.0.0.0/tcp/4001", "/ip4/0.0.0.0/udp/4001/quic-v1", a list of such texts, or None
+            to only dial. Default: a free TCP port on loopback.
         serve: A handler for each protocol; see `Node.serve`. Default: only ping and identify.
         announce: The addresses that peers are told, without "/p2p/...". Default: those of `listen`.
         relays: The addresses of relays through which peers can reach this node. Default: none.
@@ -55,7 +57,7 @@ class Node:
         self,
         *,
         key: bytes | None = None,
-        listen: str | tuple[str, int] | None = ("127.0.0.1", 0),
+        listen: str | tuple[str, int] | list[str] | None = ("127.0.0.1", 0),
         serve: Mapping[str, Handler] | None = None,
         announce: Sequence[str] | None = None,
         relays: Sequence[str] | None = None,
@@ -72,7 +74,8 @@ class Node:
         self._multicast: Multicast | None = None
         self._mailboxes = Mailboxes(self._command, self._reach)
         self._named = Named(self._host, self._mailboxes)
-        self._listen = None if listen is None else parse_listen(listen)
+        self._listen, self._listen_quic = split_listen(listen)
+        self._first_dials = " ".join([*(relays or []), *(bootstrap or [])])
         self._announced = announce
         self._on_event = on_event
         self._handlers = Handlers(max_handlers)
@@ -80,7 +83,7 @@ class Node:
         self._streams: WeakSet[Stream] = WeakSet()
         self._addresses: list[str] = []
         self._driver: Driver | None = None
-        self._server: asyncio.Server | None = None
+        self._servers: list[asyncio.Server] = []
         self._pid = os.getpid()
         # Otherwise handlers would inherit the variables of the task that happened to dial.
         self._context = copy_context()
@@ -151,6 +154,7 @@ class Node:
         Through a relay that limits its circuits, this returns once a hole is punched.
         """
         peer_id = peer_id_of(peer)
+        self._running().udp.prepare(peer)
         try:
             connected = self._command().connect(peer)
         except ValueError as error:
@@ -221,6 +225,7 @@ class Node:
 
     def keep(self, peer: str) -> None:
         """Stay connected to a peer until `disconnect`: dial now, and with growing delays after each failure or loss."""
+        self._running().udp.prepare(peer)
         self._command().keep(peer)
 
     def disconnect(self, peer: str) -> None:
@@ -253,21 +258,23 @@ class Node:
             raise RuntimeError("a node starts only once; create another with the same key")
         driver = self._driver = Driver(self._host, self._handle)
         try:
-            listeners = []
-            if self._listen:
-                self._server = await driver.loop.create_server(lambda: Socket(driver.sockets), *self._listen)
-                for socket in self._server.sockets:
-                    ip, port = socket.getsockname()[:2]
-                    listeners.append(multiaddr(ip, port))
-                    self._addresses.append(dialable(ip, port))
+            bound = []
+            for address in self._listen:
+                self._servers.append(await driver.loop.create_server(lambda: Socket(driver.sockets), *address))
+                for socket in self._servers[-1].sockets:
+                    bound.append((socket.getsockname()[:2], False))
                     if self._has_relays:
                         share_port(socket)
+            bound += [(driver.udp.bind(*address, listen=True), True) for address in self._listen_quic]
+            driver.udp.prepare(self._first_dials)
+            listeners = [multiaddr(ip, port, is_quic=is_quic) for (ip, port), is_quic in bound]
+            self._addresses = [dialable(ip, port, is_quic=is_quic) for (ip, port), is_quic in bound]
             self._command().announce(listeners if self._announced is None else self._announced)
             if self._has_mdns:
                 self._multicast = Multicast(self._host, driver.poll_soon)
         except BaseException:
-            if self._server:
-                self._server.close()
+            for server in self._servers:
+                server.close()
             await self.aclose()
             raise
 
@@ -288,8 +295,8 @@ class Node:
         self._closing = True
         handlers = [task for task in self._handler_tasks() if task is not asyncio.current_task()]
         try:
-            if self._server:
-                self._server.close()
+            for server in self._servers:
+                server.close()
             for task in handlers:
                 task.cancel()
             self._peers.close()

@@ -59,6 +59,16 @@ class Multicast(Event):
 
 
 @dataclass(slots=True)
+class SendUdp(Event):
+    """Send `data` as one datagram from the UDP `socket` of `Host.udp_socket`. Ignore an error."""
+
+    socket: int
+    ip: str
+    port: int
+    data: bytes
+
+
+@dataclass(slots=True)
 class Stopped(Event):
     """`Host.shutdown` is complete. The last event."""
 

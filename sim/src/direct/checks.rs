@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use septa_core::{
     Connection, ConnectionId, Host, Instant, connection,
     host::{Action, Event, Output},
-    node::Node,
+    node::{self, Node},
 };
 
 use super::{context::State, ledger::Ledger, memory::MemoryBound, work::Work};
@@ -23,11 +23,18 @@ pub(super) struct Checks {
     ledger: Ledger,
     /// Connections that have not reported `Closed`.
     live: BTreeSet<ConnectionId>,
+    /// With QUIC, all connections so far. No socket announces them, so they begin with their first event.
+    met: Option<BTreeSet<ConnectionId>>,
 }
 
 impl Checks {
-    pub(super) fn new(config: &connection::Config) -> Self {
-        Self { memory: MemoryBound::new(config), ledger: Ledger::default(), live: BTreeSet::new() }
+    pub(super) fn new(config: &connection::Config, has_quic: bool) -> Self {
+        Self {
+            memory: MemoryBound::new(config),
+            ledger: Ledger::default(),
+            live: BTreeSet::new(),
+            met: has_quic.then(BTreeSet::new),
+        }
     }
 
     /// Records the id of a new socket.
@@ -39,9 +46,18 @@ impl Checks {
     pub(super) fn add_connection(&mut self, id: ConnectionId) {
         self.live.insert(id);
         self.ledger.begin(id);
+        self.met.iter_mut().for_each(|met| _ = met.insert(id));
     }
 
     pub(super) fn check_output(&mut self, host: &Host, output: &Output, work: &mut Work) {
+        if let Output::Event(
+            Event::Connection { connection, .. }
+            | Event::Node(node::Event::Opened { connection, .. } | node::Event::Closed { connection, .. }),
+        ) = output
+            && self.met.as_ref().is_some_and(|met| !met.contains(connection))
+        {
+            self.add_connection(*connection);
+        }
         match output {
             Output::Action(Action::Connect { id, .. }) => self.add_socket(host, *id, work),
             Output::Action(Action::Close { id, .. }) => {

@@ -2,6 +2,7 @@
 
 use std::{
     io,
+    net::SocketAddr,
     pin::Pin,
     sync::Arc,
     task::{Context as TaskContext, Poll},
@@ -11,11 +12,12 @@ use std::{
 use septa_core::{
     ConnectionId, Host, Instant,
     connection::DialSecurity,
-    host::{Action, Event, Output},
+    host::{Action, Datagrams, Event, Output},
     node::{Endpoints, InvalidValues, Node},
     noise::Credentials,
 };
-use septa_driver::runtime::{Acceptor, Runtime, Timer};
+use septa_driver::runtime::{Runtime, Timer, UdpBind};
+use septa_quic::Quic;
 use septa_tls::Tls;
 
 use super::{
@@ -38,6 +40,7 @@ pub(super) struct EventLoop {
     shared: Arc<Shared>,
     host: Host,
     sockets: Sockets,
+    quic: Option<Box<Quic>>,
     application: Box<dyn Application>,
     state: State,
     timer: Box<dyn Timer>,
@@ -63,12 +66,16 @@ impl EventLoop {
         let Setup { identity, provider, node, connection, .. } = setup;
         let node = Node::new(node, identity.peer_id(), now, seed.child("node"))?;
         let mut credentials = Credentials::new(&identity, provider.clone(), seed.child("credentials"));
-        if connection.dial_security != DialSecurity::Noise {
+        let mut quic = None;
+        if connection.dial_security != DialSecurity::Noise || shared.has_quic() {
             let tls = Tls::new(Arc::new(identity), provider, seed.child("tls"));
-            credentials = credentials.with_tls(Arc::new(tls.aes_instructions(runtime.has_aes_instructions())));
+            let tls = Arc::new(tls.aes_instructions(runtime.has_aes_instructions()));
+            quic = shared.has_quic().then(|| Box::new(Quic::new(tls.clone(), seed.child("quic"))));
+            credentials = credentials.with_tls(tls);
         }
         Ok(Self {
-            checks: shared.is_checked().then(|| Box::new(Checks::new(&connection))),
+            quic,
+            checks: shared.is_checked().then(|| Box::new(Checks::new(&connection, shared.has_quic()))),
             host: Host::bare(node, connection, Arc::new(credentials), now),
             sockets: Sockets::default(),
             application,
@@ -83,13 +90,19 @@ impl EventLoop {
         })
     }
 
-    pub(super) fn add_listener(&mut self, acceptor: Box<dyn Acceptor>) {
-        if let Ok(addr) = acceptor.local_addr() {
-            // Most nodes listen at one address.
-            self.state.listening.reserve_exact(1);
-            self.state.listening.push(addr);
-        }
+    pub(super) async fn listen(&mut self, addr: SocketAddr) -> io::Result<()> {
+        let acceptor = self.state.runtime.listen(addr).await?;
+        let addr = acceptor.local_addr()?;
+        // Most nodes listen at one address.
+        self.state.listening.reserve_exact(1);
+        self.state.listening.push(addr);
         self.sockets.insert(Slot::Listening(Box::new(Listener { acceptor, accepted_at: None })));
+        if let Some(quic) = &mut self.quic {
+            let socket = self.state.runtime.bind_udp(UdpBind::unicast(addr)).await?;
+            self.sockets.insert(Slot::Udp(Box::new((addr, socket))));
+            quic.listen(&mut self.host, addr);
+        }
+        Ok(())
     }
 
     /// Gives every ready socket one turn. Ready once the host has shut down.
@@ -192,6 +205,7 @@ impl EventLoop {
                 self.state.has_used_node |= matches!(output, Output::Action(_) | Output::Event(Event::Node(_)));
             }
             match output {
+                Output::Action(Action::SendDatagrams(datagrams)) => self.sockets.send(&datagrams, &work.buffers.bytes),
                 Output::Action(action) => self.act(action),
                 Output::Transmit(transmit) => {
                     let (index, data) = (transmit.tag as usize, &work.buffers.bytes[..transmit.len]);
@@ -265,6 +279,7 @@ impl EventLoop {
                 Poll::Pending => {}
             },
             Slot::Listening(_) => self.accept(index, work),
+            Slot::Udp(_) => self.receive(index, work),
             Slot::Free { .. } => {}
         }
         self.settle(work);
@@ -301,6 +316,22 @@ impl EventLoop {
             connection.handle_io_error(now);
         }
         false
+    }
+
+    fn receive(&mut self, index: usize, work: &mut Work) {
+        for _ in 0..READS {
+            let (waker, Slot::Udp(udp)) = self.sockets.get(index) else { return };
+            let received = udp.1.poll_recv(&mut TaskContext::from_waker(waker), &mut work.buffers.bytes);
+            let Poll::Ready(Ok(meta)) = received else { return };
+            let mut datagrams = Datagrams::new(udp.0, meta.from, meta.len);
+            datagrams.local_ip = meta.to;
+            work.counts.deliveries += 1;
+            work.counts.bytes += meta.len as u64;
+            self.host.handle_datagrams(self.state.now, &datagrams, &work.buffers.bytes);
+            self.state.has_used_node = true;
+            self.settle(work);
+        }
+        self.sockets.get(index).0.wake_by_ref();
     }
 
     /// Accepts all waiting sockets.

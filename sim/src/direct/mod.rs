@@ -109,6 +109,13 @@ impl Direct {
         Self(Arc::new(Shared::new(true)))
     }
 
+    /// Sets whether nodes that start from now on also speak QUIC, from a UDP socket at each of their listen addresses.
+    ///
+    /// Port 0 of an address gives such a node a socket to dial from. Default: false.
+    pub fn set_quic(&self, has_quic: bool) {
+        self.0.set_quic(has_quic);
+    }
+
     /// Starts a node on a host, as a task of its own. It runs until its application [ends](Context::end) it.
     ///
     /// # Errors
@@ -141,13 +148,9 @@ impl Direct {
         // Boxed, so that its memory is freed once the node listens.
         let listening = Box::pin(async move {
             for addr in listen {
-                match host.listen(addr).await {
-                    Ok(acceptor) => event_loop.add_listener(acceptor),
-                    Err(error) => {
-                        let what = format!("it cannot listen at {addr}: {error}");
-                        shared.violated(&host, LISTENS, what);
-                        return None;
-                    }
+                if let Err(error) = event_loop.listen(addr).await {
+                    shared.violated(&host, LISTENS, format!("it cannot listen at {addr}: {error}"));
+                    return None;
                 }
             }
             Some(event_loop)

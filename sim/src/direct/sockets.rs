@@ -7,8 +7,8 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use septa_core::{ConnectionId, Multiaddr, node::DialFailure};
-use septa_driver::runtime::{Acceptor, BoxFuture, Socket, SocketReader, SocketWriter};
+use septa_core::{ConnectionId, Multiaddr, host::Datagrams, node::DialFailure};
+use septa_driver::runtime::{Acceptor, BoxFuture, Socket, SocketReader, SocketWriter, Transmit, UdpSocket};
 
 use super::ready::Ready;
 use crate::growth;
@@ -22,8 +22,12 @@ pub(super) struct Sockets {
 }
 
 pub(super) enum Slot {
-    Free { next: Option<usize> },
+    Free {
+        next: Option<usize>,
+    },
     Listening(Box<Listener>),
+    /// With the address to which it is bound.
+    Udp(Box<(SocketAddr, Box<dyn UdpSocket>)>),
     Dialing(Box<Dial>),
     Open(Transport),
 }
@@ -84,11 +88,23 @@ impl Sockets {
         (waker, slot)
     }
 
+    /// Sends the datagrams at the front of `buffer`. UDP sockets are inserted first.
+    pub(super) fn send(&self, datagrams: &Datagrams, buffer: &[u8]) {
+        let socket = self.table.iter().find_map(|(_, slot)| match slot {
+            Slot::Udp(udp) if udp.0 == datagrams.socket => Some(&udp.1),
+            _ => None,
+        });
+        for (socket, data) in socket.into_iter().cycle().zip(datagrams.split(buffer)) {
+            // An error is a loss.
+            let _ = socket.try_send(&Transmit::new(datagrams.remote, data));
+        }
+    }
+
     /// Schedules a turn for the listeners, which are inserted first.
     pub(super) fn wake_listeners(&self) {
         self.table
             .iter()
-            .take_while(|(_, slot)| matches!(slot, Slot::Listening(_)))
+            .take_while(|(_, slot)| matches!(slot, Slot::Listening(_) | Slot::Udp(_)))
             .for_each(|(waker, _)| waker.wake_by_ref());
     }
 }

@@ -73,6 +73,7 @@ struct State {
     counts: Counts,
     violations: Vec<Violation>,
     reporter: Option<Reporter>,
+    has_quic: bool,
     /// `None` while a node uses them.
     buffers: Option<Box<Buffers>>,
 }
@@ -120,6 +121,14 @@ impl Work {
 impl Shared {
     pub(super) fn new(is_checked: bool) -> Self {
         Self { is_checked, state: Mutex::default() }
+    }
+
+    pub(super) fn set_quic(&self, has_quic: bool) {
+        self.lock().has_quic = has_quic;
+    }
+
+    pub(super) fn has_quic(&self) -> bool {
+        self.lock().has_quic
     }
 
     pub(super) fn is_checked(&self) -> bool {

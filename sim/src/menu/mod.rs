@@ -10,7 +10,7 @@ use std::{num::NonZeroU32, time::Duration};
 use self::rng::PlanRng;
 use crate::{
     Crypto, Order,
-    plan::{DialFault, Fault, FaultKind, Plan, Restart, Tamper, Timed},
+    plan::{DialFault, Fault, FaultKind, Plan, Restart, Tamper, Timed, UdpFault},
 };
 
 /// The faults that can occur in a scenario.
@@ -106,6 +106,15 @@ impl Menu {
     /// Returns the plan for a seed. The same seed always gives the same plan.
     pub fn draw(&self, seed: u64) -> Plan {
         self.draw_among(seed, None)
+    }
+
+    /// Returns the menu for nodes on QUIC: the faults of datagrams take the place of those that only TCP has.
+    pub(crate) fn over_quic(mut self) -> Self {
+        if self.faults.iter().any(|kind| kind.is_of_tcp()) {
+            self.faults.retain(|kind| !kind.is_of_tcp() && !FaultKind::UDP.contains(kind));
+            self.faults.extend(FaultKind::UDP);
+        }
+        self
     }
 
     /// Works like [`draw`](Self::draw). Given the number of hosts, it writes `isolate` for a split that equals it.
@@ -239,6 +248,7 @@ impl Menu {
         let (after, len) = (rng.size(most), u16::try_from(rng.size(1 << 12)).unwrap_or(1));
         let tamper = |how| direction.map(|(from, to)| Fault::Tamper { from, to, how, after });
         let dial = |how| host.map(|to| Fault::Dial { to, how });
+        let udp = |how| host.map(|host| Fault::Udp { host, how });
         let restart = if rng.one_in(3) { Restart::New } else { Restart::Same };
         match kind {
             FaultKind::Stall => direction.map(|(from, to)| Fault::Stall { from, to }),
@@ -277,6 +287,11 @@ impl Menu {
             FaultKind::Pause => host.map(|host| Fault::Pause { host }),
             FaultKind::UnevenLinks => Some(Fault::UnevenLinks),
             FaultKind::Reboot => host.map(|host| Fault::Crash { host, restart: Restart::Same }),
+            FaultKind::Loss => udp(UdpFault::Loss(rng.size(100) as u8)),
+            FaultKind::Repeat => udp(UdpFault::Repeat(rng.size(100) as u8)),
+            FaultKind::Reorder => udp(UdpFault::Reorder(rng.short_length(Duration::from_millis(200)))),
+            FaultKind::Mtu => udp(UdpFault::Mtu(1200 + rng.below(250) as u16)),
+            FaultKind::NewPorts => udp(UdpFault::NewPorts),
         }
     }
 }

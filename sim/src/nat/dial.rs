@@ -13,6 +13,7 @@ use std::{
     time::Duration,
 };
 
+use septa_core::multiaddr::Transport::Tcp;
 use septa_driver::runtime::Socket;
 
 use super::sockets::{Dialing, Tuple};
@@ -69,10 +70,11 @@ async fn request<S: Future<Output = ()>>(
 ) -> io::Result<Socket> {
     let mut pause = Duration::from_secs(1);
     loop {
-        let source = network.topology(|topology| topology.send(network.now(), (host, local), remote));
+        let source = network.topology(|topology| topology.send((network.now(), Tcp), (host, local), remote));
         // Routers decide on arrival which host gets the request.
         sleep(network.draw_arrival(host, NO_HOST).saturating_duration_since(network.now())).await;
-        if let Some((to, target)) = network.topology(|topology| topology.receive(network.now(), (host, source), remote))
+        if let Some((to, target)) =
+            network.topology(|topology| topology.receive((network.now(), Tcp), (host, source), remote))
         {
             let fault = network.dial_fault(host, to, target);
             if !matches!(fault, Some(DialFault::Hanging | DialFault::Nat)) {

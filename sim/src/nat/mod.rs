@@ -1,4 +1,4 @@
-//! The Internet of a simulation: public hosts, and homes behind NAT routers. It is IPv4 and TCP only.
+//! The Internet of a simulation: public hosts, and homes behind NAT routers. It is IPv4 only.
 //!
 //! Hosts that are neither share one private network, and cannot reach these.
 

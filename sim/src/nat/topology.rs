@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use septa_core::Instant;
+use septa_core::{Instant, multiaddr::Transport};
 
 use super::{Filtering, Mapping, NatOptions, Router, public_ip};
 use crate::{
@@ -27,10 +27,14 @@ enum Place {
 /// A port of a host.
 pub(crate) type Inner = (HostId, u16);
 
+/// When a packet passes a router, and its kind.
+type Packet = (Instant, Transport);
+
 #[derive(Default)]
 pub(crate) struct Topology {
     places: BTreeMap<HostId, Place>,
-    routers: Vec<Table>,
+    /// The tables for TCP and for UDP.
+    routers: Vec<[Table; 2]>,
 }
 
 struct Table {
@@ -62,20 +66,16 @@ impl Topology {
 
     pub(crate) fn add_router(&mut self, options: NatOptions, hosts: &[HostId]) -> Router {
         let router = Router(u16::try_from(self.routers.len()).expect("a simulation has at most 65,536 routers"));
-        self.routers.push(Table {
-            options,
-            first_host: hosts.first().copied(),
-            flows: Vec::new(),
-            last_port: FIRST_PORT,
-        });
+        let table = || Table { options, first_host: hosts.first().copied(), flows: Vec::new(), last_port: FIRST_PORT };
+        self.routers.push([table(), table()]);
         self.places.extend(hosts.iter().map(|host| (*host, Place::Behind(router))));
         router
     }
 
     /// Returns the connections that lose their mappings.
     pub(crate) fn restart(&mut self, router: Router) -> Vec<Arc<Wire>> {
-        let flows = self.routers.get_mut(usize::from(router.0)).map(|table| std::mem::take(&mut table.flows));
-        flows.into_iter().flatten().filter_map(|flow| flow.wire.upgrade()).collect()
+        let tables = self.routers.get_mut(usize::from(router.0)).into_iter().flatten();
+        tables.flat_map(|table| std::mem::take(&mut table.flows)).filter_map(|flow| flow.wire.upgrade()).collect()
     }
 
     /// Whether a dial leaves or enters the plain private network.
@@ -88,26 +88,31 @@ impl Topology {
         if self.places.get(&host) == Some(&Place::Public) && !is_ipv6 { host_ip(host) } else { ip_of(host, is_ipv6) }
     }
 
-    fn table(&mut self, host: HostId, now: Instant) -> Option<(Router, &mut Table)> {
+    fn table(&mut self, host: HostId, (now, transport): Packet) -> Option<(Router, &mut Table)> {
         let Some(Place::Behind(router)) = self.places.get(&host) else { return None };
-        let table = self.routers.get_mut(usize::from(router.0))?;
+        let table = &mut self.routers.get_mut(usize::from(router.0))?[usize::from(transport == Transport::Quic)];
         table.flows.retain(|flow| now < flow.until || flow.wire.strong_count() > 0);
         Some((*router, table))
     }
 
     /// Sends a packet out. Returns its source as the destination sees it.
-    pub(super) fn send(&mut self, now: Instant, (host, local): (HostId, SocketAddr), remote: SocketAddr) -> SocketAddr {
+    pub(crate) fn send(
+        &mut self,
+        packet @ (now, _): Packet,
+        (host, local): (HostId, SocketAddr),
+        remote: SocketAddr,
+    ) -> SocketAddr {
         let is_private = remote.ip().is_loopback() || host_at(remote.ip()).is_some();
-        match self.table(host, now).filter(|_| !is_private) {
+        match self.table(host, packet).filter(|_| !is_private) {
             Some((router, table)) => SocketAddr::new(router.ip(), table.map(now, (host, local.port()), remote)),
             None => local,
         }
     }
 
     /// Returns the host and its own address at which a packet arrives. `None` if it is dropped.
-    pub(super) fn receive(
+    pub(crate) fn receive(
         &mut self,
-        now: Instant,
+        packet @ (now, _): Packet,
         (from, source): (HostId, SocketAddr),
         remote: SocketAddr,
     ) -> Option<(HostId, SocketAddr)> {
@@ -126,8 +131,8 @@ impl Topology {
             }
             // Like most, these routers do not turn a packet from inside around.
             ([12, high, low, 1], place) if place != Place::Behind(Router(u16::from_be_bytes([high, low]))) => {
-                let first = self.routers.get(usize::from(u16::from_be_bytes([high, low])))?.first_host?;
-                let (to, port) = self.table(first, now)?.1.admit(now, remote.port(), source)?;
+                let first = self.routers.get(usize::from(u16::from_be_bytes([high, low])))?[0].first_host?;
+                let (to, port) = self.table(first, packet)?.1.admit(now, remote.port(), source)?;
                 Some((to, SocketAddr::new(ip_of(to, false), port)))
             }
             _ => None,
@@ -142,7 +147,7 @@ impl Topology {
         remote: SocketAddr,
         wire: &Arc<Wire>,
     ) -> Option<Duration> {
-        let (_, table) = self.table(inner.0, now)?;
+        let (_, table) = self.table(inner.0, (now, Transport::Tcp))?;
         let flow = table.flows.iter_mut().find(|flow| (flow.inner, flow.remote) == (inner, remote))?;
         flow.wire = Arc::downgrade(wire);
         Some(table.options.lifetime)

@@ -153,9 +153,34 @@ pub enum Fault {
         host: NonZeroU32,
         /// [`Partition`](FaultKind::Partition), [`Pause`](FaultKind::Pause) or [`Crash`](FaultKind::Crash).
         kind: FaultKind,
-        /// Number of further reads and writes of the host's TCP sockets that happen first.
+        /// Number of further reads and writes of the host's sockets that happen first.
         after: u16,
     },
+    /// Disturbs the UDP datagrams between a host and all others, in both directions. Lasting.
+    Udp {
+        /// The affected host.
+        host: NonZeroU32,
+        /// What happens to the datagrams.
+        how: UdpFault,
+    },
+}
+
+/// A way to disturb datagrams.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum UdpFault {
+    /// Loses this percentage of them. 100 is a firewall that blocks UDP.
+    Loss(u8),
+    /// Delivers this percentage of them twice.
+    Repeat(u8),
+    /// Delays each by a random time up to this, so that it can be overtaken.
+    Reorder(Duration),
+    /// Loses those with a payload of more bytes than this. QUIC needs 1,200.
+    Mtu(u16),
+    /// Gives each socket of the host another port in the eyes of others, as a NAT does that has lost its mappings.
+    ///
+    /// The old ports come back when the fault ends.
+    NewPorts,
 }
 
 /// A way to corrupt bytes.
@@ -251,6 +276,16 @@ pub enum FaultKind {
     UnevenLinks,
     /// In a menu: crashes after which a host always has its identity and its disk. They count as [`Crash`](Self::Crash).
     Reboot,
+    /// [`UdpFault::Loss`].
+    Loss,
+    /// [`UdpFault::Repeat`].
+    Repeat,
+    /// [`UdpFault::Reorder`].
+    Reorder,
+    /// [`UdpFault::Mtu`].
+    Mtu,
+    /// [`UdpFault::NewPorts`].
+    NewPorts,
 }
 
 impl FaultKind {
@@ -277,6 +312,14 @@ impl FaultKind {
         Self::LateTimers,
         Self::SpuriousWakes,
     ];
+
+    /// The kinds that affect only datagrams.
+    pub(crate) const UDP: [Self; 5] = [Self::Loss, Self::Repeat, Self::Reorder, Self::Mtu, Self::NewPorts];
+
+    /// Whether it affects only TCP.
+    pub(crate) fn is_of_tcp(self) -> bool {
+        (Self::Reset..=Self::Nat).contains(&self)
+    }
 }
 
 impl Fault {
@@ -292,6 +335,7 @@ impl Fault {
             Self::Fin { .. } => FaultKind::Fin,
             Self::Tamper { how, .. } => how.kind(),
             Self::Dial { how, .. } => how.kind(),
+            Self::Udp { how, .. } => how.kind(),
             Self::Crash { .. } => FaultKind::Crash,
             Self::TornStore { .. } => FaultKind::TornStore,
             Self::ClockPause { .. } => FaultKind::ClockPause,
@@ -354,7 +398,10 @@ impl Fault {
         match self {
             Self::CalendarJump { seconds: 0, .. } => Some("a jump of 0 seconds has no effect"),
             Self::ClockDrift { ppm: 0, .. } => Some("a drift of 0 ppm has no effect"),
-            Self::LateTimers { by, .. } | Self::SlowDisk { by, .. } if by.is_zero() => {
+            Self::Udp { how: UdpFault::Loss(0) | UdpFault::Repeat(0), .. } => Some("0 percent have no effect"),
+            Self::LateTimers { by, .. } | Self::SlowDisk { by, .. } | Self::Udp { how: UdpFault::Reorder(by), .. }
+                if by.is_zero() =>
+            {
                 Some("a delay of 0s has no effect")
             }
             // A crash has an effect even if the host restarts immediately.
@@ -384,6 +431,7 @@ impl Fault {
             | Self::Isolate { host }
             | Self::Aimed { host, .. }
             | Self::Pause { host }
+            | Self::Udp { host, .. }
             | Self::SpuriousWakes { host } => (host, None),
         };
         pair(one, other)
@@ -409,6 +457,18 @@ impl DialFault {
             Self::Hanging => FaultKind::DialHanging,
             Self::BacklogFull => FaultKind::BacklogFull,
             Self::Nat => FaultKind::Nat,
+        }
+    }
+}
+
+impl UdpFault {
+    pub(crate) fn kind(self) -> FaultKind {
+        match self {
+            Self::Loss(_) => FaultKind::Loss,
+            Self::Repeat(_) => FaultKind::Repeat,
+            Self::Reorder(_) => FaultKind::Reorder,
+            Self::Mtu(_) => FaultKind::Mtu,
+            Self::NewPorts => FaultKind::NewPorts,
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{
-    fault::{DialFault, Fault, FaultKind, Restart, Tamper},
+    fault::{DialFault, Fault, FaultKind, Restart, Tamper, UdpFault},
     hosts::{self, Hosts},
     text::{Words, Written, duration, name_of, number},
 };
@@ -83,6 +83,7 @@ impl Fault {
                 Self::Tamper { from, to, how, after: number(words.named("after")?)? }
             }
             "dial" => Self::Dial { to: words.host()?, how: words.one_of(&DIAL_FAULTS)? },
+            "udp" => Self::Udp { host: words.host()?, how: UdpFault::read(words)? },
             "crash" => Self::Crash { host: words.host()?, restart: words.one_of(&RESTARTS)? },
             "torn-store" => Self::TornStore { host: words.host()?, restart: words.one_of(&RESTARTS)? },
             "clock-pause" => Self::ClockPause { host: words.host()? },
@@ -121,6 +122,26 @@ impl Tamper {
     }
 }
 
+impl UdpFault {
+    fn read(words: &mut Words<'_>) -> Result<Self, String> {
+        let percent = |words: &mut Words<'_>| {
+            let percent = number(words.named("percent")?)?;
+            u8::try_from(percent)
+                .ok()
+                .filter(|it| *it <= 100)
+                .ok_or_else(|| format!("{percent} is more than 100 percent"))
+        };
+        Ok(match words.next("loss, repeat, reorder, mtu or new-ports")? {
+            "loss" => Self::Loss(percent(words)?),
+            "repeat" => Self::Repeat(percent(words)?),
+            "reorder" => Self::Reorder(duration(words.named("by")?)?),
+            "mtu" => Self::Mtu(number(words.named("len")?)?.try_into().unwrap_or(u16::MAX)),
+            "new-ports" => Self::NewPorts,
+            other => return Err(format!("'{other}' is not one of loss, repeat, reorder, mtu, new-ports")),
+        })
+    }
+}
+
 fn signed(word: &str) -> Result<i64, String> {
     word.parse().map_err(|_| format!("'{word}' is not a whole number"))
 }
@@ -154,6 +175,11 @@ impl fmt::Display for FaultKind {
             Self::Pause => "pause",
             Self::UnevenLinks => "uneven-links",
             Self::Reboot => "reboot",
+            Self::Loss => "loss",
+            Self::Repeat => "repeat",
+            Self::Reorder => "reorder",
+            Self::Mtu => "mtu",
+            Self::NewPorts => "new-ports",
         })
     }
 }
@@ -183,6 +209,7 @@ impl fmt::Display for Fault {
             Self::Pause { host } => write!(f, "pause {host}"),
             Self::Aimed { after, .. } => write!(f, "{} after={after}", self.unaimed()),
             Self::UnevenLinks => f.write_str("uneven-links"),
+            Self::Udp { host, how } => write!(f, "udp {host} {how}"),
         }
     }
 }
@@ -194,6 +221,18 @@ impl fmt::Display for Tamper {
             Self::Truncate(len) => write!(f, "truncate len={len}"),
             Self::Duplicate(len) => write!(f, "duplicate len={len}"),
             Self::Insert(len) => write!(f, "insert len={len}"),
+        }
+    }
+}
+
+impl fmt::Display for UdpFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.kind())?;
+        match *self {
+            Self::Loss(percent) | Self::Repeat(percent) => write!(f, " percent={percent}"),
+            Self::Reorder(by) => write!(f, " by={}", Written(by)),
+            Self::Mtu(len) => write!(f, " len={len}"),
+            Self::NewPorts => Ok(()),
         }
     }
 }

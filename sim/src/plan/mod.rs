@@ -36,7 +36,7 @@ mod tests;
 
 use std::{fmt, str::FromStr, time::Duration};
 
-pub use fault::{DialFault, Fault, FaultKind, Restart, Tamper};
+pub use fault::{DialFault, Fault, FaultKind, Restart, Tamper, UdpFault};
 pub use hosts::Hosts;
 use text::{Words, Written, name_of};
 

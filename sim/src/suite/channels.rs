@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use septa_core::SeedStream;
+use septa_core::{SeedStream, multiaddr::Transport};
 use septa_driver::{
     Channel,
     channel::{ChannelOptions, Config, DropReason, Received, Watermarks},
@@ -40,6 +40,10 @@ impl Scenario for Channels {
 
     fn nodes(&self) -> u32 {
         3
+    }
+
+    fn transports(&self) -> &'static [Transport] {
+        setup::TRANSPORTS
     }
 
     fn menu(&self, nodes: u32) -> Menu {

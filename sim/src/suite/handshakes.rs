@@ -10,6 +10,7 @@ use septa_core::{
     ConnectionId, Instant, PeerId, SeedStream,
     channel::handshake::Party as RejectedBy,
     connection::{CloseReason, HandshakeError, HandshakeMode},
+    multiaddr::Transport,
     node::{Event, PeerState},
 };
 use septa_driver::{Connection, node::InboundStream};
@@ -46,6 +47,10 @@ impl Scenario for HandshakeRaces {
 
     fn nodes(&self) -> u32 {
         4
+    }
+
+    fn transports(&self) -> &'static [Transport] {
+        setup::TRANSPORTS
     }
 
     fn menu(&self, nodes: u32) -> Menu {

@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use septa_core::{
     connection::TRANSMIT_BUFFER,
+    multiaddr::Transport,
     yamux::{KeepAlive, MemoryLimits, MemoryPool},
 };
 
@@ -182,6 +183,11 @@ impl Scenario for Network {
 
     fn nodes(&self) -> u32 {
         self.nodes
+    }
+
+    fn transports(&self) -> &'static [Transport] {
+        // The NAT of a dial fault stops only TCP. The scenario `relays` has routers.
+        if self.faults.contains(&Nat) { &[Transport::Tcp] } else { setup::TRANSPORTS }
     }
 
     fn menu(&self, nodes: u32) -> Menu {

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use septa_core::{PeerId, ProtocolId, SeedStream};
+use septa_core::{PeerId, ProtocolId, SeedStream, multiaddr::Transport};
 use septa_driver::{
     Requests,
     requests::{Config, Refusal, Request, RequestError, RequestOptions, RequestsError, Watermarks},
@@ -46,6 +46,10 @@ impl Scenario for RequestTraffic {
 
     fn nodes(&self) -> u32 {
         3
+    }
+
+    fn transports(&self) -> &'static [Transport] {
+        setup::TRANSPORTS
     }
 
     fn menu(&self, nodes: u32) -> Menu {

@@ -1,12 +1,16 @@
-//! The security protocol with which the nodes of a run dial.
+//! The transport and the security protocol with which the nodes of a run dial.
 
-use septa_core::connection::{Config, DialSecurity};
+use septa_core::{
+    connection::{Config, DialSecurity},
+    multiaddr::Transport,
+};
 
 use crate::Run;
 
 /// Drawn from the seed of the plan: three seeds of five use Noise.
 #[derive(Clone, Copy)]
 pub(super) struct Security {
+    pub(super) transport: Transport,
     dial: DialSecurity,
     records_per_key: u32,
 }
@@ -19,7 +23,7 @@ impl Security {
             _ => DialSecurity::Noise,
         };
         // So few, that faults meet key updates.
-        Self { dial, records_per_key: 2 + (run.plan.seed % 7) as u32 }
+        Self { transport: run.transport, dial, records_per_key: 2 + (run.plan.seed % 7) as u32 }
     }
 
     pub(super) fn apply(self, config: Config) -> Config {

@@ -6,11 +6,14 @@ use std::{
     time::Duration,
 };
 
-use septa_core::{Multiaddr, SeedStream};
+use septa_core::{Multiaddr, SeedStream, multiaddr::Transport};
 
 use crate::{Menu, ids::ip_of, plan::FaultKind};
 
 pub(super) const PORT: u16 = 4001;
+
+/// For the scenarios that run over any of them.
+pub(super) const TRANSPORTS: &[Transport] = &[Transport::Tcp, Transport::Quic];
 
 /// All ordered pairs of places, so that both nodes dial each other.
 pub(super) fn all_pairs(nodes: u32) -> impl Iterator<Item = (usize, usize)> {
@@ -68,15 +71,13 @@ pub(super) fn draw_length(rng: &mut SeedStream, most: u64) -> u64 {
 }
 
 /// The listen address of the node at a place.
-pub(super) fn addr(place: usize) -> Multiaddr {
-    let host = number(place).get();
-    Multiaddr::from_socket_addr((ip_of(host, false), PORT).into())
+pub(super) fn addr(transport: Transport, place: usize) -> Multiaddr {
+    transport.at((ip_of(number(place).get(), false), PORT).into())
 }
 
 /// An address of the same host without a listener, so that dials have more than one candidate.
-pub(super) fn closed_addr(place: usize) -> Multiaddr {
-    let host = number(place).get();
-    Multiaddr::from_socket_addr((ip_of(host, true), PORT).into())
+pub(super) fn closed_addr(transport: Transport, place: usize) -> Multiaddr {
+    transport.at((ip_of(number(place).get(), true), PORT).into())
 }
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -2,6 +2,7 @@
 
 use std::{fs, path::Path};
 
+use septa_core::multiaddr::Transport;
 use septa_sim::{Failed, Menu, Run, Scenario, check, plan::Plan, play, suite};
 
 /// A scenario with no more hosts than a build without optimisation has time for: ten thousand idle ones are too many.
@@ -14,6 +15,10 @@ impl Scenario for Bounded {
 
     fn nodes(&self) -> u32 {
         self.0.nodes().min(1000)
+    }
+
+    fn transports(&self) -> &'static [Transport] {
+        self.0.transports()
     }
 
     fn menu(&self, nodes: u32) -> Menu {

@@ -21,8 +21,12 @@ impl Algorithm for Aead {
 
     fn header_protection_key(&self, key: AeadKey) -> Box<dyn HeaderProtectionKey> {
         Box::new(match self {
-            Self::Aes128Gcm => aes::Aes128Enc::new_from_slice(key.as_ref()).map_or(Mask::None, |key| Mask::Aes(key.into())),
-            Self::ChaCha20Poly1305 => key.as_ref().try_into().map_or(Mask::None, |key| Mask::ChaCha(Zeroizing::new(key))),
+            Self::Aes128Gcm => {
+                aes::Aes128Enc::new_from_slice(key.as_ref()).map_or(Mask::None, |key| Mask::Aes(key.into()))
+            }
+            Self::ChaCha20Poly1305 => {
+                key.as_ref().try_into().map_or(Mask::None, |key| Mask::ChaCha(Zeroizing::new(key)))
+            }
         })
     }
 

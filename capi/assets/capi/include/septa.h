@@ -86,8 +86,11 @@ enum {
     SEPTA_CLOSE = 5,
     /* Send the first `value` bytes of the buffer to the mDNS group on the interface `text`. Only after septa_mdns. */
     SEPTA_MULTICAST = 6,
+    /* Send the first `value` bytes of the buffer as one datagram from the UDP `socket` to the IP address `text`, port
+     * `stream`. Ignore an error: QUIC repeats what is lost. Only after septa_udp_socket. */
+    SEPTA_SEND_UDP = 7,
 
-    /* Peers. `user` is NULL. The `socket` of a connection through a relay is a number without a socket of yours. */
+    /* Peers. `user` is NULL. Over QUIC and through a relay, `socket` is a number without a socket of yours. */
 
     /* A connection to `peer` is open on `socket`. `text` is the remote address. `value` is 1 if this node dialed. */
     SEPTA_OPENED = 10,
@@ -317,6 +320,20 @@ int septa_set_socket_user(septa_host *host, uint64_t socket, void *user);
  * SEPTA_MULTICAST. */
 int septa_multicast_recv(septa_host *host, uint64_t now, const char *local, const char *ip, const uint8_t *data,
                          size_t len);
+
+/* ---- QUIC ---- */
+
+/* Adds a UDP socket that you have bound to `ip` and `port`, as getsockname() reports them, and stores its number. UDP
+ * sockets are numbered apart from the others. The host then dials addresses with "/udp/4001/quic-v1" in place of
+ * "/tcp/4001", from a socket of their family. Unless `listens` is 0, it also accepts connections: tell peers with
+ * septa_announce. From now on, the buffer of septa_poll needs 1452 bytes. Close the socket after SEPTA_STOPPED.
+ * On a machine with several addresses, bind one socket to each, so that replies leave from the right one.
+ * SEPTA_LIMIT: the host has 16 already. */
+int septa_udp_socket(septa_host *host, const char *ip, uint16_t port, int listens, uint64_t *socket);
+
+/* Passes in a datagram that the UDP `socket` has received from `ip` and `port`. */
+int septa_udp_recv(septa_host *host, uint64_t now, uint64_t socket, const char *ip, uint16_t port, const uint8_t *data,
+                   size_t len);
 
 /* ---- Peers. An `address` is "/ip4/192.0.2.1/tcp/4001/p2p/12D3KooW...", or the same with ip6, dns, dns4 or dns6.
  * Through a relay it is the relay's address, "/p2p-circuit/p2p/" and the peer's id. If the relay limits circuits, the

@@ -105,13 +105,14 @@ fn an_error_ends_in_a_value_that_works_and_keeps_what_was_typed() {
         (of_peer, "::1:4002", "[::1]:4002"),
         (of_anyone, "host", "host:4001"),
         (of_anyone, "::1", "[::1]:4001"),
-        (of_seed, "/ip6/::1/udp/7/quic-v1/p2p/ID", "[::1]:7/p2p/ID"),
+        (of_seed, "/ip6/::1/udp/7/quic/p2p/ID", "/ip6/::1/udp/7/quic-v1/p2p/ID"),
+        (of_seed, "/ip6/::1/tcp/7/http/p2p/ID", "[::1]:7/p2p/ID"),
         (of_seed, "/dns4/host", "host:4001"),
         (of_relay, "/ip4/10.0.0.1/udp/7/p2p/ID", "10.0.0.1:7/p2p/ID"),
         (to_listen, "::1:4002", "[::1]:4002"),
         (to_listen, "host:7", "0.0.0.0:7"),
         (to_listen, "/tcp/7", "0.0.0.0:7"),
-        (to_listen, "udp://127.0.0.1:7", "127.0.0.1:7"),
+        (to_listen, "udp://127.0.0.1:7", "/ip4/127.0.0.1/udp/7/quic-v1"),
         (to_listen, "localhost:99999", "127.0.0.1:4001"),
     ];
     for (parse, text, advice) in table {
@@ -128,4 +129,21 @@ fn none_of_several_addresses_is_dropped() {
     for text in ["a b:2", "a,b:2", "a:1 /dns/b/tcp/2", "/dns/b/tcp/2 3"] {
         assert!(of_peer(text).is_err(), "{text}");
     }
+}
+
+#[test]
+fn an_address_stands_for_both_transports_unless_it_names_one() {
+    let quic = "/ip4/127.0.0.1/udp/7/quic-v1";
+    for (text, address, adds_quic) in [
+        ("7", "/ip4/0.0.0.0/tcp/7", true),
+        ("localhost:7", "/ip4/127.0.0.1/tcp/7", true),
+        ("tcp://localhost:7", "/ip4/127.0.0.1/tcp/7", false),
+        ("/ip4/127.0.0.1/tcp/7", "/ip4/127.0.0.1/tcp/7", false),
+        ("quic://localhost:7", quic, false),
+        (quic, quic, false),
+    ] {
+        let listen = to_listen_on_both(text).unwrap();
+        assert_eq!((listen.address.to_string().as_str(), listen.adds_quic), (address, adds_quic), "{text}");
+    }
+    assert_eq!(of_peer("quic://host").unwrap().to_string(), "/dns/host/udp/4001/quic-v1");
 }

@@ -58,7 +58,7 @@ pub(crate) async fn run(context: &Context, args: ChatArgs) -> Result<(), Failure
     let is_dialable = |address: &Multiaddr| super::is_dialable(address) || address.to_string().starts_with("/dnsaddr/");
     if let Some(address) = args.address.iter().find(|address| !is_dialable(address)) {
         return Err(Failure::usage(format_args!(
-            "{address} is neither a plain TCP address, a relayed one nor /dnsaddr"
+            "{address} is neither a plain TCP address, one of /quic-v1, a relayed one nor /dnsaddr"
         )));
     }
     let server = Server::bind(context, &args.ssh).await?;

@@ -18,7 +18,7 @@ use septa_driver::{
 use super::person::Person;
 use crate::{
     args::{CHAT_TOPIC, ChatArgs},
-    own_sockets::own_sockets,
+    own_sockets::{ip_of, own_addresses},
     shell,
 };
 
@@ -126,11 +126,11 @@ impl Network {
     /// Returns the addresses at which the chat can be reached now, those through relays first.
     async fn addresses(&self) -> Vec<Multiaddr> {
         let relayed = self.node.relay_addrs().now_or_never().and_then(Result::ok).unwrap_or_default();
-        let (mut sockets, ips) = (own_sockets(&self.node).await, self.ips().await);
+        let (own, ips) = (own_addresses(&self.node).await, self.ips().await);
         // A listener outlasts its address.
-        sockets.retain(|at| at.ip().is_loopback() || ips.as_ref().is_none_or(|ips| ips.contains(&at.ip())));
-        let own =
-            sockets.into_iter().filter_map(|at| Multiaddr::from_socket_addr(at).with_peer(self.node.peer_id()).ok());
+        let is_current = |ip: IpAddr| ip.is_loopback() || ips.as_ref().is_none_or(|ips| ips.contains(&ip));
+        let own = own.into_iter().filter(|address| ip_of(address).is_some_and(is_current));
+        let own = own.filter_map(|address| address.with_peer(self.node.peer_id()).ok());
         relayed.into_iter().chain(own).collect()
     }
 
@@ -140,7 +140,7 @@ impl Network {
     }
 
     fn print_invitation(&self, owner: &Person, lead: &str, addresses: Vec<Multiaddr>) {
-        let is_local = |address: &Multiaddr| address.socket_addr().is_some_and(|at| at.ip().is_loopback());
+        let is_local = |address: &Multiaddr| ip_of(address).is_some_and(|ip| ip.is_loopback());
         let heading = match () {
             () if addresses.is_empty() => {
                 "no one can join at present, because this machine has lost the --listen address"
@@ -186,8 +186,7 @@ impl Network {
     async fn why_alone(&self, company: Company) -> String {
         let is_link_local = |ip: &IpAddr| matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
         let is_offline = self.ips().await.is_some_and(|ips| ips.iter().all(|ip| ip.is_loopback() || is_link_local(ip)));
-        let is_local =
-            self.node.listen_addrs().iter().filter_map(Multiaddr::socket_addr).all(|at| at.ip().is_loopback());
+        let is_local = self.node.listen_addrs().iter().filter_map(ip_of).all(|ip| ip.is_loopback());
         let alone = if self.has_guests { "no other node is here" } else { "no one else is here" };
         let advice = match company {
             _ if is_offline && !is_local => {

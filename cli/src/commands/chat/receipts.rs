@@ -13,7 +13,7 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use septa_core::{ConnectionId, connection::CloseReason};
+use septa_core::{ConnectionId, connection::CloseReason, multiaddr::Transport};
 use septa_driver::{Connection, mesh::Mesh};
 use tokio::{
     sync::Notify,
@@ -30,6 +30,8 @@ const GIVE_UP: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(10);
 /// Number of polls for which a ping waits for the lines to leave their queue.
 const FLUSH_POLLS: usize = 100;
+/// Over QUIC, a ping overtakes a line whose packet was lost. That is repeated with each round trip.
+const PINGS_OVER_QUIC: usize = 3;
 /// Characters of a line by which its writer recognises it.
 const QUOTED_CHARS: usize = 40;
 
@@ -170,6 +172,14 @@ async fn wait_for_flush(mesh: &Mesh) -> usize {
 
 /// Waits until the peer has shown that it got all that was written so far, or the connection has ended.
 async fn round_trip(connection: &Connection) -> Result<(), CloseReason> {
+    let is_quic = connection.remote_addr().location().is_some_and(|at| at.transport == Transport::Quic);
+    for _ in 0..if is_quic { PINGS_OVER_QUIC } else { 1 } {
+        ping(connection).await?;
+    }
+    Ok(())
+}
+
+async fn ping(connection: &Connection) -> Result<(), CloseReason> {
     // A peer without ping responds by refusing it.
     while connection
         .ping()

@@ -24,7 +24,7 @@ use crate::{
     context::Context,
     failure::Failure,
     output::{Output, warn},
-    own_sockets::own_sockets,
+    own_sockets::own_addresses,
     signals,
 };
 
@@ -51,7 +51,11 @@ pub(crate) async fn run(
     // One address through a relay works from everywhere.
     let addresses: Vec<_> = match relayed.first() {
         Some(address) => vec![address.to_string()],
-        None => own_sockets(&node).await.iter().map(ToString::to_string).collect(),
+        None => own_addresses(&node)
+            .await
+            .iter()
+            .map(|it| it.socket_addr().map_or(it.to_string(), |at| at.to_string()))
+            .collect(),
     };
     let mut text = format!("To receive {name}, type on the other machine:\n\n");
     if !network.no_mdns && relayed.is_empty() {

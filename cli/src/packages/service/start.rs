@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 use septa_core::{
     Multiaddr,
     group::{Group, Key},
+    multiaddr::Transport,
 };
 use septa_driver::{
     Node,
@@ -130,9 +131,9 @@ impl Service {
 
 /// Listens, by default on every address. Port 0 stands for `last` if that is free. Returns the port to remember.
 async fn listen(node: &Node, addresses: &[Multiaddr], mut last: Option<u16>) -> Result<Option<u16>, Failure> {
-    let default = addresses.is_empty().then_some((Ipv4Addr::UNSPECIFIED, 0).into());
-    for socket in addresses.iter().filter_map(Multiaddr::socket_addr).chain(default) {
-        let at = |port| Multiaddr::from_socket_addr(SocketAddr::new(socket.ip(), port));
+    let default = addresses.is_empty().then_some((Transport::Tcp, (Ipv4Addr::UNSPECIFIED, 0).into()));
+    for (transport, socket) in addresses.iter().filter_map(Multiaddr::socket).chain(default) {
+        let at = |port| transport.at(SocketAddr::new(socket.ip(), port));
         if let (0, Some(port)) = (socket.port(), last)
             && node.listen(&at(port)).await.is_ok()
         {
@@ -140,7 +141,7 @@ async fn listen(node: &Node, addresses: &[Multiaddr], mut last: Option<u16>) -> 
         }
         let bound = node.listen(&at(socket.port())).await;
         let bound = bound.map_err(|error| Failure::new(error, "choose another --listen address"))?;
-        last = bound.socket_addr().map(|bound| bound.port());
+        last = bound.socket().map(|(_, bound)| bound.port());
     }
     if addresses.is_empty() {
         crate::own_sockets::listen_on_ipv6(node, last.unwrap_or(0)).await;

@@ -115,7 +115,9 @@ impl Star {
                     Output::Action(Action::Connect { id, .. } | Action::ConnectFrom { id, .. }) => {
                         self.join(number, id)
                     }
-                    Output::Action(Action::Resolve { .. } | Action::SendDatagrams(_)) => panic!("all addresses are numeric TCP"),
+                    Output::Action(Action::Resolve { .. } | Action::SendDatagrams(_)) => {
+                        panic!("all addresses are numeric TCP")
+                    }
                 }
             }
         }

@@ -93,7 +93,10 @@ pub fn identify_reports_the_peer_and_its_changes(ends: &Ends) {
 pub fn a_name_leads_to_a_peer(ends: &Ends) {
     each_pair(ends, async |pair| {
         let [alice, bob] = pair.apart(Setup::default()).await;
-        alice.connect(&bob.addr.to_string().replace("/ip4/127.0.0.1", "/dns4/localhost").parse().unwrap()).await.unwrap();
+        alice
+            .connect(&bob.addr.to_string().replace("/ip4/127.0.0.1", "/dns4/localhost").parse().unwrap())
+            .await
+            .unwrap();
         exchange(&alice, &bob, b"found").await;
         end([&alice, &bob]).await;
     });
@@ -127,7 +130,8 @@ pub fn a_silent_peer_is_given_up(ends: &Ends) {
         let [alice, bob] = pair.apart(setup).await;
         if pair.transport == Transport::Quic {
             let silent = pair.listener.bind_udp(UdpBind::unicast(any_port())).await.unwrap();
-            let failures = alice.connect(&pair.transport.at(silent.local_addr().unwrap()).with_peer(bob.id).unwrap()).await;
+            let failures =
+                alice.connect(&pair.transport.at(silent.local_addr().unwrap()).with_peer(bob.id).unwrap()).await;
             assert!(format!("{failures:?}").contains("no response over UDP"), "{failures:?}");
             // Its first packet begins a handshake that nobody continues.
             let mut first = [0; 1500];

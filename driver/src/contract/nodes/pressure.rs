@@ -15,11 +15,13 @@ use super::{
 use crate::contract::{ends::Ends, world::pattern};
 
 /// More bytes than an unread stream accepts.
-const MUCH: usize = 2 * 1024 * 1024;
+const MUCH: usize = 3 * 1024 * 1024;
 /// An unread stream accepts at least the peer's window.
 const WINDOW: usize = 256 * 1024;
 /// An unread stream accepts at most the peer's window and the local send queue.
 const MOST: usize = 1024 * 1024;
+/// The window of a QUIC stream has its full size from the start.
+const MOST_OVER_QUIC: usize = MOST + septa_core::quic::STREAM_WINDOW as usize - WINDOW;
 
 /// Round trips without progress after which a writer is taken to be stopped.
 const QUIET: usize = 5;
@@ -37,7 +39,8 @@ pub(super) async fn fill(from: &Subject, to: &Subject, stream: &mut Stream) -> B
         quiet = if data.len() < before { 0 } else { quiet + 1 };
     }
     let taken = MUCH - data.len();
-    assert!(taken <= MOST, "{taken} bytes were taken and not read");
+    let most = if to.addr.socket_addr().is_some() { MOST } else { MOST_OVER_QUIC };
+    assert!(taken <= most, "{taken} bytes were taken and not read");
     data
 }
 

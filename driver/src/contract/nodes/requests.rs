@@ -197,7 +197,8 @@ pub fn traffic_counts_at_once_and_outlives_its_connection(ends: &Ends) {
     each_pair(ends, async |pair| {
         let [alice, bob] = pair.connected(Setup::default()).await;
         let [near, far] = [&alice, &bob].map(|node| node.requests(Mode::Multiplexed, RequestOptions::default()));
-        let labels = [("direction", "in"), ("protocol", "/septa/rpc/contract/1.0.0"), ("transport", "tcp")];
+        let transport = pair.transport.to_string().to_lowercase();
+        let labels = [("direction", "in"), ("protocol", "/septa/rpc/contract/1.0.0"), ("transport", &transport)];
         select(pin!(ask(&near, &bob, 50_000)), pin!(answer(&far, &alice))).await;
         // The length, the kind and the number take five bytes.
         assert_eq!([&alice, &bob].map(|node| node.count("septa_stream_bytes_total", &labels)), [50_005; 2]);

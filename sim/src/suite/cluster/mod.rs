@@ -16,7 +16,7 @@ use std::{
     sync::{Arc, Mutex, atomic::AtomicBool},
 };
 
-use septa_core::PeerId;
+use septa_core::{PeerId, multiaddr::Transport};
 use septa_driver::Node;
 
 use self::shared::Shared;
@@ -48,14 +48,17 @@ impl<'r> Cluster<'r> {
         let referee = run.simulation.referee();
         let has =
             |is_meant: &dyn Fn(&Fault) -> bool| run.plan.faults.iter().any(|timed| is_meant(&timed.fault.unaimed()));
+        // Over UDP, neither a crashed peer nor a closed port responds.
+        let is_quic = run.transport == Transport::Quic;
         let shared = Arc::new(Shared {
             options,
             members,
+            transport: run.transport,
             faults: run.plan.faults.iter().map(|timed| timed.fault.unaimed()).collect(),
             is_punctual: !has(&delays),
             is_tampered: has(&tampers),
-            hides_ends: has(&|fault| delays(fault) || tampers(fault) || matches!(fault, Fault::Fin { .. })),
-            hangs: has(&|fault| delays(fault) || tampers(fault) || hides(fault)),
+            hides_ends: is_quic || has(&|fault| delays(fault) || tampers(fault) || matches!(fault, Fault::Fin { .. })),
+            hangs: is_quic || has(&|fault| delays(fault) || tampers(fault) || hides(fault)),
             is_healed: AtomicBool::new(false),
             is_stable: AtomicBool::new(false),
             is_quiet: AtomicBool::new(false),
@@ -103,6 +106,7 @@ fn delays(fault: &Fault) -> bool {
             | Fault::ClockPause { .. }
             | Fault::ClockDrift { .. }
             | Fault::LateTimers { .. }
+            | Fault::Udp { .. }
     )
 }
 

@@ -59,7 +59,7 @@ pub(super) async fn run(shared: Arc<Shared>, place: usize, boot: Boot) {
         Err(error) => return shared.referee.blame("a node can be made", error.to_string()),
     };
     let remembered = disk.check(&node);
-    let addr = addr(place);
+    let addr = addr(shared.transport, place);
     if let Err(error) = node.listen(&addr).await {
         return shared.referee.blame("a node can listen", format!("{addr}: {error}"));
     }
@@ -113,7 +113,7 @@ impl Shared {
 /// Peers that the node restored from its disk are not reported: it must find them by itself.
 async fn discover(shared: Arc<Shared>, place: usize, node: Node, remembered: Vec<KnownPeer>) {
     let runtime = node.runtime().clone();
-    let is_at = |known: &KnownPeer, other| known.addrs.iter().any(|known| known.addr == addr(other));
+    let is_at = |known: &KnownPeer, other| known.addrs.iter().any(|known| known.addr == addr(shared.transport, other));
     let mut known: BTreeMap<usize, PeerId> = BTreeMap::new();
     for (other, found) in wanted(&shared, place).flat_map(|other| remembered.iter().map(move |found| (other, found))) {
         if is_at(found, other) {
@@ -133,7 +133,11 @@ async fn discover(shared: Arc<Shared>, place: usize, node: Node, remembered: Vec
             if known.remove(&other).is_some_and(|before| node.remove_peer(before).is_err()) {
                 return;
             }
-            match node.add_peer(peer, &[addr(other), closed_addr(other)], Intent::Persistent) {
+            match node.add_peer(
+                peer,
+                &[addr(shared.transport, other), closed_addr(shared.transport, other)],
+                Intent::Persistent,
+            ) {
                 Ok(()) => drop(known.insert(other, peer)),
                 // Banned because of failed handshakes, and not for long.
                 Err(DialError::Banned) => {}

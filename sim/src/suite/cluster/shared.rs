@@ -8,7 +8,7 @@ use std::{
     },
 };
 
-use septa_core::PeerId;
+use septa_core::{PeerId, multiaddr::Transport};
 use septa_driver::Node;
 
 use super::{disk::Disks, options::Options};
@@ -16,6 +16,7 @@ use crate::{Coverage, Referee, plan::Fault, suite::setup::lock};
 
 pub(super) struct Shared {
     pub(super) options: Options,
+    pub(super) transport: Transport,
     pub(super) members: Vec<Mutex<Option<Node>>>,
     /// The faults of the plan.
     pub(super) faults: Vec<Fault>,

@@ -8,6 +8,8 @@ use std::{sync::Arc, time::Duration};
 
 use septa_mesh::gossip::Config;
 
+use septa_core::multiaddr::Transport;
+
 use self::{siege::Siege, workload::Workload};
 use super::{
     cluster::{Cluster, Options},
@@ -34,6 +36,10 @@ impl Scenario for Gossip {
 
     fn nodes(&self) -> u32 {
         5
+    }
+
+    fn transports(&self) -> &'static [Transport] {
+        setup::TRANSPORTS
     }
 
     fn menu(&self, nodes: u32) -> Menu {

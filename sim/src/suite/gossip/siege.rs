@@ -115,7 +115,9 @@ async fn pursue(node: Node, workload: Arc<Workload>, targets: &[usize]) {
     while node.live_tasks() > 0 {
         for (place, life) in targets.iter().filter_map(|place| Some((*place, workload.life(*place)?))) {
             if known.get(&place) != Some(&life.peer)
-                && node.add_peer(life.peer, &[addr(place)], Intent::Persistent).is_ok()
+                && node
+                    .add_peer(life.peer, &[addr(septa_core::multiaddr::Transport::Tcp, place)], Intent::Persistent)
+                    .is_ok()
                 && let Some(former) = known.insert(place, life.peer)
             {
                 let _ = node.remove_peer(former);

@@ -12,6 +12,7 @@ use std::{
 use septa_core::{
     Connection, ConnectionId, Multiaddr, PeerId, SeedStream,
     connection::{CloseReason, Event, ReadError, StreamId, WriteError},
+    multiaddr::Transport,
     node::{self, Intent, PeerInfo},
 };
 
@@ -60,6 +61,7 @@ impl Shared {
 
 pub(super) struct Exchanger {
     pub(super) shared: Arc<Shared>,
+    pub(super) transport: Transport,
     pub(super) referee: Referee,
     pub(super) rng: SeedStream,
     /// The peers that it stays connected to, by place.
@@ -181,7 +183,7 @@ impl Exchanger {
             if let Some(before) = before {
                 cx.node().remove_peer(now, before);
             }
-            if let Err(error) = cx.node().add_peer(now, peer, &[addr(place)], Intent::Persistent) {
+            if let Err(error) = cx.node().add_peer(now, peer, &[addr(self.transport, place)], Intent::Persistent) {
                 cx.report(format!("the peer cannot be added: {error}"));
             }
         }

@@ -11,6 +11,7 @@ use std::{
 
 use septa_core::{
     Identity, Multiaddr, PeerId,
+    multiaddr::Transport,
     node::{Intent, PeerState},
 };
 
@@ -43,6 +44,10 @@ impl Scenario for BothLevels {
         2
     }
 
+    fn transports(&self) -> &'static [Transport] {
+        setup::TRANSPORTS
+    }
+
     fn menu(&self, nodes: u32) -> Menu {
         // Network faults also occur between the levels. Only nodes on the driver can restart after a crash.
         let pairs = setup::once_each(nodes + 1);
@@ -56,9 +61,10 @@ impl Scenario for BothLevels {
         let peer = identity.peer_id();
         let (shared, host) = (Arc::new(Shared::default()), run.nodes + 1);
         let addr = SocketAddr::new(ip_of(host, false), PORT);
-        let options = options(run.nodes, &shared, (peer, addr));
+        let options = options(run.nodes, &shared, (peer, run.transport.at(addr)));
         let (bound, referee) = (options.reconnect_bound(true, true), run.simulation.referee());
         let direct = Direct::checked();
+        direct.set_quic(run.transport == Transport::Quic);
         let blames = referee.clone();
         direct.on_violation(move |violation| {
             blames.blame(&violation.cause(), violation.to_string());
@@ -72,6 +78,7 @@ impl Scenario for BothLevels {
         setup.node.backoff.max = Duration::from_secs(4);
         let exchanger = Exchanger {
             shared: shared.clone(),
+            transport: run.transport,
             referee,
             rng: seed.public_stream(),
             known: BTreeMap::new(),
@@ -130,14 +137,14 @@ fn are_settled(cluster: &Cluster<'_>, shared: &Shared, peer: &PeerId) -> Result<
     })
 }
 
-fn options(nodes: u32, shared: &Arc<Shared>, (peer, addr): (PeerId, SocketAddr)) -> Options {
+fn options(nodes: u32, shared: &Arc<Shared>, (peer, addr): (PeerId, Multiaddr)) -> Options {
     let mut options = Options::new(setup::all_pairs(nodes).collect());
     // The connection to the directly driven node.
     options.extra_connections = 1;
     let shared = shared.clone();
     options.on_start = Arc::new(move |member| {
         lock(&shared.members).insert(member.place, member.node.peer_id());
-        let exchanges = exchanges(member.clone(), peer, Multiaddr::from_socket_addr(addr));
+        let exchanges = exchanges(member.clone(), peer, addr.clone());
         member.spawn("exchanges between levels", exchanges);
     });
     options

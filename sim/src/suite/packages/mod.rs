@@ -8,6 +8,8 @@ mod team;
 
 use std::{sync::Arc, time::Duration};
 
+use septa_core::multiaddr::Transport;
+
 use self::team::{MIRROR, NEWCOMER, Phase, SERVER, Team};
 use super::{
     coverage,
@@ -33,6 +35,10 @@ impl Scenario for Packages {
 
     fn nodes(&self) -> u32 {
         MIN_HOSTS
+    }
+
+    fn transports(&self) -> &'static [Transport] {
+        setup::TRANSPORTS
     }
 
     fn menu(&self, nodes: u32) -> Menu {

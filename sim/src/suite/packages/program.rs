@@ -45,10 +45,10 @@ async fn live(team: &Team, place: usize, boot: Boot) -> Fallible {
     until(&*boot.runtime, || (*lock(&team.phase) >= starts).then_some(())).await;
     let builder = Node::builder(team.identity(place)).connection_config(team.security.config());
     let node = builder.build(boot.runtime.clone())?;
-    node.listen(&addr(place)).await?;
+    node.listen(&addr(team.security.transport, place)).await?;
     let (dht, mut follower) = (Dht::join(&node, "team")?, None);
     if place != SERVER {
-        node.add_peer(team.identity(SERVER).peer_id(), &[addr(SERVER)], Intent::Persistent)?;
+        node.add_peer(team.identity(SERVER).peer_id(), &[addr(team.security.transport, SERVER)], Intent::Persistent)?;
         // A host that restarts as a new one keeps its key and loses its files, as after restoring an old backup.
         let (runtime, disk, host) = (&*boot.runtime, Disk::new(boot.runtime.clone()), boot.identity.peer_id());
         let files = with_room(runtime, || Content::builder(&node).store("store").disk(&disk).open()).await?;

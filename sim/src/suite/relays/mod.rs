@@ -8,7 +8,7 @@ mod stage;
 
 use std::{sync::Arc, time::Duration};
 
-use septa_core::node::Path;
+use septa_core::{multiaddr::Transport, node::Path};
 
 pub(super) use self::hostile::HostileRelays;
 use self::program::{Home, Network, RELAY};
@@ -37,6 +37,10 @@ impl Scenario for Relays {
 
     fn nodes(&self) -> u32 {
         6
+    }
+
+    fn transports(&self) -> &'static [Transport] {
+        setup::TRANSPORTS
     }
 
     fn menu(&self, nodes: u32) -> Menu {

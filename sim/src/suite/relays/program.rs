@@ -76,7 +76,7 @@ fn identity(place: usize) -> Identity {
 
 impl Network {
     pub(super) fn new(run: &Run<'_>, relay_ip: IpAddr, hosts: usize) -> Self {
-        let relay = Multiaddr::from_socket_addr((relay_ip, PORT).into());
+        let relay = run.transport.at((relay_ip, PORT).into());
         let relay = relay.with_peer(identity(RELAY).peer_id()).unwrap_or(relay);
         let (nodes, heard, restarted, is_calm) = Default::default();
         Self {
@@ -158,7 +158,7 @@ async fn try_run(network: &Arc<Network>, place: usize, boot: Boot) -> Result<(),
     let mut events = node.events();
     lock(&network.restarted).extend((boot.restarts > 0).then_some(place));
     lock(&network.nodes).insert(place, node.clone());
-    node.listen(&Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, PORT).into())).await?;
+    node.listen(&network.security.transport.at((Ipv4Addr::UNSPECIFIED, PORT).into())).await?;
     if place == RELAY {
         return Ok(());
     }

@@ -10,6 +10,7 @@ use std::{
 
 use septa_cluster::{Config, Event, Status};
 use septa_core::group::Key;
+use septa_core::{Multiaddr, multiaddr::Protocol};
 use septa_driver::{
     Node,
     cluster::{Cache, CacheOptions, Cluster, ClusterOptions},
@@ -19,7 +20,7 @@ use crate::suite::security::Security;
 use crate::{
     Boot, Failed, Run,
     plan::{Fault, Restart, Timed},
-    suite::setup::{self, PORT, lock},
+    suite::setup::{self, lock},
 };
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);
@@ -65,16 +66,18 @@ impl Pod {
             .connection_config(security.config())
             .storage(boot.storage)
             .build(boot.runtime)?;
-        node.listen(&setup::addr(place)).await?;
+        node.listen(&setup::addr(security.transport, place)).await?;
         let mut config = Config::default();
         // A round trip over the slowest link takes longer than the default.
         config.cache.failover_timeout = 2 * SECOND;
         let service = format!("{}-{}", deployment.name, deployment.key);
+        let own = setup::addr(security.transport, place);
+        let seeds = Multiaddr::from_protocols([Protocol::Dns4(DOMAIN)].into_iter().chain(own.protocols().skip(1)))?;
         let options = ClusterOptions::new(deployment.name, Key::from_bytes([deployment.key; 32]))
             .config(config)
             // Long enough for a hand-off in `cluster-slow-link`.
             .leave_timeout(5 * SETTLING)
-            .seeds([format!("/dns4/{DOMAIN}/tcp/{PORT}").parse()?])
+            .seeds([seeds])
             .version(&service);
         let cluster = Cluster::start(&node, options)?;
         let (cache, mut events) = (cluster.cache("prices", CacheOptions::default())?, cluster.events());

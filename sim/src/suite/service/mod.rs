@@ -8,6 +8,8 @@ mod workload;
 
 use std::time::Duration;
 
+use septa_core::multiaddr::Transport;
+
 use self::fleet::Fleet;
 use super::{coverage, setup};
 use crate::{
@@ -81,6 +83,10 @@ impl Scenario for Service {
 
     fn nodes(&self) -> u32 {
         self.hosts
+    }
+
+    fn transports(&self) -> &'static [Transport] {
+        setup::TRANSPORTS
     }
 
     fn menu(&self, nodes: u32) -> Menu {

@@ -1,7 +1,9 @@
 //! Simulates UDP. All hosts share one link, so multicast reaches every member of a group.
 //!
 //! A datagram takes the latency and the jitter of the link, so it can overtake another. It is lost if its direction is
-//! cut or stalled when it is sent, or if the receiver's queue is full. Within a host it arrives at once.
+//! cut or stalled, or a queue is full. Routers and faults decide when it is sent. Within a host it arrives at once.
+
+mod faults;
 
 use std::{
     collections::BTreeMap,
@@ -11,14 +13,17 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use septa_core::Instant;
+use septa_core::{Instant, multiaddr::Transport};
 use septa_driver::runtime::{InterfaceAddr, RecvMeta, Timer as _, Transmit, UdpBind, UdpSocket};
 
+use self::faults::Faults;
 use crate::{
     clock::Clock,
     event::Event,
+    host::SimHost,
     ids::{HostId, host_at, ip_of},
     network::{FIRST_FREE_PORT, Network},
+    plan::UdpFault,
     timer::SimTimer,
 };
 
@@ -52,6 +57,7 @@ struct State {
     sockets: BTreeMap<Key, Inbox>,
     /// Numbers sockets and datagrams.
     last_serial: u64,
+    faults: Faults,
 }
 
 /// The port, the host and the serial number of a socket. In this order the receivers of a datagram are one range.
@@ -61,8 +67,8 @@ fn keys(port: u16, first: HostId, last: HostId) -> std::ops::RangeInclusive<Key>
     (port, first, 0)..=(port, last, u64::MAX)
 }
 
-/// The sender and the payload.
-type Datagram = (SocketAddr, Arc<[u8]>);
+/// The sender, the IP at which it arrives, and the payload.
+type Datagram = (SocketAddr, IpAddr, Arc<[u8]>);
 
 struct Inbox {
     /// The bound address or the group.
@@ -98,13 +104,25 @@ impl Udp {
         Self { network, clock, state: Mutex::default() }
     }
 
-    pub(crate) fn bind(self: Arc<Self>, host: HostId, bind: &UdpBind) -> io::Result<Box<dyn UdpSocket>> {
-        let ip = bind.addr.ip();
+    pub(crate) fn begin_fault(&self, number: u64, host: HostId, how: UdpFault) {
+        self.lock(|state| state.faults.0.insert(number, (host, how)));
+    }
+
+    pub(crate) fn end_fault(&self, number: u64) {
+        self.lock(|state| state.faults.0.remove(&number));
+    }
+
+    pub(crate) fn bind(self: Arc<Self>, owner: Arc<SimHost>, bind: &UdpBind) -> io::Result<Box<dyn UdpSocket>> {
+        let (host, ip) = (owner.id, bind.addr.ip());
         let source = bind.interface.as_ref().map_or(ip, |interface| interface.ip);
         if bind.interface.is_some() != ip.is_multicast() || source.is_ipv6() != ip.is_ipv6() {
             return Err(io::ErrorKind::InvalidInput.into());
         }
-        if !(source.is_unspecified() || source.is_loopback() || host_at(source) == Some(host)) {
+        if !(source.is_unspecified()
+            || source.is_loopback()
+            || host_at(source) == Some(host)
+            || source == self.own_ip(host, source))
+        {
             return Err(io::ErrorKind::AddrNotAvailable.into());
         }
         let key = self.lock(|state| {
@@ -121,30 +139,54 @@ impl Udp {
                 .insert(key, Inbox { ip, is_on_loopback, queue: BTreeMap::new(), bytes: 0, timer, waker: None });
             Some(key)
         });
-        Ok(Box::new(SimUdpSocket { key: key.ok_or(io::ErrorKind::AddrInUse)?, udp: self, ip, source }))
+        let key = key.ok_or(io::ErrorKind::AddrInUse)?;
+        Ok(Box::new(SimUdpSocket { key, udp: self, life: owner.life(), owner, ip, source }))
+    }
+
+    /// The address of a host's interface in the family of `like`.
+    fn own_ip(&self, host: HostId, like: IpAddr) -> IpAddr {
+        self.network.topology(|topology| topology.own_ip(host, like.is_ipv6()))
+    }
+
+    /// Returns the receiver of a unicast datagram, with the source and the destination as they arrive there.
+    fn route(&self, host: HostId, from: SocketAddr, to: SocketAddr) -> Option<(HostId, SocketAddr, SocketAddr)> {
+        let network = &*self.network;
+        if from.ip().is_loopback() || to.ip().is_loopback() || to.ip() == from.ip() {
+            return (to.ip() == from.ip() || network.host_of(host, to.ip()) == Some(host)).then_some((host, from, to));
+        }
+        let (packet, from) =
+            ((network.now(), Transport::Quic), self.lock(|it| it.faults.translate(network, host, from)));
+        let from = network.topology(|topology| topology.send(packet, (host, from), to));
+        let (receiver, to) = network.topology(|topology| topology.receive(packet, (host, from), to))?;
+        Some((receiver, from, self.lock(|state| state.faults.translate(network, receiver, to))))
     }
 
     fn send(&self, host: HostId, from: SocketAddr, to: SocketAddr, bytes: &[u8]) {
         self.network.sink.emit(Event::Datagram { host, from, to, bytes });
-        let receivers = match self.network.host_of(host, to.ip()) {
-            _ if from.ip().is_loopback() && to.ip().is_multicast() => keys(to.port(), host, host),
-            _ if to.ip().is_multicast() => keys(to.port(), 0, HostId::MAX),
-            Some(receiver) if receiver == host || !from.ip().is_loopback() => keys(to.port(), receiver, receiver),
-            _ => return,
+        self.network.sink.traffic.count(|| host);
+        let (receivers, from, to) = match to.ip() {
+            group if group.is_multicast() && from.ip().is_loopback() => (keys(to.port(), host, host), from, to),
+            group if group.is_multicast() => (keys(to.port(), 0, HostId::MAX), from, to),
+            _ => match self.route(host, from, to) {
+                Some((receiver, from, to)) => (keys(to.port(), receiver, receiver), from, to),
+                None => return,
+            },
         };
         let (data, mut woken) = (Arc::<[u8]>::from(bytes), Vec::new());
-        self.lock(|state| {
-            state.last_serial += 1;
-            for (&(_, receiver, _), inbox) in state.sockets.range_mut(receivers) {
-                if inbox.accepts(from.ip(), to.ip())
-                    && inbox.has_room_for(bytes)
-                    && let Some(arrival) = self.network.datagram_arrival(host, receiver)
-                {
-                    if inbox.queue.keys().next().is_none_or(|(first, _)| arrival < *first) {
-                        woken.extend(inbox.waker.take());
+        self.lock(|State { sockets, last_serial, faults }| {
+            let inboxes = sockets.range_mut(receivers).filter(|(_, inbox)| inbox.accepts(from.ip(), to.ip()));
+            for (&(_, receiver, _), inbox) in inboxes {
+                for delay in faults.copies(&self.network, (host, receiver), bytes.len()) {
+                    if inbox.has_room_for(bytes)
+                        && let Some(arrival) = self.network.datagram_arrival(host, receiver, bytes.len())
+                    {
+                        let arrival = arrival.saturating_add(delay);
+                        if inbox.queue.keys().next().is_none_or(|(first, _)| arrival < *first) {
+                            woken.extend(inbox.waker.take());
+                        }
+                        (inbox.bytes, *last_serial) = (inbox.bytes + bytes.len(), *last_serial + 1);
+                        inbox.queue.insert((arrival, *last_serial), (from, to.ip(), data.clone()));
                     }
-                    inbox.bytes += bytes.len();
-                    inbox.queue.insert((arrival, state.last_serial), (from, data.clone()));
                 }
             }
         });
@@ -159,6 +201,9 @@ impl Udp {
 struct SimUdpSocket {
     udp: Arc<Udp>,
     key: Key,
+    owner: Arc<SimHost>,
+    /// The life of the host that has bound it.
+    life: u32,
     ip: IpAddr,
     /// The source of its datagrams. If unspecified, it depends on the destination.
     source: IpAddr,
@@ -173,11 +218,15 @@ impl UdpSocket for SimUdpSocket {
         if data.len() > MAX_DATAGRAM || to.is_ipv6() != self.ip.is_ipv6() {
             return Err(io::ErrorKind::InvalidInput.into());
         }
+        // A crash drops the host's tasks. Unlike the sockets of TCP, they must not tell peers of it.
+        if self.owner.life() != self.life {
+            return Err(io::ErrorKind::NetworkDown.into());
+        }
         let (port, host, _) = self.key;
         let source = match self.source {
             source if !source.is_unspecified() => source,
             _ if to.ip().is_loopback() => to.ip(),
-            _ => ip_of(host, to.is_ipv6()),
+            _ => self.udp.own_ip(host, to.ip()),
         };
         self.udp.send(host, SocketAddr::new(source, port), to, data);
         Ok(())
@@ -188,12 +237,15 @@ impl UdpSocket for SimUdpSocket {
             let inbox = state.sockets.get_mut(&self.key).expect("a socket has its inbox until it is dropped");
             inbox.timer.reset(inbox.queue.keys().next().map(|(arrival, _)| *arrival));
             if inbox.timer.poll_expired(cx).is_ready()
-                && let Some((_, (from, data))) = inbox.queue.pop_first()
+                && let Some((_, (from, to, data))) = inbox.queue.pop_first()
             {
                 inbox.bytes -= data.len();
                 let len = data.len().min(buffer.len());
                 buffer[..len].copy_from_slice(&data[..len]);
-                return Poll::Ready(Ok(RecvMeta::new(from, len)));
+                self.udp.network.sink.count_datagram(self.key.1, len);
+                let mut meta = RecvMeta::new(from, len);
+                meta.to = Some(to);
+                return Poll::Ready(Ok(meta));
             }
             inbox.waker = Some(cx.waker().clone());
             Poll::Pending

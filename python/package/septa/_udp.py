@@ -1,0 +1,72 @@
+"""The UDP sockets of QUIC."""
+
+import asyncio
+import socket
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+
+from ._native import Host
+from .events import SendUdp
+
+# More than any datagram that a peer sends.
+MAX_DATAGRAM = 2048
+# Datagrams that are read before the host and the rest of the program get their turn.
+BATCH = 64
+# Bytes. The usual buffer loses datagrams while the loop is busy. The system may grant less.
+SOCKET_BUFFER = 4 << 20
+
+
+class Udp:
+    """Carries a host's datagrams. `poll_now` can run tasks."""
+
+    def __init__(self, host: Host, poll_now: Callable[[], None]) -> None:
+        self._host, self._poll_now = host, poll_now
+        self._loop = asyncio.get_running_loop()
+        self._sockets: dict[int, socket.socket] = {}
+        self._can_dial = False
+
+    def bind(self, host: str, port: int, *, listen: bool) -> tuple[str, int]:
+        """Open a socket, and return its IP address and port."""
+        with ExitStack() as unless_added:
+            udp = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_DGRAM)
+            unless_added.enter_context(udp).setblocking(False)
+            if ":" in host:
+                udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+            with suppress(OSError):
+                udp.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, SOCKET_BUFFER)
+            udp.bind((host, port))
+            ip, port = udp.getsockname()[:2]
+            handle = self._host.udp_socket(ip, port, listen)
+            unless_added.pop_all()
+        self._sockets[handle] = udp
+        self._loop.add_reader(udp, self._receive, handle)
+        return ip, port
+
+    def prepare(self, address: str) -> None:
+        """Open the sockets to dial from, at the first address that needs them."""
+        if "/quic-v1" in address and not self._can_dial:
+            self._can_dial = True
+            for everywhere in "0.0.0.0", "::":
+                # The machine may lack the family. The dial then reports it.
+                with suppress(OSError):
+                    self.bind(everywhere, 0, listen=False)
+
+    def send(self, event: SendUdp) -> None:
+        """Send a datagram, or lose it as the network might."""
+        with suppress(OSError):
+            self._sockets[event.socket].sendto(event.data, (event.ip, event.port))
+
+    def close(self) -> None:
+        """Close all sockets."""
+        while self._sockets:
+            udp = self._sockets.popitem()[1]
+            self._loop.remove_reader(udp)
+            udp.close()
+
+    def _receive(self, handle: int) -> None:
+        # An error concerns one datagram, or means that none is left.
+        with suppress(OSError):
+            for _ in range(BATCH):
+                data, sender = self._sockets[handle].recvfrom(MAX_DATAGRAM)
+                self._host.udp_recv(handle, sender[0], sender[1], data)
+        self._poll_now()
