@@ -74,6 +74,7 @@ pub fn check(name: &str, data: &[u8]) {
         .chain(septa_mesh::testing::fuzz::TARGETS)
         .chain(septa_cluster::testing::fuzz::TARGETS)
         .chain(septa_nat::testing::fuzz::TARGETS)
+        .chain(septa_quic::testing::fuzz::TARGETS)
         .chain(septa_tls::testing::fuzz::TARGETS)
         .chain(fuzz::TARGETS);
     targets.find(|target| target.name == name).expect("a listed target").check(data, &ALLOCATOR);

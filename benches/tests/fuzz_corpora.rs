@@ -39,6 +39,7 @@ fn targets() -> impl Iterator<Item = &'static Target> {
         .chain(septa_mesh::testing::fuzz::TARGETS)
         .chain(septa_cluster::testing::fuzz::TARGETS)
         .chain(septa_nat::testing::fuzz::TARGETS)
+        .chain(septa_quic::testing::fuzz::TARGETS)
         .chain(septa_tls::testing::fuzz::TARGETS)
 }
 

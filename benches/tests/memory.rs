@@ -1,11 +1,12 @@
 //! What connections cost in heap, counted by the allocator and not by themselves.
 
-use std::time::Duration;
+use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
 use septa_benches::{Bulk, CountingAllocator};
 use septa_core::{
     Connection, ProtocolId, Role,
     connection::Config,
+    crypto::Provider,
     testing::{Pair, PairConfig, RawPeer},
     yamux::{INITIAL_WINDOW, raw},
 };
@@ -98,4 +99,49 @@ fn no_hostile_peer_makes_a_connection_hold_more_than_its_budget() {
     println!("most heap held under a flood of full streams: {most} bytes of {budget}");
     assert!(most > budget / 2, "the flood must come near the budget: {most}");
     assert!(most <= budget + budget / 8 + slack, "{most} of {budget}");
+}
+
+/// The figure of `docs/reference/limits.md`.
+#[test]
+fn a_flood_of_forged_first_packets_holds_under_two_mebibytes_and_a_peer_gets_in() {
+    use septa_quic::testing::{Datagram, Net, host, peer};
+
+    let provider: Arc<dyn Provider> = Arc::new(septa_core::crypto::AwsLc);
+    let mut net = Net::new(2, &Config::default(), &provider);
+    let packets = Vec::from_iter((1..=100).map(|seed| {
+        net.hosts[0] = host(0, seed, &Config::default(), &provider);
+        net.dial(0, 1);
+        net.step();
+        net.in_flight.remove(0)
+    }));
+    net.hosts[0] = host(0, 0, &Config::default(), &provider);
+    let (before, mut most) = (CountingAllocator::live_bytes(), 0);
+    // 25 s, so that places expire and are taken again. Each source is new.
+    for round in 0..2500_u32 {
+        let forge = |number: u32| Datagram {
+            from: (Ipv4Addr::from_bits(0x0b00_0001 + (number << 8)), 4001).into(),
+            ..packets[number as usize % packets.len()].clone()
+        };
+        net.in_flight.splice(0..0, (round * 8..round * 8 + 8).map(forge));
+        if round == 1200 {
+            net.dial(0, 1);
+        }
+        net.step();
+        net.events[1].clear();
+        most = most.max(CountingAllocator::live_bytes() - before);
+        assert_eq!(net.hosts[1].connection_to(&peer(0)).is_some(), round >= 1205, "{round}");
+    }
+    println!("20,000 forged packets: {most} bytes of heap");
+    assert!(most < 2 << 20, "{most}");
+}
+
+#[test]
+fn an_idle_connection_over_quic_holds_at_most_sixty_four_kibibytes() {
+    let mut net = septa_quic::testing::Net::new(2, &Config::default(), &(Arc::new(septa_core::crypto::AwsLc) as _));
+    let before = CountingAllocator::live_bytes();
+    net.dial(0, 1);
+    assert!(!net.run(Duration::from_secs(60), |_| false) && net.connection(1, 0).is_some());
+    let each = (CountingAllocator::live_bytes() - before) / 2;
+    println!("idle connection over QUIC: {each} bytes of heap");
+    assert!(each <= 64 * 1024, "{each}");
 }

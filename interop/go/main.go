@@ -42,7 +42,7 @@ func run(args []string) error {
 		return err
 	}
 	options := []libp2p.Option{
-		libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/" + args[2]),
+		libp2p.ListenAddrStrings(listenAddr("127.0.0.1", args[2])),
 		libp2p.ConnectionGater(loopbackOnly{}),
 	}
 	isInLab := len(args) > 3 && args[3] == "nat"
@@ -88,7 +88,7 @@ func run(args []string) error {
 		execute = natCommand
 	}
 	for _, addr := range node.Network().ListenAddresses() {
-		if strings.Contains(addr.String(), "/tcp/") {
+		if strings.HasPrefix(addr.String(), "/ip4/") {
 			fmt.Printf("ready %s/p2p/%s\n", addr, node.ID())
 			break
 		}
@@ -104,6 +104,14 @@ func run(args []string) error {
 		}
 	}
 	return lines.Err()
+}
+
+// listenAddr is an address of TCP, or of QUIC if INTEROP_QUIC is set.
+func listenAddr(ip, port string) string {
+	if os.Getenv("INTEROP_QUIC") != "" {
+		return fmt.Sprintf("/ip4/%s/udp/%s/quic-v1", ip, port)
+	}
+	return fmt.Sprintf("/ip4/%s/tcp/%s", ip, port)
 }
 
 // An Ed25519 key comes from the seed, so that a restarted node is the same peer.

@@ -19,7 +19,7 @@ import (
 
 // natOptions configures a node on a host of interop/lab.
 func natOptions(port string, options []string) []libp2p.Option {
-	chosen := []libp2p.Option{libp2p.ListenAddrStrings("/ip4/0.0.0.0/tcp/" + port)}
+	chosen := []libp2p.Option{libp2p.ListenAddrStrings(listenAddr("0.0.0.0", port))}
 	switch {
 	case slices.Contains(options, "relay"):
 		return append(chosen, libp2p.EnableRelayService(), libp2p.ForceReachabilityPublic(), libp2p.EnableAutoNATv2())

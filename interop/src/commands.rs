@@ -80,3 +80,11 @@ async fn command(node: &impl Node, line: &str) -> Result<String, Failure> {
 fn number(word: &str) -> Result<usize, Failure> {
     usize::from_str(word).map_err(|error| format!("{word}: {error}").into())
 }
+
+/// The address on which a peer listens: one of TCP, or of QUIC if `INTEROP_QUIC` is set.
+pub fn listen_addr(ip: &str, port: &str) -> String {
+    match std::env::var_os("INTEROP_QUIC") {
+        Some(_) => format!("/ip4/{ip}/udp/{port}/quic-v1"),
+        None => format!("/ip4/{ip}/tcp/{port}"),
+    }
+}

@@ -9,6 +9,10 @@ mod handshake;
 mod keys;
 mod pending;
 mod routes;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+#[cfg(test)]
+mod tests;
 mod unproven;
 
 use std::{net::SocketAddr, sync::Arc};

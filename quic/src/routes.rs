@@ -74,3 +74,40 @@ impl Routes {
         queue
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use septa_core::{
+        ExpectedPeer, Instant, Seed,
+        crypto::RustCrypto,
+        quic::{EndpointEvent, Setup},
+    };
+
+    use super::*;
+    use crate::{Quic, testing::socket};
+
+    /// Only a scheduler that runs connections apart from their socket lets datagrams wait.
+    #[test]
+    fn waiting_datagrams_are_limited_for_each_connection_and_in_all() {
+        let (now, seed) = (Instant::EPOCH, || Seed::from_bytes([1; 32]));
+        let endpoint = Quic::new(Arc::new(septa_tls::testing::tls(1, Arc::new(RustCrypto))), seed()).endpoint(socket(0));
+        let mut connections = Vec::from_iter((0..=MAX_QUEUED_IN_ALL / MAX_QUEUED).map(|key| {
+            let setup = Setup { key: key as u64, expected: ExpectedPeer::Any, seed: seed(), config: &Default::default() };
+            let (mut connection, mut out) = (endpoint.dial(socket(1), None).start(now, setup).unwrap(), [0; 1452]);
+            connection.poll_transmit(now, &mut out).unwrap();
+            // A short header for the source id of the first packet.
+            let mut data = [0x40; 1400];
+            data[1..9].copy_from_slice(&out[15..23]);
+            for _ in 0..MAX_QUEUED / data.len() + 10 {
+                endpoint.handle_datagrams(now, &Datagrams::new(socket(0), socket(1), data.len()), &data);
+            }
+            connection
+        }));
+        assert!(matches!(endpoint.poll_event(), Some(EndpointEvent::Received(0))));
+        let lens = Vec::from_iter(connections.iter_mut().map(|connection| connection.handle_datagrams(now)));
+        let (last, full) = lens.split_last().unwrap();
+        assert!(full.iter().all(|len| (MAX_QUEUED * 3 / 4..=MAX_QUEUED).contains(len)) && *last < 20_000, "{lens:?}");
+    }
+}

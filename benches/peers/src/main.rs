@@ -1,4 +1,6 @@
 //! rust-libp2p as a node in the races against Septa; see `septa_race_scenarios::node` for its arguments.
+//!
+//! With `quic` before them, it listens on QUIC.
 
 mod behaviour;
 mod network;
@@ -11,5 +13,8 @@ use crate::network::RustLibp2p;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    node::main::<RustLibp2p>(&arguments)
+    match arguments.split_first() {
+        Some((first, rest)) if first == "quic" => node::main::<RustLibp2p<true>>(rest),
+        _ => node::main::<RustLibp2p<false>>(&arguments),
+    }
 }

@@ -22,8 +22,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::behaviour::{Behaviour, Request};
 
-/// A node with rust-libp2p's default TCP, Noise and Yamux, serving only the benchmark protocol.
-pub(crate) struct RustLibp2p {
+/// A node with rust-libp2p's default TCP, Noise and Yamux, or its QUIC, serving only the benchmark protocol.
+pub(crate) struct RustLibp2p<const QUIC: bool> {
     commands: mpsc::Sender<Command>,
     server: Arc<OnceLock<Arc<Server>>>,
 }
@@ -35,7 +35,7 @@ pub(crate) struct Connection {
     commands: mpsc::Sender<Command>,
 }
 
-impl Network for RustLibp2p {
+impl<const QUIC: bool> Network for RustLibp2p<QUIC> {
     type Connection = Connection;
     type Stream = Stream;
     type Messages = StreamMessages<Self>;
@@ -46,6 +46,7 @@ impl Network for RustLibp2p {
         let swarm = SwarmBuilder::with_new_identity()
             .with_tokio()
             .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)?
+            .with_quic()
             .with_behaviour(|_| behaviour)?
             // With the default of 128, further streams are dropped silently.
             .with_swarm_config(|swarm| swarm.with_max_negotiating_inbound_streams(512))
@@ -60,7 +61,8 @@ impl Network for RustLibp2p {
     async fn listen(&self, server: Arc<Server>) -> Result<String, Failure> {
         self.server.set(server).map_err(|_| "this node listens already")?;
         let (reply, answer) = oneshot::channel();
-        self.commands.send(Command::Listen(reply)).await?;
+        let address = if QUIC { "/ip4/127.0.0.1/udp/0/quic-v1" } else { "/ip4/127.0.0.1/tcp/0" };
+        self.commands.send(Command::Listen(address.parse()?, reply)).await?;
         answer.await?
     }
 
@@ -94,7 +96,7 @@ type Reply<T> = oneshot::Sender<Result<T, Failure>>;
 type Dialed = (ConnectionId, mpsc::Sender<Request>);
 
 enum Command {
-    Listen(Reply<String>),
+    Listen(Multiaddr, Reply<String>),
     Dial(Multiaddr, PeerId, Reply<Dialed>),
     Close(ConnectionId, Reply<()>),
 }
@@ -124,9 +126,8 @@ impl Task {
 
     fn on_command(&mut self, command: Command) {
         match command {
-            Command::Listen(reply) => match "/ip4/127.0.0.1/tcp/0".parse().map(|address| self.swarm.listen_on(address))
-            {
-                Ok(Ok(_)) => self.listening = Some(reply),
+            Command::Listen(address, reply) => match self.swarm.listen_on(address) {
+                Ok(_) => self.listening = Some(reply),
                 outcome => answer(reply, Err(format!("cannot listen: {outcome:?}").into())),
             },
             Command::Dial(address, peer, reply) => {

@@ -18,6 +18,10 @@ use crate::{
 /// The hint for an unknown cause.
 pub(super) const OTHERWISE: &str = "check the address and that the peer is running";
 
+/// The hint for a dial over QUIC that has had no response.
+pub(super) const NO_QUIC: &str =
+    "check that the peer listens on QUIC there and that firewalls let UDP pass, or use its TCP address";
+
 /// The hint for a peer that has denied this node.
 const TURNED_DOWN: &str =
     "the peer is running but turned the connection down; try again later, or check its bans and limits";
@@ -51,9 +55,7 @@ pub(super) fn of_close(reason: &CloseReason, args: &DialArgs) -> Cow<'static, st
             _ => return retry("--security tls-or-noise").into(),
         },
         CloseReason::NothingInCommon(Layer::Muxer) => "the peer is running; allow Yamux there",
-        CloseReason::Failed { .. } | CloseReason::UpgradeTimeout | CloseReason::Protocol(_) if is_quic => {
-            "check that the peer listens on QUIC there and that firewalls let UDP pass, or use its TCP address"
-        }
+        CloseReason::Failed { .. } | CloseReason::UpgradeTimeout | CloseReason::Protocol(_) if is_quic => NO_QUIC,
         CloseReason::Protocol(ProtocolError::Tls(_)) => return retry("--security noise").into(),
         CloseReason::Protocol(ProtocolError::Multistream(_)) | CloseReason::UpgradeTimeout => {
             "the host is running; check that a libp2p node listens on that port"

@@ -129,6 +129,7 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
         endpoint.connect(address, ExpectedPeer::Any).await.map_err(|error| {
             let hint = match &error {
                 ConnectError::Upgrade { reason, .. } => hints::of_close(reason, args),
+                ConnectError::Timeout { .. } if address.transport() == Some(Transport::Quic) => hints::NO_QUIC.into(),
                 _ => hints::OTHERWISE.into(),
             };
             Failure::new(&error, hint).with_code(error.classify())

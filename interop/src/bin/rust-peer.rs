@@ -3,7 +3,7 @@
 use libp2p::{StreamProtocol, identity::Keypair, multiaddr::Protocol};
 use septa_interop::{
     Event, RustPeer, RustPeerConfig, TlsConfig, WAIT,
-    commands::{Failure, Node, obey, unknown},
+    commands::{Failure, Node, listen_addr, obey, unknown},
     dht, gossip, nat, rsa_key,
 };
 
@@ -24,7 +24,7 @@ async fn main() -> Result<(), Failure> {
         "rsa" => Keypair::rsa_from_pkcs8(&mut rsa_key())?,
         _ => return Err(format!("{key_type} is no type of key").into()),
     };
-    let addr = format!("/ip4/127.0.0.1/tcp/{port}").parse()?;
+    let addr = listen_addr("127.0.0.1", port).parse()?;
     let tls = match rest {
         [layer, options @ ..] if layer == "gossip" => return gossip::rust::run(keypair, addr, options).await,
         [layer, mode] if layer == "dht" => return dht::rust::run(keypair, addr, mode == "server").await,

@@ -4,7 +4,7 @@ use libp2p::StreamProtocol;
 use septa_core::{Identity, PeerId, ProtocolId, Seed};
 use septa_driver::{Connection, Node as Septa, Stream, node::IncomingStreams};
 use septa_interop::{
-    commands::{Failure, Node, obey},
+    commands::{Failure, Node, listen_addr, obey},
     dht,
     exchange::{self, ECHO, REPLY, UNREAD, WHOLE},
     gossip, nat,
@@ -29,7 +29,7 @@ async fn main() -> Result<(), Failure> {
         _ => (Septa::builder(identity), "127.0.0.1"),
     };
     let node = septa_tokio::build_node(builder)?;
-    let addr = format!("/ip4/{ip}/tcp/{port}").parse()?;
+    let addr = listen_addr(ip, port).parse()?;
     match rest {
         [layer, options @ ..] if layer == "gossip" => return gossip::septa::run(node, &addr, options).await,
         [layer, mode] if layer == "dht" => return dht::septa::run(node, &addr, mode == "server").await,

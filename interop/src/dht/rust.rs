@@ -38,6 +38,7 @@ pub async fn run(keypair: Keypair, addr: Multiaddr, is_server: bool) -> Result<(
     let mut swarm = SwarmBuilder::with_existing_identity(keypair)
         .with_tokio()
         .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)?
+        .with_quic()
         .with_behaviour(|_| Behaviour { kad, identify, ping: ping::Behaviour::default() })?
         .build();
     swarm.listen_on(addr)?;

@@ -47,6 +47,7 @@ pub async fn run(keypair: Keypair, addr: Multiaddr, options: &[String]) -> Resul
     let mut swarm = SwarmBuilder::with_existing_identity(keypair)
         .with_tokio()
         .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)?
+        .with_quic()
         .with_behaviour(|keypair| behaviour(keypair, options))?
         // Gossipsub keeps only the connections of mesh peers alive. Others would close after 10 s.
         .with_swarm_config(|config| config.with_idle_connection_timeout(Duration::from_secs(3600)))

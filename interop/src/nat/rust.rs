@@ -52,6 +52,7 @@ pub async fn run(keypair: Keypair, port: &str, options: Options) -> Result<(), F
     let mut swarm = SwarmBuilder::with_existing_identity(keypair)
         .with_tokio()
         .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)?
+        .with_quic()
         .with_relay_client(noise::Config::new, yamux::Config::default)?
         .with_behaviour(|keypair, client| Behaviour {
             client,
@@ -63,7 +64,7 @@ pub async fn run(keypair: Keypair, port: &str, options: Options) -> Result<(), F
         })?
         .build();
 
-    swarm.listen_on(format!("/ip4/0.0.0.0/tcp/{port}").parse()?)?;
+    swarm.listen_on(crate::commands::listen_addr("0.0.0.0", port).parse()?)?;
     // Until the listener is known, a dial does not use its port.
     let addr = next_listen_addr(&mut swarm).await?;
     if options.is_relay {

@@ -89,6 +89,10 @@ pub(crate) async fn fifty_streams_at_once(pair: &mut Pair) {
     pair.exchange("echo", 10_000, 50, 1, 50 * 10_000).await;
 }
 
+pub(crate) async fn two_hundred_streams_at_once(pair: &mut Pair) {
+    pair.exchange("echo", 10_000, 200, 1, 200 * 10_000).await;
+}
+
 pub(crate) async fn a_handler_may_read_to_the_end_first(pair: &mut Pair) {
     pair.exchange("whole", MIB, 1, 3, 3 * MIB).await;
 }
@@ -144,13 +148,15 @@ pub(crate) async fn both_dial_at_once(program: Program) {
     }
 }
 
-/// Both directions at the same time, as most of it is waiting. `INTEROP_IDLE_SECONDS` makes it longer.
+/// `INTEROP_IDLE_SECONDS` makes it longer.
+pub(crate) fn idle_time() -> Duration {
+    let seconds = std::env::var("INTEROP_IDLE_SECONDS");
+    seconds.map_or(IDLE, |seconds| Duration::from_secs(seconds.parse().expect("a number of seconds")))
+}
+
+/// Both directions at the same time, as most of it is waiting.
 pub(crate) async fn pings_and_idle_time(program: Program) {
-    let idle = match std::env::var("INTEROP_IDLE_SECONDS") {
-        Ok(seconds) => Duration::from_secs(seconds.parse().expect("a number of seconds")),
-        Err(_) => IDLE,
-    };
-    let septa = Program::septa();
+    let (septa, idle) = (Program::septa(), idle_time());
     tokio::join!(pings_and_idles(septa, program, idle), pings_and_idles(program, septa, idle));
 }
 

@@ -36,13 +36,13 @@ async fn finds(seeker: &mut Peer, verb: &str, addr: &str) {
     assert!(answer.contains(wanted), "{seeker:?}, `{verb}`: expected {wanted}, got `{answer}`");
 }
 
-async fn all_find_what_only_one_knows(program: Program) {
+pub(crate) async fn all_find_what_only_one_knows(program: Program, all: &[Program]) {
     let mut keeper = start(program, 1, "server").await;
     let mut witness = join(Program::Rust, 2, "client", &mut keeper).await;
 
     // Clients answer no questions, so the only server is the only source. Each provides the name that is its own id.
     let mut clients = Vec::new();
-    for (program, seed) in ALL.into_iter().zip(10..) {
+    for (program, seed) in all.iter().copied().zip(10..) {
         let mut client = join(program, seed, "client", &mut keeper).await;
         let holders = format!("holders {}", client.id());
         assert_eq!(client.ask(&holders).await, "", "{client:?}");
@@ -59,7 +59,7 @@ async fn all_find_what_only_one_knows(program: Program) {
     }
 
     // Each of these ends before the next starts, so again only one server knows it.
-    for (program, seed) in ALL.into_iter().zip(20..) {
+    for (program, seed) in all.iter().copied().zip(20..) {
         let mut hidden = join(program, seed, "server", &mut keeper).await;
         for client in &mut clients {
             finds(client, "find", &hidden.addr).await;
@@ -69,7 +69,7 @@ async fn all_find_what_only_one_knows(program: Program) {
 
     // Each server is told of the previous one, and has to reach the first through the other implementations.
     let mut servers = vec![keeper];
-    for (program, seed) in ALL.into_iter().zip(30..) {
+    for (program, seed) in all.iter().copied().zip(30..) {
         let mut server = join(program, seed, "server", servers.last_mut().unwrap()).await;
         for earlier in &servers {
             finds(&mut server, "find", &earlier.addr).await;
@@ -92,22 +92,22 @@ mod go {
 
         #[tokio::test]
         async fn all_find_what_only_go_knows() {
-            all_find_what_only_one_knows(Program::Go).await;
+            all_find_what_only_one_knows(Program::Go, &crate::dht::ALL).await;
         }
 
         #[tokio::test]
         async fn all_find_what_only_js_knows() {
-            all_find_what_only_one_knows(Program::Js).await;
+            all_find_what_only_one_knows(Program::Js, &crate::dht::ALL).await;
         }
 
         #[tokio::test]
         async fn all_find_what_only_rust_knows() {
-            all_find_what_only_one_knows(Program::Rust).await;
+            all_find_what_only_one_knows(Program::Rust, &crate::dht::ALL).await;
         }
 
         #[tokio::test]
         async fn all_find_what_only_septa_knows() {
-            all_find_what_only_one_knows(Program::Septa).await;
+            all_find_what_only_one_knows(Program::Septa, &crate::dht::ALL).await;
         }
     }
 }

@@ -108,14 +108,14 @@ async fn a_peer_is_reached_by_its_name(program: Program) {
     assert!(dht.find_peer(wanted.peer_id()).await.unwrap().is_some());
 }
 
-async fn providers_without_an_ip_are_looked_up_and_come_before_those_with_only_quic(program: Program) {
+async fn providers_without_an_ip_are_looked_up_and_come_before_those_with_only_webtransport(program: Program) {
     let mut go = server(program).await;
     let (other, _dht) = join(builder(), &go.addr).await;
     let [named, forgotten] = [(); 2].map(|()| septa_tokio::build_node(builder()).unwrap());
     let port = listen(&named).await.socket_addr().unwrap().port();
     // Only the second server knows where this provider is.
     other.connect_to(&listen(&forgotten).await).await.unwrap();
-    go.ask("invent printer 30 /ip4/127.0.0.1/udp/1/quic-v1").await;
+    go.ask("invent printer 30 /ip4/127.0.0.1/udp/1/quic-v1/webtransport").await;
     go.ask(&format!("record printer {} /dns4/localhost/tcp/{port}", named.peer_id())).await;
     go.ask(&format!("record printer {}", forgotten.peer_id())).await;
 
@@ -222,7 +222,7 @@ with_go! {
     a_provider_is_reached_through_its_relay
     a_provider_is_reached_through_the_name_of_its_relay
     a_peer_is_reached_by_its_name
-    providers_without_an_ip_are_looked_up_and_come_before_those_with_only_quic
+    providers_without_an_ip_are_looked_up_and_come_before_those_with_only_webtransport
     a_key_whose_providers_exceed_4_mib_is_found
     values_of_any_size_are_refused_without_a_penalty
 }

@@ -33,6 +33,12 @@ impl Kubo {
         Self::start_after(&[], "dht").await
     }
 
+    /// Starts a daemon that listens only on QUIC, runs its DHTs, and has a key of this type.
+    pub(crate) async fn start_on_quic(key_type: &str) -> Self {
+        let quic = r#"config --json Addresses.Swarm ["/ip4/127.0.0.1/udp/0/quic-v1"]"#;
+        Self::start_after(&[quic, &format!("key rotate --oldkey old --type {key_type}")], "dht").await
+    }
+
     async fn start_after(further_steps: &[&str], routing: &str) -> Self {
         let home = TempDir::new().unwrap();
         // The profile `test` listens on free ports of loopback, and switches off mDNS and port mapping.
@@ -50,7 +56,12 @@ impl Kubo {
 
     /// Returns the output of a command of `ipfs`.
     pub(crate) async fn bytes(&self, arguments: &[&str]) -> Vec<u8> {
-        output(ipfs(self.home.path()).args(arguments)).await.unwrap()
+        self.try_run(arguments).await.unwrap()
+    }
+
+    /// Works like [`bytes`](Self::bytes), or returns the error that the command prints.
+    pub(crate) async fn try_run(&self, arguments: &[&str]) -> Result<Vec<u8>, String> {
+        output(ipfs(self.home.path()).args(arguments)).await
     }
 
     /// Returns the first line that a command of `ipfs` prints.

@@ -18,6 +18,7 @@ mod mdns;
 mod nat;
 mod netns;
 mod peer;
+mod quic;
 mod request_response;
 mod tls;
 mod wait;

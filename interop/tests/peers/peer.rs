@@ -1,6 +1,7 @@
 //! Peers as processes that are asked line by line.
 
 use std::{
+    cell::Cell,
     fmt,
     path::Path,
     process::Stdio,
@@ -16,6 +17,16 @@ use tokio::{
 
 /// The bound of an answer; far above what the slowest case needs on a busy machine.
 pub(crate) const ANSWER: Duration = Duration::from_secs(90);
+
+thread_local! {
+    /// Whether the peers of the current test listen on QUIC instead of TCP. Each test has its own thread.
+    pub(crate) static IS_QUIC: Cell<bool> = const { Cell::new(false) };
+}
+
+/// The part of an address after the IP, for the transport of the current test.
+pub(crate) fn transport(port: u16) -> String {
+    if IS_QUIC.get() { format!("udp/{port}/quic-v1") } else { format!("tcp/{port}") }
+}
 
 /// The programs that can be started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -134,6 +145,7 @@ impl Peer {
             .map_or_else(|| program.command(), |host| on(host, &program.command()))
             .args([key, &seed.to_string(), &port.to_string()])
             .args(options.split_whitespace())
+            .envs(IS_QUIC.get().then_some(("INTEROP_QUIC", "1")))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -153,6 +165,7 @@ impl Peer {
         let mut peer = Self { program, host, seed, process, options, answers, errors, addr: String::new() };
         let ready = peer.answer("start").await;
         peer.addr = ready.strip_prefix("ready ").unwrap_or_else(|| panic!("{peer:?} says {ready}")).to_owned();
+        assert_eq!(peer.addr.contains("/quic-v1"), IS_QUIC.get(), "{}", peer.addr);
         peer
     }
 

@@ -11,6 +11,7 @@ mod golden;
 mod hosts;
 mod on_a_host;
 mod partitions;
+mod quic;
 mod recording;
 mod simulation;
 mod suite;

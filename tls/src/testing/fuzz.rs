@@ -61,7 +61,7 @@ pub fn tls_handshake(data: &[u8]) {
 
 /// Real signatures and key agreement, and ciphers that do nothing.
 #[derive(Debug)]
-struct Clear;
+pub struct Clear;
 
 impl Provider for Clear {
     fn chacha20_poly1305(&self, _: &[u8; 32]) -> Box<dyn AeadKey> {

@@ -3,6 +3,7 @@
 //! The `benches/race` script builds the required binaries and starts this program. See `benches/README.md`.
 #![allow(clippy::disallowed_methods, reason = "a benchmark runs threads and reads the clock")]
 
+mod link;
 mod metrics;
 mod noise_loop;
 mod plot;
@@ -76,6 +77,8 @@ struct Race {
     #[arg(long, value_name = "FILE")]
     plot: Option<PathBuf>,
     #[command(flatten)]
+    link: link::Link,
+    #[command(flatten)]
     programs: Programs,
 }
 
@@ -98,7 +101,7 @@ fn failed(error: impl std::fmt::Display) -> ExitCode {
 impl Race {
     fn run(&self) -> Result<(), Box<dyn Error>> {
         let processes =
-            Processes::new(self.programs.clone(), self.workers, Duration::try_from_secs_f64(self.seconds)?)?;
+            Processes::new(self.programs.clone(), self.link, self.workers, Duration::try_from_secs_f64(self.seconds)?)?;
         let caption = format!(
             "Medians of {} interleaved rounds; thin lines span all rounds. Two processes over loopback, on {} cores.",
             self.rounds,
@@ -119,11 +122,16 @@ impl Race {
         let mut heats = Vec::new();
         for scenario in self.chosen(&Scenario::ALL, Scenario::name)? {
             let variants = self.variants.iter().filter(|variant| variant.runs(scenario));
+            let crosses_link = |variant: &Variant| variant.is_quic() && scenario != Scenario::RoundTripOneProcess;
+            let variants = variants.filter(|variant| self.link.is_loopback() || crosses_link(variant));
             let mut outcomes: Vec<Outcome> =
                 variants.map(|variant| Outcome::new(*variant, metrics(scenario))).collect();
+            if outcomes.is_empty() {
+                continue;
+            }
             for round in 0..self.rounds {
                 // Each run warms the machine up for the next, so the variants rotate through all positions.
-                if round > 0 && !outcomes.is_empty() {
+                if round > 0 {
                     outcomes.rotate_left(1);
                 }
                 for outcome in &mut outcomes {

@@ -13,7 +13,7 @@ use std::{
 use clap::Args;
 use septa_race_scenarios::{Scenario, node::time_limit};
 
-use crate::variant::{Program, Variant};
+use crate::{link::Link, variant::{Program, Variant}};
 
 /// The named measurements of both ends.
 #[derive(Default)]
@@ -53,13 +53,14 @@ pub(crate) struct Programs {
 pub(crate) struct Processes {
     this: PathBuf,
     programs: Programs,
+    link: Link,
     pub(crate) workers: String,
     pub(crate) length: Duration,
 }
 
 impl Processes {
-    pub(crate) fn new(programs: Programs, workers: u32, length: Duration) -> Result<Self, Box<dyn Error>> {
-        Ok(Self { this: std::env::current_exe()?, programs, workers: workers.to_string(), length })
+    pub(crate) fn new(programs: Programs, link: Link, workers: u32, length: Duration) -> Result<Self, Box<dyn Error>> {
+        Ok(Self { this: std::env::current_exe()?, programs, link, workers: workers.to_string(), length })
     }
 
     pub(crate) fn run(&self, variant: Variant, scenario: Scenario) -> Result<Run, Box<dyn Error>> {
@@ -84,7 +85,7 @@ impl Processes {
     fn two(&self, variant: Variant, scenario: Scenario) -> Result<Run, Box<dyn Error>> {
         let seconds = self.length.as_secs_f64().to_string();
         let mut server = self.start("server", variant, &["serve", scenario.name(), &self.workers])?;
-        let address = server.expect("listening")?;
+        let (address, _link) = self.link.to(&server.expect("listening")?)?;
         let dial = ["dial", scenario.name(), &self.workers, &address, &seconds];
         let mut client = self.start("client", variant, &dial)?;
         client.expect("ready")?;
@@ -119,7 +120,7 @@ impl Processes {
         let name = variant.to_string();
         let (program, arguments): (_, &[&str]) = match variant.program() {
             Program::This => (&self.this, &["node", &name, "--"]),
-            Program::RustLibp2p => (rust_libp2p.as_ref().ok_or("--rust-libp2p must name the program")?, &[]),
+            Program::RustLibp2p => (rust_libp2p.as_ref().ok_or("--rust-libp2p must name the program")?, if variant.is_quic() { &["quic"] } else { &[] }),
             Program::Rivals => (rivals.as_ref().ok_or("--rivals must name the program")?, &[&name]),
         };
         let mut command = Command::new(program);

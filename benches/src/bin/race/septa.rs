@@ -12,15 +12,10 @@ use septa_tokio::{DialSecurity, TokioRuntime};
 
 const PROTOCOL: ProtocolId = ProtocolId::from_static("/race/1");
 
-/// The builder calls that distinguish a variant of Septa.
+/// What distinguishes a variant of Septa.
 pub(crate) trait Setup: Send + Sync + 'static {
-    fn endpoint(builder: EndpointBuilder) -> EndpointBuilder;
-    fn node(builder: NodeBuilder) -> NodeBuilder;
-}
+    const LISTEN: &str = "/ip4/127.0.0.1/tcp/0";
 
-pub(crate) struct Defaults;
-
-impl Setup for Defaults {
     fn endpoint(builder: EndpointBuilder) -> EndpointBuilder {
         builder
     }
@@ -28,6 +23,16 @@ impl Setup for Defaults {
     fn node(builder: NodeBuilder) -> NodeBuilder {
         builder
     }
+}
+
+pub(crate) struct Defaults;
+
+impl Setup for Defaults {}
+
+pub(crate) struct OverQuic;
+
+impl Setup for OverQuic {
+    const LISTEN: &str = "/ip4/127.0.0.1/udp/0/quic-v1";
 }
 
 pub(crate) struct WithTls;
@@ -77,7 +82,7 @@ impl<S: Setup> Network for Septa<S> {
     }
 
     async fn listen(&self, server: Arc<Server>) -> Result<String, Failure> {
-        let listener = self.0.listen(&"/ip4/127.0.0.1/tcp/0".parse()?).await?;
+        let listener = self.0.listen(&S::LISTEN.parse()?).await?;
         let address = listener.local_addr().with_peer(self.0.peer_id())?;
         tokio::spawn(accept::<S>(listener, server));
         Ok(address.to_string())

@@ -7,7 +7,7 @@ use septa_race_scenarios::{Scenario, node};
 
 use crate::{
     noise_loop::NoiseLoop,
-    septa::{Defaults, Septa, Setup, WithTls},
+    septa::{Defaults, OverQuic, Septa, Setup, WithTls},
     septa_host::SeptaHost,
     septa_node::SeptaNode,
     tcp::Tcp,
@@ -20,7 +20,9 @@ pub(crate) enum Variant {
     SeptaHost,
     SeptaTls,
     Septa,
+    SeptaQuic,
     RustLibp2p,
+    RustLibp2pQuic,
     Litep2p,
     Quinn,
     QuinnJumbo,
@@ -40,12 +42,16 @@ pub(crate) enum Program {
 
 impl Variant {
     pub(crate) fn is_septa(self) -> bool {
-        self <= Self::Septa
+        self <= Self::SeptaQuic
+    }
+
+    pub(crate) fn is_quic(self) -> bool {
+        matches!(self, Self::SeptaQuic | Self::RustLibp2pQuic | Self::Quinn | Self::QuinnJumbo)
     }
 
     pub(crate) fn program(self) -> Program {
         match self {
-            Self::RustLibp2p => Program::RustLibp2p,
+            Self::RustLibp2p | Self::RustLibp2pQuic => Program::RustLibp2p,
             Self::Litep2p | Self::Quinn | Self::QuinnJumbo => Program::Rivals,
             Self::RustlsChacha | Self::RustlsAes | Self::RustlsMutual => Program::Rivals,
             _ => Program::This,
@@ -72,6 +78,7 @@ impl Variant {
         match self {
             Self::Septa => Some(run_septa::<Defaults>(arguments)),
             Self::SeptaTls => Some(run_septa::<WithTls>(arguments)),
+            Self::SeptaQuic => Some(run_septa::<OverQuic>(arguments)),
             Self::SeptaBatch => Some(node::main::<SeptaNode<Defaults, true>>(arguments)),
             Self::SeptaHost => Some(node::main::<SeptaHost>(arguments)),
             Self::NoiseLoop => Some(node::main::<NoiseLoop>(arguments)),

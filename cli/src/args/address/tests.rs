@@ -90,7 +90,7 @@ fn http_is_served_on_loopback_unless_an_address_is_named() {
 
 #[test]
 fn an_error_ends_in_a_value_that_works_and_keeps_what_was_typed() {
-    let table: [(Parser, _, _); 22] = [
+    let table: [(Parser, _, _); 23] = [
         (of_peer, "", "192.0.2.1:4001"),
         (of_peer, "host:", "host:4001"),
         (of_peer, "host:65536", "host:4001"),

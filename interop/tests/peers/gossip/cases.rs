@@ -16,7 +16,7 @@ pub(super) async fn signed_on_1_1(program: Program) {
     exchange_and_forward(program, "", "1.1").await;
 }
 
-pub(super) async fn signed_on_1_2(program: Program) {
+pub(crate) async fn signed_on_1_2(program: Program) {
     exchange_and_forward(program, "", "1.2").await;
 }
 
@@ -86,7 +86,7 @@ async fn refuses(septa: &mut Peer, command: &str, parts: &[&str]) {
     }
 }
 
-pub(super) async fn long_frames_each_followed_by_another(program: Program) {
+pub(crate) async fn long_frames_each_followed_by_another(program: Program) {
     let (mut septa, mut stock) = (subscriber(Program::septa(), 1, "").await, subscriber(program, 2, "").await);
     link(&mut septa, &mut stock).await;
     refuses(&mut septa, &format!("publish {TOPIC} too-long:56001"), &["56000", "max_message"]).await;

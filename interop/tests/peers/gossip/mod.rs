@@ -1,12 +1,12 @@
 //! Gossipsub between Septa and stock peers.
 
-mod cases;
+pub(crate) mod cases;
 mod chat;
 mod fields;
 mod identify;
 mod long;
 mod networks;
-mod steps;
+pub(crate) mod steps;
 
 /// Names a test for each peer and each case: `gossip::go::a_hundred_topics`.
 macro_rules! gossip_table {

@@ -5,7 +5,7 @@ use crate::{
     wait::{until, until_listed},
 };
 
-pub(super) const TOPIC: &str = "news";
+pub(crate) const TOPIC: &str = "news";
 
 /// True if the checks that need ten minutes or an idle machine are wanted.
 pub(super) fn in_full() -> bool {
@@ -13,7 +13,7 @@ pub(super) fn in_full() -> bool {
 }
 
 /// Starts a peer that subscribes to [`TOPIC`].
-pub(super) async fn subscriber(program: Program, seed: u8, options: &str) -> Peer {
+pub(crate) async fn subscriber(program: Program, seed: u8, options: &str) -> Peer {
     subscriber_with_key(program, "ed25519", seed, options).await
 }
 
@@ -30,7 +30,7 @@ pub(super) async fn until_mutual(a: &mut Peer, b: &mut Peer, question: &str) {
 }
 
 /// Connects two subscribers, and waits until each knows of the other's subscription.
-pub(super) async fn connect(dialer: &mut Peer, listener: &mut Peer) {
+pub(crate) async fn connect(dialer: &mut Peer, listener: &mut Peer) {
     dialer.ask(&format!("dial {}", listener.addr)).await;
     until_mutual(dialer, listener, &format!("subscribers {TOPIC}")).await;
 }
@@ -60,7 +60,7 @@ pub(super) async fn deliver(author: &mut Peer, receiver: &mut Peer, topic: &str,
 }
 
 /// Delivers one message in each direction.
-pub(super) async fn both_ways(a: &mut Peer, b: &mut Peer, topic: &str, message: &str) {
+pub(crate) async fn both_ways(a: &mut Peer, b: &mut Peer, topic: &str, message: &str) {
     deliver(a, b, topic, &format!("ping-{message}")).await;
     deliver(b, a, topic, &format!("pong-{message}")).await;
 }

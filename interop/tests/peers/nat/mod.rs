@@ -1,6 +1,7 @@
 //! Relays, hole punching and AutoNAT through real NATs. Each case runs in a network of its own; see `lab/run`.
 
 mod program;
+mod quic;
 mod routers;
 mod stock;
 
@@ -10,7 +11,7 @@ use tokio::{process::Command, time::Instant};
 
 use crate::{
     netns::rerun,
-    peer::{Peer, Program},
+    peer::{IS_QUIC, Peer, Program, transport},
 };
 
 const RELAY_IP: &str = "192.0.0.101";
@@ -22,7 +23,8 @@ async fn between(kinds: [&str; 2], case: impl Future<Output = ()>) {
 
 fn lab(kinds: [&str; 2]) -> Command {
     let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/lab/run"));
-    command.args(kinds);
+    // Otherwise a punch over TCP could be what succeeds.
+    command.args(kinds).envs(IS_QUIC.get().then_some(("NO_TCP", "1")));
     command
 }
 
@@ -40,7 +42,7 @@ fn is_full() -> bool {
 /// Starts a relay, and returns it with its address.
 async fn relay(program: Program, options: &str) -> (Peer, String) {
     let relay = Peer::start_in_lab("relay", program, 1, &format!("nat relay {options}")).await;
-    let addr = format!("/ip4/{RELAY_IP}/tcp/4001/p2p/{}", relay.id());
+    let addr = format!("/ip4/{RELAY_IP}/{}/p2p/{}", transport(4001), relay.id());
     (relay, addr)
 }
 

@@ -6,7 +6,7 @@ use super::{between, dialer, echoes, is_full, listener, relay, within};
 use crate::{peer::Program::Septa, wait::until_listed};
 
 /// Connects two hosts, checks that both ends agree on the path and that it carries data, and returns it.
-async fn path([from, to]: [&'static str; 2]) -> String {
+pub(super) async fn path([from, to]: [&'static str; 2]) -> String {
     let (_relay, relay) = relay(Septa, "unlimited").await;
     let ((mut listener, addr), mut dialer) = (listener(to, Septa, &relay, "").await, dialer(from, Septa, "").await);
     let start = Instant::now();
@@ -72,6 +72,10 @@ async fn connect_says_when_only_a_limited_relay_is_left() {
 
 #[tokio::test]
 async fn a_channel_runs_through_the_change_of_path() {
+    channel_through_the_change_of_path().await;
+}
+
+pub(super) async fn channel_through_the_change_of_path() {
     const COUNT: usize = 3000;
     // The late end keeps the circuit in use for a while.
     between(["late", "restricted"], async {

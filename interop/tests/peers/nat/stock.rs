@@ -9,14 +9,15 @@ use crate::{
     peer::{
         ANSWER, Peer,
         Program::{self, Go, Js, Rust, Septa},
+        transport,
     },
     wait::until_listed,
 };
 
-const HOMES: [&str; 2] = ["restricted", "restricted"];
+pub(super) const HOMES: [&str; 2] = ["restricted", "restricted"];
 
 /// Each end opens a stream on a circuit with the relay's default limits.
-async fn relayed([from, through, to]: [Program; 3]) {
+pub(super) async fn relayed([from, through, to]: [Program; 3]) {
     let (_relay, relay) = relay(through, "").await;
     let (mut listener, addr) = listener("b", to, &relay, "no-punch").await;
     let mut dialer = dialer("a", from, "no-punch").await;
@@ -27,7 +28,7 @@ async fn relayed([from, through, to]: [Program; 3]) {
 }
 
 /// Each end opens a stream with more bytes than the relay allows, also when it has gone.
-async fn punched([from, through, to]: [Program; 3]) {
+pub(super) async fn punched([from, through, to]: [Program; 3]) {
     let (mut relay_peer, relay) = relay(through, "").await;
     let ((mut listener, addr), mut dialer) = (listener("b", to, &relay, "").await, dialer("a", from, "").await);
     if to == Go {
@@ -73,6 +74,34 @@ async fn restarted([from, through, to]: [Program; 3]) {
     }
 }
 
+pub(super) async fn go_tests_septa() {
+        between(["mapped", "restricted"], async {
+            let (_relay, relay) = relay(Go, "").await;
+            let (mut open, _) = listener("a", Septa, &relay, "").await;
+            let mut closed = dialer("b", Septa, &relay).await;
+            let (of_open, of_closed) = tokio::join!(open.ask("reachability"), closed.ask("reachability"));
+            assert_eq!(of_open, format!("public DialedBack /ip4/192.0.0.110/{}/p2p/{}", transport(4001), open.id()));
+            assert_eq!(of_closed, "behind-nat DialBackFailed");
+        })
+        .await;
+    }
+
+pub(super) async fn septa_tests_go() {
+        between(["mapped", "restricted"], async {
+            let (_relay, relay) = relay(Septa, "").await;
+            // The last address is not the client's, so it must pay for the dial.
+            let tests = [("a", 110, "reachable"), ("b", 120, "unreachable"), ("b2", 110, "unreachable")];
+            let mut clients = Vec::new();
+            for (seed, (host, router, expected)) in (2..).zip(tests) {
+                let mut client = Peer::start_in_lab(host, Go, seed, "nat").await;
+                let addr = RELAY_IP.replace("101", &router.to_string());
+                assert_eq!(client.ask(&format!("test {relay} /ip4/{addr}/{}", transport(4001))).await, expected, "{host}");
+                clients.push(client);
+            }
+        })
+        .await;
+    }
+
 /// Names a test for each case with its dialer, relay and listener.
 macro_rules! cases {
     ($($name:ident: $case:ident $programs:expr,)*) => {$(
@@ -84,7 +113,7 @@ macro_rules! cases {
 }
 
 mod go {
-    use super::{Go, Peer, RELAY_IP, Septa, between, dialer, echoes, listener, relay, until_listed};
+    use super::{Go, Peer, Septa, between, echoes, relay, until_listed};
 
     cases! {
         relays_for_septa: relayed [Septa, Go, Septa],
@@ -98,32 +127,12 @@ mod go {
 
     #[tokio::test]
     async fn tests_the_addresses_of_septa() {
-        between(["mapped", "restricted"], async {
-            let (_relay, relay) = relay(Go, "").await;
-            let (mut open, _) = listener("a", Septa, &relay, "").await;
-            let mut closed = dialer("b", Septa, &relay).await;
-            let (of_open, of_closed) = tokio::join!(open.ask("reachability"), closed.ask("reachability"));
-            assert_eq!(of_open, format!("public DialedBack /ip4/192.0.0.110/tcp/4001/p2p/{}", open.id()));
-            assert_eq!(of_closed, "behind-nat DialBackFailed");
-        })
-        .await;
+        super::go_tests_septa().await;
     }
 
     #[tokio::test]
     async fn has_its_addresses_tested_by_septa() {
-        between(["mapped", "restricted"], async {
-            let (_relay, relay) = relay(Septa, "").await;
-            // The last address is not the client's, so it must pay for the dial.
-            let tests = [("a", 110, "reachable"), ("b", 120, "unreachable"), ("b2", 110, "unreachable")];
-            let mut clients = Vec::new();
-            for (seed, (host, router, expected)) in (2..).zip(tests) {
-                let mut client = Peer::start_in_lab(host, Go, seed, "nat").await;
-                let addr = RELAY_IP.replace("101", &router.to_string());
-                assert_eq!(client.ask(&format!("test {relay} /ip4/{addr}/tcp/4001")).await, expected, "{host}");
-                clients.push(client);
-            }
-        })
-        .await;
+        super::septa_tests_go().await;
     }
 
     /// With its defaults it reserves only when AutoNAT v1 has found it unreachable.

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeSet, sync::atomic::Ordering, time::Duration};
 
-use septa_core::node::PeerState;
-use septa_driver::node::PeerInfo;
+use septa_core::{multiaddr::Transport, node::PeerState};
+use septa_driver::{Node, node::PeerInfo};
 
 use super::{ALONE_KEYS, Cluster};
 use crate::{
@@ -147,10 +147,14 @@ impl Cluster<'_> {
                 }
             }
         });
+        // Over QUIC, all connections of two nodes have the same ports, and those can change.
+        let binding = |node: &Node, other: &Node| node.connection(&other.peer_id())?.channel_binding();
+        let is_same_over_quic = (self.run.transport == Transport::Quic).then(|| binding(&a, &b) == binding(&b, &a));
         let [a, b] = ends;
         let (a, b) = (a?, b?);
         let (a, b) = (&a.connections[0], &b.connections[0]);
-        if (&a.local, &a.remote) == (&b.remote, &b.local) { Ok(()) } else { Err(format!("{names}: two connections")) }
+        let is_same = is_same_over_quic.unwrap_or((&a.local, &a.remote) == (&b.remote, &b.local));
+        if is_same { Ok(()) } else { Err(format!("{names}: two connections")) }
     }
 
     /// Checks that each node is connected to its partners and guests, and to no other peer.

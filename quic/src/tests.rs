@@ -1,0 +1,191 @@
+//! Hosts in memory, at the limits of an endpoint.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use septa_core::{
+    connection::{CloseReason, Config, ReadError, StreamId},
+    crypto::{Provider, RustCrypto},
+    host::{Datagrams, Event},
+    node,
+    quic::{BASE_WINDOW, STREAM_WINDOW},
+    yamux::{self, MemoryLimits, MemoryPool},
+};
+use septa_tls::testing::fuzz::Clear;
+
+use crate::{
+    keys,
+    testing::{Datagram, LATENCY, Net, PROTOCOL, host, socket},
+    unproven::{MAX_UNPROVEN, MAX_UNPROVEN_PER_NETWORK, MEMORY},
+};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn real() -> Arc<dyn Provider> {
+    Arc::new(RustCrypto)
+}
+
+fn connect(net: &mut Net, from: usize, to: usize) -> Duration {
+    let start = net.now;
+    net.dial(from, to);
+    assert!(net.run(SECOND, |net| net.connection(from, to).is_some()));
+    let took = net.now.saturating_duration_since(start);
+    assert!(net.run(SECOND, |net| net.connection(to, from).is_some()));
+    took
+}
+
+fn connected(config: &Config) -> Net {
+    let mut net = Net::new(2, config, &(Arc::new(Clear) as _));
+    connect(&mut net, 0, 1);
+    net
+}
+
+fn close_reason(net: &Net, host: usize) -> Option<CloseReason> {
+    net.events[host].iter().find_map(|event| match event {
+        Event::Node(node::Event::Closed { reason, .. }) => Some(reason.clone()),
+        _ => None,
+    })
+}
+
+/// Opens a stream from the first host, and returns its id once the second has accepted it.
+fn stream(net: &mut Net) -> StreamId {
+    let now = net.now;
+    let id = net.connection(0, 1).unwrap().open(now, &[PROTOCOL]).unwrap();
+    assert!(net.run(SECOND, |net| net.connection(1, 0).unwrap().accept() == Some(id)));
+    id
+}
+
+/// First packets for the second host, each of another connection.
+fn first_packets(count: u8) -> Vec<Datagram> {
+    let mut net = Net::new(1, &Config::default(), &real());
+    let packet = |seed| {
+        net.hosts[0] = host(0, seed, &Config::default(), &real());
+        net.dial(0, 1);
+        net.step();
+        net.in_flight.remove(0)
+    };
+    (1..=count).map(packet).collect()
+}
+
+/// RFC 9001, appendix A.4.
+#[test]
+fn the_tag_of_a_retry_packet_is_that_of_the_rfc() {
+    let [first, packet] = ["8394c8f03e515708", "ff000000010008f067a5502a4262b5746f6b656e"].map(|it| hex::decode(it).unwrap());
+    assert_eq!(hex::encode(keys::retry_tag(&RustCrypto, &first, &[&packet])), "04a265ba2eff4d829058fb3f0f2496ba");
+}
+
+#[test]
+fn a_dial_takes_one_round_trip_and_the_same_seeds_send_the_same_bytes() {
+    let run = || {
+        let (mut net, mut sent) = (Net::new(2, &Config::default(), &real()), Vec::new());
+        net.dial(0, 1);
+        net.run(20 * SECOND, |net| {
+            sent.extend(net.in_flight.iter().map(|datagram| (net.now, datagram.clone())));
+            false
+        });
+        sent
+    };
+    assert!(run().len() > 10 && run() == run());
+    // The first step sends the first packet.
+    assert_eq!(connect(&mut Net::new(2, &Config::default(), &real()), 0, 1), LATENCY + 2 * LATENCY);
+}
+
+#[test]
+fn forged_first_packets_take_few_places_and_cost_others_one_round_trip() {
+    let packets = first_packets(3 * MAX_UNPROVEN as u8);
+    let from_many = |number| SocketAddr::from(([10, 1, number, 1], 1));
+    let from_one = |number| SocketAddr::from(([10, 0, 0, number], 1));
+    for (source, places) in [(from_many as fn(_) -> _, MAX_UNPROVEN), (from_one, MAX_UNPROVEN_PER_NETWORK)] {
+        let mut net = Net::new(3, &Config::default(), &real());
+        net.in_flight.extend(packets.iter().zip(2..).map(|(packet, number)| Datagram { from: source(number), ..packet.clone() }));
+        net.step();
+        assert_eq!(net.hosts[1].node().stats().pending_inbound, places);
+        let retries = net.in_flight.iter().filter(|datagram| datagram.data[0] & 0xf0 == 0xf0);
+        assert_eq!(retries.filter(|retry| retry.data.len() < 200).count(), packets.len() - places);
+        assert_eq!(connect(&mut net, 0, 1), LATENCY + 4 * LATENCY);
+
+        net.run(MEMORY + SECOND, |_| false);
+        assert_eq!((net.hosts[1].node().stats().pending_inbound, net.hosts[1].node().stats().bans), (0, 0));
+        assert_eq!(connect(&mut net, 2, 1), LATENCY + 2 * LATENCY);
+    }
+}
+
+#[test]
+fn replies_that_wait_for_a_poll_are_limited() {
+    let (mut net, packet) = (Net::new(2, &Config::default(), &real()), first_packets(MAX_UNPROVEN_PER_NETWORK as u8 + 1));
+    let last = packet.last().unwrap();
+    for Datagram { from, to, data } in packet.iter().chain(std::iter::repeat_n(last, 1000)) {
+        net.hosts[1].handle_datagrams(net.now, &Datagrams::new(*to, *from, data.len()), data);
+    }
+    net.step();
+    assert_eq!(net.in_flight.iter().filter(|datagram| datagram.data[0] & 0xf0 == 0xf0).count(), 256);
+}
+
+#[test]
+fn a_connection_follows_its_dialer_to_another_port_but_not_to_another_ip() {
+    for (moved, is_followed) in [(SocketAddr::new(socket(0).ip(), 7), true), (socket(9), false)] {
+        let mut net = connected(&Config::default());
+        let id = stream(&mut net);
+        net.connection(0, 1).unwrap().stream(id).write(b"moved").unwrap();
+        let (mut has_arrived, mut is_answered) = (false, false);
+        net.run(SECOND, |net| {
+            net.in_flight.iter_mut().filter(|datagram| datagram.from == socket(0)).for_each(|it| it.from = moved);
+            is_answered |= net.in_flight.iter().any(|datagram| datagram.to == moved);
+            has_arrived |= net.connection(1, 0).unwrap().stream(id).read(&mut [0; 9]) == Ok(5);
+            false
+        });
+        assert_eq!((has_arrived, is_answered), (is_followed, is_followed), "{moved}");
+    }
+}
+
+#[test]
+fn a_restarted_peer_is_noticed_at_the_next_packet_and_a_silent_one_by_its_silence() {
+    // `Clear` would take the reset for a packet.
+    let mut restarted = Net::new(2, &Config::default(), &real());
+    connect(&mut restarted, 0, 1);
+    let id = stream(&mut restarted);
+    restarted.hosts[1] = host(1, 9, &Config::default(), &real());
+    restarted.connection(0, 1).unwrap().stream(id).write(&[0; 100]).unwrap();
+    assert!(restarted.run(SECOND, |net| close_reason(net, 0).is_some()));
+    assert_eq!(close_reason(&restarted, 0), Some(CloseReason::Io));
+
+    let mut net = connected(&Config::default());
+    assert!(!net.run(180 * SECOND, |net| close_reason(net, 0).is_some()));
+    net.hosts.pop();
+    assert!(net.run(45 * SECOND, |net| close_reason(net, 0).is_some()));
+    assert_eq!(close_reason(&net, 0), Some(CloseReason::KeepAliveTimeout));
+}
+
+#[test]
+fn a_lost_packet_holds_up_only_its_own_stream() {
+    let mut net = connected(&Config::default());
+    let ids = [stream(&mut net), stream(&mut net)];
+    net.run(SECOND, |_| false);
+    for id in ids {
+        net.in_flight.clear();
+        net.connection(0, 1).unwrap().stream(id).write(b"x").unwrap();
+        net.step();
+    }
+    net.step();
+    let read = |net: &mut Net, id| net.connection(1, 0).unwrap().stream(id).read(&mut [0; 9]);
+    assert_eq!(ids.map(|id| read(&mut net, id)), [Err(ReadError::Blocked), Ok(1)]);
+    assert!(net.run(SECOND, |net| read(net, ids[0]) == Ok(1)));
+}
+
+#[test]
+fn unread_data_is_limited_by_the_window_and_the_loans_of_the_pool() {
+    const STREAMS: usize = 6;
+    for loans in [0, 2 * STREAM_WINDOW as usize] {
+        let memory = MemoryPool::new(MemoryLimits { window_loans: loans, ..MemoryLimits::default() });
+        let yamux = Arc::new(yamux::Config { memory: memory.clone(), ..Default::default() });
+        let (quota, mut net) = (yamux.send_quota, connected(&Config { yamux, ..Config::default() }));
+        let (ids, mut written) = ([(); STREAMS].map(|()| stream(&mut net)), 0);
+        net.run(5 * SECOND, |net| {
+            written += ids.iter().flat_map(|id| net.connection(0, 1).unwrap().stream(*id).write(&[0; 65_536])).sum::<usize>();
+            false
+        });
+        // Each stream has a queue at each end, and the peer announces credit in steps.
+        let most = STREAMS * (quota + yamux::INITIAL_WINDOW as usize) + BASE_WINDOW + loans;
+        assert!((most - (BASE_WINDOW + loans) / 4..=most).contains(&written), "{written} of {most}");
+        assert_eq!(memory.lent(), loans);
+    }
+}
