@@ -2,7 +2,10 @@
 
 use std::{fmt::Display, net::IpAddr, str::FromStr};
 
-use septa_core::{Multiaddr, PeerId, multiaddr::{Location, Protocol}};
+use septa_core::{
+    Multiaddr, PeerId,
+    multiaddr::{Location, Protocol},
+};
 use septa_mesh::mdns::Interface;
 
 use crate::{ErrorKind, Result};
@@ -99,5 +102,6 @@ pub(crate) fn check_reachable(address: &Multiaddr) -> Result<()> {
     if is_reachable(address) {
         return Ok(());
     }
-    Err(ErrorKind::Invalid.because(format_args!("{address} cannot be dialed; only plain TCP can, /quic-v1, or a relay on them")))
+    Err(ErrorKind::Invalid
+        .because(format_args!("{address} cannot be dialed; only plain TCP can, /quic-v1, or a relay on them")))
 }

@@ -104,7 +104,10 @@ impl Host {
         let (now, mut data) = (self.clock.now()?, None);
         let event = self.with(|host, scratch| {
             let event = host.poll_output(now, &mut scratch[..BUFFER])?;
-            if let Some(Output::Event(Event::Send { len, .. }) | Output::Multicast { len, .. } | Output::SendUdp { len, .. }) = event {
+            if let Some(
+                Output::Event(Event::Send { len, .. }) | Output::Multicast { len, .. } | Output::SendUdp { len, .. },
+            ) = event
+            {
                 data = Some(PyBytes::new(py, &scratch[..len]));
             }
             Ok(event)

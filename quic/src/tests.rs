@@ -69,7 +69,8 @@ fn first_packets(count: u8) -> Vec<Datagram> {
 /// RFC 9001, appendix A.4.
 #[test]
 fn the_tag_of_a_retry_packet_is_that_of_the_rfc() {
-    let [first, packet] = ["8394c8f03e515708", "ff000000010008f067a5502a4262b5746f6b656e"].map(|it| hex::decode(it).unwrap());
+    let [first, packet] =
+        ["8394c8f03e515708", "ff000000010008f067a5502a4262b5746f6b656e"].map(|it| hex::decode(it).unwrap());
     assert_eq!(hex::encode(keys::retry_tag(&RustCrypto, &first, &[&packet])), "04a265ba2eff4d829058fb3f0f2496ba");
 }
 
@@ -96,7 +97,9 @@ fn forged_first_packets_take_few_places_and_cost_others_one_round_trip() {
     let from_one = |number| SocketAddr::from(([10, 0, 0, number], 1));
     for (source, places) in [(from_many as fn(_) -> _, MAX_UNPROVEN), (from_one, MAX_UNPROVEN_PER_NETWORK)] {
         let mut net = Net::new(3, &Config::default(), &real());
-        net.in_flight.extend(packets.iter().zip(2..).map(|(packet, number)| Datagram { from: source(number), ..packet.clone() }));
+        net.in_flight.extend(
+            packets.iter().zip(2..).map(|(packet, number)| Datagram { from: source(number), ..packet.clone() }),
+        );
         net.step();
         assert_eq!(net.hosts[1].node().stats().pending_inbound, places);
         let retries = net.in_flight.iter().filter(|datagram| datagram.data[0] & 0xf0 == 0xf0);
@@ -111,7 +114,8 @@ fn forged_first_packets_take_few_places_and_cost_others_one_round_trip() {
 
 #[test]
 fn replies_that_wait_for_a_poll_are_limited() {
-    let (mut net, packet) = (Net::new(2, &Config::default(), &real()), first_packets(MAX_UNPROVEN_PER_NETWORK as u8 + 1));
+    let (mut net, packet) =
+        (Net::new(2, &Config::default(), &real()), first_packets(MAX_UNPROVEN_PER_NETWORK as u8 + 1));
     let last = packet.last().unwrap();
     for Datagram { from, to, data } in packet.iter().chain(std::iter::repeat_n(last, 1000)) {
         net.hosts[1].handle_datagrams(net.now, &Datagrams::new(*to, *from, data.len()), data);
@@ -180,7 +184,8 @@ fn unread_data_is_limited_by_the_window_and_the_loans_of_the_pool() {
         let (quota, mut net) = (yamux.send_quota, connected(&Config { yamux, ..Config::default() }));
         let (ids, mut written) = ([(); STREAMS].map(|()| stream(&mut net)), 0);
         net.run(5 * SECOND, |net| {
-            written += ids.iter().flat_map(|id| net.connection(0, 1).unwrap().stream(*id).write(&[0; 65_536])).sum::<usize>();
+            written +=
+                ids.iter().flat_map(|id| net.connection(0, 1).unwrap().stream(*id).write(&[0; 65_536])).sum::<usize>();
             false
         });
         // Each stream has a queue at each end, and the peer announces credit in steps.

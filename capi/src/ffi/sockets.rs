@@ -170,5 +170,7 @@ pub unsafe extern "C" fn septa_udp_recv(
     len: usize,
 ) -> c_int {
     // SAFETY: by the contract, unless null, `host` is live, `ip` is terminated and `data` has `len` bytes.
-    status(unsafe { enter(host, |host| host.udp_recv(now, socket, (parse_ip(text(ip)?)?, port).into(), bytes(data, len)?)) })
+    status(unsafe {
+        enter(host, |host| host.udp_recv(now, socket, (parse_ip(text(ip)?)?, port).into(), bytes(data, len)?))
+    })
 }

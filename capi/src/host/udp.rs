@@ -83,6 +83,7 @@ impl Running {
         if address.transport() != Some(Transport::Quic) || !self.udp.sockets.is_empty() {
             return Ok(());
         }
-        Err(ErrorKind::Invalid.because(format_args!("{address} cannot be dialed; only plain TCP can until a UDP socket is added")))
+        Err(ErrorKind::Invalid
+            .because(format_args!("{address} cannot be dialed; only plain TCP can until a UDP socket is added")))
     }
 }

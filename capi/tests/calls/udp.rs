@@ -41,7 +41,8 @@ fn a_stream_runs_over_datagrams_and_needs_no_other_socket() {
     settle(&mut pair, sockets, now);
     assert_eq!(take!(pair.b, Event::Opened { remote, .. } => remote).to_string(), "/ip4/192.0.2.1/udp/4001/quic-v1");
 
-    let (near, data) = (pair.a.host.open(*now, &pair.b.id, ECHO, 0).unwrap(), Vec::from_iter((0..=250).cycle().take(30_000)));
+    let (near, data) =
+        (pair.a.host.open(*now, &pair.b.id, ECHO, 0).unwrap(), Vec::from_iter((0..=250).cycle().take(30_000)));
     assert_eq!(pair.a.host.write(near, &data), Ok(data.len()));
     settle(&mut pair, sockets, now);
     let far = take!(pair.b, Event::Accepted { stream, .. } => stream);
@@ -51,7 +52,8 @@ fn a_stream_runs_over_datagrams_and_needs_no_other_socket() {
     settle(&mut pair, sockets, now);
     take!(pair.a, Event::Stopped => ());
     take!(pair.b, Event::Closed { was_open: true, .. } => ());
-    let is_request = |event: &Event| matches!(event, Event::Connect { .. } | Event::Shutdown { .. } | Event::Close { .. });
+    let is_request =
+        |event: &Event| matches!(event, Event::Connect { .. } | Event::Shutdown { .. } | Event::Close { .. });
     assert!(!pair.a.events.iter().chain(&pair.b.events).any(is_request));
 }
 

@@ -108,7 +108,8 @@ mod kubo {
     #[tokio::test]
     async fn connects_both_ways_with_each_key_and_stays_when_idle() {
         let case = async |key_type| {
-            let (kubo, (dialer, _), (listener, addr)) = (Kubo::start_on_quic(key_type).await, septa().await, septa().await);
+            let (kubo, (dialer, _), (listener, addr)) =
+                (Kubo::start_on_quic(key_type).await, septa().await, septa().await);
             let to_kubo = addr_of(&kubo).await;
             let dialed = dialer.connect_to(&to_kubo).await.unwrap();
             kubo.line(&["swarm", "connect", &addr]).await;
@@ -127,7 +128,8 @@ mod kubo {
     #[tokio::test]
     async fn names_a_wrong_peer_and_serves_the_dht() {
         isolated(async {
-            let (kubo, (node, addr), (stranger, _)) = (Kubo::start_on_quic("ed25519").await, septa().await, septa().await);
+            let (kubo, (node, addr), (stranger, _)) =
+                (Kubo::start_on_quic("ed25519").await, septa().await, septa().await);
             let (to_kubo, id) = (addr_of(&kubo).await, node.peer_id().to_string());
             let wrong = to_kubo.without_peer().unwrap().with_peer(stranger.peer_id()).unwrap();
             let error = node.connect_to(&wrong).await.unwrap_err().to_string();

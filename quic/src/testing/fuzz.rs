@@ -156,7 +156,8 @@ pub fn quic_streams(data: &[u8]) {
             let halves = [0, 1].map(|end| Half { is_held: end == side, ..Half::default() });
             streams.extend(opened.ok().map(|id| Model { id, halves, is_aborted: false }));
         } else if call <= 3 {
-            let mut lost = std::iter::successors(Some(if call == 1 { input.byte() } else { 0 }), |bits| Some(bits >> 1));
+            let mut lost =
+                std::iter::successors(Some(if call == 1 { input.byte() } else { 0 }), |bits| Some(bits >> 1));
             net.in_flight.retain(|_| lost.next().is_none_or(|bits| bits & 1 == 0));
             step(&mut net, &mut streams);
             steps += 1;

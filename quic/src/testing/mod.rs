@@ -60,11 +60,13 @@ pub fn peer(host: usize) -> PeerId {
 /// Creates a listening host. It runs no identify, so all streams are those of the test.
 pub fn host(number: usize, seed: u8, config: &Config, provider: &Arc<dyn Provider>) -> Host {
     let mut seed = Seed::from_bytes([seed; 32]).child(&number.to_string());
-    let node = Node::new(node::Config::default(), peer(number), Instant::EPOCH, seed.child("node")).expect("it is valid");
+    let node =
+        Node::new(node::Config::default(), peer(number), Instant::EPOCH, seed.child("node")).expect("it is valid");
     let config = Config { protocols: [PROTOCOL].into_iter().collect(), ..config.clone() };
     let credentials = septa_core::testing::credentials_with(number as u8 + 1, provider.clone());
     let mut host = Host::bare(node, config, credentials, Instant::EPOCH);
-    Quic::new(Arc::new(septa_tls::testing::tls(number as u8 + 1, provider.clone())), seed).listen(&mut host, socket(number));
+    Quic::new(Arc::new(septa_tls::testing::tls(number as u8 + 1, provider.clone())), seed)
+        .listen(&mut host, socket(number));
     host
 }
 
@@ -83,7 +85,8 @@ impl Net {
     /// Lets one host dial another, once.
     pub fn dial(&mut self, from: usize, to: usize) {
         let node = self.hosts[from].node_mut();
-        node.add_peer(self.now, peer(to), &[Transport::Quic.at(socket(to))], Intent::Dormant).expect("it is not banned");
+        node.add_peer(self.now, peer(to), &[Transport::Quic.at(socket(to))], Intent::Dormant)
+            .expect("it is not banned");
         node.connect(self.now, peer(to)).expect("it has an address");
     }
 
@@ -106,7 +109,8 @@ impl Net {
             while let Some(output) = host.poll(self.now, &mut self.buffer) {
                 match output {
                     Output::Action(Action::SendDatagrams(batch)) => {
-                        let datagram = |data: &[u8]| Datagram { from: batch.socket, to: batch.remote, data: data.to_vec() };
+                        let datagram =
+                            |data: &[u8]| Datagram { from: batch.socket, to: batch.remote, data: data.to_vec() };
                         self.in_flight.extend(batch.split(&self.buffer).map(datagram));
                     }
                     Output::Event(event) => events.push(event),

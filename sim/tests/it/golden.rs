@@ -10,7 +10,8 @@ use septa_sim::{plan_of, play, suite};
 /// The number of golden runs.
 const LINES: usize = 29 + OVER_QUIC.len();
 /// Their seeds draw QUIC.
-const OVER_QUIC: [(&str, u64); 5] = [("restart", 3), ("both-levels", 3), ("requests", 5), ("relays", 5), ("torn-storage", 24)];
+const OVER_QUIC: [(&str, u64); 5] =
+    [("restart", 3), ("both-levels", 3), ("requests", 5), ("relays", 5), ("torn-storage", 24)];
 
 #[test]
 fn the_golden_runs_are_what_they_were() {
@@ -30,7 +31,11 @@ fn the_golden_runs_are_what_they_were() {
 /// Seeds that are divisible by 8 use real ciphers.
 fn chosen() -> impl Iterator<Item = (String, u64)> {
     let of_seed = |seed| suite::all().into_iter().map(move |scenario| (scenario.name().to_owned(), seed));
-    [1, 8, 2, 16].into_iter().flat_map(of_seed).take(LINES - OVER_QUIC.len()).chain(OVER_QUIC.map(|(name, seed)| (name.to_owned(), seed)))
+    [1, 8, 2, 16]
+        .into_iter()
+        .flat_map(of_seed)
+        .take(LINES - OVER_QUIC.len())
+        .chain(OVER_QUIC.map(|(name, seed)| (name.to_owned(), seed)))
 }
 
 fn line(name: &str, seed: u64) -> String {

@@ -55,7 +55,13 @@ fn transfer_under(seed: u64, faults: &[&str]) -> TraceHash {
 
 #[test]
 fn a_transfer_outlasts_each_fault_of_datagrams_and_replays_from_its_seed() {
-    let all = ["udp 1 loss percent=10", "udp 2 repeat percent=20", "udp 1 reorder by=30ms", "udp 2 mtu len=1200", "udp 1 new-ports"];
+    let all = [
+        "udp 1 loss percent=10",
+        "udp 2 repeat percent=20",
+        "udp 1 reorder by=30ms",
+        "udp 2 mtu len=1200",
+        "udp 1 new-ports",
+    ];
     all.iter().for_each(|fault| _ = transfer_under(1, &[fault]));
     assert_eq!(transfer_under(1, &all), transfer_under(1, &all));
     assert_ne!(transfer_under(1, &all), transfer_under(2, &all));

@@ -43,7 +43,8 @@ impl Link {
         if self.is_loopback() {
             return Ok((address.to_owned(), guard));
         }
-        let port: u16 = address.split(['/', ':']).find_map(|word| word.parse().ok()).ok_or("the address has no port")?;
+        let port: u16 =
+            address.split(['/', ':']).find_map(|word| word.parse().ok()).ok_or("the address has no port")?;
         let (front, (queue, due), alive) = (bind()?, channel::<Delayed>(), Arc::downgrade(&guard));
         let address = address.replacen(&port.to_string(), &front.local_addr()?.port().to_string(), 1);
         thread::spawn(move || {

@@ -13,7 +13,10 @@ use std::{
 use clap::Args;
 use septa_race_scenarios::{Scenario, node::time_limit};
 
-use crate::{link::Link, variant::{Program, Variant}};
+use crate::{
+    link::Link,
+    variant::{Program, Variant},
+};
 
 /// The named measurements of both ends.
 #[derive(Default)]
@@ -120,7 +123,10 @@ impl Processes {
         let name = variant.to_string();
         let (program, arguments): (_, &[&str]) = match variant.program() {
             Program::This => (&self.this, &["node", &name, "--"]),
-            Program::RustLibp2p => (rust_libp2p.as_ref().ok_or("--rust-libp2p must name the program")?, if variant.is_quic() { &["quic"] } else { &[] }),
+            Program::RustLibp2p => (
+                rust_libp2p.as_ref().ok_or("--rust-libp2p must name the program")?,
+                if variant.is_quic() { &["quic"] } else { &[] },
+            ),
             Program::Rivals => (rivals.as_ref().ok_or("--rivals must name the program")?, &[&name]),
         };
         let mut command = Command::new(program);

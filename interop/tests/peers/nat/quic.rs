@@ -41,7 +41,10 @@ over_quic! {
 macro_rules! stock {
     ($program:ident) => {
         use crate::{
-            nat::{between, stock::{HOMES, punched, relayed}},
+            nat::{
+                between,
+                stock::{HOMES, punched, relayed},
+            },
             peer::Program::{Septa, $program},
             quic::over_quic,
         };

@@ -75,32 +75,32 @@ async fn restarted([from, through, to]: [Program; 3]) {
 }
 
 pub(super) async fn go_tests_septa() {
-        between(["mapped", "restricted"], async {
-            let (_relay, relay) = relay(Go, "").await;
-            let (mut open, _) = listener("a", Septa, &relay, "").await;
-            let mut closed = dialer("b", Septa, &relay).await;
-            let (of_open, of_closed) = tokio::join!(open.ask("reachability"), closed.ask("reachability"));
-            assert_eq!(of_open, format!("public DialedBack /ip4/192.0.0.110/{}/p2p/{}", transport(4001), open.id()));
-            assert_eq!(of_closed, "behind-nat DialBackFailed");
-        })
-        .await;
-    }
+    between(["mapped", "restricted"], async {
+        let (_relay, relay) = relay(Go, "").await;
+        let (mut open, _) = listener("a", Septa, &relay, "").await;
+        let mut closed = dialer("b", Septa, &relay).await;
+        let (of_open, of_closed) = tokio::join!(open.ask("reachability"), closed.ask("reachability"));
+        assert_eq!(of_open, format!("public DialedBack /ip4/192.0.0.110/{}/p2p/{}", transport(4001), open.id()));
+        assert_eq!(of_closed, "behind-nat DialBackFailed");
+    })
+    .await;
+}
 
 pub(super) async fn septa_tests_go() {
-        between(["mapped", "restricted"], async {
-            let (_relay, relay) = relay(Septa, "").await;
-            // The last address is not the client's, so it must pay for the dial.
-            let tests = [("a", 110, "reachable"), ("b", 120, "unreachable"), ("b2", 110, "unreachable")];
-            let mut clients = Vec::new();
-            for (seed, (host, router, expected)) in (2..).zip(tests) {
-                let mut client = Peer::start_in_lab(host, Go, seed, "nat").await;
-                let addr = RELAY_IP.replace("101", &router.to_string());
-                assert_eq!(client.ask(&format!("test {relay} /ip4/{addr}/{}", transport(4001))).await, expected, "{host}");
-                clients.push(client);
-            }
-        })
-        .await;
-    }
+    between(["mapped", "restricted"], async {
+        let (_relay, relay) = relay(Septa, "").await;
+        // The last address is not the client's, so it must pay for the dial.
+        let tests = [("a", 110, "reachable"), ("b", 120, "unreachable"), ("b2", 110, "unreachable")];
+        let mut clients = Vec::new();
+        for (seed, (host, router, expected)) in (2..).zip(tests) {
+            let mut client = Peer::start_in_lab(host, Go, seed, "nat").await;
+            let addr = RELAY_IP.replace("101", &router.to_string());
+            assert_eq!(client.ask(&format!("test {relay} /ip4/{addr}/{}", transport(4001))).await, expected, "{host}");
+            clients.push(client);
+        }
+    })
+    .await;
+}
 
 /// Names a test for each case with its dialer, relay and listener.
 macro_rules! cases {
