@@ -52,6 +52,10 @@ func run(args []string) error {
 	if len(args) == 6 && args[3] == "dht" && args[5] == "lab" {
 		options = natOptions(args[2], nil)
 	}
+	if os.Getenv("INTEROP_QUIC") != "" {
+		// By default it refuses 200 streams of one protocol, and tests no UDP address until its own dials have worked.
+		options = append(options, libp2p.ResourceManager(&network.NullResourceManager{}), libp2p.UDPBlackHoleSuccessCounter(nil))
+	}
 	security := noiseOnly
 	hasTLS := len(args) > 3 && args[3] == "tls"
 	if hasTLS {

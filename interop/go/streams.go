@@ -51,7 +51,7 @@ func serve(node host.Host) {
 		return err
 	})
 	handle("reply", func(stream network.Stream) error {
-		if _, err := stream.Read(make([]byte, 1)); err != nil {
+		if _, err := io.ReadFull(stream, make([]byte, 1)); err != nil {
 			return err
 		}
 		_, err := stream.Write(pattern(replyLength))

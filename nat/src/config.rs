@@ -87,7 +87,7 @@ impl RelayConfig {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum InvalidRelay {
-    /// The address is not TCP, or does not end in the relay's id.
+    /// The address is neither TCP nor QUIC, or does not end in the relay's id.
     #[error("{0} is not the address of a relay; it must look like /ip4/IP/tcp/PORT/p2p/RELAY_ID")]
     Addr(Multiaddr),
     /// There are more than [`MAX_RELAYS`] addresses.

@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use septa_core::{
-    connection::{CloseReason, Config, ReadError, StreamId},
+    connection::{CloseReason, Config, ReadError, StreamId, WriteError},
     crypto::{Provider, RustCrypto},
     host::{Datagrams, Event},
     node,
@@ -192,5 +192,24 @@ fn unread_data_is_limited_by_the_window_and_the_loans_of_the_pool() {
         let most = STREAMS * (quota + yamux::INITIAL_WINDOW as usize) + BASE_WINDOW + loans;
         assert!((most - (BASE_WINDOW + loans) / 4..=most).contains(&written), "{written} of {most}");
         assert_eq!(memory.lent(), loans);
+    }
+}
+
+#[test]
+fn a_stream_that_the_peer_has_stopped_can_be_finished_unless_data_was_dropped() {
+    for (len, outcome) in [(0, Ok(())), (1, Err(WriteError::Reset(0)))] {
+        let mut net = connected(&Config::default());
+        let id = stream(&mut net);
+        let mut far = net.connection(1, 0).unwrap().stream(id);
+        far.finish().unwrap();
+        far.stop(0);
+        // The end is acknowledged first, and then the stop leaves.
+        assert!(net.run(SECOND, |net| net.connection(0, 1).unwrap().stream(id).read(&mut [0]) == Ok(0)));
+        net.run(SECOND, |net| {
+            let mut near = net.connection(0, 1).unwrap().stream(id);
+            matches!(near.write(&[0; 1][..len]), Err(WriteError::Reset(_)))
+        });
+        let mut near = net.connection(0, 1).unwrap().stream(id);
+        assert_eq!((near.lost(), near.flushed(), near.finish()), (WriteError::Reset(0), outcome.clone(), outcome));
     }
 }

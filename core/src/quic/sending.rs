@@ -10,6 +10,7 @@ use super::{
 use crate::{
     Instant,
     buf::{SendQueue, SpareBlocks},
+    connection::codes,
     yamux::{Priority, StreamId, WriteError},
 };
 
@@ -59,11 +60,19 @@ impl Session {
     }
 
     pub(crate) fn flushed(&mut self, id: StreamId) -> Result<(), WriteError> {
-        if self.held(id).is_some_and(|stream| stream.queued() == 0) { Ok(()) } else { Err(self.lost(id)) }
+        if self.held(id).is_some_and(|stream| stream.queued() == 0 && !stream.is_cut_off) {
+            Ok(())
+        } else {
+            Err(self.lost(id))
+        }
     }
 
     pub(crate) fn finish(&mut self, id: StreamId) -> Result<(), WriteError> {
         let stream = self.held(id).ok_or(WriteError::Unknown)?;
+        // Stock peers stop every stream that they close, even if they have read all of it but its end.
+        if stream.output == Output::Stopped(codes::stream::NO_ERROR) && !stream.is_cut_off {
+            return Ok(());
+        }
         stream.check_writable()?;
         (stream.output, stream.is_corked, stream.write_armed) = (Output::Finishing, false, false);
         self.schedule(id);
@@ -99,6 +108,7 @@ impl Session {
         let Some(id) = from_wire(wire) else { return };
         let Some(stream) = self.streams.get_mut(&id).filter(|stream| !stream.is_output_over()) else { return };
         self.ready.remove(&stream.place(id));
+        stream.is_cut_off = stream.queued() > 0;
         (stream.head, stream.send) = Default::default();
         stream.output = output;
         stream.wake_writer(id, &mut self.events);

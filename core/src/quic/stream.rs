@@ -34,6 +34,8 @@ pub(super) struct Stream {
     pub(super) head: Bytes,
     pub(super) send: SendQueue,
     pub(super) output: Output,
+    /// Whether queued output was dropped because the peer has stopped reading.
+    pub(super) is_cut_off: bool,
     pub(super) is_corked: bool,
     pub(super) priority: Priority,
     /// When it last passed data to the library, in turns of the session.

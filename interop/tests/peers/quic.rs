@@ -51,8 +51,8 @@ macro_rules! table {
                 a_wrong_peer_is_named: super::a_wrong_peer_is_named($program),
                 gossip_is_exchanged_and_forwarded: gossip::cases::signed_on_1_2($program),
                 gossip_has_long_frames: gossip::cases::long_frames_each_followed_by_another($program),
-                it_serves_the_dht: crate::dht::all_find_what_only_one_knows($program, &[$program, Septa]),
-                septa_serves_the_dht: crate::dht::all_find_what_only_one_knows(Septa, &[$program, Septa]),
+                it_serves_the_dht: crate::dht::all_find_what_only_one_knows($program, &[Septa, $program]),
+                septa_serves_the_dht: crate::dht::all_find_what_only_one_knows(Septa, &[Septa, $program]),
             }
         }
     )*};
@@ -60,8 +60,17 @@ macro_rules! table {
 
 table! {
     go: Go
-    old_go: OldGo
     rust: Rust
+}
+
+/// Its quic-go panics as a listener when it is built with a current Go, so it only dials.
+mod old_go {
+    use crate::{cases, peer::Program::OldGo};
+
+    over_quic! {
+        echoes_16_mebibytes: cases::septa_listens(OldGo, cases::echoes_16_mebibytes),
+        loses_no_byte_of_1000_replies: cases::septa_listens(OldGo, cases::loses_no_byte_of_1000_replies),
+    }
 }
 
 /// With gossip, because rust-libp2p closes a connection that has no stream. Neither end would dial again.

@@ -2,7 +2,7 @@
 
 use septa_core::{
     Connection, Instant, Multiaddr,
-    connection::{ReadError, StreamId},
+    connection::{ReadError, RefuseReason, Security, StreamId},
     node::{DialFailure, Node},
 };
 
@@ -89,11 +89,18 @@ impl DialBackRun {
                 (self.state, self.deadline) = (State::Sent(id), now.saturating_add(DIAL_TIMEOUT));
                 self.poll(now, Some(connection))
             }
-            (State::Sent(id), Some(connection)) => match connection.stream(id).read(&mut [0]) {
-                Err(ReadError::Blocked) if !is_late => None,
-                Ok(1..) => Some(DialBackOutcome::Answered),
-                Ok(0) | Err(_) => Some(DialBackOutcome::Unanswered),
-            },
+            (State::Sent(id), Some(connection)) => {
+                match (connection.security(), connection.stream(id).read(&mut [0])) {
+                    (_, Err(ReadError::Blocked)) if !is_late => None,
+                    // go-libp2p resets the stream after its response, which over QUIC discards that. The client checks the nonce.
+                    (_, Ok(1..))
+                    | (
+                        Some(Security::Quic(_)),
+                        Err(ReadError::Reset(_) | ReadError::Refused(RefuseReason::Reset(_))),
+                    ) => Some(DialBackOutcome::Answered),
+                    _ => Some(DialBackOutcome::Unanswered),
+                }
+            }
         }
     }
 

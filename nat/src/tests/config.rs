@@ -24,11 +24,11 @@ fn there_can_be_32_relays_and_no_more() {
 }
 
 #[test]
-fn the_address_of_a_relay_is_tcp_and_has_its_id() {
+fn the_address_of_a_relay_is_tcp_or_quic_and_has_its_id() {
     let id = peer_id(1);
-    let named = format!("/dns4/relay.example/tcp/1/p2p/{id}").parse().unwrap();
+    let named = format!("/dns4/relay.example/udp/1/quic-v1/p2p/{id}").parse().unwrap();
     assert_eq!(validate(vec![named, circuit_addr(1)]), Ok(()));
-    for text in ["/ip4/8.0.1.1/tcp/1".into(), format!("/ip4/8.0.1.1/udp/1/quic-v1/p2p/{id}"), format!("/p2p/{id}")] {
+    for text in ["/ip4/8.0.1.1/tcp/1".into(), format!("/ip4/8.0.1.1/udp/1/quic/p2p/{id}"), format!("/p2p/{id}")] {
         let addr: Multiaddr = text.parse().unwrap();
         assert_eq!(validate([relay_addr(2), addr.clone()]), Err(InvalidRelay::Addr(addr)));
     }

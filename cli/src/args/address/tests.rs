@@ -108,7 +108,7 @@ fn an_error_ends_in_a_value_that_works_and_keeps_what_was_typed() {
         (of_seed, "/ip6/::1/udp/7/quic/p2p/ID", "/ip6/::1/udp/7/quic-v1/p2p/ID"),
         (of_seed, "/ip6/::1/tcp/7/http/p2p/ID", "[::1]:7/p2p/ID"),
         (of_seed, "/dns4/host", "host:4001"),
-        (of_relay, "/ip4/10.0.0.1/udp/7/p2p/ID", "10.0.0.1:7/p2p/ID"),
+        (of_relay, "/ip4/10.0.0.1/udp/7/p2p/ID", "/ip4/10.0.0.1/udp/7/quic-v1/p2p/ID"),
         (to_listen, "::1:4002", "[::1]:4002"),
         (to_listen, "host:7", "0.0.0.0:7"),
         (to_listen, "/tcp/7", "0.0.0.0:7"),
