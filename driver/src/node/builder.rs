@@ -36,7 +36,7 @@ pub struct NodeLimits {
     /// that open streams faster than the application accepts them from filling memory. Default: 1024.
     pub max_waiting_streams: usize,
     /// Maximum number of these waiting streams that belong to one connection; further ones are reset. Stops one peer
-    /// from taking all the room. Default: 128.
+    /// from taking all the room. Default: 256.
     pub max_waiting_streams_per_connection: usize,
     /// Maximum number of connections that wait for [`Node::next_handshake`]. A further one displaces the oldest, whose
     /// handshake then times out. Stops strangers from filling memory. Default: 1024.
@@ -50,7 +50,7 @@ impl Default for NodeLimits {
     fn default() -> Self {
         Self {
             max_waiting_streams: 1024,
-            max_waiting_streams_per_connection: 128,
+            max_waiting_streams_per_connection: 256,
             max_waiting_handshakes: 1024,
             store_interval: Duration::from_secs(5),
         }

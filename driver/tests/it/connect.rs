@@ -114,7 +114,7 @@ fn listening_fails_at_once_where_it_cannot_work() {
         assert!(taken.to_string().contains("address in use"), "{taken}");
         let elsewhere = world.bob.listen(&"/ip4/10.0.0.1/tcp/1".parse().unwrap()).await.unwrap_err();
         assert!(matches!(elsewhere, ListenError::Io { .. }), "{elsewhere}");
-        for unsuitable in ["/ip4/127.0.0.1/udp/1/quic-v1", "/dns/example.com/tcp/1", "/memory/1"] {
+        for unsuitable in ["/ip4/127.0.0.1/udp/1/quic", "/dns/example.com/tcp/1", "/memory/1"] {
             let error = world.bob.listen(&unsuitable.parse().unwrap()).await.unwrap_err();
             assert!(matches!(error, ListenError::Unsupported { .. }), "{unsuitable}: {error}");
         }

@@ -13,7 +13,7 @@ fn printed(host: &str, peer: &str) -> Vec<Multiaddr> {
     let hash = "uEiAkH5a4DPGKUuOBjYw0CgwjvcJCJMD2K_1aluKR_tpevQ";
     let of = |ip: &str| {
         [
-            format!("/{ip}/udp/4001/quic-v1"),
+            format!("/{ip}/udp/4001/quic"),
             format!("/{ip}/udp/4001/quic-v1/webtransport/certhash/{hash}/certhash/{hash}"),
             format!("/{ip}/udp/4001/webrtc-direct/certhash/{hash}"),
             format!("/{ip}/tcp/4001/tls/sni/{host}.libp2p.direct/ws"),
@@ -54,7 +54,7 @@ fn an_address_that_is_wrong_is_refused_at_once() {
         assert_eq!(error, DialError::OtherPeer { other: carol });
         assert!(alice.known_peers().is_empty());
 
-        let quic: Multiaddr = format!("/ip4/10.0.0.2/udp/4001/quic-v1/p2p/{bob}").parse().unwrap();
+        let quic: Multiaddr = format!("/ip4/10.0.0.2/udp/4001/quic/p2p/{bob}").parse().unwrap();
         let error = alice.connect_to(&quic).await.unwrap_err();
         assert_eq!(error, ReachError::Unsupported { addr: quic });
         assert!(error.to_string().contains("/tcp/<port>"), "{error}");
