@@ -21,6 +21,12 @@ impl Node {
         self.dials_quic = true;
     }
 
+    /// Whether [`enable_quic`](Self::enable_quic) was called.
+    #[doc(hidden)]
+    pub fn dials_quic(&self) -> bool {
+        self.dials_quic
+    }
+
     /// Whether an address that may come from a peer can be dialed. The filter alone would not do: by default it passes
     /// everything, and an event loop that was written for TCP expects nothing else.
     pub(super) fn can_dial(&self, addr: &Multiaddr) -> bool {

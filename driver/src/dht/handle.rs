@@ -38,7 +38,9 @@ impl Dht {
     /// # Errors
     /// See [`JoinError`].
     pub fn with_config(node: &Node, config: Config) -> Result<Self, JoinError> {
-        let (machine, results) = (Kademlia::new(config, node.peer_id(), node.runtime().seed()), Results::default());
+        let mut machine = Kademlia::new(config, node.peer_id(), node.runtime().seed());
+        machine.set_dials_quic(node.dials_quic());
+        let results = Results::default();
         let collector = Collector { node: node.clone(), results: results.clone() };
         Ok(Self { running: node.run_observed(machine, Some(Box::new(collector)))?, results })
     }

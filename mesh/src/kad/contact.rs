@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use septa_core::{
     Multiaddr, PeerId,
+    multiaddr::Transport,
     node::{Scope, leading_ip},
 };
 
@@ -41,9 +42,14 @@ impl Contact {
         Self { id, addrs }
     }
 
-    /// Whether the node can dial the peer once its addresses are in the book.
-    pub(super) fn has_ip(&self) -> bool {
-        self.addrs.iter().any(has_ip)
+    /// The addresses that may be of use to a node with or without QUIC.
+    pub(super) fn usable(&self, quic: bool) -> impl Iterator<Item = &Multiaddr> {
+        self.addrs.iter().filter(move |addr| quic || addr.transport() != Some(Transport::Quic))
+    }
+
+    /// Whether such a node can dial the peer once its addresses are in the book.
+    pub(super) fn has_ip(&self, quic: bool) -> bool {
+        self.usable(quic).any(has_ip)
     }
 }
 

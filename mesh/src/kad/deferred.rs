@@ -18,6 +18,7 @@ pub(super) struct Deferred {
     lookups: BTreeMap<PeerId, bool>,
     /// Number of lookups that can run at once: 0 until the search has asked its servers, then the missing results.
     pub(super) wanted: usize,
+    pub(super) dials_quic: bool,
 }
 
 impl Deferred {
@@ -58,8 +59,8 @@ impl Deferred {
     /// Servers forget a provider's addresses before its record. One with only other transports would be found in vain.
     fn next(&self) -> Option<&(Contact, Option<PeerId>)> {
         (self.running() < self.wanted && self.lookups.len() < MAX_LOOKUPS).then_some(())?;
-        self.providers.iter().find(|(Contact { id, addrs }, _)| {
-            (addrs.is_empty() || addrs.iter().any(is_name)) && !self.lookups.contains_key(id)
+        self.providers.iter().find(|(it, _)| {
+            (it.addrs.is_empty() || it.usable(self.dials_quic).any(is_name)) && !self.lookups.contains_key(&it.id)
         })
     }
 }

@@ -30,6 +30,7 @@ pub(super) struct Lookup {
     target: Point,
     candidates: BTreeMap<Distance, Candidate>,
     requests: usize,
+    pub(super) dials_quic: bool,
 }
 
 #[derive(Debug)]
@@ -100,7 +101,7 @@ impl Candidate {
 
 impl Lookup {
     pub(super) fn new(target: Point) -> Self {
-        Self { target, candidates: BTreeMap::new(), requests: 0 }
+        Self { target, candidates: BTreeMap::new(), requests: 0, dials_quic: false }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -112,7 +113,7 @@ impl Lookup {
         let (addrs, names) = Default::default();
         let new = Candidate { id: contact.id, state: State::New, addrs, tried: 0, names, names_tried: 0 };
         let Candidate { addrs, names, .. } = self.candidates.entry(self.distance(&contact.id)).or_insert(new);
-        for addr in &contact.addrs {
+        for addr in contact.usable(self.dials_quic) {
             let is_new = addrs.iter().all(|(known, _)| known != addr);
             if is_new && addrs.len() < MAX_CANDIDATE_ADDRS && has_ip(addr) {
                 addrs.push((addr.clone(), source));

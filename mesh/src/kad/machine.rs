@@ -44,6 +44,7 @@ pub struct Kademlia {
     pub(super) local: Contact,
     /// The local address at which a public peer has last dialed this node through its NAT, while the node has it.
     pub(super) open_port: Option<Multiaddr>,
+    pub(super) dials_quic: bool,
     pub(super) rng: SeedStream,
     pub(super) neighbours: BTreeMap<PeerId, Neighbour>,
     /// Neighbours that the table may want, once they have answered.
@@ -76,6 +77,7 @@ impl Kademlia {
             config,
             local: Contact { id: local, addrs: Vec::new() },
             open_port: None,
+            dials_quic: false,
             rng: seed.public_stream(),
             neighbours: BTreeMap::new(),
             unprobed: BTreeSet::new(),
@@ -95,6 +97,12 @@ impl Kademlia {
             lookup_times: Histogram::default(),
             requests_served: 0,
         }
+    }
+
+    /// Sets whether the node can dial QUIC. Otherwise peers with only such addresses are not asked, and end no search.
+    #[doc(hidden)]
+    pub fn set_dials_quic(&mut self, dials_quic: bool) {
+        self.dials_quic = dials_quic;
     }
 
     /// Limits how fast peers can ask this server.

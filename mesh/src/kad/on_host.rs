@@ -24,7 +24,7 @@ impl Config {
     }
 }
 
-/// Tells the machine the addresses of its host.
+/// Tells the machine the addresses and transports of its host.
 struct OwnAddrs;
 
 impl Companion<Kademlia> for OwnAddrs {
@@ -33,6 +33,7 @@ impl Companion<Kademlia> for OwnAddrs {
     }
 
     fn drive(&mut self, now: Instant, carrier: &mut Carrier<Kademlia>, host: &mut Host) -> bool {
+        carrier.machine_mut().set_dials_quic(host.node().dials_quic());
         carrier.machine_mut().set_addrs(now, &host.announced_addrs());
         false
     }

@@ -198,6 +198,16 @@ fn providers_that_cannot_be_dialed_do_not_end_a_search_and_come_last() {
 }
 
 #[test]
+fn a_provider_with_only_quic_ends_the_search_of_a_node_that_has_it() {
+    let (s, provider) = (&mut Scene::knowing(&by_distance(25)), with_addr(100, "/ip4/10.0.0.9/udp/1/quic-v1"));
+    s.node.set_dials_quic(true);
+    s.find(Target::Holders(key()), 1);
+    s.run(SECOND, |_, _| Some(Ok(message(&[], core::slice::from_ref(&provider)))));
+    assert_eq!((&*s.found, s.learned.len()), (&[100][..], 1));
+    assert!(s.asked.len() < 20, "{:?}", s.asked);
+}
+
+#[test]
 fn up_to_20_providers_without_an_address_are_looked_up() {
     for (alive, expected) in [(119, 119), (120, 100)] {
         let (s, providers) = (&mut Scene::knowing(&[1]), Vec::from_iter((100..130).map(without_addr)));
