@@ -173,6 +173,41 @@ static void late_peer(struct coverage *coverage) {
     world_free(&world);
 }
 
+/* Wrong arguments, and datagrams of random bytes in buffers that end where they do. */
+static void wrong_datagrams(void) {
+    struct coverage coverage = {0};
+    struct world world = {.coverage = &coverage};
+    world_create(&world);
+    septa_host *host = world.sides[0].host;
+    uint64_t socket;
+    CHECK(septa_udp_socket(host, "192.0.2.1", 4001, 1, &socket) == SEPTA_STATE);
+    CHECK(septa_start(host, 0) == SEPTA_OK);
+    CHECK(septa_udp_socket(NULL, "192.0.2.1", 4001, 1, &socket) == SEPTA_INVALID);
+    CHECK(septa_udp_socket(host, NULL, 4001, 1, &socket) == SEPTA_INVALID);
+    CHECK(septa_udp_socket(host, "192.0.2.1", 4001, 1, NULL) == SEPTA_INVALID);
+    CHECK(septa_udp_socket(host, "192.0.2.1", 4001, 1, &socket) == SEPTA_OK);
+    CHECK(septa_udp_recv(host, 0, socket, "192.0.2.2", 1, NULL, 1) == SEPTA_INVALID);
+    CHECK(septa_udp_recv(host, 0, socket, NULL, 1, NULL, 0) == SEPTA_INVALID);
+    CHECK(septa_udp_recv(host, 0, socket + 1, "192.0.2.2", 1, NULL, 0) == SEPTA_UNKNOWN);
+    CHECK(septa_udp_recv(host, 0, socket, "192.0.2.2", 1, NULL, 0) == SEPTA_OK);
+    uint8_t input[INPUT_SIZE], *out = allocate(1452);
+    int replies = 0;
+    for (size_t len = 1; len <= INPUT_SIZE; len += 7) {
+        fill_randomly(input, len);
+        uint8_t *data = memcpy(allocate(len), input, len);
+        CHECK(septa_udp_recv(host, len * MILLISECOND, socket, "192.0.2.2", 1, data, len) == SEPTA_OK);
+        free(data);
+        septa_event event;
+        while (septa_poll(host, len * MILLISECOND, out, 1452, &event) == SEPTA_SEND_UDP) {
+            CHECK(event.socket == socket && event.value <= 1452 && strcmp(event.text, "192.0.2.2") == 0);
+            replies++;
+        }
+    }
+    CHECK(replies > 0);
+    free(out);
+    world_free(&world);
+}
+
 int main(int argc, char **argv) {
     uint64_t runs = argc > 1 ? strtoull(argv[1], NULL, 10) : 0;
     if (runs == 0) {
@@ -182,6 +217,7 @@ int main(int argc, char **argv) {
     forked_child();
     forced_panic();
     two_threads();
+    wrong_datagrams();
     struct coverage coverage = {0};
     late_peer(&coverage);
     for (uint64_t seed = 0; seed < runs; seed++) run_seed(seed, &coverage);

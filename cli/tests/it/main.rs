@@ -29,6 +29,7 @@ mod node;
 #[cfg(target_os = "linux")]
 mod packages;
 mod people;
+mod quic;
 #[cfg(unix)]
 mod relay;
 #[cfg(unix)]

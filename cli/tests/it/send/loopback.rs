@@ -6,7 +6,7 @@ use std::{
     os::unix::fs::{FileExt, symlink},
 };
 
-use super::ends::{Folders, LOOPBACK, MIB, Stalled};
+use super::ends::{End, Folders, LOOPBACK, MIB, Stalled};
 use crate::{
     formats::unpack,
     support::{ClosedPort, Listen, Running, command, terminal},
@@ -147,4 +147,19 @@ fn a_changed_file_ends_both_ends() {
     folders.recv(&[code, address]).fails_with("files have changed");
     sender.fails_with("has changed");
     assert!(!fs::exists(folders.0.file("to/trip")).unwrap());
+}
+
+#[test]
+fn a_folder_arrives_over_quic() {
+    let folders = Folders::new("send-quic", 4 * MIB);
+    let start = |words: &[&str], side| {
+        let options = ["--no-mdns", "--listen", "quic://127.0.0.1:0"];
+        End::start(command(&[words, &options].concat()), &folders.0.file(side))
+    };
+    let sender = start(&["send", "trip"], "from");
+    let [code, address] = &sender.offered();
+    assert!(address.ends_with("/quic-v1"), "{address}");
+    start(&["recv", code, address], "to").succeeds();
+    sender.succeeds();
+    folders.assert_equal();
 }

@@ -116,6 +116,24 @@ async fn a_file_reaches_another_home() {
 }
 
 #[tokio::test]
+async fn a_file_reaches_a_home_that_blocks_udp() {
+    in_lab(["restricted", "no-udp"], async |folder| {
+        let ((_relay, relay), _) = (relay(folder, "").await, new_identity(folder).await);
+        assert_eq!(send(folder, &relay).await.1, Ok(()));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_file_reaches_another_home_although_only_the_relay_is_reached_over_tcp() {
+    in_lab(["restricted", "tcp-to-relay"], async |folder| {
+        let ((_relay, relay), _) = (relay(folder, "").await, new_identity(folder).await);
+        assert_eq!(send(folder, &relay).await.1, Ok(()));
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn without_a_punch_a_file_needs_a_relay_that_allows_the_sender() {
     in_lab(SYMMETRIC, async |folder| {
         let ((mut open, addr), id) = (relay(folder, "").await, new_identity(folder).await);

@@ -127,8 +127,12 @@ fn are_settled(cluster: &Cluster<'_>, shared: &Shared, peer: &PeerId) -> Result<
         let ([connection], PeerState::Established) = (&info.connections[..], info.state) else {
             return Err(format!("{name}: {:?}, {} connections", info.state, info.connections.len()));
         };
+        // Over QUIC, the ports that the ends see can differ.
+        let is_same = |(local, remote): &(Multiaddr, Multiaddr)| {
+            local.transport() == Some(Transport::Quic) || (local, remote) == (&connection.remote, &connection.local)
+        };
         match shared.connections(&own) {
-            (other, peers) if other == [(connection.remote.clone(), connection.local.clone())] => match peers {
+            (other, peers) if matches!(&other[..], [only] if is_same(only)) => match peers {
                 peers if peers == cluster.nodes().count() => Ok(()),
                 peers => Err(format!("the other level has connections to {peers}")),
             },
