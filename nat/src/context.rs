@@ -90,11 +90,14 @@ impl PeerLink {
 
     pub(crate) fn identified(&mut self, remote: &RemoteInfo) {
         let (info, is_direct) = (remote.info(), self.path == Path::Direct);
-        let addrs = remote.addrs().iter().filter_map(Socket::of);
+        let mut addrs: Vec<_> = remote.addrs().iter().filter_map(Socket::of).collect();
+        // This node may lack QUIC, so that must not displace TCP.
+        addrs.sort_by_key(|addr| addr.transport);
         self.claims = Some(Claims {
             observed: info.observed_addr.as_ref().and_then(Socket::of).filter(|_| is_direct),
             // Half of the addresses that a peer can name are left for the punch.
             public: addrs
+                .into_iter()
                 .filter(|addr| !is_direct && allows(Scope::Global, addr.addr))
                 .take(MAX_PUNCH_ADDRS / 2)
                 .collect(),

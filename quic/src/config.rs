@@ -17,6 +17,7 @@ use septa_core::{
 
 use crate::{
     clock::Clock,
+    congestion::Congestion,
     handshake::Starter,
     keys::{ResetKey, TokenKey},
 };
@@ -47,7 +48,7 @@ pub(crate) fn endpoint(reset_key: ResetKey, seed: Seed) -> EndpointConfig {
 }
 
 /// The limits of a connection.
-pub(crate) fn transport(limits: &yamux::Config) -> Arc<TransportConfig> {
+pub(crate) fn transport(limits: &yamux::Config, congestion: Arc<Congestion>) -> Arc<TransportConfig> {
     // quinn grants new streams only once an eighth of them has ended, which must not lower the limit.
     let streams = u32::try_from(limits.max_streams).unwrap_or(u32::MAX).min(1 << 16);
     let keep_alive = limits.keep_alive;
@@ -62,6 +63,7 @@ pub(crate) fn transport(limits: &yamux::Config) -> Arc<TransportConfig> {
         .keep_alive_interval(keep_alive.map(|pings| pings.interval.min(MAX_KEEP_ALIVE)))
         .max_idle_timeout(keep_alive.and_then(|pings| pings.interval.saturating_add(pings.timeout).try_into().ok()))
         .initial_rtt(INITIAL_RTT)
+        .congestion_controller_factory(congestion)
         // It would tell observers the round-trip time.
         .allow_spin(false);
     Arc::new(config)
@@ -78,10 +80,10 @@ pub(crate) fn server(starter: Arc<Starter>, token_key: TokenKey, clock: Arc<Cloc
     config
 }
 
-pub(crate) fn client(starter: Arc<Starter>, limits: &yamux::Config, mut seed: Seed) -> ClientConfig {
+pub(crate) fn client(starter: Arc<Starter>, transport: Arc<TransportConfig>, mut seed: Seed) -> ClientConfig {
     let (mut config, first_id) = (ClientConfig::new(starter), Ids(seed.public_stream()).generate_cid());
     config
-        .transport_config(transport(limits))
+        .transport_config(transport)
         .token_store(Arc::new(NoneTokenStore))
         .initial_dst_cid_provider(Arc::new(move || first_id));
     config

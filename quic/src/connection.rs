@@ -20,6 +20,7 @@ use septa_core::{
 
 use crate::{
     config::{MAX_SEND_WINDOW, SEND_MARGIN},
+    congestion::Congestion,
     endpoint::Shared,
     handshake::Starter,
 };
@@ -35,6 +36,7 @@ pub(crate) struct Connection {
     handle: Option<ConnectionHandle>,
     quinn: quinn_proto::Connection,
     starter: Arc<Starter>,
+    congestion: Arc<Congestion>,
     /// Whether it counts among the handshakes whose address may be forged.
     is_unproven: bool,
     local_ip: Option<IpAddr>,
@@ -53,7 +55,7 @@ impl Connection {
         shared: Arc<Shared>,
         handle: ConnectionHandle,
         quinn: quinn_proto::Connection,
-        starter: Arc<Starter>,
+        (starter, congestion): (Arc<Starter>, Arc<Congestion>),
         is_unproven: bool,
     ) -> Self {
         let (handle, local_ip) = (Some(handle), quinn.local_ip());
@@ -62,6 +64,7 @@ impl Connection {
             handle,
             quinn,
             starter,
+            congestion,
             is_unproven,
             local_ip,
             deadline: None,
@@ -73,6 +76,9 @@ impl Connection {
 
     /// Follows every call that can concern the endpoint or the timers.
     fn settle(&mut self) {
+        if self.quinn.is_closed() {
+            self.congestion.close();
+        }
         while let Some((handle, event)) = self.handle.zip(self.quinn.poll_endpoint_events()) {
             if event.is_drained() {
                 self.leave();

@@ -3,6 +3,7 @@
 
 mod clock;
 mod config;
+mod congestion;
 mod connection;
 mod endpoint;
 mod handshake;

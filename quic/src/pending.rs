@@ -12,6 +12,7 @@ use septa_tls::{Tls, quic::parts};
 
 use crate::{
     config,
+    congestion::Congestion,
     connection::{Connection, reason_of},
     endpoint::Shared,
     handshake::Starter,
@@ -35,13 +36,14 @@ impl quic::Pending for Dialing {
             None => shared.tls.clone(),
         };
         let starter = Starter::new(tls, setup.expected, setup.seed.child("handshake"));
-        let config = config::client(starter.clone(), setup.config, setup.seed);
+        let congestion = Arc::<Congestion>::default();
+        let config = config::client(starter.clone(), config::transport(setup.config, congestion.clone()), setup.seed);
         let mut state = shared.lock();
         let started = state.quinn.connect(shared.clock.to_std(now), config, remote, "");
         let (handle, quinn) = started.map_err(|error| CloseReason::Failed { cause: error.to_string() })?;
         state.routes.insert(handle, setup.key, remote.ip());
         drop(state);
-        Ok(Box::new(Connection::new(shared, handle, quinn, starter, false)))
+        Ok(Box::new(Connection::new(shared, handle, quinn, (starter, congestion), false)))
     }
 }
 
@@ -67,14 +69,14 @@ impl quic::Pending for Accepting {
     fn start(mut self: Box<Self>, now: Instant, setup: Setup<'_>) -> Result<Box<dyn quic::Connection>, CloseReason> {
         let (shared, incoming) = (self.shared.clone(), self.incoming.take().ok_or(CloseReason::Io)?);
         let starter = Starter::new(shared.tls.clone(), setup.expected, setup.seed);
-        let mut config = (*shared.server).clone();
-        (config.crypto, config.transport) = (starter.clone(), config::transport(setup.config));
+        let (mut config, congestion) = ((*shared.server).clone(), Arc::<Congestion>::default());
+        (config.crypto, config.transport) = (starter.clone(), config::transport(setup.config, congestion.clone()));
         let (is_unproven, mut reply, mut state) = (!incoming.remote_address_validated(), Vec::new(), shared.lock());
         match state.quinn.accept(incoming, shared.clock.to_std(now), &mut reply, Some(Arc::new(config))) {
             Ok((handle, quinn)) => {
                 state.routes.insert(handle, setup.key, self.ends.1.ip());
                 drop(state);
-                Ok(Box::new(Connection::new(shared, handle, quinn, starter, is_unproven)))
+                Ok(Box::new(Connection::new(shared, handle, quinn, (starter, congestion), is_unproven)))
             }
             Err(failed) => {
                 if let Some(transmit) = &failed.response {

@@ -1,6 +1,6 @@
 //! Hosts in memory, at the limits of an endpoint.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{collections::VecDeque, net::SocketAddr, sync::Arc, time::Duration};
 
 use septa_core::{
     connection::{CloseReason, Config, ReadError, StreamId, WriteError},
@@ -193,6 +193,79 @@ fn unread_data_is_limited_by_the_window_and_the_loans_of_the_pool() {
         assert!((most - (BASE_WINDOW + loans) / 4..=most).contains(&written), "{written} of {most}");
         assert_eq!(memory.lent(), loans);
     }
+}
+
+#[test]
+fn unread_streams_do_not_block_another_while_the_pool_lends() {
+    let mut net = connected(&Config::default());
+    let (unread, id) = ([(); 6].map(|()| stream(&mut net)), stream(&mut net));
+    net.run(5 * SECOND, |net| {
+        unread.iter().for_each(|id| _ = net.connection(0, 1).unwrap().stream(*id).write(&[0; 65_536]));
+        false
+    });
+    let mut read = 0;
+    assert!(net.run(30 * SECOND, |net| {
+        let _ = net.connection(0, 1).unwrap().stream(id).write(&[0; 16_384]);
+        read += net.connection(1, 0).unwrap().stream(id).read(&mut [0; 65_536]).unwrap_or(0);
+        read > 5 * BASE_WINDOW
+    }));
+}
+
+#[test]
+fn a_stream_that_the_peer_has_aborted_cannot_be_finished() {
+    let mut net = connected(&Config::default());
+    let id = stream(&mut net);
+    net.connection(0, 1).unwrap().stream(id).write(&[0; 50_000]).unwrap();
+    net.connection(1, 0).unwrap().stream(id).reset(0);
+    net.run(SECOND, |_| false);
+    let mut near = net.connection(0, 1).unwrap().stream(id);
+    assert_eq!([near.flushed(), near.finish()], [Err(WriteError::Reset(0)), Err(WriteError::Reset(0))]);
+}
+
+/// Closes a connection with much data under way, on a line that carries a datagram in each `period` of steps.
+fn close_on_slow_line(period: u32) -> (Net, usize, Duration) {
+    let mut net = connected(&Config::default());
+    let (id, start, mut line) = (stream(&mut net), net.now, VecDeque::new());
+    let mut near = net.connection(0, 1).unwrap().stream(id);
+    assert_eq!((near.write(&[0; 60_000]), near.finish()), (Ok(60_000), Ok(())));
+    net.connection(0, 1).unwrap().close(start, 0);
+    let (mut read, mut steps) = (0, 0);
+    net.run(60 * SECOND, |net| {
+        line.extend(net.in_flight.extract_if(.., |datagram| datagram.from == socket(0)));
+        steps += 1;
+        // With nothing in flight, time would jump.
+        net.in_flight.push(Datagram { from: socket(9), to: socket(9), data: Vec::new() });
+        net.in_flight.extend((steps % period == 0).then(|| line.pop_front()).flatten());
+        read += net.connection(1, 0).and_then(|it| it.stream(id).read(&mut [0; 65_536]).ok()).unwrap_or(0);
+        close_reason(net, 0).is_some()
+    });
+    let took = net.now.saturating_duration_since(start);
+    (net, read, took)
+}
+
+#[test]
+fn a_close_waits_up_to_10_seconds_while_the_peer_acknowledges_data() {
+    let steps = |time: u64| (Duration::from_millis(time).as_micros() / LATENCY.as_micros()) as u32;
+    let (net, read, took) = close_on_slow_line(steps(50));
+    assert!(read == 60_000 && took > 2 * SECOND, "{read}, {took:?}");
+    assert_eq!(close_reason(&net, 0), Some(CloseReason::Local));
+
+    let (net, read, took) = close_on_slow_line(steps(300));
+    assert!(read < 60_000 && (10 * SECOND..=12 * SECOND).contains(&took), "{read}, {took:?}");
+    assert_eq!(close_reason(&net, 0), Some(CloseReason::DrainTimeout));
+}
+
+#[test]
+fn the_peer_learns_of_a_close_although_the_congestion_window_is_full() {
+    let mut net = connected(&Config::default());
+    let (id, now) = (stream(&mut net), net.now);
+    net.connection(0, 1).unwrap().stream(id).write(&[0; 60_000]).unwrap();
+    net.connection(0, 1).unwrap().close(now, 0);
+    assert!(net.run(2 * SECOND, |net| {
+        net.in_flight.retain(|datagram| datagram.from == socket(0));
+        close_reason(net, 1).is_some()
+    }));
+    assert_eq!(close_reason(&net, 1), Some(CloseReason::Remote { code: 0 }));
 }
 
 #[test]

@@ -35,5 +35,6 @@ impl Unproven {
 }
 
 fn network(ip: IpAddr) -> Prefix {
+    let ip = ip.to_canonical();
     Prefix::host(ip).coarser(if ip.is_ipv4() { 24 } else { 48 })
 }

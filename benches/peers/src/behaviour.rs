@@ -130,7 +130,7 @@ impl ConnectionHandler for Handler {
         match event {
             ConnectionEvent::FullyNegotiatedInbound(FullyNegotiatedInbound { protocol: stream, .. }) => {
                 if let Some(server) = self.server.clone() {
-                    tokio::spawn(async move { server.serve::<RustLibp2p>(stream).await });
+                    tokio::spawn(async move { server.serve::<RustLibp2p<false>>(stream).await });
                 }
             }
             // Streams are interchangeable, so the first one that is ready goes to the oldest request.

@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use core::{mem, time::Duration};
 
 use super::{
-    CloseReason, Connection, DenyReason, Event, ProtocolError, Timer, codes,
+    CloseReason, Connection, DenyReason, Event, MAX_DRAIN_TIMEOUT, ProtocolError, Timer, codes,
     phase::{Muxer, Phase},
     records::Records,
     streams::{RETIRE_CHECKS, Retiring},
@@ -99,6 +99,8 @@ impl Connection {
             self.timers.stop(Timer::Handshake);
             self.timers.stop(Timer::Retire);
             self.timers.set(Timer::Drain, self.now.saturating_add(self.config.drain_timeout));
+            let now = self.now;
+            self.quic().into_iter().for_each(|session| session.begin_drain(now));
         }
     }
 
@@ -192,6 +194,11 @@ impl Connection {
     }
 
     pub(super) fn drain_timed_out(&mut self) {
+        // Over TCP, the kernel goes on sending after the close. Over QUIC, nothing would.
+        let last = self.quic().and_then(|session| session.draining_since());
+        if let Some(last) = last.map(|since| since.saturating_add(MAX_DRAIN_TIMEOUT)).filter(|last| self.now < *last) {
+            return self.timers.set(Timer::Drain, self.now.saturating_add(self.config.drain_timeout).min(last));
+        }
         if let Phase::Open(streams) = &self.phase {
             // Without a code, our Reject was not sent in time.
             let code = streams.draining.unwrap_or(codes::connection::GATED);

@@ -20,7 +20,7 @@ impl Host {
     ///
     /// The bytes of a [`Transmit`] are at the front of `out`. Sockets take turns, so none can hold up the others.
     /// [`TRANSMIT_BUFFER`](crate::connection::TRANSMIT_BUFFER) is a good length for `out`; with less than
-    /// [`MIN_TRANSMIT`](crate::connection::MIN_TRANSMIT), nothing is sent.
+    /// [`MIN_TRANSMIT`](crate::connection::MIN_TRANSMIT), nothing is sent. QUIC needs 1,452 bytes.
     #[must_use]
     // A loop has one call, which runs three times for each message. Inlined, it builds no `Output` in memory.
     #[inline(always)]

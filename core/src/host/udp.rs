@@ -3,7 +3,7 @@
 //! The loop sees only datagrams. It is told neither to connect nor to close anything for such a connection.
 
 use alloc::{boxed::Box, collections::VecDeque, sync::Arc, vec::Vec};
-use core::net::SocketAddr;
+use core::{cmp::Reverse, net::SocketAddr};
 
 use super::{Action, Entry, Host, Output, entry::Socket};
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
     multiaddr::Transport,
     node::{AttemptId, DialFailure, Endpoints},
     noise::Credentials,
-    quic::{Datagrams, Endpoint, EndpointEvent, Pending, can_reach},
+    quic::{Datagrams, Endpoint, EndpointEvent, Pending, closeness},
 };
 
 /// Maximum number of unsent datagrams that belong to no connection; further ones are dropped. Stops a flood of first
@@ -24,7 +24,7 @@ pub(super) type Settings = (Arc<Config>, Arc<Credentials>);
 
 #[derive(Default, Debug)]
 pub(super) struct Udp {
-    /// With whether each listens. Those that do come first.
+    /// With whether each listens.
     sockets: Vec<(Box<dyn Endpoint>, bool)>,
     replies: VecDeque<(Datagrams, Vec<u8>)>,
 }
@@ -38,7 +38,6 @@ impl Host {
         let sockets = &mut self.udp.get_or_insert_default().sockets;
         sockets.retain(|(other, _)| other.socket() != endpoint.socket());
         sockets.push((endpoint, listens));
-        sockets.sort_by_key(|(_, listens)| !listens);
     }
 
     /// Handles datagrams that a UDP socket has received. They are at the front of `data`.
@@ -85,9 +84,14 @@ impl Host {
     ///
     /// A guest uses one that does not listen: the peer's NAT would let in the port that the peer has dialed.
     pub(super) fn prepare_dial(&self, remote: SocketAddr, guest: Option<Arc<Identity>>) -> Option<Box<dyn Pending>> {
-        let sockets = self.udp.as_ref()?.sockets.iter().filter(|(_, listens)| guest.is_none() || !listens);
-        let mut endpoints = sockets.map(|(endpoint, _)| endpoint);
-        Some(endpoints.find(|endpoint| can_reach(endpoint.socket(), remote))?.dial(remote, guest))
+        let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
+        Some(self.best_endpoint(remote, guest.is_none())?.dial(remote, guest))
+    }
+
+    fn best_endpoint(&self, remote: SocketAddr, may_listen: bool) -> Option<&dyn Endpoint> {
+        let sockets = self.udp.as_ref()?.sockets.iter().filter(|(_, listens)| may_listen || !listens);
+        let ranked = sockets.filter_map(|(it, listens)| Some(((listens, closeness(it.socket(), remote)?), &**it)));
+        Some(ranked.min_by_key(|(rank, _)| Reverse(*rank))?.1)
     }
 
     pub(super) fn dial_quic(&mut self, attempt: AttemptId, remote: SocketAddr) {
@@ -106,8 +110,7 @@ impl Host {
 
     /// Opens this end's NAT for a peer's dial of a listening socket.
     pub(super) fn punch_udp(&mut self, remote: SocketAddr) {
-        let mut sockets = self.udp.iter().flat_map(|udp| &udp.sockets).map(|(endpoint, _)| endpoint);
-        if let Some(endpoint) = sockets.find(|endpoint| can_reach(endpoint.socket(), remote)) {
+        if let Some(endpoint) = self.best_endpoint(remote, true) {
             endpoint.punch(remote);
             self.take_endpoint_events(endpoint.socket());
         }

@@ -35,8 +35,17 @@ impl Datagrams {
     }
 }
 
-/// Whether a socket that is bound to `socket` can send to `remote`.
-pub fn can_reach(socket: SocketAddr, remote: SocketAddr) -> bool {
-    let (own, other) = (socket.ip(), remote.ip());
-    own.is_ipv4() == other.is_ipv4() && (own.is_unspecified() || own.is_loopback() == other.is_loopback())
+/// How well a socket that is bound to `socket` is placed to send to `remote`; more is better. `None` if it cannot.
+///
+/// One on every address is best, since the system then chooses the IP. Others count the leading bits that they share.
+pub fn closeness(socket: SocketAddr, remote: SocketAddr) -> Option<u32> {
+    let shared = match (socket.ip(), remote.ip()) {
+        (IpAddr::V4(own), IpAddr::V4(other)) => (own.to_bits() ^ other.to_bits()).leading_zeros(),
+        (IpAddr::V6(own), IpAddr::V6(other)) => (own.to_bits() ^ other.to_bits()).leading_zeros(),
+        _ => return None,
+    };
+    if socket.ip().is_unspecified() {
+        return Some(u32::MAX);
+    }
+    (socket.ip().is_loopback() == remote.ip().is_loopback()).then_some(shared)
 }

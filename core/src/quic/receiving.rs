@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::{
     Read, Session,
     session::held,
-    stream::{Input, to_wire},
+    stream::{Input, Output, to_wire},
 };
 use crate::{
     buf::{BLOCK_LEN, ChunkQueue, SpareBlocks},
@@ -46,6 +46,7 @@ impl Session {
             Read::Finished => Input::Finished,
             Read::Reset(code) => Input::Reset(code),
         };
+        stream.is_cut_off |= matches!((stream.input, stream.output), (Input::Reset(_), Output::Stopped(_)));
         stream.stats.bytes_received = stream.stats.bytes_received.saturating_add(taken as u64);
         let was_lagging = mem::replace(&mut stream.is_lagging, next == Read::More);
         self.window.lagging =

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{
     Datagrams, Session,
     session::held,
-    stream::{Output, from_wire, to_wire},
+    stream::{Input, Output, from_wire, to_wire},
 };
 use crate::{
     Instant,
@@ -108,7 +108,9 @@ impl Session {
         let Some(id) = from_wire(wire) else { return };
         let Some(stream) = self.streams.get_mut(&id).filter(|stream| !stream.is_output_over()) else { return };
         self.ready.remove(&stream.place(id));
-        stream.is_cut_off = stream.queued() > 0;
+        let is_aborted =
+            matches!(output, Output::Stopped(code) if code != 0 || matches!(stream.input, Input::Reset(_)));
+        stream.is_cut_off = is_aborted || stream.queued() > 0;
         (stream.head, stream.send) = Default::default();
         stream.output = output;
         stream.wake_writer(id, &mut self.events);

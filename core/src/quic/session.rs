@@ -55,6 +55,8 @@ pub(crate) struct Session {
     pub(crate) ended: Option<CloseReason>,
     check_released_at: Option<Instant>,
     refusing: Option<u32>,
+    /// Once the connection drains: since when, and the acknowledgements at the last check.
+    draining: Option<(Instant, u64)>,
     open_armed: bool,
     incoming_armed: bool,
     pub(super) is_over: bool,
@@ -80,6 +82,7 @@ impl Session {
             ended: None,
             check_released_at: None,
             refusing: None,
+            draining: None,
             open_armed: false,
             incoming_armed: true,
             is_over: false,
@@ -179,6 +182,16 @@ impl Session {
 
     pub(crate) fn refuse_inbound(&mut self, code: u32) {
         (self.refusing, self.may_transmit) = (Some(code), true);
+    }
+
+    pub(crate) fn begin_drain(&mut self, now: Instant) {
+        self.draining = Some((now, self.status.acks_received));
+    }
+
+    /// When the drain has begun, if the peer has acknowledged something since the last call.
+    pub(crate) fn draining_since(&mut self) -> Option<Instant> {
+        let (since, acks) = self.draining.as_mut()?;
+        (mem::replace(acks, self.status.acks_received) != self.status.acks_received).then_some(*since)
     }
 
     pub(crate) fn reset(&mut self, id: StreamId, code: u32) {

@@ -34,7 +34,7 @@ pub(super) struct Stream {
     pub(super) head: Bytes,
     pub(super) send: SendQueue,
     pub(super) output: Output,
-    /// Whether queued output was dropped because the peer has stopped reading.
+    /// Whether the peer has stopped reading while output was queued, or has aborted the whole stream.
     pub(super) is_cut_off: bool,
     pub(super) is_corked: bool,
     pub(super) priority: Priority,

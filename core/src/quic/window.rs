@@ -38,8 +38,10 @@ impl Window {
             self.is_fast = now.saturating_duration_since(self.since) < rtt.saturating_mul(2);
             (self.taken, self.since) = (0, now);
         }
-        let (wanted, before) =
-            (self.lagging.saturating_add(self.is_fast.into()).saturating_mul(self.per_stream), self.loan);
+        let held = self.lagging.saturating_mul(self.per_stream);
+        // The library announces credit only in eighths of the window, so the other streams need that much.
+        let spare = (held / 7).saturating_sub(BASE_WINDOW / 2).max(if self.is_fast { self.per_stream } else { 0 });
+        let (wanted, before) = (held.saturating_add(spare), self.loan);
         while self.loan < wanted && account.borrow(self.per_stream, self.max_loan) {
             self.loan = self.loan.saturating_add(self.per_stream);
         }

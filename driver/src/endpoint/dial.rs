@@ -140,7 +140,7 @@ async fn attempt(
     expected: ExpectedPeer,
 ) -> Result<Connection, ConnectError> {
     let io_error = |error: std::io::Error| ConnectError::of_system(addr, &error);
-    let socket = endpoint.connect(transport, addr).await.map_err(io_error)?;
+    let socket = endpoint.connect(transport, addr, false).await.map_err(io_error)?;
     if endpoint.is_shut_down() {
         return Err(ConnectError::ShutDown);
     }

@@ -97,10 +97,13 @@ impl EndpointInner {
     }
 
     /// Connects a socket, over a transport that the endpoint [has](Self::has).
-    pub(crate) async fn connect(&self, transport: Transport, addr: SocketAddr) -> io::Result<Wire> {
+    pub(crate) async fn connect(&self, transport: Transport, addr: SocketAddr, is_punch: bool) -> io::Result<Wire> {
         match self.ports.as_ref().filter(|_| transport == Transport::Quic) {
             // Boxed, so that the dials over TCP stay small.
-            Some(ports) => Ok(Wire::Quic(Box::pin(ports.find_or_bind(&self.tasks, addr)).await?.dial(addr))),
+            Some(ports) => {
+                let addr = SocketAddr::new(addr.ip().to_canonical(), addr.port());
+                Ok(Wire::Quic(Box::pin(ports.for_dial(&self.tasks, addr, is_punch)).await?.dial(addr)))
+            }
             None => self.runtime.connect(addr).await.map(Wire::from),
         }
     }

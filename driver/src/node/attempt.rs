@@ -109,7 +109,7 @@ async fn dial(node: &Arc<NodeShared>, id: AttemptId, addr: &Multiaddr) {
             Box::pin(connect_from(&*node.endpoint.runtime, ports, addr)).await.map(Into::into)
         }
         (_, Some((transport, Target::Addr(addr)))) if node.endpoint.has(transport) => {
-            node.endpoint.connect(transport, addr).await
+            node.endpoint.connect(transport, addr, matches!(route, Route::Punch(_))).await
         }
         _ => return node.dial_failed(id, DialFailure::Unsupported),
     };

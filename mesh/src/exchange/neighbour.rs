@@ -62,6 +62,11 @@ impl Neighbour {
     /// The signed addresses on the IP that the peer has connected from. With others, it could aim dials at a victim.
     pub(super) fn dial_back_addrs(&self) -> Vec<&Multiaddr> {
         let is_own = |addr: &&Multiaddr| Scope::of(addr).is_some() && leading_ip(addr) == leading_ip(&self.remote);
-        self.record.iter().flat_map(SignedPeerRecord::addrs).filter(is_own).collect()
+        let mut addrs: Vec<_> = self.record.iter().flat_map(SignedPeerRecord::addrs).filter(is_own).collect();
+        // This node may lack QUIC.
+        if addrs.iter().any(|addr| addr.socket_addr().is_some()) {
+            addrs.retain(|addr| addr.socket_addr().is_some());
+        }
+        addrs
     }
 }

@@ -91,9 +91,9 @@ fn claims(service: &str, packet: &Packet<'_>) -> Vec<Claim> {
         }
     }
     // One way to a peer suffices, since identify tells the others. Every node has TCP.
-    if claims.iter().any(|claim| claim.transport == Transport::Tcp) {
-        claims.retain(|claim| claim.transport == Transport::Tcp);
-    }
+    let is_live_tcp = |claim: &&Claim| claim.transport == Transport::Tcp && !claim.ttl.is_zero();
+    let with_tcp: Vec<_> = claims.iter().filter(is_live_tcp).map(|claim| claim.peer).collect();
+    claims.retain(|claim| claim.transport == Transport::Tcp || !with_tcp.contains(&claim.peer));
     claims
 }
 

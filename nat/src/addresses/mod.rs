@@ -82,7 +82,9 @@ impl Addresses {
     /// Takes the addresses of a direct connection. Only peers that this node has chosen count as observers.
     pub(crate) fn handle_link(&mut self, now: Instant, peer: PeerId, link: &PeerLink) {
         let Some(local) = link.local else { return };
-        if self.interfaces.len() < MAX_LISTENERS && !self.interfaces.contains_key(&local.ip()) {
+        // A UDP socket on every address may not tell which one it has used.
+        let is_new = !local.ip().is_unspecified() && !self.interfaces.contains_key(&local.ip());
+        if is_new && self.interfaces.len() < MAX_LISTENERS {
             self.interfaces.insert(local.ip(), now.saturating_add(RETEST));
             self.candidates.values_mut().for_each(Verdict::retest);
         }
@@ -168,7 +170,7 @@ impl Addresses {
             return (self.announce.clone(), Reason::Announced);
         }
         let is_reachable =
-            |(addr, verdict): &(&Socket, &Verdict)| verdict.is_reachable().unwrap_or(self.is_own_ip(addr.ip()));
+            |(addr, verdict): &(&Socket, &Verdict)| verdict.is_reachable().unwrap_or_else(|| self.is_presumed(addr));
         let addrs: Vec<_> = self.candidates.iter().filter(is_reachable).map(|(addr, _)| *addr).collect();
         let has = |wanted| self.candidates.values().any(|verdict| verdict.is_reachable() == Some(wanted));
         let reason = match () {
@@ -179,6 +181,12 @@ impl Addresses {
             () => Reason::PrivateAddresses,
         };
         (addrs.into_iter().map(Socket::to_multiaddr).collect(), reason)
+    }
+
+    /// Whether an untested address counts as reachable. Not every server has every transport, so another one decides.
+    fn is_presumed(&self, addr: &Socket) -> bool {
+        let others = self.candidates.iter().filter(|(it, _)| it.ip() == addr.ip() && it.transport != addr.transport);
+        self.is_own_ip(addr.ip()) && others.filter_map(|(_, verdict)| verdict.is_reachable()).max().unwrap_or(true)
     }
 
     /// Whether peers may need a relay to reach the node.

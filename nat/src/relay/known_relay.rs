@@ -130,9 +130,11 @@ impl Relay {
     /// The circuits to announce: through the address in use, and through the public ones that the relay has named.
     pub(super) fn circuits(&self, named: &[Multiaddr]) -> Vec<Multiaddr> {
         let is_private = |addr: &Multiaddr| addr.socket().is_some_and(|(_, addr)| !is_public(addr.ip()));
-        let named = named.iter().filter(|addr| addr.socket().is_some() && !is_private(addr));
+        let mut named: Vec<_> = named.iter().filter(|addr| addr.socket().is_some() && !is_private(addr)).collect();
+        // Not every peer has QUIC.
+        named.sort_by_key(|addr| addr.transport());
         let mut addrs: Vec<Multiaddr> = self.addrs.first().cloned().into_iter().collect();
-        for addr in named.filter_map(|addr| addr.with_peer(self.id).ok()) {
+        for addr in named.iter().filter_map(|addr| addr.with_peer(self.id).ok()) {
             if addrs.len() < MAX_CIRCUIT_ADDRS && !addrs.contains(&addr) {
                 addrs.push(addr);
             }

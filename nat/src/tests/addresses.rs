@@ -3,11 +3,19 @@
 use alloc::{vec, vec::Vec};
 use core::net::SocketAddr;
 
-use septa_core::{node::Scope, testing::swarm::peer_id};
+use septa_core::{
+    Instant,
+    multiaddr::Transport,
+    node::{Prefix, Scope},
+    testing::swarm::peer_id,
+};
 
 use super::{HOUR, TICK, addr, circuit_addr, client, multi, node, secs};
 use crate::{
-    Config, Reachability, Reason, is_public,
+    Config, Reachability, Reason,
+    addresses::Addresses,
+    is_public,
+    socket::Socket,
     testing::{
         harness::Harness,
         remote::{HOME, OUTSIDE, PORT, Remote, public_addr, relay_addr},
@@ -48,6 +56,21 @@ fn a_public_interface_is_announced_in_place_of_circuits() {
     node.join(&Remote { local: OUTSIDE, ..Remote::dialed(1) }.seeing(OUTSIDE), None);
     assert_eq!((&node.announced.public, &node.announced.private), (&vec![multi(OUTSIDE)], &vec![]));
     assert_eq!(node.nat.reachability(), public(OUTSIDE, Reason::PublicInterface));
+}
+
+#[test]
+fn an_untested_address_of_quic_shares_the_verdict_of_tcp() {
+    for is_reachable in [true, false] {
+        let (mut addresses, tcp) = (Addresses::new(&[], 0), Socket::tcp(OUTSIDE));
+        addresses.set_listeners([tcp, Socket { transport: Transport::Quic, ..tcp }].into_iter());
+        let verdict = addresses.candidates.get_mut(&tcp).unwrap();
+        verdict.end(Instant::EPOCH, Prefix::host(public_addr(1).ip()), Some(is_reachable), 1);
+        verdict.decide(1);
+        assert_eq!(
+            (addresses.public().0.len(), addresses.needs_relays()),
+            if is_reachable { (2, false) } else { (0, true) }
+        );
+    }
 }
 
 #[test]
