@@ -77,7 +77,12 @@ pub(super) fn of_relay(text: &str) -> Result<Multiaddr, String> {
 /// Parses the address at which others reach this node. A host alone gets the first fixed port of `listen`.
 pub(crate) fn to_announce(text: &str, listen: &[Multiaddr]) -> Result<Multiaddr, String> {
     let port = listen.iter().filter_map(Multiaddr::socket).map(|(_, at)| at.port()).find(|port| *port != 0);
-    only_direct(parse(text, Defaults { ip: None, port })?)
+    let address = only_direct(parse(text, Defaults { ip: None, port })?)?;
+    let is_served = listen.iter().any(|own| own.transport() == address.transport());
+    match address.transport().filter(|_| names_transport(text) && !listen.is_empty() && !is_served) {
+        Some(transport) => Err(format!("nothing listens on {transport}; add such an address with --listen")),
+        None => Ok(address),
+    }
 }
 
 /// Parses the address of an HTTP server of this program, which can be a URL. A port alone is on loopback.
@@ -134,9 +139,15 @@ fn only_direct(address: Multiaddr) -> Result<Multiaddr, String> {
     Some(address).filter(is_direct).ok_or(advice)
 }
 
+/// Returns the advice for an address that cannot be dialed, if it asks for QUIC.
+pub(crate) fn for_quic(address: &Multiaddr) -> Option<String> {
+    let text = address.to_string();
+    is_meant_for_quic(&text).then(|| format!("for QUIC, write {}", Remains::of(&text).example_like(&text)))
+}
+
 /// Whether a text that is no usable address asks for QUIC, as `/udp/4001/quic` does.
 fn is_meant_for_quic(text: &str) -> bool {
-    text.split([':', '/', '-']).any(|word| matches!(word, "udp" | "quic"))
+    text.to_lowercase().split([':', '/', '-']).any(|word| matches!(word, "udp" | "quic"))
 }
 
 fn parse(text: &str, defaults: Defaults) -> Result<Multiaddr, String> {

@@ -42,12 +42,15 @@ impl KeptPeers {
         kept
     }
 
-    /// Keeps the peer that `address` names.
-    pub(super) fn add(&mut self, address: &Multiaddr) -> Result<(), Failure> {
-        let peer = named_peer(address)?;
-        self.watch(peer);
-        self.node.add_peer(peer, std::slice::from_ref(address), Intent::Persistent).map_err(|error| {
-            Failure::new(format_args!("cannot keep {peer}: {error}"), "give the address of another peer")
+    /// Keeps the peers that the addresses name. The first dial of each knows all of its addresses.
+    pub(super) fn add(&mut self, addresses: &[Multiaddr]) -> Result<(), Failure> {
+        addresses.iter().try_for_each(|address| {
+            let peer = named_peer(address)?;
+            let own = Vec::from_iter(addresses.iter().filter(|other| other.peer_id() == Some(peer)).cloned());
+            self.watch(peer);
+            self.node.add_peer(peer, &own, Intent::Persistent).map_err(|error| {
+                Failure::new(format_args!("cannot keep {peer}: {error}"), "give the address of another peer")
+            })
         })
     }
 

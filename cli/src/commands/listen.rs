@@ -34,6 +34,7 @@ pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failu
     start_log(&args.monitor, log::Filter::off())?;
     let timeout = args.timeout;
     args.peer.iter().try_for_each(|address| named_peer(address).map(drop))?;
+    super::check_keylog(args.keylog.as_deref(), [&args.listen, &args.peer, &args.relays.relay].into_iter().flatten())?;
     let mut builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
     if args.perf {
         builder = builder.serve_perf(u64::MAX);
@@ -84,11 +85,15 @@ async fn begin(node: &Node, args: ListenArgs, output: Output, tasks: &mut JoinSe
     let mut addresses = Vec::new();
     let everywhere = Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, 0).into());
     let has_relays = !args.relays.relay.is_empty();
-    let given = if has_relays && args.listen.is_empty() { vec![everywhere] } else { args.listen };
+    let is_default = has_relays && args.listen.is_empty();
+    let given = if is_default { vec![everywhere] } else { args.listen };
     for address in listen_addresses(given, args.peer.is_empty())? {
         let address =
             node.listen(&address).await.map_err(|error| Failure::new(error, "choose another --listen address"))?;
         addresses.push(address);
+    }
+    if is_default {
+        addresses.extend(relays::punch_over_quic(node).await);
     }
     let relayed = args.relays.reserve(node).await?;
     if output.is_for_people() {
@@ -100,7 +105,7 @@ async fn begin(node: &Node, args: ListenArgs, output: Output, tasks: &mut JoinSe
     } else {
         relayed.iter().chain(&addresses).for_each(|address| print_listening(address, output));
     }
-    args.peer.iter().try_for_each(|address| kept.add(address))?;
+    kept.add(&args.peer)?;
     tasks.spawn(report(node.clone(), events, kept, output));
     Ok(())
 }

@@ -25,7 +25,7 @@ pub(crate) mod sim;
 mod source_path;
 pub(crate) mod transfer;
 
-use std::{future::Future, time::Duration};
+use std::{future::Future, path::Path, time::Duration};
 
 use septa_core::{
     ExpectedPeer, Multiaddr, PeerId,
@@ -101,13 +101,15 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
     let (identity, keylog) = (context.identity(args.identity.as_deref())?, args.keylog.as_deref());
     if !is_dialable(address) {
         let error = ConnectError::Unsupported { addr: address.clone() };
-        return Err(Failure::new(&error, hints::OTHERWISE).with_code(error.classify()));
+        let hint = address::for_quic(address).unwrap_or(hints::OTHERWISE.into());
+        return Err(Failure::new(&error, hint).with_code(error.classify()));
     }
-    if keylog.is_some() && address.transport() == Some(Transport::Quic) {
-        return Err(Failure::usage("--keylog cannot log the keys of QUIC").with_hint("use the peer's TCP address"));
-    }
+    check_keylog(keylog, [address])?;
     if names_peer {
         let node = context.build_node(context.node(identity, keylog)?.dial_security(args.security.into()))?;
+        if address.is_circuit() {
+            relays::punch_over_quic(&node).await;
+        }
         let outcome = node.connect_to(address).await.or_else(|error| match &error {
             ReachError::OnlyLimitedRelay { peer, .. } if traffic == Traffic::Probes => {
                 node.connection(peer).ok_or(error)
@@ -135,6 +137,14 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
             Failure::new(&error, hint).with_code(error.classify())
         })
     }
+}
+
+/// Refuses an address of QUIC together with `--keylog`, which turns that off.
+fn check_keylog<'a>(keylog: Option<&Path>, addresses: impl IntoIterator<Item = &'a Multiaddr>) -> Result<(), Failure> {
+    if keylog.is_some() && addresses.into_iter().any(|address| address.transport() == Some(Transport::Quic)) {
+        return Err(Failure::usage("--keylog cannot log the keys of QUIC").with_hint("use addresses of TCP"));
+    }
+    Ok(())
 }
 
 fn dial_failure(error: &ReachError, attempts: &[FailedAttempt], args: &DialArgs) -> Failure {

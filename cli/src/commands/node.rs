@@ -125,10 +125,7 @@ async fn listen(node: &Node, address: &Multiaddr, socket: Option<&Socket>) -> Re
 fn keep(node: &Node, peers: &[Multiaddr], output: Output) -> Result<(), Failure> {
     let (mut events, mut kept) = (node.events(), KeptPeers::remembered(node, output));
     // Nodes often share one list of seeds.
-    peers
-        .iter()
-        .filter(|address| address.peer_id() != Some(node.peer_id()))
-        .try_for_each(|address| kept.add(address))?;
+    kept.add(&Vec::from_iter(peers.iter().filter(|address| address.peer_id() != Some(node.peer_id())).cloned()))?;
     tokio::spawn(async move {
         while let Some(event) = events.next().await {
             kept.hear(&event);

@@ -44,9 +44,11 @@ async fn ping_relayed(
     pace: (u64, Duration),
     times: &RefCell<Vec<Duration>>,
 ) -> Result<(), Failure> {
+    super::check_keylog(args.keylog.as_deref(), [&args.address])?;
     let builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
     let node = context.build_node(builder.dial_security(args.security.into()))?;
     let mut events = relays::path_events(&node);
+    relays::punch_over_quic(&node).await;
     let dialed =
         super::within(args.timeout(), async { node.dial_addr(&args.address).await.map_err(Failure::bug) }).await?;
     let Some(first) = dialed.reached.first().and_then(|peer| node.connection(peer)) else {

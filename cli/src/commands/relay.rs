@@ -79,13 +79,13 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
 
 /// Returns the addresses of `--announce`. A host stands for each transport on which the relay listens.
 fn announced(args: &RelayArgs) -> Result<Vec<Multiaddr>, Failure> {
-    let listen = Vec::from_iter(args.listen.iter().map(|listen| listen.address.clone()));
+    let mut listen = Vec::from_iter(args.listen.iter().map(|listen| listen.address.clone()));
+    listen.extend(args.listen.iter().filter(|it| it.adds_quic).filter_map(|it| address::over_quic(&it.address)));
     let has = |transport| listen.iter().any(|address| address.transport() == Some(transport));
-    let has_quic = has(Transport::Quic) || args.listen.iter().any(|listen| listen.adds_quic);
     let (mut named, mut twins) = (Vec::new(), Vec::new());
     for (text, address) in args.announce.iter().zip(super::announced(&args.announce, &listen)?) {
         let is_host = !address::names_transport(text);
-        twins.extend(address::over_quic(&address).filter(|_| is_host && has_quic));
+        twins.extend(address::over_quic(&address).filter(|_| is_host && has(Transport::Quic)));
         named.extend((!is_host || has(Transport::Tcp)).then_some(address));
     }
     Ok([named, twins].concat())

@@ -1,6 +1,8 @@
 //! What commands share that are reached through a relay, or dial through one.
 
-use septa_core::{Multiaddr, PeerId, Role};
+use std::net::Ipv4Addr;
+
+use septa_core::{Multiaddr, PeerId, Role, multiaddr::Transport};
 use septa_driver::{
     Node, NodeBuilder,
     nat::{Path, RelayError},
@@ -43,6 +45,11 @@ impl Relays {
         };
         super::unless_stopped(reserving).await
     }
+}
+
+/// Listens on a free UDP port, without which a node punches only over TCP. A failure leaves that.
+pub(super) async fn punch_over_quic(node: &Node) -> Option<Multiaddr> {
+    node.listen(&Transport::Quic.at((Ipv4Addr::UNSPECIFIED, 0).into())).await.ok()
 }
 
 /// The advice that makes a relay carry the data of `listener`, which is the end with `--relay`.

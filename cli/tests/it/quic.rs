@@ -40,11 +40,42 @@ fn a_wrong_peer_and_a_silent_port_are_explained() {
     let error = stderr(&septa(&["ping", &format!("{address}/p2p/{OTHER}")]));
     assert!(error.contains(&format!("{id} instead of {OTHER}")) && error.contains(&listen.address), "{error}");
 
+    // As with TCP, the wildcard stands for this machine.
+    assert!(septa(&["ping", &listen.address.replace("127.0.0.1", "0.0.0.0"), "--count", "1"]).status.success());
+
     let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
     let address = format!("quic://{}", silent.local_addr().unwrap());
     for words in [&["ping", &address, "--any-peer"][..], &["ping", &format!("{address}/p2p/{OTHER}")]] {
         let error = stderr(&septa(words));
         assert!(error.contains("let UDP pass") && error.lines().count() == 1, "{error}");
+    }
+}
+
+#[test]
+fn a_silent_address_of_quic_does_not_hold_up_that_of_tcp() {
+    let (home, silent) = (Folder::new("quic-silent"), UdpSocket::bind("127.0.0.1:0").unwrap());
+    let (_relay, mut lines, _errors) = relay(&home, "tcp://127.0.0.1:0");
+    let tcp = lines.after("LISTENING ");
+    let both = format!("quic://{}/p2p/{},{tcp}", silent.local_addr().unwrap(), tcp.rsplit('/').next().unwrap());
+    assert!(Listen::start(&["--relay", &both, "--listen", "127.0.0.1:0"]).address.starts_with(&tcp));
+
+    let mut keeping = Listen::start(&["--peer", &both, "--listen", "127.0.0.1:0"]);
+    let mut before = std::iter::repeat_with(|| keeping.lines.line()).take_while(|line| !line.starts_with("connected"));
+    assert_eq!(before.find(|line| line.contains("backoff")), None);
+}
+
+#[test]
+fn mistaken_options_name_their_cause() {
+    let folder = Folder::new("quic-mistakes");
+    let (keys, quic) = (folder.file("keys"), "quic://127.0.0.1:0");
+    for (words, advice) in [
+        (&["listen", "--listen", quic, "--keylog", &keys][..], "--keylog cannot"),
+        (&["chat", "--no-mdns", "--listen", quic, "--keylog", &keys], "--keylog cannot"),
+        (&["relay", "--listen", "tcp://127.0.0.1:0", "--announce", "quic://127.0.0.9:7"], "nothing listens on QUIC"),
+        (&["ping", "/ip4/127.0.0.1/udp/7/quic", "--any-peer"], "write /ip4/127.0.0.1/udp/7/quic-v1"),
+    ] {
+        let error = stderr(&septa(words));
+        assert!(error.contains(advice), "{words:?}: {error}");
     }
 }
 

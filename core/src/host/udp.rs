@@ -12,7 +12,7 @@ use crate::{
     multiaddr::Transport,
     node::{AttemptId, DialFailure, Endpoints},
     noise::Credentials,
-    quic::{Datagrams, Endpoint, EndpointEvent, Pending, closeness},
+    quic::{Datagrams, Endpoint, EndpointEvent, Pending, closeness, destination},
 };
 
 /// Maximum number of unsent datagrams that belong to no connection; further ones are dropped. Stops a flood of first
@@ -84,7 +84,7 @@ impl Host {
     ///
     /// A guest uses one that does not listen: the peer's NAT would let in the port that the peer has dialed.
     pub(super) fn prepare_dial(&self, remote: SocketAddr, guest: Option<Arc<Identity>>) -> Option<Box<dyn Pending>> {
-        let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
+        let remote = destination(remote);
         Some(self.best_endpoint(remote, guest.is_none())?.dial(remote, guest))
     }
 

@@ -1,6 +1,6 @@
 //! UDP datagrams, as schedulers pass them in and out.
 
-use core::net::{IpAddr, SocketAddr};
+use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// The longest datagram that is sent. It fits a packet of 1,500 bytes over IPv6.
 pub const MAX_DATAGRAM_LEN: usize = 1452;
@@ -33,6 +33,16 @@ impl Datagrams {
     pub fn split<'b>(&self, buffer: &'b [u8]) -> impl Iterator<Item = &'b [u8]> + use<'b> {
         buffer.get(..self.len).unwrap_or(buffer).chunks(self.segment_len.max(1))
     }
+}
+
+/// The address to which a dial of `remote` sends. As with TCP, the wildcard means this machine.
+pub fn destination(mut remote: SocketAddr) -> SocketAddr {
+    remote.set_ip(match remote.ip().to_canonical() {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
+        ip => ip,
+    });
+    remote
 }
 
 /// How well a socket that is bound to `socket` is placed to send to `remote`; more is better. `None` if it cannot.

@@ -10,7 +10,7 @@ mod session;
 mod stream;
 mod window;
 
-pub use datagrams::{Datagrams, MAX_DATAGRAM_LEN, closeness};
+pub use datagrams::{Datagrams, MAX_DATAGRAM_LEN, closeness, destination};
 pub use interface::{Connection, Endpoint, EndpointEvent, Event, Pending, Read, Setup, Status};
 pub(crate) use session::Session;
 pub use window::{BASE_WINDOW, STREAM_WINDOW};

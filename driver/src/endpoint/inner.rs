@@ -101,7 +101,7 @@ impl EndpointInner {
         match self.ports.as_ref().filter(|_| transport == Transport::Quic) {
             // Boxed, so that the dials over TCP stay small.
             Some(ports) => {
-                let addr = SocketAddr::new(addr.ip().to_canonical(), addr.port());
+                let addr = septa_core::quic::destination(addr);
                 Ok(Wire::Quic(Box::pin(ports.for_dial(&self.tasks, addr, is_punch)).await?.dial(addr)))
             }
             None => self.runtime.connect(addr).await.map(Wire::from),

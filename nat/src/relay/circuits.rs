@@ -13,7 +13,8 @@ use septa_core::{
 
 use super::{
     ANSWER_TIMEOUT, ARRIVAL_TIMEOUT,
-    reservations::{Reservations, unreachable},
+    known_relay::unreachable,
+    reservations::Reservations,
     wire::{Answer, Hop, Peer, Status, Stop},
 };
 use crate::{

@@ -8,16 +8,16 @@
 //!
 //! A reservation stands through all of them, until it is renewed, expires or loses its connection.
 
-use alloc::vec::Vec;
+use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
 
 use septa_core::{
     Instant, Multiaddr, PeerId,
     machine::Wish,
-    node::{Backoff, CircuitLimit, Scope},
+    node::{Backoff, CircuitLimit, DialFailure, Dialed, Scope},
 };
 
-use super::{ANSWER_TIMEOUT, wire::Hop};
+use super::{ANSWER_TIMEOUT, ARRIVAL_TIMEOUT, wire::Hop};
 use crate::{
     context::Context,
     event::RelayError,
@@ -35,6 +35,8 @@ pub(super) const REDIAL: Backoff =
 const REASK: Backoff = Backoff { initial: Duration::from_secs(1), max: TERM.0, reset_after: TERM.0 };
 /// Maximum number of addresses that are announced for one reservation. Stops a relay from filling identify messages.
 const MAX_CIRCUIT_ADDRS: usize = 3;
+/// The head start of the first address over one of another transport, as in the node's own dials.
+const STAGGER: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum State {
@@ -55,6 +57,9 @@ pub(super) struct Relay {
     pub(super) id: PeerId,
     /// Not empty. The first is in use; a failed dial rotates them.
     pub(super) addrs: Vec<Multiaddr>,
+    /// While it is dialed: the addresses whose dials run, and one of another transport with the time of its turn.
+    running: Vec<Multiaddr>,
+    rival: Option<(Instant, Multiaddr)>,
     pub(super) is_listed: bool,
     pub(super) state: State,
     /// Whether the relay has been reached, and the wait is for its arrival.
@@ -76,6 +81,8 @@ impl Relay {
         Self {
             id,
             addrs: [addr].into(),
+            running: Vec::new(),
+            rival: None,
             is_listed,
             state: State::Waiting { until: Instant::EPOCH },
             is_arriving: false,
@@ -97,15 +104,57 @@ impl Relay {
         self.reservation.is_some() || !matches!(self.state, State::Waiting { .. })
     }
 
-    pub(super) fn begin(&mut self, cx: &mut Context) {
+    fn begin(&mut self, cx: &mut Context) {
         let has_not_arrived = core::mem::take(&mut self.is_arriving);
         if cx.direct(&self.id).is_some() {
             self.state = State::Asking(cx.streams.ask(self.id, Kind::Reserve, ANSWER_TIMEOUT, Hop::Reserve.encode()));
         } else if has_not_arrived {
             self.fail(cx, RelayError::Lost);
         } else {
-            self.state = State::Dialing;
-            cx.commands.extend(self.addrs.first().map(|addr| Wish::Dial { addr: addr.clone(), scope: Scope::Machine }));
+            let first = self.addrs.first().cloned();
+            let rival =
+                self.addrs.iter().find(|addr| addr.transport() != first.as_ref().and_then(Multiaddr::transport));
+            (self.state, self.rival) = (State::Dialing, rival.map(|addr| (cx.after(STAGGER), addr.clone())));
+            self.running.clear();
+            first.into_iter().for_each(|addr| self.dial(cx, addr));
+        }
+    }
+
+    fn dial(&mut self, cx: &mut Context, addr: Multiaddr) {
+        self.running.push(addr.clone());
+        cx.commands.extend([Wish::Dial { addr, scope: Scope::Machine }]);
+    }
+
+    /// When the next step is due.
+    pub(super) fn due(&self) -> Option<Instant> {
+        match self.state {
+            State::Waiting { until } => Some(until),
+            State::Dialing => self.rival.as_ref().map(|(at, _)| *at),
+            State::Asking(_) => None,
+        }
+    }
+
+    pub(super) fn step(&mut self, cx: &mut Context) {
+        match self.rival.take().filter(|_| self.state == State::Dialing) {
+            Some((_, addr)) => self.dial(cx, addr),
+            None => self.begin(cx),
+        }
+    }
+
+    pub(super) fn is_dialing(&self, addr: &Multiaddr) -> bool {
+        self.state == State::Dialing && self.running.contains(addr)
+    }
+
+    pub(super) fn handle_dialed(&mut self, cx: &mut Context, outcome: &Dialed) {
+        self.running.retain(|addr| *addr != outcome.addr);
+        if !outcome.reached.is_empty() {
+            self.addrs.sort_by_key(|addr| *addr != outcome.addr);
+            (self.state, self.is_arriving) = (State::Waiting { until: cx.after(ARRIVAL_TIMEOUT) }, true);
+        } else if self.rival.is_some() {
+            self.step(cx);
+        } else if self.running.is_empty() {
+            self.addrs.rotate_left(1);
+            self.fail(cx, unreachable(outcome));
         }
     }
 
@@ -142,4 +191,9 @@ impl Relay {
         addrs.sort_by_key(is_private);
         addrs.iter().filter_map(Multiaddr::to_circuit).collect()
     }
+}
+
+/// The error for a failed dial of a relay.
+pub(super) fn unreachable(outcome: &Dialed) -> RelayError {
+    RelayError::Unreachable(Box::new(outcome.failed.first().map_or(DialFailure::Other, |failed| failed.why.clone())))
 }

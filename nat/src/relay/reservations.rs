@@ -1,16 +1,16 @@
 //! The reservations of a client.
 
-use alloc::{boxed::Box, vec::Vec};
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use septa_core::{
     Instant, Multiaddr, PeerId, Role,
     machine::{Step, Violation},
-    node::{CircuitLimit, DialFailure, Dialed},
+    node::{CircuitLimit, Dialed},
 };
 
 use super::{
-    ARRIVAL_TIMEOUT, RESERVATIONS,
+    RESERVATIONS,
     known_relay::{REDIAL, Relay, Reservation, State, TERM},
     wire::{Answer, Hop, Status},
 };
@@ -115,15 +115,8 @@ impl Reservations {
     }
 
     pub(crate) fn handle_dialed(&mut self, cx: &mut Context, outcome: &Dialed) {
-        let is_dialed =
-            |relay: &&mut Relay| relay.state == State::Dialing && relay.addrs.first() == Some(&outcome.addr);
-        let Some(relay) = self.relays.iter_mut().find(is_dialed) else { return };
-        if outcome.reached.is_empty() {
-            relay.addrs.rotate_left(1);
-            relay.fail(cx, unreachable(outcome));
-        } else {
-            relay.state = State::Waiting { until: cx.after(ARRIVAL_TIMEOUT) };
-            relay.is_arriving = true;
+        if let Some(relay) = self.relays.iter_mut().find(|relay| relay.is_dialing(&outcome.addr)) {
+            relay.handle_dialed(cx, outcome);
         }
     }
 
@@ -155,9 +148,7 @@ impl Reservations {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let due = self
-            .wanted()
-            .filter_map(|relay| if let State::Waiting { until } = relay.state { Some(until) } else { None });
+        let due = self.wanted().filter_map(Relay::due);
         due.chain(self.relays.iter().flat_map(|relay| &relay.reservation).map(|reservation| reservation.expires)).min()
     }
 
@@ -167,8 +158,8 @@ impl Reservations {
         }
         let wanted: Vec<PeerId> = self.wanted().map(|relay| relay.id).collect();
         for relay in self.relays.iter_mut().filter(|relay| wanted.contains(&relay.id)) {
-            if matches!(relay.state, State::Waiting { until } if until <= cx.now) {
-                relay.begin(cx);
+            if relay.due().is_some_and(|at| at <= cx.now) {
+                relay.step(cx);
             }
         }
     }
@@ -185,9 +176,4 @@ impl Reservations {
                 .map_or(Event::RelayRecovered(relay.id), |error| Event::RelayFailing(relay.id, error)),
         )
     }
-}
-
-/// The error for a failed dial of a relay.
-pub(super) fn unreachable(outcome: &Dialed) -> RelayError {
-    RelayError::Unreachable(Box::new(outcome.failed.first().map_or(DialFailure::Other, |failed| failed.why.clone())))
 }

@@ -6,6 +6,7 @@ use core::time::Duration;
 use septa_core::{
     Multiaddr,
     machine::{DialogueId, Failure, Wish},
+    multiaddr::Transport,
     node::{DialFailure, Scope},
     testing::swarm::peer_id,
 };
@@ -43,6 +44,17 @@ fn refuse(node: &mut Harness, request: DialogueId) {
 fn grant_with(node: &mut Harness, request: DialogueId, expire: u64, addrs: Vec<Multiaddr>) {
     let reservation = Some(Reservation { expire, addrs });
     node.send(request, Hop::Status(Answer { reservation, ..Status::OK.into() }).encode());
+}
+
+#[test]
+fn another_transport_of_a_relay_is_dialed_250_ms_later() {
+    let quic = Transport::Quic.at(public_addr(1)).with_peer(peer_id(1)).unwrap();
+    let mut node = node(Config { relays: Some(vec![quic.clone(), relay_addr(1)]), ..Config::default() });
+    let dials = |node: &Harness| node.commands.iter().filter(|wish| matches!(wish, Wish::Dial { .. })).count();
+    node.pass(Duration::from_millis(249));
+    assert!(dials(&node) == 1 && node.commands.contains(&Wish::Dial { addr: quic, scope: Scope::Machine }));
+    node.pass(Duration::from_millis(1));
+    assert!(dials(&node) == 2 && node.commands.contains(&dial(1)));
 }
 
 #[test]

@@ -61,6 +61,8 @@ pub(crate) async fn run(context: &Context, args: ChatArgs) -> Result<(), Failure
             "{address} is neither a plain TCP address, one of /quic-v1, a relayed one nor /dnsaddr"
         )));
     }
+    let listeners = args.listen.iter().map(|listen| &listen.address);
+    super::check_keylog(args.keylog.as_deref(), listeners.chain(&args.address).chain(&args.relays.relay))?;
     let server = Server::bind(context, &args.ssh).await?;
     let builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
     let all_relays = Relays { relay: [&args.relays.relay[..], &network::borrowed_relays(&args)].concat() };

@@ -163,3 +163,15 @@ fn a_folder_arrives_over_quic() {
     sender.succeeds();
     folders.assert_equal();
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_sender_whose_tcp_is_silent_is_found_over_quic() {
+    // Another IP keeps the UDP port from other tests.
+    let (folders, silent) = (Folders::new("send-silent-tcp", 5), std::net::TcpListener::bind("127.0.0.32:0").unwrap());
+    let address = silent.local_addr().unwrap().to_string();
+    let words = ["send", "trip", "--no-mdns", "--listen", &format!("quic://{address}")];
+    let sender = End::start(command(&words), &folders.0.file("from"));
+    folders.recv(&[&sender.offered()[0], &address]).succeeds();
+    folders.assert_equal();
+}
