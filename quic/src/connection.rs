@@ -46,8 +46,6 @@ pub(crate) struct Connection {
     earliest: Instant,
     /// Whether waiting after the close is useless: the peer has closed, too, or has never been heard.
     is_alone: bool,
-    /// The length of the last batch, as a guess for the next.
-    last_len: usize,
 }
 
 impl Connection {
@@ -70,7 +68,6 @@ impl Connection {
             deadline: None,
             earliest: Instant::EPOCH,
             is_alone: false,
-            last_len: 0,
         }
     }
 
@@ -139,13 +136,15 @@ impl quic::Connection for Connection {
 
     fn poll_transmit(&mut self, now: Instant, out: &mut [u8]) -> Option<Datagrams> {
         let segments @ 1.. = (out.len() / MAX_DATAGRAM_LEN).min(MAX_SEGMENTS) else { return None };
-        let mut buffer = Vec::with_capacity(self.last_len);
+        let mut buffer = self.shared.take_buffer();
         let transmit = self.quinn.poll_transmit(self.shared.clock.to_std(now), segments, &mut buffer);
         self.settle();
-        let transmit = transmit?;
-        self.last_len = buffer.len().next_multiple_of(MAX_DATAGRAM_LEN);
-        out.get_mut(..transmit.size)?.copy_from_slice(buffer.get(..transmit.size)?);
-        Some(self.shared.describe(&transmit))
+        let datagrams = transmit.and_then(|transmit| {
+            out.get_mut(..transmit.size)?.copy_from_slice(buffer.get(..transmit.size)?);
+            Some(self.shared.describe(&transmit))
+        });
+        self.shared.put_buffer(buffer);
+        datagrams
     }
 
     fn poll_event(&mut self) -> Option<Event> {

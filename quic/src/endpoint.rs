@@ -37,6 +37,8 @@ pub(crate) struct Shared {
     /// For first packets. Each connection gets a copy with its own handshake and limits.
     pub(crate) server: Arc<ServerConfig>,
     state: Mutex<State>,
+    /// quinn writes datagrams only to a `Vec`. Connections share one, so that idle ones hold none.
+    buffer: Mutex<Vec<u8>>,
 }
 
 pub(crate) struct State {
@@ -64,13 +66,23 @@ impl Endpoint {
         let quinn = quinn_proto::Endpoint::new(Arc::new(config), None, true, Some(secret.next_key()));
         let (routes, unproven, events) = Default::default();
         let state = Mutex::new(State { quinn, routes, unproven, events, noise });
-        Self(Arc::new(Shared { tls, socket, clock, server: Arc::new(server), state }))
+        Self(Arc::new(Shared { tls, socket, clock, server: Arc::new(server), state, buffer: Mutex::default() }))
     }
 }
 
 impl Shared {
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes the buffer for datagrams, or a new one if another thread has it.
+    pub(crate) fn take_buffer(&self) -> Vec<u8> {
+        std::mem::take(&mut self.buffer.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(crate) fn put_buffer(&self, mut buffer: Vec<u8>) {
+        buffer.clear();
+        *self.buffer.lock().unwrap_or_else(PoisonError::into_inner) = buffer;
     }
 
     pub(crate) fn describe(&self, transmit: &Transmit) -> Datagrams {

@@ -42,9 +42,18 @@ impl QuicTask {
             self.place.iter().for_each(|place| place.register(cx.waker()));
             self.registered = Some(cx.waker().clone());
         }
+        let mut has_sent = false;
         for _ in 0..ROUNDS {
-            match self.step(cx, buffer) {
-                Step::Send(datagrams) => self.send(&datagrams, buffer),
+            let now = self.shared.now();
+            // Input that arrives meanwhile wakes the task, so it need not be looked for between batches.
+            if !std::mem::take(&mut has_sent) {
+                self.take_input(cx, now);
+            }
+            match self.next_step(now, buffer) {
+                Step::Send(datagrams) => {
+                    self.send(&datagrams, buffer);
+                    has_sent = true;
+                }
                 Step::Again => {}
                 Step::Sleep(deadline) => {
                     if std::mem::replace(&mut self.deadline, deadline) != deadline {
@@ -59,14 +68,17 @@ impl QuicTask {
         Poll::Pending
     }
 
-    /// Handles input and timers, then the events that they cause, then takes one batch of output.
-    fn step(&self, cx: &Context<'_>, buffer: &mut [u8]) -> Step {
-        let now = self.shared.now();
+    /// Handles input and timers, then the events that they cause.
+    fn take_input(&self, cx: &Context<'_>, now: Instant) {
         self.shared.update(|inner| {
             inner.schedule.set_task(cx.waker());
             inner.core().into_iter().for_each(|core| core.handle_datagrams(now));
             inner.expire(now);
         });
+    }
+
+    /// Takes one batch of output.
+    fn next_step(&self, now: Instant, buffer: &mut [u8]) -> Step {
         let transmit = |inner: &mut Inner| inner.core().ok()?.poll_datagrams(now, buffer);
         self.shared.update_then(transmit, |inner, datagrams| {
             inner.with_schedule(|schedule, core| {
