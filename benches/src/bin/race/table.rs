@@ -81,6 +81,8 @@ fn print_row(name: &str, cells: &[String]) {
 
 fn cell(rounds: &[f64], digits: usize) -> String {
     let Spread { median, least, most } = Spread::of(rounds);
+    // A lossy link is slower than loopback by a factor of a thousand.
+    let digits = if median < 1.0 { digits.max(2) } else { digits };
     format!("{median:.digits$} ({least:.digits$}-{most:.digits$})")
 }
 
