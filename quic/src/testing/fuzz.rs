@@ -92,6 +92,7 @@ pub fn quic_datagrams(data: &[u8]) {
 /// What one end has done with a stream.
 #[derive(Clone, Copy, Default, Debug)]
 struct Half {
+    is_known: bool,
     is_held: bool,
     written: usize,
     read: usize,
@@ -153,8 +154,9 @@ pub fn quic_streams(data: &[u8]) {
         let (call, side, now) = (input.below(12), input.below(2), net.now);
         if call == 0 {
             let opened = net.connection(side, 1 - side).expect("the connection stays").open(now, &[PROTOCOL]);
-            let halves = [0, 1].map(|end| Half { is_held: end == side, ..Half::default() });
+            let halves = [0, 1].map(|end| Half { is_known: end == side, is_held: end == side, ..Half::default() });
             streams.extend(opened.ok().map(|id| Model { id, halves, is_aborted: false }));
+            accept(&mut net, &mut streams);
         } else if call <= 3 {
             let mut lost =
                 std::iter::successors(Some(if call == 1 { input.byte() } else { 0 }), |bits| Some(bits >> 1));
@@ -179,11 +181,13 @@ fn accept(net: &mut Net, streams: &mut [Model]) {
         net.events[side].clear();
         while let Some(id) = net.connection(side, 1 - side).expect("the connection stays").accept() {
             let model = streams.iter_mut().find(|model| model.id == id).expect("both ends have the same id");
-            assert!(!std::mem::replace(&mut model.halves[side].is_held, true));
+            assert!(!std::mem::replace(&mut model.halves[side].is_known, true));
+            model.halves[side].is_held = true;
         }
-        // A stream beyond the limit of this end is reset.
-        if net.connection(side, 1 - side).is_some_and(|connection| connection.stats().streams >= MAX_STREAMS) {
-            streams.iter_mut().for_each(|model| model.is_aborted |= !model.halves[side].is_held);
+        // Any stream that is under way can be the one beyond the limit of this end, which is reset.
+        let coming = streams.iter().filter(|model| !model.halves[side].is_known).count();
+        if net.connection(side, 1 - side).is_some_and(|connection| connection.stats().streams + coming > MAX_STREAMS) {
+            streams.iter_mut().for_each(|model| model.is_aborted |= !model.halves[side].is_known);
         }
     }
 }

@@ -85,7 +85,7 @@ impl Scenario for Relays {
         let mut routers = Vec::new();
         for (place, home) in homes.iter().enumerate() {
             match options(*home) {
-                Some(options) => routers.push(simulation.add_router(options, &[setup::number(place).get()])),
+                Some(options) => routers.push((place, simulation.add_router(options, &[setup::number(place).get()]))),
                 None => _ = simulation.make_public(setup::number(place).get()),
             }
         }
@@ -96,8 +96,9 @@ impl Scenario for Relays {
         }
 
         run.chaos()?;
-        for router in routers.into_iter().filter(|_| draw(rng, 4) == 0) {
-            simulation.restart_router(router);
+        routers.retain(|_| draw(rng, 4) == 0);
+        for (_, router) in &routers {
+            simulation.restart_router(*router);
             run.coverage.note(coverage::ROUTER_RESTARTED);
         }
         // Only the keep-alive finds the connections that have died silently.
@@ -116,6 +117,10 @@ impl Scenario for Relays {
                 // After a quick restart a node punches from a spare port, at which it does not listen.
                 let worst = places.map(|place| match homes[place] {
                     Home::Lenient if network.has_restarted(place) => Home::Usual,
+                    // QUIC outlasts the change of its port, of which the relay does not tell.
+                    Home::Carrier if run.transport == Transport::Quic && routers.iter().any(|it| it.0 == place) => {
+                        Home::Symmetric
+                    }
                     home => home,
                 });
                 let is_best = [pair, worst].into_iter().any(|pair| path == Some(Home::can_punch(pair)));
