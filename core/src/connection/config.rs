@@ -128,8 +128,8 @@ pub struct Config {
     /// a circuit that the application can use. Default: 10 s.
     pub retire_timeout: Duration,
     /// How long [`close`](super::Connection::close) waits for written data to be sent, and then again for the peer to
-    /// close. At most [`MAX_DRAIN_TIMEOUT`], up to which the first wait grows while a peer on QUIC acknowledges data.
-    /// Default: 1 s.
+    /// close. At most [`MAX_DRAIN_TIMEOUT`], up to which the first wait grows while a peer on QUIC acknowledges flushed
+    /// data. Default: 1 s.
     pub drain_timeout: Duration,
     /// How long the transport can refuse bytes before the connection closes. Stops a peer that never reads.
     /// Default: 30 s.

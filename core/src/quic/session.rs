@@ -188,8 +188,9 @@ impl Session {
         self.draining = Some((now, self.status.acks_received));
     }
 
-    /// When the drain has begun, if the peer has acknowledged something since the last call.
+    /// When the drain has begun, if the library has all output and the peer has acknowledged some since the last call.
     pub(crate) fn draining_since(&mut self) -> Option<Instant> {
+        self.streams.values().all(|stream| stream.queued() == 0).then_some(())?;
         let (since, acks) = self.draining.as_mut()?;
         (mem::replace(acks, self.status.acks_received) != self.status.acks_received).then_some(*since)
     }
