@@ -137,7 +137,10 @@ fn a_flood_of_forged_first_packets_holds_under_two_mebibytes_and_a_peer_gets_in(
 
 #[test]
 fn an_idle_connection_over_quic_holds_at_most_sixty_four_kibibytes() {
-    let mut net = septa_quic::testing::Net::new(2, &Config::default(), &(Arc::new(septa_core::crypto::AwsLc) as _));
+    let mut net = septa_quic::testing::Net::new(3, &Config::default(), &(Arc::new(septa_core::crypto::AwsLc) as _));
+    // A socket's first connection also allocates the buffer that all of them share.
+    [0, 1].into_iter().for_each(|host| net.dial(host, 2));
+    net.run(Duration::from_secs(60), |_| false);
     let before = CountingAllocator::live_bytes();
     net.dial(0, 1);
     assert!(!net.run(Duration::from_secs(60), |_| false) && net.connection(1, 0).is_some());
