@@ -92,7 +92,7 @@ impl Network {
         for process in 0..alive {
             let names: Vec<_> = (process..size).step_by(PROCESSES).map(|node| wanted_by(node).to_string()).collect();
             self.processes[process].write(&format!("find {}", names.join(" "))).await?;
-            tokio::time::sleep(node::SPACING / alive.try_into()?).await;
+            tokio::time::sleep(node::SPACING / u32::try_from(alive)?).await;
         }
         let seekers = || (0..size).filter(|node| node % PROCESSES < alive);
         let [mut holder, mut closest] = <[Tally; 2]>::default();
