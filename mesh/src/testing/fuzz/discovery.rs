@@ -30,7 +30,7 @@ pub fn exchange_wire(data: &[u8]) {
     }
     let Ok(offers) = wire::decode_response(data) else { return };
     assert!(offers.len() <= exchange::MAX_RECORDS);
-    assert!(offers.iter().filter_map(wire::Offer::verify).all(|(_, addr)| addr.socket_addr().is_some()));
+    assert!(offers.iter().filter_map(wire::Offer::verify).all(|(_, addr)| addr.socket().is_some()));
     assert_eq!(wire::decode_response(&wire::encode_response(offers.iter().copied())).as_ref(), Ok(&offers));
 }
 

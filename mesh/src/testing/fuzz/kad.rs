@@ -16,7 +16,7 @@ pub fn kad_wire(data: &[u8]) {
         let Ok(message) = wire::decode(data, scope) else { return };
         assert!(message.closer.len() <= wire::MAX_CLOSER && message.providers.len() <= wire::MAX_PROVIDERS);
         for Contact { addrs, .. } in message.closer.iter().chain(&message.providers) {
-            assert!(addrs.len() <= 16 && addrs.iter().all(|addr| addr.socket_addr().is_none() || scope.allows(addr)));
+            assert!(addrs.len() <= 16 && addrs.iter().all(|addr| addr.socket().is_none() || scope.allows(addr)));
         }
         let [closer, providers] = [&message.closer, &message.providers].map(|all| Vec::from_iter(all.iter().take(K)));
         let encoded = wire::encode(message.kind, &[], &closer, &providers, scope);

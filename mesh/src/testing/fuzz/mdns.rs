@@ -37,7 +37,7 @@ pub fn mdns(data: &[u8]) {
         while let Some(event) = machine.poll_event(now) {
             match event {
                 Event::Found { peer, addr } => {
-                    assert!(is_on_link(addr.socket_addr().unwrap().ip()), "{addr}");
+                    assert!(is_on_link(addr.socket().unwrap().1.ip()), "{addr}");
                     assert!(book.insert(addr.with_peer(peer).unwrap()) && book.len() <= MAX_PEERS * MAX_ADDRS);
                 }
                 Event::Expired { peer, addr } => assert!(book.remove(&addr.with_peer(peer).unwrap())),
