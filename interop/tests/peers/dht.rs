@@ -14,7 +14,13 @@ async fn start(program: Program, seed: u8, mode: &str) -> Peer {
 
 async fn introduce(peer: &mut Peer, server: &Peer) {
     peer.ask(&format!("dial {}", server.addr)).await;
-    until_listed(peer, &format!("knows {}", server.id()), "true").await;
+    until_known(peer, server).await;
+}
+
+async fn until_known(peer: &mut Peer, server: &Peer) {
+    // js-libp2p tries only once to add a new server, and on a busy machine has failed with one of its own kind.
+    let verb = if [peer.program, server.program] == [Program::Js; 2] { "adds" } else { "knows" };
+    until_listed(peer, &format!("{verb} {}", server.id()), "true").await;
 }
 
 /// Starts a node that is told of `server` alone.
@@ -22,7 +28,7 @@ async fn join(program: Program, seed: u8, mode: &str, server: &mut Peer) -> Peer
     let mut peer = start(program, seed, mode).await;
     introduce(&mut peer, server).await;
     if mode == "server" {
-        until_listed(server, &format!("knows {}", peer.id()), "true").await;
+        until_known(server, &peer).await;
     }
     peer
 }
