@@ -4,7 +4,7 @@ use std::{fmt::Display, net::IpAddr, str::FromStr};
 
 use septa_core::{
     Multiaddr, PeerId,
-    multiaddr::{Location, Protocol},
+    multiaddr::{Location, Protocol, Transport},
 };
 use septa_mesh::mdns::Interface;
 
@@ -88,9 +88,9 @@ impl<'a> Named<'a> {
     }
 }
 
-/// Whether an address is plain TCP or QUIC. The node itself ignores QUIC while it has no UDP socket.
+/// Whether an address is of TCP, QUIC or `/ws`. The node itself ignores QUIC while it has no UDP socket.
 pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
-    address.location().is_some()
+    address.location().is_some_and(|location| location.transport != Transport::SecureWebSocket)
 }
 
 /// Whether an address is dialable, or a circuit through a relay at such an address.
@@ -103,5 +103,5 @@ pub(crate) fn check_reachable(address: &Multiaddr) -> Result<()> {
         return Ok(());
     }
     Err(ErrorKind::Invalid
-        .because(format_args!("{address} cannot be dialed; only plain TCP can, /quic-v1, or a relay on them")))
+        .because(format_args!("{address} cannot be dialed; use TCP, /quic-v1, /ws without TLS, or a relay on them")))
 }

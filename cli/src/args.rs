@@ -12,6 +12,7 @@ pub(crate) mod quantity;
 mod relay;
 mod ssh;
 mod transfer;
+pub(crate) mod websocket;
 
 use std::{
     ffi::{OsStr, OsString},
@@ -254,6 +255,8 @@ pub(crate) struct ListenArgs {
     /// given.
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',', value_parser = address::to_listen)]
     pub(crate) listen: Vec<Multiaddr>,
+    #[command(flatten)]
+    pub(crate) websocket: websocket::WebSocketArgs,
     /// Stay connected to this peer; can be repeated. The address must end in /p2p/PEER_ID.
     ///
     /// A lost connection is redialed after 1 s, backing off to 5 minutes. Each change of the peer's state is printed:
@@ -299,10 +302,12 @@ pub(crate) struct ChatArgs {
     pub(crate) nick: Option<String>,
     /// Address to listen on; can be repeated. Default: 0.0.0.0:0, and the same for IPv6.
     ///
-    /// HOST:PORT stands for both TCP and QUIC. A multiaddr, tcp://HOST:PORT or quic://HOST:PORT names one of them.
+    /// HOST:PORT stands for both TCP and QUIC. A multiaddr, or tcp://, quic:// or ws:// before it, names one transport.
     #[arg(long, value_name = "ADDRESS")]
     #[arg(value_delimiter = ',', value_parser = address::to_listen_on_both)]
     pub(crate) listen: Vec<address::Listen>,
+    #[command(flatten)]
+    pub(crate) websocket: websocket::WebSocketArgs,
     #[command(flatten)]
     pub(crate) relays: Relays,
     /// Neither search the local network nor announce this node there.

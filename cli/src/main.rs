@@ -31,6 +31,7 @@ mod statistics;
 mod table;
 mod terminal;
 mod toml_limits;
+mod websocket;
 mod whole_file;
 
 use std::process::ExitCode;

@@ -1,6 +1,9 @@
 //! The addresses of this node that a person can type on another machine.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+};
 
 use septa_core::{Multiaddr, multiaddr::Transport};
 use septa_driver::{ListenError, Node, Runtime};
@@ -52,17 +55,26 @@ pub(crate) async fn listen_on_ipv6(node: &Node, port: u16) -> Option<Multiaddr> 
     }
 }
 
-/// Returns each address at which the node listens on a transport. Loopback is left out unless there is nothing else.
-pub(crate) async fn own_addresses_of(node: &Node, transport: Transport) -> Vec<Multiaddr> {
-    let listeners = node.listen_addrs().iter().filter_map(Multiaddr::socket).collect::<Vec<_>>();
-    let listeners = Vec::from_iter(listeners.into_iter().filter(|(own, _)| *own == transport).map(|(_, at)| at));
-    served_sockets(&**node.runtime(), &listeners).await.into_iter().map(|at| transport.at(at)).collect()
+/// Returns each address at which the node listens, by transport. Loopback is left out unless there is nothing else.
+pub(crate) async fn all_addresses(node: &Node) -> Vec<Multiaddr> {
+    let mut listeners = BTreeMap::<Transport, (Multiaddr, Vec<SocketAddr>)>::new();
+    for address in node.listen_addrs() {
+        let Some((transport, at)) = address.socket() else { continue };
+        listeners.entry(transport).or_insert((address, Vec::new())).1.push(at);
+    }
+    let mut all = Vec::new();
+    for (first, sockets) in listeners.values() {
+        all.extend(served_sockets(&**node.runtime(), sockets).await.into_iter().filter_map(|at| first.with_socket(at)));
+    }
+    all
 }
 
-/// Returns the addresses for people to type: those of TCP, which every firewall and version passes, or else of QUIC.
+/// Returns the addresses for people to type. QUIC is left out beside TCP, which every firewall and version passes.
 pub(crate) async fn own_addresses(node: &Node) -> Vec<Multiaddr> {
-    let tcp = own_addresses_of(node, Transport::Tcp).await;
-    if tcp.is_empty() { own_addresses_of(node, Transport::Quic).await } else { tcp }
+    let mut all = all_addresses(node).await;
+    let has_tcp = all.iter().any(|address| address.socket_addr().is_some());
+    all.retain(|address| !has_tcp || address.transport() != Some(Transport::Quic));
+    all
 }
 
 /// The IP of an address of any transport.

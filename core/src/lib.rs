@@ -80,6 +80,7 @@
 //! connection                 one secure, multiplexed connection over any ordered byte stream
 //!   multistream noise yamux  the wire protocols, each usable on its own
 //!   tls                      certificates and records of TLS 1.3; the crate septa-tls adds the handshake
+//!   websocket                the HTTP upgrade and the frames of `/ws`, below all of these
 //!     buf crypto identity    block queues; the provider trait; keys and peer ids
 //!       time seed varint protobuf multiaddr multibase protocol_id
 //! signed_envelope            data signed by a peer, which other peers can pass on
@@ -141,6 +142,7 @@ pub mod trace;
 #[doc(hidden)]
 pub mod validation;
 pub mod varint;
+pub mod websocket;
 pub mod yamux;
 
 pub use connection::Connection;

@@ -5,7 +5,12 @@ mod mailbox;
 pub(crate) use mailbox::{ConnectionMessage, NodeMessage, Query, Report};
 pub use mailbox::{Mailbox, SLOTS, Slotted, ToConnection, ToNode};
 
-use crate::{PeerId, Seed};
+use alloc::boxed::Box;
+
+use crate::{
+    Multiaddr, PeerId, Seed,
+    websocket::{Config, Setup},
+};
 
 /// Identifies a connection within its node. Ids are never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -58,17 +63,38 @@ pub struct Link {
     pub(crate) id: Option<ConnectionId>,
     /// Whether idle streams keep the connection open after another has replaced it.
     pub(crate) keeps_streams: bool,
+    pub(crate) websocket: Option<Box<Setup>>,
 }
 
 impl Link {
     /// Creates the link of a dialer. Name the peer, or opt out with [`ExpectedPeer::Any`].
     pub fn dialer(expected: ExpectedPeer, seed: Seed) -> Self {
-        Self { role: Role::Dialer, expected, seed, id: None, keeps_streams: false }
+        Self { role: Role::Dialer, expected, seed, id: None, keeps_streams: false, websocket: None }
     }
 
     /// Creates the link of a listener, which learns the peer's identity from the handshake.
     pub fn listener(seed: Seed) -> Self {
-        Self { role: Role::Listener, expected: ExpectedPeer::Any, seed, id: None, keeps_streams: false }
+        Self {
+            role: Role::Listener,
+            expected: ExpectedPeer::Any,
+            seed,
+            id: None,
+            keeps_streams: false,
+            websocket: None,
+        }
+    }
+
+    /// Runs the connection inside a WebSocket if `addr`, which was dialed or listened on, names one.
+    #[must_use]
+    pub fn over_websocket(self, addr: &Multiaddr, config: &Config) -> Self {
+        let setup = addr.location().filter(|it| it.transport.is_websocket()).map(|location| match self.role {
+            Role::Dialer => Setup::Dial(config.clone(), addr.clone()),
+            Role::Listener => {
+                let served = [location.transport].into_iter().collect();
+                Setup::Accept { config: config.clone(), served, is_proxy: false }
+            }
+        });
+        Self { websocket: setup.map(Box::new), ..self }
     }
 
     /// Assigns the connection to a node, which decides on admission and receives its reports.

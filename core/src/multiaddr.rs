@@ -20,6 +20,8 @@ use alloc::{sync::Arc, vec::Vec};
 use core::{fmt, net::SocketAddr, str::FromStr};
 
 pub use binary::MAX_NAME_LEN;
+#[doc(hidden)]
+pub use location::Transports;
 pub use location::{Location, Transport};
 pub use protocol::Protocol;
 use text::Parts;

@@ -61,14 +61,15 @@ pub enum ConfigError {
 }
 
 /// Completes the advice for an address that is not supported.
-fn quic_advice(addr: &Multiaddr) -> &'static str {
+fn transport_advice(addr: &Multiaddr) -> &'static str {
     match (addr.location().map(|at| at.transport), cfg!(feature = "quic")) {
         (Some(Transport::Quic), false) => "; QUIC needs the feature `quic`",
         (Some(Transport::Quic), true) if addr.socket().is_some() => {
             "; QUIC is off with `quic(false)`, `tls(false)` or a key log"
         }
-        (_, true) => ", or with /udp/<port>/quic-v1",
-        (_, false) => "",
+        (Some(Transport::SecureWebSocket), _) if !cfg!(feature = "wss") => "; /tls/ws needs the feature `wss`",
+        (_, true) => ", also with /ws after it, or with /udp/<port>/quic-v1",
+        (_, false) => ", also with /ws after it",
     }
 }
 
@@ -77,7 +78,10 @@ fn quic_advice(addr: &Multiaddr) -> &'static str {
 #[non_exhaustive]
 pub enum ListenError {
     /// The address is not suitable for listening.
-    #[error("cannot listen on {addr}: use /ip4/<address>/tcp/<port> or /ip6/<address>/tcp/<port>{}", quic_advice(addr))]
+    #[error(
+        "cannot listen on {addr}: use /ip4/<address>/tcp/<port> or /ip6/<address>/tcp/<port>{}",
+        transport_advice(addr)
+    )]
     Unsupported {
         /// The address.
         addr: Multiaddr,
@@ -101,6 +105,14 @@ pub enum ListenError {
     /// The endpoint was shut down.
     #[error("the endpoint was shut down")]
     ShutDown,
+    /// A listener on `/tls/ws` has no usable certificate.
+    #[error("cannot listen on {addr}: {cause}")]
+    Certificate {
+        /// The address.
+        addr: Multiaddr,
+        /// What is wrong, and with which file.
+        cause: String,
+    },
 }
 
 /// An inbound connection failed. The listener continues, except after [`ShutDown`](AcceptError::ShutDown).
@@ -152,7 +164,10 @@ pub enum AcceptError {
 #[non_exhaustive]
 pub enum ConnectError {
     /// The address has no host and port, or a transport that is unknown or turned off.
-    #[error("cannot connect to {addr}: use /ip4, /ip6, /dns, /dns4 or /dns6 with /tcp/<port>{}", quic_advice(addr))]
+    #[error(
+        "cannot connect to {addr}: use /ip4, /ip6, /dns, /dns4 or /dns6 with /tcp/<port>{}",
+        transport_advice(addr)
+    )]
     Unsupported {
         /// The address.
         addr: Multiaddr,

@@ -58,6 +58,7 @@ mod system_error;
 mod tasks;
 mod time;
 mod waiters;
+pub mod websocket;
 
 pub use channel::Channel;
 pub use connection::{Connection, Stream};

@@ -43,4 +43,5 @@ pub use crate::{
     },
     runtime::Runtime,
     storage::{self, FileStorage, Storage},
+    websocket,
 };

@@ -62,6 +62,7 @@ pub(crate) struct PeerLink {
     pub(crate) local: Option<Socket>,
     /// `None` on a circuit.
     pub(crate) remote: Option<Socket>,
+    pub(crate) scope: Scope,
     /// `None` until the peer has identified itself.
     pub(crate) claims: Option<Claims>,
 }
@@ -81,9 +82,16 @@ pub(crate) struct Claims {
 impl PeerLink {
     pub(crate) fn new(connection_info: &Arrival) -> Self {
         let socket =
-            |addr: Option<&Multiaddr>| addr.and_then(Socket::of).filter(|_| connection_info.path == Path::Direct);
+            |addr: Option<&Multiaddr>| addr.and_then(Socket::of_end).filter(|_| connection_info.path == Path::Direct);
         let (local, remote) = (socket(connection_info.local.as_ref()), socket(Some(&connection_info.remote)));
-        let mut link = Self { role: connection_info.role, path: connection_info.path, local, remote, claims: None };
+        let mut link = Self {
+            role: connection_info.role,
+            path: connection_info.path,
+            local,
+            remote,
+            scope: connection_info.scope(),
+            claims: None,
+        };
         connection_info.info.iter().for_each(|info| link.identified(info));
         link
     }
@@ -94,7 +102,7 @@ impl PeerLink {
         // This node may lack QUIC, so that must not displace TCP.
         addrs.sort_by_key(|addr| addr.transport);
         self.claims = Some(Claims {
-            observed: info.observed_addr.as_ref().and_then(Socket::of).filter(|_| is_direct),
+            observed: info.observed_addr.as_ref().and_then(Socket::of_end).filter(|_| is_direct),
             // Half of the addresses that a peer can name are left for the punch.
             public: addrs
                 .into_iter()

@@ -20,6 +20,11 @@ impl Socket {
         addr.socket().map(|(transport, addr)| Self { transport, addr })
     }
 
+    /// Works like [`of`](Self::of), for an end of a connection. To a NAT, that of a WebSocket is a port of TCP.
+    pub(crate) fn of_end(addr: &Multiaddr) -> Option<Self> {
+        Self::of(addr).map(|end| if end.transport.is_websocket() { Self::tcp(end.addr) } else { end })
+    }
+
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         Self::of(&Multiaddr::from_bytes(bytes).ok()?)
     }

@@ -99,6 +99,17 @@ impl Host {
         self.with(|host, _| host.announce(addresses))
     }
 
+    /// Accept WebSockets on those of the bound `listeners` that end in "/ws". `accepted` then needs the local address.
+    #[pyo3(signature = (listeners, allowed_origins = Vec::new(), trusted_proxies = Vec::new()))]
+    fn websocket(
+        &self,
+        listeners: Vec<String>,
+        allowed_origins: Vec<String>,
+        trusted_proxies: Vec<String>,
+    ) -> PyResult<()> {
+        self.with(|host, _| host.websocket(&listeners, &allowed_origins, &trusted_proxies))
+    }
+
     /// Run the timers that are due, and return the next event of `septa.events` or None.
     fn poll<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         let (now, mut data) = (self.clock.now()?, None);

@@ -35,8 +35,8 @@ pub trait Scenario: Sync {
 
     /// The transports that its nodes can use, of which each seed draws [one](Run::transport). Default: TCP.
     ///
-    /// Beside TCP, two seeds of seven draw QUIC. If the menu has faults that only TCP has, such as resets and failing
-    /// dials, their plans have the [faults of datagrams](crate::plan::UdpFault) instead.
+    /// Beside TCP, two seeds of seven draw QUIC and one `/ws`. If the menu has faults that only TCP has, such as resets
+    /// and failing dials, the plans of QUIC have the [faults of datagrams](crate::plan::UdpFault) instead.
     fn transports(&self) -> &'static [Transport] {
         &[Transport::Tcp]
     }
@@ -64,7 +64,11 @@ pub trait Scenario: Sync {
 
 /// Returns the transport that a seed draws for a scenario.
 pub(crate) fn transport_of(scenario: &dyn Scenario, seed: u64) -> Transport {
-    let drawn = if matches!(seed % 7, 3 | 5) { Transport::Quic } else { Transport::Tcp };
+    let drawn = match seed % 7 {
+        3 | 5 => Transport::Quic,
+        6 => Transport::WebSocket,
+        _ => Transport::Tcp,
+    };
     scenario.transports().first().filter(|_| !scenario.transports().contains(&drawn)).copied().unwrap_or(drawn)
 }
 

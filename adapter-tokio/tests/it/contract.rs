@@ -18,6 +18,7 @@ fn ends(mut builder: Builder) -> Ends {
 mod multi_thread {
     septa_driver::contract!(crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
     septa_driver::contract!(quic crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
+    septa_driver::contract!(websocket crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
     septa_driver::cluster_contract!(crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
     septa_driver::mesh_contract!(crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));
     septa_driver::udp_contract!(crate::contract::ends(tokio::runtime::Builder::new_multi_thread()));

@@ -117,6 +117,21 @@ pub unsafe extern "C" fn septa_announce(host: *mut septa_host, addresses: *const
     status(unsafe { enter(host, |host| host.announce(text(addresses)?.split_whitespace())) })
 }
 
+/// See [`Host::websocket`].
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn septa_websocket(
+    host: *mut septa_host,
+    listeners: *const c_char,
+    origins: *const c_char,
+    proxies: *const c_char,
+) -> c_int {
+    // SAFETY: by the contract, unless null, `host` is live and the texts are terminated.
+    status(unsafe {
+        let list = |words| text(words).map(|words| Vec::from_iter(words.split_whitespace()));
+        enter(host, |host| host.websocket(&list(listeners)?, &list(origins)?, &list(proxies)?))
+    })
+}
+
 /// See [`Host::start`].
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn septa_start(host: *mut septa_host, now: u64) -> c_int {

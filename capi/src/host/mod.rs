@@ -199,6 +199,7 @@ impl Host {
         let mut node = Node::new(self.settings.node(), self.peer_id(), now, self.seed.child("node"))
             .map_err(|errors| ErrorKind::Invalid.because(errors))?;
         node.set_dialable(is_dialable);
+        node.enable_websocket(Default::default());
         let mut config = self.settings.connection();
         config.protocols = self.protocols.iter().cloned().collect();
         let credentials = Credentials::new(&self.identity, Arc::new(Crypto), self.seed.child("noise"));

@@ -8,11 +8,15 @@ use std::{
 use septa_core::{
     ConnectionId, Multiaddr,
     host::Action,
-    node::{DialFailure, Endpoints, alternate_families},
+    node::{DialFailure, Endpoints, Prefix, alternate_families},
+    websocket,
 };
 
 use super::{Host, MAX_LOOKUPS, Running};
-use crate::{ErrorKind, Event, Result, address::Named};
+use crate::{
+    ErrorKind, Event, Result,
+    address::{Named, is_dialable, parse_list},
+};
 
 /// Stands for the local address of a program that does not report it.
 const UNREPORTED: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
@@ -41,6 +45,28 @@ enum State {
 }
 
 impl Host {
+    /// Names the addresses that the program has bound, so that those with `/ws` accept WebSockets.
+    ///
+    /// Their sockets need [`accepted_at`](Self::accepted_at). Without `origins`, all are allowed. `proxies` are the IPs
+    /// or networks whose `X-Forwarded-For` is believed.
+    pub fn websocket<T: AsRef<str>>(&mut self, listeners: &[T], origins: &[T], proxies: &[T]) -> Result<()> {
+        let listeners = parse_list(listeners)?;
+        let is_bound = |it: &Multiaddr| is_dialable(it) && it.socket().is_some_and(|(_, at)| at.port() != 0);
+        if let Some(wrong) = listeners.iter().find(|it| !is_bound(it)) {
+            let advice = "write the IP and port of getsockname(), as in /ip4/0.0.0.0/tcp/4001/ws; TLS needs a proxy";
+            return Err(ErrorKind::Invalid.because(format_args!("cannot accept on {wrong}: {advice}")));
+        }
+        let proxies = proxies.iter().map(|text| {
+            let invalid = |why| ErrorKind::Invalid.because(format_args!("{:?} is no proxy: {why}", text.as_ref()));
+            Prefix::parse_or_ip(text.as_ref().trim()).map_err(invalid)
+        });
+        let config = websocket::Config::default().trusted_proxies(proxies.collect::<Result<Vec<_>>>()?);
+        let node = self.running()?.core.node_mut();
+        node.enable_websocket(if origins.is_empty() { config } else { config.allowed_origins(origins) });
+        node.set_listeners(&listeners);
+        Ok(())
+    }
+
     /// Reports an accepted socket and returns its number. After an error, the caller closes the socket.
     pub fn accepted(&mut self, now: u64, remote: SocketAddr) -> Result<u64> {
         self.accepted_at(now, remote, UNREPORTED)

@@ -12,7 +12,7 @@ fn wrong_addresses_are_explained() {
     for (address, words) in [
         ("192.0.2.1:4001".to_owned(), "like /ip4/"),
         ("/ip4/192.0.2.1/tcp/1".to_owned(), "must end in /p2p/"),
-        (format!("/dns/example.com/tcp/1/ws/p2p/{}", b.id), "plain TCP"),
+        (format!("/dns/example.com/tcp/1/tls/ws/p2p/{}", b.id), "use TCP"),
         (format!("/ip4/192.0.2.1/tcp/1/p2p/{}\n", a.id), "itself"),
         (b.id.clone(), "no known address"),
     ] {

@@ -182,6 +182,9 @@ static void wrong_datagrams(void) {
     uint64_t socket;
     CHECK(septa_udp_socket(host, "192.0.2.1", 4001, 1, &socket) == SEPTA_STATE);
     CHECK(septa_start(host, 0) == SEPTA_OK);
+    CHECK(septa_websocket(host, "/ip4/0.0.0.0/tcp/1/ws", NULL, "") == SEPTA_INVALID);
+    CHECK(septa_websocket(host, "/ip4/0.0.0.0/tcp/1/tls/ws", "", "") == SEPTA_INVALID);
+    CHECK(septa_websocket(host, "/ip4/0.0.0.0/tcp/1/ws", "example.com", "::1 10.0.0.0/8") == SEPTA_OK);
     CHECK(septa_udp_socket(NULL, "192.0.2.1", 4001, 1, &socket) == SEPTA_INVALID);
     CHECK(septa_udp_socket(host, NULL, 4001, 1, &socket) == SEPTA_INVALID);
     CHECK(septa_udp_socket(host, "192.0.2.1", 4001, 1, NULL) == SEPTA_INVALID);

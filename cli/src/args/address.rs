@@ -34,7 +34,9 @@ pub(super) fn to_listen_on_both(text: &str) -> Result<Listen, String> {
 }
 
 pub(crate) fn names_transport(text: &str) -> bool {
-    ["tcp", "quic"].iter().any(|name| text.split([':', '/', '-']).any(|word| word == *name))
+    ["tcp", "quic", "ws", "wss"]
+        .iter()
+        .any(|name| text.split([':', '/', '-']).any(|word| word.eq_ignore_ascii_case(name)))
 }
 
 /// Parses an address to listen on. A port alone stands for every IPv4 address of this machine.
@@ -44,6 +46,10 @@ pub(crate) fn to_listen(text: &str) -> Result<Multiaddr, String> {
     parse(text, defaults).ok().filter(|address| address.socket().is_some()).ok_or_else(|| {
         let Remains { host, port, .. } = Remains::of(text);
         let port = port.unwrap_or(PORT);
+        let scheme = ["wss", "ws"].into_iter().find(|name| text.split([':', '/']).any(|word| word == *name));
+        if let Some(scheme) = scheme.map(|scheme| if text.contains("/tls/") { "wss" } else { scheme }) {
+            return format!("write an IP address of this machine, or for all of them {scheme}://0.0.0.0:{port}");
+        }
         match host.and_then(ip) {
             Some(ip) if is_meant_for_quic(text) => format!("for QUIC, write {}", Transport::Quic.at((ip, port).into())),
             Some(ip) => format!("write an IP address and a TCP port, such as {}", SocketAddr::new(ip, port)),
@@ -78,7 +84,9 @@ pub(super) fn of_relay(text: &str) -> Result<Multiaddr, String> {
 pub(crate) fn to_announce(text: &str, listen: &[Multiaddr]) -> Result<Multiaddr, String> {
     let port = listen.iter().filter_map(Multiaddr::socket).map(|(_, at)| at.port()).find(|port| *port != 0);
     let address = only_direct(parse(text, Defaults { ip: None, port })?)?;
-    let is_served = listen.iter().any(|own| own.transport() == address.transport());
+    // A proxy can add TLS to a WebSocket.
+    let kind = |address: &Multiaddr| address.transport().map(|it| it.min(Transport::WebSocket));
+    let is_served = listen.iter().any(|own| kind(own) == kind(&address));
     match address.transport().filter(|_| names_transport(text) && !listen.is_empty() && !is_served) {
         Some(transport) => Err(format!("nothing listens on {transport}; add such an address with --listen")),
         None => Ok(address),
@@ -128,14 +136,15 @@ pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
     is_direct(address) || (address.peer_id().is_some() && address.relay_addr().is_some_and(|relay| is_direct(&relay)))
 }
 
-/// Whether an address is a host with a port of TCP or QUIC. A node would only report that the transport failed.
+/// Whether an address is a host with a port and a transport. A node would only report that the transport failed.
 fn is_direct(address: &Multiaddr) -> bool {
     address.location().is_some()
 }
 
 fn only_direct(address: Multiaddr) -> Result<Multiaddr, String> {
     let text = address.to_string();
-    let advice = format!("write an address of TCP or QUIC, such as {}", Remains::of(&text).example_like(&text));
+    let advice =
+        format!("write an address of TCP, QUIC or WebSocket, such as {}", Remains::of(&text).example_like(&text));
     Some(address).filter(is_direct).ok_or(advice)
 }
 
@@ -195,6 +204,13 @@ fn meant(text: &str, defaults: Defaults) -> Option<Multiaddr> {
     if let Some(rest) = text.strip_prefix("quic://").filter(|rest| !rest.contains("://")) {
         return over_quic(&meant(rest, defaults)?);
     }
+    if let Some((scheme, rest)) = text.split_once("://").filter(|(_, rest)| !rest.contains("://")) {
+        match scheme.to_ascii_lowercase().as_str() {
+            "ws" => return of_url(rest, Transport::WebSocket, Defaults { port: Some(80), ..defaults }),
+            "wss" => return of_url(rest, Transport::SecureWebSocket, Defaults { port: Some(443), ..defaults }),
+            _ => {}
+        }
+    }
     let text = text.strip_prefix("tcp://").unwrap_or(text);
     if let Ok(address) = text.parse().or_else(|_| format!("/{text}").parse()) {
         return Some(address);
@@ -215,6 +231,20 @@ fn meant(text: &str, defaults: Defaults) -> Option<Multiaddr> {
         Some(ip) => Some(Multiaddr::from_socket_addr(SocketAddr::new(ip, port))),
         None => Multiaddr::from_protocols([Protocol::Dns(host), Protocol::Tcp(port)]).ok().filter(|_| is_name(host)),
     }
+}
+
+/// Converts `HOST[:PORT][/PATH][/p2p/PEER_ID]`.
+fn of_url(text: &str, transport: Transport, defaults: Defaults) -> Option<Multiaddr> {
+    // The path of a proxy can itself be `/p2p`.
+    let is_peer = |at: &usize| text[*at..].starts_with("/p2p/") && !text[at + 4..].starts_with("/p2p/");
+    let (url, peer) = text.split_at(text.match_indices('/').map(|(at, _)| at).find(is_peer).unwrap_or(text.len()));
+    let (host, path) = url.split_once('/').unwrap_or((url, ""));
+    let tcp = meant(host, defaults)?;
+    let mut location = tcp.location()?;
+    (location.transport, location.path) = (transport, Some(path).filter(|path| !path.is_empty()));
+    // The certificate has the name.
+    location.server_name = host.split(':').next().filter(|name| *name == "localhost");
+    format!("{}{peer}", location.to_multiaddr().ok()?).parse().ok()
 }
 
 /// Returns the address of QUIC with the same host, port and peer.

@@ -23,7 +23,7 @@ impl Setting {
 
     /// Whether commas separate values in every layer. A label can contain one.
     pub(crate) fn has_addresses(&self) -> bool {
-        self.is_list && self.value_name == "ADDRESS"
+        self.is_list && matches!(self.value_name, "ADDRESS" | "ORIGIN" | "NETWORK")
     }
 }
 
@@ -44,6 +44,10 @@ pub(crate) const SETTINGS: &[Setting] = &[
     list("seed", "ADDRESS", "Where to find other nodes, as a multiaddr or HOST:PORT; can be repeated"),
     list("listen", "ADDRESS", "Address to listen on; can be repeated. Default: 127.0.0.1:0; for packages 0.0.0.0:0"),
     list("announce", "ADDRESS", "Where others reach this node, if that is a forwarded HOST:PORT; can be repeated"),
+    list("allow-origin", "ORIGIN", "Accept WebSockets only from the web pages of this site; can be repeated"),
+    list("trusted-proxy", "NETWORK", "Believe X-Forwarded-For on WebSockets from this IP or network; can be repeated"),
+    one("tls-cert", "FILE", "The certificate chain for listening on wss://, in PEM. A renewed one is picked up"),
+    one("tls-key", "FILE", "The private key of --tls-cert, in PEM. Default: the same file"),
     one("identity", "FILE", "The identity file. Default: the home folder's, or a new one for this run"),
     one("socket", "PATH", "Answer septa inspect, ban, members, state, cache, ready and leave on this Unix socket"),
     one("http", "ADDRESS", "Serve /metrics, /health and /ready at IP:PORT. A port alone is on loopback"),

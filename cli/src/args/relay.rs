@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use septa_core::{Multiaddr, PeerId};
 
-use super::{MonitorArgs, address, quantity};
+use super::{MonitorArgs, address, quantity, websocket::WebSocketArgs};
 
 /// Arguments of `relay`.
 #[derive(Args, Debug)]
@@ -17,10 +17,12 @@ pub(crate) struct RelayArgs {
     pub(crate) allow: Vec<PeerId>,
     /// Address to listen on; can be repeated.
     ///
-    /// HOST:PORT stands for both TCP and QUIC. A multiaddr, tcp://HOST:PORT or quic://HOST:PORT names one of them.
+    /// HOST:PORT stands for both TCP and QUIC. A multiaddr, or tcp://, quic:// or ws:// before it, names one transport.
     #[arg(long, default_value = "0.0.0.0:4001", value_name = "ADDRESS")]
     #[arg(value_delimiter = ',', value_parser = address::to_listen_on_both)]
     pub(crate) listen: Vec<address::Listen>,
+    #[command(flatten)]
+    pub(crate) websocket: WebSocketArgs,
     /// The public host or address, if no interface of this machine has it; can be repeated.
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
     pub(crate) announce: Vec<String>,

@@ -55,7 +55,7 @@ pub(crate) struct RecvArgs {
 pub(crate) struct NetworkArgs {
     /// Address to listen on; can be repeated. Default: 0.0.0.0:0, and the same for IPv6.
     ///
-    /// HOST:PORT stands for both TCP and QUIC. A multiaddr, tcp://HOST:PORT or quic://HOST:PORT names one of them.
+    /// HOST:PORT stands for both TCP and QUIC. A multiaddr, or tcp://, quic:// or ws:// before it, names one transport.
     #[arg(long, value_name = "ADDRESS")]
     #[arg(value_delimiter = ',', value_parser = address::to_listen_on_both)]
     pub(crate) listen: Vec<address::Listen>,

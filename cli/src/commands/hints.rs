@@ -56,6 +56,9 @@ pub(super) fn of_close(reason: &CloseReason, args: &DialArgs) -> Cow<'static, st
         },
         CloseReason::NothingInCommon(Layer::Muxer) => "the peer is running; allow Yamux there",
         CloseReason::Failed { .. } | CloseReason::UpgradeTimeout | CloseReason::Protocol(_) if is_quic => NO_QUIC,
+        CloseReason::Protocol(ProtocolError::WebSocket(_)) => {
+            "the host is running; compare the address with the one that the peer prints, and see its log"
+        }
         CloseReason::Protocol(ProtocolError::Tls(_)) => return retry("--security noise").into(),
         CloseReason::Protocol(ProtocolError::Multistream(_)) | CloseReason::UpgradeTimeout => {
             "the host is running; check that a libp2p node listens on that port"

@@ -120,7 +120,7 @@ pub(super) fn named_peer(address: &Multiaddr) -> Result<PeerId, Failure> {
         Ok(peer)
     } else {
         Err(Failure::usage(format_args!(
-            "--peer {address} is not a plain TCP address; use /ip4, /ip6 or /dns with /tcp/<port>, or with /udp/<port>/quic-v1"
+            "--peer {address} cannot be dialed; use /ip4, /ip6 or /dns with /tcp/<port>, /tcp/<port>/ws or /udp/<port>/quic-v1"
         )))
     }
 }

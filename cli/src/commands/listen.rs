@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, net::Ipv4Addr, path::Path, sync::Arc};
 
-use septa_core::{ConnectionId, Multiaddr, PeerId, ProtocolId, multiaddr::Transport};
+use septa_core::{ConnectionId, Multiaddr, PeerId, ProtocolId};
 use septa_driver::{
     FileStorage, Node, nat,
     node::{Event, InboundStream, IncomingStreams, Recollection, Subscription},
@@ -24,7 +24,7 @@ use crate::{
     failure::Failure,
     log,
     output::{Output, untrusted, warn},
-    own_sockets::{ip_of, own_addresses_of},
+    own_sockets::{all_addresses, ip_of},
     signals,
 };
 
@@ -36,6 +36,7 @@ pub(crate) async fn run(context: &Context, args: ListenArgs) -> Result<(), Failu
     args.peer.iter().try_for_each(|address| named_peer(address).map(drop))?;
     super::check_keylog(args.keylog.as_deref(), [&args.listen, &args.peer, &args.relays.relay].into_iter().flatten())?;
     let mut builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
+    builder = builder.websocket(crate::websocket::config(&args.websocket, &args.listen)?);
     if args.perf {
         builder = builder.serve_perf(u64::MAX);
     }
@@ -98,8 +99,8 @@ async fn begin(node: &Node, args: ListenArgs, output: Output, tasks: &mut JoinSe
     let relayed = args.relays.reserve(node).await?;
     if output.is_for_people() {
         if addresses.iter().filter_map(ip_of).any(|ip| ip.is_unspecified()) {
-            let own = [own_addresses_of(node, Transport::Tcp).await, own_addresses_of(node, Transport::Quic).await];
-            addresses = own.iter().flatten().filter_map(|address| address.with_peer(node.peer_id()).ok()).collect();
+            let own = all_addresses(node).await;
+            addresses = own.iter().filter_map(|address| address.with_peer(node.peer_id()).ok()).collect();
         }
         output.note(invitation.text(if has_relays { &relayed } else { &addresses }));
     } else {

@@ -156,7 +156,7 @@ fn dial_failure(error: &ReachError, attempts: &[FailedAttempt], args: &DialArgs)
 fn transport_of(connection: &Connection) -> (String, String) {
     let name = connection.local_addr().transport().unwrap_or(Transport::Tcp).to_string();
     let relayed = if connection.path().circuit().is_some() { ", relayed" } else { "" };
-    (format!("{name}{relayed}"), name.to_lowercase())
+    (format!("{name}{relayed}"), name.to_lowercase().replace(' ', "_"))
 }
 
 /// Waits for `timeout`, or forever without one.

@@ -73,7 +73,8 @@ async fn start(
 ) -> Result<(Target, Option<Dht>), Failure> {
     let output = context.output;
     let identity = settings.identity.unwrap_or_else(|| Identity::generate(context.seed()));
-    let node = context.build_node(context.node(identity, None)?.announce(announced.to_vec()))?;
+    let node =
+        context.build_node(context.node(identity, None)?.announce(announced.to_vec()).websocket(settings.websocket))?;
     let dht = settings.dht.map(|config| Dht::with_config(&node, config)).transpose().map_err(Failure::bug)?;
     for address in listen_addresses(settings.listen, true)? {
         print_listening(&listen(&node, &address, socket.filter(|_| settings.cluster.is_some())).await?, output);
@@ -86,19 +87,15 @@ async fn start(
 /// Adds the IPs of the names among the addresses, because peers do not pass names on.
 async fn resolve(mut addresses: Vec<Multiaddr>) -> Result<Vec<Multiaddr>, Failure> {
     for address in addresses.clone() {
-        let Some(Location {
-            host: Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name),
-            port,
-            transport,
-            ..
-        }) = address.location()
+        let Some(Location { host: Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name), port, .. }) =
+            address.location()
         else {
             continue;
         };
         let found = lookup_host((name, port)).await.map_err(|error| {
             Failure::new(format_args!("cannot resolve {name}: {error}"), "check --announce, or give an IP address")
         })?;
-        addresses.extend(found.map(|at| transport.at(at)));
+        addresses.extend(found.filter_map(|at| address.with_socket(at)));
     }
     Ok(addresses)
 }

@@ -17,7 +17,7 @@ use crate::{
     identity_file,
     log::{self, relay::RelayLog},
     output::warn,
-    own_sockets::{self, ip_of, own_addresses_of},
+    own_sockets::{self, all_addresses, ip_of},
     packages::Home,
     signals,
 };
@@ -27,6 +27,7 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     let relay_log = RelayLog::enable();
     start_log(&args.monitor, log::Filter::default())?;
     let announced = announced(&args)?;
+    let websocket = crate::websocket::config(&args.websocket, args.listen.iter().map(|listen| &listen.address))?;
     let file = args.identity.map_or_else(|| Home::usual_file("relay.key", "pass --identity FILE"), Ok)?;
     let identity = identity_file::load_or_create(&file, "changes the relay's address")?;
     let terms = match args.allow.len() {
@@ -37,15 +38,15 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     // A new identity would not be on the list.
     let option = if args.allow.is_empty() { "" } else { " --identity FILE" };
     let config = if args.allow.is_empty() { RelayConfig::default() } else { RelayConfig::allowing(args.allow) };
-    let node = context.build_node(context.node(identity, None)?.serve_relay(config).announce(announced.clone()))?;
+    let builder = context.node(identity, None)?.websocket(websocket);
+    let node = context.build_node(builder.serve_relay(config).announce(announced.clone()))?;
     let denials = node.subscribe(EventFilter::new().kind(EventKind::Denied));
     own_sockets::listen(&node, &args.listen).await?;
     let monitors = Monitors::start(&args.monitor, &node, context.output).await?;
 
     let mut addresses: Vec<_> = announced.iter().filter_map(Multiaddr::without_peer).collect();
     if addresses.is_empty() {
-        addresses =
-            [own_addresses_of(&node, Transport::Tcp).await, own_addresses_of(&node, Transport::Quic).await].concat();
+        addresses = all_addresses(&node).await;
         let has_public_ip = |address: &Multiaddr| ip_of(address).is_some_and(is_public);
         if addresses.iter().any(has_public_ip) {
             addresses.retain(has_public_ip);
@@ -55,12 +56,18 @@ pub(crate) async fn run(context: &Context, args: RelayArgs) -> Result<(), Failur
     }
     let addresses = addresses.iter().filter_map(|address| address.with_peer(node.peer_id()).ok());
     if context.output.is_for_people() {
-        let (tcp, quic): (Vec<_>, Vec<_>) = addresses.partition(|it| it.transport() == Some(Transport::Tcp));
+        let (web, others): (Vec<_>, Vec<_>) =
+            addresses.partition(|it| it.transport().is_some_and(Transport::is_websocket));
+        let (tcp, quic): (Vec<_>, Vec<_>) = others.into_iter().partition(|it| it.transport() == Some(Transport::Tcp));
         let list = |addresses: &[Multiaddr]| {
             String::from_iter(addresses.iter().map(|address| format!("  septa listen --relay {address}{option}\n")))
         };
         let between = if tcp.is_empty() || quic.is_empty() { "" } else { "\nOr over QUIC, if UDP gets here:\n\n" };
-        let commands = format!("{}{between}{}", list(&tcp), list(&quic));
+        let mut commands = format!("{}{between}{}", list(&tcp), list(&quic));
+        if !commands.is_empty() && !web.is_empty() {
+            commands += "\nOr over WebSocket, with the address that web pages use too:\n\n";
+        }
+        commands += &list(&web);
         context
             .output
             .note(format_args!("Relaying. On a machine that others want to reach, type:\n\n{commands}\n{terms}"));
@@ -86,6 +93,11 @@ fn announced(args: &RelayArgs) -> Result<Vec<Multiaddr>, Failure> {
     for (text, address) in args.announce.iter().zip(super::announced(&args.announce, &listen)?) {
         let is_host = !address::names_transport(text);
         twins.extend(address::over_quic(&address).filter(|_| is_host && has(Transport::Quic)));
+        for mut own in listen.iter().filter_map(Multiaddr::location).filter(|it| is_host && it.transport.is_websocket())
+        {
+            own.host = address.location().map_or(own.host, |announced| announced.host);
+            twins.extend(own.to_multiaddr().ok().filter(|_| own.port != 0));
+        }
         named.extend((!is_host || has(Transport::Tcp)).then_some(address));
     }
     Ok([named, twins].concat())

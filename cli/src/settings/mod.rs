@@ -10,11 +10,14 @@ mod packages;
 
 use std::{env, net::SocketAddr, path::PathBuf, time::Duration};
 
-use septa_core::{Identity, Multiaddr, group::Key};
+use septa_core::{Identity, Multiaddr, group::Key, websocket};
 use septa_driver::{cluster::Config, dht};
 
 use crate::{
-    args::{NodeFlags, address, quantity},
+    args::{
+        NodeFlags, address, quantity,
+        websocket::{WebSocketArgs, networks, origin},
+    },
     control::Socket,
     failure::Failure,
     identity_file, key_file, log, otlp,
@@ -63,6 +66,7 @@ pub(crate) struct Stateless {
     /// The seeds of a plain node, to which it stays connected.
     pub(crate) peers: Vec<Multiaddr>,
     pub(crate) listen: Vec<Multiaddr>,
+    pub(crate) websocket: websocket::Config,
     pub(crate) identity: Option<Identity>,
     pub(crate) dht: Option<dht::Config>,
 }
@@ -92,7 +96,8 @@ pub(crate) fn of_command(flags: NodeFlags) -> Result<Options, Failure> {
     layers.ignored.iter().for_each(warn);
     // The home folder would remember the cluster's key, and the node would take a member's port.
     layers.reject("cluster", "these are the settings of a cluster; packages need their own");
-    let options = packages::options(&mut layers, true);
+    let mut options = packages::options(&mut layers, true);
+    options.websocket = websocket(&mut layers, &options.listen);
     layers.finish().map(|()| options)
 }
 
@@ -110,11 +115,12 @@ pub(crate) fn socket(flags: NodeFlags, needs_cluster: bool) -> Result<PathBuf, F
 }
 
 fn check(mut layers: Layers) -> Result<Settings, Failure> {
-    let role = role(&mut layers);
-    let listen = match &role {
-        Role::Packages(options) => &options.listen,
-        Role::Stateless(settings) => &settings.listen,
+    let mut role = role(&mut layers);
+    let (listen, config) = match &mut role {
+        Role::Packages(options) => (&options.listen, &mut options.websocket),
+        Role::Stateless(settings) => (&settings.listen, &mut settings.websocket),
     };
+    *config = websocket(&mut layers, listen);
     let settings = Settings {
         announce: layers.list("announce", |text| announced(text, listen)),
         role,
@@ -125,6 +131,16 @@ fn check(mut layers: Layers) -> Result<Settings, Failure> {
         otlp: layers.one("otlp", str::parse),
     };
     layers.finish().map(|()| settings)
+}
+
+fn websocket(layers: &mut Layers, listen: &[Multiaddr]) -> websocket::Config {
+    if !layers.has("tls-cert") {
+        layers.reject("tls-key", "add --tls-cert FILE");
+    }
+    let [tls_cert, tls_key] = ["tls-cert", "tls-key"].map(|name| layers.path(name, |path| Ok(path.to_owned())));
+    let (allow_origin, trusted_proxy) = (layers.list("allow-origin", origin), layers.list("trusted-proxy", networks));
+    let config = crate::websocket::config(&WebSocketArgs { allow_origin, trusted_proxy, tls_cert, tls_key }, listen);
+    config.map_err(|failure| layers.mistakes.push(failure.to_string())).unwrap_or_default()
 }
 
 fn role(layers: &mut Layers) -> Role {
@@ -145,6 +161,7 @@ fn role(layers: &mut Layers) -> Role {
         cluster: cluster(layers),
         peers: if layers.has("cluster") { Vec::new() } else { layers.list("seed", peer) },
         listen: layers.list("listen", address::to_listen),
+        websocket: websocket::Config::default(),
         identity: layers.path("identity", identity_file::load),
         dht: layers.one("dht", packages::network),
     }))

@@ -41,6 +41,7 @@ pub(super) fn options(layers: &mut Layers, is_temporary: bool) -> Options {
         keep: layers.one("keep", keep),
         mirror: layers.one("mirror", switch).unwrap_or_default(),
         listen,
+        websocket: Default::default(),
         announce: Vec::new(),
         is_temporary,
     }

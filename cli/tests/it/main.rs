@@ -41,3 +41,5 @@ mod support;
 #[cfg(all(unix, feature = "otlp"))]
 mod traces;
 mod unread;
+#[cfg(all(unix, feature = "wss"))]
+mod websocket;

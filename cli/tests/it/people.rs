@@ -27,7 +27,7 @@ fn an_address_of_another_transport_is_refused_at_once() {
     let peer = "12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5";
     let (tcp, udp) = (ClosedPort::reserve(), UdpSocket::bind("127.0.0.1:0").expect("a free port"));
     let udp = format!("/ip4/127.0.0.1/udp/{}", udp.local_addr().expect("it is bound").port());
-    for transport in [format!("/dns4/localhost/tcp/{}/wss", tcp.number), format!("{udp}/quic"), udp] {
+    for transport in [format!("/dns4/localhost/tcp/{}/https", tcp.number), format!("{udp}/quic"), udp] {
         let refused = septa(&["listen", "--peer", &format!("{transport}/p2p/{peer}")]);
         assert_eq!(refused.status.code(), Some(2), "{}", stderr(&refused));
     }

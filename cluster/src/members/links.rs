@@ -80,7 +80,7 @@ impl Members {
             dialed: (connection_info.role == Role::Dialer).then(|| connection_info.remote.clone()),
             addrs: Vec::new(),
             is_identified: connection_info.info.is_some(),
-            scope: Scope::of(&connection_info.remote).unwrap_or(Scope::Global),
+            scope: connection_info.scope(),
             heard: now,
             is_suspect: false,
             heartbeats: 0,

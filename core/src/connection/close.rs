@@ -162,7 +162,9 @@ impl Connection {
     /// go on reading until [`is_closed`](Self::is_closed).
     #[must_use]
     pub fn wants_shutdown(&self) -> bool {
-        matches!(self.phase, Phase::Lingering(_)) && !self.wants_transmit()
+        matches!(self.phase, Phase::Lingering(_))
+            && !self.wants_transmit()
+            && self.websocket.as_ref().is_none_or(|framing| framing.is_finished())
     }
 
     /// Whether the connection is closed and the transport can be dropped.
@@ -262,6 +264,7 @@ impl Connection {
         self.phase = Phase::Closed(streams);
         self.end_handshake();
         self.timers = TimerTable::default();
+        self.websocket.iter_mut().for_each(|framing| framing.release());
         self.clear_output = Default::default();
         self.sealed_output = Default::default();
         if let Records::Attached { .. } = self.records {

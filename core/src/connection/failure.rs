@@ -7,7 +7,7 @@ use super::{
     negotiation::Negotiation,
     phase::{Muxer, Phase},
 };
-use crate::{Instant, Role, multistream::Progress};
+use crate::{Instant, Role, multistream::Progress, websocket};
 
 impl Connection {
     /// Handles a reset of the transport by the other end (`ECONNRESET`). The connection is closed.
@@ -39,7 +39,9 @@ impl Connection {
 
     /// Derives why the other end has closed the transport, as far as that is possible.
     pub(super) fn reason_of_end(&mut self) -> CloseReason {
-        if self.is_inside_message() {
+        if self.websocket.as_ref().is_some_and(|framing| framing.awaits_response()) {
+            CloseReason::Protocol(websocket::Error::NoResponse.into())
+        } else if self.is_inside_message() {
             CloseReason::Truncated
         } else if let Some(layer) = self.refused_layer() {
             CloseReason::NothingInCommon(layer)

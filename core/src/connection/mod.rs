@@ -26,6 +26,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod transmit;
+mod websocket;
 
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use core::{fmt, time::Duration};
@@ -55,6 +56,7 @@ use crate::{
     multistream::FirstBytes,
     noise::{self, Credentials},
     time::{TimerKey, TimerTable, earlier},
+    websocket::Framing,
     yamux,
 };
 use event::Events;
@@ -120,6 +122,7 @@ pub struct Connection {
     /// Plaintext that is sealed and sent before any output of the session.
     sealed_output: Vec<u8>,
     records: Records,
+    websocket: Option<Box<Framing>>,
     secured: Option<Box<Secured>>,
     /// `None` if the handshake is automatic.
     handshake: Option<Box<ApplicationHandshake>>,
@@ -163,12 +166,17 @@ impl TimerKey for Timer {
 
 impl Connection {
     /// Creates a connection over a transport that was established at `now`.
-    pub fn new(link: Link, config: Arc<Config>, credentials: Arc<Credentials>, now: Instant) -> Self {
+    pub fn new(mut link: Link, config: Arc<Config>, credentials: Arc<Credentials>, now: Instant) -> Self {
+        let framing = link.websocket.take().map(|setup| Framing::new(*setup, &mut link.seed).map(Box::new));
         let (mut connection, expected, mut seed) = Self::without_phase(link, config, credentials, now);
         let local = Local { role: connection.role, config: &connection.config, credentials: &connection.credentials };
         let (negotiation, handshake) =
             Prepared::new(local, expected, seed.child("noise handshake"), &mut connection.clear_output);
         connection.phase = Phase::Negotiating(Box::new(Clear { negotiation, handshake, first: FirstBytes::default() }));
+        match framing.transpose() {
+            Ok(framing) => connection.websocket = framing,
+            Err(error) => connection.closed(CloseReason::Protocol(error.into())),
+        }
         connection
     }
 
@@ -179,7 +187,7 @@ impl Connection {
         credentials: Arc<Credentials>,
         now: Instant,
     ) -> (Self, ExpectedPeer, Seed) {
-        let Link { role, expected, seed, id, keeps_streams } = link;
+        let Link { role, expected, seed, id, keeps_streams, .. } = link;
         if keeps_streams {
             Arc::make_mut(&mut config).retire_timeout = Duration::MAX;
         }
@@ -196,6 +204,7 @@ impl Connection {
             clear_output: Vec::new(),
             sealed_output: Vec::new(),
             records: Records::None,
+            websocket: None,
             secured: None,
             handshake,
             timers,
@@ -476,6 +485,7 @@ impl Connection {
         [
             self.streams().map_or(0, Streams::memory_used),
             self.records.memory_used(),
+            self.websocket.as_deref().map_or(0, Framing::memory_used),
             self.clear_output.capacity(),
             self.sealed_output.capacity(),
             self.events.memory_used(),

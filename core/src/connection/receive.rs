@@ -52,6 +52,16 @@ impl Connection {
         }
         self.advance(now);
         self.count_received(data.len());
+        match self.websocket {
+            None => self.recv_bytes(data),
+            Some(_) => self.recv_websocket(data),
+        }
+        Ok(())
+    }
+
+    /// Takes bytes of the upgrade or of records.
+    #[inline]
+    pub(super) fn recv_bytes(&mut self, data: &mut [u8]) {
         let mut rest = data;
         while !rest.is_empty() {
             let consumed = match &self.phase {
@@ -70,7 +80,6 @@ impl Connection {
             rest = mem::take(&mut rest).get_mut(consumed..).unwrap_or_default();
         }
         self.after_input();
-        Ok(())
     }
 
     /// Takes the output of a detached record side; replaces [`handle_recv`](Self::handle_recv) after

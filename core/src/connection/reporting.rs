@@ -47,6 +47,7 @@ impl Connection {
             return;
         }
         match message.0 {
+            ConnectionMessage::Admission(verdict) if self.decide_on_client(verdict) => {}
             ConnectionMessage::Admission(Ok(())) => self.admit(now),
             ConnectionMessage::Admission(Err(reason)) => self.deny(now, reason),
             ConnectionMessage::Policy(protocols) => self.serve(protocols),
@@ -70,7 +71,10 @@ impl Connection {
                 let reason = self.close_reason().cloned()?;
                 (Reported::Closed, NodeMessage::Closed { reason, last: Box::new(self.report()) })
             }
-            Reported::Nothing => (Reported::Secured, NodeMessage::Secured { peer: self.peer()? }),
+            Reported::Nothing => match self.peer() {
+                Some(peer) => (Reported::Secured, NodeMessage::Secured { peer }),
+                None => (reported, NodeMessage::Requested(self.websocket.as_mut()?.take_report()?)),
+            },
             Reported::Secured | Reported::Opened if self.is_ready() => {
                 (Reported::Ready, NodeMessage::Opened { is_ready: true })
             }
@@ -96,7 +100,7 @@ impl Connection {
         match reporting.reported {
             Reported::Closed => false,
             _ if self.is_closed() => self.reason.is_some(),
-            Reported::Nothing => self.peer().is_some(),
+            Reported::Nothing => self.peer().is_some() || self.websocket.as_ref().is_some_and(|it| it.has_report()),
             Reported::Secured if matches!(self.phase, Phase::Open(_)) => true,
             Reported::Secured | Reported::Opened if self.is_ready() => true,
             Reported::Secured | Reported::Opened | Reported::Ready => self.has_answer(),

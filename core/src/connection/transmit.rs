@@ -1,7 +1,5 @@
 //! Output: framing and sealing straight into the driver's buffer.
 
-use alloc::vec::Vec;
-
 use core::mem;
 
 use super::{
@@ -11,6 +9,7 @@ use super::{
 };
 use crate::{
     Instant,
+    buf::take_front,
     crypto::TAG_LEN,
     noise::{self, RECORD_HEADER_LEN, RECORD_OVERHEAD},
     tls, yamux,
@@ -32,6 +31,15 @@ impl Connection {
     /// looks at every stream while a [`close`](Self::close) waits for the peer to take the last data.
     #[must_use]
     pub fn wants_transmit(&self) -> bool {
+        match &self.websocket {
+            None => self.has_output(),
+            Some(framing) => self.has_websocket_output(framing),
+        }
+    }
+
+    /// Whether the upgrade or the streams have something to send.
+    #[inline]
+    pub(super) fn has_output(&self) -> bool {
         if !self.clear_output.is_empty() {
             return !self.is_holding_back();
         }
@@ -75,8 +83,16 @@ impl Connection {
             return Err(TransmitError::Detached);
         }
         self.advance(now);
+        let written = if self.websocket.is_none() { self.transmit_bytes(out) } else { self.transmit_websocket(out) };
+        self.count_sent(written);
+        Ok(written)
+    }
+
+    /// Writes bytes of the upgrade, and sealed records.
+    #[inline]
+    pub(super) fn transmit_bytes(&mut self, out: &mut [u8]) -> usize {
         if self.is_holding_back() {
-            return Ok(0);
+            return 0;
         }
         let clear = take_front(&mut self.clear_output, out);
         let framed = out.get_mut(clear..).map_or(0, |room| self.frame(room, clear > 0));
@@ -90,19 +106,19 @@ impl Connection {
                 Err(_) => self.closed(CloseReason::Local),
             }
         }
-        self.count_sent(written);
-        Ok(written)
+        written
     }
 
     /// Detaches the record side, so that cryptography can run without a lock on the connection.
     ///
-    /// Returns `None` if the connection is not open, still has unencrypted output, or was detached before.
+    /// Returns `None` if the connection is not open, still has unencrypted output, frames a WebSocket, or was
+    /// detached before.
     ///
     /// Afterwards, take output from [`poll_frames`](Self::poll_frames) and seal it with the [`RecordSealer`]. Open
     /// input with the [`RecordOpener`] and pass it to [`handle_opened`](Self::handle_opened). All other calls are
     /// unaffected.
     pub fn detach_records(&mut self) -> Option<(RecordSealer, RecordOpener)> {
-        if !matches!(self.phase, Phase::Open(_)) || !self.clear_output.is_empty() {
+        if !matches!(self.phase, Phase::Open(_)) || !self.clear_output.is_empty() || self.websocket.is_some() {
             return None;
         }
         let detached =
@@ -162,7 +178,7 @@ impl Connection {
         let mut used = 0_usize;
         while let Some(room) = out.get_mut(used..) {
             let is_first = used == 0 && !follows_output;
-            if !is_first && (room.len() < MIN_RECORD_ROOM || !self.wants_transmit()) {
+            if !is_first && (room.len() < MIN_RECORD_ROOM || !self.has_output()) {
                 break;
             }
             match self.frame_record(room, Self::transmit_plaintext) {
@@ -210,7 +226,7 @@ impl Connection {
         let len = if matches!(self.phase, Phase::Lingering(_)) && self.sealed_output.is_empty() {
             if framer.has_closed() { 0 } else { framer.close_notify(out) }
         } else if framer.is_update_due() {
-            if self.wants_transmit() { framer.key_update(out, self.config.tls_records_per_key) } else { 0 }
+            if self.has_output() { framer.key_update(out, self.config.tls_records_per_key) } else { 0 }
         } else {
             let room = out.len().saturating_sub(tls::OVERHEAD).min(tls::MAX_PLAINTEXT);
             let body = out.get_mut(tls::HEADER_LEN..).and_then(|rest| rest.get_mut(..room));
@@ -249,21 +265,4 @@ impl Connection {
 
 fn check_room(out: &[u8]) -> Result<(), TransmitError> {
     if out.len() < MIN_TRANSMIT { Err(TransmitError::TooSmall) } else { Ok(()) }
-}
-
-/// Moves as many bytes as fit from the front of `queue` to `out`.
-fn take_front(queue: &mut Vec<u8>, out: &mut [u8]) -> usize {
-    if queue.is_empty() {
-        return 0;
-    }
-    let len = queue.len().min(out.len());
-    if let (Some(out), Some(front)) = (out.get_mut(..len), queue.get(..len)) {
-        out.copy_from_slice(front);
-    }
-    if len == queue.len() {
-        *queue = Vec::new();
-    } else {
-        queue.drain(..len);
-    }
-    len
 }

@@ -54,7 +54,7 @@ impl Transport for Host {
         let connection = self.connection(id)?;
         let connection_info =
             Arrival::new(connection.peer()?, connection.role(), remote, connection.channel_binding()?, info);
-        Some(connection_info.with_path(local, path))
+        Some(connection_info.with_path(local, path).with_scope(self.node().scope_of(id)))
     }
 
     fn has_identify_failed(&mut self, connection: ConnectionId) -> bool {

@@ -80,6 +80,8 @@ pub struct ToNode(pub(crate) NodeMessage);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum NodeMessage {
+    /// The client on a WebSocket's port waits for admission. No handshake can finish before the verdict.
+    Requested(crate::websocket::Remote),
     /// The peer is authenticated and waits for admission.
     Secured {
         peer: PeerId,
@@ -148,7 +150,7 @@ impl ToNode {
 impl Slotted for ToNode {
     fn slot(&self) -> usize {
         match self.0 {
-            NodeMessage::Secured { .. } => 0,
+            NodeMessage::Requested(_) | NodeMessage::Secured { .. } => 0,
             NodeMessage::Opened { .. } => 1,
             NodeMessage::Report(_) => 2,
             NodeMessage::Closed { .. } => 3,

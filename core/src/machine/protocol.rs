@@ -5,7 +5,7 @@ use crate::{
     Instant, Multiaddr, PeerId, ProtocolId, Role, SignedPeerRecord,
     connection::Priority,
     metrics::Metrics,
-    node::{Dialed, FailedAttempt, Path},
+    node::{Dialed, FailedAttempt, Path, Scope},
     protocol::identify::RemoteInfo,
 };
 
@@ -119,18 +119,33 @@ pub struct Arrival {
     pub channel_binding: [u8; 32],
     /// The peer's identify information; `None` if it refused, or sent none within [`Limits::identify_timeout`].
     pub info: Option<RemoteInfo>,
+    pub(crate) min_scope: Scope,
 }
 
 impl Arrival {
     /// Describes a peer, for a [`Transport`](super::Transport) or a unit test.
     pub fn new(id: PeerId, role: Role, remote: Multiaddr, channel_binding: [u8; 32], info: Option<RemoteInfo>) -> Self {
-        Self { id, role, remote, local: None, path: Path::Direct, channel_binding, info }
+        Self { id, role, remote, local: None, path: Path::Direct, channel_binding, info, min_scope: Scope::Machine }
     }
 
     /// Sets the address of this end and the path of the connection.
     #[must_use]
     pub fn with_path(self, local: Multiaddr, path: Path) -> Self {
         Self { local: Some(local), path, ..self }
+    }
+
+    /// Widens the [scope](Self::scope) to the one that the node has found. `None` if it no longer knows.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_scope(self, scope: Option<Scope>) -> Self {
+        Self { min_scope: scope.unwrap_or(Scope::Global), ..self }
+    }
+
+    /// The narrowest scope of the addresses that the peer can name and should be told.
+    ///
+    /// It is that of [`remote`](Self::remote), or wider for a web page, a circuit and the client of a proxy.
+    pub fn scope(&self) -> Scope {
+        Scope::of(&self.remote).unwrap_or(Scope::Global).max(self.min_scope)
     }
 
     /// The addresses that the peer has announced: the signed ones if there is a [record](Self::record).

@@ -19,8 +19,8 @@ pub enum Foreign {
 impl fmt::Display for Foreign {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Http => "not libp2p: the other end speaks HTTP; check the port",
-            Self::Tls => "not libp2p: the other end speaks TLS; check the port",
+            Self::Http => "not libp2p: the other end speaks HTTP; check the port, or use /ws for a WebSocket",
+            Self::Tls => "not libp2p: the other end speaks TLS; check the port, or use /tls/ws for a WebSocket",
             Self::Ssh => "not libp2p: the other end speaks SSH; check the port",
             Self::Unknown => "not libp2p, or a private network (swarm.key), which this node cannot join",
         })

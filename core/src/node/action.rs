@@ -237,7 +237,7 @@ pub enum DialFailure {
         cause: String,
     },
     /// The driver has no transport for the address.
-    #[error("no transport for this address (only TCP can be dialed)")]
+    #[error("no transport for this address")]
     Unsupported,
     /// The transport was connected, but the connection closed before it was open.
     #[error("the handshake failed: {0}")]

@@ -101,11 +101,14 @@ impl Node {
         let is_done = running.addr.peer_id().is_some();
         // The book is dialed without a scope, so a stranger could later point its relay's name at a private address.
         let is_trusted = running.scope == Scope::Machine;
-        if is_trusted || ended.candidate.addr.relay_addr().is_none_or(|relay| Scope::of(&relay).is_some()) {
-            // Not the name, which can lead to another peer next time. A full book is harmless here.
-            let _ = self.add_addr(now, peer, &ended.candidate.addr, Provenance::Identify);
+        // Not the name, which can lead to another peer next time. But a proxy chooses its backend by the name.
+        let keeps_name = is_trusted && ended.candidate.origin.transport().is_some_and(|it| it.is_websocket());
+        let addr = if keeps_name { &ended.candidate.origin } else { &ended.candidate.addr };
+        if is_trusted || addr.relay_addr().is_none_or(|relay| Scope::of(&relay).is_some()) {
+            // A full book is harmless here.
+            let _ = self.add_addr(now, peer, addr, Provenance::Identify);
         }
-        self.book.dial_succeeded(&peer, &ended.candidate.addr, now);
+        self.book.dial_succeeded(&peer, addr, now);
         if is_done { self.end_addr_dial(id) } else { self.advance_dial(Target::Addr(id)) }
     }
 

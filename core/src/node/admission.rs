@@ -1,6 +1,6 @@
 //! Admission of transports by their address, and of peers once they are authenticated.
 
-use alloc::vec::Vec;
+use alloc::{boxed::Box, vec::Vec};
 
 use super::{
     Endpoints, Event, LimitName, Node, Prefix,
@@ -12,6 +12,8 @@ use crate::{
     ConnectionId, Instant, Link, Multiaddr, PeerId, Role,
     connection::{DenyReason, codes},
     link::{ConnectionMessage, ToConnection},
+    multiaddr::Transport,
+    websocket::Setup,
 };
 
 /// The slot given to an inbound connection for its handshake.
@@ -40,9 +42,11 @@ impl Node {
         choose_id: impl FnOnce(&mut Self) -> ConnectionId,
     ) -> Result<Link, DenyReason> {
         self.advance(now);
-        match self.claim_accepted(&endpoints.remote) {
+        let websocket = self.accepted_websocket(&endpoints);
+        let lacks_tcp = matches!(&websocket, Some(Setup::Accept { served, .. }) if !served.contains(Transport::Tcp));
+        match if lacks_tcp { None } else { self.claim_accepted(&endpoints.remote) } {
             Some(peer) => self.punched((peer, Role::Dialer), endpoints, choose_id),
-            None => self.accept_as(now, endpoints, choose_id),
+            None => self.accept_as(now, endpoints, websocket, choose_id),
         }
     }
 
@@ -51,10 +55,12 @@ impl Node {
         &mut self,
         now: Instant,
         endpoints: Endpoints,
+        websocket: Option<Setup>,
         choose_id: impl FnOnce(&mut Self) -> ConnectionId,
     ) -> Result<Link, DenyReason> {
         self.advance(now);
-        let slot = match self.admit_transport(&endpoints.remote) {
+        let is_proxy = matches!(websocket, Some(Setup::Accept { is_proxy: true, .. }));
+        let slot = match self.admit_transport(&endpoints.remote, is_proxy) {
             Ok(slot) => slot,
             Err(reason) => {
                 self.tell(Event::Denied { peer: None, remote: endpoints.remote, reason });
@@ -69,19 +75,19 @@ impl Node {
         self.inbound = self.inbound.saturating_add(1);
         self.pending.insert(id);
         let Slot { prefix, is_reserved, .. } = slot;
-        self.add_connection(id, Entry { prefix, is_reserved, ..Entry::accepted(endpoints) });
+        self.add_connection(id, Entry { prefix, is_reserved, is_proxy, ..Entry::accepted(endpoints) });
         if is_reserved {
             self.free_reserve(id);
         }
-        Ok(Link::listener(seed).of_node(id))
+        Ok(Link { websocket: websocket.map(Box::new), ..Link::listener(seed).of_node(id) })
     }
 
-    /// Checks whether an inbound transport from `remote` can be admitted.
-    fn admit_transport(&mut self, remote: &Multiaddr) -> Result<Slot, DenyReason> {
+    /// Checks whether an inbound transport from `remote` can be admitted. The IP of a trusted proxy does not count.
+    fn admit_transport(&mut self, remote: &Multiaddr, is_proxy: bool) -> Result<Slot, DenyReason> {
         if self.shutting_down {
             return Err(DenyReason::ShuttingDown);
         }
-        if self.is_banned_addr(remote) {
+        if !is_proxy && self.is_banned_addr(remote) {
             return Err(DenyReason::Banned);
         }
         let full = self.full();
@@ -94,13 +100,18 @@ impl Node {
             self.limit_reached(LimitName::PendingInbound);
             evicts = Some(self.pending_to_evict(remote).ok_or(DenyReason::Limit)?);
         }
-        let (ip, mut prefix) = (leading_ip(remote), None);
-        self.connects.check(self.now, ip).map_err(|_| DenyReason::RateLimited)?;
-        if let Some(ip) = ip {
-            let (limit, max) = (self.config.max_per_prefix, self.config.max_prefixes);
-            prefix = self.prefixes.try_add(ip, limit, max).map_err(|_| DenyReason::Limit)?;
-        }
+        let prefix = if is_proxy { None } else { self.admit_ip(remote)? };
         Ok(Slot { prefix, is_reserved: full.is_some(), evicts })
+    }
+
+    /// Applies the bans and limits of an IP, and returns the network under which its connection is now counted.
+    pub(super) fn admit_ip(&mut self, remote: &Multiaddr) -> Result<Option<Prefix>, DenyReason> {
+        if self.is_banned_addr(remote) {
+            return Err(DenyReason::Banned);
+        }
+        let (ip, limit, max) = (leading_ip(remote), self.config.max_per_prefix, self.config.max_prefixes);
+        self.connects.check(self.now, ip).map_err(|_| DenyReason::RateLimited)?;
+        ip.map_or(Ok(None), |ip| self.prefixes.try_add(ip, limit, max).map_err(|_| DenyReason::Limit))
     }
 
     /// Decides whether a peer that was just authenticated is admitted.

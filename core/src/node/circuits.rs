@@ -153,7 +153,7 @@ impl Node {
         source: PeerId,
         choose_id: impl FnOnce(&mut Self) -> ConnectionId,
     ) -> Result<Link, DenyReason> {
-        let link = self.accept_as(now, endpoints, choose_id)?;
+        let link = self.accept_as(now, endpoints, None, choose_id)?;
         let pending: Vec<ConnectionId> = self.pending.iter().copied().filter(|id| self.is_relayed(*id)).collect();
         if let Some(oldest) = pending.first().filter(|_| pending.len() >= MAX_PENDING_CIRCUITS) {
             self.evict_pending(*oldest);
@@ -259,15 +259,19 @@ struct Relayed {
     is_final: bool,
 }
 
-/// Moves circuits after the direct addresses, but the first one into the last of the `at_once` slots of a dial.
-/// Otherwise silent direct addresses would keep it waiting until they time out.
+/// Moves WebSockets and then circuits after the other addresses, but the first of each into the last of the `at_once`
+/// slots of a dial. Otherwise silent addresses would keep them waiting until they time out.
 pub(super) fn circuits_last<'a>(addrs: impl Iterator<Item = &'a Multiaddr>, at_once: usize) -> Vec<Multiaddr> {
-    let (mut circuits, direct): (Vec<_>, Vec<_>) = addrs.cloned().partition(Multiaddr::is_circuit);
+    let (circuits, direct): (Vec<_>, Vec<_>) = addrs.cloned().partition(Multiaddr::is_circuit);
+    let (websockets, direct): (Vec<_>, Vec<_>) =
+        direct.into_iter().partition(|addr| addr.transport().is_some_and(Transport::is_websocket));
     // Where UDP is blocked, QUIC addresses are silent, and would otherwise fill every slot of the dial.
     let mut ordered = alternate_families(direct, |addr| addr.transport() == Some(Transport::Quic));
-    if !circuits.is_empty() {
-        ordered.insert(ordered.len().min(at_once.saturating_sub(1).max(1)), circuits.remove(0));
+    for (from_end, mut later) in [(if circuits.is_empty() { 1 } else { 2 }, websockets), (1, circuits)] {
+        if !later.is_empty() {
+            ordered.insert(ordered.len().min(at_once.saturating_sub(from_end).max(1)), later.remove(0));
+        }
+        ordered.append(&mut later);
     }
-    ordered.append(&mut circuits);
     ordered
 }

@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 
 use super::{
-    Action, AttemptId, DialFailure, Endpoints, Event, Misbehaviour, Node, Prefix, dial::Target, loss::Loss,
+    Action, AttemptId, DialFailure, Endpoints, Event, Misbehaviour, Node, Prefix, Scope, dial::Target, loss::Loss,
     transition::Input,
 };
 use crate::{
@@ -29,6 +29,10 @@ pub(super) struct Entry {
     pub(super) attempt: Option<AttemptId>,
     /// The network under which an inbound connection is counted.
     pub(super) prefix: Option<Prefix>,
+    /// Whether it comes from a trusted proxy that has not named its client yet.
+    pub(super) is_proxy: bool,
+    /// The narrowest scope that the peer can have, whatever its IP.
+    pub(super) min_scope: Scope,
     /// Whether it was accepted beyond the limits, in case its peer is persistent or protected.
     pub(super) is_reserved: bool,
     /// Whether this node closed it during its handshake to make room for another one.
@@ -82,6 +86,8 @@ impl Entry {
             is_restricted: false,
             attempt,
             prefix: None,
+            is_proxy: false,
+            min_scope: Scope::Machine,
             is_reserved: false,
             is_evicted: false,
             is_admitted: false,
@@ -164,6 +170,7 @@ impl Node {
             return;
         }
         match message.0 {
+            NodeMessage::Requested(client) => self.websocket_requested(from, client),
             NodeMessage::Secured { peer } => self.secured(from, peer),
             NodeMessage::Opened { is_ready } => self.opened(from, is_ready),
             NodeMessage::Report(report) => self.reported(from, report),

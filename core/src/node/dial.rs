@@ -196,11 +196,8 @@ impl Dial {
         for addr in addrs.into_iter().take(room).rev() {
             self.taken = self.taken.saturating_add(1);
             // A resolver knows only IPs and ports.
-            let transport = attempt.candidate.addr.transport();
-            let addr = transport
-                .zip(addr.socket())
-                .filter(|(wanted, (given, _))| wanted != given)
-                .map_or_else(|| addr.clone(), |(wanted, (_, socket))| wanted.at(socket));
+            let name = Some(&attempt.candidate.addr).filter(|name| name.transport() != addr.transport());
+            let addr = name.and_then(|name| name.with_socket(addr.socket()?.1)).unwrap_or_else(|| addr.clone());
             self.race.waiting.push_front(Candidate { addr, origin: attempt.candidate.origin.clone() });
         }
         Some(attempt)

@@ -3,7 +3,10 @@
 use alloc::vec::Vec;
 
 use super::{Event, Node, Provenance, book::AddrAdded, book::BookError};
-use crate::{Multiaddr, PeerId, multiaddr::Transport};
+use crate::{
+    Multiaddr, PeerId,
+    multiaddr::{Transport, Transports},
+};
 
 impl Node {
     /// Sets the filter for addresses that the driver can dial. By default, all addresses pass.
@@ -18,19 +21,20 @@ impl Node {
     /// Declares that the scheduler can dial QUIC, so that the QUIC addresses of peers are learned.
     #[doc(hidden)]
     pub fn enable_quic(&mut self) {
-        self.dials_quic = true;
+        self.transports.set(Transport::Quic, true);
     }
 
-    /// Whether [`enable_quic`](Self::enable_quic) was called.
+    /// The transports whose addresses the node learns from peers.
     #[doc(hidden)]
-    pub fn dials_quic(&self) -> bool {
-        self.dials_quic
+    pub fn transports(&self) -> Transports {
+        self.transports
     }
 
     /// Whether an address that may come from a peer can be dialed. The filter alone would not do: by default it passes
     /// everything, and an event loop that was written for TCP expects nothing else.
     pub(super) fn can_dial(&self, addr: &Multiaddr) -> bool {
-        (self.is_dialable)(addr) && (self.dials_quic || addr.transport() != Some(Transport::Quic))
+        (self.is_dialable)(addr)
+            && (self.transports.contains(Transport::Quic) || addr.transport() != Some(Transport::Quic))
     }
 
     /// Adds the addresses that the user has listed for a peer, to be dialed in that order. Returns true if one of them

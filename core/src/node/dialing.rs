@@ -48,7 +48,7 @@ impl Node {
         &mut self,
         now: Instant,
         id: AttemptId,
-        endpoints: Endpoints,
+        mut endpoints: Endpoints,
         choose_id: impl FnOnce(&mut Self) -> ConnectionId,
     ) -> Option<Link> {
         self.advance(now);
@@ -80,13 +80,16 @@ impl Node {
         let attempt = self.dial_of(&target)?.attempt_mut(id)?;
         // From here on, the connection has its own deadline and reports its end.
         (attempt.step, attempt.deadline) = (DialStep::Upgrading(connection), Instant::NEVER);
+        let origin = attempt.candidate.origin.clone();
+        let websocket = self.dialed_websocket(origin, &mut endpoints);
         let seed = self.seeds.child("dialed");
         self.add_connection(connection, Entry { is_reserved, ..Entry::dialed(owner, id, endpoints) });
         if let Some(peer) = owner {
             self.peer_entry(peer).connections.push(connection);
             self.settle_peer(peer);
         }
-        Some(Link::dialer(expected.map_or(ExpectedPeer::Any, ExpectedPeer::Exactly), seed).of_node(connection))
+        let link = Link::dialer(expected.map_or(ExpectedPeer::Any, ExpectedPeer::Exactly), seed).of_node(connection);
+        Some(Link { websocket, ..link })
     }
 
     /// Handles a failed attempt: its name could not be resolved, or no connection was established.
@@ -240,8 +243,8 @@ impl Node {
         // It may have been queued for the slot that it takes now.
         self.leave_queue(id);
         let attempt = AttemptId(self.new_id());
-        let addr = candidate.addr.clone();
-        let (step, action) = if is_name(&addr) {
+        let addr = self.socket_for(&candidate.addr);
+        let (step, action) = if is_name(&addr) && !self.delegates_websocket() {
             (DialStep::Resolving, Action::Resolve { id: attempt, addr })
         } else {
             (DialStep::Connecting, Action::StartDial { id: attempt, addr })
@@ -267,7 +270,11 @@ impl Node {
         let Target::Addr(id) = target else { return None };
         let scope = self.addr_dial(id)?.scope;
         let addr = &addr.relay_addr().unwrap_or_else(|| addr.clone());
-        (scope > Scope::Machine && !is_name(addr) && !scope.allows(addr)).then_some(DialFailure::OutOfScope)
+        match () {
+            () if scope == Scope::Machine || is_name(addr) => None,
+            () if !scope.allows(addr) => Some(DialFailure::OutOfScope),
+            () => (!self.transports.allows(addr)).then_some(DialFailure::Unsupported),
+        }
     }
 
     fn queue(&mut self, id: Target) {

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use super::{Node, Path, Provenance, Scope};
 use crate::{
     ConnectionId, Instant, Multiaddr, PeerId,
+    multiaddr::Transport,
     protocol::identify::{ClaimedRecord, Received},
 };
 
@@ -26,10 +27,11 @@ impl Node {
             ClaimedRecord::Valid(record) => (record.addrs(), Provenance::PeerRecord),
             _ => (received.info.listen_addrs.as_slice(), Provenance::Identify),
         };
-        let dials_circuits = self.dials_circuits;
-        for addr in addrs.iter().filter(|addr| is_plausible(addr, scope, dials_circuits)) {
-            // Fails if the book is full, which is harmless here.
-            let _ = self.add_addr(now, peer, addr, provenance);
+        for addr in addrs {
+            if self.is_plausible(addr, scope) {
+                // Fails if the book is full, which is harmless here.
+                let _ = self.add_addr(now, peer, addr, provenance);
+            }
         }
     }
 
@@ -40,7 +42,7 @@ impl Node {
     /// this node itself, and those for which the book has no room, are dropped too.
     pub fn add_addr_from(&mut self, now: Instant, source: &PeerId, peer: PeerId, addr: &Multiaddr) {
         let scope = self.connection_to(source).and_then(|id| self.scope_of(id)).unwrap_or(Scope::Global);
-        if is_plausible(addr, scope, self.dials_circuits) && peer != self.local {
+        if self.is_plausible(addr, scope) && peer != self.local {
             let _ = self.add_addr(now, peer, addr, Provenance::Exchange);
         }
     }
@@ -78,17 +80,31 @@ impl Node {
     }
 
     /// The scope of a connection's peer. At an address without one, the peer can be anywhere, and is trusted least.
-    fn scope_of(&self, connection: ConnectionId) -> Option<Scope> {
+    #[doc(hidden)]
+    pub fn scope_of(&self, connection: ConnectionId) -> Option<Scope> {
         Some(match self.path(connection)? {
             Path::Relayed(circuit) => circuit.scope,
-            Path::Direct => Scope::of(&self.endpoints(connection)?.remote).unwrap_or(Scope::Global),
+            Path::Direct => {
+                let entry = self.connection(&connection)?;
+                Scope::of(&entry.endpoints.remote).unwrap_or(Scope::Global).max(entry.min_scope)
+            }
         })
+    }
+
+    /// Whether the node takes `addr` from a peer of `scope`.
+    fn is_plausible(&self, addr: &Multiaddr, scope: Scope) -> bool {
+        // A name could lead anywhere, but only its owner has the certificate, and a browser guards its own network.
+        let is_certified_name = self.delegates_websocket()
+            && addr.transport() == Some(Transport::SecureWebSocket)
+            && super::leading_ip(addr).is_none()
+            && (self.dials_circuits || !addr.is_circuit());
+        is_certified_name || (self.transports.allows(addr) && is_in_scope(addr, scope, self.dials_circuits))
     }
 }
 
 /// Whether `addr`, or its relay, has at least the scope of the peer that names it. Stops a peer from making this node
 /// dial into its own machine or private network.
-fn is_plausible(addr: &Multiaddr, scope: Scope, dials_circuits: bool) -> bool {
+fn is_in_scope(addr: &Multiaddr, scope: Scope, dials_circuits: bool) -> bool {
     scope.allows(addr) || (dials_circuits && addr.relay_addr().is_some_and(|relay| scope.allows(&relay)))
 }
 
@@ -123,10 +139,11 @@ mod tests {
             ("/ip4/198.51.100.1/udp/1/quic-v1", [true; 3]),
             ("/ip4/10.0.0.1/udp/1/quic-v1", [false, true, true]),
             ("/ip4/198.51.100.1/udp/1/quic", [false; 3]),
-            ("/ip4/198.51.100.1/tcp/1/ws", [false; 3]),
+            ("/ip4/198.51.100.1/tcp/1/ws", [true; 3]),
+            ("/ip4/10.0.0.1/tcp/1/tls/sni/example.org/ws", [false, true, true]),
         ] {
             let found =
-                [&far, &near, &here].map(|remote| is_plausible(&addr(claimed), Scope::of(remote).unwrap(), true));
+                [&far, &near, &here].map(|remote| is_in_scope(&addr(claimed), Scope::of(remote).unwrap(), true));
             assert_eq!(found, expected, "{claimed}");
         }
     }

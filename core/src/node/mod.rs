@@ -63,6 +63,7 @@ mod traffic;
 mod transition;
 mod trimming;
 mod wall;
+mod websocket;
 
 use alloc::{
     boxed::Box,
@@ -235,7 +236,8 @@ pub struct Node {
     served: Option<ProtocolSet>,
     /// Whether the driver can dial an address.
     is_dialable: fn(&Multiaddr) -> bool,
-    dials_quic: bool,
+    transports: crate::multiaddr::Transports,
+    websockets: Option<Box<websocket::WebSockets>>,
     dials_circuits: bool,
     reports_handshakes: bool,
     shutting_down: bool,
@@ -288,7 +290,8 @@ impl Node {
             limits_reached: BTreeSet::new(),
             served: None,
             is_dialable: |_| true,
-            dials_quic: false,
+            transports: Default::default(),
+            websockets: None,
             dials_circuits: false,
             reports_handshakes: false,
             shutting_down: false,

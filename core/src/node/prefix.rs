@@ -63,6 +63,12 @@ impl Prefix {
         })
     }
 
+    /// Parses a network in CIDR notation, or a single IP.
+    #[doc(hidden)]
+    pub fn parse_or_ip(text: &str) -> Result<Self, InvalidPrefix> {
+        text.trim_matches(['[', ']']).parse().map_or_else(|_| text.parse(), |ip| Self::new(ip, address_len(ip)))
+    }
+
     /// Returns the smallest network that one host controls: its IPv4 address or its IPv6 /64.
     pub fn host(ip: IpAddr) -> Self {
         match ip.to_canonical() {

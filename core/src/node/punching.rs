@@ -61,9 +61,7 @@ impl Node {
         let Some(circuit) = path.as_ref().and_then(|path| path.circuit()) else { return };
         let is_allowed = |addr: &SocketAddr| {
             let addr = transport.at(*addr);
-            circuit.scope.allows(&addr)
-                && (transport == Transport::Tcp || self.dials_quic)
-                && !self.is_banned_addr(&addr)
+            circuit.scope.allows(&addr) && self.transports.contains(transport) && !self.is_banned_addr(&addr)
         };
         let addrs: Vec<SocketAddr> = punch.addrs.iter().copied().filter(is_allowed).take(MAX_PUNCH_ADDRS).collect();
         let last = self.relaying.get_or_insert_default().punches.remove(&(punch.peer, transport));
@@ -145,7 +143,7 @@ impl Node {
     ) -> Result<Link, DenyReason> {
         let expected = ExpectedPeer::Exactly(peer);
         if role == Role::Listener {
-            return self.accept_as(self.now, endpoints, choose_id).map(|link| Link { expected, ..link });
+            return self.accept_as(self.now, endpoints, None, choose_id).map(|link| Link { expected, ..link });
         }
         if self.is_banned_addr(&endpoints.remote) {
             return Err(DenyReason::Banned);

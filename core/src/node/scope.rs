@@ -21,7 +21,9 @@ pub enum Scope {
 }
 
 impl Scope {
-    /// Returns the scope of a TCP or QUIC address with the IP of one host. `None` for all others: a name could lead anywhere.
+    /// Returns the scope of a [location](Multiaddr::location) with the IP of one host.
+    ///
+    /// `None` for all others: a name could lead anywhere.
     pub fn of(addr: &Multiaddr) -> Option<Self> {
         // IPv4-mapped IPv6 is dialed as IPv4.
         let ip = addr.socket()?.1.ip().to_canonical();

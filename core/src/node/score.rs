@@ -113,6 +113,8 @@ fn of_protocol_error(error: &ProtocolError) -> Option<Misbehaviour> {
         ProtocolError::Yamux(_) => Some(Misbehaviour::ProtocolViolation),
         // The library also reports its own limits this way, and anybody can forge the first packets.
         ProtocolError::Quic(_) => None,
+        // Its frames are outside the encryption, so a proxy or the network can be the cause.
+        ProtocolError::WebSocket(_) => None,
     }
 }
 

@@ -51,15 +51,18 @@ enum Way {
     Tcp,
     Relay,
     Quic,
+    WebSocket,
 }
 
-const WAYS: [(Way, &str); 3] = [(Way::Tcp, "tcp"), (Way::Relay, "relay"), (Way::Quic, "quic")];
+const WAYS: [(Way, &str); 4] =
+    [(Way::Tcp, "tcp"), (Way::Relay, "relay"), (Way::Quic, "quic"), (Way::WebSocket, "websocket")];
 
 impl Way {
     fn of(entry: &Entry) -> Self {
         match entry.endpoints.remote.transport() {
             _ if entry.is_relayed => Self::Relay,
             Some(Transport::Quic) => Self::Quic,
+            Some(Transport::WebSocket | Transport::SecureWebSocket) => Self::WebSocket,
             Some(Transport::Tcp) | None => Self::Tcp,
         }
     }

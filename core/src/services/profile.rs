@@ -143,9 +143,9 @@ fn own_ip(local: &Multiaddr, listening: &[Multiaddr]) -> Option<IpAddr> {
 
 /// The addresses where peers can reach a listener: not 0.0.0.0, but the addresses of this machine.
 fn concrete(addr: &Multiaddr, interfaces: impl IntoIterator<Item = IpAddr>) -> Vec<Multiaddr> {
-    let Some((transport, any)) = addr.socket().filter(|(_, addr)| addr.ip().is_unspecified()) else {
+    let Some((_, any)) = addr.socket().filter(|(_, addr)| addr.ip().is_unspecified()) else {
         return [addr.clone()].into();
     };
     let same_family = interfaces.into_iter().filter(|ip| ip.is_ipv4() == any.is_ipv4() && !ip.is_unspecified());
-    same_family.map(|ip| transport.at(SocketAddr::new(ip, any.port()))).collect()
+    same_family.filter_map(|ip| addr.with_socket(SocketAddr::new(ip, any.port()))).collect()
 }

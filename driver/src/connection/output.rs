@@ -30,6 +30,8 @@ pub(super) struct Output {
     writer: Option<Box<dyn SocketWriter>>,
     /// Set once the record layer is detached; until then the core encrypts.
     sealer: Option<RecordSealer>,
+    /// The connection is an open WebSocket, whose core goes on encrypting.
+    is_websocket: bool,
     /// The rest of the last buffer that the socket did not accept; usually empty and without memory.
     unsent: Vec<u8>,
     /// How much of `unsent` was written since. A buffer is far shorter than 4 GiB.
@@ -53,7 +55,7 @@ enum State {
 impl Output {
     pub(super) fn new(writer: Option<Box<dyn SocketWriter>>) -> Self {
         let (sealer, unsent, error) = (None, Vec::new(), None);
-        Self { writer, sealer, unsent, sent: 0, stalled: false, state: State::Open, error }
+        Self { writer, sealer, is_websocket: false, unsent, sent: 0, stalled: false, state: State::Open, error }
     }
 
     /// Releases memory, because nothing will be sent for some time.
@@ -81,15 +83,19 @@ impl Output {
 
     /// Whether a handle can transmit: the connection is open, and the socket is not known to be full.
     pub(super) fn can_flush(&self) -> bool {
-        self.sealer.is_some() && self.state == State::Open && self.unsent.is_empty()
+        (self.sealer.is_some() || self.is_websocket) && self.state == State::Open && self.unsent.is_empty()
     }
 
     /// Takes the encrypting half of the record layer once the core provides it, and returns the other.
     pub(super) fn detach_records(&mut self, shared: &Arc<Shared>) -> Option<RecordOpener> {
-        if self.sealer.is_some() {
+        if self.sealer.is_some() || self.is_websocket {
             return None;
         }
-        let (sealer, opener) = shared.update(|inner| inner.core().ok()?.detach_records())?;
+        let (sealer, opener) = shared.update(|inner| {
+            let core = inner.core().ok()?;
+            self.is_websocket = core.is_open() && core.websocket().is_some();
+            core.detach_records()
+        })?;
         self.sealer = Some(sealer);
         Some(opener)
     }

@@ -33,6 +33,8 @@ pub(crate) struct Shared {
     pub(crate) tasks: Arc<Tasks>,
     ends: Ends,
     pub(crate) role: Role,
+    /// Whether it is a WebSocket, or was accepted on a port that serves one.
+    may_be_websocket: bool,
     /// Number of the application's handles. The connection closes when the last one is dropped.
     pub(super) handles: AtomicUsize,
     inner: Mutex<Inner>,
@@ -53,6 +55,7 @@ impl Shared {
             tasks,
             ends,
             role: core.role(),
+            may_be_websocket: core.websocket().is_some(),
             handles: AtomicUsize::new(0),
             inner: Mutex::new(Inner::new(core, has_node)),
             output: TryLock::new(Output::new(writer)),
@@ -61,6 +64,12 @@ impl Shared {
 
     /// The addresses of its socket. Can take the connection's lock.
     pub(crate) fn ends(&self) -> Ends {
+        if self.may_be_websocket
+            && let Some(other) = self.with_lock(|inner| inner.core().ok()?.websocket())
+        {
+            let remote = other.forwarded_for.map_or(self.ends.remote, |ip| (ip, self.ends.remote.port()).into());
+            return Ends { transport: other.transport, remote, ..self.ends };
+        }
         // A dial from a UDP socket on every address learns its IP from the first response.
         let is_vague = self.ends.local.ip().is_unspecified();
         let learned = is_vague.then(|| self.with_lock(|inner| inner.core().ok()?.quic_local_addr())).flatten();

@@ -63,6 +63,8 @@ impl Embedded {
         if is_quic {
             Quic::new(tls, runtime.seed()).listen(&mut host, bound);
         }
+        host.node_mut().enable_websocket(Default::default());
+        host.node_mut().set_listeners(std::slice::from_ref(&local));
         host.announce(Info { listen_addrs: vec![local.clone()], ..Info::default() }).unwrap();
         assert!(host.sign_addrs(now, runtime.unix_time(), identity));
         let (events, task, waiters) = Default::default();

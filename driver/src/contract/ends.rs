@@ -41,6 +41,12 @@ impl Ends {
         Self { transport: Transport::Quic, ..self }
     }
 
+    /// Lets the nodes of the cases listen on `/ws` instead of plain TCP.
+    #[must_use]
+    pub fn over_websocket(self) -> Self {
+        Self { transport: Transport::WebSocket, ..self }
+    }
+
     /// Runs one case. Panics if it fails or hangs.
     pub fn run(&self, case: impl AsyncFnOnce(&Self)) {
         (self.block_on)(Box::pin(async {

@@ -43,7 +43,7 @@ pub use ends::Ends;
 /// Generates a test for each case of the [contract], in submodules of the caller.
 ///
 /// Each test evaluates the argument to create its [`Ends`](crate::contract::Ends), as in `contract!(crate::ends())`.
-/// With `quic` before the argument, it generates the cases of nodes over QUIC.
+/// With `quic` or `websocket` before the argument, it generates the cases of nodes over that transport.
 ///
 /// [contract]: mod@crate::contract
 #[macro_export]
@@ -51,6 +51,9 @@ pub use ends::Ends;
 macro_rules! contract {
     (quic $ends:expr) => {
         $crate::contract! { @any_transport $ends.over_quic(), quic, }
+    };
+    (websocket $ends:expr) => {
+        $crate::contract! { @any_transport $ends.over_websocket(), websocket, the_dialer_chooses_the_security }
     };
     (@any_transport $ends:expr, $outer:ident, $($more:ident)*) => {
         $crate::contract! { @nodes $ends, $outer,

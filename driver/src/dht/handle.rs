@@ -39,7 +39,7 @@ impl Dht {
     /// See [`JoinError`].
     pub fn with_config(node: &Node, config: Config) -> Result<Self, JoinError> {
         let mut machine = Kademlia::new(config, node.peer_id(), node.runtime().seed());
-        machine.set_dials_quic(node.dials_quic());
+        machine.set_transports(node.with_core(|core| core.transports()));
         let results = Results::default();
         let collector = Collector { node: node.clone(), results: results.clone() };
         Ok(Self { running: node.run_observed(machine, Some(Box::new(collector)))?, results })

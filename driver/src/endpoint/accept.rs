@@ -40,9 +40,7 @@ pub(crate) async fn listen(
     addr: &Multiaddr,
     node: Option<Arc<dyn Supervisor>>,
 ) -> Result<Listener, ListenError> {
-    let own = addr.peer_id().is_none_or(|peer| peer == endpoint.credentials.peer_id());
-    let socket = addr.socket().filter(|(transport, _)| own && endpoint.has(*transport));
-    let (transport, socket_addr) = socket.ok_or_else(|| ListenError::Unsupported { addr: addr.clone() })?;
+    let (transport, socket_addr) = endpoint.check_listen(addr)?;
     let io_error = |error: std::io::Error| ListenError::of_system(socket_addr, &error);
     if endpoint.is_shut_down() {
         return Err(ListenError::ShutDown);
@@ -57,9 +55,8 @@ pub(crate) async fn listen(
             (acceptor.local_addr().map_err(io_error)?, ListeningSocket::new(acceptor))
         }
     };
-    let limits = &endpoint.limits;
-    let shared =
-        Arc::new(ListenerShared::new(socket, transport.at(local), limits.max_pending_upgrades, limits.accept_backlog));
+    let (limits, bound) = (&endpoint.limits, addr.with_socket(local).unwrap_or_else(|| transport.at(local)));
+    let shared = Arc::new(ListenerShared::new(socket, bound, limits.max_pending_upgrades, limits.accept_backlog));
     let id = endpoint.add_listener(&shared)?;
     let backoff = MIN_BACKOFF;
     let task = ListenerTask { endpoint: endpoint.clone(), shared: shared.clone(), id, node, backoff, aborted: 0 };
@@ -121,6 +118,7 @@ impl ListenerTask {
             Ok(slot) => {
                 let upgrade = self.shared.begin_upgrade();
                 let link = Link::listener(self.endpoint.runtime.seed());
+                let link = link.over_websocket(&self.shared.local, &self.endpoint.websocket);
                 self.endpoint.start(slot, socket, link, Origin::Listener(Mutex::new(Some(upgrade))), |_| {});
             }
             Err(NoSlot::Full) => {

@@ -16,6 +16,7 @@ use super::{Endpoint, inner::EndpointInner, ports::Ports, profile::Profile};
 use crate::{
     error::{ConfigError, ConfigErrors},
     runtime::Runtime,
+    websocket,
 };
 
 /// Limits of an endpoint.
@@ -56,6 +57,9 @@ pub struct EndpointBuilder {
     dial_security: Option<DialSecurity>,
     has_tls: bool,
     has_quic: bool,
+    websocket: websocket::Config,
+    #[cfg(feature = "wss")]
+    system_tls: websocket::SystemTls,
     protocols: Vec<ProtocolId>,
     agent_version: String,
     max_perf_download: Option<u64>,
@@ -73,6 +77,9 @@ impl EndpointBuilder {
             dial_security: None,
             has_tls: true,
             has_quic: true,
+            websocket: websocket::Config::default(),
+            #[cfg(feature = "wss")]
+            system_tls: websocket::SystemTls::default(),
             protocols: Vec::new(),
             agent_version: concat!("septa/", env!("CARGO_PKG_VERSION")).to_owned(),
             max_perf_download: None,
@@ -151,6 +158,25 @@ impl EndpointBuilder {
         self
     }
 
+    /// Sets the allowed origins of WebSocket listeners. Only a node uses trusted proxies. Default: any origin.
+    #[must_use]
+    pub fn websocket(mut self, config: websocket::Config) -> Self {
+        self.websocket = config;
+        self
+    }
+
+    /// Names the PEM files for listeners on `/tls/ws`; see [`websocket::SystemTls::with_certificate`]. Default: none.
+    #[cfg(feature = "wss")]
+    #[must_use]
+    pub fn websocket_certificate(
+        mut self,
+        chain: impl Into<std::path::PathBuf>,
+        key: impl Into<std::path::PathBuf>,
+    ) -> Self {
+        self.system_tls = websocket::SystemTls::with_certificate(chain, key);
+        self
+    }
+
     /// Sets an override for the [runtime's cryptography provider](Runtime::provider). Default: none.
     #[must_use]
     pub fn provider(mut self, provider: Arc<dyn Provider>) -> Self {
@@ -200,7 +226,11 @@ impl EndpointBuilder {
         let profile = Profile::new(identity, provider, self.agent_version, self.max_perf_download);
         profile.serve(self.protocols.into_iter().chain(self.config.protocols.iter().cloned()));
         let config = Config { admission: Admission::Automatic, protocols: profile.protocols(), ..self.config };
-        let inner = EndpointInner::new(runtime, credentials, config, profile, self.limits, ports);
+        #[cfg(feature = "wss")]
+        if self.websocket.tls().is_none() {
+            self.websocket = self.websocket.with_tls(Arc::new(self.system_tls));
+        }
+        let inner = EndpointInner::new(runtime, credentials, config, profile, self.limits, ports, self.websocket);
         Ok(Endpoint::new(inner))
     }
 
@@ -240,6 +270,7 @@ impl fmt::Debug for EndpointBuilder {
             .field("dial_security", &self.dial_security)
             .field("tls", &self.has_tls)
             .field("quic", &self.has_quic)
+            .field("websocket", &self.websocket)
             .field("serve", &self.protocols)
             .field("serve_perf", &self.max_perf_download)
             .field("agent_version", &self.agent_version)

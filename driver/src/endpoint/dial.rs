@@ -54,7 +54,8 @@ pub(crate) async fn connect(
     let resolved = within(runtime, deadline, target.resolve(runtime)).await.ok_or_else(timed_out)?;
     let addrs = resolved.map_err(|error| ConnectError::of_resolver(host, &error))?;
     let race = Race::new(runtime.now(), addrs.into());
-    let mut dial = Dial { endpoint, transport, expected, race, deadline, awaits_slot: false, timer: None };
+    let mut dial =
+        Dial { endpoint, dialed: addr, transport, expected, race, deadline, awaits_slot: false, timer: None };
     let won = within(runtime, deadline, poll_fn(|cx| dial.poll(cx))).await;
     won.unwrap_or_else(|| Err(if dial.is_crowded_out() { dial.too_many() } else { timed_out() }))
 }
@@ -66,6 +67,7 @@ type Attempt<'a> = Pin<Box<dyn Future<Output = Result<Connection, ConnectError>>
 /// The first connection that opens wins. Dropping this abandons the others.
 struct Dial<'a> {
     endpoint: &'a Arc<EndpointInner>,
+    dialed: &'a Multiaddr,
     transport: Transport,
     expected: ExpectedPeer,
     race: Race<SocketAddr, Attempt<'a>>,
@@ -116,7 +118,7 @@ impl Dial<'_> {
             self.awaits_slot = false;
             if let Some(addr) = self.race.take_next(next) {
                 self.race.begin(
-                    Box::pin(attempt(endpoint, slot, (self.transport, addr), self.expected)),
+                    Box::pin(attempt(endpoint, slot, self.dialed, (self.transport, addr), self.expected)),
                     after(runtime, STAGGER),
                 );
             }
@@ -136,6 +138,7 @@ impl Dial<'_> {
 async fn attempt(
     endpoint: &Arc<EndpointInner>,
     slot: Slot,
+    dialed: &Multiaddr,
     (transport, addr): (Transport, SocketAddr),
     expected: ExpectedPeer,
 ) -> Result<Connection, ConnectError> {
@@ -144,7 +147,7 @@ async fn attempt(
     if endpoint.is_shut_down() {
         return Err(ConnectError::ShutDown);
     }
-    let link = Link::dialer(expected, endpoint.runtime.seed());
+    let link = Link::dialer(expected, endpoint.runtime.seed()).over_websocket(dialed, &endpoint.websocket);
     let shared = endpoint.start(slot, socket, link, Origin::Dialer, |_| {});
     let handle = Handle::new(&shared);
     let opened = shared.wait(

@@ -15,6 +15,7 @@ use septa_core::{
     node::Path,
     noise::Credentials,
     protocol::identify,
+    websocket,
 };
 use septa_nat::Announcement;
 
@@ -25,7 +26,7 @@ use super::{
     owner::{Membership, Origin},
     ports::Ports,
     profile::Profile,
-    target::is_dialable,
+    target::{is_dialable, is_supported},
 };
 use crate::{
     connection::{Ends, Shared, Wire},
@@ -45,6 +46,7 @@ pub(crate) struct EndpointInner {
     pub(crate) profile: Profile,
     /// `None` without QUIC.
     pub(super) ports: Option<Ports>,
+    pub(crate) websocket: websocket::Config,
     state: Mutex<State>,
 }
 
@@ -74,6 +76,7 @@ impl EndpointInner {
         profile: Profile,
         limits: Limits,
         ports: Option<Ports>,
+        websocket: websocket::Config,
     ) -> Self {
         Self {
             tasks: Tasks::new(runtime.clone()),
@@ -83,17 +86,34 @@ impl EndpointInner {
             limits,
             profile,
             ports,
+            websocket,
             state: Mutex::default(),
         }
     }
 
     pub(crate) fn has(&self, transport: Transport) -> bool {
-        transport == Transport::Tcp || (transport == Transport::Quic && self.ports.is_some())
+        is_supported(transport, self.ports.is_some(), self.websocket.tls().is_some())
     }
 
     /// The filter for the addresses that this endpoint can dial.
     pub(crate) fn dialable(&self) -> fn(&Multiaddr) -> bool {
-        if self.has(Transport::Quic) { is_dialable::<true> } else { is_dialable::<false> }
+        match (self.has(Transport::Quic), self.has(Transport::SecureWebSocket)) {
+            (false, false) => is_dialable::<false, false>,
+            (false, true) => is_dialable::<false, true>,
+            (true, false) => is_dialable::<true, false>,
+            (true, true) => is_dialable::<true, true>,
+        }
+    }
+
+    /// Returns the transport and the socket of an address on which the endpoint can listen.
+    pub(crate) fn check_listen(&self, addr: &Multiaddr) -> Result<(Transport, SocketAddr), ListenError> {
+        let own = addr.peer_id().is_none_or(|peer| peer == self.credentials.peer_id());
+        let socket = addr.socket().filter(|(transport, _)| own && self.has(*transport));
+        let (transport, socket) = socket.ok_or_else(|| ListenError::Unsupported { addr: addr.clone() })?;
+        if let Some(tls) = self.websocket.tls().filter(|_| transport == Transport::SecureWebSocket) {
+            tls.check_certificate().map_err(|cause| ListenError::Certificate { addr: addr.clone(), cause })?;
+        }
+        Ok((transport, socket))
     }
 
     /// Connects a socket, over a transport that the endpoint [has](Self::has).
@@ -181,7 +201,7 @@ impl EndpointInner {
     }
 
     /// Sends this node's current identify information to all peers.
-    pub(super) fn identify_changed(&self) {
+    pub(crate) fn identify_changed(&self) {
         if !self.is_shut_down() {
             for connection in self.live_connections() {
                 connection.with_services(|services, core| services.push(core));
@@ -248,7 +268,7 @@ impl EndpointInner {
     }
 
     pub(crate) fn listen_addrs(&self) -> Vec<Multiaddr> {
-        self.state(|state| state.listeners.values().map(|listener| listener.local.clone()).collect())
+        self.state(|state| state.listeners.values().flat_map(|listener| listener.addrs().clone()).collect())
     }
 
     /// Whether the endpoint itself serves the protocol.

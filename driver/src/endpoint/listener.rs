@@ -4,7 +4,7 @@ use std::{
     collections::VecDeque,
     fmt,
     future::poll_fn,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Context, Poll, Waker},
 };
 
@@ -30,6 +30,11 @@ impl Listener {
     /// The address that it listens on, with the actual port and without the peer ID.
     pub fn local_addr(&self) -> Multiaddr {
         self.shared.local.clone()
+    }
+
+    /// Locks the addresses that share its socket.
+    pub(crate) fn addrs(&self) -> MutexGuard<'_, Vec<Multiaddr>> {
+        self.shared.addrs()
     }
 
     /// Whether the listener accepts connections.
@@ -68,6 +73,8 @@ impl fmt::Debug for Listener {
 
 pub(crate) struct ListenerShared {
     pub(crate) local: Multiaddr,
+    /// At first `local`. A node adds one for each further transport on a TCP port.
+    addrs: Mutex<Vec<Multiaddr>>,
     max_upgrades: usize,
     backlog: usize,
     pub(super) socket: ListeningSocket,
@@ -88,7 +95,11 @@ struct State {
 
 impl ListenerShared {
     pub(super) fn new(socket: ListeningSocket, local: Multiaddr, max_upgrades: usize, backlog: usize) -> Self {
-        Self { local, max_upgrades, backlog, socket, state: Mutex::default() }
+        Self { addrs: vec![local.clone()].into(), local, max_upgrades, backlog, socket, state: Mutex::default() }
+    }
+
+    pub(super) fn addrs(&self) -> MutexGuard<'_, Vec<Multiaddr>> {
+        self.addrs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Frees the address, stops the task and drops the connections that were not accepted.

@@ -26,11 +26,18 @@ pub(crate) enum Family {
     V6,
 }
 
-/// Whether `addr` has a location, or is a circuit through a relay that has one. Without `QUIC`, only TCP counts.
-pub(super) fn is_dialable<const QUIC: bool>(addr: &Multiaddr) -> bool {
-    let transport = |addr: &Multiaddr| Some(addr.location()?.transport);
-    let first = transport(addr).or_else(|| transport(&addr.relay_addr()?));
-    first == Some(Transport::Tcp) || (QUIC && first == Some(Transport::Quic))
+/// Whether `addr` has a supported transport, or is a circuit through a relay that has one.
+pub(super) fn is_dialable<const QUIC: bool, const WSS: bool>(addr: &Multiaddr) -> bool {
+    addr.transport().is_some_and(|transport| is_supported(transport, QUIC, WSS))
+}
+
+pub(super) fn is_supported(transport: Transport, has_quic: bool, has_wss: bool) -> bool {
+    match transport {
+        Transport::Tcp | Transport::WebSocket => true,
+        Transport::Quic => has_quic,
+        Transport::SecureWebSocket => has_wss,
+        _ => false,
+    }
 }
 
 impl Target {

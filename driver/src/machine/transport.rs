@@ -109,7 +109,11 @@ impl Transport for NodeTransport {
         let (binding, info) = (connection.channel_binding()?, connection.remote_identify());
         let connection_info =
             Arrival::new(connection.peer_id(), connection.role(), connection.remote_addr(), binding, info);
-        Some(connection_info.with_path(connection.local_addr(), connection.path()))
+        Some(
+            connection_info
+                .with_path(connection.local_addr(), connection.path())
+                .with_scope(self.node.with_core(|core| core.scope_of(id))),
+        )
     }
 
     fn has_identify_failed(&mut self, id: ConnectionId) -> bool {

@@ -27,6 +27,7 @@ use crate::{
     error::{ConfigError, ConfigErrors},
     runtime::Runtime,
     storage::{Damage, Recovered, Storage, StorageError, UnreadLines},
+    websocket,
 };
 
 /// Limits of a node in addition to those of its [core](Config) and its [connections](ConnectionConfig).
@@ -210,6 +211,21 @@ impl NodeBuilder {
         self
     }
 
+    /// Sets the allowed origins and the trusted proxies of WebSocket listeners. Default: any origin, and no proxy.
+    #[must_use]
+    pub fn websocket(mut self, config: websocket::Config) -> Self {
+        self.endpoint = self.endpoint.websocket(config);
+        self
+    }
+
+    /// Names the PEM files for listeners on `/tls/ws`; see [`websocket::SystemTls::with_certificate`]. Default: none.
+    #[cfg(feature = "wss")]
+    #[must_use]
+    pub fn websocket_certificate(mut self, chain: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
+        self.endpoint = self.endpoint.websocket_certificate(chain, key);
+        self
+    }
+
     /// Sets an override for the [runtime's cryptography provider](Runtime::provider). Default: none.
     #[must_use]
     #[doc(alias = "CryptoProvider")]
@@ -275,6 +291,7 @@ impl NodeBuilder {
         if endpoint.has(Transport::Quic) {
             core.enable_quic();
         }
+        core.enable_websocket(endpoint.websocket.clone());
         core.enable_circuits();
         core.report_failed_handshakes();
         let is_whole = recollection.set_aside.is_none()

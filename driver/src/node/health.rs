@@ -68,7 +68,7 @@ impl Node {
         let late_now = self.shared.late_since().map(|since| now.saturating_duration_since(since));
         let symmetric_nat = self.is_behind_symmetric_nat();
         self.shared.with_lock(|state| {
-            let listeners: Vec<ListenerHealth> = state.listeners.iter().map(ListenerHealth::of).collect();
+            let listeners: Vec<ListenerHealth> = state.listeners.iter().flat_map(ListenerHealth::of).collect();
             let storage_error = state.storage.error.as_ref().map(ToString::to_string);
             let storing_for = state.storage.storing_since.map(|since| now.saturating_duration_since(since));
             let is_running = !state.shut_down;
@@ -139,11 +139,13 @@ impl Node {
 }
 
 impl ListenerHealth {
-    fn of(listener: &Listener) -> Self {
-        Self {
-            addr: listener.local_addr().to_string(),
-            is_listening: listener.is_listening(),
-            error: listener.trouble(),
-        }
+    /// One for each address of the listener.
+    fn of(listener: &Listener) -> Vec<Self> {
+        let (is_listening, error) = (listener.is_listening(), listener.trouble());
+        listener
+            .addrs()
+            .iter()
+            .map(|addr| Self { addr: addr.to_string(), is_listening, error: error.clone() })
+            .collect()
     }
 }

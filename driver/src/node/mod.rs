@@ -46,7 +46,10 @@ pub use septa_core::node::{
     EventKind, FailedAttempt, Intent, KnownAddr, KnownPeer, Misbehaviour, NodeStats, PeerInfo, PeerState, PeerTotals,
     Provenance, Rate, Scope, WallTime,
 };
-use septa_core::{Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, node::Node as Core, trace::Propagator};
+use septa_core::{
+    Identity, Instant, Multiaddr, PeerId, ProtocolId, PublicKey, multiaddr::Transport, node::Node as Core,
+    trace::Propagator,
+};
 use shared::NodeShared;
 pub use subscription::{EventFilter, MAX_WAITING_EVENTS, Subscription};
 
@@ -111,6 +114,8 @@ impl Node {
 
     /// Listens on `/ip4/../tcp/..` or `/ip6/../tcp/..`; port 0 selects a free port.
     ///
+    /// The same goes for QUIC and WebSocket. Plain TCP, `/ws` and `/tls/ws` can share a port: call this for each.
+    ///
     /// Returns the address with its actual port and this node's peer ID. From then on connections are accepted, until
     /// the node is shut down or [`stop_listening`](Self::stop_listening) is called.
     ///
@@ -118,6 +123,10 @@ impl Node {
     /// The address is unsuitable or in use, or the node was shut down. No listener was started.
     #[doc(alias = "listen_on")]
     pub async fn listen(&self, addr: &Multiaddr) -> Result<Multiaddr, ListenError> {
+        if let Some(local) = self.share_listener(addr)? {
+            self.shared_listener_changed();
+            return Ok(self.with_peer(local));
+        }
         let listener = listen(&self.shared.endpoint, addr, Some(self.shared.clone())).await?;
         let local = listener.local_addr();
         // If the node was shut down, the listener is dropped here, without a lock. So are those whose task has ended.
@@ -132,6 +141,24 @@ impl Node {
         Ok(self.with_peer(local))
     }
 
+    /// Adds a transport to the TCP socket that is bound to the same IP and port, if there is one.
+    fn share_listener(&self, addr: &Multiaddr) -> Result<Option<Multiaddr>, ListenError> {
+        let (transport, socket) = self.shared.endpoint.check_listen(addr)?;
+        let can_share =
+            |(other, at)| at == socket && other != transport && ![other, transport].contains(&Transport::Quic);
+        Ok(self.shared.with_lock(|state| {
+            let mut ports = state.listeners.iter().filter(|it| it.is_listening()).map(|it| it.addrs());
+            let mut addrs = ports.find(|addrs| addrs.iter().filter_map(Multiaddr::socket).all(can_share))?;
+            addr.with_socket(socket).inspect(|local| addrs.push(local.clone()))
+        }))
+    }
+
+    fn shared_listener_changed(&self) {
+        self.shared.tell_core_listeners();
+        self.shared.endpoint.identify_changed();
+        self.tell_nat_listeners();
+    }
+
     /// Stops listening on an address that [`listen`](Self::listen) returned.
     ///
     /// When this returns, the address is free for another listener. Connections stay open. False if the node did not
@@ -139,10 +166,16 @@ impl Node {
     #[doc(alias = "remove_listener")]
     pub fn stop_listening(&self, addr: &Multiaddr) -> bool {
         let stopped = self.shared.with_lock(|state| {
-            let index = state.listeners.iter().position(|listener| self.with_peer(listener.local_addr()) == *addr)?;
-            Some(state.listeners.remove(index))
+            let is_it = |own: &Multiaddr| self.with_peer(own.clone()) == *addr;
+            let index = state.listeners.iter().position(|listener| listener.addrs().iter().any(is_it))?;
+            state.listeners[index].addrs().retain(|own| !is_it(own));
+            let is_unused = state.listeners[index].addrs().is_empty();
+            Some(is_unused.then(|| state.listeners.remove(index)))
         });
-        self.tell_nat_listeners();
+        match stopped {
+            Some(None) => self.shared_listener_changed(),
+            _ => self.tell_nat_listeners(),
+        }
         stopped.is_some()
     }
 
@@ -155,8 +188,9 @@ impl Node {
     /// The addresses that the node listens on.
     #[doc(alias = "listeners")]
     pub fn listen_addrs(&self) -> Vec<Multiaddr> {
-        let addrs: Vec<Multiaddr> =
-            self.shared.with_lock(|state| state.listeners.iter().map(|listener| listener.local_addr()).collect());
+        let addrs: Vec<Multiaddr> = self
+            .shared
+            .with_lock(|state| state.listeners.iter().flat_map(|listener| listener.addrs().clone()).collect());
         addrs.into_iter().map(|addr| self.with_peer(addr)).collect()
     }
 

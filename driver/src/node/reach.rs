@@ -113,11 +113,6 @@ impl Node {
         poll_fn(|cx| waiting.poll(cx)).await
     }
 
-    #[cfg(feature = "dht")]
-    pub(crate) fn dials_quic(&self) -> bool {
-        self.shared.endpoint.has(septa_core::multiaddr::Transport::Quic)
-    }
-
     /// Calls [`connect`](Self::connect) for the peer that `addr` names, and stores the address.
     ///
     /// The peer ID is at the end of `addr`. The intent for the peer does not change; a new peer becomes dormant.

@@ -10,12 +10,20 @@ use crate::{
     endpoint::{ListenerStatus, Supervisor},
 };
 
+impl NodeShared {
+    /// Tells the core which transports each port serves. The list is read under its lock, so the newest one stays.
+    pub(super) fn tell_core_listeners(&self) {
+        self.with_lock(|state| state.core.set_listeners(&self.endpoint.listen_addrs()));
+    }
+}
+
 impl Supervisor for NodeShared {
     fn accepted(self: Arc<Self>, socket: Wire) {
         self.adopt(socket, None, |core, now, endpoints| core.handle_incoming(now, endpoints).ok());
     }
 
     fn listener_changed(&self, addr: Multiaddr, status: ListenerStatus) {
+        self.tell_core_listeners();
         let listener = Component::Listener(addr.clone().with_peer(self.endpoint.credentials.peer_id()).unwrap_or(addr));
         match status {
             ListenerStatus::Working => self.component_works(&listener),

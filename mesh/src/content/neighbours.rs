@@ -28,6 +28,7 @@ pub(super) struct Neighbours {
 #[derive(Debug)]
 struct Neighbour {
     remote: Multiaddr,
+    scope: Scope,
     /// The address that other peers are told.
     listens_on: Option<Multiaddr>,
     /// Bytes per second of the latest piece.
@@ -38,8 +39,15 @@ impl Neighbours {
     pub(super) fn insert(&mut self, connection_info: &Arrival) {
         let dialed = connection_info.remote.socket().filter(|_| connection_info.role == Role::Dialer);
         let listens_on = dialed.map(|(transport, addr)| transport.at(addr));
-        self.connected
-            .insert(connection_info.id, Neighbour { remote: connection_info.remote.clone(), listens_on, speed: None });
+        self.connected.insert(
+            connection_info.id,
+            Neighbour {
+                remote: connection_info.remote.clone(),
+                scope: connection_info.scope(),
+                listens_on,
+                speed: None,
+            },
+        );
         self.identify(&connection_info.id, connection_info.addrs());
     }
 
@@ -84,7 +92,7 @@ impl Neighbours {
 
     /// Chooses members of `crowd` to name to a peer. A distant peer is told no private address.
     pub(super) fn refer(&self, to: &PeerId, crowd: &[PeerId], rng: &mut SeedStream) -> Vec<(PeerId, Multiaddr)> {
-        let scope = self.connected.get(to).and_then(|requester| Scope::of(&requester.remote)).unwrap_or(Scope::Global);
+        let scope = self.connected.get(to).map_or(Scope::Global, |requester| requester.scope);
         let others = shuffled(crowd.iter().filter(|peer| *peer != to).collect(), rng);
         let reachable = others.filter_map(|peer| Some((*peer, self.connected.get(peer)?.listens_on.clone()?)));
         reachable.filter(|(_, addr)| scope.allows(addr)).take(MAX_REFERRALS).collect()

@@ -5,15 +5,17 @@ use alloc::vec::Vec;
 use septa_core::{
     Instant, Multiaddr, ProtocolId, Role, SignedPeerRecord,
     machine::Arrival,
+    multiaddr::Transport,
     node::{Scope, leading_ip},
     protocol::identify::RemoteInfo,
 };
 
-use super::wire::{Offer, is_signed};
+use super::wire::{Offer, signed};
 
 #[derive(Debug)]
 pub(super) struct Neighbour {
     remote: Multiaddr,
+    scope: Scope,
     protocols: Vec<ProtocolId>,
     record: Option<SignedPeerRecord>,
     /// The last address at which this node has reached the peer.
@@ -26,6 +28,7 @@ impl Neighbour {
     pub(super) fn new(now: Instant, connection_info: &Arrival) -> Self {
         Self {
             remote: connection_info.remote.clone(),
+            scope: connection_info.scope(),
             protocols: Vec::new(),
             record: None,
             confirmed: (connection_info.role == Role::Dialer).then(|| connection_info.remote.clone()),
@@ -41,22 +44,28 @@ impl Neighbour {
 
     /// The narrowest scope of addresses that the peer can name and is told.
     pub(super) fn scope(&self) -> Scope {
-        Scope::of(&self.remote).unwrap_or(Scope::Global)
+        self.scope
     }
 
     pub(super) fn serves(&self, protocol: Option<&ProtocolId>) -> bool {
         protocol.is_none_or(|protocol| self.protocols.contains(protocol))
     }
 
-    /// The peer's entry in a response to a requester of `scope`. A signature proves no address, so it needs a dial,
-    /// too.
-    pub(super) fn offer(&self, scope: Scope) -> Option<Offer<'_>> {
-        let (record, addr) = (self.record.as_ref()?, self.confirmed.as_ref()?);
-        // Not every requester has QUIC. The dial has proved the IP, so a TCP port on it aims at no victim.
-        let is_twin = |other: &&Multiaddr| other.socket_addr().is_some() && leading_ip(other) == leading_ip(addr);
-        let offered = record.addrs().iter().find(is_twin).filter(|_| addr.socket_addr().is_none()).unwrap_or(addr);
-        (scope.allows(addr) && is_signed(record, addr))
-            .then(|| Offer { record: record.envelope(), addr: offered.as_bytes() })
+    /// The address at which this node has reached the peer, if the peer has signed it. A signature alone proves none.
+    pub(super) fn proven(&self) -> Option<&Multiaddr> {
+        self.confirmed.as_ref().filter(|addr| self.record.as_ref().is_some_and(|it| signed(it, addr).is_some()))
+    }
+
+    /// The peer's entry in a response to `requester`.
+    pub(super) fn offer(&self, requester: &Self) -> Option<Offer<'_>> {
+        let (record, addr) = (self.record.as_ref()?, self.proven().filter(|addr| requester.scope.allows(addr))?);
+        // Not every requester has QUIC, and one on a WebSocket may have nothing else. The dial has proved the IP, so
+        // another port on it aims at no victim.
+        let mut wanted =
+            requester.remote.transport().filter(|it| it.is_websocket()).into_iter().chain([Transport::Tcp]);
+        let twins = || [addr].into_iter().chain(record.addrs()).filter(|it| leading_ip(it) == leading_ip(addr));
+        let twin = |transport| twins().find(|it| it.socket().is_some_and(|(own, _)| own == transport));
+        Some(Offer { record: record.envelope(), addr: wanted.find_map(twin).unwrap_or(addr).as_bytes() })
     }
 
     /// The signed addresses on the IP that the peer has connected from. With others, it could aim dials at a victim.

@@ -8,7 +8,7 @@ use core::time::Duration;
 use septa_core::{
     Instant, PeerId, ProtocolId,
     machine::{Inquiry, Reply, Wish},
-    node::{Dialed, Scope},
+    node::Dialed,
 };
 
 use super::{PeerExchange, wire};
@@ -45,7 +45,7 @@ impl PeerExchange {
             return Reply::Never;
         };
         requester.next_response = now.saturating_add(ANSWER_GAP);
-        let is_due = requester.offer(Scope::Machine).is_none() && requester.next_dial_back <= now;
+        let is_due = requester.proven().is_none() && requester.next_dial_back <= now;
         let addr = shuffled(requester.dial_back_addrs(), &mut self.rng).next().filter(|_| is_due);
         let Some(addr) = addr.and_then(|addr| addr.without_peer()?.with_peer(from).ok()) else {
             return self.answer(&from, protocol.as_ref());
@@ -76,9 +76,9 @@ impl PeerExchange {
     }
 
     fn answer(&mut self, to: &PeerId, protocol: Option<&ProtocolId>) -> Reply {
-        let Some(scope) = self.neighbours.get(to).map(|requester| requester.scope()) else { return Reply::Never };
+        let Some(requester) = self.neighbours.get(to) else { return Reply::Never };
         let others = self.neighbours.iter().filter(|(peer, other)| *peer != to && other.confirmed.is_some()).collect();
         let fitting = shuffled(others, &mut self.rng).filter(|(_, other)| other.serves(protocol));
-        Reply::Now(wire::encode_response(fitting.filter_map(|(_, other)| other.offer(scope))))
+        Reply::Now(wire::encode_response(fitting.filter_map(|(_, other)| other.offer(requester))))
     }
 }

@@ -37,9 +37,9 @@ impl<'a> Offer<'a> {
     ///
     /// A failure is no violation: the sender may support a key type or a transport that this node does not.
     pub(crate) fn verify(&self) -> Option<(PeerId, Multiaddr)> {
-        let addr = Multiaddr::from_bytes(self.addr).ok()?.socket().map(|(transport, addr)| transport.at(addr))?;
+        let addr = Multiaddr::from_bytes(self.addr).ok().filter(|addr| addr.socket().is_some())?;
         let record = SignedPeerRecord::open(self.record).ok()?;
-        is_signed(&record, &addr).then(|| (record.peer_id(), addr))
+        Some((record.peer_id(), signed(&record, &addr)?.without_peer()?))
     }
 
     fn decode(bytes: &'a [u8]) -> Result<Self, protobuf::Error> {
@@ -55,9 +55,10 @@ impl<'a> Offer<'a> {
     }
 }
 
-/// Whether `addr` is an IP and a port that `record` lists.
-pub(super) fn is_signed(record: &SignedPeerRecord, addr: &Multiaddr) -> bool {
-    addr.socket().is_some_and(|addr| record.addrs().iter().any(|signed| signed.socket() == Some(addr)))
+/// Returns the address of `record` with the IP, port and transport of `addr`. It can add a server name and a path.
+pub(super) fn signed<'r>(record: &'r SignedPeerRecord, addr: &Multiaddr) -> Option<&'r Multiaddr> {
+    let socket = addr.socket()?;
+    record.addrs().iter().find(|signed| signed.socket() == Some(socket))
 }
 
 pub(crate) fn encode_request(protocol: Option<&ProtocolId>) -> Bytes {

@@ -32,7 +32,7 @@ impl Kademlia {
         self.last_query = self.last_query.wrapping_add(1);
         let (id, point) = (QueryId(self.last_query), key.point());
         let mut query = Query::new(now, id, origin, goal, key, enough);
-        (query.lookup.dials_quic, query.deferred.dials_quic) = (self.dials_quic, self.dials_quic);
+        (query.lookup.transports, query.deferred.transports) = (self.transports, self.transports);
         // More than are asked, in case the closest have all left.
         self.table.closest(point, 2 * K).for_each(|contact| query.lookup.add(contact, None));
         if self.table.len() < K {
@@ -245,7 +245,7 @@ impl Kademlia {
                 let mut others = message.providers.iter().filter(is_other);
                 State::Answered {
                     knows_providers: others
-                        .any(|it| it.has_ip(self.dials_quic) || self.neighbours.contains_key(&it.id)),
+                        .any(|it| it.has_ip(self.transports) || self.neighbours.contains_key(&it.id)),
                 }
             }
             Err(_) => State::Failed,
@@ -257,7 +257,7 @@ impl Kademlia {
         let Ok(Message { closer, providers, .. }) = response else { return };
         let mut groups = Vec::new();
         for contact in closer.iter().filter(is_other) {
-            let can_dial = contact.usable(self.dials_quic).any(|addr| has_ip(addr) || is_name(addr));
+            let can_dial = contact.usable(self.transports).any(|addr| has_ip(addr) || is_name(addr));
             if (can_dial || self.neighbours.contains_key(&contact.id))
                 && (!self.table.limits_groups || admit(contact, &mut groups))
             {
@@ -272,12 +272,12 @@ impl Kademlia {
     fn handle_provider(&mut self, query: QueryId, provider: &Contact, source: Option<PeerId>) {
         let Some(query) = self.queries.get_mut(&query) else { return };
         let connected = self.neighbours.get(&provider.id).map(|neighbour| &neighbour.contact);
-        if connected.is_none() && !provider.has_ip(self.dials_quic) {
+        if connected.is_none() && !provider.has_ip(self.transports) {
             return query.defer(provider, source);
         }
         // A provider's own word is better than a record, which can be old or have no address.
         if query.report(connected.filter(|own| !own.addrs.is_empty()).unwrap_or(provider), &mut self.events) {
-            let addrs = provider.usable(self.dials_quic).filter(|addr| has_ip(addr));
+            let addrs = provider.usable(self.transports).filter(|addr| has_ip(addr));
             self.commands.extend(addrs.map(|addr| Wish::Learn { peer: provider.id, addr: addr.clone(), source }));
         }
     }

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use septa_core::{
     Multiaddr, PeerId,
-    multiaddr::Transport,
+    multiaddr::Transports,
     node::{Scope, leading_ip},
 };
 
@@ -42,14 +42,14 @@ impl Contact {
         Self { id, addrs }
     }
 
-    /// The addresses that may be of use to a node with or without QUIC.
-    pub(super) fn usable(&self, quic: bool) -> impl Iterator<Item = &Multiaddr> {
-        self.addrs.iter().filter(move |addr| quic || addr.transport() != Some(Transport::Quic))
+    /// The addresses that may be of use to a node with these transports.
+    pub(super) fn usable(&self, transports: Transports) -> impl Iterator<Item = &Multiaddr> {
+        self.addrs.iter().filter(move |addr| transports.allows(addr))
     }
 
     /// Whether such a node can dial the peer once its addresses are in the book.
-    pub(super) fn has_ip(&self, quic: bool) -> bool {
-        self.usable(quic).any(has_ip)
+    pub(super) fn has_ip(&self, transports: Transports) -> bool {
+        self.usable(transports).any(has_ip)
     }
 }
 
@@ -58,12 +58,12 @@ pub(super) fn reaches(addr: &Multiaddr, scope: Scope) -> bool {
     scope.allows(addr) || leading_ip(addr).is_none_or(|ip| scope.allows(&Multiaddr::from_socket_addr((ip, 1).into())))
 }
 
-/// Whether `addr` is a TCP or QUIC address with a literal IP, or a circuit through one. Only these can enter the node's book.
+/// Whether `addr` is a location with a literal IP, or a circuit through one. Only these can enter the node's book.
 pub(super) fn has_ip(addr: &Multiaddr) -> bool {
     Scope::of(addr).or_else(|| Scope::of(&addr.relay_addr()?)).is_some()
 }
 
-/// Whether `addr` is a TCP or QUIC address with a DNS name, or a circuit through one. A name could lead anywhere.
+/// Whether `addr` is a location with a DNS name, or a circuit through one. A name could lead anywhere.
 pub(super) fn is_name(addr: &Multiaddr) -> bool {
     let relay = addr.relay_addr().and_then(|relay| relay.without_peer());
     let addr = relay.as_ref().unwrap_or(addr);

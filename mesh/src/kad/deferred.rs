@@ -2,7 +2,7 @@
 
 use alloc::{collections::BTreeMap, vec::Vec};
 
-use septa_core::PeerId;
+use septa_core::{PeerId, multiaddr::Transports};
 
 use super::{Contact, contact::is_name, wire::MAX_PROVIDERS};
 
@@ -18,7 +18,7 @@ pub(super) struct Deferred {
     lookups: BTreeMap<PeerId, bool>,
     /// Number of lookups that can run at once: 0 until the search has asked its servers, then the missing results.
     pub(super) wanted: usize,
-    pub(super) dials_quic: bool,
+    pub(super) transports: Transports,
 }
 
 impl Deferred {
@@ -60,7 +60,7 @@ impl Deferred {
     fn next(&self) -> Option<&(Contact, Option<PeerId>)> {
         (self.running() < self.wanted && self.lookups.len() < MAX_LOOKUPS).then_some(())?;
         self.providers.iter().find(|(it, _)| {
-            (it.addrs.is_empty() || it.usable(self.dials_quic).any(is_name)) && !self.lookups.contains_key(&it.id)
+            (it.addrs.is_empty() || it.usable(self.transports).any(is_name)) && !self.lookups.contains_key(&it.id)
         })
     }
 }

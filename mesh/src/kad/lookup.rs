@@ -2,7 +2,7 @@
 
 use alloc::{collections::BTreeMap, vec::Vec};
 
-use septa_core::{Multiaddr, PeerId, machine::Wish, node::Scope};
+use septa_core::{Multiaddr, PeerId, machine::Wish, multiaddr::Transports, node::Scope};
 
 use super::{
     Contact, K,
@@ -30,7 +30,7 @@ pub(super) struct Lookup {
     target: Point,
     candidates: BTreeMap<Distance, Candidate>,
     requests: usize,
-    pub(super) dials_quic: bool,
+    pub(super) transports: Transports,
 }
 
 #[derive(Debug)]
@@ -101,7 +101,7 @@ impl Candidate {
 
 impl Lookup {
     pub(super) fn new(target: Point) -> Self {
-        Self { target, candidates: BTreeMap::new(), requests: 0, dials_quic: false }
+        Self { target, candidates: BTreeMap::new(), requests: 0, transports: Transports::default() }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -113,7 +113,7 @@ impl Lookup {
         let (addrs, names) = Default::default();
         let new = Candidate { id: contact.id, state: State::New, addrs, tried: 0, names, names_tried: 0 };
         let Candidate { addrs, names, .. } = self.candidates.entry(self.distance(&contact.id)).or_insert(new);
-        for addr in contact.usable(self.dials_quic) {
+        for addr in contact.usable(self.transports) {
             let is_new = addrs.iter().all(|(known, _)| known != addr);
             if is_new && addrs.len() < MAX_CANDIDATE_ADDRS && has_ip(addr) {
                 addrs.push((addr.clone(), source));

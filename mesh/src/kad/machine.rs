@@ -11,6 +11,7 @@ use septa_core::{
     Instant, Multiaddr, PeerId, ProtocolId, Role, Seed, SeedStream,
     machine::{Arrival, Exchange, Failure, InboundLimits, Inquiry, Limits, Protocol, Question, Reply, Violation, Wish},
     metrics::{Histogram, Metrics, Tally},
+    multiaddr::Transports,
     node::{Dialed, Rate, Scope},
     protocol::identify::RemoteInfo,
 };
@@ -44,7 +45,7 @@ pub struct Kademlia {
     pub(super) local: Contact,
     /// The local address at which a public peer has last dialed this node through its NAT, while the node has it.
     pub(super) open_port: Option<Multiaddr>,
-    pub(super) dials_quic: bool,
+    pub(super) transports: Transports,
     pub(super) rng: SeedStream,
     pub(super) neighbours: BTreeMap<PeerId, Neighbour>,
     /// Neighbours that the table may want, once they have answered.
@@ -77,7 +78,7 @@ impl Kademlia {
             config,
             local: Contact { id: local, addrs: Vec::new() },
             open_port: None,
-            dials_quic: false,
+            transports: Transports::default(),
             rng: seed.public_stream(),
             neighbours: BTreeMap::new(),
             unprobed: BTreeSet::new(),
@@ -99,10 +100,10 @@ impl Kademlia {
         }
     }
 
-    /// Sets whether the node can dial QUIC. Otherwise peers with only such addresses are not asked, and end no search.
+    /// Sets the transports that the node can dial. Peers with only other addresses are not asked, and end no search.
     #[doc(hidden)]
-    pub fn set_dials_quic(&mut self, dials_quic: bool) {
-        self.dials_quic = dials_quic;
+    pub fn set_transports(&mut self, transports: Transports) {
+        self.transports = transports;
     }
 
     /// Limits how fast peers can ask this server.

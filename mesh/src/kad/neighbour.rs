@@ -29,7 +29,7 @@ pub(super) struct Neighbour {
 
 impl Neighbour {
     pub(super) fn new(connection_info: &Arrival) -> Self {
-        let scope = Scope::of(&connection_info.remote).unwrap_or(Scope::Global);
+        let scope = connection_info.scope();
         let dialed_at = (connection_info.role == Role::Dialer).then(|| connection_info.remote.clone());
         let is_local_private =
             connection_info.local.as_ref().and_then(Scope::of).is_some_and(|own| own < Scope::Global);

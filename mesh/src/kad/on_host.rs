@@ -33,7 +33,7 @@ impl Companion<Kademlia> for OwnAddrs {
     }
 
     fn drive(&mut self, now: Instant, carrier: &mut Carrier<Kademlia>, host: &mut Host) -> bool {
-        carrier.machine_mut().set_dials_quic(host.node().dials_quic());
+        carrier.machine_mut().set_transports(host.node().transports());
         carrier.machine_mut().set_addrs(now, &host.announced_addrs());
         false
     }

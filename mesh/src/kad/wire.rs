@@ -65,7 +65,7 @@ pub(crate) struct Message<'a> {
 /// Invalid peers and addresses are skipped: an honest server passes on what others have told it.
 pub(crate) fn decode(bytes: &[u8], scope: Scope) -> Result<Message<'_>, Violation> {
     let (mut kind, mut key, mut closer, mut providers) = (0, [].as_slice(), Vec::new(), Vec::new());
-    let (mut of_quic, mut others) = (Vec::new(), Vec::new());
+    let (mut without_tcp, mut others) = (Vec::new(), Vec::new());
     let read = Reader::new(bytes).try_for_each(|field| {
         match field? {
             (TYPE, value) => kind = value.uint64()?,
@@ -73,9 +73,9 @@ pub(crate) fn decode(bytes: &[u8], scope: Scope) -> Result<Message<'_>, Violatio
             (CLOSER, value) if closer.len() < MAX_CLOSER => closer.push(value.bytes()?),
             // Of a popular key, the providers that can be dialed may come after a hundred that cannot.
             (PROVIDER, value) if providers.len() < MAX_PROVIDERS => match decode_peer(value.bytes()?, scope) {
-                Some(provider) if provider.has_ip(false) => providers.push(provider),
-                Some(provider) if provider.has_ip(true) => {
-                    of_quic.extend(Some(provider).filter(|_| of_quic.len() < MAX_PROVIDERS));
+                Some(provider) if provider.has_ip(Default::default()) => providers.push(provider),
+                Some(provider) if provider.addrs.iter().any(super::contact::has_ip) => {
+                    without_tcp.extend(Some(provider).filter(|_| without_tcp.len() < MAX_PROVIDERS));
                 }
                 provider => others.extend(provider.filter(|_| others.len() < MAX_PROVIDERS)),
             },
@@ -87,7 +87,7 @@ pub(crate) fn decode(bytes: &[u8], scope: Scope) -> Result<Message<'_>, Violatio
     read.or_else(|_: protobuf::Error| is_truncated.then_some(()).ok_or(Violation))?;
     let kind = Kind::ALL.into_iter().find(|known| *known as u64 == kind).unwrap_or(Kind::Unknown);
     let closer = closer.into_iter().filter_map(|entry| decode_peer(entry, scope)).collect();
-    providers.extend(of_quic.into_iter().chain(others));
+    providers.extend(without_tcp.into_iter().chain(others));
     providers.truncate(MAX_PROVIDERS);
     Ok(Message { kind, key, closer, providers, is_truncated })
 }

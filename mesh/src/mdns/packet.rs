@@ -85,7 +85,7 @@ fn claims(service: &str, packet: &Packet<'_>) -> Vec<Claim> {
             let values = txt.iter_raw().filter(|(key, _)| is_address_key(key));
             claims.extend(values.filter_map(|(_, value)| {
                 let addr: Multiaddr = str::from_utf8(value?).ok()?.parse().ok()?;
-                let (transport, socket) = addr.socket()?;
+                let (transport, socket) = addr.socket().filter(|(transport, _)| !transport.is_websocket())?;
                 Some(Claim { peer: addr.peer_id()?, transport, addr: socket, ttl })
             }));
         }

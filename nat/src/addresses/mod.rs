@@ -185,6 +185,10 @@ impl Addresses {
 
     /// Whether an untested address counts as reachable. Not every server has every transport, so another one decides.
     fn is_presumed(&self, addr: &Socket) -> bool {
+        let shared = self.candidates.get(&Socket::tcp(addr.addr)).filter(|_| addr.transport.is_websocket());
+        if let Some(is_port_open) = shared.and_then(Verdict::is_reachable) {
+            return is_port_open;
+        }
         let others = self.candidates.iter().filter(|(it, _)| it.ip() == addr.ip() && it.transport != addr.transport);
         self.is_own_ip(addr.ip()) && others.filter_map(|(_, verdict)| verdict.is_reachable()).max().unwrap_or(true)
     }
@@ -240,7 +244,8 @@ impl Addresses {
 
     /// Whether the node can take part in a punch, or test an address, of this transport.
     pub(crate) fn has(&self, transport: Transport) -> bool {
-        transport == Transport::Tcp || self.listeners.iter().any(|listener| listener.transport == transport)
+        let listens = || self.listeners.iter().any(|listener| listener.transport == transport);
+        transport == Transport::Tcp || (transport == Transport::Quic && listens())
     }
 
     /// The TCP port from which relays are dialed.

@@ -179,6 +179,8 @@ impl Relay {
     /// The circuits to announce: through the address in use, and through the public ones that the relay has named.
     pub(super) fn circuits(&self, named: &[Multiaddr]) -> Vec<Multiaddr> {
         let is_private = |addr: &Multiaddr| addr.socket().is_some_and(|(_, addr)| !is_public(addr.ip()));
+        let for_pages = |addr: &&Multiaddr| addr.location().is_some_and(|it| it.transport.is_websocket());
+        let websocket = named.iter().filter(for_pages).filter(|it| !is_private(it)).max_by_key(|it| it.transport());
         let mut named: Vec<_> = named.iter().filter(|addr| addr.socket().is_some() && !is_private(addr)).collect();
         // Not every peer has QUIC.
         named.sort_by_key(|addr| addr.transport());
@@ -188,6 +190,9 @@ impl Relay {
                 addrs.push(addr);
             }
         }
+        // One more, because a web page can use no other.
+        let websocket = websocket.and_then(|addr| addr.with_peer(self.id).ok()).filter(|addr| !addrs.contains(addr));
+        addrs.extend(websocket);
         addrs.sort_by_key(is_private);
         addrs.iter().filter_map(Multiaddr::to_circuit).collect()
     }

@@ -27,7 +27,7 @@ use crate::{
     config::RelayConfig,
     context::Context,
     event::{CircuitId, Event},
-    public::is_public,
+    public::{is_public, scope_of},
     streams::{End, Key, Kind},
 };
 
@@ -281,7 +281,8 @@ fn label(refusal: Status) -> &'static str {
 ///
 /// Two hosts in one home cannot meet at their public address, and dial private ones only on this evidence.
 fn if_near(cx: &Context, peer: &PeerId, other: &PeerId) -> Vec<Multiaddr> {
-    let remote = |peer| cx.direct(peer).and_then(|link| link.remote);
+    // The IP of a web page or a proxy is no evidence.
+    let remote = |peer| cx.direct(peer).and_then(|link| link.remote.filter(|at| scope_of(at.addr) == Some(link.scope)));
     let both = remote(peer).zip(remote(other));
     let near = both.filter(|(one, other)| one.ip() == other.ip() || !(is_public(one.ip()) || is_public(other.ip())));
     // Only the IP matters, and a peer without QUIC reads no other form.

@@ -10,7 +10,7 @@ from typing import Self
 from weakref import WeakSet
 
 from . import events
-from ._addresses import dialable, multiaddr, split_listen
+from ._addresses import QUIC, dialable, multiaddr, split_listen
 from ._channel import Channel
 from ._driver import Driver
 from ._handlers import MAX_HANDLERS, RESOURCE_LIMIT, Handler, Handlers, log
@@ -35,18 +35,20 @@ class Node:
     """A libp2p node for asyncio. It runs inside `async with`, and belongs to that event loop and process.
 
     A `peer` is an address such as "/ip4/192.0.2.1/tcp/4001/p2p/12D3KooW...", also with ip6 or dns, or with
-    "/udp/4001/quic-v1" for QUIC. For a peer that is connected or was dialed before, its id is enough.
-    Every coroutine can be cancelled.
+    "/udp/4001/quic-v1" for QUIC or "/tcp/4001/ws" for a WebSocket. For a peer that is connected or was dialed before,
+    its id is enough. Every coroutine can be cancelled.
 
     Args:
         key: The private key, from `load_or_create_key` or `Node.key`. Default: a new one.
         listen: (host, port), "/ip4/0.0.0.0/tcp/4001", "/ip4/0.0.0.0/udp/4001/quic-v1", a list of such texts, or None
-            to only dial. Default: a free TCP port on loopback.
+            to only dial. "/ws" after a TCP port accepts WebSockets. Default: a free TCP port on loopback.
         serve: A handler for each protocol; see `Node.serve`. Default: only ping and identify.
         announce: The addresses that peers are told, without "/p2p/...". Default: those of `listen`.
         relays: The addresses of relays through which peers can reach this node. Default: none.
         bootstrap: Addresses to dial while the node has few connections. Default: none.
         mdns: Whether to find peers on the local network. To be found, listen on "0.0.0.0". Default: False.
+        allowed_origins: The sites whose web pages can open a WebSocket. Default: all.
+        trusted_proxies: The IPs or networks whose X-Forwarded-For names the client of a WebSocket. Default: none.
         on_event: A plain function that is called with each `events.PeerEvent`. Default: they are only logged.
         max_handlers: The most handlers that run at once. Further streams are reset. Default: 16384.
         settings: Limits and timeouts, such as max_streams=512; see `Host`.
@@ -63,6 +65,8 @@ class Node:
         relays: Sequence[str] | None = None,
         bootstrap: Sequence[str] | None = None,
         mdns: bool = False,
+        allowed_origins: Sequence[str] = (),
+        trusted_proxies: Sequence[str] = (),
         on_event: Callable[[events.PeerEvent], object] | None = None,
         max_handlers: int = MAX_HANDLERS,
         **settings: int,
@@ -77,6 +81,7 @@ class Node:
         self._listen, self._listen_quic = split_listen(listen)
         self._first_dials = " ".join([*(relays or []), *(bootstrap or [])])
         self._announced = announce
+        self._websocket = allowed_origins, trusted_proxies
         self._on_event = on_event
         self._handlers = Handlers(max_handlers)
         self._peers = Peers()
@@ -259,16 +264,16 @@ class Node:
         driver = self._driver = Driver(self._host, self._handle)
         try:
             bound = []
-            for address in self._listen:
-                self._servers.append(await driver.loop.create_server(lambda: Socket(driver.sockets), *address))
-                for socket in self._servers[-1].sockets:
-                    bound.append((socket.getsockname()[:2], False))
-                    if self._has_relays:
-                        share_port(socket)
-            bound += [(driver.udp.bind(*address, listen=True), True) for address in self._listen_quic]
+            for address, transports in self._listen:
+                server = await driver.loop.create_server(lambda: Socket(driver.sockets), *address)
+                self._servers.append(server)
+                bound += [(*socket.getsockname()[:2], it) for socket in server.sockets for it in transports]
+                self._host.websocket([multiaddr(*it) for it in bound], *self._websocket)
+                for socket in server.sockets if self._has_relays else ():
+                    share_port(socket)
+            bound += [(*driver.udp.bind(*address, listen=True), QUIC) for address in self._listen_quic]
+            listeners, self._addresses = [multiaddr(*it) for it in bound], [dialable(*it) for it in bound]
             driver.udp.prepare(self._first_dials)
-            listeners = [multiaddr(ip, port, is_quic=is_quic) for (ip, port), is_quic in bound]
-            self._addresses = [dialable(ip, port, is_quic=is_quic) for (ip, port), is_quic in bound]
             self._command().announce(listeners if self._announced is None else self._announced)
             if self._has_mdns:
                 self._multicast = Multicast(self._host, driver.poll_soon)

@@ -141,6 +141,8 @@ pub(super) fn is_false_accusation(error: &ProtocolError, is_tampered: bool) -> b
         }
         // What the wrong peer is told.
         ProtocolError::Tls(tls::Error::CertificateRefused(_)) => false,
+        // A reset or a refusal before the upgrade.
+        ProtocolError::WebSocket(septa_core::websocket::Error::NoResponse) => false,
         _ => !is_tampered,
     }
 }

@@ -187,7 +187,7 @@ impl Scenario for Network {
 
     fn transports(&self) -> &'static [Transport] {
         // The NAT of a dial fault stops only TCP. The scenario `relays` has routers.
-        if self.faults.contains(&Nat) { &[Transport::Tcp] } else { setup::TRANSPORTS }
+        if self.faults.contains(&Nat) { &[Transport::Tcp, Transport::WebSocket] } else { setup::TRANSPORTS }
     }
 
     fn menu(&self, nodes: u32) -> Menu {

@@ -13,7 +13,7 @@ use crate::{Menu, ids::ip_of, plan::FaultKind};
 pub(super) const PORT: u16 = 4001;
 
 /// For the scenarios that run over any of them.
-pub(super) const TRANSPORTS: &[Transport] = &[Transport::Tcp, Transport::Quic];
+pub(super) const TRANSPORTS: &[Transport] = &[Transport::Tcp, Transport::Quic, Transport::WebSocket];
 
 /// All ordered pairs of places, so that both nodes dial each other.
 pub(super) fn all_pairs(nodes: u32) -> impl Iterator<Item = (usize, usize)> {

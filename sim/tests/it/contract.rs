@@ -30,6 +30,7 @@ fn at_random() -> Ends {
 mod at_random {
     septa_driver::contract!(crate::contract::at_random());
     septa_driver::contract!(quic crate::contract::at_random());
+    septa_driver::contract!(websocket crate::contract::at_random());
     septa_driver::cluster_contract!(crate::contract::at_random());
     septa_driver::mesh_contract!(simulated crate::contract::at_random());
     septa_driver::udp_contract!(simulated crate::contract::at_random());

@@ -8,10 +8,17 @@ use std::{env, fs, path::Path};
 use septa_sim::{plan_of, play, suite};
 
 /// The number of golden runs.
-const LINES: usize = 29 + OVER_QUIC.len();
-/// Their seeds draw QUIC.
-const OVER_QUIC: [(&str, u64); 5] =
-    [("restart", 3), ("both-levels", 3), ("requests", 5), ("relays", 5), ("torn-storage", 24)];
+const LINES: usize = 29 + OVER_OTHERS.len();
+/// Their seeds draw QUIC, and the last two `/ws`.
+const OVER_OTHERS: [(&str, u64); 7] = [
+    ("restart", 3),
+    ("both-levels", 3),
+    ("requests", 5),
+    ("relays", 5),
+    ("torn-storage", 24),
+    ("both-levels", 6),
+    ("relays", 13),
+];
 
 #[test]
 fn the_golden_runs_are_what_they_were() {
@@ -34,8 +41,8 @@ fn chosen() -> impl Iterator<Item = (String, u64)> {
     [1, 8, 2, 16]
         .into_iter()
         .flat_map(of_seed)
-        .take(LINES - OVER_QUIC.len())
-        .chain(OVER_QUIC.map(|(name, seed)| (name.to_owned(), seed)))
+        .take(LINES - OVER_OTHERS.len())
+        .chain(OVER_OTHERS.map(|(name, seed)| (name.to_owned(), seed)))
 }
 
 fn line(name: &str, seed: u64) -> String {

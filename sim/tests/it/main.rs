@@ -16,3 +16,4 @@ mod recording;
 mod simulation;
 mod suite;
 mod udp;
+mod websocket;

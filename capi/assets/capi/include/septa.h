@@ -335,6 +335,14 @@ int septa_udp_socket(septa_host *host, const char *ip, uint16_t port, int listen
 int septa_udp_recv(septa_host *host, uint64_t now, uint64_t socket, const char *ip, uint16_t port, const uint8_t *data,
                    size_t len);
 
+/* ---- WebSocket. Any host dials "/tcp/4001/ws" on an ordinary socket. There is no "/tls/ws". ---- */
+
+/* Accepts WebSockets, after septa_start. `listeners` are the addresses that you have bound, such as
+ * "/ip4/0.0.0.0/tcp/4001/ws". Add the same without "/ws" to serve plain TCP on that port too. Report their sockets with
+ * septa_accepted_at. `origins` are the sites whose pages can connect, or "" for all. `proxies` are the IPs or networks
+ * whose X-Forwarded-For names the client, or "" for none. Spaces separate the entries. */
+int septa_websocket(septa_host *host, const char *listeners, const char *origins, const char *proxies);
+
 /* ---- Peers. An `address` is "/ip4/192.0.2.1/tcp/4001/p2p/12D3KooW...", or the same with ip6, dns, dns4 or dns6.
  * Through a relay it is the relay's address, "/p2p-circuit/p2p/" and the peer's id. If the relay limits circuits, the
  * peer counts as connected only once a hole is punched; if that fails, both ends get SEPTA_DIAL_FAILED.

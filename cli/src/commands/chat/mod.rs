@@ -58,15 +58,16 @@ pub(crate) async fn run(context: &Context, args: ChatArgs) -> Result<(), Failure
     let is_dialable = |address: &Multiaddr| super::is_dialable(address) || address.to_string().starts_with("/dnsaddr/");
     if let Some(address) = args.address.iter().find(|address| !is_dialable(address)) {
         return Err(Failure::usage(format_args!(
-            "{address} is neither a plain TCP address, one of /quic-v1, a relayed one nor /dnsaddr"
+            "{address} is not an address of TCP, /quic-v1, /ws or a relay, nor a /dnsaddr"
         )));
     }
     let listeners = args.listen.iter().map(|listen| &listen.address);
+    let websocket = crate::websocket::config(&args.websocket, listeners.clone())?;
     super::check_keylog(args.keylog.as_deref(), listeners.chain(&args.address).chain(&args.relays.relay))?;
     let server = Server::bind(context, &args.ssh).await?;
     let builder = context.node(context.identity(args.identity.as_deref())?, args.keylog.as_deref())?;
     let all_relays = Relays { relay: [&args.relays.relay[..], &network::borrowed_relays(&args)].concat() };
-    let node = context.build_node(all_relays.configure(builder))?;
+    let node = context.build_node(all_relays.configure(builder.websocket(websocket)))?;
     let (mut events, mut paths) = (node.events(), relays::path_events(&node));
     let listening = |address: Multiaddr| {
         context.output.json_only(|| json!({ "event": "listening", "address": address.to_string() }));

@@ -48,6 +48,7 @@ pub(crate) struct Options {
     /// Another valid key, which is not remembered.
     pub(crate) second_key: Option<Key>,
     pub(crate) listen: Vec<Multiaddr>,
+    pub(crate) websocket: septa_core::websocket::Config,
     pub(crate) announce: Vec<Multiaddr>,
     pub(crate) seeds: Vec<Multiaddr>,
     pub(crate) dht: Option<dht::Config>,
@@ -80,7 +81,8 @@ impl Service {
         let book = Arc::new(Book::open(home.book()).map_err(book_failure)?);
         let mut state = State::read(home)?;
         let identity = options.identity.as_deref().map_or_else(|| home.identity(), identity_file::load)?;
-        let builder = context.node(identity, None)?.announce(options.announce.clone());
+        let builder =
+            context.node(identity, None)?.announce(options.announce.clone()).websocket(options.websocket.clone());
         let node = context.start_node(builder.storage(book.clone()), book_failure).await?;
         let port = listen(&node, &options.listen, state.port).await?;
         options.key = home.group_key(options.key.as_ref())?;

@@ -32,6 +32,7 @@ error_codes!(CloseReason {
     Self::Protocol(ProtocolError::Noise(noise::Error::Decrypt) | ProtocolError::Tls(tls::Error::Decrypt)) => {
         ("lost", true)
     },
+    Self::Protocol(ProtocolError::WebSocket(error)) => error.classify(),
     Self::Protocol(_) => ("protocol_violation", false),
     Self::Local
     | Self::DrainTimeout

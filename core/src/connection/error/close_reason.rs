@@ -6,7 +6,7 @@ use core::fmt;
 use crate::{
     channel::handshake::{self, Party},
     connection::{codes::Named, error::RefuseReason},
-    multistream, noise, tls, yamux,
+    multistream, noise, tls, websocket, yamux,
 };
 
 /// Why a connection ended. Every handle to the connection reports the same reason.
@@ -157,6 +157,9 @@ pub enum ProtocolError {
     /// A rule of QUIC, as its library describes it.
     #[error("quic: {0}")]
     Quic(String),
+    /// A WebSocket did not open, or broke.
+    #[error(transparent)]
+    WebSocket(#[from] websocket::Error),
 }
 
 /// Displays the error, and blames the peer only if it broke the protocol.
@@ -171,6 +174,7 @@ impl fmt::Display for InWords<'_> {
                 refusal @ (tls::Error::Certificate(_) | tls::Error::CertificateRefused(_) | tls::Error::Alert(_)),
             ) => refusal.fmt(f),
             ProtocolError::Multistream(foreign @ multistream::Error::NotLibp2p(_)) => foreign.fmt(f),
+            ProtocolError::WebSocket(error) => error.fmt(f),
             broken => write!(f, "the peer broke the protocol: {broken}"),
         }
     }

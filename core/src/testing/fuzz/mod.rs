@@ -34,6 +34,7 @@ pub(crate) mod scripted_node;
 mod signed_record;
 #[cfg(feature = "tls")]
 mod tls;
+mod websocket;
 mod world;
 mod yamux_header;
 mod yamux_session;
@@ -87,6 +88,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "tls_certificate", run: tls_certificate, max_heap: 64 * KIB },
     #[cfg(feature = "tls")]
     Target { name: "tls_record", run: tls_record, max_heap: 128 * KIB },
+    Target { name: "websocket", run: websocket::websocket, max_heap: 128 * KIB },
     Target { name: "yamux_header", run: yamux_header, max_heap: 256 * KIB },
     Target { name: "yamux_session", run: yamux_session, max_heap: 16 * 1024 * KIB },
     Target { name: "connection_bytes", run: connection_bytes, max_heap: 4 * 1024 * KIB },

@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::future::{OptionFuture, join, join_all};
 use septa_core::{
-    Multiaddr, Role,
+    Role,
     channel::handshake::{Party, Rejection},
     connection::{CloseReason, DialSecurity, HandshakeMode, Security, codes},
     multiaddr::Transport,
@@ -111,7 +111,7 @@ pub fn a_dial_fails_with_its_reason(ends: &Ends) {
         let [DialFailure::Closed(reason)] = &impostor[..] else { panic!("{impostor:?}") };
         assert!(reason.to_string().starts_with("another peer answered"), "{reason}");
         // Over UDP, a closed port is a silent one.
-        if pair.transport == Transport::Tcp {
+        if pair.transport != Transport::Quic {
             let closed = pair.listener.listen(any_port()).await.unwrap().local_addr().unwrap();
             let refused = alice.connect(&of(closed, 9)).await.unwrap_err();
             // Another test can have taken the port.
@@ -142,13 +142,13 @@ pub fn a_silent_peer_is_given_up(ends: &Ends) {
             return end([&alice, &bob]).await;
         }
         let mut silent = pair.listener.listen(any_port()).await.unwrap();
-        let addr = Multiaddr::from_socket_addr(silent.local_addr().unwrap()).with_peer(bob.id).unwrap();
+        let addr = pair.transport.at(silent.local_addr().unwrap()).with_peer(bob.id).unwrap();
         let failures = alice.connect(&addr).await.unwrap_err();
         let [DialFailure::Closed(of_dialer)] = &failures[..] else { panic!("{failures:?}") };
         // The TCP connection was established.
         poll_fn(|cx| silent.poll_accept(cx)).await.unwrap();
 
-        let _silent = pair.dialer.connect(bob.addr.socket_addr().unwrap()).await.unwrap();
+        let _silent = pair.dialer.connect(bob.addr.socket().unwrap().1).await.unwrap();
         let failed = |event| if let Event::HandshakeFailed { reason, .. } = event { Some(reason) } else { None };
         for reason in [of_dialer.clone(), bob.event(failed).await] {
             assert_eq!(reason, CloseReason::UpgradeTimeout);

@@ -39,7 +39,7 @@ pub(super) async fn fill(from: &Subject, to: &Subject, stream: &mut Stream) -> B
         quiet = if data.len() < before { 0 } else { quiet + 1 };
     }
     let taken = MUCH - data.len();
-    let most = if to.addr.socket_addr().is_some() { MOST } else { MOST_OVER_QUIC };
+    let most = if to.addr.transport() == Some(septa_core::multiaddr::Transport::Quic) { MOST_OVER_QUIC } else { MOST };
     assert!(taken <= most, "{taken} bytes were taken and not read");
     data
 }

@@ -1,6 +1,7 @@
 //! Searches among slow, dead and lying peers.
 
 use alloc::{collections::BTreeSet, format};
+use septa_core::multiaddr::Transport;
 
 use super::*;
 
@@ -200,7 +201,7 @@ fn providers_that_cannot_be_dialed_do_not_end_a_search_and_come_last() {
 #[test]
 fn a_provider_with_only_quic_ends_the_search_of_a_node_that_has_it() {
     let (s, provider) = (&mut Scene::knowing(&by_distance(25)), with_addr(100, "/ip4/10.0.0.9/udp/1/quic-v1"));
-    s.node.set_dials_quic(true);
+    s.node.set_transports([Transport::Tcp, Transport::Quic].into_iter().collect());
     s.find(Target::Holders(key()), 1);
     s.run(SECOND, |_, _| Some(Ok(message(&[], core::slice::from_ref(&provider)))));
     assert_eq!((&*s.found, s.learned.len()), (&[100][..], 1));

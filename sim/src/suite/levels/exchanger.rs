@@ -209,6 +209,9 @@ impl Exchanger {
 
 impl Application for Exchanger {
     fn started(&mut self, cx: &mut Context<'_>) {
+        let listeners = Vec::from_iter(cx.listening().iter().map(|addr| self.transport.at(*addr)));
+        cx.node().enable_websocket(Default::default());
+        cx.node().set_listeners(&listeners);
         self.timer(cx);
     }
 

@@ -162,6 +162,10 @@ async fn try_run(network: &Arc<Network>, place: usize, boot: Boot) -> Result<(),
     if place == RELAY {
         return Ok(());
     }
+    // Holes are punched with plain TCP, which shares the port.
+    if network.security.transport.is_websocket() {
+        node.listen(&Multiaddr::from_socket_addr((Ipv4Addr::UNSPECIFIED, PORT).into())).await?;
+    }
     network.keep_next(place, &node);
     let channel = node.channel("numbers")?;
     boot.runtime.spawn("receiver", Box::pin(receive(network.clone(), place, channel.clone())));

@@ -1,0 +1,66 @@
+//! The settings of WebSocket listeners and dialers.
+
+use alloc::{format, string::String, sync::Arc};
+use core::net::IpAddr;
+
+use super::tls::Tls;
+use crate::node::Prefix;
+
+/// Settings of WebSocket connections. Cheap to clone.
+#[derive(Clone, Default, Debug)]
+pub struct Config {
+    pub(super) origins: Option<Arc<[String]>>,
+    proxies: Arc<[Prefix]>,
+    tls: Option<Arc<dyn Tls>>,
+}
+
+impl Config {
+    /// Accepts only the web pages of these origins, such as `https://example.com`. Default: all.
+    ///
+    /// An entry without a scheme stands for both. Programs send no origin, or any, so the list does not keep them out.
+    #[must_use]
+    pub fn allowed_origins(self, origins: impl IntoIterator<Item: AsRef<str>>) -> Self {
+        let origins = origins.into_iter().flat_map(|text| ["https", "http"].map(|it| origin_of(text.as_ref(), it)));
+        Self { origins: Some(origins.collect()), ..self }
+    }
+
+    /// Names the reverse proxies in front of a node. Default: none.
+    ///
+    /// For their connections, limits, bans and scope go by the last entry of `X-Forwarded-For`. A proxy that passes
+    /// this header on unchanged lets its clients choose their IP.
+    #[must_use]
+    pub fn trusted_proxies(self, proxies: impl IntoIterator<Item = Prefix>) -> Self {
+        Self { proxies: proxies.into_iter().collect(), ..self }
+    }
+
+    /// Adds `/tls/ws`. Default: none, but an async node with the feature `wss` brings its own.
+    #[must_use]
+    pub fn with_tls(self, tls: Arc<dyn Tls>) -> Self {
+        Self { tls: Some(tls), ..self }
+    }
+
+    /// Returns the argument of [`with_tls`](Self::with_tls).
+    pub fn tls(&self) -> Option<&dyn Tls> {
+        self.tls.as_deref()
+    }
+
+    pub(crate) fn is_proxy(&self, ip: IpAddr) -> bool {
+        self.proxies.iter().any(|proxies| proxies.contains(ip))
+    }
+
+    pub(super) fn allows(&self, origin: &str) -> bool {
+        self.origins.as_ref().is_none_or(|origins| origins.iter().any(|it| it.eq_ignore_ascii_case(origin)))
+    }
+}
+
+/// Reduces a URL to the origin that a browser sends for it: no path, and no default port.
+fn origin_of(url: &str, default_scheme: &str) -> String {
+    let url = url.trim().to_ascii_lowercase();
+    // The origin of a file or a sandboxed frame.
+    if url == "null" {
+        return url;
+    }
+    let (scheme, rest) = url.split_once("://").unwrap_or((default_scheme, &url));
+    let host = rest.split(['/', '?', '#']).next().unwrap_or(rest);
+    format!("{scheme}://{}", host.strip_suffix(if scheme == "https" { ":443" } else { ":80" }).unwrap_or(host))
+}

@@ -1,0 +1,21 @@
+//! WebSocket (RFC 6455) below the libp2p upgrade: `/ws` and `/tls/ws`.
+//!
+//! The framing is a part of [`Connection`](crate::Connection), so an event loop needs only its TCP sockets. Turn it on
+//! with [`Node::enable_websocket`](crate::node::Node::enable_websocket), or for a connection without a node with
+//! [`Link::over_websocket`](crate::Link::over_websocket). An async node has it already.
+
+mod config;
+mod error;
+pub(crate) mod frame;
+mod framing;
+mod http;
+#[cfg(test)]
+mod tests;
+mod tls;
+
+pub use config::Config;
+pub use error::Error;
+#[doc(hidden)]
+pub use framing::Remote;
+pub(crate) use framing::{End, Framing, Setup};
+pub use tls::{Tls, TlsSession};

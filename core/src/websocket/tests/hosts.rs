@@ -1,0 +1,170 @@
+//! Admission, scope and dialing of WebSockets, on hosts.
+
+use std::{format, string::String, time::Duration, vec::Vec};
+
+use crate::{
+    ConnectionId, Multiaddr,
+    host::{Action, Output},
+    node::{self, BanSubject, Endpoints, Intent, Scope},
+    testing::{
+        self,
+        hosts::{Net, addr, peer},
+    },
+    websocket::{
+        Config,
+        http::{MAX_HEAD, MAX_HEADERS},
+    },
+};
+
+const REQUEST: &str = "GET /x HTTP/1.1\r\nupgrade: WebSocket\r\nConnection: keep-alive, upgrade\r\n\
+    Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
+const PROXY: &str = "127.0.0.1";
+
+fn parse(text: &str) -> Multiaddr {
+    text.parse().unwrap()
+}
+
+/// Two hosts, of which the first serves these suffixes on its port.
+fn net(config: Config, served: &[&str]) -> Net {
+    let limits = node::Config { max_per_prefix: 2, max_pending_per_prefix: 2, ..Default::default() };
+    let mut net = Net::new(2, 1, &limits, &Default::default(), &testing::providers()[0]);
+    net.hosts.iter_mut().for_each(|host| host.node_mut().enable_websocket(config.clone()));
+    let listeners = Vec::from_iter(served.iter().map(|suffix| parse(&format!("/ip4/0.0.0.0/tcp/4001{suffix}"))));
+    net.hosts[0].node_mut().set_listeners(&listeners);
+    net
+}
+
+/// Returns the connection and the response. `None` if the socket is refused before it is read.
+fn send(net: &mut Net, from: &str, head: &str) -> Option<(ConnectionId, String)> {
+    let (host, mut out, mut response) = (&mut net.hosts[0], [0; 64], String::new());
+    let endpoints = Endpoints { local: addr(0), remote: parse(&format!("/ip4/{from}/tcp/9")) };
+    let id = host.handle_accepted(net.now, endpoints).ok()?;
+    host.handle_recv(net.now, id, &mut head.as_bytes().to_vec());
+    while let Some(output) = host.poll(net.now, &mut out) {
+        if let Output::Transmit(transmit) = output {
+            response += str::from_utf8(&out[..transmit.len]).unwrap();
+            host.handle_sent(net.now, transmit.id, &[]);
+        }
+    }
+    Some((id, response))
+}
+
+fn status(net: &mut Net, from: &str, headers: &str) -> Option<u16> {
+    send(net, from, &format!("{REQUEST}{headers}\r\n")).map(|(_, response)| response[9..12].parse().unwrap())
+}
+
+fn behind(proxy: &str) -> Config {
+    Config::default().trusted_proxies([format!("{proxy}/32").parse().unwrap()])
+}
+
+#[test]
+fn a_head_is_taken_up_to_its_limits() {
+    let padded = |len: usize| format!("X: {}\r\n", "a".repeat(len - REQUEST.len() - 7));
+    for (headers, expected) in [
+        (padded(MAX_HEAD), 101),
+        (padded(MAX_HEAD + 1), 431),
+        ("X: a\r\n".repeat(MAX_HEADERS - 4), 101),
+        ("X: a\r\n".repeat(MAX_HEADERS - 3), 431),
+        ("Sec-WebSocket-Version: 8\r\n".into(), 426),
+    ] {
+        assert_eq!(status(&mut net(Config::default(), &["/ws"]), PROXY, &headers), Some(expected));
+    }
+    let response = |head: &str| send(&mut net(Config::default(), &["", "/ws"]), PROXY, head).unwrap().1;
+    assert!(response("HEAD / HTTP/1.0\n\n").starts_with("HTTP/1.1 426"));
+    // The example of RFC 6455, section 1.3.
+    assert!(response(&format!("{REQUEST}\r\n")).ends_with(" s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n"));
+}
+
+#[test]
+fn only_the_listed_origins_get_in() {
+    for (origin, expected) in [
+        ("https://a.test", 101),
+        ("http://a.test", 403),
+        ("https://a.test.evil.test", 403),
+        ("http://b.test:8080", 101),
+        ("http://b.test", 403),
+        ("null", 403),
+    ] {
+        let net = &mut net(Config::default().allowed_origins([" HTTPS://A.test:443/chat", "b.test:8080"]), &["/ws"]);
+        assert_eq!(status(net, PROXY, &format!("Origin: {origin}\r\n")), Some(expected), "{origin}");
+        assert_eq!(status(net, PROXY, ""), Some(101));
+    }
+}
+
+#[test]
+fn a_page_or_the_client_of_a_proxy_is_not_taken_for_this_machine() {
+    for (config, headers, scope) in [
+        (Config::default(), "", Scope::Machine),
+        (Config::default(), "Origin: https://a.test\r\n", Scope::Global),
+        (Config::default().allowed_origins(["a.test"]), "Origin: https://a.test\r\n", Scope::Network),
+        (Config::default(), "X-Forwarded-For: 127.0.0.1\r\n", Scope::Global),
+        (behind(PROXY), "", Scope::Global),
+        (behind(PROXY), "X-Forwarded-For: 127.0.0.1, unknown\r\n", Scope::Global),
+        (behind(PROXY), "X-Forwarded-For: ::1\r\nX-Forwarded-For: 127.0.0.1, [fd00::1]:5\r\n", Scope::Network),
+    ] {
+        let net = &mut net(config, &["/ws"]);
+        let (id, _) = send(net, PROXY, &format!("{REQUEST}{headers}\r\n")).unwrap();
+        assert_eq!(net.hosts[0].node().scope_of(id), Some(scope), "{headers}");
+    }
+}
+
+#[test]
+fn limits_and_bans_apply_to_the_client_of_a_trusted_proxy() {
+    let (proxy, stranger) = ("198.51.100.1", "198.51.100.2");
+    let (net, client) =
+        (&mut net(behind(proxy), &["", "/ws"]), |last| format!("X-Forwarded-For: 203.0.113.{last}\r\n"));
+    net.hosts[0].node_mut().ban(net.now, BanSubject::Prefix("203.0.113.9/32".parse().unwrap()), None).unwrap();
+    assert_eq!(
+        [1, 1, 1, 2, 9, 3].map(|last| status(net, proxy, &client(last)).unwrap()),
+        [101, 101, 503, 101, 403, 101]
+    );
+    assert_eq!([4, 9, 5].map(|last| status(net, stranger, &client(last))), [Some(101), Some(101), None]);
+    // Without a client, the proxy counts as itself.
+    let is_served = |_| !send(net, proxy, "\x13/multistream/1.0.0\n\x07/noise\n").unwrap().1.is_empty();
+    assert_eq!([1, 2, 3].map(is_served), [true, true, false]);
+}
+
+#[test]
+fn a_port_serves_the_listed_transports_and_closes_without_a_timeout() {
+    for served in [&[""][..], &["/ws"], &["", "/ws"]] {
+        for dialed in ["", "/ws"] {
+            let (mut net, addr) = (net(Config::default(), served), parse(&format!("{}{dialed}", addr(0))));
+            net.hosts[1].node_mut().dial_addr(net.now, &addr, Scope::Machine).unwrap();
+            net.wait(Duration::from_secs(5));
+            let node = net.hosts[0].node();
+            let local = node.connection_to(&peer(1)).map(|id| &node.endpoints(id).unwrap().local);
+            assert_eq!(local, served.contains(&dialed).then_some(&addr), "{served:?}");
+            net.hosts[1].node_mut().disconnect(net.now, peer(0));
+            assert!(net.run(Duration::from_millis(50), |net| net.sockets.is_empty()));
+        }
+    }
+}
+
+/// The first request to the event loop of a host that is told of these addresses, by a stranger or else by its user.
+fn first_request(prepare: fn(&mut node::Node), is_stranger: bool, addrs: &[&str]) -> String {
+    let mut net = Net::new(1, 1, &Default::default(), &Default::default(), &testing::providers()[0]);
+    let (node, mut addrs) = (net.hosts[0].node_mut(), Vec::from_iter(addrs.iter().map(|text| parse(text))));
+    prepare(node);
+    addrs.extract_if(.., |_| is_stranger).for_each(|addr| node.add_addr_from(net.now, &peer(2), peer(1), &addr));
+    node.add_peer(net.now, peer(1), &addrs, Intent::Persistent).unwrap();
+    let request = std::iter::from_fn(|| net.hosts[0].poll(net.now, &mut [0; 64])).find_map(|output| match output {
+        Output::Action(Action::Connect { addr, .. }) => Some(format!("connect {addr}")),
+        Output::Action(Action::Resolve { addr, .. }) => Some(format!("resolve {addr}")),
+        _ => None,
+    });
+    request.unwrap_or_default()
+}
+
+#[test]
+fn an_event_loop_is_asked_only_for_what_it_has() {
+    let (tcp, ws, name) = ("/ip4/192.0.2.1/tcp/1", "/ip4/192.0.2.1/tcp/2/ws", "/dns/a.test/tcp/3/tls/ws");
+    let (framing, page): (fn(&mut node::Node), _) =
+        (|node| node.enable_websocket(Config::default()), node::Node::delegate_websocket);
+    assert_eq!(first_request(|_| {}, true, &[ws, name]), "");
+    assert_eq!(first_request(|_| {}, false, &[ws]), format!("connect {ws}"));
+    assert_eq!(first_request(framing, true, &[name, ws]), "connect /ip4/192.0.2.1/tcp/2");
+    assert_eq!(first_request(framing, false, &[ws, tcp]), format!("connect {tcp}"));
+    assert_eq!(first_request(framing, false, &["/dns/a.test/tcp/3/ws"]), "resolve /dns/a.test/tcp/3");
+    assert_eq!(first_request(page, true, &[tcp, "/dns/a.test/tcp/3/ws", "/ip4/10.0.0.1/tcp/3/tls/ws"]), "");
+    assert_eq!(first_request(page, true, &[tcp, name]), format!("connect {name}"));
+}
