@@ -6,6 +6,7 @@
 
 #[cfg(feature = "aws-lc-rs")]
 mod aws_lc;
+mod chacha_poly;
 mod rust_crypto;
 #[cfg(test)]
 mod tests;
