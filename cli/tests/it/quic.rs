@@ -16,10 +16,10 @@ fn relay(home: &Folder, listen: &str) -> (Running, Reader, Reader) {
 
 #[test]
 fn each_command_that_dials_says_which_transport_it_used() {
-    let mut listen =
-        Listen::start(&["--listen", "127.0.0.1:0,quic://127.0.0.1:0,ws://127.0.0.1:0", "--echo", ECHO, "--perf"]);
-    let addresses = [listen.address.clone(), listen.lines.after("LISTENING "), listen.lines.after("LISTENING ")];
-    for (address, name) in addresses.iter().zip(["TCP", "QUIC", "WebSocket"]) {
+    for (scheme, name) in [("", "TCP"), ("quic://", "QUIC"), ("ws://", "WebSocket")] {
+        // One listener would refuse so many handshakes from one host.
+        let listen = Listen::start(&["--listen", &format!("{scheme}127.0.0.1:0"), "--echo", ECHO, "--perf"]);
+        let address = &listen.address;
         for words in [
             &["ping", address, "--count", "1"][..],
             &["identify", address],

@@ -9,31 +9,36 @@ use crate::node::Prefix;
 /// Settings of WebSocket connections. Cheap to clone.
 #[derive(Clone, Default, Debug)]
 pub struct Config {
-    pub(super) origins: Option<Arc<[String]>>,
-    proxies: Arc<[Prefix]>,
+    pub(super) allowed_origins: Option<Arc<[String]>>,
+    trusted_proxies: Arc<[Prefix]>,
     tls: Option<Arc<dyn Tls>>,
 }
 
+// A node and its links have had these traits before they held a `dyn Tls`, which only creates sessions.
+impl core::panic::UnwindSafe for Config {}
+impl core::panic::RefUnwindSafe for Config {}
+
 impl Config {
-    /// Accepts only the web pages of these origins, such as `https://example.com`. Default: all.
+    /// Accepts only the web pages of these origins, such as `https://example.com`. Without a list, all.
     ///
     /// An entry without a scheme stands for both. Programs send no origin, or any, so the list does not keep them out.
+    /// Default: none.
     #[must_use]
     pub fn allowed_origins(self, origins: impl IntoIterator<Item: AsRef<str>>) -> Self {
         let origins = origins.into_iter().flat_map(|text| ["https", "http"].map(|it| origin_of(text.as_ref(), it)));
-        Self { origins: Some(origins.collect()), ..self }
+        Self { allowed_origins: Some(origins.collect()), ..self }
     }
 
-    /// Names the reverse proxies in front of a node. Default: none.
+    /// Names the reverse proxies in front of a node.
     ///
     /// For their connections, limits, bans and scope go by the last entry of `X-Forwarded-For`. A proxy that passes
-    /// this header on unchanged lets its clients choose their IP.
+    /// this header on unchanged lets its clients choose their IP. Default: none.
     #[must_use]
     pub fn trusted_proxies(self, proxies: impl IntoIterator<Item = Prefix>) -> Self {
-        Self { proxies: proxies.into_iter().collect(), ..self }
+        Self { trusted_proxies: proxies.into_iter().collect(), ..self }
     }
 
-    /// Adds `/tls/ws`. Default: none, but an async node with the feature `wss` brings its own.
+    /// Adds `/tls/ws`. An async node with the feature `wss` brings its own. Default: none.
     #[must_use]
     pub fn with_tls(self, tls: Arc<dyn Tls>) -> Self {
         Self { tls: Some(tls), ..self }
@@ -45,11 +50,11 @@ impl Config {
     }
 
     pub(crate) fn is_proxy(&self, ip: IpAddr) -> bool {
-        self.proxies.iter().any(|proxies| proxies.contains(ip))
+        self.trusted_proxies.iter().any(|proxies| proxies.contains(ip))
     }
 
     pub(super) fn allows(&self, origin: &str) -> bool {
-        self.origins.as_ref().is_none_or(|origins| origins.iter().any(|it| it.eq_ignore_ascii_case(origin)))
+        self.allowed_origins.as_ref().is_none_or(|origins| origins.iter().any(|it| it.eq_ignore_ascii_case(origin)))
     }
 }
 

@@ -201,7 +201,7 @@ impl Framing {
                 return Err(Error::Origin(origin.chars().take(QUOTED_ORIGIN).collect()));
             }
             // A page connects from its visitor's machine, but acts for a site that can be anywhere.
-            self.remote.min_scope = if self.config.origins.is_some() { Scope::Network } else { Scope::Global };
+            self.remote.min_scope = if self.config.allowed_origins.is_some() { Scope::Network } else { Scope::Global };
         }
         self.remote.forwarded_for = request.forwarded_for.filter(|_| self.is_proxy);
         self.await_admission(request.response, self.is_proxy || request.is_proxied);

@@ -50,12 +50,13 @@ pub use ends::Ends;
 #[doc(hidden)]
 macro_rules! contract {
     (quic $ends:expr) => {
-        $crate::contract! { @any_transport $ends.over_quic(), quic, }
+        $crate::contract! { @any_transport $ends.over_quic(), quic, [] [a_relayed_connection_becomes_direct] }
     };
+    // WebSockets punch no holes.
     (websocket $ends:expr) => {
-        $crate::contract! { @any_transport $ends.over_websocket(), websocket, the_dialer_chooses_the_security }
+        $crate::contract! { @any_transport $ends.over_websocket(), websocket, [the_dialer_chooses_the_security] [] }
     };
-    (@any_transport $ends:expr, $outer:ident, $($more:ident)*) => {
+    (@any_transport $ends:expr, $outer:ident, [$($more:ident)*] [$($punching:ident)*]) => {
         $crate::contract! { @nodes $ends, $outer,
             connections {
                 $($more)*
@@ -87,7 +88,7 @@ macro_rules! contract {
             }
             relays {
                 streams_and_channels_pass_through_a_relay
-                a_relayed_connection_becomes_direct
+                $($punching)*
             }
             channels {
                 messages_arrive_whole_and_in_order_both_ways
@@ -116,7 +117,7 @@ macro_rules! contract {
         }
     };
     ($ends:expr) => {
-        $crate::contract! { @any_transport $ends, nodes, the_dialer_chooses_the_security }
+        $crate::contract! { @any_transport $ends, nodes, [the_dialer_chooses_the_security] [a_relayed_connection_becomes_direct] }
         $crate::contract! { @cases $ends,
             runtime {
                 timers_fire_from_their_deadline_on

@@ -158,7 +158,8 @@ impl EndpointBuilder {
         self
     }
 
-    /// Sets the allowed origins of WebSocket listeners. Only a node uses trusted proxies. Default: any origin.
+    /// Sets the allowed origins of WebSocket listeners. Only a node uses trusted proxies.
+    /// Default: [`websocket::Config::default`].
     #[must_use]
     pub fn websocket(mut self, config: websocket::Config) -> Self {
         self.websocket = config;

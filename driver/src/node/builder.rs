@@ -211,7 +211,8 @@ impl NodeBuilder {
         self
     }
 
-    /// Sets the allowed origins and the trusted proxies of WebSocket listeners. Default: any origin, and no proxy.
+    /// Sets the allowed origins and the trusted proxies of WebSocket listeners.
+    /// Default: [`websocket::Config::default`].
     #[must_use]
     pub fn websocket(mut self, config: websocket::Config) -> Self {
         self.endpoint = self.endpoint.websocket(config);

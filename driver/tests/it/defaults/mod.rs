@@ -14,8 +14,10 @@ use sources::Documented;
 use values::{Value, agrees};
 
 /// Settings without a value to compare: `RateLimits` has two presets, a seed does not print its bytes, the
-/// protocols of gossip are a list of constants, and a cluster has two fields named `max_bytes`.
-const NOT_COMPARED: [&str; 5] = [
+/// protocols of gossip are a list of constants, a cluster has two fields named `max_bytes`, and TLS is opaque.
+const NOT_COMPARED: [&str; 7] = [
+    "::Config::with_tls",
+    "Builder::websocket_certificate",
     "gossip::config::Config::protocols",
     "::RateLimits::prefix",
     "::RateLimits::overall",
@@ -45,6 +47,7 @@ fn defaults() -> Vec<Value> {
         Value::new("inbound_connects", &node::RateLimits::inbound_connects()),
         Value::of::<node::ScoreConfig>(),
         Value::of::<septa_core::requests::CircuitBreaker>(),
+        Value::of::<septa_core::websocket::Config>(),
         Value::of::<testing::PairConfig>(),
         Value::of::<yamux::Config>(),
         Value::of::<yamux::KeepAlive>(),

@@ -16,7 +16,7 @@ fn printed(host: &str, peer: &str) -> Vec<Multiaddr> {
             format!("/{ip}/udp/4001/quic"),
             format!("/{ip}/udp/4001/quic-v1/webtransport/certhash/{hash}/certhash/{hash}"),
             format!("/{ip}/udp/4001/webrtc-direct/certhash/{hash}"),
-            format!("/{ip}/tcp/4001/tls/sni/{host}.libp2p.direct/ws"),
+            format!("/{ip}/tcp/4001/tls/sni/{host}.libp2p.direct/http"),
         ]
     };
     let foreign = ["ip4/127.0.0.1", "ip4/203.0.113.1", "ip6/::1", "ip6/2001:db8::1"].into_iter().flat_map(of);
