@@ -52,16 +52,12 @@ func run(args []string) error {
 	if len(args) == 6 && args[3] == "dht" && args[5] == "lab" {
 		options = natOptions(args[2], nil)
 	}
-	if os.Getenv("INTEROP_QUIC") != "" {
-		// By default it refuses 200 streams of one protocol, and tests no UDP address until its own dials have worked.
-		options = append(options, libp2p.ResourceManager(&network.NullResourceManager{}), libp2p.UDPBlackHoleSuccessCounter(nil))
-	}
 	security := noiseOnly
 	hasTLS := len(args) > 3 && args[3] == "tls"
 	if hasTLS {
 		security = tlsOption(args[4:])
 	}
-	node, err := libp2p.New(append(options, libp2p.Identity(key), security)...)
+	node, err := libp2p.New(append(options, libp2p.Identity(key), security, transportOption)...)
 	if err != nil {
 		return err
 	}
@@ -110,14 +106,6 @@ func run(args []string) error {
 	return lines.Err()
 }
 
-// listenAddr is an address of TCP, or of QUIC if INTEROP_QUIC is set.
-func listenAddr(ip, port string) string {
-	if os.Getenv("INTEROP_QUIC") != "" {
-		return fmt.Sprintf("/ip4/%s/udp/%s/quic-v1", ip, port)
-	}
-	return fmt.Sprintf("/ip4/%s/tcp/%s", ip, port)
-}
-
 // An Ed25519 key comes from the seed, so that a restarted node is the same peer.
 func identity(keyType, seed string) (crypto.PrivKey, error) {
 	types := map[string]int{"rsa": crypto.RSA, "secp256k1": crypto.Secp256k1, "ecdsa": crypto.ECDSA}
@@ -150,6 +138,9 @@ func command(node host.Host, words []string) (string, error) {
 		}
 		return "", node.Connect(ctx, *info)
 	}
+	if len(words) == 1 && words[0] == "sunk" {
+		return <-sunk, nil
+	}
 	if len(words) < 2 {
 		return "", fmt.Errorf("unknown command: %q", words)
 	}
@@ -165,6 +156,8 @@ func command(node host.Host, words []string) (string, error) {
 		return identified(node, id)
 	case words[0] == "interrupt" && len(words) == 3:
 		return "", interruptAll(ctx, node, id, words[2])
+	case words[0] == "send-and-close" && len(words) == 3:
+		return "", sendAndClose(ctx, node, id, words[2])
 	case words[0] == "exchange" && len(words) == 6:
 		return exchangeAll(ctx, node, id, words[2], words[3:])
 	}

@@ -57,6 +57,7 @@ func serve(node host.Host) {
 		_, err := stream.Write(pattern(replyLength))
 		return err
 	})
+	handle("sink", sink)
 	handle("unread", func(network.Stream) error { return nil })
 }
 

@@ -1,5 +1,6 @@
 // What the nodes of js-libp2p 3 and 2 share: the commands of interop/README.md and the protocols that they serve. It
 // imports no libp2p, as each has its own.
+import './node20.js'
 import { createInterface } from 'node:readline'
 
 /**
@@ -17,6 +18,7 @@ import { createInterface } from 'node:readline'
  * @property {string} address
  * @property {(address: string) => Promise<unknown>} dial
  * @property {(peer: string) => Promise<unknown>} ping
+ * @property {(peer: string) => Promise<unknown>} disconnect
  * @property {(peer: string) => Promise<string>} identify
  * @property {(peer: string, protocol: string) => Promise<Duplex>} open
  * @property {Commands} [commands]  Further commands, by their first word.
@@ -43,6 +45,9 @@ async function collect (source) {
   return Buffer.concat(chunks)
 }
 
+/** @type {PromiseWithResolvers<number | string>} */
+const sunk = Promise.withResolvers()
+
 /** @type {Record<string, (stream: Duplex) => Promise<void>>} */
 export const handlers = {
   [protocol('echo')]: stream => stream.sink(stream.source),
@@ -50,6 +55,10 @@ export const handlers = {
   [protocol('reply')]: async stream => {
     await stream.source[Symbol.asyncIterator]().next()
     await stream.sink([pattern(REPLY_LENGTH)])
+  },
+  [protocol('sink')]: async stream => {
+    sunk.resolve(await collect(stream.source).then(all => all.equals(pattern(all.length)) ? all.length : 'changed', String))
+    await stream.close()
   },
   [protocol('unread')]: stream => stream.close()
 }
@@ -110,6 +119,13 @@ async function command (node, words) {
     case 'dial': await node.dial(argument); return ''
     case 'ping': await node.ping(argument); return ''
     case 'identify': return node.identify(argument)
+    case 'sunk': return sunk.promise
+    case 'send-and-close': {
+      const stream = await node.open(argument, protocol('sink'))
+      await stream.sink([pattern(Number(words[2]))])
+      await node.disconnect(argument)
+      return ''
+    }
     case 'exchange': {
       const [length, streams, rounds] = numbers.map(Number)
       let total = 0

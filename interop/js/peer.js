@@ -12,6 +12,7 @@ import { createLibp2p } from 'libp2p'
 import { handlers, identified, obey } from './commands.js'
 
 const [keyType, seed, port, mode, ...options] = process.argv.slice(2)
+const isWebSocket = process.env.INTEROP_TRANSPORT === 'tcp/PORT/ws'
 const nat = mode === 'nat' ? await import('./nat.js') : undefined
 const tls = mode === 'tls' ? await import('./tls.js') : undefined
 const layer = mode === 'gossip' ? await import('./gossip.js') : mode === 'dht' ? await import('./dht.js') : nat
@@ -23,8 +24,8 @@ const privateKey = keyType === 'ed25519'
 
 const node = await createLibp2p({
   privateKey,
-  addresses: { listen: [`/ip4/127.0.0.1/tcp/${port}`] },
-  transports: [tcp()],
+  addresses: { listen: [`/ip4/127.0.0.1/tcp/${port}${isWebSocket ? '/ws' : ''}`] },
+  transports: [isWebSocket ? (await import('@libp2p/websockets')).webSockets() : tcp()],
   connectionEncrypters: [tls?.encrypter(options) ?? noise()],
   streamMuxers: [yamux()],
   services: { identify: identify(), ping: ping(), ...(layer && { layer: /** @type {any} */ (layer.service(options)) }) },
@@ -62,6 +63,7 @@ await obey({
   address: node.getMultiaddrs()[0].toString(),
   dial: address => node.dial(multiaddr(address)),
   ping: peer => node.services.ping.ping(peerIdFromString(peer)),
+  disconnect: peer => node.hangUp(peerIdFromString(peer)),
   identify: identified(node),
   commands: tls?.commands(node) ?? layer?.commands(node.services.layer, node),
   open: async (peer, protocol) => {

@@ -38,6 +38,7 @@ await obey({
   address: node.getMultiaddrs()[0].toString(),
   dial: address => node.dial(multiaddr(address)),
   ping: peer => node.services.ping.ping(peerIdFromString(peer)),
+  disconnect: peer => node.hangUp(peerIdFromString(peer)),
   identify: identified(node),
   open: (peer, protocol) => node.dialProtocol(peerIdFromString(peer), protocol)
 })

@@ -3,11 +3,11 @@
 
 use std::{error::Error, fmt::Display, str::FromStr};
 
-use futures::{AsyncRead, AsyncWrite, future::try_join_all};
+use futures::{AsyncRead, AsyncWrite, AsyncWriteExt as _, future::try_join_all};
 use libp2p::StreamProtocol;
 use tokio::io::{AsyncBufReadExt as _, BufReader, stdin};
 
-use crate::{exchange, rust_peer::with_sources};
+use crate::{SINK, exchange, rust_peer::with_sources};
 
 /// The error of a failed command.
 pub type Failure = Box<dyn Error + Send + Sync>;
@@ -73,6 +73,12 @@ async fn command(node: &impl Node, line: &str) -> Result<String, Failure> {
             }
             Ok(total.to_string())
         }
+        ["send-and-close", peer, length] => {
+            let mut stream = node.open(peer, SINK).await?;
+            stream.write_all(&exchange::pattern(number(length)?)).await?;
+            stream.close().await?;
+            node.execute(&["disconnect", peer]).await
+        }
         _ => node.execute(&words).await,
     }
 }
@@ -81,10 +87,8 @@ fn number(word: &str) -> Result<usize, Failure> {
     usize::from_str(word).map_err(|error| format!("{word}: {error}").into())
 }
 
-/// The address on which a peer listens: one of TCP, or of QUIC if `INTEROP_QUIC` is set.
+/// The address on which a peer listens: one of TCP, unless `INTEROP_TRANSPORT` has another form.
 pub fn listen_addr(ip: &str, port: &str) -> String {
-    match std::env::var_os("INTEROP_QUIC") {
-        Some(_) => format!("/ip4/{ip}/udp/{port}/quic-v1"),
-        None => format!("/ip4/{ip}/tcp/{port}"),
-    }
+    let transport = std::env::var("INTEROP_TRANSPORT").unwrap_or_else(|_| "tcp/PORT".to_owned());
+    format!("/ip4/{ip}/{}", transport.replace("PORT", port))
 }

@@ -12,6 +12,7 @@ mod rsa_key;
 mod rust_peer;
 mod serve;
 mod tls;
+mod websocket;
 
 pub use exchange::ECHO;
 pub use rsa_key::rsa_key;

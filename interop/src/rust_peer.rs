@@ -1,4 +1,4 @@
-//! A rust-libp2p node: TCP with Noise or TLS and Yamux, QUIC, ping, identify and the protocols of [`crate::serve`].
+//! A rust-libp2p node: TCP with Noise or TLS, WebSocket, QUIC, ping, identify and the protocols of [`crate::serve`].
 //!
 //! # Wire behaviour of this release
 //!
@@ -386,7 +386,9 @@ fn build(keypair: Keypair, config: &RustPeerConfig, events: EventLog) -> Swarm<B
     match config.tls {
         None => {
             let builder = builder.with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default);
-            let builder = builder.expect("a fresh key signs").with_quic().with_behaviour(behaviour);
+            let builder = builder.expect("a fresh key signs").with_quic();
+            let Ok(builder) = builder.with_other_transport(crate::websocket::transport);
+            let builder = builder.with_behaviour(behaviour);
             builder.expect("no behaviour fails").with_swarm_config(limits).build()
         }
         Some(settings) => {

@@ -2,7 +2,7 @@
 
 use libp2p::{StreamProtocol, identity::Keypair, multiaddr::Protocol};
 use septa_interop::{
-    Event, RustPeer, RustPeerConfig, TlsConfig, WAIT,
+    Event, RustPeer, RustPeerConfig, SINK, TlsConfig, WAIT,
     commands::{Failure, Node, listen_addr, obey, unknown},
     dht, gossip, nat, rsa_key,
 };
@@ -65,6 +65,7 @@ impl Node for Peer {
             ["muxer", peer] => self.muxer(peer).await,
             ["disconnect", peer] => Ok(self.0.disconnect(peer.parse()?).await.map(|()| String::new())?),
             ["end", peer] => self.end(peer),
+            ["sunk"] => self.sunk().await,
             _ => Err(unknown(words)),
         }
     }
@@ -96,6 +97,16 @@ impl Peer {
             _ => None,
         });
         Ok(if started.await? { "multistream-select" } else { "early" }.to_owned())
+    }
+
+    async fn sunk(&self) -> Result<String, Failure> {
+        let served = self.0.wait_for(WAIT, |event| match event {
+            Event::StreamServed { protocol, bytes, error, .. } if *protocol == SINK => {
+                Some(error.clone().unwrap_or_else(|| bytes.to_string()))
+            }
+            _ => None,
+        });
+        Ok(served.await?)
     }
 
     fn end(&self, peer: &str) -> Result<String, Failure> {

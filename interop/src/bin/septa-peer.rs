@@ -1,16 +1,22 @@
 //! A Septa node with default settings, controlled line by line like the other peers.
 
+use futures::AsyncReadExt as _;
 use libp2p::StreamProtocol;
 use septa_core::{Identity, PeerId, ProtocolId, Seed};
 use septa_driver::{Connection, Node as Septa, Stream, node::IncomingStreams};
 use septa_interop::{
+    SINK,
     commands::{Failure, Node, listen_addr, obey},
     dht,
     exchange::{self, ECHO, REPLY, UNREAD, WHOLE},
     gossip, nat,
 };
+use tokio::sync::Mutex;
 
-struct Peer(Septa);
+struct Peer {
+    node: Septa,
+    sinks: Mutex<IncomingStreams>,
+}
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() -> Result<(), Failure> {
@@ -22,12 +28,15 @@ async fn main() -> Result<(), Failure> {
         return Err(format!("Septa has no keys of the type {key_type}").into());
     }
     let identity = Identity::generate(Seed::from_bytes([seed.parse()?; 32]));
-    let (builder, ip) = match rest {
+    let (mut builder, ip) = match rest {
         [layer, options @ ..] if layer == "nat" => {
             (nat::septa::configure(Septa::builder(identity), &nat::Options::new(options))?, "0.0.0.0")
         }
         _ => (Septa::builder(identity), "127.0.0.1"),
     };
+    if let Some(file) = std::env::var_os("INTEROP_CERTIFICATE") {
+        builder = builder.websocket_certificate(&file, &file);
+    }
     let node = septa_tokio::build_node(builder)?;
     let addr = listen_addr(ip, port).parse()?;
     match rest {
@@ -38,8 +47,9 @@ async fn main() -> Result<(), Failure> {
     for protocol in [ECHO, WHOLE, REPLY, UNREAD] {
         tokio::spawn(serve(node.accept(ProtocolId::new(protocol.as_ref())?)?, protocol));
     }
+    let sinks = Mutex::new(node.accept(ProtocolId::new(SINK.as_ref())?)?);
     let addr = node.listen(&addr).await?;
-    obey(&Peer(node), addr).await
+    obey(&Peer { node, sinks }, addr).await
 }
 
 async fn serve(mut streams: IncomingStreams, protocol: StreamProtocol) {
@@ -54,9 +64,21 @@ async fn serve(mut streams: IncomingStreams, protocol: StreamProtocol) {
 }
 
 impl Peer {
+    async fn sunk(&self) -> Result<String, Failure> {
+        let mut stream = self.sinks.lock().await.next().await.ok_or("the node has shut down")?.stream;
+        let mut received = Vec::new();
+        match stream.read_to_end(&mut received).await {
+            Ok(length) if received == exchange::pattern(length) => {
+                _ = stream.finish();
+                Ok(length.to_string())
+            }
+            end => Err(format!("changed or cut after {} bytes: {end:?}", received.len()).into()),
+        }
+    }
+
     fn connection(&self, peer: &str) -> Result<Connection, Failure> {
         let peer: PeerId = peer.parse()?;
-        self.0.connection(&peer).ok_or_else(|| format!("not connected to {peer}").into())
+        self.node.connection(&peer).ok_or_else(|| format!("not connected to {peer}").into())
     }
 }
 
@@ -64,7 +86,7 @@ impl Node for Peer {
     type Stream = Stream;
 
     async fn dial(&self, addr: &str) -> Result<(), Failure> {
-        self.0.connect_to(&addr.parse()?).await?;
+        self.node.connect_to(&addr.parse()?).await?;
         Ok(())
     }
 
@@ -75,11 +97,13 @@ impl Node for Peer {
                 let info = self.connection(peer)?.identify().await?.info;
                 Ok(format!("{} {:?}", info.agent_version.unwrap_or_default(), info.protocols))
             }
-            _ => nat::septa::command(&self.0, words).await,
+            ["sunk"] => self.sunk().await,
+            ["disconnect", peer] => Ok(self.node.disconnect(peer.parse()?).map(|()| String::new())?),
+            _ => nat::septa::command(&self.node, words).await,
         }
     }
 
     async fn open(&self, peer: &str, protocol: StreamProtocol) -> Result<Stream, Failure> {
-        Ok(self.0.open_stream(&peer.parse()?, &[ProtocolId::new(protocol.as_ref())?]).await?)
+        Ok(self.node.open_stream(&peer.parse()?, &[ProtocolId::new(protocol.as_ref())?]).await?)
     }
 }

@@ -39,6 +39,7 @@ pub async fn run(keypair: Keypair, addr: Multiaddr, is_server: bool) -> Result<(
         .with_tokio()
         .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)?
         .with_quic()
+        .with_other_transport(crate::websocket::transport)?
         .with_behaviour(|_| Behaviour { kad, identify, ping: ping::Behaviour::default() })?
         .build();
     swarm.listen_on(addr)?;

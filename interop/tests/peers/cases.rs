@@ -77,6 +77,22 @@ pub(crate) async fn echoes_16_mebibytes(pair: &mut Pair) {
     pair.exchange("echo", 16 * MIB, 1, 1, 16 * MIB).await;
 }
 
+pub(crate) async fn the_dialer_closes_right_after_16_mebibytes(pair: &mut Pair) {
+    send_and_close(&mut pair.dialer, &mut pair.listener).await;
+}
+
+pub(crate) async fn the_listener_closes_right_after_16_mebibytes(pair: &mut Pair) {
+    // A dial can return before the listener knows of the connection.
+    pair.dialer.ask(&format!("exchange {} echo 1 1 1", pair.listener.id())).await;
+    send_and_close(&mut pair.listener, &mut pair.dialer).await;
+}
+
+async fn send_and_close(sender: &mut Peer, receiver: &mut Peer) {
+    let command = format!("send-and-close {} {}", receiver.id(), 16 * MIB);
+    let (_, received) = tokio::join!(sender.ask(&command), receiver.ask("sunk"));
+    assert_eq!(received, (16 * MIB).to_string(), "from {sender:?} to {receiver:?}");
+}
+
 pub(crate) async fn loses_no_byte_of_1000_replies(pair: &mut Pair) {
     pair.exchange("reply", 1, 1, 1000, 1000 * 5000).await;
 }

@@ -39,6 +39,12 @@ impl Kubo {
         Self::start_after(&[quic, &format!("key rotate --oldkey old --type {key_type}")], "dht").await
     }
 
+    /// Starts a daemon that listens only on `/ws`, and has the command `p2p`.
+    pub(crate) async fn start_on_websocket() -> Self {
+        let websocket = r#"config --json Addresses.Swarm ["/ip4/127.0.0.1/tcp/0/ws"]"#;
+        Self::start_after(&[websocket, "config --bool Experimental.Libp2pStreamMounting true"], "none").await
+    }
+
     async fn start_after(further_steps: &[&str], routing: &str) -> Self {
         let home = TempDir::new().unwrap();
         // The profile `test` listens on free ports of loopback, and switches off mDNS and port mapping.

@@ -21,7 +21,9 @@ mod peer;
 mod quic;
 mod request_response;
 mod tls;
+mod transport;
 mod wait;
+mod websocket;
 
 /// Names a test for each peer, each end that dials and each case: `go::septa_dials::pings`.
 macro_rules! table {

@@ -1,8 +1,14 @@
 //! Runs a case in a network of its own.
 
-use std::{env, path::Path, thread};
+use std::{env, path::Path, thread, time::Duration};
 
-use tokio::process::Command;
+use tokio::{
+    net::TcpStream,
+    process::{Child, Command},
+    time::{Instant, sleep},
+};
+
+use crate::peer::ANSWER;
 
 /// Runs the current test again under `netns`, where it runs `case`.
 pub(crate) async fn isolated(case: impl Future<Output = ()>) {
@@ -25,4 +31,14 @@ pub(crate) async fn rerun(command: &mut Command, case: impl Future<Output = ()>)
     let text = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success() && text.contains("1 passed"), "{text}");
     text.lines().filter_map(|line| line.strip_prefix("measured: ")).for_each(|figure| println!("{name}: {figure}"));
+}
+
+/// Starts a server in the network of a case, and waits until it accepts connections on `port`.
+pub(crate) async fn server(command: &mut Command, port: u16) -> Child {
+    let (mut server, start) = (command.kill_on_drop(true).spawn().unwrap(), Instant::now());
+    while TcpStream::connect(("127.0.0.1", port)).await.is_err() {
+        assert!(server.try_wait().unwrap().is_none() && start.elapsed() < ANSWER, "{command:?} does not listen");
+        sleep(Duration::from_millis(10)).await;
+    }
+    server
 }

@@ -1,7 +1,6 @@
 //! Peers as processes that are asked line by line.
 
 use std::{
-    cell::Cell,
     fmt,
     path::Path,
     process::Stdio,
@@ -9,24 +8,17 @@ use std::{
     time::Duration,
 };
 
+use septa_core::Multiaddr;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, Lines},
     process::{Child, ChildStdout, Command},
     time::timeout,
 };
 
+use crate::transport::{TRANSPORT, Transport, variables};
+
 /// The bound of an answer; far above what the slowest case needs on a busy machine.
 pub(crate) const ANSWER: Duration = Duration::from_secs(90);
-
-thread_local! {
-    /// Whether the peers of the current test listen on QUIC instead of TCP. Each test has its own thread.
-    pub(crate) static IS_QUIC: Cell<bool> = const { Cell::new(false) };
-}
-
-/// The part of an address after the IP, for the transport of the current test.
-pub(crate) fn transport(port: u16) -> String {
-    if IS_QUIC.get() { format!("udp/{port}/quic-v1") } else { format!("tcp/{port}") }
-}
 
 /// The programs that can be started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -80,7 +72,12 @@ impl Program {
         match self {
             Self::Go => Command::new(built("go")),
             Self::Helia => script(Path::new("node"), "helia/peer.js"),
-            Self::Js => script(Path::new("node"), "js/peer.js"),
+            Self::Js => {
+                let mut node = Command::new("node");
+                // Node.js 20 cannot dial `/ws` without it.
+                node.arg("--experimental-websocket").arg(here.join("js/peer.js"));
+                node
+            }
             Self::Js2 => script(Path::new("node"), "js2/peer.js"),
             Self::OldGo => Command::new(built("old_go")),
             Self::Py => script(&built("py/bin/python"), "py/peer.py"),
@@ -145,7 +142,7 @@ impl Peer {
             .map_or_else(|| program.command(), |host| on(host, &program.command()))
             .args([key, &seed.to_string(), &port.to_string()])
             .args(options.split_whitespace())
-            .envs(IS_QUIC.get().then_some(("INTEROP_QUIC", "1")))
+            .envs(variables())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -165,7 +162,10 @@ impl Peer {
         let mut peer = Self { program, host, seed, process, options, answers, errors, addr: String::new() };
         let ready = peer.answer("start").await;
         peer.addr = ready.strip_prefix("ready ").unwrap_or_else(|| panic!("{peer:?} says {ready}")).to_owned();
-        assert_eq!(peer.addr.contains("/quic-v1"), IS_QUIC.get(), "{}", peer.addr);
+        // A peer that ignores the variable would pass its cases over TCP.
+        if TRANSPORT.get() != Transport::Tcp {
+            assert_eq!(peer.addr.parse::<Multiaddr>().unwrap().transport(), Some(TRANSPORT.get()), "{}", peer.addr);
+        }
         peer
     }
 

@@ -6,37 +6,12 @@ use crate::{
     peer::{Peer, Program},
 };
 
-/// Names a test for each call.
-macro_rules! over_quic {
-    ($($name:ident: $call:expr,)*) => {$(
-        #[tokio::test]
-        async fn $name() {
-            crate::peer::IS_QUIC.set(true);
-            $call.await;
-        }
-    )*};
-}
-pub(crate) use over_quic;
-
-macro_rules! both_roles {
-    ($program:ident: $($case:ident)*) => {$(
-        mod $case {
-            use crate::{cases, peer::Program::$program};
-
-            over_quic! {
-                septa_dials: cases::septa_dials($program, cases::$case),
-                septa_listens: cases::septa_listens($program, cases::$case),
-            }
-        }
-    )*};
-}
-
 macro_rules! table {
     ($($peer:ident: $program:ident)*) => {$(
         mod $peer {
-            use crate::{cases, gossip, peer::Program::{$program, Septa}};
+            use crate::{cases, gossip, peer::Program::{$program, Septa}, transport::{both_roles, over}};
 
-            both_roles! { $program:
+            both_roles! { Quic, $program:
                 each_learns_who_the_other_is
                 echoes_of_nothing_to_a_mebibyte
                 echoes_16_mebibytes
@@ -44,7 +19,7 @@ macro_rules! table {
                 two_hundred_streams_at_once
                 a_handler_may_close_without_reading
             }
-            over_quic! {
+            over! { Quic:
                 every_key_type: cases::every_key_type($program),
                 both_dial_at_once: cases::both_dial_at_once($program),
                 an_idle_connection_stays: super::an_idle_connection_stays($program),
@@ -65,9 +40,9 @@ table! {
 
 /// Its quic-go panics as a listener when it is built with a current Go, so it only dials.
 mod old_go {
-    use crate::{cases, peer::Program::OldGo};
+    use crate::{cases, peer::Program::OldGo, transport::over};
 
-    over_quic! {
+    over! { Quic:
         echoes_16_mebibytes: cases::septa_listens(OldGo, cases::echoes_16_mebibytes),
         loses_no_byte_of_1000_replies: cases::septa_listens(OldGo, cases::loses_no_byte_of_1000_replies),
     }

@@ -4,6 +4,7 @@ mod program;
 mod quic;
 mod routers;
 mod stock;
+mod websocket;
 
 use std::{env, time::Duration};
 
@@ -11,7 +12,8 @@ use tokio::{process::Command, time::Instant};
 
 use crate::{
     netns::rerun,
-    peer::{IS_QUIC, Peer, Program, transport},
+    peer::{Peer, Program},
+    transport::{TRANSPORT, Transport, transport},
 };
 
 const RELAY_IP: &str = "192.0.0.101";
@@ -24,7 +26,7 @@ async fn between(kinds: [&str; 2], case: impl Future<Output = ()>) {
 fn lab(kinds: [&str; 2]) -> Command {
     let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/lab/run"));
     // Otherwise a punch over TCP could be what succeeds.
-    command.args(kinds).envs(IS_QUIC.get().then_some(("NO_TCP", "1")));
+    command.args(kinds).envs((TRANSPORT.get() == Transport::Quic).then_some(("NO_TCP", "1")));
     command
 }
 

@@ -1,15 +1,15 @@
 //! The same routers over QUIC. They drop TCP here.
 
 use super::{between, routers::path};
-use crate::quic::over_quic;
+use crate::transport::over;
 
 /// Checks the path for each end that dials.
 macro_rules! rows {
     ($($name:ident: $kinds:expr, [$first:literal, $second:literal] => $path:literal,)*) => {$(
         mod $name {
-            use super::{over_quic, row};
+            use super::{over, row};
 
-            over_quic! {
+            over! { Quic:
                 first_dials: row($kinds, [$first, $second], $path),
                 second_dials: row($kinds, [$second, $first], $path),
             }
@@ -33,7 +33,7 @@ rows! {
     late_home: ["late", "restricted"], ["a", "b"] => "direct",
 }
 
-over_quic! {
+over! { Quic:
     routers_that_accept_strangers_leave_a_working_path: between(["accepting", "accepting"], async { _ = path(["a", "b"]).await }),
     a_channel_runs_through_the_change_of_path: super::routers::channel_through_the_change_of_path(),
 }
@@ -46,10 +46,10 @@ macro_rules! stock {
                 stock::{HOMES, punched, relayed},
             },
             peer::Program::{Septa, $program},
-            quic::over_quic,
+            transport::over,
         };
 
-        over_quic! {
+        over! { Quic:
             relays_for_septa: between(HOMES, relayed([Septa, $program, Septa])),
             is_relayed_by_septa: between(HOMES, relayed([$program, Septa, $program])),
             punches_as_dialer: between(HOMES, punched([$program, Septa, Septa])),
@@ -61,7 +61,7 @@ macro_rules! stock {
 mod go {
     stock!(Go);
 
-    over_quic! {
+    over! { Quic:
         tests_the_addresses_of_septa: crate::nat::stock::go_tests_septa(),
         has_its_addresses_tested_by_septa: crate::nat::stock::septa_tests_go(),
     }

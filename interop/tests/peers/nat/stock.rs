@@ -9,8 +9,8 @@ use crate::{
     peer::{
         ANSWER, Peer,
         Program::{self, Go, Js, Rust, Septa},
-        transport,
     },
+    transport::transport,
     wait::until_listed,
 };
 
