@@ -20,6 +20,7 @@ mod netns;
 mod peer;
 mod quic;
 mod request_response;
+mod suite;
 mod tls;
 mod transport;
 mod wait;
