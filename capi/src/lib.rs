@@ -4,6 +4,8 @@
 //! addresses are text. [`Guard`] protects it from callers that Rust's rules do not bind. The module `ffi` exports both
 //! to C, and `septa.h` has the full contract of each call.
 //!
+//! On `wasm32-unknown-unknown`, the WebSockets of a page take the place of TCP, UDP and name lookups.
+//!
 //! ```
 //! use septa_capi::{BUFFER, Event, Host};
 //!
@@ -16,6 +18,7 @@
 //! ```
 #![deny(clippy::undocumented_unsafe_blocks, unsafe_op_in_unsafe_fn)]
 
+#[cfg_attr(target_os = "unknown", allow(dead_code, reason = "a page has its own rules for dialing"))]
 mod address;
 mod error;
 mod event;

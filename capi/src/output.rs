@@ -79,6 +79,22 @@ pub enum Output {
         /// The number of bytes.
         len: usize,
     },
+    /// Open a WebSocket. Answer with [`Host::connected`] or [`Host::failed`].
+    #[cfg(target_os = "unknown")]
+    ConnectUrl {
+        /// The socket.
+        socket: u64,
+        /// A `ws:` or `wss:` URL.
+        url: String,
+    },
+    /// A dial of [`Host::connect_anonymous`] has ended.
+    #[cfg(target_os = "unknown")]
+    Dialed {
+        /// The result of that call.
+        address: septa_core::Multiaddr,
+        /// The peer that is there.
+        outcome: crate::Result<PeerId>,
+    },
 }
 
 /// A result of [`Host::receive`].

@@ -38,6 +38,22 @@ impl Default for Settings {
 }
 
 impl Settings {
+    /// Returns the defaults of a page, whose memory never shrinks and which cannot punch holes.
+    #[cfg(target_os = "unknown")]
+    pub(crate) fn of_page() -> Self {
+        const MIB: usize = 1024 * 1024;
+        let memory = yamux::MemoryPool::new(yamux::MemoryLimits { window_loans: 32 * MIB, hard_cap: 64 * MIB });
+        let yamux = yamux::Config {
+            max_streams: 128,
+            max_window: 16 * MIB as u32,
+            memory_budget: 64 * MIB,
+            memory,
+            ..Default::default()
+        };
+        let nat = septa_nat::Config { hole_punching: false, allow_limited_relays: true, ..Default::default() };
+        Self { yamux, nat, max_held_streams: 4096, ..Self::default() }
+    }
+
     // Inlined, the search by name is unrolled, and LLVM's constraint elimination then takes minutes at opt-level 3.
     #[inline(never)]
     fn fields(&mut self) -> Vec<(&'static str, Field<'_>)> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use septa_core::{Instant, ProtocolId, channel::Channel, host, machine::Protocol};
 
 use super::{
-    MAX_PROTOCOLS, Running,
+    HAS_MACHINES, MAX_PROTOCOLS, Running,
     mailboxes::{Key, Kind},
 };
 use crate::{ErrorKind, Output, Result};
@@ -68,6 +68,9 @@ impl Running {
             if let Some(output) = self.pending.pop_front() {
                 return Some(output);
             }
+            if !HAS_MACHINES {
+                return None;
+            }
             let id = self.announcing.take()?;
             let output = match self.mailboxes.find(&Key::Machine(id)).map(|(_, mailbox)| mailbox.kind.clone()) {
                 Some(Kind::Channel(channel)) => {
@@ -94,7 +97,9 @@ impl Running {
     /// Closes the topics. Channels and connections follow once the queued messages have left.
     pub(super) fn begin_shutdown(&mut self) {
         if let Phase::Running = self.phase {
-            self.mesh.into_iter().for_each(|mesh| self.core[mesh].close(self.now));
+            if HAS_MACHINES && let Some(mesh) = self.mesh {
+                self.core[mesh].close(self.now);
+            }
             self.phase = Phase::Lingering { until: self.now.saturating_add(LINGER), is_mesh_busy: self.mesh.is_some() };
             self.end_lingering();
         }

@@ -4,20 +4,26 @@ mod channels;
 mod machines;
 mod mailboxes;
 mod messages;
+#[cfg(target_os = "unknown")]
+mod page;
 mod peers;
 mod polling;
 mod relays;
 mod requests;
+#[cfg(not(target_os = "unknown"))]
 mod sockets;
 mod streams;
+#[cfg(not(target_os = "unknown"))]
+mod system;
 mod topics;
+#[cfg(not(target_os = "unknown"))]
 mod udp;
 
 use std::{
     collections::{BTreeMap, VecDeque},
     fmt,
     sync::Arc,
-    time::{Duration, SystemTime},
+    time::Duration,
 };
 
 #[cfg(feature = "aws-lc-rs")]
@@ -27,22 +33,20 @@ use septa_core::crypto::RustCrypto as Crypto;
 use septa_core::{
     Identity, Instant, Multiaddr, PeerId, ProtocolId, Seed,
     host::{self, MachineId},
-    node::{AttemptId, Node},
+    node::Node,
     noise::Credentials,
     protocol::{identify, ping},
 };
 use septa_mesh::topics::Mesh;
-use septa_quic::Quic;
-use septa_tls::Tls;
 use zeroize::Zeroizing;
 
+#[cfg(target_os = "unknown")]
+use page as platform;
 pub use peers::InfoField;
+#[cfg(not(target_os = "unknown"))]
+use system as platform;
 
-use crate::{
-    ErrorKind, Output, Result,
-    address::{is_dialable, parse},
-    settings::Settings,
-};
+use crate::{ErrorKind, Output, Result, address::parse, settings::Settings};
 
 /// Maximum number of served protocols, and of names of channels and requests. Bounds the size of identify, which any
 /// peer can request.
@@ -52,6 +56,8 @@ pub const MAX_ANNOUNCED: usize = 32;
 /// Maximum number of unanswered lookups; beyond it, the oldest is forgotten. Stops redials from filling the memory of a
 /// program whose resolver never answers.
 pub const MAX_LOOKUPS: usize = 4096;
+/// Whether the build has channels, requests, topics and relays. Tests of it let the compiler drop their code.
+const HAS_MACHINES: bool = cfg!(any(not(target_os = "unknown"), feature = "web-machines"));
 
 /// A libp2p node without I/O. Each method has the contract of the function of the same name in `septa.h`.
 ///
@@ -81,11 +87,14 @@ struct Running {
     /// The latest `now` seen.
     now: Instant,
     /// The sockets that the program knows, by the bits of their connection id. The node's limits bound them.
-    sockets: BTreeMap<u64, sockets::Socket>,
+    sockets: BTreeMap<u64, platform::Socket>,
     /// Sockets that have room for their rest, each at most once.
+    #[cfg(not(target_os = "unknown"))]
     flushable: VecDeque<u64>,
+    #[cfg(not(target_os = "unknown"))]
     udp: udp::Udp,
-    lookups: BTreeMap<u64, (AttemptId, Multiaddr)>,
+    #[cfg(not(target_os = "unknown"))]
+    lookups: BTreeMap<u64, (septa_core::node::AttemptId, Multiaddr)>,
     /// By handle, which is also the stream's tag in the core.
     streams: BTreeMap<u64, streams::Held>,
     max_held_streams: usize,
@@ -110,12 +119,7 @@ struct Running {
 }
 
 impl Host {
-    /// Creates a host with a stored [`key`](Self::key) or a new one.
-    ///
-    /// Only tests pass a `seed`: it reveals all secrets of the host, and using it twice repeats nonces.
-    pub fn new(key: Option<&[u8]>, seed: Option<[u8; 32]>) -> Result<Self> {
-        let created = if seed.is_some() { Duration::ZERO } else { unix_time() };
-        let mut seed = seed.map(Seed::from_bytes).map_or_else(system_seed, Ok)?;
+    fn create(key: Option<&[u8]>, mut seed: Seed, created: Duration, settings: Settings) -> Result<Self> {
         let identity = match key {
             Some(key) => Identity::from_protobuf(key)
                 .map_err(|error| ErrorKind::Invalid.because(format_args!("the key cannot be used: {error}")))?,
@@ -129,7 +133,7 @@ impl Host {
         Ok(Self {
             identity: Arc::new(identity),
             seed,
-            settings: Settings::default(),
+            settings,
             discovery: topics::Discovery::default(),
             protocols: Vec::new(),
             info,
@@ -163,7 +167,7 @@ impl Host {
         if let Some(number) = self.protocols.iter().position(|served| *served == protocol) {
             return Ok(number);
         }
-        if self.running.as_ref().is_some_and(|running| running.is_served_by_machine(&protocol)) {
+        if HAS_MACHINES && self.running.as_ref().is_some_and(|running| running.is_served_by_machine(&protocol)) {
             return Err(ErrorKind::Invalid.because(format_args!("the host serves {protocol} itself")));
         }
         let number = self.protocols.len();
@@ -198,16 +202,17 @@ impl Host {
         let now = instant(now)?;
         let mut node = Node::new(self.settings.node(), self.peer_id(), now, self.seed.child("node"))
             .map_err(|errors| ErrorKind::Invalid.because(errors))?;
-        node.set_dialable(is_dialable);
+        #[cfg(not(target_os = "unknown"))]
         node.enable_websocket(Default::default());
+        #[cfg(target_os = "unknown")]
+        node.delegate_websocket();
+        node.set_dialable(platform::is_dialable);
         let mut config = self.settings.connection();
         config.protocols = self.protocols.iter().cloned().collect();
         let credentials = Credentials::new(&self.identity, Arc::new(Crypto), self.seed.child("noise"));
-        // The library follows no clock, so the dates of certificates are not checked.
-        let tls = Tls::new(self.identity.clone(), Arc::new(Crypto), self.seed.child("tls"));
-        let tls = Arc::new(tls.aes_instructions(septa_tls::has_aes_instructions()));
-        let credentials = Arc::new(credentials.with_tls(tls.clone()));
-        let mut core = septa_core::Host::new(node, config, credentials, now, self.seed.child("host"))
+        #[cfg(not(target_os = "unknown"))]
+        let (credentials, udp) = self.with_tls(credentials);
+        let mut core = septa_core::Host::new(node, config, Arc::new(credentials), now, self.seed.child("host"))
             .map_err(|errors| ErrorKind::Invalid.because(errors))?;
         // The credentials are those of this identity.
         let _ = core.sign_addrs(now, self.created, self.identity.clone());
@@ -215,7 +220,9 @@ impl Host {
             core,
             now,
             sockets: BTreeMap::new(),
+            #[cfg(not(target_os = "unknown"))]
             flushable: VecDeque::new(),
+            #[cfg(not(target_os = "unknown"))]
             lookups: BTreeMap::new(),
             streams: BTreeMap::new(),
             max_held_streams: self.settings.max_held_streams,
@@ -232,12 +239,13 @@ impl Host {
             announcing: None,
             pending: VecDeque::new(),
             phase: machines::Phase::Running,
-            udp: udp::Udp::new(Quic::new(tls, self.seed.child("quic"))),
+            #[cfg(not(target_os = "unknown"))]
+            udp,
         };
         if running.nat.relays.is_some() || running.nat.serve_relay.is_some() {
             running.start_nat()?;
         }
-        if self.discovery.bootstrap.is_some() || self.discovery.interfaces.is_some() {
+        if HAS_MACHINES && (self.discovery.bootstrap.is_some() || self.discovery.interfaces.is_some()) {
             running.start_mesh()?;
         }
         self.running = Some(running);
@@ -306,17 +314,4 @@ fn instant(now: u64) -> Result<Instant> {
         Ok(_) => Ok(Instant::from_nanos(now)),
         Err(_) => Err(ErrorKind::Invalid.because("now must be below 2^63 nanoseconds")),
     }
-}
-
-#[allow(clippy::disallowed_methods, reason = "this is the boundary where randomness enters")]
-fn system_seed() -> Result<Seed> {
-    let mut bytes = Zeroizing::new([0; 32]);
-    getrandom::fill(&mut *bytes)
-        .map_err(|error| ErrorKind::System.because(format_args!("the system gives no randomness: {error}")))?;
-    Ok(Seed::from_bytes(*bytes))
-}
-
-#[allow(clippy::disallowed_methods, reason = "this is the boundary where the date enters")]
-fn unix_time() -> Duration {
-    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
 }

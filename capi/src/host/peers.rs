@@ -7,12 +7,8 @@ use septa_core::{
     node::{BanSubject, DialError, Intent},
 };
 
-use super::{Host, Running};
-use crate::{
-    ErrorKind, Result,
-    address::{check_reachable, parse_target},
-    parse_peer,
-};
+use super::{Host, Running, platform::check_reachable};
+use crate::{ErrorKind, Result, address::parse_target, parse_peer};
 
 /// A part of a peer's description of itself.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -102,7 +98,9 @@ impl Running {
     /// Puts a peer and its address into the book. A kept peer stays kept.
     fn add_peer(&mut self, target: &str, intent: Intent) -> Result<PeerId> {
         let (peer, address) = parse_target(target)?;
-        address.iter().try_for_each(|address| check_reachable(address).and_then(|()| self.check_transport(address)))?;
+        address.iter().try_for_each(check_reachable)?;
+        #[cfg(not(target_os = "unknown"))]
+        address.iter().try_for_each(|address| self.check_transport(address))?;
         if address.as_ref().is_some_and(Multiaddr::is_circuit) {
             self.start_nat()?;
         }

@@ -7,7 +7,7 @@ use septa_core::{
     node::{self, Component},
 };
 
-use super::{Host, InfoField, Running, machines::Phase};
+use super::{HAS_MACHINES, Host, InfoField, Running, machines::Phase};
 use crate::{Error, ErrorKind, Event, MIN_BUFFER, Output, Result};
 
 impl Host {
@@ -35,6 +35,7 @@ impl Host {
         }
         let (running, now) = self.at(now)?;
         // Before the timers, so that a socket that has room again does not count as stalled.
+        #[cfg(not(target_os = "unknown"))]
         while let Some(socket) = running.flushable.pop_front() {
             if let Some(event) = running.flush(socket, buffer) {
                 return Ok(Some(Output::Event(event)));
@@ -43,13 +44,18 @@ impl Host {
         running.core.handle_timeout(now);
         loop {
             let running = self.running()?;
-            if let Some(output) = running.udp.poll(buffer)?.or_else(|| running.poll_machines(buffer)) {
+            #[cfg(not(target_os = "unknown"))]
+            if let Some(output) = running.udp.poll(buffer)? {
+                return Ok(Some(output));
+            }
+            if let Some(output) = running.poll_machines(buffer) {
                 return Ok(Some(output));
             }
             let event = match running.core.poll(now, buffer) {
                 None if running.end_lingering() => continue,
-                None => return Ok(running.poll_reservations()),
+                None => return Ok(if HAS_MACHINES { running.poll_reservations() } else { None }),
                 Some(host::Output::Transmit(transmit)) => running.send(transmit.id.to_bits(), transmit.len, false),
+                #[cfg(not(target_os = "unknown"))]
                 Some(host::Output::Action(host::Action::SendDatagrams(datagrams))) => {
                     running.udp.queue(&datagrams, buffer);
                     None
@@ -67,8 +73,11 @@ impl Host {
     #[inline]
     pub fn timeout(&mut self, now: u64) -> Result<Option<Duration>> {
         let (running, now) = self.at(now)?;
-        let is_busy = !running.flushable.is_empty() || running.udp.has_output();
-        let deadline = if is_busy { Some(now) } else { running.core.poll_timeout() };
+        #[cfg(not(target_os = "unknown"))]
+        if !running.flushable.is_empty() || running.udp.has_output() {
+            return Ok(Some(Duration::ZERO));
+        }
+        let deadline = running.core.poll_timeout();
         let deadline = match running.phase {
             Phase::Lingering { until, .. } => Some(deadline.map_or(until, |deadline| deadline.min(until))),
             _ => deadline,
@@ -135,7 +144,12 @@ impl Running {
         let output = match event {
             node::Event::Failing { component, cause } => Output::Failing { part: name(component)?, cause },
             node::Event::Recovered { component } => Output::Recovered { part: name(component)? },
-            event => return self.screen(&event).then_some(event).and_then(translate_peer),
+            #[cfg(target_os = "unknown")]
+            node::Event::AddrDialed { outcome: node::Dialed { addr, reached, failed, .. }, .. } => {
+                Output::Dialed { address: addr, outcome: reached.first().copied().ok_or_else(|| dial_error(&failed)) }
+            }
+            event if HAS_MACHINES && !self.screen(&event) => return None,
+            event => return translate_peer(event),
         };
         self.pending.push_back(output);
         None
@@ -155,10 +169,14 @@ fn translate_peer(event: node::Event) -> Option<Event> {
             Event::PeerDenied { peer, error: ErrorKind::Denied.because(format_args!("{remote}: {reason}")) }
         }
         node::Event::DialFailed { peer, retry_at, attempts, .. } => {
-            let reasons: Vec<_> = attempts.iter().map(|attempt| format!("{}: {}", attempt.addr, attempt.why)).collect();
-            let cause = if reasons.is_empty() { node::DialError::NoAddresses.to_string() } else { reasons.join("; ") };
-            Event::DialFailed { peer, will_retry: retry_at.is_some(), error: ErrorKind::NotConnected.because(cause) }
+            Event::DialFailed { peer, will_retry: retry_at.is_some(), error: dial_error(&attempts) }
         }
         _ => return None,
     })
+}
+
+fn dial_error(attempts: &[node::FailedAttempt]) -> Error {
+    let reasons: Vec<_> = attempts.iter().map(|attempt| format!("{}: {}", attempt.addr, attempt.why)).collect();
+    let cause = if reasons.is_empty() { node::DialError::NoAddresses.to_string() } else { reasons.join("; ") };
+    ErrorKind::NotConnected.because(cause)
 }

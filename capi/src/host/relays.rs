@@ -8,11 +8,8 @@ use septa_core::{
 };
 use septa_nat::{Config, Nat};
 
-use super::{Host, Running, machines::Phase};
-use crate::{
-    ErrorKind, Event, Output, Result,
-    address::{is_reachable, parse_list},
-};
+use super::{HAS_MACHINES, Host, Running, machines::Phase, platform::is_reachable};
+use crate::{ErrorKind, Event, Output, Result, address::parse_list};
 
 /// The state of NAT traversal.
 pub(super) struct Relays {
@@ -33,6 +30,8 @@ impl Host {
         self.check_not_started()?;
         let config = Config { relays: Some(parse_list(addresses)?), ..self.settings.nat.clone() };
         config.validate().map_err(|error| ErrorKind::Invalid.because(error))?;
+        #[cfg(target_os = "unknown")]
+        config.relays.iter().flatten().try_for_each(super::page::check_reachable)?;
         self.settings.nat = config;
         Ok(())
     }
@@ -57,6 +56,9 @@ impl Running {
     pub(super) fn start_nat(&mut self) -> Result<()> {
         if self.relays.is_some() {
             return Ok(());
+        }
+        if !HAS_MACHINES {
+            return Err(ErrorKind::State.because("the small build cannot use relays"));
         }
         self.check_not_stopping()?;
         let (local, seed) = (self.identity.peer_id(), self.seed.child("nat"));

@@ -5,7 +5,7 @@ use septa_core::{
     host::StreamId,
 };
 
-use super::{Host, Running};
+use super::{HAS_MACHINES, Host, Running};
 use crate::{Error, ErrorKind, Result, address::parse, parse_peer};
 
 /// A stream that the program has not closed.
@@ -78,7 +78,9 @@ impl Host {
     /// It also leaves a topic, cancels a request of this node, and refuses that of a peer.
     pub fn close(&mut self, stream: u64) -> Result<()> {
         let running = self.running()?;
-        let Some(held) = running.streams.remove(&stream) else { return running.close_mailbox(stream) };
+        let Some(held) = running.streams.remove(&stream) else {
+            return if HAS_MACHINES { running.close_mailbox(stream) } else { Err(unknown()) };
+        };
         if let Some(stream) = held.id.and_then(|id| running.core.stream(id)) {
             stream.release();
         }

@@ -13,10 +13,11 @@ use super::{
     Host, Running,
     machines::Phase,
     mailboxes::{Key, Kind, message, unknown},
+    platform::check_reachable,
 };
 use crate::{
     ErrorKind, Message, Output, Result,
-    address::{check_reachable, parse_interface, parse_list},
+    address::{parse_interface, parse_list},
 };
 
 /// The program's settings for finding peers.
