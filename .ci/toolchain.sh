@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Other releases of Rust, for .ci/msrv and .ci/platforms. Needs lib.sh.
+# Other releases of Rust, for .ci/msrv, .ci/platforms and web/build. Needs lib.sh.
 
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
 readonly TOOLS=$CARGO_TARGET_DIR/tools
@@ -7,12 +7,12 @@ readonly TOOLS=$CARGO_TARGET_DIR/tools
 # Installs a release of Rust and puts it first in PATH. Further arguments are components, such as `rust-src` and
 # `rust-std-TARGET`, which rustup and conda-forge both know by these names.
 use_rust() {
-    local version=$1 root=$TOOLS/rust-$1 name components=()
+    local version=$1 root=$TOOLS/rust-$1 name components=(--component clippy)
     shift
     for name in "$@"; do
         components+=(--component "$name")
     done
-    if [[ -f $root/installed && $(<"$root/installed") == "$*" ]]; then
+    if [[ -f $root/installed && $(<"$root/installed") == *"$*"* ]]; then
         :
     elif rustup toolchain install "$version" --no-self-update --profile minimal "${components[@]}" &>/dev/null; then
         root=$(rustup run "$version" rustc --print sysroot)

@@ -1,0 +1,134 @@
+// The event loop of a host: polls it after each call, runs its timer, and wakes the calls that wait.
+
+import { errorOf, hasCode, SeptaError } from './errors.js'
+import { Sockets } from './sockets.js'
+import { type Argument, BLOCKED, Wasm } from './wasm.js'
+
+/** Longer delays overflow `setTimeout`, which then fires at once. */
+export const MAX_DELAY_MS = 2 ** 31 - 1
+
+type Listener = (subject: string, ...details: string[]) => void
+
+interface Waiting {
+  promise: Promise<string[]>
+  resolve(details: string[]): void
+  reject(error: unknown): void
+}
+
+export class Driver {
+  readonly wasm: Wasm
+  readonly sockets = new Sockets((name, ...args) => this.tell(name, ...args))
+  /** By the kinds of src/events.rs. They run inside a poll, so they must not run the application's code. */
+  readonly #listeners = new Map<string, Set<Listener>>()
+  /** By kind and subject. The calls that wait for one event share a promise. */
+  readonly #waiting = new Map<string, Waiting>()
+  #end: SeptaError | undefined
+  #isPollDue = false
+  #timer: ReturnType<typeof setTimeout> | undefined
+  #timerAt = Infinity
+
+  constructor(instance: WebAssembly.Instance) {
+    this.wasm = new Wasm(instance, (error) => this.#stop(error))
+    this.on('connect', (id, url) => this.sockets.connect(BigInt(id), url))
+    this.on('send', (id, length) => this.sockets.send(BigInt(id), this.wasm.data(Number(length))))
+    this.on('shutdown', (id) => this.sockets.shutdown(BigInt(id)))
+    this.on('close', (id) => this.sockets.close(BigInt(id)))
+    this.on('failure', (subject, kind, ...error) => this.fail(kind, subject, errorOf(error)))
+    this.on('stopped', () => this.#stop(new SeptaError('Ended', 'the node is closed')))
+  }
+
+  /** Calls the host. One poll follows all calls of a turn, so that their data shares a message. */
+  call(name: string, ...args: Argument[]): number {
+    if (this.#end) throw this.#end
+    this.#pollSoon()
+    return this.wasm.call(name, args)
+  }
+
+  /** Makes a call that does not matter once the node, the connection or the handle has ended. */
+  tell(name: string, ...args: Argument[]): void {
+    try {
+      this.call(name, ...args)
+    } catch (error) {
+      if (!hasCode(error, 'Ended', 'Broken', 'Unknown', 'Lost')) throw error
+    }
+  }
+
+  /** Adds a listener, and returns a function that removes it. */
+  on(kind: string, listener: Listener): () => void {
+    const listeners = this.#listeners.get(kind) ?? new Set()
+    this.#listeners.set(kind, listeners.add(listener))
+    return () => void listeners.delete(listener)
+  }
+
+  /** Returns the details of the next event of this kind and subject. */
+  wait(kind: string, subject: string | bigint = ''): Promise<string[]> {
+    if (this.#end) return Promise.reject(this.#end)
+    const waiting = this.#waiting.get(`${kind} ${subject}`) ?? ({} as Waiting)
+    waiting.promise ??= new Promise((resolve, reject) => Object.assign(waiting, { resolve, reject }))
+    this.#waiting.set(`${kind} ${subject}`, waiting)
+    return waiting.promise
+  }
+
+  wake(kind: string, subject: string | bigint, ...details: string[]): void {
+    this.#take(`${kind} ${subject}`)?.resolve(details)
+    for (const listener of this.#listeners.get(kind) ?? []) listener(String(subject), ...details)
+  }
+
+  fail(kind: string, subject: string | bigint, error: unknown): void {
+    this.#take(`${kind} ${subject}`)?.reject(error)
+  }
+
+  /** Gives up a stream, a topic or a request, and fails the calls that wait for it. */
+  release(handle: bigint, error?: unknown): void {
+    this.tell('close', handle)
+    this.fail('readable', handle, error)
+    this.fail('writable', handle, error)
+  }
+
+  #take(key: string): Waiting | undefined {
+    const waiting = this.#waiting.get(key)
+    this.#waiting.delete(key)
+    return waiting
+  }
+
+  #pollSoon(): void {
+    if (this.#isPollDue) return
+    this.#isPollDue = true
+    void Promise.resolve().then(() => this.#poll())
+  }
+
+  #poll(): void {
+    try {
+      while (!this.#end && this.call('poll') !== BLOCKED) {
+        const [kind, subject = '', ...details] = this.wasm.fields()
+        if (kind) this.wake(kind, subject, ...details)
+      }
+      if (!this.#end) this.setTimer(this.call('timeout'))
+    } catch (error) {
+      if (error !== this.#end) throw error
+    } finally {
+      this.#isPollDue = false
+    }
+  }
+
+  /** Keeps a timer that is early, which costs less than moving it after each message. */
+  setTimer(micros: number): void {
+    const delay = Math.min(Math.ceil(micros / 1000), MAX_DELAY_MS)
+    const at = performance.now() + delay
+    if (micros === BLOCKED || this.#timerAt <= at + 1) return
+    clearTimeout(this.#timer)
+    this.#timerAt = at
+    this.#timer = setTimeout(() => {
+      this.#timerAt = Infinity
+      this.#pollSoon()
+    }, delay)
+  }
+
+  #stop(error: SeptaError): void {
+    this.#end = error
+    clearTimeout(this.#timer)
+    this.sockets.closeAll()
+    for (const key of this.#waiting.keys()) this.#take(key)?.reject(error)
+    this.wake('end', error.message)
+  }
+}

@@ -1,0 +1,218 @@
+import { toMultiaddr } from './addresses.js'
+import { type Bytes, bytesOf } from './bytes.js'
+import { Channel } from './channel.js'
+import { Driver } from './driver.js'
+import { report, SeptaError } from './errors.js'
+import { listen, type NodeEvents } from './events.js'
+import type { WasmSource } from './load.js'
+import { Peers } from './peers.js'
+import { Requests } from './requests.js'
+import { Stream } from './stream.js'
+import { Topic } from './topic.js'
+import { Turns } from './turns.js'
+import { BLOCKED } from './wasm.js'
+
+/** Takes over a stream that a peer has opened. An exception resets the stream. */
+export type StreamHandler = (stream: Stream) => unknown
+
+export interface NodeOptions {
+  /** The `identity` of an earlier node, or the content of an identity file of the program. Default: a new one. */
+  identity?: Uint8Array | ArrayBuffer
+  /** A handler for each protocol, as for `accept`. Default: only ping and identify. */
+  protocols?: Record<string, StreamHandler>
+  /** The addresses of relays through which peers can reach this node, with their ids. Default: none. */
+  relays?: string | string[]
+  /** Addresses to dial while the node has few connections. Default: none. */
+  bootstrap?: string | string[]
+  /** Limits and timeouts by their names in septa.h, such as `{ dial_timeout_ms: 5000 }`. */
+  settings?: Record<string, number | boolean>
+  /** The WebAssembly module. Default: the file beside this script. */
+  wasm?: WasmSource
+}
+
+/**
+ * A libp2p node.
+ *
+ * A `peer` is a multiaddr of WebSocket or of a relay's circuit, a `ws:` or `wss:` URL, or `HOST:PORT`. For a peer that is
+ * connected or was dialed before, its id is enough.
+ */
+export class Node {
+  /** The name by which peers know this node. */
+  readonly peerId: string
+  readonly #identity: Bytes
+  readonly #driver: Driver
+  readonly #peers: Peers
+  readonly #opening = new Turns()
+  readonly #handlers = new Map<string, StreamHandler>()
+  readonly #channels = new Map<string, Channel>()
+  readonly #requests = new Map<string, Requests>()
+  readonly #topics = new Map<string, Topic>()
+  #closed: Promise<void> | undefined
+
+  /** @internal */
+  constructor(instance: WebAssembly.Instance, options: NodeOptions) {
+    const { identity, protocols = {}, relays = [], bootstrap = [], settings = {}, wasm: _, ...others } = options
+    for (const name of Object.keys(others)) throw new SeptaError('Invalid', `createNode has no option "${name}"`)
+    if (typeof WebSocket === 'undefined') {
+      throw new SeptaError('State', 'there is no WebSocket here; use Node.js 22, or 20 with --experimental-websocket')
+    }
+    this.#driver = new Driver(instance)
+    this.#peers = new Peers(this.#driver)
+    this.#driver.on('accepted', (handle, peer, protocol) => this.#runHandler(BigInt(handle), peer, protocol))
+
+    // Not through the driver, which would poll a host that has failed to start.
+    const { wasm } = this.#driver
+    const seed = crypto.getRandomValues(new Uint8Array(32))
+    const key = identity === undefined || identity === null ? [] : [bytesOf(identity)]
+    this.#identity = wasm.data(wasm.call('create', [BigInt(Date.now()), seed, ...key])).slice()
+    this.peerId = wasm.fields().join()
+    for (const [name, value] of Object.entries(settings)) {
+      if (!Number.isSafeInteger(+value) || +value < 0) throw new SeptaError('Invalid', `${name} must be a whole number`)
+      wasm.call('set', [name, BigInt(value)])
+    }
+    for (const [name, list] of Object.entries({ relays, bootstrap })) {
+      if (list.length > 0) wasm.call(name, [[list].flat().map(toMultiaddr).join('\n')])
+    }
+    for (const [protocol, handler] of Object.entries(protocols)) {
+      this.#setHandler(protocol, handler)
+      wasm.call('serve', [protocol])
+    }
+    wasm.call('start', [])
+    // By a timer, so that the caller can add its listeners before the first event.
+    this.#driver.setTimer(0)
+  }
+
+  /** The private key. Store it as a secret: `createNode({ identity })` has the same id again. */
+  get identity(): Bytes {
+    return this.#identity.slice()
+  }
+
+  /** The ids of the connected peers. */
+  get peers(): string[] {
+    return [...this.#peers.connections.keys()]
+  }
+
+  /** Calls `listener` for each event of this type. Returns a function that ends this. */
+  on<K extends keyof NodeEvents>(type: K, listener: (event: NodeEvents[K]) => unknown): () => void {
+    return listen(this.#driver, type, listener)
+  }
+
+  /** Dials a peer unless it is connected, and returns its id. An address without `/p2p/ID` accepts any peer. */
+  dial(peer: string): Promise<string> {
+    return this.#peers.dial(peer)
+  }
+
+  /** Dials a peer now, and again after each failure or loss, until `disconnect`. Its id must be named. */
+  keep(peer: string): void {
+    this.#driver.call('keep', toMultiaddr(peer))
+  }
+
+  /** Closes the connections to a peer after their data was sent, and stops dialing it. */
+  disconnect(peer: string): void {
+    this.#peers.disconnect(peer)
+  }
+
+  /** Connects to a peer, and returns the round-trip time in milliseconds. */
+  async ping(peer: string): Promise<number> {
+    const id = await this.dial(peer)
+    while (this.#driver.call('ping', id) === BLOCKED) await this.#driver.wait('room', id)
+    const [micros] = await this.#driver.wait('pong', id)
+    return Number(micros) / 1000
+  }
+
+  /** Connects to a peer, and returns a stream once the peer has agreed. At `max_streams`, calls wait their turn. */
+  async openStream(peer: string, protocol: string): Promise<Stream> {
+    const driver = this.#driver
+    const id = await this.dial(peer)
+    const { stream } = await this.#opening.take(id, async () => {
+      for (;;) {
+        const handle = driver.call('open', id, protocol)
+        // In an object, so that the turn does not last for the round trip.
+        if (handle !== BLOCKED) return { stream: this.#negotiate(BigInt(handle), id, protocol) }
+        await driver.wait('room', id)
+      }
+    })
+    return stream
+  }
+
+  /** Calls `handler` with each stream that a peer opens for `protocol`. */
+  accept(protocol: string, handler: StreamHandler): void {
+    this.#setHandler(protocol, handler)
+    this.#driver.call('serve', protocol)
+  }
+
+  /** Returns the channel `name`. The first call opens it, and it lasts as long as the node. */
+  channel(name: string): Channel {
+    return once(this.#channels, name, () => new Channel(this.#driver, this.#peers, name))
+  }
+
+  /** Returns the object that sends and serves the requests called `name`. It lasts as long as the node. */
+  requests(name: string): Requests {
+    return once(this.#requests, name, () => new Requests(this.#driver, this.#peers, name))
+  }
+
+  /** Returns the topic `name`, which the first call joins. From then on, the node also dials the peers of its peers. */
+  subscribe(name: string): Topic {
+    return once(this.#topics, name, () => new Topic(this.#driver, name, () => this.#topics.delete(name)))
+  }
+
+  /** Waits for one of the `relays`, and returns the addresses that reach this node through them. */
+  async relayAddresses(): Promise<string[]> {
+    while (this.#driver.call('relay_addresses') === BLOCKED) await this.#driver.wait('reserved')
+    return this.#driver.wasm.fields()
+  }
+
+  /**
+   * Sends the queued messages, and closes all connections. Await the `close` of each stream's `writable` first.
+   *
+   * Fails with the code `Lost` if messages or bytes could not be sent in time. The node is closed even then.
+   */
+  close(): Promise<void> {
+    this.#closed ??= this.#shutDown()
+    return this.#closed
+  }
+
+  async #shutDown(): Promise<void> {
+    let loss: string | undefined
+    this.#driver.on('dropped', (_, reason) => {
+      loss ??= reason
+    })
+    this.#driver.call('shutdown')
+    await this.#driver.wait('stopped')
+    const unsent = await this.#driver.sockets.drain()
+    if (loss || unsent > 0) throw new SeptaError('Lost', loss ?? `the node has closed with ${unsent} bytes unsent`)
+  }
+
+  async #negotiate(handle: bigint, peer: string, protocol: string): Promise<Stream> {
+    try {
+      const [isAgreed] = await this.#driver.wait('readable', handle)
+      // Throws the reason why the stream has ended before the peer's reply.
+      if (!isAgreed) this.#driver.call('flushed', handle)
+      return new Stream(this.#driver, handle, peer, protocol)
+    } catch (error) {
+      this.#driver.release(handle)
+      throw error
+    }
+  }
+
+  #setHandler(protocol: string, handler: StreamHandler): void {
+    if (typeof handler !== 'function') throw new TypeError('each protocol needs a function that takes a stream')
+    this.#handlers.set(protocol, handler)
+  }
+
+  #runHandler(handle: bigint, peer: string, protocol: string): void {
+    const stream = new Stream(this.#driver, handle, peer, protocol)
+    Promise.resolve(stream)
+      .then(this.#handlers.get(protocol))
+      .catch((error) => {
+        stream.reset()
+        report(protocol, error)
+      })
+  }
+}
+
+function once<T>(made: Map<string, T>, name: string, make: () => T): T {
+  const value = made.get(name) ?? make()
+  made.set(name, value)
+  return value
+}

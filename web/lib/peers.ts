@@ -1,0 +1,72 @@
+// The connected peers of a node, and dialing.
+
+import { toMultiaddr } from './addresses.js'
+import type { Driver } from './driver.js'
+import { hasCode, SeptaError } from './errors.js'
+
+export class Peers {
+  /** The number of open connections to each peer. */
+  readonly connections = new Map<string, number>()
+  readonly #driver: Driver
+
+  constructor(driver: Driver) {
+    this.#driver = driver
+    driver.on('opened', (peer, address) => {
+      if (this.#count(peer, 1) === 1) driver.wake('connected', peer, address)
+      driver.wake('dial', peer)
+    })
+    driver.on('closed', (peer, reason) => {
+      if (this.#count(peer, -1) > 0) return driver.wake('room', peer)
+      driver.fail('room', peer, new SeptaError('Lost', `the connection to ${peer} has closed: ${reason}`))
+      driver.wake('disconnected', peer, reason)
+    })
+    driver.on('dialFailed', (peer, reason) => this.#failDial(peer, reason))
+    driver.on('end', () => this.connections.clear())
+  }
+
+  /** Returns the id of the peer once it is connected. */
+  async dial(target: string): Promise<string> {
+    const address = toMultiaddr(target)
+    if (address.startsWith('/') && !/\/(p2p|ipfs)\//.test(address)) {
+      this.#driver.call('connect_anonymous', address)
+      const [peer = ''] = await this.#driver.wait('dial', this.#driver.wasm.fields()[0])
+      return this.dial(peer)
+    }
+    const peer = this.#idOf(address)
+    try {
+      if (this.#driver.call('connect', address)) return peer
+    } catch (error) {
+      // The id is valid, but the peer has left and its address is unknown.
+      throw address === peer && hasCode(error, 'Invalid') ? dialError(peer, error.message) : error
+    }
+    await this.#driver.wait('dial', peer)
+    return peer
+  }
+
+  disconnect(target: string): void {
+    const peer = this.#idOf(toMultiaddr(target))
+    this.#driver.call('disconnect', peer)
+    this.#failDial(peer, 'this program has disconnected it')
+  }
+
+  #idOf(address: string): string {
+    if (this.connections.has(address)) return address
+    this.#driver.call('peer_id_of', address)
+    return this.#driver.wasm.fields().join()
+  }
+
+  #count(peer: string, change: number): number {
+    const count = (this.connections.get(peer) ?? 0) + change
+    if (count > 0) this.connections.set(peer, count)
+    else this.connections.delete(peer)
+    return count
+  }
+
+  #failDial(peer: string, reason: string): void {
+    this.#driver.fail('dial', peer, dialError(peer, reason))
+  }
+}
+
+function dialError(peer: string, reason: string): SeptaError {
+  return new SeptaError('NotConnected', `cannot connect to ${peer}: ${reason}`)
+}

@@ -1,0 +1,87 @@
+import { type Bytes, bytesOf, type Data } from './bytes.js'
+import { type Driver, MAX_DELAY_MS } from './driver.js'
+import { hasCode, report, SeptaError } from './errors.js'
+import { type Message, receive } from './messages.js'
+import type { Peers } from './peers.js'
+
+/** Returns the response. `signal` aborts when the peer stops waiting. */
+export type RequestHandler = (request: Message, signal: AbortSignal) => Data | Promise<Data>
+
+export interface RequestOptions {
+  /** Milliseconds to wait for the response, once the peer is connected. Default: 30,000. */
+  timeout?: number
+  /** Cancels the request, and the peer's handler. */
+  signal?: AbortSignal
+}
+
+/** Requests to and from each peer that has the same name for them. A request or a response has at most 1 MiB. */
+export class Requests {
+  readonly name: string
+  readonly #driver: Driver
+  readonly #peers: Peers
+  readonly #handle: bigint
+  #isServed = false
+
+  /** @internal */
+  constructor(driver: Driver, peers: Peers, name: string) {
+    this.name = name
+    this.#driver = driver
+    this.#peers = peers
+    this.#handle = BigInt(driver.call('requests', name))
+  }
+
+  /** Connects to a peer, sends it a request and returns the response. After the code `Lost`, the peer may have acted. */
+  async request(peer: string, data: Data, { timeout = 30_000, signal }: RequestOptions = {}): Promise<Bytes> {
+    if (!(timeout > 0)) throw new SeptaError('Invalid', 'the timeout must be a positive number of milliseconds')
+    signal?.throwIfAborted()
+    const bytes = bytesOf(data).slice()
+    const id = await unlessAborted(this.#peers.dial(peer), signal)
+    const millis = BigInt(Math.ceil(Math.min(timeout, MAX_DELAY_MS)))
+    const request = BigInt(this.#driver.call('request', this.#handle, millis, id, bytes))
+    try {
+      return (await unlessAborted(receive(this.#driver, request), signal))[0].data
+    } finally {
+      this.#driver.release(request)
+    }
+  }
+
+  /**
+   * Responds to each request with the result of `handler`. At most 1,024 run at once, and further requests wait.
+   *
+   * To refuse, throw `new SeptaError('Refused', reason)`. Any other exception refuses without its text, and is logged.
+   */
+  serve(handler: RequestHandler): void {
+    if (this.#isServed) throw new SeptaError('Invalid', `the requests "${this.name}" have a handler already`)
+    this.#isServed = true
+    const run = async (): Promise<never> => {
+      for (;;) void this.#respond(handler, ...(await receive(this.#driver, this.#handle)))
+    }
+    run().catch((error) => report(this.name, error))
+  }
+
+  async #respond(handler: RequestHandler, message: Message, request: bigint): Promise<void> {
+    const controller = new AbortController()
+    this.#driver.wait('cancelled', request).then(
+      ([isDone]) => isDone || controller.abort(),
+      (error) => controller.abort(error),
+    )
+    try {
+      this.#driver.call('respond', request, bytesOf(await handler(message, controller.signal)))
+    } catch (error) {
+      if (hasCode(error, 'Refused')) this.#driver.tell('refuse', request, error.message)
+      else if (!controller.signal.aborted) report(this.name, error)
+      this.#driver.release(request)
+    }
+    this.#driver.wake('cancelled', request, 'done')
+  }
+}
+
+function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (!signal) return promise
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason)
+    signal.addEventListener('abort', abort)
+    void promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort))
+    signal.throwIfAborted()
+  })
+}

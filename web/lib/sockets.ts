@@ -1,0 +1,132 @@
+// The WebSockets of a node.
+
+import { type Bytes, bytesOf } from './bytes.js'
+import type { Argument } from './wasm.js'
+
+/** Unsent bytes above which a socket gets no more. `send` never blocks, so a slow link would otherwise fill memory. */
+const MAX_BUFFERED = 1024 * 1024
+/** A WebSocket has no event for "drained". */
+const RECHECK_MS = 4
+/** Time for which a closed node waits for its sockets to send their rest. */
+const DRAIN_TIMEOUT_MS = 10_000
+/** Close codes of RFC 6455, section 7.4.1. A page can send only the first. */
+const [NORMAL, NO_STATUS] = [1000, 1005]
+
+export class Sockets {
+  readonly #report: (call: string, ...args: Argument[]) => void
+  readonly #open = new Map<bigint, WebSocket>()
+  /** Sockets whose last send is not answered yet. */
+  readonly #full = new Map<bigint, ReturnType<typeof setTimeout>>()
+  /** Sockets that the host has dropped and the platform is still closing. */
+  readonly #closing = new Set<WebSocket>()
+
+  constructor(report: (call: string, ...args: Argument[]) => void) {
+    this.#report = report
+  }
+
+  connect(id: bigint, url: string): void {
+    let socket: WebSocket
+    try {
+      socket = new WebSocket(url)
+    } catch (error) {
+      const isMixed = error instanceof Error && error.name === 'SecurityError' && url.startsWith('ws:')
+      this.#report('failed', id, isMixed ? MIXED_CONTENT : String(error))
+      return
+    }
+    this.#open.set(id, socket)
+    socket.binaryType = 'arraybuffer'
+    // Node.js has no close event for a socket that never opened.
+    socket.onerror = socket.onclose = () => this.#report('failed', id, likelyCauses(url))
+    socket.onopen = () => {
+      socket.onerror = null
+      socket.onclose = ({ code }) => {
+        if (code === NORMAL || code === NO_STATUS) this.#report('recv', id, '')
+        else this.#report('failed', id, `the WebSocket has closed with code ${code}`)
+      }
+      this.#report('connected', id)
+    }
+    socket.onmessage = ({ data }) => {
+      const bytes = bytesOf(data)
+      // To the host, no bytes are the end of the input.
+      if (bytes.length > 0) this.#report('recv', id, bytes)
+      // Timers of a hidden tab run as rarely as once a minute.
+      if (this.#full.has(id)) this.#checkRoom(id, socket)
+    }
+  }
+
+  send(id: bigint, data: Bytes): void {
+    const socket = this.#open.get(id)
+    if (!socket) return
+    if (socket.readyState === WebSocket.OPEN) {
+      // Some versions of Node.js read the bytes only later, or ignore the offset of a view.
+      socket.send(globalThis.process ? data.slice() : data)
+      this.#checkRoom(id, socket)
+    } else if (socket.readyState === WebSocket.CLOSED) {
+      this.#report('failed', id, 'the peer has closed the WebSocket')
+    } else {
+      // Received messages can still precede the close event.
+      socket.addEventListener('close', () => this.send(id, data))
+    }
+  }
+
+  /** Sends Close after the last data, because a WebSocket has no half-close. */
+  shutdown(id: bigint): void {
+    this.#open.get(id)?.close(NORMAL)
+  }
+
+  close(id: bigint): void {
+    const socket = this.#open.get(id)
+    if (!socket) return
+    this.#open.delete(id)
+    this.#stopChecking(id)
+    socket.onopen = socket.onmessage = socket.onerror = null
+    socket.onclose = () => this.#closing.delete(socket)
+    if (socket.readyState !== WebSocket.CLOSED && socket.bufferedAmount > 0) this.#closing.add(socket)
+    socket.close(NORMAL)
+  }
+
+  closeAll(): void {
+    for (const id of this.#open.keys()) this.close(id)
+  }
+
+  /** Waits until the dropped sockets have sent their rest. Returns the number of bytes that they have not. */
+  async drain(): Promise<number> {
+    const sockets = [...this.#closing]
+    const deadline = performance.now() + DRAIN_TIMEOUT_MS
+    for (;;) {
+      const unsent = sockets.reduce((sum, socket) => sum + socket.bufferedAmount, 0)
+      if (unsent === 0 || this.#closing.size === 0 || performance.now() > deadline) return unsent
+      await new Promise((resolve) => setTimeout(resolve, RECHECK_MS))
+    }
+  }
+
+  #checkRoom(id: bigint, socket: WebSocket): void {
+    this.#stopChecking(id)
+    const again = (): void => this.#checkRoom(id, socket)
+    if (socket.bufferedAmount > MAX_BUFFERED) this.#full.set(id, setTimeout(again, RECHECK_MS))
+    else this.#report('sent', id)
+  }
+
+  #stopChecking(id: bigint): void {
+    clearTimeout(this.#full.get(id))
+    this.#full.delete(id)
+  }
+}
+
+const MIXED_CONTENT = 'a page on HTTPS cannot open ws: except to loopback; dial a /tls/ws address'
+
+/** Browsers hide why a WebSocket has failed, so that pages cannot scan networks. */
+function likelyCauses(url: string): string {
+  const { protocol, hostname } = new URL(url)
+  const page = globalThis.location?.origin
+  const causes = [
+    'nothing listens there',
+    'the port does not serve WebSocket',
+    /^[^[].*[a-z]/.test(hostname) && 'the name is unknown',
+    protocol === 'wss:' && 'the certificate is not trusted for this host',
+    page && `the peer or its proxy refuses the origin ${page}`,
+    page && 'the browser blocks the port, or needs permission for the local network (see its console)',
+    page?.startsWith('https:') && protocol === 'ws:' && MIXED_CONTENT,
+  ]
+  return `${url} did not open. Likely causes: ${causes.filter(Boolean).join('; ')}`
+}

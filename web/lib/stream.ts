@@ -1,0 +1,120 @@
+// A stream of the host as a pair of web streams.
+
+import { type Bytes, bytesOf, type Data } from './bytes.js'
+import type { Driver } from './driver.js'
+import { SeptaError } from './errors.js'
+import { BLOCKED } from './wasm.js'
+
+/** Bytes that one call copies into the module, whose memory never shrinks. */
+const MAX_WRITE = 64 * 1024
+
+/** Frees streams that the program has dropped half open. The peer sees a reset. */
+const forgotten = new FinalizationRegistry<[Driver, bigint]>(([driver, handle]) => driver.release(handle))
+
+/** Bytes to and from a peer. The stream is freed once both halves have ended. */
+export class Stream {
+  /** The peer's data. While it is not read, the peer waits. Cancelling discards the rest. */
+  readonly readable: ReadableStream<Bytes>
+  /** Closing sends the end after the data, and reading can continue. Aborting resets the stream. */
+  readonly writable: WritableStream<Data>
+  readonly peer: string
+  readonly protocol: string
+  readonly #driver: Driver
+  readonly #handle: bigint
+  #isReading = true
+  #isWriting = true
+  #end: { error: unknown } | undefined
+
+  /** @internal */
+  constructor(driver: Driver, handle: bigint, peer: string, protocol: string) {
+    this.peer = peer
+    this.protocol = protocol
+    this.#driver = driver
+    this.#handle = handle
+    // Without a queue of its own, unread data stays in the host, where it holds back the peer.
+    this.readable = new ReadableStream<Bytes>(
+      { pull: (controller) => this.#pull(controller), cancel: () => this.#discard() },
+      { highWaterMark: 0 },
+    )
+    this.writable = new WritableStream<Data>({
+      // A sink's `abort` would wait for a blocked write.
+      start: ({ signal }) => signal.addEventListener('abort', () => this.reset()),
+      write: (data) => this.#write(data),
+      close: () => this.#finish(),
+    })
+    forgotten.register(this, [driver, handle])
+  }
+
+  /** Aborts both halves. Unsent data is lost, and the peer gets `code`. */
+  reset(code = 0): void {
+    this.#driver.tell('reset', this.#handle, BigInt(code))
+    this.#release(new SeptaError('Ended', 'this program has reset the stream'))
+  }
+
+  async #pull(controller?: ReadableStreamDefaultController<Bytes>): Promise<void> {
+    try {
+      for (let length = this.#call('read'); length !== 0; length = this.#call('read')) {
+        if (length === BLOCKED) await this.#driver.wait('readable', this.#handle)
+        else if (this.#isReading) return controller?.enqueue(this.#driver.wasm.data(length).slice())
+      }
+    } catch (error) {
+      this.#release(error)
+      throw error
+    }
+    if (this.#isReading) controller?.close()
+    this.#isReading = false
+    this.#releaseIfDone()
+  }
+
+  /** Keeps reading: telling the peer to stop takes a reset, which could cut off this end's data. */
+  #discard(): void {
+    this.#isReading = false
+    this.#releaseIfDone()
+    // The next write reports the error.
+    this.#pull().catch(() => {})
+  }
+
+  async #write(data: Data): Promise<void> {
+    try {
+      for (let rest = bytesOf(data); rest.length > 0; ) {
+        const taken = this.#call('write', rest.subarray(0, MAX_WRITE))
+        if (taken === BLOCKED) await this.#driver.wait('writable', this.#handle)
+        else rest = rest.subarray(taken)
+      }
+    } catch (error) {
+      // Otherwise the peer would wait for an end that cannot be written any more.
+      if (error instanceof TypeError) this.#release(error)
+      this.#endWriting()
+      throw error
+    }
+  }
+
+  async #finish(): Promise<void> {
+    try {
+      // Success must mean that the data has left, because the program may close the node next.
+      while (this.#call('flushed') === BLOCKED) await this.#driver.wait('writable', this.#handle)
+      this.#call('finish')
+    } finally {
+      this.#endWriting()
+    }
+  }
+
+  #call(name: string, ...data: Data[]): number {
+    if (this.#end) throw this.#end.error
+    return this.#driver.call(name, this.#handle, ...data)
+  }
+
+  #endWriting(): void {
+    this.#isWriting = false
+    this.#releaseIfDone()
+  }
+
+  #releaseIfDone(): void {
+    if (!this.#isReading && !this.#isWriting) this.#release(new SeptaError('Ended', 'the stream is closed'))
+  }
+
+  #release(error: unknown): void {
+    this.#end ??= { error }
+    this.#driver.release(this.#handle, error)
+  }
+}

@@ -1,0 +1,90 @@
+//! The exports. Each calls the method of [`Host`] that has its name.
+
+use std::time::Duration;
+
+use septa_capi::{BUFFER, ErrorKind, Host, parse_peer};
+
+use crate::{
+    events,
+    exchange::{Number, call, fields},
+};
+
+/// Defines exports whose first parameter is the time in milliseconds.
+macro_rules! exports {
+    (|$host:ident, $now:ident, $io:ident| $($name:ident($($number:ident),*) => $body:expr,)*) => {$(
+        #[unsafe(no_mangle)]
+        #[allow(unused_variables, clippy::unit_arg, reason = "all bodies have one frame")]
+        extern "C" fn $name(millis: f64, $($number: u64),*) -> f64 {
+            call(&|host, $io| {
+                let ($host, $now) = (host.as_mut().ok_or(ErrorKind::State)?, (millis * 1e6) as u64);
+                Ok(Number::number($body))
+            })
+        }
+    )*};
+}
+
+/// Takes a seed and optionally a key. Returns the peer id and the key.
+#[unsafe(no_mangle)]
+extern "C" fn create(_millis: f64, unix_millis: u64) -> f64 {
+    call(&|host, io| {
+        let seed = io.arguments[0].as_slice().try_into().map_err(|_| ErrorKind::Invalid)?;
+        let key = io.arguments.get(1).map(Vec::as_slice);
+        let host = host.insert(Host::new(key, seed, Duration::from_millis(unix_millis))?);
+        fields(&[&host.peer_id()]);
+        Ok(io.put(&host.key()).number())
+    })
+}
+
+exports! { |host, now, io|
+    set(value) => host.set(io.text(0), value)?,
+    start() => host.start(now)?,
+    shutdown() => host.shutdown(now)?,
+    poll() => events::describe(host.poll_output(now, &mut io.data[..BUFFER])?.ok_or(ErrorKind::Blocked)?),
+    timeout() => host.timeout(now)?.ok_or(ErrorKind::Blocked)?.as_micros() as u64,
+
+    connected(socket) => host.connected(now, socket)?,
+    failed(socket) => host.failed(now, socket, io.text(0))?,
+    recv(socket) => host.recv(now, socket, &mut io.arguments[0])?,
+    sent(socket) => host.sent(now, socket)?,
+
+    peer_id_of() => fields(&[&parse_peer(io.text(0))?]),
+    connect() => usize::from(host.connect(now, io.text(0))?),
+    connect_anonymous() => fields(&[&host.connect_anonymous(now, io.text(0))?]),
+    keep() => host.keep(now, io.text(0))?,
+    disconnect() => host.disconnect(now, io.text(0))?,
+    ping() => host.ping(now, io.text(0))?,
+
+    serve() => host.serve(io.text(0))?,
+    open() => host.open(now, io.text(0), io.text(1), 0)?,
+    read(stream) => host.read(stream, &mut io.data)?,
+    write(stream) => host.write(stream, &io.arguments[0])?,
+    flushed(stream) => host.with_stream(stream, |mut stream| Ok(stream.flushed()?))?,
+    finish(stream) => host.finish(stream)?,
+    reset(stream, code) => host.reset(stream, code.try_into().map_err(|_| ErrorKind::Invalid)?)?,
+    close(handle) => host.close(handle)?,
+}
+
+#[cfg(feature = "full")]
+exports! { |host, now, io|
+    bootstrap() => host.bootstrap(io.text(0).lines())?,
+    relays() => host.relays(io.text(0).lines())?,
+    relay_addresses() => host.relay_addresses()?.iter().for_each(|address| fields(&[address])),
+
+    receive(handle) => {
+        let message = host.receive(handle)?;
+        fields(&[&message.peer, &message.request]);
+        io.put(&message.data)
+    },
+
+    channel() => host.channel(now, io.text(0))?,
+    send(channel) => host.send(now, channel, io.text(0), &io.arguments[1])?,
+
+    requests() => host.requests(now, io.text(0))?,
+    request(name, millis) => host.request(now, name, io.text(0), &io.arguments[1], Duration::from_millis(millis))?,
+    respond(request) => host.respond(request, &io.arguments[0])?,
+    refuse(request) => host.refuse(request, io.text(0))?,
+
+    subscribe() => host.subscribe(now, io.text(0))?,
+    publish(topic) => host.publish(now, topic, &io.arguments[0])?,
+    subscribers(topic, count) => host.subscribers(topic, count as usize)?.iter().for_each(|peer| fields(&[peer])),
+}
