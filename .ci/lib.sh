@@ -30,3 +30,11 @@ install_without_service() {
         "${as_root[@]}" invoke-rc.d --quiet "$1" stop >/dev/null 2>&1 || true
     fi
 }
+
+find_browser() {
+    local name
+    for name in chromium google-chrome google-chrome-stable chrome; do
+        command -v "$name" && return
+    done
+    return 1
+}

@@ -52,7 +52,7 @@ jobs:
         with:
           go-version-file: interop/go/go.mod
           cache-dependency-path: interop/go/*.sum
-      - if: matrix.stage == 'interop'
+      - if: matrix.stage == 'interop' || matrix.stage == 'web'
         uses: actions/setup-node@v4
         with:
           node-version: 22

@@ -1,0 +1,62 @@
+// One round of one contestant, in the page.
+
+import { rival } from './rival.js'
+
+/** @typedef {{ write(data: Uint8Array): unknown, read(): Promise<{ value?: { byteLength: number } }> }} Echo */
+/** @typedef {(address: string) => Promise<{ open(): Promise<Echo>, close(): unknown }>} Contestant */
+
+const TRIPS = 500
+const [CHUNK, CHUNKS] = [64 * 1024, 256]
+
+/** @type {Contestant} */
+async function ours(address) {
+  const node = await septa.createNode()
+  return {
+    close: () => node.close(),
+    async open() {
+      const { readable, writable } = await node.openStream(address, '/echo')
+      const [reader, writer] = [readable.getReader(), writable.getWriter()]
+      return { write: (data) => writer.write(data), read: () => reader.read() }
+    },
+  }
+}
+
+/**
+ * @param {Echo} stream
+ * @param {number} length
+ */
+async function echo(stream, length, count = 1) {
+  const data = new Uint8Array(length)
+  async function write() {
+    for (let left = count; left > 0; left--) await stream.write(data)
+  }
+  async function read() {
+    for (let left = length * count; left > 0; ) {
+      const { value } = await stream.read()
+      if (!value) throw new Error('the echo has ended early')
+      left -= value.byteLength
+    }
+  }
+  await Promise.all([read(), write()])
+}
+
+/**
+ * @param {string} name
+ * @param {string} address
+ */
+export async function round(name, address) {
+  const node = await (name === 'Septa' ? ours : rival)(address)
+  const start = performance.now()
+  const stream = await node.open()
+  const dialed = performance.now()
+  for (let trip = 0; trip < TRIPS; trip++) await echo(stream, 100)
+  const tripped = performance.now()
+  await echo(stream, CHUNK, CHUNKS)
+  const end = performance.now()
+  await node.close()
+  return {
+    'dial and open a stream, ms': dialed - start,
+    'round trip of 100 bytes, µs': ((tripped - dialed) * 1000) / TRIPS,
+    'echo of 16 MiB, MB/s': (CHUNK * CHUNKS) / 1000 / (end - tripped),
+  }
+}

@@ -1,0 +1,86 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { other, page } from './pages.js'
+import { relayed } from './relayed.js'
+
+test('a channel keeps the order through full queues, up to a close right after', async () => {
+  const { near, far, peerId } = await relayed(page, other)
+  const received = far.evaluate(async (node) => {
+    const numbers = []
+    for await (const { data } of node.channel('numbers')) if (numbers.push(data.at(-1)) === 60) break
+    return numbers
+  })
+  await near.evaluate(async (node, peer) => {
+    // Short messages would fit where long ones wait. All share a buffer, which each call must copy.
+    const buffer = new Uint8Array(300_000)
+    const send = (/** @type {number} */ number) =>
+      node.channel('numbers').send(peer, buffer.fill(number).subarray(0, number % 2 || undefined))
+    await Promise.all([...Array(59).keys()].map(send))
+    await tools.echo(node, peer, 4 * tools.MIB)
+    await send(59)
+    await node.close()
+  }, peerId)
+  assert.deepEqual(await received, [...Array(60).keys()])
+})
+
+test('too many waiting sends fail, and so does a close that loses messages', async () => {
+  const { near, peerId } = await relayed(page, other)
+  const { excess, close } = await near.evaluate(async (node, peer) => {
+    const sends = Array.from({ length: 4097 }, () => tools.failure(() => node.channel('unserved').send(peer, 'x')))
+    await sends[0]
+    return { excess: await sends[4096], close: await tools.failure(() => node.close()) }
+  }, peerId)
+  assert.match(String(excess), /^Limit: 4096 calls/)
+  assert.match(close, /^Lost: .*unserved/)
+})
+
+test('requests are answered, refused, timed out and cancelled', async () => {
+  const { near, far, peerId } = await relayed(page, other)
+  await far.evaluate((node) => {
+    const [waiting, cancelled] = [Promise.withResolvers(), Promise.withResolvers()]
+    node.requests('upper').serve(async ({ data }, signal) => {
+      const text = tools.text(data)
+      if (text === 'refuse') throw new septa.SeptaError('Refused', 'not today')
+      if (text === 'fail') throw new Error('a secret')
+      if (text === 'wait') waiting.resolve(signal.addEventListener('abort', cancelled.resolve))
+      await { wait: cancelled, waiting, cancelled, never: Promise.withResolvers() }[text]?.promise
+      return text.toUpperCase()
+    })
+  })
+  const got = await near.evaluate(async (node, peer) => {
+    const ask = (/** @type {string} */ text, options = {}) =>
+      tools.failure(() => node.requests('upper').request(peer, text, options).then(tools.text))
+    const controller = new AbortController()
+    const aborted = ask('wait', { signal: controller.signal, timeout: Infinity })
+    await ask('waiting')
+    controller.abort()
+    return Promise.all([aborted, ask('cancelled'), ask('refuse'), ask('fail'), ask('never', { timeout: 50 })])
+  }, peerId)
+  assert.match(got[0], /^AbortError/)
+  assert.deepEqual(got.slice(1, 4), [
+    'no error, but CANCELLED',
+    'Refused: not today',
+    'Refused: the handler failed or was stopped',
+  ])
+  assert.match(got[4], /^Lost/)
+})
+
+test('leaving a topic ends its loop, and it can be joined again', async () => {
+  const { near, far, peerId } = await relayed(page, other)
+  const first = await near.evaluate(async (node) => {
+    const next = node.subscribe('news')[Symbol.asyncIterator]().next()
+    node.subscribe('news').close()
+    node.subscribe('news')
+    return next
+  })
+  assert.equal(first.done, true)
+  const receivers = await far.evaluate(async (node) => {
+    await node.subscribe('news').waitForPeers()
+    return node.subscribe('news').publish(new Uint8Array([0, 255]))
+  })
+  assert.equal(receivers, 1)
+  assert.deepEqual(await near.evaluate((node) => node.subscribe('news').receive()), {
+    peer: peerId,
+    data: new Uint8Array([0, 255]),
+  })
+})

@@ -1,0 +1,5 @@
+// These share a process, and so one start of Chromium.
+import './dialing.js'
+import './messages.js'
+import './platforms.js'
+import './streams.js'

@@ -1,0 +1,89 @@
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { readFile } from 'node:fs/promises'
+import { test } from 'node:test'
+import { promisify } from 'node:util'
+import { program } from './harness.js'
+import { page } from './pages.js'
+
+const echoServer = async () => (await program('listen', '--echo', '/echo')).address
+
+test('a Worker runs a node', async () => {
+  const length = await page.evaluate(
+    (address) => {
+      const script = `
+      import { createNode } from '${origin}/septa/index.js'
+      import { echo } from '${origin}/tools.js'
+      postMessage(await echo(await createNode(), '${address}', 1e6))`
+      const worker = new Worker(URL.createObjectURL(new Blob([script], { type: 'text/javascript' })), {
+        type: 'module',
+      })
+      return new Promise((resolve, reject) => {
+        worker.onmessage = ({ data }) => resolve(data)
+        worker.onerror = reject
+      })
+    },
+    await echoServer(),
+  )
+  assert.equal(length, 1e6)
+})
+
+test('Node.js runs the README, a long echo and a failed dial, and then exits', async () => {
+  const address = await echoServer()
+  const readme = await readFile(new URL('../README.md', import.meta.resolve('septa')), 'utf8')
+  const script = `${/```js\n(.*?)```/s.exec(readme)?.[1]?.replace('ws://127.0.0.1:4001', address)}
+    import { echo, failure } from '${import.meta.resolve('./tools.js')}'
+    const second = await createNode()
+    console.log(await echo(second, '${address}', 4e6), await failure(() => second.dial('127.0.0.1:4001')))
+    await second.close()`
+  const args = [...('WebSocket' in globalThis ? [] : ['--experimental-websocket']), '--input-type=module', '-e', script]
+  const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 60_000 })
+  assert.match(stdout, /^[\d.]+ ms\nhello\n4000000 NotConnected: .*nothing listens/)
+})
+
+test('the small build has streams, and names what it lacks', async () => {
+  const outcome = await page.evaluate(
+    async (address) => {
+      const node = await (await import('septa/small')).createNode()
+      return [await tools.echo(node, address, 1e6), await tools.failure(() => node.subscribe('news'))]
+    },
+    await echoServer(),
+  )
+  assert.deepEqual(outcome, [1e6, 'State: "septa/small" lacks subscribe; import "septa" instead'])
+})
+
+test("the program's identity file gives a page the same id, and a damaged one is refused", async () => {
+  const { address } = await program('relay', '--identity', 'shared.key')
+  const key = [...(await readFile('shared.key'))]
+  const idOf = (/** @type {number[]} */ key) =>
+    page.evaluate(
+      (key) => tools.failure(async () => (await septa.createNode({ identity: new Uint8Array(key) })).peerId),
+      key,
+    )
+  assert.equal(await idOf(key), `no error, but ${address.slice(-52)}`)
+  assert.match(await idOf([]), /^Invalid: the key cannot be used/)
+})
+
+test('a panic fails the waiting and the later calls, and closes the sockets', async () => {
+  const closed = page.waitForEvent('websocket').then((socket) => socket.waitForEvent('close'))
+  const errors = await page.evaluate(
+    async (address) => {
+      const { instance } = await WebAssembly.instantiateStreaming(fetch('septa/septa.wasm'))
+      Object.assign(WebAssembly, { instantiate: () => instance })
+      const node = await septa.createNode()
+      const stream = await node.openStream(address, '/echo')
+      const waiting = tools.failure(() => tools.read(stream))
+      await node.ping(address)
+      // An impossible length leaves the state borrowed, so the package's next call panics.
+      await tools.failure(() => /** @type {(length: number) => void} */ (instance.exports.argument)(-1))
+      return [
+        await tools.failure(() => node.ping(address)),
+        await waiting,
+        await tools.failure(() => node.dial(address)),
+      ]
+    },
+    await echoServer(),
+  )
+  for (const error of errors) assert.match(error, /^Broken: .*create a new one/)
+  await closed
+})
