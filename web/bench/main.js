@@ -1,31 +1,25 @@
-// Races the package and js-libp2p by turns in one page, against `septa listen`. Prints medians and ranges.
+// Races the package and js-libp2p in one page, against `septa listen`.
 
-import { join } from 'node:path'
-import { cleanUp, launch, program } from '../tests/harness.js'
-
-const [WARM_UPS, ROUNDS] = [2, 15]
+import { createServer } from 'node:http'
+import { text } from 'node:stream/consumers'
+import { files } from '../example/files.js'
+import { cleanUp, listen, program, start, testFiles } from '../tests/harness.js'
 
 const { address } = await program('listen', '--echo', '/echo')
-const page = await (await launch()).open()
-for (const name of ['race.js', 'rival.js']) {
-  await page.route(`**/${name}`, (route) => route.fulfill({ path: join(import.meta.dirname, name) }))
-}
+const benchFiles = files({ '/': import.meta.dirname })
+const server = createServer(async (request, response) => {
+  if (request.method !== 'POST') return (request.url?.startsWith('/septa/') ? testFiles : benchFiles)(request, response)
+  console.log(await text(request))
+  await cleanUp()
+  process.exit(request.url === '/done' ? 0 : 1)
+})
 
-/** @type {Map<string, number[]>} */
-const samples = new Map()
-for (let round = -WARM_UPS; round < ROUNDS; round++) {
-  for (const name of round % 2 ? ['Septa', 'js-libp2p'] : ['js-libp2p', 'Septa']) {
-    const results = await page.evaluate(async ({ name, address }) => (await import('./race.js')).round(name, address), {
-      name,
-      address,
-    })
-    for (const [measure, value] of round < 0 ? [] : Object.entries(results)) {
-      samples.set(`${measure}: ${name}`, [...(samples.get(`${measure}: ${name}`) ?? []), value])
-    }
-  }
-}
-for (const [label, values] of [...samples].sort()) {
-  const sorted = values.sort((a, b) => a - b).map((value) => value.toFixed(1))
-  console.log(`${label.padEnd(40)} ${sorted[ROUNDS >> 1]} (${sorted[0]} to ${sorted.at(-1)})`)
-}
-await cleanUp()
+// Not by Playwright, whose debugger gets a copy of each WebSocket message.
+const flags = [
+  '--headless',
+  '--no-sandbox',
+  '--disable-gpu',
+  '--disable-background-networking',
+  '--user-data-dir=profile',
+]
+start(process.env.SEPTA_CHROMIUM ?? 'chromium', ...flags, `http://127.0.0.1:${await listen(server)}/#${address}`)

@@ -1,16 +1,18 @@
-// One round of one contestant, in the page.
+// The part of the benchmark that runs in the page.
 
+import { createNode } from 'septa'
 import { rival } from './rival.js'
 
 /** @typedef {{ write(data: Uint8Array): unknown, read(): Promise<{ value?: { byteLength: number } }> }} Echo */
 /** @typedef {(address: string) => Promise<{ open(): Promise<Echo>, close(): unknown }>} Contestant */
 
+const [WARM_UPS, ROUNDS] = [2, 15]
 const TRIPS = 500
 const [CHUNK, CHUNKS] = [64 * 1024, 256]
 
 /** @type {Contestant} */
 async function ours(address) {
-  const node = await septa.createNode()
+  const node = await createNode()
   return {
     close: () => node.close(),
     async open() {
@@ -44,7 +46,7 @@ async function echo(stream, length, count = 1) {
  * @param {string} name
  * @param {string} address
  */
-export async function round(name, address) {
+async function round(name, address) {
   const node = await (name === 'Septa' ? ours : rival)(address)
   const start = performance.now()
   const stream = await node.open()
@@ -59,4 +61,26 @@ export async function round(name, address) {
     'round trip of 100 bytes, µs': ((tripped - dialed) * 1000) / TRIPS,
     'echo of 16 MiB, MB/s': (CHUNK * CHUNKS) / 1000 / (end - tripped),
   }
+}
+
+/**
+ * Runs the contestants by turns, and returns their medians and ranges.
+ * @param {string} address
+ */
+export async function race(address) {
+  /** @type {Map<string, number[]>} */
+  const samples = new Map()
+  for (let index = -WARM_UPS; index < ROUNDS; index++) {
+    for (const name of index % 2 ? ['Septa', 'js-libp2p'] : ['js-libp2p', 'Septa']) {
+      for (const [measure, value] of Object.entries(await round(name, address))) {
+        const label = `${measure}: ${name}`
+        if (index >= 0) samples.set(label, [...(samples.get(label) ?? []), value])
+      }
+    }
+  }
+  const rows = [...samples].sort().map(([label, values]) => {
+    const sorted = values.sort((a, b) => a - b).map((value) => value.toFixed(1))
+    return `${label.padEnd(40)} ${sorted[ROUNDS >> 1]} (${sorted[0]} to ${sorted.at(-1)})`
+  })
+  return rows.join('\n')
 }
