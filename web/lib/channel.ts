@@ -28,7 +28,8 @@ export class Channel {
   /**
    * Connects to a peer and queues a message of at most 1 MiB for it. Waits while its queue is full.
    *
-   * A call that fails has sent nothing. The node's event `dropped` reports a later loss.
+   * A call that fails has sent nothing. The node's event `dropped` reports the loss of a queued message. One that is in
+   * transit when a connection ends is lost without a report, so use a request where that matters.
    */
   async send(peer: string, data: Data): Promise<void> {
     const bytes = bytesOf(data).slice()

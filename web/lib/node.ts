@@ -107,7 +107,7 @@ export class Node {
     this.#driver.call('keep', toMultiaddr(peer))
   }
 
-  /** Closes the connections to a peer after their data was sent, and stops dialing it. */
+  /** Closes the connections to a peer after the data of their open streams was sent, and stops dialing it. */
   disconnect(peer: string): void {
     this.#peers.disconnect(peer)
   }
@@ -156,7 +156,7 @@ export class Node {
     return once(this.#topics, name, () => new Topic(this.#driver, name, () => this.#topics.delete(name)))
   }
 
-  /** Waits for one of the `relays`, and returns the addresses that reach this node through them. */
+  /** Waits for one of the `relays`, and returns this node's addresses there. Fails if all have refused or are down. */
   async relayAddresses(): Promise<string[]> {
     while (this.#driver.call('relay_addresses') === BLOCKED) await this.#driver.wait('reserved')
     return this.#driver.wasm.fields()

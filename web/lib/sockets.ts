@@ -122,6 +122,7 @@ function likelyCauses(url: string): string {
   const causes = [
     'nothing listens there',
     'the port does not serve WebSocket',
+    'the peer has banned this IP, or limits how often it may dial',
     /^[^[].*[a-z]/.test(hostname) && 'the name is unknown',
     protocol === 'wss:' && 'the certificate is not trusted for this host',
     page && `the peer or its proxy refuses the origin ${page}`,

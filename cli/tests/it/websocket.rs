@@ -79,6 +79,7 @@ fn a_setting_that_cannot_work_stops_the_start() {
         (&[wss][..], "needs --tls-cert"),
         (&[wss, "--tls-cert", &cert], "no complete PEM private key"),
         (&[wss, "--tls-cert", &key, "--tls-key", &cert], "no complete PEM certificate"),
+        (&[wss, "--tls-cert", &fixture("expired.crt"), "--tls-key", &key], "has expired"),
         (&[wss, "--tls-cert", "/dev/zero"], "no complete PEM certificate"),
         (&["--tls-cert", &cert], "needs a secure WebSocket"),
         (&["--trusted-proxy", "localhost,10.0.0.0/8"], "need a WebSocket"),

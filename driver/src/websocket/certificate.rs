@@ -9,9 +9,11 @@ use std::{
 };
 
 use rustls::{
-    ServerConfig,
+    CertificateError, RootCertStore, ServerConfig,
+    client::verify_server_cert_signed_by_trust_anchor,
     crypto::aws_lc_rs::default_provider,
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
+    pki_types::{CertificateDer, PrivateKeyDer, UnixTime, pem::PemObject},
+    server::ParsedCertificate,
 };
 use septa_core::{Instant, log};
 use zeroize::Zeroizing;
@@ -64,6 +66,11 @@ impl Certificate {
         if chain.is_empty() {
             return Err(format!("{chain_file} has no complete PEM certificate, which begins with BEGIN CERTIFICATE"));
         }
+        if chain.first().is_some_and(has_expired) {
+            return Err(format!(
+                "the certificate in {chain_file} has expired; renew it, or check this machine's clock"
+            ));
+        }
         let key =
             PrivateKeyDer::from_pem_slice(pems[1].as_bytes()).map_err(|_| match pems[1].contains("ENCRYPTED") {
                 true => format!("the key in {key_file} has a password; remove that with `openssl pkey`"),
@@ -81,6 +88,17 @@ impl Certificate {
         self.loaded = Some((pems, Arc::new(config)));
         Ok(true)
     }
+}
+
+/// The verifier checks the dates before it looks for an issuer.
+fn has_expired(certificate: &CertificateDer<'_>) -> bool {
+    let verify =
+        |it| verify_server_cert_signed_by_trust_anchor(&it, &RootCertStore::empty(), &[], UnixTime::now(), &[]);
+    let result = ParsedCertificate::try_from(certificate).and_then(verify);
+    matches!(
+        result,
+        Err(rustls::Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }))
+    )
 }
 
 fn log_reload(outcome: Result<(), &str>) {
