@@ -65,6 +65,10 @@ impl Transport for Host {
         self.connection(connection)?.last_received()
     }
 
+    fn protocol_stats(&mut self, connection: ConnectionId) -> Option<Vec<crate::connection::ProtocolStats>> {
+        Some(self.connection(connection)?.protocol_stats())
+    }
+
     fn grant(&mut self, now: Instant, command: &Wish) {
         command.apply(now, self.node_mut());
     }

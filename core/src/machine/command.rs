@@ -66,6 +66,8 @@ pub enum Wish {
     ReportAs(PeerId, Misbehaviour),
     /// The same as [`Punch`](Self::Punch), for QUIC addresses. The port is that of the listener, whatever it names.
     PunchQuic(Punch),
+    /// Close the connections to the peer, unless the node or this machine keeps it, or another protocol has a stream.
+    CloseIdle(PeerId),
 }
 
 impl Wish {
@@ -80,6 +82,8 @@ impl Wish {
             Self::Learn { peer, addr, source: Some(source) } => node.add_addr_from(now, source, *peer, addr),
             Self::Learn { peer, addr, source: None } => _ = node.add_addr(now, *peer, addr, Provenance::Local),
             Self::Reconnect(peer) => node.reconnect(now, *peer),
+            // The carrier has looked at the streams.
+            Self::CloseIdle(peer) => node.close_unless_kept(now, *peer),
             Self::Report(peer) => node.report(now, *peer, Misbehaviour::InvalidMessage),
             Self::ReportForgery(peer) => node.report(now, *peer, Misbehaviour::ForgedData),
             Self::ReportAs(peer, misbehaviour) => node.report(now, *peer, *misbehaviour),

@@ -45,6 +45,11 @@ pub trait Transport {
     /// When authenticated bytes last arrived on a connection.
     fn last_received(&mut self, connection: ConnectionId) -> Option<Instant>;
 
+    /// The streams of a connection, by protocol. While it is `None`, [`Wish::CloseIdle`] has no effect.
+    fn protocol_stats(&mut self, _connection: ConnectionId) -> Option<Vec<crate::connection::ProtocolStats>> {
+        None
+    }
+
     /// Calls [`Wish::apply`].
     #[doc(alias = "run_command")]
     fn grant(&mut self, now: Instant, command: &Wish);

@@ -169,6 +169,13 @@ impl Node {
         let _ = self.connect(now, id);
     }
 
+    /// Closes the connections to a peer that the application has not asked to stay connected to.
+    pub(crate) fn close_unless_kept(&mut self, now: Instant, id: PeerId) {
+        if self.book.intent(&id).is_none_or(|intent| intent == Intent::Dormant) && !self.is_pinned(&id) {
+            self.command(now, id, Input::Disconnect);
+        }
+    }
+
     /// Closes the connections to a peer and removes it from the book.
     pub fn remove_peer(&mut self, now: Instant, id: PeerId) {
         if let Some(peer) = self.peers.get_mut(&id) {

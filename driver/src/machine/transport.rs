@@ -124,6 +124,15 @@ impl Transport for NodeTransport {
         self.connections.get(&id)?.connection.last_received()
     }
 
+    fn protocol_stats(&mut self, id: ConnectionId) -> Option<Vec<septa_core::connection::ProtocolStats>> {
+        self.connections
+            .get(&id)?
+            .connection
+            .handle()
+            .shared()
+            .with_lock(|inner| Some(inner.core().ok()?.protocol_stats()))
+    }
+
     fn grant(&mut self, _: Instant, command: &Wish) {
         // A node that was shut down refuses every command.
         let _ = self.node.command_core(|core, now| command.apply(now, core));

@@ -29,6 +29,10 @@ impl Kept {
         });
     }
 
+    pub(super) fn contains(&self, peer: &PeerId) -> bool {
+        self.peers.contains_key(peer)
+    }
+
     pub(super) fn release(&mut self, peer: PeerId) {
         self.peers.remove(&peer);
         self.dials.stop(peer);

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     Instant, Multiaddr, PeerId, Role,
-    connection::CloseReason,
+    connection::{CloseReason, ProtocolStats},
     machine::{Protocol, Status, Wish},
     node::{DialFailure, DialId, Dialed, Event, FailedAttempt},
     time::earlier,
@@ -252,6 +252,17 @@ impl Peers {
                 Wish::Disconnect(peer) => {
                     self.kept.release(peer);
                     cx.transport.grant(cx.now, &command);
+                }
+                Wish::CloseIdle(peer) => {
+                    let known = cx.shared.connected.get(&peer).filter(|_| !self.kept.contains(&peer));
+                    let is_unused =
+                        |it: &ProtocolStats| it.open_streams == 0 || machine.protocols().contains(&it.protocol);
+                    if known
+                        .and_then(|it| cx.transport.protocol_stats(it.connection))
+                        .is_some_and(|all| all.iter().all(is_unused))
+                    {
+                        cx.transport.grant(cx.now, &command);
+                    }
                 }
                 Wish::LastHeard(peer) => {
                     let at =

@@ -412,6 +412,8 @@ impl<M: Protocol> Swarm<M> {
                 entry.kept.remove(&peer);
                 self.close_towards(node, peer);
             }
+            Wish::CloseIdle(peer) if entry.kept.contains(&peer) => {}
+            Wish::CloseIdle(peer) => self.close_towards(node, peer),
             Wish::Reconnect(peer) => {
                 self.close_towards(node, peer);
                 self.net.dial(node, peer, false);
