@@ -3,9 +3,12 @@
 use alloc::{collections::BTreeMap, format, string::String, vec::Vec};
 use core::time::Duration;
 
-use septa_core::{Multiaddr, validation::Checker};
+use septa_core::{Instant, Multiaddr, validation::Checker};
 
-use crate::{cache, state};
+use crate::{
+    cache, state,
+    view::{DEFAULT_OWNERS, MAX_MEMBERS, MAX_OWNERS, MAX_VIEW},
+};
 
 /// Maximum number of seeds. Leaves half of the node's dials of addresses to other protocols.
 pub const MAX_SEEDS: usize = 64;
@@ -22,7 +25,7 @@ pub struct Config {
     /// Addresses at which other members may be. A name can have many IPs, and a peer id after a TCP address is ignored.
     /// Only an instance that has no seeds, or is one of them, starts a new cluster. Default: none.
     pub seeds: Vec<Multiaddr>,
-    /// The failure domain, such as an availability zone. A key's two owners are in different zones where possible.
+    /// The failure domain, such as an availability zone. A key's owners are in different zones where possible.
     /// Default: empty.
     pub zone: String,
     /// The version of the application, for the other members to read. Default: empty.
@@ -99,6 +102,42 @@ impl Config {
     /// Silence after which a member no longer counts as heard: two missed heartbeats.
     pub(crate) fn suspect_timeout(&self) -> Duration {
         self.beat_interval.saturating_mul(5).checked_div(2).unwrap_or_default()
+    }
+
+    /// Age at which news from a chain of neighbours no longer introduces a member.
+    pub(crate) fn hearsay_timeout(&self) -> Duration {
+        self.loss_timeout.checked_div(2).unwrap_or_default()
+    }
+
+    pub(crate) fn after_heartbeats(&self, from: Instant, heartbeats: u32) -> Instant {
+        from.saturating_add(self.beat_interval.saturating_mul(heartbeats))
+    }
+}
+
+/// The settings that members tell each other, because one value applies to all.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Sizing {
+    pub(crate) max_members: usize,
+    pub(crate) owners: usize,
+}
+
+impl Default for Sizing {
+    fn default() -> Self {
+        Self { max_members: MAX_MEMBERS, owners: DEFAULT_OWNERS }
+    }
+}
+
+impl Sizing {
+    pub(crate) fn validate(self, config: &Config) -> Result<Self, InvalidConfig> {
+        let mut check = Checker::default();
+        for (name, value, max) in [("max_members", self.max_members, MAX_VIEW), ("owners", self.owners, MAX_OWNERS)] {
+            check.require((1..=max).contains(&value), format!("`{name}` must be between 1 and {max}"));
+        }
+        check.require(
+            self.max_members <= MAX_MEMBERS || config.loss_timeout >= config.beat_interval.saturating_mul(10),
+            format!("with `max_members` above {MAX_MEMBERS}, `loss_timeout` must be at least 10 times `beat_interval`"),
+        );
+        check.finish(InvalidConfig).map(|()| self)
     }
 }
 

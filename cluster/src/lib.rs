@@ -18,11 +18,13 @@ mod members;
 #[doc(hidden)]
 pub mod placement;
 mod problem;
+pub mod snapshots;
 pub mod state;
 #[doc(hidden)]
 pub mod store;
 #[cfg(feature = "testing")]
 pub mod testing;
+mod topics;
 mod view;
 mod wire;
 
@@ -37,4 +39,5 @@ pub use config::{Config, InvalidConfig, MAX_LABEL_LEN, MAX_META_ENTRIES, MAX_MET
 pub use instance::{Event, Instance, PROTOCOL, Stats};
 pub use members::{MemberEvent, MemberStats};
 pub use problem::Problem;
+pub use topics::{SubscriptionId, TopicError, TopicEvent, TopicMessage};
 pub use view::{MAX_MEMBERS, Member, Status, View};

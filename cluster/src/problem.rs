@@ -66,8 +66,12 @@ pub enum Problem {
         /// The member.
         peer: PeerId,
     },
-    /// An instance was left out within the last minute, because there are [`MAX_MEMBERS`]. It waits for room.
-    #[error("the cluster has its maximum of {MAX_MEMBERS} members, so further instances cannot join; stop some")]
+    /// An instance was left out within the last minute, because of its own or a member's
+    /// [`max_members`](crate::ClusterOptions::max_members). It waits for room.
+    #[error(
+        "the cluster is full, so further instances cannot join; stop some, or raise `max_members` on all instances: \
+         the least value applies, and the default is a maximum of {MAX_MEMBERS} members"
+    )]
     Full,
     /// The wall clock disagrees with the other members, so writes are refused.
     #[error(transparent)]
@@ -120,6 +124,23 @@ pub enum Problem {
          check the network, and whether the others run"
     )]
     NotHandedOff,
+    /// The store of snapshots fails. A new instance does not become ready, and a running one keeps trying to save.
+    #[error("the snapshots of the state cannot be loaded or saved: {cause}")]
+    SnapshotStore {
+        /// The store's error.
+        cause: String,
+    },
+    /// A snapshot is damaged, or not of this cluster. It is never changed, and a new instance does not become ready.
+    #[error("new instances cannot start, because the snapshot {name:?} {defect}")]
+    UnusableSnapshot {
+        /// Its name in the store.
+        name: String,
+        /// What is wrong with it, and what to try.
+        defect: &'static str,
+    },
+    /// Stands in for [`LastMember`](Self::LastMember) where the state goes to a snapshot.
+    #[error("this was the last member, so the cache is lost; snapshots keep only the state")]
+    CacheLost,
 }
 
 impl Problem {

@@ -1,6 +1,6 @@
 //! The members of a cluster, as one instance sees them.
 
-use alloc::{collections::BTreeMap, string::String, vec::Vec};
+use alloc::{collections::BTreeMap, string::String, sync::Arc, vec::Vec};
 use core::{fmt, hash::Hasher};
 
 use septa_core::PeerId;
@@ -8,8 +8,14 @@ use siphasher::sip::SipHasher13;
 
 use crate::wire::Writer;
 
-/// Maximum number of members. Each is connected to every other, so the traffic grows with the square.
+/// The default of [`max_members`](crate::ClusterOptions::max_members). Up to this size, each member is connected to
+/// every other, so the traffic grows with the square.
 pub const MAX_MEMBERS: usize = 64;
+/// The greatest `max_members`. Each heartbeat lists all members.
+pub(crate) const MAX_VIEW: usize = 1024;
+/// The number of owners of a key by default, and in versions without the setting.
+pub(crate) const DEFAULT_OWNERS: usize = 2;
+pub(crate) const MAX_OWNERS: usize = 5;
 
 /// The stage of a member's life. Within one incarnation, it only advances.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -60,13 +66,18 @@ impl Member {
 /// The members that an instance knows, including itself.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct View {
-    members: Vec<Member>,
+    members: Arc<[Member]>,
+    owners: usize,
     digest: u64,
 }
 
 impl View {
     /// Creates a view. Of several members with one peer id, the first counts.
     pub fn new(members: impl IntoIterator<Item = Member>) -> Self {
+        Self::with_owners(members, DEFAULT_OWNERS)
+    }
+
+    pub(crate) fn with_owners(members: impl IntoIterator<Item = Member>, owners: usize) -> Self {
         let mut members: Vec<_> = members.into_iter().collect();
         members.sort_by_key(|member| member.peer);
         members.dedup_by_key(|member| member.peer);
@@ -74,13 +85,21 @@ impl View {
         for member in &members {
             fields.peer(&member.peer).u64(member.incarnation).u8(member.status as u8).str(&member.zone);
         }
+        if owners != DEFAULT_OWNERS {
+            fields.count(owners);
+        }
         hasher.write(fields.as_bytes());
-        Self { members, digest: hasher.finish() }
+        Self { members: members.into(), owners, digest: hasher.finish() }
     }
 
     /// Returns the members, sorted by peer id.
     pub fn members(&self) -> &[Member] {
         &self.members
+    }
+
+    /// Returns the number of [owners](crate::ClusterOptions::owners) that each key has, given enough members.
+    pub fn owners(&self) -> usize {
+        self.owners
     }
 
     /// Returns the position of a peer in [`members`](Self::members).

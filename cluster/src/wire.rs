@@ -13,6 +13,8 @@ pub(crate) const MEMBERS: u8 = 0;
 pub(crate) const STATE: u8 = 1;
 /// The first byte of a message about the cache.
 pub(crate) const CACHE: u8 = 2;
+/// The first byte of a message of a topic.
+pub(crate) const TOPICS: u8 = 3;
 
 /// Maximum length of a message: 1 MiB for a value, and 64 KiB for the rest. Each link can hold this much memory.
 pub(crate) const MAX_MESSAGE_LEN: usize = (1024 + 64) * 1024;
@@ -38,6 +40,11 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn u8(&mut self) -> Result<u8, Violation> {
         self.array().map(u8::from_be_bytes)
+    }
+
+    /// Takes the byte that announces an optional field, if it is next.
+    pub(crate) fn take_marker(&mut self, marker: u8) -> bool {
+        self.0.first() == Some(&marker) && self.u8().is_ok()
     }
 
     pub(crate) fn u32(&mut self) -> Result<u32, Violation> {
@@ -85,6 +92,10 @@ impl Writer {
 
     pub(crate) fn as_bytes(&self) -> &[u8] {
         &self.0
+    }
+
+    pub(crate) fn into_bytes(self) -> Vec<u8> {
+        self.0
     }
 
     pub(crate) fn array(&mut self, field: &[u8]) -> &mut Self {

@@ -87,6 +87,16 @@ pub enum Error {
     /// This instance refuses writes. Nothing was written.
     #[error(transparent)]
     Clock(#[from] ClockSkew),
+    /// Too few owners have stored a write for its [level](super::WriteLevel). It has taken effect on those.
+    #[error(
+        "only {stored} of the {needed} owners that the write needs have stored it; try again, and check that enough members run and reach each other"
+    )]
+    TooFewReplicas {
+        /// The owners that have it.
+        stored: usize,
+        /// The owners that its level asks for.
+        needed: usize,
+    },
 }
 
 septa_core::error_codes!(Error {
@@ -96,6 +106,7 @@ septa_core::error_codes!(Error {
     Self::Left => ("closed", false),
     Self::TooManyCleared => ("limit_reached", false),
     Self::Clock(_) => ("clock_skew", true),
+    Self::TooFewReplicas { .. } => ("too_few_replicas", true),
 });
 
 /// The counters of an instance's cache, over all buckets.

@@ -50,6 +50,22 @@ pub struct Bucket {
     pub stale_if_error: Duration,
     /// Time that a caller waits for another caller's load of the same key. Default: 30 s.
     pub load_timeout: Duration,
+    /// How many owners must store a put or a removal. Default: [`WriteLevel::Available`].
+    pub writes: WriteLevel,
+}
+
+/// How many of a key's owners must store a put or a removal. It always waits for all that answer.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+#[doc(alias("consistency level", "write concern"))]
+pub enum WriteLevel {
+    /// Any that answers.
+    #[default]
+    Available,
+    /// More than half of the configured number.
+    Quorum,
+    /// The configured number.
+    All,
 }
 
 impl Bucket {
@@ -60,6 +76,7 @@ impl Bucket {
             ttl: Duration::from_secs(3600),
             stale_if_error: Duration::ZERO,
             load_timeout: Duration::from_secs(30),
+            writes: WriteLevel::Available,
         }
     }
 }

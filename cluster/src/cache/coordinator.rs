@@ -7,13 +7,21 @@ use septa_core::{Instant, span};
 
 use super::{
     command::{Command, Error, Outcome, RequestId},
-    config::{Bucket, MAX_BUCKET_LEN, MAX_KEY_LEN, MAX_VALUE_LEN},
-    link::{bits, positions},
+    config::{Bucket, MAX_BUCKET_LEN, MAX_KEY_LEN, MAX_VALUE_LEN, WriteLevel},
+    link::FAILOVER_TICKS,
     message::{Found, Message, bucket_of, full_key},
     part::Cache,
     request::{Kind, Reading, Request, Round, Stage, Writing},
 };
-use crate::clock::Clock;
+use crate::{
+    clock::Clock,
+    placement::{MemberSet, split_mix},
+};
+
+/// Ticks for which requests wait for a link on demand, which takes several round trips.
+const DIAL_TICKS: u32 = 4 * FAILOVER_TICKS;
+/// The same for a clear, whose dials of all members wait in line.
+const CLEAR_DIAL_TICKS: u32 = 14 * FAILOVER_TICKS;
 
 impl Cache {
     /// Starts a command. Its outcome can be ready at once.
@@ -73,15 +81,29 @@ impl Cache {
     /// Begins the read or write that is the request's stage.
     pub(super) fn start(&mut self, now: Instant, clock: &mut Clock, id: RequestId, mut request: Box<Request>) {
         (request.began, request.deadline) = (now, now.saturating_add(self.config.request_timeout));
-        request.round.restart(0);
+        request.round.restart(MemberSet::NONE);
         self.advance(now, clock, id, request);
     }
 
     /// Repeats all rounds, because positions have changed or a holder may have lost what it has confirmed.
     pub(super) fn restart_all(&mut self, now: Instant, clock: &mut Clock) {
         self.links.iter_mut().for_each(|link| link.queued.clear());
-        self.requests.values_mut().for_each(|request| request.round.restart(0));
+        self.requests.values_mut().for_each(|request| request.round.restart(MemberSet::NONE));
         self.advance_all(now, clock);
+    }
+
+    /// Repeats what a member was asked, because its link has begun or ended.
+    pub(super) fn restart_with(&mut self, now: Instant, clock: &mut Clock, member: usize) {
+        if !self.is_sparse() {
+            return self.restart_all(now, clock);
+        }
+        // Links come and go all the time here, so the other requests and responses must stand.
+        let (rest, mut involved) = (!MemberSet::of([member]), Vec::new());
+        for (id, request) in self.requests.iter_mut().filter(|(_, it)| it.round.asked.contains(member)) {
+            (request.round.asked, request.round.answered) = (request.round.asked & rest, request.round.answered & rest);
+            involved.push(*id);
+        }
+        involved.into_iter().for_each(|id| self.resume(now, clock, id));
     }
 
     /// Fails the running reads and writes. Must come before the links end, or this instance alone would answer them.
@@ -97,14 +119,14 @@ impl Cache {
         }
     }
 
-    pub(super) fn resume(&mut self, now: Instant, clock: &mut Clock, id: RequestId) {
+    fn resume(&mut self, now: Instant, clock: &mut Clock, id: RequestId) {
         if let Some(request) = self.requests.remove(&id) {
             self.advance(now, clock, id, request);
         }
     }
 
     /// Takes a request as far as it can go now, and keeps it unless it has ended.
-    fn advance(&mut self, now: Instant, clock: &mut Clock, id: RequestId, mut request: Box<Request>) {
+    pub(super) fn advance(&mut self, now: Instant, clock: &mut Clock, id: RequestId, mut request: Box<Request>) {
         let is_complete = match request.stage {
             _ if self.is_out => false,
             Stage::Reading(_) => self.advance_read(now, clock, id, &mut request),
@@ -133,6 +155,9 @@ impl Cache {
             Stage::Writing(Writing { exceeded: Some(limit), .. }) => {
                 Some(Outcome::Failed(Error::TooLarge { max_bytes: limit.get() }))
             }
+            &mut Stage::Writing(Writing { kind: Kind::Write, level, .. }) if is_complete => {
+                Some(self.check_level(&request, level).map_or_else(Outcome::Failed, |()| Outcome::Done))
+            }
             Stage::Writing(_) => Some(if is_complete { Outcome::Done } else { Outcome::Failed(Error::Unavailable) }),
         };
         if let Some(outcome) = outcome {
@@ -152,23 +177,47 @@ impl Cache {
         }
     }
 
+    /// Counts against the configured number of owners, so that a member that is alone fails.
+    fn check_level(&self, request: &Request, level: WriteLevel) -> Result<(), Error> {
+        let owners = self.view.owners().max(self.own_owners);
+        let needed = match level {
+            WriteLevel::Available => return Ok(()),
+            WriteLevel::Quorum => (owners / 2).saturating_add(1),
+            WriteLevel::All => owners,
+        };
+        let stored = (request.round.answered & self.placement.owners(request.segment)).len();
+        if stored < needed { Err(Error::TooFewReplicas { stored, needed }) } else { Ok(()) }
+    }
+
+    /// Returns the owner that is asked first: this instance, or else any that is linked, or else any.
+    fn first_owner(&self, id: RequestId, owners: MemberSet) -> Option<usize> {
+        if owners.contains(self.this) {
+            return Some(self.this);
+        }
+        // All owners must see reads, or one evicts the hot keys. The hash breaks up regular patterns of keys.
+        let draw = |member: usize| split_mix(id.0, member as u64);
+        let reachable = owners.iter().filter(|member| self.links.is_reachable(*member, self.is_sparse()));
+        reachable.max_by_key(|member| (self.links.get(*member).is_some(), draw(*member)))
+    }
+
     fn advance_read(&mut self, now: Instant, clock: &mut Clock, id: RequestId, request: &mut Request) -> bool {
-        if request.round.asked == 0 {
-            let owners = self.reachable(bits(self.placement.owners(request.segment).iter()));
-            // Both owners must see reads, or one evicts the hot keys. The hash breaks up regular patterns of keys.
-            let coin = id.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 63 == 1;
-            let remote = if coin { positions(owners).last() } else { positions(owners).next() };
-            self.ask(now, clock, id, request, if owners & self.this != 0 { self.this } else { bits(remote) });
+        if request.round.asked.is_empty()
+            && let Some(owner) = self.first_owner(id, self.placement.owners(request.segment))
+        {
+            self.ask_one(now, clock, id, request, owner);
+            if owner != self.this {
+                return false;
+            }
         }
         if matches!(request.stage, Stage::Reading(Reading { is_final: true, .. })) {
             return true;
         }
-        if request.round.answered == 0 && self.reachable(request.round.asked) != 0 {
+        if request.round.answered.is_empty() && !self.reachable(request.round.asked).is_empty() {
             return false;
         }
         let holders = self.holders(request.segment);
         self.ask(now, clock, id, request, self.reachable(holders));
-        self.suffices(now, request.round, holders)
+        self.suffices(now, &request.round, holders)
     }
 
     fn end_read(
@@ -206,26 +255,26 @@ impl Cache {
                 && is_first_fill
             {
                 let is_same = self.view.get(&miss.holder).is_some_and(|it| it.incarnation == miss.incarnation);
-                targets = self.reachable(targets & bits(self.view.index_of(&miss.holder)));
-                if targets == 0 || !is_same {
+                targets = self.reachable(targets & MemberSet::of(self.view.index_of(&miss.holder)));
+                if targets.is_empty() || !is_same {
                     return true;
                 }
             }
             let reachable = self.reachable(targets);
-            if request.round.asked == 0 {
+            if request.round.asked.is_empty() {
                 request.round.skipped |= targets & !reachable;
             }
             self.ask(now, clock, id, request, reachable);
             let (round, Stage::Writing(writing)) = (&mut request.round, &mut request.stage) else { break };
             if is_first_fill {
-                if round.answered == 0 || writing.overruled.is_some() {
-                    return round.answered != 0;
+                if round.answered.is_empty() || writing.overruled.is_some() {
+                    return !round.answered.is_empty();
                 }
                 writing.is_checked = true;
-                round.restart(0);
+                round.restart(MemberSet::NONE);
                 continue;
             }
-            if !self.suffices(now, *round, targets) {
+            if !self.suffices(now, round, targets) {
                 break;
             }
             let skipped = round.skipped | targets & !round.answered;
@@ -244,27 +293,29 @@ impl Cache {
     }
 
     /// Whether all of `targets` that can answer have done so. Joiners alone do not count: they may have nothing yet.
-    fn suffices(&self, now: Instant, round: Round, targets: u64) -> bool {
+    fn suffices(&self, now: Instant, round: &Round, targets: MemberSet) -> bool {
         let missing = targets & !round.answered;
-        round.answered & !self.joining != 0
-            && (missing == 0 || self.reachable(missing) == 0 && !self.is_recovering(now))
+        !(round.answered & !self.joining).is_empty()
+            && (missing.is_empty() || self.reachable(missing).is_empty() && !self.is_recovering(now))
     }
 
-    fn reachable(&self, members: u64) -> u64 {
-        let responses = |member: &usize| self.links.get(*member).is_some_and(|link| !link.is_silent());
-        members & self.this | bits(positions(members).filter(responses))
+    fn reachable(&self, members: MemberSet) -> MemberSet {
+        MemberSet::of(members.iter().filter(|it| *it == self.this || self.links.is_reachable(*it, self.is_sparse())))
     }
 
     /// Gives the round's message to those of `members` that have not had it.
-    fn ask(&mut self, now: Instant, clock: &mut Clock, id: RequestId, request: &mut Request, members: u64) {
-        let members = members & !request.round.asked;
-        request.round.asked |= members;
-        for member in positions(members & !self.this) {
-            if let Some(link) = self.links.wake(member) {
-                link.queued.push_back((id, request.round.number));
-            }
+    fn ask(&mut self, now: Instant, clock: &mut Clock, id: RequestId, request: &mut Request, members: MemberSet) {
+        (members & !request.round.asked).iter().for_each(|member| self.ask_one(now, clock, id, request, member));
+    }
+
+    fn ask_one(&mut self, now: Instant, clock: &mut Clock, id: RequestId, request: &mut Request, member: usize) {
+        request.round.asked.insert(member);
+        let this = self.this;
+        if member != this {
+            let is_clear = matches!(request.stage, Stage::Writing(Writing { kind: Kind::Clear, .. }));
+            let ticks = if is_clear { CLEAR_DIAL_TICKS } else { DIAL_TICKS };
+            return self.links.send(now, member, (id, request.round.number), ticks);
         }
-        let Some(this) = positions(members & self.this).next() else { return };
         let written = match request.message(now) {
             Some(Message::Read { key, tag, is_load }) => {
                 let is_current = self.is_current(now, this, request.segment);

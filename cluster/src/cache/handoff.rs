@@ -8,20 +8,20 @@ use septa_core::{
 };
 
 use super::{
-    link::{bits, positions},
     message::{Entry, Message},
     part::Cache,
     request::Stage,
 };
 use crate::{
     clock::{Clock, Stamp},
+    placement::{MemberSet, Segment},
     store::Record,
-    view::{Status, View},
+    view::{Member, Status, View},
     wire::Writer,
 };
 
-/// A message takes no more copies once it has this length. With the largest entry, it still fits the message limit.
-const BATCH_LEN: usize = 32 * 1024;
+/// A message takes no more copies or requests once it has this length. The largest entry still fits after that.
+pub(super) const BATCH_LEN: usize = 32 * 1024;
 /// Maximum number of unconfirmed messages with copies on a link. Requests wait behind no more than these.
 pub(super) const MAX_UNCONFIRMED: usize = 4;
 
@@ -30,28 +30,35 @@ impl Cache {
         if view.digest() == self.view.digest() {
             return;
         }
+        self.was_filled = self.is_sparse() && self.keeps_share(view) && self.is_filled();
         let moved: Vec<_> = self.view.members().iter().map(|member| view.index_of(&member.peer)).collect();
         for (member, _) in moved.iter().enumerate().filter(|(_, position)| position.is_none()) {
             self.close(member);
         }
         // A lost holder may have owed copies to the others, so then none of them counts as supplied.
         let supplied = |segment| {
-            let mut holders = positions(self.holders(segment) & !self.leaving);
-            holders.try_fold(0, |set, old| Some(set | bits([(*moved.get(old)?)?]))).unwrap_or(0)
+            let mut holders = (self.holders(segment) & !self.leaving).iter();
+            holders
+                .try_fold(MemberSet::NONE, |set, old| Some(set | MemberSet::of([(*moved.get(old)?)?])))
+                .unwrap_or_default()
         };
         let supplied: Vec<_> = self.replica.segments().map(|segment| (segment, supplied(segment))).collect();
 
-        if self.leaving & self.this == 0 {
+        if !self.leaving.contains(self.this) {
             self.last_before_leaving = self.last_id;
         }
-        let with =
-            |status| bits(view.members().iter().enumerate().filter(|(_, it)| it.status == status).map(|it| it.0));
+        let with = |status| {
+            MemberSet::of(view.members().iter().enumerate().filter(|(_, it)| it.status == status).map(|it| it.0))
+        };
         (self.joining, self.leaving) = (with(Status::Joining), with(Status::Leaving));
-        self.this = bits(view.index_of(&self.local));
+        self.this = view.index_of(&self.local).unwrap_or(usize::MAX);
         self.view = view.clone();
         self.placement.set_view(view);
         self.links.set_view(view);
         self.has_strays = true;
+        // Positions have moved, so any partner can be new.
+        self.partners = MemberSet::NONE;
+        self.find_partners();
 
         for (segment, supplied) in supplied {
             self.pass_on(segment, Stamp::ZERO, !supplied);
@@ -60,22 +67,59 @@ impl Cache {
         self.restart_all(now, clock);
     }
 
+    /// Whether this instance is still joining in `view`, where only joiners have changed. That adds nothing to its share.
+    fn keeps_share(&self, view: &View) -> bool {
+        let status_in = |view: &View, member: &Member| {
+            view.get(&member.peer).filter(|it| it.incarnation == member.incarnation).map(|it| it.status)
+        };
+        let stays = |old: &Member| {
+            (old.status == Status::Joining && old.peer != self.local) || status_in(view, old) == Some(old.status)
+        };
+        self.joining.contains(self.this)
+            && view.owners() == self.view.owners()
+            && self.view.members().iter().all(stays)
+            && view.members().iter().all(|new| new.status == Status::Joining || status_in(&self.view, new).is_some())
+    }
+
+    /// Joiners and the holders of stray segments are added when entries are [passed on](Self::pass_on).
+    fn find_partners(&mut self) {
+        if !self.is_sparse() {
+            return self.set_partners(self.members());
+        }
+        if self.was_filled {
+            return;
+        }
+        let held = Segment::all().filter(|segment| self.placement.is_holder(*segment, self.this));
+        // When many start at once, each joiner holds most segments, so that links to them would be a full mesh.
+        let has_leavers = !self.leaving.is_empty();
+        let sources = |it| if has_leavers { self.holders(it) & !self.joining } else { self.placement.owners(it) };
+        self.set_partners(held.fold(MemberSet::NONE, |partners, segment| partners | sources(segment)));
+    }
+
+    pub(super) fn set_partners(&mut self, members: MemberSet) {
+        let partners = members & self.others();
+        self.has_new_partners |= partners != self.partners;
+        self.partners = partners;
+    }
+
     pub(crate) fn handle_link(&mut self, now: Instant, clock: &mut Clock, peer: Peer, id: PeerId) {
         let Some(member) = self.view.index_of(&id) else { return };
         self.close(member);
         self.links.open(member, peer);
         // An earlier instance on this node can have used the connection, and responses to it may still arrive.
         self.serial = self.serial.max(now.as_nanos());
-        for segment in self.replica.segments().collect::<Vec<_>>() {
-            self.pass_on(segment, Stamp::ZERO, bits([member]));
+        if (self.partners | self.joining).contains(member) {
+            for segment in self.replica.segments().collect::<Vec<_>>() {
+                self.pass_on(segment, Stamp::ZERO, MemberSet::of([member]));
+            }
         }
-        self.restart_all(now, clock);
+        self.restart_with(now, clock, member);
     }
 
     pub(crate) fn handle_unlink(&mut self, now: Instant, clock: &mut Clock, peer: Peer) {
         if let Some(member) = self.links.position(peer) {
             self.close(member);
-            self.restart_all(now, clock);
+            self.restart_with(now, clock, member);
         }
     }
 
@@ -83,12 +127,12 @@ impl Cache {
     fn close(&mut self, member: usize) {
         let Some(link) = self.links.close(member) else { return };
         for segment in link.copied {
-            self.pass_on(segment, Stamp::ZERO, u64::MAX);
+            self.pass_on(segment, Stamp::ZERO, MemberSet::ALL);
         }
         let last = link.writes.values().map(|(_, at)| *at).max();
         for (segment, (since, at)) in link.writes {
             if Some(at.saturating_add(self.config.request_timeout)) >= last {
-                self.pass_on(segment, since, u64::MAX);
+                self.pass_on(segment, since, MemberSet::ALL);
             }
         }
     }
@@ -129,23 +173,29 @@ impl Cache {
     pub(super) fn drop_strays(&mut self) {
         if self.has_strays && self.is_confirmed() {
             self.has_strays = false;
-            let strays: Vec<_> = self.replica.segments().filter(|it| self.holders(*it) & self.this == 0).collect();
+            let strays: Vec<_> =
+                self.replica.segments().filter(|it| !self.placement.is_holder(*it, self.this)).collect();
             strays.iter().for_each(|segment| self.replica.store.drop_segment(*segment));
+            if !strays.is_empty() {
+                self.find_partners();
+            }
             septa_core::log!(DEBUG, "cache hand-off ended", dropped_segments = strays.len());
         }
     }
 
-    /// Whether every member that stays has this instance's view and has confirmed its copies.
+    /// Whether every partner that stays has this instance's view and has confirmed its copies.
     fn is_confirmed(&self) -> bool {
-        positions(self.members() & !self.this & !self.leaving).all(|member| {
+        (self.partners & !self.leaving).iter().all(|member| {
             self.links.get(member).is_some_and(|it| it.is_supplied(self.view.digest()) && it.unconfirmed.is_empty())
         })
     }
 
     /// Whether this instance has received its share under the current view. Other joiners cannot delay that.
     pub(crate) fn is_filled(&self) -> bool {
-        positions(self.members() & !self.this & !self.joining)
-            .all(|member| self.links.get(member).is_some_and(|link| link.leased_at.is_some()))
+        self.was_filled
+            || (self.partners & !self.joining)
+                .iter()
+                .all(|member| self.links.get(member).is_some_and(|link| link.leased_at.is_some()))
     }
 
     /// Whether the cluster loses no entry, and no running write, if this instance stops now.

@@ -5,13 +5,12 @@ use core::{num::NonZeroU64, time::Duration};
 use septa_core::{Instant, machine::Violation};
 
 use super::{
-    link::{bits, positions},
     message::{Entry, Write, Written},
     part::Cache,
 };
 use crate::{
     clock::{Clock, Stamp},
-    placement::Segment,
+    placement::{MemberSet, Segment},
     store::Put,
     wire::Reader,
 };
@@ -20,8 +19,9 @@ impl Cache {
     /// Whether this instance has seen every finished write to the segment that `reader` can know of.
     pub(super) fn is_current(&mut self, now: Instant, reader: usize, segment: Segment) -> bool {
         let holders = self.holders(segment);
-        let mut is_current = holders & self.this & !self.leaving != 0 && self.shares_view(reader);
-        for member in positions(holders & !self.this) {
+        let mut is_current =
+            holders.contains(self.this) && !self.leaving.contains(self.this) && self.shares_view(reader);
+        for member in holders.iter().filter(|member| *member != self.this) {
             is_current &= self.links.use_lease(now, member);
         }
         is_current
@@ -38,14 +38,14 @@ impl Cache {
             let has_ended = now.saturating_duration_since(*at) > self.config.request_timeout;
             (*least, *at) = (if has_ended { entry.version } else { entry.version.min(*least) }, now);
         }
-        let lacking = if self.shares_view(from) { skipped } else { u64::MAX };
+        let lacking = if self.shares_view(from) { skipped } else { MemberSet::ALL };
         let mut lacking = self.pass_on(segment, entry.version, lacking);
         // An owner that has not heard of its replacement gets no writes, but still answers reads.
-        let lagging = self.links.lagging(self.view.digest()) & !self.this;
-        if lagging != 0 {
+        let lagging = self.links.lagging(self.view.digest());
+        if !lagging.is_empty() {
             lacking |= lagging & !self.holders(segment);
         }
-        let wait = positions(lacking).map(|member| self.links.granted_for(now, member)).max().unwrap_or_default();
+        let wait = lacking.iter().map(|member| self.links.granted_for(now, member)).max().unwrap_or_default();
         let exceeded = NonZeroU64::new(self.config.max_bytes as u64).filter(|_| put == Put::TooLarge);
         Written { overruled: (put == Put::Superseded).then(|| clock.tick(now)), wait, exceeded }
     }
@@ -73,7 +73,7 @@ impl Cache {
                 continue;
             }
             if !self.shares_view(from) {
-                self.pass_on(segment, entry.version, !bits([from]));
+                self.pass_on(segment, entry.version, !MemberSet::of([from]));
             } else if let Some(link) = self.links.get_mut(from) {
                 link.copied.insert(segment);
             }
@@ -82,14 +82,15 @@ impl Cache {
     }
 
     /// Owes the segment's entries from `since` on to the other holders among `members`, and returns those.
-    pub(super) fn pass_on(&mut self, segment: Segment, since: Stamp, members: u64) -> u64 {
-        if members == 0 {
-            return 0;
+    pub(super) fn pass_on(&mut self, segment: Segment, since: Stamp, members: MemberSet) -> MemberSet {
+        if members.is_empty() {
+            return members;
         }
         let holders = self.holders(segment);
-        self.has_strays |= holders & self.this == 0;
-        let lacking = holders & members & !self.this & !self.leaving;
-        for member in positions(lacking) {
+        self.has_strays |= !holders.contains(self.this);
+        self.set_partners(self.partners | holders);
+        let lacking = holders & members & self.others() & !self.leaving;
+        for member in lacking.iter() {
             // A member without a link is owed everything when it connects.
             if let Some(link) = self.links.wake(member) {
                 link.owe(segment, since);
@@ -99,6 +100,6 @@ impl Cache {
     }
 
     fn shares_view(&self, member: usize) -> bool {
-        bits([member]) == self.this || self.links.get(member).is_some_and(|link| link.view == Some(self.view.digest()))
+        member == self.this || self.links.get(member).is_some_and(|link| link.view == Some(self.view.digest()))
     }
 }

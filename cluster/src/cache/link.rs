@@ -1,6 +1,7 @@
 //! The cache's queues, debts and leases for each other member.
 
 use alloc::{
+    boxed::Box,
     collections::{BTreeMap, BTreeSet, VecDeque},
     vec::Vec,
 };
@@ -10,7 +11,12 @@ use bytes::Bytes;
 use septa_core::{Instant, PeerId, machine::Peer};
 
 use super::{command::RequestId, message::Written};
-use crate::{clock::Stamp, placement::Segment, store::Walk, view::View};
+use crate::{
+    clock::Stamp,
+    placement::{MemberSet, Segment},
+    store::Walk,
+    view::View,
+};
 
 /// The length of a lease, on which all members must agree. Writes can take this long just after an owner has died.
 pub(super) const LEASE: Duration = Duration::from_millis(200);
@@ -18,6 +24,8 @@ pub(super) const LEASE: Duration = Duration::from_millis(200);
 const RENEWAL: Duration = Duration::from_millis(100);
 /// The failover timeout in ticks. Counting ticks keeps an instance from blaming its own pause on its peers.
 pub(super) const FAILOVER_TICKS: u32 = 5;
+/// Time for which a link that was opened on demand stays after its last request.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A request, and the round of it that a message belongs to.
 pub(super) type Attempt = (RequestId, u32);
@@ -56,6 +64,8 @@ pub(super) struct CacheLink {
     pub(super) in_flight: VecDeque<(u64, Attempt)>,
     pub(super) responses: VecDeque<(u64, Response)>,
     pub(super) unanswered_ticks: u32,
+    /// Whether the peer reads several messages in one. Older versions do not.
+    pub(super) takes_batches: bool,
 
     /// The peer is owed each of these segments' entries from this version on.
     pub(super) owed: BTreeMap<Segment, Stamp>,
@@ -96,7 +106,11 @@ impl CacheLink {
 #[derive(Debug)]
 struct Slot {
     id: PeerId,
-    link: Option<(Peer, CacheLink)>,
+    link: Option<(Peer, Box<CacheLink>)>,
+    /// While the member is dialed on demand, the ticks for which requests still wait for that.
+    dialing: Option<u32>,
+    /// When a request last went to the member.
+    used_at: Option<Instant>,
     /// The time of the latest lease to the member, which may not notice at once that the connection has ended.
     granted_at: Option<Instant>,
     /// The digest of the view under which that lease was granted.
@@ -110,14 +124,18 @@ pub(super) struct Links {
     positions: BTreeMap<Peer, usize>,
     /// Peers for which there may be messages.
     woken: BTreeSet<Peer>,
+    /// Members that a request needs a link to, each at most once.
+    pub(super) demanded: Vec<PeerId>,
 }
 
 impl Links {
     pub(super) fn set_view(&mut self, view: &View) {
-        let mut old: BTreeMap<_, _> = mem::take(&mut self.slots).into_iter().map(|slot| (slot.id, slot)).collect();
+        let mut old = mem::take(&mut self.slots).into_iter().peekable();
         self.positions.clear();
         for (member, id) in view.members().iter().map(|member| member.peer).enumerate() {
-            let mut slot = old.remove(&id).unwrap_or(Slot { id, link: None, granted_at: None, granted_under: 0 });
+            while old.next_if(|slot| slot.id < id).is_some() {}
+            let new = Slot { id, link: None, dialing: None, used_at: None, granted_at: None, granted_under: 0 };
+            let mut slot = old.next_if(|slot| slot.id == id).unwrap_or(new);
             if let Some((peer, link)) = &mut slot.link {
                 link.void_lease();
                 self.positions.insert(*peer, member);
@@ -129,7 +147,7 @@ impl Links {
 
     pub(super) fn open(&mut self, member: usize, peer: Peer) {
         if let Some(slot) = self.slots.get_mut(member) {
-            slot.link = Some((peer, CacheLink::default()));
+            (slot.link, slot.dialing) = (Some((peer, Box::default())), None);
             self.positions.insert(peer, member);
             self.woken.insert(peer);
         }
@@ -139,7 +157,7 @@ impl Links {
         let (peer, link) = self.slots.get_mut(member)?.link.take()?;
         self.positions.remove(&peer);
         self.woken.remove(&peer);
-        Some(link)
+        Some(*link)
     }
 
     pub(super) fn position(&self, peer: Peer) -> Option<usize> {
@@ -161,12 +179,47 @@ impl Links {
         Some(link)
     }
 
+    /// Whether requests wait for the member: its link answers, or one can be opened `on_demand`.
+    #[inline]
+    pub(super) fn is_reachable(&self, member: usize, on_demand: bool) -> bool {
+        self.slots.get(member).is_some_and(|slot| match &slot.link {
+            Some((_, link)) => !link.is_silent(),
+            None => on_demand && slot.dialing != Some(0),
+        })
+    }
+
+    /// Queues a request. Without a link, it asks for one and lets requests wait for `ticks`.
+    #[inline]
+    pub(super) fn send(&mut self, now: Instant, member: usize, attempt: Attempt, ticks: u32) {
+        let Some(slot) = self.slots.get_mut(member) else { return };
+        slot.used_at = Some(now);
+        if let Some((peer, link)) = &mut slot.link {
+            link.queued.push_back(attempt);
+            self.woken.insert(*peer);
+        } else if slot.dialing.is_none() {
+            slot.dialing = Some(ticks);
+            self.demanded.push(slot.id);
+        }
+    }
+
+    pub(super) fn tick_dials(&mut self) {
+        self.slots.iter_mut().flat_map(|slot| &mut slot.dialing).for_each(|ticks| *ticks = ticks.saturating_sub(1));
+    }
+
+    /// The members that requests have used lately, or have yet to reach.
+    pub(super) fn in_use(&self, now: Instant) -> MemberSet {
+        let is_used = |slot: &Slot| {
+            slot.dialing.is_some() || slot.used_at.is_some_and(|at| now < at.saturating_add(IDLE_TIMEOUT))
+        };
+        MemberSet::of(self.slots.iter().enumerate().filter(|(_, slot)| is_used(slot)).map(|(member, _)| member))
+    }
+
     pub(super) fn poll_woken(&mut self) -> Option<Peer> {
         self.woken.pop_first()
     }
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut CacheLink> {
-        self.slots.iter_mut().filter_map(|slot| Some(&mut slot.link.as_mut()?.1))
+        self.slots.iter_mut().filter_map(|slot| Some(&mut *slot.link.as_mut()?.1))
     }
 
     /// Returns whether the lease from the member is valid, and asks for the next one in time.
@@ -192,12 +245,14 @@ impl Links {
     }
 
     /// Returns the members whose latest lease is of another view than `view`, and which may still have that view.
-    pub(super) fn lagging(&self, view: u64) -> u64 {
+    pub(super) fn lagging(&self, view: u64) -> MemberSet {
         let lags = |slot: &Slot| {
             let announced = slot.link.as_ref().and_then(|(_, link)| link.view);
-            slot.granted_under != view && announced.is_none_or(|it| it == slot.granted_under)
+            slot.granted_at.is_some()
+                && slot.granted_under != view
+                && announced.is_none_or(|it| it == slot.granted_under)
         };
-        bits(self.slots.iter().enumerate().filter(|(_, slot)| lags(slot)).map(|(member, _)| member))
+        MemberSet::of(self.slots.iter().enumerate().filter(|(_, slot)| lags(slot)).map(|(member, _)| member))
     }
 
     /// Returns the time for which the member can still use a lease from this instance.
@@ -205,18 +260,4 @@ impl Links {
         let granted_at = self.slots.get(member).and_then(|slot| slot.granted_at);
         granted_at.map_or(Duration::ZERO, |at| at.saturating_add(LEASE).saturating_duration_since(now))
     }
-}
-
-/// Returns the set that has one bit for each of these positions in the view.
-pub(super) fn bits(members: impl IntoIterator<Item = usize>) -> u64 {
-    members.into_iter().fold(0, |set, member| set | 1u64.checked_shl(member as u32).unwrap_or(0))
-}
-
-/// Returns the positions in a set.
-pub(super) fn positions(mut set: u64) -> impl Iterator<Item = usize> {
-    core::iter::from_fn(move || {
-        let lowest = set.trailing_zeros() as usize;
-        set &= set.checked_sub(1)?;
-        Some(lowest)
-    })
 }

@@ -8,6 +8,7 @@ use septa_core::{machine::Violation, trace::TraceContext};
 use super::config::{MAX_BUCKET_LEN, MAX_KEY_LEN, MAX_VALUE_LEN};
 use crate::{
     clock::Stamp,
+    placement::MemberSet,
     wire::{CACHE, Reader, Writer},
 };
 
@@ -20,9 +21,13 @@ const COPIES: u8 = 5;
 const COPIED: u8 = 6;
 const ASK_LEASE: u8 = 7;
 const LEASE: u8 = 8;
+/// Other messages, each after its length. It has no serial number.
+pub(super) const BATCH: u8 = 9;
 
 /// Marks a trace context after the fields of a read, a write or a clear. Older versions ignore both.
 const TRACE: u8 = 1;
+/// Marks the skipped positions above 63 after the fields of a write. No older version is in so large a view.
+const WIDE: u8 = 2;
 
 const MAX_FULL_KEY_LEN: usize = 1 + MAX_BUCKET_LEN + MAX_KEY_LEN;
 const MAX_TAGGED_LEN: usize = 16 + MAX_VALUE_LEN;
@@ -88,8 +93,8 @@ impl<'a> Entry<'a> {
 pub(super) struct Write<'a> {
     pub(super) entry: Entry<'a>,
     pub(super) is_fill: bool,
-    /// The holders that the coordinator does not wait for: one bit for each position in its view.
-    pub(super) skipped: u64,
+    /// The holders that the coordinator does not wait for, by their positions in its view.
+    pub(super) skipped: MemberSet,
 }
 
 /// The response to a read.
@@ -150,7 +155,13 @@ impl<'a> Message<'a> {
                 to.u8(found.is_final.into()).u8(found.is_fresh.into()).array(&found.version.to_bytes());
                 write_stamp(to, found.miss).u8(found.value.is_some().into()).bytes(found.value.unwrap_or_default());
             }
-            Self::Write(write) => write.entry.encode(to.u8(write.is_fill.into()).u64(write.skipped)),
+            Self::Write(write) => {
+                let MemberSet([low, high @ ..]) = write.skipped;
+                write.entry.encode(to.u8(write.is_fill.into()).u64(low));
+                if high.iter().any(|word| *word != 0) {
+                    high.into_iter().fold(to.u8(WIDE), Writer::u64);
+                }
+            }
             Self::Clear { bucket, stamp } => _ = to.str(bucket).array(&stamp.to_bytes()),
             Self::Written(written) => {
                 write_stamp(to, written.overruled).u64(nanos(written.wait));
@@ -186,7 +197,16 @@ impl<'a> Message<'a> {
                 miss: read_stamp(from)?,
                 value: flag(from)?.then_some(from.bytes(MAX_VALUE_LEN)?),
             }),
-            WRITE => Self::Write(Write { is_fill: flag(from)?, skipped: from.u64()?, entry: Entry::decode(from)? }),
+            WRITE => {
+                let (is_fill, mut skipped) = (flag(from)?, MemberSet::NONE);
+                let MemberSet([low, high @ ..]) = &mut skipped;
+                *low = from.u64()?;
+                let entry = Entry::decode(from)?;
+                if from.take_marker(WIDE) {
+                    high.iter_mut().try_for_each(|word| from.u64().map(|bits| *word = bits))?;
+                }
+                Self::Write(Write { entry, is_fill, skipped })
+            }
             CLEAR => Self::Clear { bucket: from.str(MAX_BUCKET_LEN)?, stamp: Stamp::from_bytes(from.array()?) },
             WRITTEN => Self::Written(Written {
                 overruled: read_stamp(from)?,
@@ -199,7 +219,7 @@ impl<'a> Message<'a> {
             LEASE => Self::Lease,
             _ => return Ok(None),
         };
-        let context = (from.u8() == Ok(TRACE)).then(|| from.array::<{ TraceContext::LEN }>().ok()).flatten();
+        let context = from.take_marker(TRACE).then(|| from.array::<{ TraceContext::LEN }>().ok()).flatten();
         Ok(Some((serial?, message, context.and_then(|bytes| TraceContext::from_bytes(&bytes)))))
     }
 

@@ -1,4 +1,4 @@
-//! A cache whose keys have two owners each.
+//! A cache whose keys have one to five owners each.
 //!
 //! # Protocol
 //!
@@ -19,6 +19,9 @@
 //! * **A load** carries the stamp of its miss. The holder that made the stamp forces later writes above it, and gets
 //!   the fill first. It refuses the fill if it holds a greater stamp, or may have evicted one.
 //! * **A clear** is a write to all members that is always repeated, so its stamp exceeds every finished write.
+//!
+//! Above 64 members, an instance exchanges leases and copies only with its *partners*, the other holders of its
+//! segments. "Every member" below then means those. It dials other holders when a request needs them.
 //!
 //! # Invariant
 //!
@@ -53,5 +56,5 @@ mod tests;
 mod traffic;
 
 pub use command::{Command, Error, Outcome, RequestId, Stats};
-pub use config::{Bucket, Config, MAX_BUCKET_LEN, MAX_KEY_LEN, MAX_VALUE_LEN};
+pub use config::{Bucket, Config, MAX_BUCKET_LEN, MAX_KEY_LEN, MAX_VALUE_LEN, WriteLevel};
 pub(crate) use part::Cache;

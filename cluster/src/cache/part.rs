@@ -18,7 +18,7 @@ use septa_core::{
 use super::{
     command::{Outcome, RequestId, Stats},
     config::Config,
-    link::{FAILOVER_TICKS, Links, bits},
+    link::{FAILOVER_TICKS, Links},
     loads::Load,
     message::full_key,
     replica::Replica,
@@ -26,9 +26,9 @@ use super::{
 };
 use crate::{
     clock::{Clock, Stamp},
-    placement::{Placement, Segment},
+    placement::{MemberSet, Placement, Segment},
     store::Store,
-    view::View,
+    view::{MAX_MEMBERS, View},
     wire::Writer,
 };
 
@@ -43,10 +43,18 @@ pub(crate) struct Cache {
     pub(super) local: PeerId,
     pub(super) view: View,
     pub(super) placement: Placement,
-    /// This instance. Like the next two, a set with one bit for each position in the view.
-    pub(super) this: u64,
-    pub(super) joining: u64,
-    pub(super) leaving: u64,
+    /// The position of this instance in the view.
+    pub(super) this: usize,
+    pub(super) joining: MemberSet,
+    pub(super) leaving: MemberSet,
+    /// The others that hold a segment which this instance holds or has entries of. In a full mesh, all others.
+    pub(super) partners: MemberSet,
+    /// Whether there are partners that were not asked for yet.
+    pub(crate) has_new_partners: bool,
+    /// This instance's setting. The view has fewer while a member of an older version is in it.
+    pub(crate) own_owners: usize,
+    /// Whether this joiner has got its share under an earlier view. Otherwise each of hundreds would wait for all others.
+    pub(super) was_filled: bool,
     pub(super) links: Links,
     pub(super) replica: Replica,
     /// Whether the replica may have segments of which this instance is no holder.
@@ -69,6 +77,7 @@ pub(crate) struct Cache {
     pub(crate) propagator: Option<Propagator>,
     pub(super) serial: u64,
     pub(super) writer: Writer,
+    pub(super) batch: Writer,
 
     /// All requests share one timer, which stops at the first tick without any.
     next_tick: Option<Instant>,
@@ -83,9 +92,13 @@ impl Cache {
             local,
             view: View::new([]),
             placement,
-            this: 0,
-            joining: 0,
-            leaving: 0,
+            this: usize::MAX,
+            joining: MemberSet::NONE,
+            leaving: MemberSet::NONE,
+            partners: MemberSet::NONE,
+            has_new_partners: false,
+            own_owners: 0,
+            was_filled: false,
             links: Links::default(),
             replica: Replica::new(Store::new(config.max_bytes, hash_key)),
             has_strays: false,
@@ -103,6 +116,7 @@ impl Cache {
             propagator: None,
             serial: 0,
             writer: Writer::default(),
+            batch: Writer::default(),
             next_tick: None,
             last_timeout: None,
             recovered_at: None,
@@ -178,6 +192,7 @@ impl Cache {
             let is_idle = link.queued.is_empty() && link.in_flight.is_empty();
             link.unanswered_ticks = if is_idle { 0 } else { link.unanswered_ticks.saturating_add(1) };
         }
+        self.links.tick_dials();
         self.advance_all(now, clock);
         self.drop_strays();
         self.replica.purge();
@@ -201,11 +216,33 @@ impl Cache {
         self.last_timeout.is_some_and(|last| now.saturating_duration_since(last) > PAUSE)
     }
 
-    pub(super) fn holders(&self, segment: Segment) -> u64 {
-        bits(self.placement.holders(segment).iter())
+    pub(super) fn holders(&self, segment: Segment) -> MemberSet {
+        self.placement.holders(segment)
     }
 
-    pub(super) fn members(&self) -> u64 {
-        bits(0..self.view.members().len())
+    pub(super) fn members(&self) -> MemberSet {
+        MemberSet::of(0..self.view.members().len())
+    }
+
+    /// Every position but that of this instance.
+    pub(super) fn others(&self) -> MemberSet {
+        !MemberSet::of([self.this])
+    }
+
+    /// Whether only some members are linked, and the others are dialed on demand.
+    pub(super) fn is_sparse(&self) -> bool {
+        self.view.members().len() > MAX_MEMBERS
+    }
+
+    /// Returns a member that a request waits for a link to.
+    pub(crate) fn poll_demanded(&mut self) -> Option<PeerId> {
+        self.links.demanded.pop()
+    }
+
+    /// Returns the members to which the cache needs links.
+    pub(crate) fn needed(&self, now: Instant) -> impl Iterator<Item = &PeerId> {
+        (self.partners | self.links.in_use(now))
+            .iter()
+            .filter_map(|member| Some(&self.view.members().get(member)?.peer))
     }
 }

@@ -6,11 +6,15 @@ use bytes::Bytes;
 use septa_core::{Instant, PeerId, trace::Span};
 
 use super::{
-    config::Bucket,
-    link::{LEASE, bits},
+    config::{Bucket, WriteLevel},
+    link::LEASE,
     message::{Entry, Found, Message, Tagged, Write, Written, bucket_of},
 };
-use crate::{clock::Stamp, placement::Segment, view::View};
+use crate::{
+    clock::Stamp,
+    placement::{MemberSet, Segment},
+    view::View,
+};
 
 /// Longer lifetimes are cut to ten years, so that sums of them do not saturate.
 const MAX_TTL: Duration = Duration::from_secs(10 * 365 * 86_400);
@@ -28,19 +32,20 @@ pub(super) struct Request {
     pub(super) stage: Stage,
 }
 
-/// One message to each of several members. The sets have one bit for each position in the view.
+/// One message to each of several members.
 #[derive(Clone, Copy, Default, Debug)]
 pub(super) struct Round {
     pub(super) number: u32,
-    pub(super) asked: u64,
-    pub(super) answered: u64,
+    pub(super) asked: MemberSet,
+    pub(super) answered: MemberSet,
     /// The holders that a write names as skipped.
-    pub(super) skipped: u64,
+    pub(super) skipped: MemberSet,
 }
 
 impl Round {
-    pub(super) fn restart(&mut self, skipped: u64) {
-        *self = Self { number: self.number.wrapping_add(1), asked: 0, answered: 0, skipped };
+    pub(super) fn restart(&mut self, skipped: MemberSet) {
+        *self =
+            Self { number: self.number.wrapping_add(1), asked: MemberSet::NONE, answered: MemberSet::NONE, skipped };
     }
 }
 
@@ -86,6 +91,7 @@ pub(super) enum Kind {
 #[derive(Debug)]
 pub(super) struct Writing {
     pub(super) kind: Kind,
+    pub(super) level: WriteLevel,
     pub(super) version: Stamp,
     value: Option<Bytes>,
     expires: Instant,
@@ -104,7 +110,17 @@ impl Writing {
         let stale_for = bucket.stale_if_error.min(MAX_TTL);
         let value = value.map(|(tag, value)| Tagged { tag, stale_for, value }.encode());
         let expires = now.saturating_add(bucket.ttl.min(MAX_TTL)).saturating_add(stale_for);
-        Self { kind, version, value, expires, overruled: None, is_checked: false, not_before: None, exceeded: None }
+        Self {
+            kind,
+            level: bucket.writes,
+            version,
+            value,
+            expires,
+            overruled: None,
+            is_checked: false,
+            not_before: None,
+            exceeded: None,
+        }
     }
 }
 
@@ -128,7 +144,7 @@ impl Request {
 
     pub(super) fn handle_found(&mut self, view: &View, member: usize, found: Found<'_>) {
         let Stage::Reading(best) = &mut self.stage else { return };
-        self.round.answered |= bits([member]);
+        self.round.answered.insert(member);
         best.is_final |= found.is_final;
         if found.version >= best.version {
             (best.version, best.is_fresh) = (found.version, found.is_fresh);
@@ -143,7 +159,7 @@ impl Request {
 
     pub(super) fn handle_written(&mut self, now: Instant, member: usize, written: Written) {
         let Stage::Writing(writing) = &mut self.stage else { return };
-        self.round.answered |= bits([member]);
+        self.round.answered.insert(member);
         writing.overruled = writing.overruled.max(written.overruled);
         writing.exceeded = writing.exceeded.or(written.exceeded);
         if !written.wait.is_zero() {

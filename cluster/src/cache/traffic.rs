@@ -1,5 +1,7 @@
 //! Receives messages, and sends all but the copies.
 
+use alloc::collections::btree_map::Entry;
+
 use bytes::Bytes;
 use septa_core::{
     Instant,
@@ -9,12 +11,15 @@ use septa_core::{
 };
 
 use super::{
-    handoff::MAX_UNCONFIRMED,
+    handoff::{BATCH_LEN, MAX_UNCONFIRMED},
     link::{Asking, Response},
-    message::{Found, Message},
+    message::{BATCH, Found, Message},
     part::Cache,
 };
-use crate::clock::Clock;
+use crate::{
+    clock::Clock,
+    wire::{CACHE, Reader},
+};
 
 /// Maximum number of unanswered requests on a link. Further ones wait at the coordinator.
 pub(super) const MAX_IN_FLIGHT: usize = 256;
@@ -31,8 +36,25 @@ impl Cache {
         peer: Peer,
         bytes: Bytes,
     ) -> Result<(), Violation> {
-        let decoded = Message::decode(&bytes)?;
-        let (Some(member), Some((serial, message, context))) = (self.links.position(peer), decoded) else {
+        let member = self.links.position(peer);
+        let [_, BATCH, batch @ ..] = &bytes[..] else { return self.handle_one(now, clock, member, &bytes, &bytes) };
+        let mut batch = Reader::new(batch);
+        while !batch.is_empty() {
+            self.handle_one(now, clock, member, &bytes, batch.bytes(bytes.len())?)?;
+        }
+        Ok(())
+    }
+
+    /// Handles `message`, which is a part of `bytes`.
+    fn handle_one(
+        &mut self,
+        now: Instant,
+        clock: &mut Clock,
+        member: Option<usize>,
+        bytes: &Bytes,
+        message: &[u8],
+    ) -> Result<(), Violation> {
+        let (Some(member), Some((serial, message, context))) = (member, Message::decode(message)?) else {
             return Ok(());
         };
         let mut span = Span::default();
@@ -72,13 +94,14 @@ impl Cache {
         if !link.queued.is_empty() {
             self.links.wake(member);
         }
-        let Some(request) = self.requests.get_mut(&id).filter(|request| request.round.number == round) else { return };
+        let Entry::Occupied(entry) = self.requests.entry(id) else { return };
+        let Some(mut request) = (entry.get().round.number == round).then(|| entry.remove()) else { return };
         match response {
             Message::Found(found) => request.handle_found(&self.view, member, found),
             Message::Written(written) => request.handle_written(now, member, written),
             _ => {}
         }
-        self.resume(now, clock, id);
+        self.advance(now, clock, id, request);
     }
 
     fn handle_control(&mut self, member: usize, serial: u64, message: Message<'_>) {
@@ -106,7 +129,22 @@ impl Cache {
 
     /// Writes the next message that must not wait behind copies. False if there is none.
     pub(crate) fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out) -> bool {
-        self.links.position(peer).and_then(|member| self.next_message(now, member)).map(|it| out.write(it)).is_some()
+        let Some(member) = self.links.position(peer) else { return false };
+        if !self.links.get(member).is_some_and(|it| it.takes_batches && it.queued.len().max(it.responses.len()) > 1) {
+            return self.next_message(now, member).map(|it| out.write(it)).is_some();
+        }
+        let empty = self.batch.begin(CACHE, BATCH).as_bytes().len();
+        while self.batch.as_bytes().len() < BATCH_LEN && self.next_message(now, member).is_some() {
+            self.batch.bytes(self.writer.as_bytes());
+        }
+        Some(self.batch.as_bytes()).filter(|batch| batch.len() > empty).map(|batch| out.write(batch)).is_some()
+    }
+
+    /// Lets the requests and responses that wait for a linked peer share a message.
+    pub(crate) fn enable_batches(&mut self, peer: Peer) {
+        if let Some(link) = self.links.position(peer).and_then(|member| self.links.get_mut(member)) {
+            link.takes_batches = true;
+        }
     }
 
     fn next_message(&mut self, now: Instant, member: usize) -> Option<&[u8]> {

@@ -2,7 +2,7 @@
 
 use alloc::string::String;
 
-use crate::{InvalidConfig, MetaTooLarge, Problem, cache, state};
+use crate::{InvalidConfig, MetaTooLarge, Problem, TopicError, cache, snapshots::NotSaved, state};
 
 /// The instance has left its cluster, or its node was shut down.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -34,6 +34,11 @@ pub enum LeaveError {
     /// The instance held data, and was cut off from all other members.
     #[error("{}", Problem::NotHandedOff)]
     CutOff,
+    /// The last snapshot has failed. The instance's problems have the cause.
+    #[error(
+        "the state could not be saved, so its latest writes end with the last member; check the store of snapshots"
+    )]
+    NotSaved,
 }
 
 /// Why an operation on a cache, the state or the metadata has failed.
@@ -58,6 +63,12 @@ pub enum Error {
     /// The instance has left its cluster, or its node was shut down. A write that was running may take effect.
     #[error("{}", Closed)]
     Closed,
+    /// A topic has refused the command.
+    #[error(transparent)]
+    Topic(#[from] TopicError),
+    /// A flush of the state has failed.
+    #[error(transparent)]
+    NotSaved(#[from] NotSaved),
 }
 
 /// Why a [lookup](super::Lookup), as by `Cache::get_or_load`, has no value.
@@ -81,7 +92,9 @@ septa_core::error_codes!(Error {
     Self::State(error) => error.classify(),
     Self::Meta(_) => ("too_long", false),
     Self::Encode(_) | Self::ZeroOption(_) => ("invalid_argument", false),
-    Self::Closed => ("closed", false),
+    Self::Closed | Self::Topic(TopicError::Left) => ("closed", false),
+    Self::Topic(_) => ("too_long", false),
+    Self::NotSaved(_) => ("not_saved", true),
 });
 
 septa_core::error_codes!(LoadError<E> {

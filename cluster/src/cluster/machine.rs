@@ -23,7 +23,11 @@ impl Protocol for Cluster {
     fn poll_event(&mut self) -> Option<Output> {
         let instance = self.instance_mut();
         let outcome = instance.poll_outcome().map(|(id, outcome)| Output::Outcome(id, outcome));
-        outcome.or_else(|| instance.poll_event().map(Output::Event)).or_else(|| self.poll_result())
+        outcome
+            .or_else(|| instance.poll_event().map(Output::Event))
+            .or_else(|| instance.poll_store().map(Output::Store))
+            .or_else(|| instance.poll_readable().map(Output::Topic))
+            .or_else(|| self.poll_result())
     }
 
     /// An application that takes no events must not look dead to the other members.

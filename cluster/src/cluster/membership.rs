@@ -1,6 +1,6 @@
 //! Starts an instance, and decides whether it has joined and whether it has left.
 
-use alloc::{collections::BTreeMap, string::String, vec::Vec};
+use alloc::{collections::BTreeMap, string::String, sync::Arc, vec::Vec};
 use core::time::Duration;
 
 use septa_core::{
@@ -11,12 +11,13 @@ use septa_core::{
 
 use super::{
     error::{Error, LeaveError, StartError},
-    options::ClusterOptions,
+    options::{ClusterOptions, Store},
     refusals::Refusals,
 };
 use crate::{
-    Event, Instance, InvalidConfig, Problem,
+    Event, Instance, InvalidConfig, Problem, SubscriptionId,
     cache::{Outcome, RequestId},
+    snapshots::{SnapshotStore, StoreCall},
 };
 
 /// Time for which a joining instance waits for a problem to pass. Seeds can start later, and resolvers cache a miss.
@@ -38,6 +39,7 @@ pub struct Cluster {
     leave_timeout: Duration,
     /// Whether the instance stays while it is cut off.
     keeps_data: bool,
+    store: Option<Store>,
 }
 
 /// The wait for a result.
@@ -61,6 +63,10 @@ pub enum Output {
     Joined(Result<(), Vec<Problem>>),
     /// The first result of [`Cluster::left`] after [`leave`](Cluster::leave) or [`hand_off`](Cluster::hand_off).
     Left(Result<(), LeaveError>),
+    /// [Run](StoreCall::run) this call on the [store](Cluster::store), and pass its reply to [`Instance::handle_store`].
+    Store(StoreCall),
+    /// This subscription has new events. Call [`Instance::poll_topic`] until there is none.
+    Topic(SubscriptionId),
 }
 
 impl ClusterOptions {
@@ -89,8 +95,12 @@ impl Cluster {
         unix_time: Duration,
     ) -> Result<Self, InvalidConfig> {
         let group = options.group();
-        let ClusterOptions { config, leave_timeout, start_alone, own_addrs, .. } = options;
+        let ClusterOptions { config, leave_timeout, start_alone, own_addrs, sizing, snapshots: store, .. } = options;
         let mut instance = Instance::new(group.name(), local, config, seed, now, unix_time)?;
+        instance.set_size(now, sizing.max_members, sizing.owners)?;
+        if store.is_some() {
+            instance.enable_snapshots(now);
+        }
         if start_alone {
             instance.start_alone();
         }
@@ -105,6 +115,7 @@ impl Cluster {
             leaving: Wait::default(),
             leave_timeout,
             keeps_data: false,
+            store,
         })
     }
 
@@ -116,6 +127,11 @@ impl Cluster {
     /// Returns the instance, to [set its wall clock](Instance::set_wall_clock) or to end requests.
     pub fn instance_mut(&mut self) -> &mut Instance {
         self.gate.inner_mut()
+    }
+
+    /// Returns the store of [snapshots](ClusterOptions::snapshots).
+    pub fn store(&self) -> Option<Arc<dyn SnapshotStore>> {
+        self.store.clone().map(|store| store.0)
     }
 
     /// Returns the current problems, including peers with a wrong key.
@@ -168,6 +184,9 @@ impl Cluster {
     /// See [`LeaveError`]. The hand-off goes on until the machine is stopped.
     pub fn left(&self) -> Option<Result<(), LeaveError>> {
         let (has_left, has_timed_out) = (self.instance().has_left(), self.leaving.has_timed_out);
+        if self.instance().is_unsaved() || (has_timed_out && self.instance().is_saving()) {
+            return (has_left || has_timed_out || self.keeps_data).then_some(Err(LeaveError::NotSaved));
+        }
         if self.instance().problems().contains(&Problem::NotHandedOff) {
             return (has_left || has_timed_out || self.keeps_data).then_some(Err(LeaveError::CutOff));
         }
@@ -196,7 +215,9 @@ impl Cluster {
     pub(super) fn handle_deadlines(&mut self, now: Instant) {
         if self.joining.deadline.take_if(|deadline| *deadline <= now).is_some() && !self.instance().is_ready() {
             // With other members it is catching up, which takes as long as their data needs.
-            self.joining.has_timed_out = self.instance().members().len() <= 1 && !self.problems().is_empty();
+            let is_alone = self.instance().members().len() <= 1;
+            self.joining.has_timed_out =
+                self.problems().iter().any(|it| is_alone || matches!(it, Problem::SnapshotStore { .. }));
             self.joining.deadline = (!self.joining.has_timed_out).then(|| now.saturating_add(JOIN_WAIT));
         }
         self.leaving.has_timed_out |= self.leaving.deadline.take_if(|deadline| *deadline <= now).is_some();
@@ -233,6 +254,10 @@ impl Wait {
 fn prevents_joining(problem: &Problem) -> bool {
     matches!(
         problem,
-        Problem::NotAdmitted { .. } | Problem::SeedSharesIdentity { .. } | Problem::IdentityTaken | Problem::Full
+        Problem::NotAdmitted { .. }
+            | Problem::SeedSharesIdentity { .. }
+            | Problem::IdentityTaken
+            | Problem::Full
+            | Problem::UnusableSnapshot { .. }
     )
 }

@@ -1,7 +1,10 @@
 //! The settings of a cluster and of its caches.
 
-use alloc::{borrow::ToOwned, string::String, vec::Vec};
-use core::time::Duration;
+use alloc::{borrow::ToOwned, string::String, sync::Arc, vec::Vec};
+use core::{
+    panic::{RefUnwindSafe, UnwindSafe},
+    time::Duration,
+};
 
 use septa_core::{
     Multiaddr,
@@ -11,7 +14,9 @@ use septa_core::{
 use super::error::Error;
 use crate::{
     Config,
-    cache::{self, Bucket, MAX_BUCKET_LEN},
+    cache::{self, Bucket, MAX_BUCKET_LEN, WriteLevel},
+    config::Sizing,
+    snapshots::SnapshotStore,
 };
 
 /// Configures an instance of a [`Cluster`](super::Cluster).
@@ -25,14 +30,33 @@ pub struct ClusterOptions {
     pub(super) start_alone: bool,
     pub(super) own_addrs: Vec<Multiaddr>,
     pub(super) config: Config,
+    pub(super) sizing: Sizing,
+    pub(super) snapshots: Option<Store>,
 }
+
+/// The machine only holds it for its carrier, so a panic there cannot leave it half changed.
+#[derive(Clone, Debug)]
+pub(super) struct Store(pub(super) Arc<dyn SnapshotStore>);
+
+impl UnwindSafe for Store {}
+impl RefUnwindSafe for Store {}
 
 impl ClusterOptions {
     /// Describes the cluster of all instances that have this name and key.
     pub fn new(name: &str, key: Key) -> Self {
         let (leave_timeout, config) = (Duration::from_secs(25), Config::default());
         let (name, own_addrs) = (name.to_owned(), Vec::new());
-        Self { name, key, second_key: None, leave_timeout, start_alone: false, own_addrs, config }
+        Self {
+            name,
+            key,
+            second_key: None,
+            leave_timeout,
+            start_alone: false,
+            own_addrs,
+            config,
+            sizing: Sizing::default(),
+            snapshots: None,
+        }
     }
 
     /// Sets a key that is as valid as the first, for the time in which the key is changed. Default: none.
@@ -61,7 +85,7 @@ impl ClusterOptions {
         self
     }
 
-    /// Sets the failure domain. A key's two owners are in different zones where possible. Default: empty.
+    /// Sets the failure domain. A key's owners are in different zones where possible. Default: empty.
     pub fn zone(mut self, zone: impl Into<String>) -> Self {
         self.config.zone = zone.into();
         self
@@ -82,6 +106,31 @@ impl ClusterOptions {
     /// Sets the memory that all caches together can use on this instance. Default: 64 MiB.
     pub fn max_bytes(mut self, bytes: usize) -> Self {
         self.config.cache.max_bytes = bytes;
+        self
+    }
+
+    /// Sets how many members hold each key of a cache, from 1 to 5. With one, a crash loses keys. Default: 2.
+    ///
+    /// The greatest value among the members applies, or 2 while one has a version without this setting.
+    #[doc(alias("replicas", "replication factor"))]
+    pub fn owners(mut self, owners: usize) -> Self {
+        self.sizing.owners = owners;
+        self
+    }
+
+    /// Sets how many members the cluster admits, up to 1,024. The least value among them applies. Default: 64.
+    ///
+    /// Above 64 members, each keeps links to only a few others. A busy one still connects to all, so its node's limits
+    /// must allow that.
+    pub fn max_members(mut self, members: usize) -> Self {
+        self.sizing.max_members = members;
+        self
+    }
+
+    /// Keeps the state in a store, so that it survives a stop of all members. The caches do not. Default: none.
+    #[doc(alias("persistence", "backup"))]
+    pub fn snapshots(mut self, store: impl SnapshotStore + 'static) -> Self {
+        self.snapshots = Some(Store(Arc::new(store)));
         self
     }
 
@@ -128,6 +177,12 @@ impl CacheOptions {
     /// Sets how long each caller of `get_or_load` waits for a load. Default: 30 s.
     pub fn load_timeout(mut self, timeout: Duration) -> Self {
         self.bucket.load_timeout = timeout;
+        self
+    }
+
+    /// Sets how many owners must store a put or a removal. Default: [`WriteLevel::Available`].
+    pub fn writes(mut self, level: WriteLevel) -> Self {
+        self.bucket.writes = level;
         self
     }
 

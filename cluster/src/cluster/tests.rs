@@ -130,3 +130,21 @@ fn a_lookup_removes_a_value_that_it_cannot_decode_only_once() {
     assert_eq!(lookup.command(b"key"), read);
     assert_eq!(lookup.handle::<()>(Ok(garbage)), Ok(LookupStep::Load));
 }
+
+#[test]
+fn hosts_save_their_state_and_share_topics() {
+    let (mut world, store) = (World::new(&[1, 1], 0), crate::testing::MemoryStore::default());
+    let (now, id) = (world.net.now, world.at(1).instance_mut().subscribe("news").unwrap());
+    world.at(0).instance_mut().enable_snapshots(now);
+    world.at(0).publish("news", &7_u64).unwrap();
+    world.at(0).set_state(now, "limit", &7_u64).unwrap();
+    for _ in 0..5 {
+        world.net.wait(SECOND);
+        if let (Some(Output::Store(call)), now) = (world.results(0).pop(), world.net.now) {
+            world.at(0).instance_mut().handle_store(now, store.serve(call));
+        }
+    }
+    assert_eq!((store.objects().len(), world.results(1).pop()), (1, Some(Output::Topic(id))));
+    let event = world.at(1).instance_mut().poll_topic(id);
+    assert!(matches!(event, Some(crate::TopicEvent::Message(it)) if it.from == peer(0) && it.value() == Some(7_u64)));
+}

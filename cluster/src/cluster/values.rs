@@ -7,7 +7,10 @@ use super::{
     membership::Cluster,
     value::{Decode, Encode, Tag},
 };
-use crate::cache::{Bucket, Command, Outcome, RequestId};
+use crate::{
+    TopicMessage,
+    cache::{Bucket, Command, Outcome, RequestId},
+};
 
 impl Cluster {
     /// Reads a key of the state. `None` if it has no value, or one of another [type or version](Tag).
@@ -29,6 +32,14 @@ impl Cluster {
     /// See [`Error`]. Nothing has changed.
     pub fn remove_state(&mut self, now: Instant, key: &str) -> Result<(), Error> {
         Ok(self.instance_mut().delete_state(now, key)?)
+    }
+
+    /// [Publishes](crate::Instance::publish) a value. Read it with [`TopicMessage::value`].
+    ///
+    /// # Errors
+    /// See [`Error`]. Nothing was sent.
+    pub fn publish<V: Encode + ?Sized>(&mut self, topic: &str, value: &V) -> Result<(), Error> {
+        Ok(self.instance_mut().publish(topic, &Tag::attach(value)?)?)
     }
 
     /// Starts a command of a [cache](super::CacheOptions::into_bucket). [`Output::Outcome`](super::Output) follows.
@@ -60,6 +71,13 @@ impl Cluster {
     ) -> Result<RequestId, Error> {
         let value = value.encode().map_err(Error::Encode)?;
         self.request(now, cache, Command::Put { key: key.as_ref(), tag: V::tag().number(), value: &value })
+    }
+}
+
+impl TopicMessage {
+    /// Returns the value that was published. `None` if it has another [type or version](Tag).
+    pub fn value<V: Decode>(&self) -> Option<V> {
+        Tag::detach(&self.data)
     }
 }
 

@@ -27,6 +27,7 @@ impl Instance {
                     state::Error::Clock(skew) => Error::Clock(skew),
                     _ => Error::TooManyCleared,
                 })?;
+                self.save_soon(now);
             }
             _ => {}
         }

@@ -10,7 +10,7 @@ use septa_core::{
 };
 
 use super::{Event, Instance};
-use crate::wire::{CACHE, MAX_MESSAGE_LEN, MEMBERS, STATE};
+use crate::wire::{CACHE, MAX_MESSAGE_LEN, MEMBERS, STATE, TOPICS};
 
 /// The protocol of an [`Instance`]. On the wire, it follows the gate's [prefix](septa_core::group::PROTOCOL_PREFIX).
 pub const PROTOCOL: ProtocolId = ProtocolId::from_static("/septa/cluster/1.0.0");
@@ -59,11 +59,12 @@ impl Protocol for Instance {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        let of_cache = self.cache.poll_timeout();
+        let of_saver = self.saver.as_ref().filter(|_| !self.has_left).map(|saver| saver.poll_timeout());
+        let of_parts = self.cache.poll_timeout().into_iter().chain(of_saver).min();
         // Rust 1.95 can miscompile `.map(|heartbeat| heartbeat.min(..))` here: it treats the result as `Some` in every
         // case.
-        let Some(heartbeat) = self.members.poll_timeout() else { return of_cache };
-        Some(heartbeat.min(self.state.poll_timeout()).min(of_cache.unwrap_or(Instant::NEVER)))
+        let Some(heartbeat) = self.members.poll_timeout() else { return of_parts };
+        Some(heartbeat.min(self.state.poll_timeout()).min(of_parts.unwrap_or(Instant::NEVER)))
     }
 
     fn handle_timeout(&mut self, now: Instant) {
@@ -72,7 +73,12 @@ impl Protocol for Instance {
         self.apply_changes(now);
         self.state.handle_timeout(now);
         self.cache.handle_timeout(now, &mut self.clock);
+        let saver = self.saver.as_mut().filter(|saver| saver.poll_timeout() <= now && !self.has_left);
+        let was_saver_due = saver.map(|saver| saver.handle_timeout(now)).is_some();
         if was_heartbeat_due {
+            self.choose_links(now);
+        }
+        if was_heartbeat_due || was_saver_due {
             self.review_problems(now);
         }
         self.settle(now);
@@ -106,6 +112,7 @@ impl Machine for Instance {
                 self.state.handle_message(now, &mut self.clock, peer, &message)?;
             }
             (&CACHE, _) if is_linked => self.cache.handle_message(now, &mut self.clock, peer, message)?,
+            (&TOPICS, _) if is_linked => self.topics.handle_message(now, peer, &message)?,
             _ => {}
         }
         self.settle(now);
@@ -113,14 +120,21 @@ impl Machine for Instance {
     }
 
     fn poll_peer(&mut self) -> Option<Peer> {
-        self.cache.poll_peer().or_else(|| self.members.poll_peer()).or_else(|| self.state.poll_peer())
+        self.cache
+            .poll_peer()
+            .or_else(|| self.members.poll_peer())
+            .or_else(|| self.state.poll_peer())
+            .or_else(|| self.topics.poll_peer())
     }
 
     /// Heartbeats go first, so that a full pipe is no death. Copies go last, so that a hand-off delays no request.
     fn poll_message(&mut self, now: Instant, peer: Peer, out: &mut Out) {
         if self.members.poll_message(now, peer, out) {
             self.finish_leaving();
-        } else if !self.cache.poll_message(now, peer, out) && !self.state.poll_message(now, &self.clock, peer, out) {
+        } else if !self.cache.poll_message(now, peer, out)
+            && !self.state.poll_message(now, &self.clock, peer, out)
+            && !self.topics.poll_message(peer, out)
+        {
             self.cache.poll_copies(now, peer, out);
         }
     }

@@ -28,6 +28,14 @@ impl Instance {
         );
         add("septa_cache_settled", "1 if this instance has no hand-off in progress.", cache.is_settled.into());
         add("septa_cache_bytes", "Memory that the cache uses on this instance.", cache.bytes.into());
+        add(
+            "septa_members_neighbours",
+            "Linked members that answer and share news.",
+            self.members.responsive().count().into(),
+        );
+        add("septa_cache_owners", "Owners that each key should have.", self.view().owners().into());
+        self.topics.collect_metrics(metrics);
+        self.saver.iter().for_each(|saver| saver.collect_metrics(metrics));
         self.cache.collect_metrics(metrics);
     }
 }

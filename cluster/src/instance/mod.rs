@@ -1,13 +1,16 @@
-//! Composes members, state and cache into one machine.
+//! Composes members, state, cache, topics and snapshots into one machine.
 
 mod caching;
 mod event;
 mod machine;
 mod metrics;
+mod publishing;
+mod saving;
 #[cfg(test)]
 mod tests;
 
 use alloc::{
+    boxed::Box,
     collections::{BTreeMap, VecDeque},
     format,
     string::String,
@@ -22,11 +25,13 @@ use septa_core::{Instant, Multiaddr, PeerId, Seed};
 use crate::{
     cache::Cache,
     clock::Clock,
-    config::{Config, InvalidConfig, MetaTooLarge, check_meta},
+    config::{Config, InvalidConfig, MetaTooLarge, Sizing, check_meta},
     members::{Change, Members},
     placement::Placement,
     problem::Problem,
+    snapshots::{Flush, Saver, format::cluster_hash},
     state::{self, State},
+    topics::Topics,
     view::{Member, Status, View},
 };
 
@@ -36,7 +41,7 @@ const MAX_EVENTS: usize = 1024;
 
 /// One member of a cluster, with its copy of the state and its share of the cache.
 ///
-/// It sends every other member a [heartbeat](Config::beat_interval). Its failure detector reports a member as lost once
+/// It sends its linked members a [heartbeat](Config::beat_interval). Its failure detector reports a member as lost once
 /// no member has heard it for the [loss timeout](Config::loss_timeout).
 ///
 /// It trusts every peer that it meets, so always run it inside a [`Gate`](septa_core::group::Gate) with a key.
@@ -48,6 +53,11 @@ pub struct Instance {
     members: Members,
     state: State,
     cache: Cache,
+    topics: Topics,
+    name_hash: [u8; 32],
+    saver: Option<Box<Saver>>,
+    /// The latest save that leaving has asked for.
+    last_save: Option<Flush>,
     is_leaving: bool,
     /// Whether the instance stays while it is cut off, instead of leaving with its data.
     awaits_successor: bool,
@@ -83,6 +93,10 @@ impl Instance {
             state: State::new(config.state.clone(), now),
             cache: Cache::new(config.cache, local, Placement::new(name.as_bytes()), hash_key),
             members: Members::new(local, config, rng.next_u64(), now, unix_time),
+            topics: Topics::new(local, rng.next_u64()),
+            name_hash: cluster_hash(name),
+            saver: None,
+            last_save: None,
             is_leaving: false,
             awaits_successor: false,
             has_left: false,
@@ -94,6 +108,18 @@ impl Instance {
         instance.apply(now, Change::View);
         instance.settle(now);
         Ok(instance)
+    }
+
+    /// Sets [`max_members`](crate::ClusterOptions::max_members) and [`owners`](crate::ClusterOptions::owners). Call it
+    /// before any input.
+    ///
+    /// # Errors
+    /// A value is out of range. Nothing has changed.
+    pub fn set_size(&mut self, now: Instant, max_members: usize, owners: usize) -> Result<(), InvalidConfig> {
+        self.members.set_sizing(now, Sizing { max_members, owners }.validate(self.members.config())?);
+        self.cache.own_owners = owners;
+        self.apply_changes(now);
+        Ok(())
     }
 
     /// Lets the instance become ready after [`Config::join_timeout`] although none of its seeds answers.
@@ -157,7 +183,7 @@ impl Instance {
     /// It is too large. Nothing has changed.
     pub fn set_meta(&mut self, now: Instant, meta: BTreeMap<String, String>) -> Result<(), MetaTooLarge> {
         check_meta(&meta)?;
-        self.members.set_meta(meta);
+        self.members.set_meta(now, meta);
         self.settle(now);
         Ok(())
     }
@@ -189,6 +215,9 @@ impl Instance {
             self.members.advance(now, Status::Leaving);
             self.state.leave();
         }
+        if !self.has_left {
+            self.save_for_leaving(now);
+        }
         self.settle(now);
     }
 
@@ -219,6 +248,7 @@ impl Instance {
     pub fn set_state(&mut self, now: Instant, key: &str, value: &[u8]) -> Result<(), state::Error> {
         self.check_membership()?;
         self.state.set(now, &mut self.clock, key, value)?;
+        self.save_soon(now);
         self.review_quota(now);
         Ok(())
     }
@@ -230,6 +260,7 @@ impl Instance {
     pub fn delete_state(&mut self, now: Instant, key: &str) -> Result<(), state::Error> {
         self.check_membership()?;
         self.state.delete(now, &mut self.clock, key)?;
+        self.save_soon(now);
         self.review_quota(now);
         Ok(())
     }
@@ -255,8 +286,16 @@ impl Instance {
                 self.apply_changes(now);
                 self.emit(Event::Ready);
             }
-            Status::Leaving if self.has_handed_off(now) => self.depart(now),
+            Status::Leaving if self.has_handed_off(now) || (self.members.is_kept_out() && self.state.digest() == 0) => {
+                self.depart(now)
+            }
             _ => {}
+        }
+        while let Some(id) = self.cache.poll_demanded() {
+            self.members.demand(now, &id);
+        }
+        if mem::take(&mut self.cache.has_new_partners) {
+            self.choose_links(now);
         }
         self.finish_leaving();
         if self.clock.poll_change().is_some() {
@@ -264,16 +303,25 @@ impl Instance {
         }
     }
 
+    fn choose_links(&mut self, now: Instant) {
+        self.members.choose_links(now, self.cache.needed(now));
+        self.apply_changes(now);
+    }
+
     fn has_caught_up(&self, now: Instant) -> bool {
-        (self.cache.is_filled() || self.members.is_held_up(now))
+        self.saver.as_ref().is_none_or(|saver| saver.is_loaded())
+            && self.members.has_status_spread(now)
+            && (self.cache.is_filled() || self.members.is_held_up(now))
             && self.members.responsive().all(|peer| self.state.is_synced_with(peer))
             && self.members.has_found_cluster(now)
     }
 
     fn has_handed_off(&self, now: Instant) -> bool {
-        (self.cache.is_handed_off() || self.members.is_held_up(now))
-            && self.members.responsive().all(|peer| self.state.is_confirmed_by(peer))
-            && (self.members.is_alone() || self.members.responsive().next().is_some())
+        self.members.has_status_spread(now)
+            && (self.cache.is_handed_off() || self.members.is_held_up(now))
+            && self.members.responsive().all(|peer| self.state.is_confirmed_by(peer) && self.topics.is_flushed(peer))
+            && self.members.may_depart()
+            && !(self.awaits_successor && (self.is_saving() || self.is_unsaved()))
     }
 
     fn depart(&mut self, now: Instant) {
@@ -281,11 +329,18 @@ impl Instance {
         let mut loss = None;
         if has_data && !self.members.has_successor() {
             let Some(problem) = self.members.search_successor(now) else { return };
-            loss = Some(problem);
+            loss = match problem {
+                Problem::LastMember if self.saver.is_some() => {
+                    (self.cache.stats().entries > 0).then_some(Problem::CacheLost)
+                }
+                problem => Some(problem),
+            };
         }
         self.set_loss(now, loss);
         if !self.awaits_successor || self.loss != Some(Problem::NotHandedOff) {
             self.members.depart(now);
+            // Only now has the state stopped changing.
+            self.save_for_leaving(now);
             self.apply_changes(now);
         }
     }
@@ -298,7 +353,8 @@ impl Instance {
     }
 
     fn finish_leaving(&mut self) {
-        if self.is_leaving && self.members.is_done() && !mem::replace(&mut self.has_left, true) {
+        let is_stored = || self.saver.as_ref().zip(self.last_save).is_none_or(|(saver, flush)| saver.has_ended(flush));
+        if self.is_leaving && self.members.is_done() && is_stored() && !mem::replace(&mut self.has_left, true) {
             self.emit(Event::Left);
         }
     }
@@ -307,6 +363,7 @@ impl Instance {
         if self.members.is_out() {
             self.cache.handle_departure(now, &mut self.clock);
         }
+        (self.state.forwards, self.topics.forwards) = (self.members.forwards(), self.members.forwards());
         while let Some(change) = self.members.poll_change() {
             self.apply(now, change);
         }
@@ -315,13 +372,20 @@ impl Instance {
     fn apply(&mut self, now: Instant, change: Change) {
         match change {
             Change::View => self.cache.handle_view(now, &mut self.clock, self.members.view()),
-            Change::Linked(peer, id) => {
-                self.state.handle_peer(peer);
+            Change::Linked { peer, id, takes_batches } => {
                 self.cache.handle_link(now, &mut self.clock, peer, id);
+                if takes_batches {
+                    self.cache.enable_batches(peer);
+                }
             }
-            Change::Unlinked(peer) => {
+            Change::Unlinked(peer) => self.cache.handle_unlink(now, &mut self.clock, peer),
+            Change::Neighbour(peer, true) => {
+                self.state.handle_peer(peer);
+                self.topics.handle_peer(peer);
+            }
+            Change::Neighbour(peer, false) => {
                 self.state.handle_gone(now, &mut self.clock, peer);
-                self.cache.handle_unlink(now, &mut self.clock, peer);
+                self.topics.handle_gone(peer);
             }
             Change::Member(event) => self.emit(Event::Member(event)),
         }
@@ -338,6 +402,7 @@ impl Instance {
     fn review_problems(&mut self, now: Instant) {
         let mut current = self.members.problems(now);
         current.extend(self.clock.skew().map(Problem::Clock));
+        current.extend(self.saver.iter().flat_map(|saver| saver.problems()));
         let quota = self.state.exhausted_quota();
         self.was_state_full = quota.is_some();
         current.extend(quota.map(Problem::StateFull).into_iter().chain(self.loss.clone()));

@@ -1,4 +1,4 @@
-//! Keeps the mesh complete, and looks for members that were lost.
+//! Opens the links that are needed, and looks for members that were lost.
 //!
 //! The node's own backoff is not used, because it soon exceeds the loss timeout.
 
@@ -12,7 +12,10 @@ use septa_core::{
 };
 
 use super::{Members, message::Record, roster::Entry};
-use crate::config::Config;
+use crate::{
+    config::Config,
+    view::{MAX_MEMBERS, Status},
+};
 
 /// Longest time between two dials of a lost member, in heartbeats.
 const MAX_LOST_HEARTBEATS: u32 = 60;
@@ -27,7 +30,7 @@ impl Entry {
     /// The younger member goes first. That avoids duplicate connections, and a crowd that exceeds its rate limits.
     pub(super) fn await_link(&mut self, now: Instant, local: &Record, config: &Config) {
         let rank = |record: &Record| (record.member.incarnation, record.member.peer);
-        let after = |heartbeats| now.saturating_add(config.beat_interval.saturating_mul(heartbeats));
+        let after = |heartbeats| config.after_heartbeats(now, heartbeats);
         self.unlinked_since = now;
         // A recent dial still counts, or a link that breaks at once would cause a tight loop.
         self.next_dial =
@@ -41,9 +44,10 @@ impl Members {
         if self.is_out() {
             return;
         }
-        let heartbeat = self.config.beat_interval;
+        let (heartbeat, is_sparse) = (self.config.beat_interval, self.roster.is_sparse);
+        let may_be_large = self.local.max_members() > MAX_MEMBERS;
         for entry in self.roster.iter_mut().filter(|entry| entry.link.is_none() && entry.next_dial <= now) {
-            if entry.record.has_left {
+            if entry.record.has_left || (is_sparse && !entry.is_wanted) {
                 continue;
             }
             let longest =
@@ -51,13 +55,17 @@ impl Members {
             let delay = now.saturating_duration_since(entry.unlinked_since).checked_div(4).unwrap_or_default();
             entry.next_dial =
                 now.saturating_add(spread(delay.clamp(heartbeat, longest), self.local.run ^ entry.record.run));
+            let addrs = entry.addrs.iter().filter(|_| may_be_large).cloned();
+            self.commands.extend(addrs.map(|addr| Wish::Learn { peer: entry.id(), addr, source: None }));
             self.commands.push_back(Wish::Connect(entry.id()));
         }
     }
 
     pub(super) fn ask_seeds(&mut self, now: Instant) {
         let members = u32::try_from(self.view.members().len()).unwrap_or(u32::MAX);
-        let is_searching = members == 1 && now < self.join_deadline;
+        let are_all_new = || self.view.members().iter().all(|member| member.status == Status::Joining);
+        let is_searching =
+            (members == 1 || (self.seeds.may_hide_others() && are_all_new())) && now < self.join_deadline;
         let interval =
             if is_searching { self.config.beat_interval } else { self.config.seed_interval.saturating_mul(members) };
         self.seeds.ask(now, spread(interval, self.local.run), &self.roster, &mut self.commands);

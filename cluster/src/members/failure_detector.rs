@@ -9,7 +9,12 @@ use septa_core::{
     machine::{Peer, Wish},
 };
 
-use super::{MemberEvent, Members, links::Phase, message::LastHeard, roster::Entry};
+use super::{
+    MemberEvent, Members,
+    links::Phase,
+    message::{LastHeard, Need},
+    roster::Entry,
+};
 use crate::{problem::Problem, view::MAX_MEMBERS};
 
 /// A peer that does not hear a member gets its addresses again once in this many heartbeats. They may have changed.
@@ -17,7 +22,8 @@ const ADDRS_HEARTBEATS: u64 = 8;
 
 impl Members {
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        (self.next_heartbeat != Instant::NEVER).then_some(self.next_heartbeat)
+        (self.next_heartbeat != Instant::NEVER)
+            .then_some(self.next_heartbeat.min(self.next_view.unwrap_or(Instant::NEVER)))
     }
 
     /// Notices that this process has not run for a while. Must come before any other input at `now`.
@@ -44,6 +50,9 @@ impl Members {
 
     /// Returns whether a heartbeat was due.
     pub(crate) fn handle_timeout(&mut self, now: Instant) -> bool {
+        if self.next_view.is_some_and(|due| due <= now) {
+            self.rebuild_view();
+        }
         if now < self.next_heartbeat {
             return false;
         }
@@ -54,6 +63,9 @@ impl Members {
         }
         self.next_heartbeat = now.saturating_add(self.config.beat_interval);
         self.incidents.retain(|(_, until)| *until > now);
+        self.review_size(now);
+        self.local.pulses = self.local.pulses.saturating_add(self.roster.is_sparse.into());
+        self.is_search_due = true;
         self.peers().into_iter().for_each(|peer| self.check_link(now, peer));
         if now >= self.detector_paused_until {
             self.remove_lost(now);
@@ -113,7 +125,7 @@ impl Members {
             lost.push(MemberEvent::Lost(entry.record.member.clone()));
         }
         if !lost.is_empty() {
-            self.publish(lost);
+            self.publish(now, lost);
         }
     }
 
@@ -125,7 +137,11 @@ impl Members {
 
     /// Keeps the members alive that the peer has heard lately, and finds the records that it lacks.
     pub(super) fn handle_heartbeat(&mut self, now: Instant, peer: Peer, mut heard_list: Vec<LastHeard>) {
-        if heard_list.len() >= MAX_MEMBERS - 1 && heard_list.iter().all(|seen| seen.run != self.local.run) {
+        let is_full = heard_list.len().saturating_add(1) >= self.census.capacity.min(MAX_MEMBERS);
+        if is_full && heard_list.iter().all(|seen| seen.run != self.local.run) {
+            // It stays silent until the next attempt, which is no sign of a split.
+            let sender = self.links.get(&peer).and_then(|link| self.roster.get_mut(&link.id));
+            sender.into_iter().for_each(|entry| entry.keep(now, self.config.loss_timeout.saturating_mul(2)));
             return self.note(now, Problem::Full);
         }
         let Some(link) = self.links.get_mut(&peer).filter(|link| link.phase == Phase::Linked) else { return };
@@ -162,6 +178,7 @@ impl Members {
         }
         link.missing = heard_list.iter().filter(|seen| seen.silence < recently).map(|seen| seen.run).collect();
         // A member that does not hear this instance would never confirm a join or a leave.
-        link.is_suspect = !hears_us;
+        (link.is_suspect, link.need) = (!hears_us, Need::Neighbour);
+        self.review_neighbour(peer);
     }
 }

@@ -26,7 +26,8 @@ impl Members {
             let is_first = now >= self.first_start
                 && self.seeds.are_exhausted(&self.roster)
                 && !(self.is_alone() && self.knows_of_others(now));
-            self.responsive().count() == self.roster.members().count() && (is_established || is_first)
+            let answers = |peer| self.links.get(&peer).is_some_and(|link| !link.is_suspect);
+            self.roster.wanted().all(|entry| entry.link.is_some_and(answers)) && (is_established || is_first)
         } else if self.is_alone() {
             // Otherwise a rolling update with a wrong seed or key would replace the whole cluster with empty instances.
             self.may_run_alone(now)
@@ -67,6 +68,28 @@ impl Members {
         staying.any(|entry| entry.link.is_some_and(is_responsive))
     }
 
+    /// Whether a leaving instance has someone to hand off to, or has no reason to wait for one.
+    pub(crate) fn may_depart(&self) -> bool {
+        // When a sparse cluster stops as a whole, no member remains to pass the farewells on.
+        self.is_alone() || self.responsive().next().is_some() || (self.forwards() && self.are_all_leaving())
+    }
+
+    /// Whether a full cluster has never admitted this instance, so that nobody would confirm a hand-off.
+    pub(crate) fn is_kept_out(&self) -> bool {
+        !self.was_admitted && self.incidents.iter().any(|(problem, _)| *problem == Problem::Full)
+    }
+
+    fn are_all_leaving(&self) -> bool {
+        self.roster.members().all(|entry| entry.record.member.status == Status::Leaving)
+    }
+
+    /// Whether a ready member hears this instance.
+    pub(crate) fn has_active_neighbour(&self) -> bool {
+        let mut neighbours =
+            self.links.values().filter(|link| link.is_responsive()).flat_map(|it| self.view.get(&it.id));
+        neighbours.any(|member| member.status == Status::Active)
+    }
+
     /// Asks all seeds once more. Once that has ended, returns why the data has no successor.
     pub(crate) fn search_successor(&mut self, now: Instant) -> Option<Problem> {
         if self.search_deadline.is_none() {
@@ -76,8 +99,7 @@ impl Members {
             self.ask_seeds(now);
         }
         let has_ended = self.search_deadline <= Some(now) || self.seeds.have_answered(&self.roster);
-        let is_cut_off =
-            self.split.is_split() || self.roster.members().any(|it| it.record.member.status != Status::Leaving);
+        let is_cut_off = self.split.is_split() || !self.are_all_leaving();
         has_ended.then_some(if is_cut_off { Problem::NotHandedOff } else { Problem::LastMember })
     }
 
@@ -96,14 +118,14 @@ impl Members {
             // It holds the data now, also if it has to rejoin after a pause.
             self.starts_alone = true;
             self.status_since = now;
-            self.publish_local();
+            self.publish_local(now);
         }
     }
 
-    pub(crate) fn set_meta(&mut self, meta: BTreeMap<String, String>) {
+    pub(crate) fn set_meta(&mut self, now: Instant, meta: BTreeMap<String, String>) {
         if meta != self.local.member.meta && !self.is_out() {
             self.local.member.meta = meta;
-            self.publish_local();
+            self.publish_local(now);
         }
     }
 
@@ -116,7 +138,7 @@ impl Members {
         self.status_since = now;
         self.join_deadline = now.saturating_add(self.config.join_timeout);
         self.peers().into_iter().for_each(|peer| self.close(now, peer, Wish::Reconnect));
-        self.publish_local();
+        self.publish_local(now);
     }
 
     /// Leaves the identity to its other instance. A farewell would remove that one.
@@ -143,12 +165,12 @@ impl Members {
         self.is_out() && (self.poll_timeout().is_none() || self.links.values().all(|link| !link.is_update_due))
     }
 
-    fn publish_local(&mut self) {
+    fn publish_local(&mut self, now: Instant) {
         self.announce();
-        self.publish([MemberEvent::Updated(self.local.member.clone())]);
+        self.publish(now, [MemberEvent::Updated(self.local.member.clone())]);
     }
 
-    fn announce(&mut self) {
+    pub(super) fn announce(&mut self) {
         self.local.revision = self.local.revision.saturating_add(1);
         self.links.values_mut().for_each(|link| link.is_update_due = true);
         self.writable.extend(self.links.keys());

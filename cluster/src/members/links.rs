@@ -11,7 +11,7 @@ use septa_core::{
 
 use super::{
     Change, Members,
-    message::{MAX_ADDRS, Message},
+    message::{MAX_ADDRS, Message, Need},
     reachability::Reachability,
 };
 
@@ -30,7 +30,7 @@ pub(super) struct MemberLink {
     pub(super) id: PeerId,
     pub(super) phase: Phase,
     /// The address at which this end has reached the peer.
-    dialed: Option<Multiaddr>,
+    pub(super) dialed: Option<Multiaddr>,
     pub(super) addrs: Vec<Multiaddr>,
     /// Whether the peer has announced its addresses.
     pub(super) is_identified: bool,
@@ -44,6 +44,13 @@ pub(super) struct MemberLink {
     pub(super) heartbeats: u64,
     /// The runs that the peer hears, but which were not in the view at its last heartbeat.
     pub(super) missing: Vec<u64>,
+    /// Whether it carries the state, topics and news of other members. In a full mesh, every link does.
+    pub(super) is_neighbour: bool,
+    /// What the peer needs it for, and when either end last needed it.
+    pub(super) need: Need,
+    pub(super) needed_at: Instant,
+    /// A digest of the members, and the number of pulses in a row at which both ends had it.
+    pub(super) calm: (u64, u8),
     is_hello_due: bool,
     pub(super) is_update_due: bool,
     pub(super) is_heartbeat_due: bool,
@@ -64,7 +71,7 @@ impl MemberLink {
     }
 
     pub(super) fn is_responsive(&self) -> bool {
-        self.phase == Phase::Linked && !self.is_suspect
+        self.is_neighbour && !self.is_suspect
     }
 }
 
@@ -85,6 +92,10 @@ impl Members {
             is_suspect: false,
             heartbeats: 0,
             missing: Vec::new(),
+            is_neighbour: false,
+            need: Need::Nothing,
+            needed_at: now,
+            calm: (0, 0),
             is_hello_due: true,
             is_update_due: false,
             is_heartbeat_due: false,
@@ -137,7 +148,12 @@ impl Members {
         entry.link = Some(peer);
         entry.hear(now, self.config.loss_timeout);
         self.writable.insert(peer);
-        self.changes.push_back(Change::Linked(peer, link.id));
+        let (id, takes_batches) = (link.id, entry.record.sizing.is_some());
+        if self.view.get(&id) != Some(&entry.record.member) {
+            self.rebuild_view();
+        }
+        self.changes.push_back(Change::Linked { peer, id, takes_batches });
+        self.review_neighbour(peer);
     }
 
     pub(super) fn unlink(&mut self, now: Instant, peer: Peer) {
@@ -146,8 +162,10 @@ impl Members {
         if let Some(entry) = self.roster.get_mut(&link.id) {
             entry.hear(link.heard, self.config.loss_timeout);
             entry.link = None;
+            entry.set_addrs(&link.addrs, link.scope);
             entry.await_link(now, &self.local, &self.config);
         }
+        self.review_neighbour(peer);
         self.changes.push_back(Change::Unlinked(peer));
     }
 
@@ -184,6 +202,9 @@ impl Members {
         } else if is_update_due {
             Some(Message::Update { record: self.local.clone(), silence: Duration::ZERO, addrs: Vec::new() })
         } else if mem::take(&mut link.is_heartbeat_due) {
+            if self.roster.is_sparse && link.phase == Phase::Linked {
+                return self.pulse(now, peer).map(Message::Pulse);
+            }
             let mut heard_list = Vec::with_capacity(self.view.members().len());
             heard_list.extend(self.roster.members().map(|entry| entry.last_heard(now)));
             Some(Message::Heartbeat(heard_list))
@@ -194,8 +215,10 @@ impl Members {
         } else {
             let entry = core::iter::from_fn(|| link.unsent.pop_first()).find_map(|id| self.roster.get(&id))?;
             let addrs = entry.link.and_then(|peer| self.links.get(&peer)).map(|link| link.addrs.clone());
-            let (record, addrs) = (entry.record.clone(), addrs.unwrap_or_default());
-            Some(Message::Update { record, silence: entry.silence(now), addrs })
+            let (record, addrs) = (entry.record.clone(), addrs.unwrap_or_else(|| entry.addrs.clone()));
+            let silence =
+                if self.roster.is_sparse { entry.age(now, self.config.loss_timeout) } else { entry.silence(now) };
+            Some(Message::Update { record, silence, addrs })
         }
     }
 }

@@ -6,8 +6,8 @@ use core::time::Duration;
 use septa_core::{Multiaddr, machine::Violation};
 
 use crate::{
-    config::{MAX_LABEL_LEN, MAX_META_ENTRIES, MAX_META_LEN, check_meta},
-    view::{Member, Status},
+    config::{MAX_LABEL_LEN, MAX_META_ENTRIES, MAX_META_LEN, Sizing, check_meta},
+    view::{MAX_MEMBERS, MAX_OWNERS, MAX_VIEW, Member, Status},
     wire::{MEMBERS, Reader, Writer},
 };
 
@@ -15,14 +15,17 @@ use crate::{
 pub(super) const MAX_ADDRS: usize = 8;
 /// Maximum length of an address that is passed on. Only IPs are, which are far shorter.
 const MAX_ADDR_LEN: usize = 256;
-/// Maximum number of members in a heartbeat. Bounds its cost, and leaves room for larger clusters.
-pub(super) const MAX_HEARTBEAT_ENTRIES: usize = 1024;
+/// Maximum number of members in a heartbeat. Bounds its cost.
+pub(super) const MAX_HEARTBEAT_ENTRIES: usize = MAX_VIEW;
 
 const HELLO: u8 = 0;
 const UPDATE: u8 = 1;
 const HEARTBEAT: u8 = 2;
 const DIAL_BACK: u8 = 3;
 const DIALED_BACK: u8 = 4;
+const PULSE: u8 = 5;
+/// Announces the fields of a record that stand at the end of its message, where older versions ignore them.
+const SIZING: u8 = 0xa5;
 
 /// A member's description of itself. Others pass it on unchanged.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,6 +38,37 @@ pub(super) struct Record {
     /// The other run above whose incarnation this one has raised its own; 0 if there is none.
     pub(super) supersedes: u64,
     pub(super) has_left: bool,
+    /// `None` if the member has an older version, or one of those has passed the record on.
+    pub(super) sizing: Option<Sizing>,
+    /// The highest known count of its pulses. It rises without a revision.
+    pub(super) pulses: u32,
+}
+
+/// What a pulse's sender needs the link for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Need {
+    Nothing,
+    Link,
+    Neighbour,
+}
+
+/// The count and the age of each member but the link's two ends, in the order of peer ids.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Counts {
+    None,
+    /// The low byte of the count, and the age. Only a receiver with the same digest knows whose they are.
+    Short(Vec<[u8; 2]>),
+    Long(Vec<(LastHeard, u32)>),
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Pulse {
+    pub(super) pulses: u32,
+    pub(super) members: usize,
+    pub(super) digest: u64,
+    pub(super) need: Need,
+    pub(super) hears_you: bool,
+    pub(super) counts: Counts,
 }
 
 /// A member in the view of a heartbeat's sender.
@@ -42,7 +76,7 @@ pub(super) struct Record {
 pub(super) struct LastHeard {
     pub(super) run: u64,
     pub(super) revision: u32,
-    /// Time since the sender itself heard the member. Hearsay would let members keep a dead one alive in a circle.
+    /// Time since the sender itself heard the member. Only a pulse, whose counts end circles, includes hearsay.
     pub(super) silence: Duration,
 }
 
@@ -58,6 +92,8 @@ pub(super) enum Message {
     DialBack,
     /// The response to `DialBack`.
     DialedBack { is_reached: bool },
+    /// Stands in for `Heartbeat` above [`MAX_MEMBERS`].
+    Pulse(Pulse),
 }
 
 impl Message {
@@ -65,23 +101,17 @@ impl Message {
     pub(super) fn read(body: &[u8]) -> Result<Option<Self>, Violation> {
         let from = &mut Reader::new(body);
         Ok(Some(match from.u8()? {
-            HELLO => Self::Hello(Record::read(from)?),
+            HELLO => Self::Hello(Record::read(from)?.read_end(from)?),
             UPDATE => {
                 let (record, silence, mut addrs) = (Record::read(from)?, read_millis(from)?, Vec::new());
                 for _ in 0..from.count(MAX_ADDRS)? {
                     // A later version can know more kinds of addresses.
                     addrs.extend(Multiaddr::from_bytes(from.bytes(MAX_ADDR_LEN)?));
                 }
-                Self::Update { record, silence, addrs }
+                Self::Update { record: record.read_end(from)?, silence, addrs }
             }
-            HEARTBEAT => {
-                let count = from.count(MAX_HEARTBEAT_ENTRIES)?;
-                let mut heard_list = Vec::with_capacity(count);
-                for _ in 0..count {
-                    heard_list.push(LastHeard { run: from.u64()?, revision: from.u32()?, silence: read_millis(from)? });
-                }
-                Self::Heartbeat(heard_list)
-            }
+            HEARTBEAT => Self::Heartbeat(read_list(from, LastHeard::read)?),
+            PULSE => Self::Pulse(Pulse::read(from)?),
             DIAL_BACK => Self::DialBack,
             DIALED_BACK => Self::DialedBack { is_reached: from.u8()? != 0 },
             _ => return Ok(None),
@@ -90,18 +120,23 @@ impl Message {
 
     pub(super) fn write(&self, to: &mut Writer) {
         match self {
-            Self::Hello(record) => record.write(to.begin(MEMBERS, HELLO)),
+            Self::Hello(record) => {
+                record.write(to.begin(MEMBERS, HELLO));
+                record.write_end(to);
+            }
+            Self::Pulse(pulse) => pulse.write(to.begin(MEMBERS, PULSE)),
             Self::Update { record, silence, addrs } => {
                 record.write(to.begin(MEMBERS, UPDATE));
                 to.u32(millis(*silence)).count(addrs.len());
                 for addr in addrs {
                     to.bytes(addr.as_bytes());
                 }
+                record.write_end(to);
             }
             Self::Heartbeat(heard_list) => {
                 to.begin(MEMBERS, HEARTBEAT).count(heard_list.len());
                 for last_heard in heard_list {
-                    to.u64(last_heard.run).u32(last_heard.revision).u32(millis(last_heard.silence));
+                    last_heard.write(to);
                 }
             }
             Self::DialBack => _ = to.begin(MEMBERS, DIAL_BACK),
@@ -110,7 +145,47 @@ impl Message {
     }
 }
 
+impl Pulse {
+    fn read(from: &mut Reader<'_>) -> Result<Self, Violation> {
+        let (pulses, members, digest) = (from.u32()?, from.count(MAX_VIEW)?, from.u64()?);
+        let need = *[Need::Nothing, Need::Link, Need::Neighbour].get(usize::from(from.u8()?)).ok_or(Violation)?;
+        let hears_you = from.u8()? != 0;
+        let counts = match from.u8()? {
+            1 => Counts::Short(read_list(from, Reader::array)?),
+            2 => Counts::Long(read_list(from, |from| Ok((LastHeard::read(from)?, from.u32()?)))?),
+            _ => Counts::None,
+        };
+        Ok(Self { pulses, members, digest, need, hears_you, counts })
+    }
+
+    fn write(&self, to: &mut Writer) {
+        to.u32(self.pulses).count(self.members).u64(self.digest).u8(self.need as u8).u8(self.hears_you.into());
+        match &self.counts {
+            Counts::None => _ = to.u8(0),
+            Counts::Short(counts) => _ = to.u8(1).count(counts.len()).array(counts.as_flattened()),
+            Counts::Long(counts) => {
+                to.u8(2).count(counts.len());
+                counts.iter().for_each(|(heard, pulses)| _ = heard.write(to).u32(*pulses));
+            }
+        }
+    }
+}
+
+impl LastHeard {
+    fn read(from: &mut Reader<'_>) -> Result<Self, Violation> {
+        Ok(Self { run: from.u64()?, revision: from.u32()?, silence: read_millis(from)? })
+    }
+
+    fn write<'w>(&self, to: &'w mut Writer) -> &'w mut Writer {
+        to.u64(self.run).u32(self.revision).u32(millis(self.silence))
+    }
+}
+
 impl Record {
+    pub(super) fn max_members(&self) -> usize {
+        self.sizing.map_or(MAX_MEMBERS, |sizing| sizing.max_members)
+    }
+
     /// Whether this record replaces `other`, which has the same peer id.
     pub(super) fn is_newer(&self, other: &Self) -> bool {
         if self.run == other.run {
@@ -133,7 +208,29 @@ impl Record {
             member.meta.insert(from.str(MAX_META_LEN)?.into(), from.str(MAX_META_LEN)?.into());
         }
         check_meta(&member.meta).map_err(|_| Violation)?;
-        Ok(Self { member, run: from.u64()?, revision: from.u32()?, supersedes: from.u64()?, has_left: from.u8()? != 0 })
+        Ok(Self {
+            member,
+            run: from.u64()?,
+            revision: from.u32()?,
+            supersedes: from.u64()?,
+            has_left: from.u8()? != 0,
+            sizing: None,
+            pulses: 0,
+        })
+    }
+
+    fn read_end(mut self, from: &mut Reader<'_>) -> Result<Self, Violation> {
+        if from.take_marker(SIZING) {
+            self.sizing = Some(Sizing { max_members: from.count(MAX_VIEW)?, owners: from.count(MAX_OWNERS)? });
+            self.pulses = from.u32()?;
+        }
+        Ok(self)
+    }
+
+    fn write_end(&self, to: &mut Writer) {
+        if let Some(Sizing { max_members, owners }) = self.sizing {
+            to.u8(SIZING).count(max_members).count(owners).u32(self.pulses);
+        }
     }
 
     fn write(&self, to: &mut Writer) {
@@ -144,6 +241,18 @@ impl Record {
         }
         to.u64(self.run).u32(self.revision).u64(self.supersedes).u8(self.has_left.into());
     }
+}
+
+fn read_list<'m, T>(
+    from: &mut Reader<'m>,
+    read: impl Fn(&mut Reader<'m>) -> Result<T, Violation>,
+) -> Result<Vec<T>, Violation> {
+    let count = from.count(MAX_HEARTBEAT_ENTRIES)?;
+    let mut list = Vec::with_capacity(count);
+    for _ in 0..count {
+        list.push(read(from)?);
+    }
+    Ok(list)
 }
 
 fn read_millis(from: &mut Reader<'_>) -> Result<Duration, Violation> {

@@ -1,10 +1,12 @@
-//! Finds the other members, stays linked to all of them, and notices when one is gone.
+//! Finds the other members, stays linked to them, and notices when one is gone.
 //!
 //! Each member alone writes its record. Each heartbeat lists the sender's view, and how long ago the sender heard each
 //! member. The receiver answers with the records that the sender lacks.
 //!
 //! No message declares another member lost. Each instance decides that for itself, so one that is slow or hears
 //! nothing cannot remove a member from the views of the others.
+//!
+//! Above 64 members the cluster is sparse: [`neighbours`] chooses the links, and [`pulse`] is their heartbeat.
 
 mod dialing;
 mod event;
@@ -12,10 +14,13 @@ mod failure_detector;
 mod lifecycle;
 mod links;
 mod message;
+mod neighbours;
+mod pulse;
 mod reachability;
 mod records;
 mod roster;
 mod seeds;
+mod size;
 mod split;
 #[cfg(test)]
 mod tests;
@@ -33,9 +38,9 @@ use septa_core::{
 };
 
 use crate::{
-    config::Config,
+    config::{Config, Sizing},
     problem::Problem,
-    view::{MAX_MEMBERS, Member, Status, View},
+    view::{MAX_MEMBERS, MAX_VIEW, Member, Status, View},
     wire::Writer,
 };
 use lifecycle::FIRST_START_HEARTBEATS;
@@ -44,16 +49,25 @@ use message::Record;
 use reachability::{DIAL_BACK_INTERVAL, Reachability};
 use roster::{Entry, Roster};
 use seeds::Seeds;
+use size::Census;
 use split::SplitDetector;
 
 /// Time after which a problem that shows only in single moments counts as resolved.
 const INCIDENT_LIFETIME: Duration = Duration::from_secs(60);
+/// Time for which a sparse cluster collects changes for its next view, each of which costs a new placement.
+const VIEW_DELAY: Duration = Duration::from_millis(100);
 
 /// News for the other parts. A link ends before its member leaves the view, and begins after it has entered.
 #[derive(Debug)]
 pub(crate) enum Change {
     View,
-    Linked(Peer, PeerId),
+    Linked {
+        peer: Peer,
+        id: PeerId,
+        takes_batches: bool,
+    },
+    /// Whether a link is now that of a neighbour.
+    Neighbour(Peer, bool),
     Unlinked(Peer),
     Member(MemberEvent),
 }
@@ -63,7 +77,18 @@ pub(crate) struct Members {
     config: Config,
     local: Record,
     roster: Roster,
+    census: Census,
     view: View,
+    /// When the view takes the changes of the roster, and their events.
+    next_view: Option<Instant>,
+    unpublished: Vec<MemberEvent>,
+    /// The size above [`MAX_MEMBERS`] that a peer has reported, and until when that counts.
+    reported: Option<(usize, Instant)>,
+    sparse_since: Instant,
+    forwards_until: Option<Instant>,
+    /// The number of members that are tried as neighbours, in each direction of each ring.
+    reach: [[usize; 2]; neighbours::RINGS],
+    is_search_due: bool,
     seeds: Seeds,
     /// One for each peer of the carrier.
     links: BTreeMap<Peer, MemberLink>,
@@ -106,9 +131,19 @@ impl Members {
         let incarnation = u64::try_from(unix_time.as_micros()).unwrap_or_default();
         let (zone, version, meta) = (config.zone.clone(), config.version.clone(), config.meta.clone());
         let member = Member { peer: id, incarnation, status: Status::Joining, zone, version, meta };
+        let sizing = Some(Sizing::default());
+        let local = Record { member, run, revision: 0, supersedes: 0, has_left: false, sizing, pulses: 0 };
         Self {
-            view: View::new([member.clone()]),
-            local: Record { member, run, revision: 0, supersedes: 0, has_left: false },
+            view: View::new([local.member.clone()]),
+            census: Census::of([&local]),
+            local,
+            next_view: None,
+            unpublished: Vec::new(),
+            reported: None,
+            sparse_since: now,
+            forwards_until: None,
+            reach: Default::default(),
+            is_search_due: false,
             roster: Roster::default(),
             seeds: Seeds::new(&config.seeds),
             links: BTreeMap::new(),
@@ -140,6 +175,10 @@ impl Members {
         &self.local.member
     }
 
+    pub(crate) fn config(&self) -> &Config {
+        &self.config
+    }
+
     pub(crate) fn view(&self) -> &View {
         &self.view
     }
@@ -152,7 +191,7 @@ impl Members {
         self.roster.get(id).is_some_and(|entry| entry.link.is_some())
     }
 
-    /// Returns the links on which both ends hear each other.
+    /// Returns the links of neighbours on which both ends hear each other.
     pub(crate) fn responsive(&self) -> impl Iterator<Item = Peer> {
         self.links.iter().filter(|(_, link)| link.is_responsive()).map(|(peer, _)| *peer)
     }
@@ -188,7 +227,7 @@ impl Members {
     fn unreachable(&self, now: Instant) -> impl Iterator<Item = PeerId> {
         // A member that has crashed is lost before this.
         let timeout = self.config.loss_timeout.saturating_mul(2);
-        let unlinked = self.roster.members().filter(|entry| entry.link.is_none());
+        let unlinked = self.roster.wanted().filter(|entry| entry.link.is_none());
         unlinked.filter(move |entry| entry.unlinked_since.saturating_add(timeout) <= now).map(Entry::id)
     }
 
@@ -208,14 +247,31 @@ impl Members {
     }
 
     /// Rebuilds the view after the changes that `events` describe.
-    fn publish(&mut self, events: impl IntoIterator<Item = MemberEvent>) {
-        let others = self.roster.members().map(|entry| &entry.record.member);
-        self.view = View::new(others.chain([&self.local.member]).cloned());
-        self.changes.push_back(Change::View);
+    fn publish(&mut self, now: Instant, events: impl IntoIterator<Item = MemberEvent>) {
+        self.publish_soon(now, events);
+        self.rebuild_view();
+    }
+
+    fn publish_soon(&mut self, now: Instant, events: impl IntoIterator<Item = MemberEvent>) {
+        self.census = Census::of(self.roster.members().map(|entry| &entry.record).chain([&self.local]));
         for event in events {
             self.stats.count(&event);
-            self.split.handle_event(&event, self.view.members().len());
-            self.changes.push_back(Change::Member(event));
+            self.split.handle_event(&event, self.census.members);
+            self.unpublished.push(event);
+        }
+        self.review_size(now);
+        self.next_view.get_or_insert(now.saturating_add(VIEW_DELAY));
+        if !self.roster.is_sparse || self.unpublished.len() >= MAX_VIEW {
+            self.rebuild_view();
+        }
+    }
+
+    fn rebuild_view(&mut self) {
+        if self.next_view.take().is_some() {
+            let others = self.roster.members().map(|entry| &entry.record.member);
+            self.view = View::with_owners(others.chain([&self.local.member]).cloned(), self.census.owners);
+            self.changes.push_back(Change::View);
+            self.changes.extend(self.unpublished.drain(..).map(Change::Member));
         }
     }
 }

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use septa_core::{
-    Instant,
+    Instant, PeerId,
     machine::{Peer, Violation, Wish},
 };
 
@@ -18,7 +18,10 @@ impl Members {
     /// Handles the bytes of a message that follow its part.
     pub(crate) fn handle_message(&mut self, now: Instant, peer: Peer, body: &[u8]) -> Result<(), Violation> {
         let link = self.links.get(&peer).filter(|link| link.phase != Phase::Closing && !self.is_out());
-        let (Some(sender), Some(message)) = (link.map(|link| link.id), Message::read(body)?) else { return Ok(()) };
+        let (Some((sender, scope)), Some(message)) = (link.map(|link| (link.id, link.scope)), Message::read(body)?)
+        else {
+            return Ok(());
+        };
         match message {
             Message::Hello(record) if record.member.peer != sender || sender == self.local.member.peer => {
                 return Err(Violation);
@@ -28,14 +31,20 @@ impl Members {
                 self.handle_own_identity(now, &record);
             }
             Message::Update { record, silence, addrs } => {
-                self.merge(now, &record, silence);
+                self.merge(now, &record, silence, sender);
                 let (peer, source) = (record.member.peer, Some(sender));
-                if self.roster.get(&peer).is_some_and(|entry| entry.is_member && entry.link.is_none()) {
+                if let Some(entry) = self.roster.get_mut(&peer).filter(|entry| entry.record.run == record.run) {
+                    entry.set_addrs(&addrs, scope);
+                }
+                if !self.roster.is_sparse
+                    && self.roster.get(&peer).is_some_and(|entry| entry.is_member && entry.link.is_none())
+                {
                     self.commands.extend(addrs.into_iter().map(|addr| Wish::Learn { peer, addr, source }));
                     self.dial(now);
                 }
             }
             Message::Heartbeat(heard_list) => self.handle_heartbeat(now, peer, heard_list),
+            Message::Pulse(pulse) => self.handle_pulse(now, peer, pulse),
             Message::DialBack => self.handle_dial_back(peer),
             Message::DialedBack { is_reached } => self.handle_dialed_back(sender, is_reached),
         }
@@ -44,7 +53,7 @@ impl Members {
 
     fn handle_hello(&mut self, now: Instant, peer: Peer, record: &Record) {
         self.unlink(now, peer);
-        self.merge(now, record, Duration::ZERO);
+        self.merge(now, record, Duration::ZERO, record.member.peer);
         match self.roster.get(&record.member.peer) {
             Some(entry) if !entry.record.is_same_incarnation(record) => self.tell_outdated(peer),
             Some(entry) if entry.is_member => self.link(now, peer),
@@ -70,23 +79,34 @@ impl Members {
     }
 
     /// Merges the record of another member, which was heard `silence` ago.
-    fn merge(&mut self, now: Instant, record: &Record, silence: Duration) {
-        let (id, is_full) = (record.member.peer, self.roster.is_full());
-        let Some(entry) = self.roster.entry(now, record) else { return };
+    fn merge(&mut self, now: Instant, record: &Record, silence: Duration, sender: PeerId) {
+        let (id, is_full) = (record.member.peer, !self.has_room_for(record));
+        let (is_sparse, is_unknown) = (self.roster.is_sparse, self.roster.get(&id).is_none());
+        let Some(entry) = self.roster.entry(now, record, self.local.max_members()) else { return };
         let (is_newer, is_same) = (record.is_newer(&entry.record), record.is_same_incarnation(&entry.record));
         if !is_newer && !is_same {
             return;
         }
         let is_twin = entry.previous_run == Some(record.run);
+        let is_sign_of_life =
+            !is_sparse || sender == id || is_unknown || is_newer || record.pulses > entry.record.pulses;
+        let Record { run, sizing, pulses, .. } = entry.record;
         if is_newer {
-            if record.run != entry.record.run {
-                entry.previous_run = Some(entry.record.run);
-            }
             entry.record = record.clone();
         }
-        entry.keep(now, self.config.loss_timeout.saturating_sub(silence));
+        if record.run == run {
+            entry.record.sizing = entry.record.sizing.or(sizing).or(record.sizing);
+            entry.record.pulses = pulses.max(record.pulses);
+        } else {
+            entry.previous_run = Some(run);
+        }
+        if is_sign_of_life {
+            entry.keep(now, self.config.loss_timeout.saturating_sub(silence));
+        }
+        let is_resized = entry.record.sizing != sizing;
+        let recently = if is_sparse { self.config.hearsay_timeout() } else { self.config.suspect_timeout() };
         let (member, has_left) = (entry.record.member.clone(), entry.record.has_left);
-        let is_arriving = !entry.is_member && !has_left && silence < self.config.suspect_timeout();
+        let is_arriving = !entry.is_member && !has_left && is_sign_of_life && silence < recently;
         let event = if is_arriving && !is_full {
             (entry.is_member, entry.joined) = (true, now);
             entry.await_link(now, &self.local, &self.config);
@@ -103,8 +123,11 @@ impl Members {
                 self.tell_outdated(peer);
             }
         }
-        if event.is_some() {
-            self.publish(event);
+        if event.is_some() || is_resized {
+            self.publish_soon(now, event);
+            if self.forwards() {
+                self.spread(id, sender);
+            }
         }
         if is_twin {
             self.note(now, Problem::DuplicateIdentity { peer: id });

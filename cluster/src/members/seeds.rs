@@ -34,6 +34,8 @@ struct Seed {
     self_dials: u32,
     /// Whether the outcome is older than [`Seeds::ask_again`].
     is_stale: bool,
+    /// Whether it is a name that has led to a single node, and not to this instance. A load balancer looks like that.
+    may_hide_others: bool,
 }
 
 impl Seed {
@@ -42,7 +44,16 @@ impl Seed {
         let is_direct =
             addr.protocols().any(|part| matches!(part, Protocol::Tcp(_) | Protocol::QuicV1)) && !addr.is_circuit();
         let addr = addr.without_peer().filter(|_| is_direct).unwrap_or_else(|| addr.clone());
-        Self { addr, asked: None, outcome: None, is_own: false, is_announced: false, self_dials: 0, is_stale: false }
+        Self {
+            addr,
+            asked: None,
+            outcome: None,
+            is_own: false,
+            is_announced: false,
+            self_dials: 0,
+            is_stale: false,
+            may_hide_others: false,
+        }
     }
 
     /// Takes the outcome of a dial. Returns false if it proves too little, so that the dial must be repeated.
@@ -59,6 +70,7 @@ impl Seed {
                 return false;
             }
         }
+        self.may_hide_others = self.addr.socket().is_none() && !is_own && outcome.reached.len() == 1;
         if self.is_announced {
             outcome.failed.retain(is_answer);
         }
@@ -72,12 +84,12 @@ impl Seed {
 
     /// Whether nothing runs there, or only members without a link. An instance that starts there must be found soon.
     fn is_vacant(&self, roster: &Roster) -> bool {
-        let is_gone = |id| roster.get(id).is_some_and(|entry| entry.link.is_none());
+        let is_gone = |id| roster.get(id).is_some_and(|entry| !roster.is_present(entry));
         !self.is_own && self.outcome.as_ref().is_some_and(|outcome| outcome.reached.iter().all(is_gone))
     }
 
     fn is_exhausted(&self, roster: &Roster) -> bool {
-        let is_linked = |id| roster.get(id).is_some_and(|entry| entry.link.is_some());
+        let is_linked = |id| roster.get(id).is_some_and(|entry| roster.is_present(entry));
         self.outcome.as_ref().is_some_and(|outcome| outcome.failed.is_empty() && outcome.reached.iter().all(is_linked))
     }
 }
@@ -141,7 +153,12 @@ impl Seeds {
 
     /// Whether every address has led to this instance or a linked member, so that waiting would find no others.
     pub(super) fn are_exhausted(&self, roster: &Roster) -> bool {
-        self.0.iter().all(|seed| seed.is_exhausted(roster))
+        self.0.iter().all(|seed| seed.is_exhausted(roster)) && !self.may_hide_others()
+    }
+
+    /// Whether newcomers may have been passed to each other, and not to the cluster.
+    pub(super) fn may_hide_others(&self) -> bool {
+        self.0.iter().any(|seed| seed.may_hide_others) && !self.0.iter().any(|seed| seed.self_dials >= SELF_DIALS)
     }
 
     pub(super) fn twin(&self) -> Option<Problem> {

@@ -13,7 +13,7 @@ use septa_core::{
 
 use super::{
     Members,
-    message::{LastHeard, MAX_ADDRS, MAX_HEARTBEAT_ENTRIES, Message, Record},
+    message::{Counts, LastHeard, MAX_ADDRS, MAX_HEARTBEAT_ENTRIES, Message, Need, Pulse, Record},
     roster::MAX_DEPARTED,
 };
 use crate::{
@@ -31,7 +31,7 @@ struct Script {
 
 fn record(node: usize) -> Record {
     let member = Member::new(peer_id(node), 1, Status::Active);
-    Record { member, run: 1024 + node as u64, revision: 0, supersedes: 0, has_left: false }
+    Record { member, run: 1024 + node as u64, revision: 0, supersedes: 0, has_left: false, sizing: None, pulses: 0 }
 }
 
 fn update(record: Record) -> Message {
@@ -40,6 +40,10 @@ fn update(record: Record) -> Message {
 
 fn farewell(node: usize) -> Message {
     update(Record { revision: 1, has_left: true, ..record(node) })
+}
+
+fn pulse(counts: Counts) -> Message {
+    Message::Pulse(Pulse { pulses: 1, members: 65, digest: 0, need: Need::Neighbour, hears_you: true, counts })
 }
 
 fn body(message: &Message) -> Vec<u8> {
@@ -320,6 +324,7 @@ fn messages_and_settings_are_valid_up_to_their_limits() {
             assert_eq!(config.validate().map_or_else(|errors| errors.iter().count(), |()| 0), 2 * excess);
         }
         let others = [
+            pulse(Counts::Short(vec![[1, 2]; MAX_HEARTBEAT_ENTRIES + excess])),
             Message::Update { record: record(1), silence: SECOND, addrs: vec![name(); MAX_ADDRS + excess] },
             Message::Heartbeat(vec![
                 LastHeard { run: 1, revision: 2, silence: SECOND };
@@ -348,4 +353,19 @@ fn the_record_of_an_earlier_run_does_not_end_the_link_of_a_later_one() {
     let member = Member::new(peer_id(2), 0, Status::Leaving);
     script.receive(1, &update(Record { member, run: 7, has_left: true, ..record(2) }));
     assert!(script.members.is_linked(&peer_id(2)));
+}
+
+#[test]
+fn hearsay_keeps_a_member_only_with_a_higher_count_and_less_its_age() {
+    let (mut script, sizing) = (Script::new(&[], 0), crate::config::Sizing { max_members: 100, owners: 2 });
+    let large = |node, pulses| Record { sizing: Some(sizing), pulses, ..record(node) };
+    script.members.set_sizing(script.now, sizing);
+    script.greet(1, large(1, 0));
+    script.receive(1, &update(large(2, 0)));
+    script.run(20, |script, second| {
+        let heard = LastHeard { run: record(2).run, revision: 0, silence: 3 * SECOND };
+        script.receive(1, &pulse(Counts::Long(vec![(heard, second.min(5))])));
+        script.receive(1, &update(large(2, 1)));
+        assert_eq!(script.has(2), second < 12, "{second}");
+    });
 }

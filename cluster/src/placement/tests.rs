@@ -4,11 +4,12 @@ use proptest::{prelude::*, sample::Index, test_runner::RngSeed};
 use septa_core::PeerId;
 
 use super::*;
-use crate::view::Member;
 
 fn member(number: usize, zone: &str) -> Member {
     let mut id = [number as u8; 34];
     (id[0], id[1]) = (0x12, 32);
+    id[2] = if number < 256 { id[2] } else { 255 };
+    id[3] ^= (number >> 8) as u8;
     Member { zone: zone.into(), ..Member::new(PeerId::from_bytes(&id).unwrap(), 1, Status::Active) }
 }
 
@@ -45,6 +46,38 @@ proptest! {
         reused.set_view(&View::new(members.into_iter().rev().map(|member| Member { incarnation: 9, ..member })));
         reused.active.reverse();
         prop_assert!(Segment::all().all(|segment| fresh.owners(segment) == reused.owners(segment)));
+    }
+
+    /// Views on both sides of the size from which there is a table.
+    #[test]
+    fn any_number_of_owners_follows_the_rule_through_any_changes(
+        owners in 1..=MAX_OWNERS,
+        zones in 1..=4_usize,
+        views in prop::collection::vec(prop::collection::vec(0..12, 60..80), 3),
+    ) {
+        let mut placement = Placement::new(b"shop");
+        for draws in views {
+            let members = draws.iter().enumerate().filter(|(_, draw)| **draw > 0).map(|(number, draw)| {
+                let zone = ["a", "b", "c", ""][(number + usize::from(*draw == 1)) % zones];
+                Member { status: if *draw > 9 { Status::Joining } else { Status::Active }, ..member(number, zone) }
+            });
+            placement.set_view(&View::with_owners(members, owners));
+            for segment in Segment::all().step_by(37) {
+                let model = |joined: usize| {
+                    let (mut rest, mut picked) = ([&placement.active, &placement.moving[..joined]].concat(), vec![]);
+                    while picked.len() < owners {
+                        let picks = |zone| picked.iter().filter(|it: &&Candidate| it.zone == zone).count();
+                        let best = (0..rest.len()).max_by_key(|&at| (Reverse(picks(rest[at].zone)), rest[at].rank(segment)));
+                        picked.push(rest.swap_remove(best.unwrap()));
+                    }
+                    MemberSet::of(picked.iter().map(|it| it.index.into()))
+                };
+                let holders = placement.holders(segment);
+                prop_assert_eq!(placement.owners(segment), model(0));
+                prop_assert!((0..=placement.moving.len()).all(|joined| (model(joined) & !holders).is_empty()));
+                prop_assert_eq!(holders, MemberSet::of((0..80).filter(|it| placement.is_holder(segment, *it))));
+            }
+        }
     }
 
     #[test]
@@ -97,9 +130,10 @@ fn members_own_similar_shares() {
 
 #[test]
 fn members_and_segments_past_the_limits_do_not_exist() {
-    let (at, past) = (without_zones(MAX_MEMBERS), without_zones(MAX_MEMBERS + 1));
+    let (past, view) = place(&Vec::from_iter((0..=MAX_VIEW).map(|number| member(number, ""))));
+    let (at, _) = place(&view.members()[..MAX_VIEW]);
     assert!(Segment::all().all(|segment| at.holders(segment) == past.holders(segment)));
-    assert!(!MemberSet(u64::MAX).contains(MAX_MEMBERS));
+    assert!(!MemberSet::ALL.contains(MAX_VIEW));
     assert_eq!(Segment::new(4095), Segment::all().last());
     assert_eq!(Segment::new(4096), None);
 }
@@ -117,7 +151,7 @@ fn the_hashes_never_change() {
     let placement = without_zones(10);
     let segments = ["", "sku-1", "sku-2"].map(|key| placement.segment(key.as_bytes()));
     assert_eq!(
-        segments.map(|segment| (segment.0, placement.owners(segment).0)),
+        segments.map(|segment| (segment.0, placement.owners(segment).0[0])),
         [(3213, 384), (3266, 544), (1271, 514)]
     );
 }

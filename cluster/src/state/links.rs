@@ -56,6 +56,16 @@ impl Links {
         self.update_all(|link| link.backlog.push_write(id));
     }
 
+    /// Passes on a peer's write. Those of a first comparison are old news, which a newcomer would send to all.
+    pub(super) fn forward(&mut self, id: Id, from: Peer) {
+        if self.links.get(&from).is_some_and(|link| link.is_synced) {
+            for (peer, link) in self.links.iter_mut().filter(|(peer, _)| **peer != from) {
+                link.backlog.push_write(id);
+                self.ready.insert(*peer);
+            }
+        }
+    }
+
     pub(super) fn begin_round(&mut self, map: &Map) {
         self.update_all(|link| link.is_summary_due = true);
         // A peer that never answers must not hold up the others.

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     clock::{Clock, Stamp},
-    wire::Writer,
+    wire::{MAX_MESSAGE_LEN, Reader, Writer},
 };
 
 /// One instance's copy of the shared map. Reading never waits for the network.
@@ -26,6 +26,8 @@ pub struct State {
     map: Map,
     links: Links,
     next_round: Instant,
+    /// Whether new entries of peers are passed on, because not all members are linked.
+    pub(crate) forwards: bool,
     /// Keys whose changes have not been polled. A set, so it has no more elements than the map.
     changed: BTreeSet<String>,
     /// Buckets whose new stamps have not been polled.
@@ -38,6 +40,7 @@ impl State {
         Self {
             next_round: now.saturating_add(config.compare_interval),
             config,
+            forwards: false,
             map: Map::default(),
             links: Links::default(),
             changed: BTreeSet::new(),
@@ -120,6 +123,30 @@ impl State {
         Some((bucket, stamp))
     }
 
+    /// Returns all entries, including deletions and clears, for a snapshot.
+    pub(crate) fn export(&self) -> Vec<u8> {
+        let (mut all, mut one) = (Writer::default(), Writer::default());
+        for id in (0..=u8::MAX).flat_map(|leaf| self.map.ids(leaf)) {
+            all.bytes(Message::Entry(self.map.stamp(id).unwrap_or_default(), self.map.write(id)).encode(&mut one));
+        }
+        all.into_bytes()
+    }
+
+    /// Merges the result of [`export`](Self::export), and tells the peers what is new.
+    pub(crate) fn import(&mut self, now: Instant, clock: &mut Clock, entries: &[u8]) -> Result<(), Violation> {
+        let mut entries = Reader::new(entries);
+        while !entries.is_empty() {
+            let Some(Message::Entry(stamp, write)) = Message::decode(entries.bytes(MAX_MESSAGE_LEN)?)? else {
+                return Err(Violation);
+            };
+            clock.observe(now, stamp);
+            if self.merge(stamp, write) {
+                self.links.broadcast(write.id());
+            }
+        }
+        Ok(())
+    }
+
     /// Whether this instance has everything that the peer had when the link began.
     pub(crate) fn is_synced_with(&self, peer: Peer) -> bool {
         self.links.get(peer).is_some_and(|link| link.is_synced)
@@ -161,7 +188,9 @@ impl State {
             Message::Ask(sums) => self.links.handle_ask(peer, &sums, &self.map),
             Message::Entry(stamp, write) => {
                 clock.observe(now, stamp);
-                self.merge(stamp, write);
+                if self.merge(stamp, write) && self.forwards {
+                    self.links.forward(write.id(), peer);
+                }
             }
             Message::End { is_leaving } => self.links.handle_end(peer, is_leaving, &self.map),
             Message::Confirm => self.links.handle_confirm(peer),
@@ -213,12 +242,15 @@ impl State {
         }
     }
 
-    fn merge(&mut self, stamp: Stamp, write: Write<'_>) {
+    /// Returns whether the entry is new.
+    fn merge(&mut self, stamp: Stamp, write: Write<'_>) -> bool {
+        let before = self.map.digest();
         match self.map.merge(stamp, write) {
             Some(Change::Key(key)) => _ = self.changed.insert(key),
             Some(Change::Cleared(bucket)) => _ = self.cleared.insert(bucket),
             None => {}
         }
+        self.map.digest() != before
     }
 }
 

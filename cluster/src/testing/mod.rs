@@ -2,3 +2,6 @@
 #![allow(clippy::panic, reason = "a test helper reports a broken expectation by panicking")]
 
 pub mod fuzz;
+mod store;
+
+pub use store::MemoryStore;

@@ -14,9 +14,12 @@ use crate::{
     Instance, MAX_MEMBERS,
     cache::{Bucket, Command, Outcome, RequestId},
     store::MIN_BYTES,
+    view::MAX_OWNERS,
 };
 
 const MAX_STEPS: usize = 300;
+/// The pulse of a neighbour with 65 members, after which the receiver sends pulses too.
+const LARGE_PULSE: &[u8] = &[0, 5, 0, 0, 0, 1, 65, 0, 0, 0, 0, 0, 0, 0, 0, 2, 1, 0];
 
 /// Feeds one instance on the real carrier arbitrary bytes. It must rest, and keep its limits.
 pub fn cluster_bytes(data: &[u8]) {
@@ -54,6 +57,10 @@ pub fn cluster_faults(data: &[u8]) {
                     *message = damage(message, input).into();
                 }
             }
+            (20, Some(instance)) if damages && net.pipes.contains_key(&(at, other)) => {
+                instance.set_size(net.now, 100, 1 + usize::from(number) % MAX_OWNERS).unwrap();
+                net.pipes.get_mut(&(other, at)).unwrap().messages.push_back(LARGE_PULSE.into());
+            }
             (17, _) => net.settle(),
             (18 | 19, _) => net.settle_where(|from, to| number >> from & number >> to & 1 == 1),
             _ => _ = net.send(at, other) | net.deliver(at, other),
@@ -72,7 +79,7 @@ pub fn cluster_faults(data: &[u8]) {
 }
 
 /// Replaces a part of a real message, which reaches further into the decoders than invented bytes do.
-fn damage(message: &[u8], input: &mut Input<'_>) -> Vec<u8> {
+pub(super) fn damage(message: &[u8], input: &mut Input<'_>) -> Vec<u8> {
     let (head, rest) = message.split_at(input.below(message.len()));
     let added = input.below(9);
     let removed = if input.bool() { added } else { input.below(256) };
@@ -95,6 +102,7 @@ impl Caller {
         let command = match operation {
             0 if number < 64 => return instance.leave(now),
             0 => return instance.set_meta(now, [(name.clone(), name)].into()).unwrap(),
+            1 if number >= 128 => return instance.publish(&name, value).unwrap_or_default(),
             1 => return instance.set_state(now, &name, &[number]).unwrap_or_default(),
             2 => return instance.delete_state(now, &name).unwrap_or_default(),
             3 => Command::Clear,

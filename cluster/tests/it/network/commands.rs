@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use septa_cluster::{
-    Instance,
+    Instance, MAX_MEMBERS,
     cache::{Command, Error, Outcome, RequestId},
 };
 
@@ -35,7 +35,7 @@ impl Network {
             let (instance, first) = (&self[node], &self[nodes[0]]);
             instance.is_ready()
                 && instance.members().len() == nodes.len()
-                && instance.stats().members.linked == nodes.len() - 1
+                && (nodes.len() > MAX_MEMBERS || instance.stats().members.linked == nodes.len() - 1)
                 && instance.view() == first.view()
                 && instance.state().digest() == first.state().digest()
                 && instance.is_settled()

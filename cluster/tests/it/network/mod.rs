@@ -7,17 +7,18 @@ mod faults;
 mod process;
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     fmt,
     num::NonZeroU64,
     ops::{ControlFlow, Index},
+    rc::Rc,
     time::Duration,
 };
 
 pub(crate) use commands::TAG;
 use process::Process;
 pub(crate) use process::{Spec, balancer, group};
-use septa_cluster::{Instance, cache::Bucket};
+use septa_cluster::{Instance, cache::Bucket, testing::MemoryStore};
 pub(crate) use septa_core::testing::swarm::{Condition, addr_of};
 use septa_core::{
     Instant,
@@ -47,22 +48,47 @@ pub(crate) struct Network {
     pub(crate) max_latency: Duration,
     pub(crate) swarm: Swarm<Gate<Instance>>,
     pub(crate) processes: Vec<Process>,
+    /// The store of snapshots that all processes share. A call takes a random time.
+    pub(crate) store: Option<MemoryStore>,
+    /// The bytes of all messages so far.
+    pub(crate) sent: Rc<Cell<usize>>,
     is_traced: bool,
 }
 
 impl Network {
     pub(crate) fn new(seed: u64) -> Self {
-        Self::with_latency(seed, [2 * MS, 20 * MS][seed as usize % 2])
+        let mut net = Self::with_latency(seed, [2 * MS, 20 * MS][seed as usize % 2]);
+        // The limit alone must change nothing.
+        if seed % 4 >= 2 {
+            net.spec.max_members = 1024;
+        }
+        net
     }
 
     pub(crate) fn with_latency(seed: u64, max_latency: Duration) -> Self {
         let (latencies, mut picks) = (RefCell::new(Rng::new(!seed)), Rng::new(seed ^ 1 << 63));
+        let sent = Rc::new(Cell::new(0));
+        let counter = sent.clone();
         let mut swarm = Swarm::new([], max_latency)
+            .with_sizes(move |message| {
+                counter.set(counter.get() + message.len());
+                message.len()
+            })
             .with_latencies(move |_, _| latencies.borrow_mut().time(max_latency))
             .with_addresses(move |name, all| if *name == balancer() { vec![picks.pick(all)] } else { all.to_vec() });
         swarm.set_link_speed(NonZeroU64::new(10_000_000).unwrap());
         let (rng, spec, bucket) = (Rng::new(seed), Spec::default(), Bucket::new("prices"));
-        Self { rng, spec, bucket, max_latency, swarm, processes: Vec::new(), is_traced: chosen_seed().is_some() }
+        Self {
+            rng,
+            spec,
+            bucket,
+            max_latency,
+            swarm,
+            processes: Vec::new(),
+            store: None,
+            sent,
+            is_traced: chosen_seed().is_some(),
+        }
     }
 
     /// The time since the start.
@@ -71,7 +97,20 @@ impl Network {
     }
 
     /// Lets time pass, records events and outcomes, and ends each process whose instance has left.
-    pub(crate) fn run(&mut self, time: Duration) {
+    pub(crate) fn run(&mut self, mut time: Duration) {
+        while let Some(store) = self.store.clone().filter(|_| time >= 10 * MS) {
+            time -= 10 * MS;
+            self.run_machines(10 * MS);
+            for node in self.running() {
+                if let Some(call) = self.processes[node].store_call.take_if(|_| self.rng.below(2) == 0) {
+                    self.call(node, |instance, now| instance.handle_store(now, store.serve(call)));
+                }
+            }
+        }
+        self.run_machines(time);
+    }
+
+    fn run_machines(&mut self, time: Duration) {
         self.swarm.run_with(time, |now, node, gate| {
             let time = now.saturating_duration_since(Instant::EPOCH);
             while let Some(event) = gate.poll_event() {
@@ -84,6 +123,9 @@ impl Network {
             }
             while let Some((id, outcome)) = gate.inner_mut().poll_outcome() {
                 self.processes[node].outcomes.insert(id, (time, outcome));
+            }
+            if let Some(call) = gate.inner_mut().poll_store() {
+                self.processes[node].store_call = Some(call);
             }
             if gate.inner().has_left() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
@@ -142,8 +184,8 @@ impl fmt::Display for Network {
         writeln!(f, "at {:?}:", self.time())?;
         for node in self.running() {
             let instance = &self[node];
-            write!(f, "node {node} sees")?;
-            for member in instance.members() {
+            write!(f, "node {node} is {} and sees {}:", instance.local().status, instance.members().len())?;
+            for member in instance.members().iter().filter(|_| self.processes.len() <= 50) {
                 let is_linked = instance.is_linked(&member.peer) || member == instance.local();
                 write!(
                     f,

@@ -3,8 +3,9 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use septa_cluster::{
-    Config, Event, Instance, MemberEvent,
+    Config, Event, Instance, MAX_MEMBERS, MemberEvent,
     cache::{Outcome, RequestId},
+    snapshots::StoreCall,
 };
 use septa_core::{
     Multiaddr, PeerId,
@@ -36,12 +37,22 @@ pub(crate) struct Spec {
     pub(crate) host_of: Option<usize>,
     /// Seconds by which the wall clock is ahead.
     pub(crate) clock_offset: i64,
+    pub(crate) max_members: usize,
+    pub(crate) owners: usize,
 }
 
 impl Default for Spec {
     fn default() -> Self {
         let config = Config { seeds: vec!["/dns4/shop.test/tcp/4001".parse().unwrap()], ..Config::default() };
-        Self { config, group: group("shop", 1), identity_of: None, host_of: None, clock_offset: 0 }
+        Self {
+            config,
+            group: group("shop", 1),
+            identity_of: None,
+            host_of: None,
+            clock_offset: 0,
+            max_members: MAX_MEMBERS,
+            owners: 2,
+        }
     }
 }
 
@@ -54,6 +65,7 @@ pub(crate) struct Process {
     pub(crate) changes: Vec<(String, bool)>,
     pub(super) outcomes: BTreeMap<RequestId, (Duration, Outcome)>,
     pub(super) host: usize,
+    pub(super) store_call: Option<StoreCall>,
 }
 
 impl Process {
@@ -85,10 +97,21 @@ impl Network {
         change(&mut spec);
         let id = spec.identity_of.map_or(peer_id(self.rng.below(1 << 20) << 12 | node), |old| self.processes[old].id);
         let wall = self.wall_clock(spec.clock_offset);
-        let instance =
+        let mut instance =
             Instance::new(spec.group.name(), id, spec.config, self.rng.seed(), self.swarm.now(), wall).unwrap();
+        instance.set_size(self.swarm.now(), spec.max_members, spec.owners).unwrap();
+        if self.store.is_some() {
+            instance.enable_snapshots(self.swarm.now());
+        }
         let host = spec.host_of.map_or(node, |old| self.processes[old].host);
-        self.processes.push(Process { id, lost: Vec::new(), changes: Vec::new(), outcomes: BTreeMap::new(), host });
+        self.processes.push(Process {
+            id,
+            lost: Vec::new(),
+            changes: Vec::new(),
+            outcomes: BTreeMap::new(),
+            host,
+            store_call: None,
+        });
         self.trace(node, format_args!("STARTS as {id}, clock {:+} s", spec.clock_offset));
         self.swarm.add(Gate::new(instance, Some(spec.group)).unwrap(), id, host)
     }

@@ -138,3 +138,16 @@ fn a_newcomer_to_a_full_cluster_reports_it_and_waits_for_room() {
         assert_eq!(net[extra].members().len(), MAX_MEMBERS);
     });
 }
+
+#[test]
+fn a_newcomer_without_room_sees_no_split_and_can_leave_at_once() {
+    scenario(|net| {
+        net.spec.max_members = 2;
+        net.form(2);
+        let new = net.start();
+        net.run(60 * SECOND);
+        assert_eq!((net[new].problems(), net.lost_by(&[new])), (vec![Problem::Full], vec![]));
+        net.leave(new);
+        net.wait("it has left", 2 * SECOND, |net| net[new].has_left());
+    });
+}

@@ -187,3 +187,16 @@ fn a_hand_off_outlasts_a_cut_unless_the_member_leaves() {
         });
     }
 }
+
+#[test]
+fn newcomers_that_a_load_balancer_passes_to_each_other_start_no_cluster() {
+    crate::seeds::with_seeds(20, |seed| {
+        let net = &mut Network::new(seed);
+        form_around_one_seed(net, 1);
+        let new = [(); 4].map(|()| net.start_with(|spec| spec.config.seeds = vec![balancer()]));
+        net.wait("all are ready", 20 * SECOND, |net| {
+            assert!(new.iter().all(|&node| net.sees(node, 0) || !net[node].is_ready()), "{net}");
+            new.iter().all(|&node| net[node].is_ready())
+        });
+    });
+}

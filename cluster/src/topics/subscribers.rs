@@ -1,0 +1,105 @@
+//! The queues of this instance's subscribers.
+
+use alloc::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    string::String,
+};
+use core::mem;
+
+use bytes::Bytes;
+use septa_core::PeerId;
+
+/// Maximum memory of the messages that wait for a subscriber. Stops a slow one from filling memory, or delaying others.
+const MAX_UNREAD: usize = 4 << 20;
+/// The memory that a queued message takes beside its bytes.
+pub(super) const OVERHEAD: usize = 128;
+
+/// Identifies a subscription to a topic of the cluster.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct SubscriptionId(u64);
+
+/// The next thing that a subscriber learns.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum TopicEvent {
+    /// A member has published this. It can be this instance.
+    Message(TopicMessage),
+    /// So many messages were lost at this point. Those lost on the way can have been of other topics.
+    Missed(u64),
+}
+
+/// A message of a topic.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct TopicMessage {
+    /// The member that has published it.
+    pub from: PeerId,
+    /// The bytes that [`Instance::publish`](crate::Instance::publish) was given.
+    pub data: Bytes,
+}
+
+#[derive(Default, Debug)]
+struct Subscriber {
+    topic: String,
+    /// Each message, with the number of those that were lost before it.
+    unread: VecDeque<(u64, TopicMessage)>,
+    bytes: usize,
+    /// Messages lost after the last unread one.
+    missed: u64,
+}
+
+#[derive(Default, Debug)]
+pub(crate) struct Subscribers {
+    all: BTreeMap<SubscriptionId, Subscriber>,
+    last_id: u64,
+    readable: BTreeSet<SubscriptionId>,
+    /// Messages for which a subscriber had no room.
+    pub(super) dropped: u64,
+}
+
+impl Subscribers {
+    pub(crate) fn insert(&mut self, topic: &str) -> SubscriptionId {
+        self.last_id = self.last_id.saturating_add(1);
+        self.all.insert(SubscriptionId(self.last_id), Subscriber { topic: topic.into(), ..Subscriber::default() });
+        SubscriptionId(self.last_id)
+    }
+
+    pub(crate) fn remove(&mut self, id: SubscriptionId) {
+        self.all.remove(&id);
+        self.readable.remove(&id);
+    }
+
+    pub(super) fn deliver(&mut self, topic: &str, from: PeerId, data: &[u8]) {
+        let mut copy = None;
+        for (id, subscriber) in self.all.iter_mut().filter(|(_, it)| it.topic == topic) {
+            let bytes = subscriber.bytes.saturating_add(data.len()).saturating_add(OVERHEAD);
+            if bytes > MAX_UNREAD {
+                (subscriber.missed, self.dropped) =
+                    (subscriber.missed.saturating_add(1), self.dropped.saturating_add(1));
+            } else {
+                let data = copy.get_or_insert_with(|| Bytes::copy_from_slice(data)).clone();
+                subscriber.unread.push_back((mem::take(&mut subscriber.missed), TopicMessage { from, data }));
+                subscriber.bytes = bytes;
+            }
+            self.readable.insert(*id);
+        }
+    }
+
+    pub(super) fn report_gap(&mut self, missed: u64) {
+        self.all.values_mut().for_each(|subscriber| subscriber.missed = subscriber.missed.saturating_add(missed));
+        self.readable.extend(self.all.keys());
+    }
+
+    pub(crate) fn poll_readable(&mut self) -> Option<SubscriptionId> {
+        self.readable.pop_first()
+    }
+
+    pub(crate) fn poll(&mut self, id: SubscriptionId) -> Option<TopicEvent> {
+        let Subscriber { unread, bytes, missed, .. } = self.all.get_mut(&id)?;
+        if let missed @ 1.. = mem::take(unread.front_mut().map_or(missed, |(before, _)| before)) {
+            return Some(TopicEvent::Missed(missed));
+        }
+        let (_, message) = unread.pop_front()?;
+        *bytes = bytes.saturating_sub(message.data.len()).saturating_sub(OVERHEAD);
+        Some(TopicEvent::Message(message))
+    }
+}

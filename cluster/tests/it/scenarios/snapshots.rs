@@ -1,0 +1,180 @@
+//! The state across full stops.
+
+use std::collections::BTreeMap;
+
+use septa_cluster::{Instance, Problem, cache::Command, testing::MemoryStore};
+
+use crate::network::{MS, Network, SECOND, group, scenario};
+
+fn form(net: &mut Network, count: u32) -> MemoryStore {
+    let store = net.store.insert(MemoryStore::default()).clone();
+    net.form(count);
+    net.set_state(0, "flag", "on");
+    store
+}
+
+fn flush(net: &mut Network, node: usize) -> bool {
+    let flush = net.call(node, Instance::flush);
+    net.wait("a flush ends", 5 * SECOND, |net| net[node].flushed(flush).is_some());
+    net[node].flushed(flush).unwrap().is_ok()
+}
+
+fn stop_all(net: &mut Network) {
+    net.running().into_iter().for_each(|node| net.leave(node));
+    net.wait("all have left", 10 * SECOND, |net| net.running().is_empty());
+}
+
+#[test]
+fn a_graceful_stop_of_all_members_loses_nothing() {
+    scenario(|net| {
+        let store = form(net, 3);
+        net.execute(1, Command::Clear);
+        net.delete_state(2, "gone");
+        net.run(100 * MS);
+        let digest = net[0].state().digest();
+        stop_all(net);
+        assert!((0..3).all(|node| net[node].problems().is_empty()));
+        let new = net.start_with(|spec| spec.clock_offset = -3600);
+        net.wait("it is ready", 5 * SECOND, |net| net[new].is_ready());
+        assert_eq!((net[new].state().digest(), store.objects().len()), (digest, 1));
+        net.set_state(new, "flag", "later, by an earlier clock");
+        net.assert_state("flag", Some("later, by an earlier clock"));
+    });
+}
+
+#[test]
+fn a_write_is_saved_soon_and_an_older_snapshot_revives_no_key() {
+    scenario(|net| {
+        let store = form(net, 1);
+        assert!(flush(net, 0));
+        let old = store.objects().clone();
+        net.delete_state(0, "flag");
+        net.run(2 * SECOND);
+        net.kill(0);
+        store.objects().extend(old);
+        net.form(1);
+        net.assert_state("flag", None);
+    });
+}
+
+#[test]
+fn flushed_writes_survive_savers_that_are_killed_at_any_call() {
+    scenario(|net| {
+        form(net, 3);
+        let mut flushed = BTreeMap::new();
+        for round in 0..30 {
+            // Each has writes that the others can learn only from the store.
+            let nodes = net.running();
+            net.cut(&nodes, &nodes);
+            let mut pending = Vec::new();
+            for (index, &node) in nodes.iter().enumerate() {
+                let (key, value) = (format!("{index}/{}", round % 5), (round % 3 > 0).then(|| round.to_string()));
+                flushed.remove(&key);
+                match &value {
+                    Some(value) => net.set_state(node, &key, value),
+                    None => net.delete_state(node, &key),
+                }
+                pending.push((node, net.call(node, Instance::flush), key, value));
+                net.run_up_to(50 * MS);
+            }
+            for (node, flush, key, value) in pending {
+                net.run_up_to(50 * MS);
+                net.kill(node);
+                flushed.extend((net[node].flushed(flush) == Some(Ok(()))).then_some((key, value)));
+            }
+            net.form(3);
+            flushed.iter().for_each(|(key, value)| net.assert_state(key, value.as_deref()));
+        }
+        assert!(flushed.len() > 3);
+    });
+}
+
+#[test]
+fn a_damaged_foreign_or_unreachable_store_gives_no_ready_member_and_is_not_changed() {
+    for fault in ["cut short", "another name", "is down"] {
+        scenario(|net| {
+            let store = form(net, 1);
+            stop_all(net);
+            let whole = store.objects().clone();
+            match fault {
+                "cut short" => store.objects().values_mut().for_each(|object| object.truncate(70)),
+                "another name" => net.spec.group = group("other", 1),
+                _ => net.store.as_mut().unwrap().is_down = true,
+            }
+            let (before, new) = (store.objects().clone(), [net.start(), net.start()]);
+            net.run(100 * SECOND);
+            assert!(
+                new.iter().all(|&it| !net[it].is_ready() && net[it].problems()[0].to_string().contains(fault)),
+                "{net}"
+            );
+            net.set_state(new[0], "early", "write");
+            assert!(!flush(net, new[0]));
+            net.leave(new[0]);
+            net.run(10 * SECOND);
+            assert_eq!(*store.objects(), before);
+            if fault != "another name" {
+                (*store.objects(), net.store) = (whole, Some(store.clone()));
+                net.settle();
+                net.assert_state("flag", Some("on"));
+                net.wait("the problem ends", 2 * SECOND, |net| net[new[1]].problems().is_empty());
+            }
+        });
+    }
+}
+
+#[test]
+fn a_failed_save_is_reported_and_a_hand_off_waits_for_the_store() {
+    scenario(|net| {
+        let store = form(net, 1);
+        net.store.as_mut().unwrap().is_down = true;
+        assert!(!flush(net, 0) && matches!(net[0].problems()[..], [Problem::SnapshotStore { .. }]));
+        net.call(0, Instance::hand_off);
+        net.run(60 * SECOND);
+        assert!(!net[0].has_left());
+        net.store = Some(store);
+        net.wait("it has left", 10 * SECOND, |net| net[0].has_left());
+        net.form(1);
+        net.assert_state("flag", Some("on"));
+    });
+}
+
+#[test]
+fn a_snapshot_that_is_damaged_after_its_save_is_replaced_beside_it() {
+    scenario(|net| {
+        let store = form(net, 1);
+        assert!(flush(net, 0));
+        net.run(SECOND);
+        store.objects().values_mut().for_each(|object| object.clear());
+        stop_all(net);
+        assert_eq!(store.objects().len(), 2);
+        store.objects().retain(|_, object| !object.is_empty());
+        net.form(1);
+        net.assert_state("flag", Some("on"));
+    });
+}
+
+#[test]
+fn the_last_save_outlasts_a_short_failure_of_the_store() {
+    scenario(|net| {
+        let store = form(net, 1);
+        net.store.as_mut().unwrap().is_down = true;
+        net.leave(0);
+        net.run(3 * SECOND);
+        net.store = Some(store);
+        net.wait("it has left", 5 * SECOND, |net| net[0].has_left());
+        net.form(1);
+        net.assert_state("flag", Some("on"));
+    });
+}
+
+#[test]
+fn a_store_can_have_4096_snapshots() {
+    let net = &mut Network::new(0);
+    let store = form(net, 1);
+    for count in [4097, 4096] {
+        *store.objects() = (0..count).map(|number| (format!("{number}.snapshot"), Default::default())).collect();
+        let flush = net.call(0, Instance::flush);
+        net.wait("a flush ends", 300 * SECOND, |net| net[0].flushed(flush).is_some());
+        assert_eq!(net[0].flushed(flush).unwrap().is_ok(), count == 4096);
+    }
+}
