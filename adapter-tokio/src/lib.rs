@@ -18,10 +18,14 @@
 #![forbid(unsafe_code)]
 
 mod runtime;
+#[cfg(feature = "s3")]
+mod s3;
 mod stream;
 mod udp;
 
 pub use runtime::TokioRuntime;
+#[cfg(feature = "s3")]
+pub use s3::SnapshotBucket;
 use septa_driver::adapter;
 pub use septa_driver::adapter::{BuildError, IdentityError, load_or_create_identity, new_identity};
 #[doc(inline)]

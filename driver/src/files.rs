@@ -33,7 +33,7 @@ use crate::{
 #[derive(Clone)]
 #[doc(alias = "fs")]
 pub struct Disk {
-    runtime: Arc<dyn Runtime>,
+    pub(crate) runtime: Arc<dyn Runtime>,
     pub(crate) simulated: Option<Arc<dyn FileSystem>>,
 }
 
@@ -127,7 +127,7 @@ impl Disk {
         names.into_iter().map(|name| name.into_string().map_err(invalid)).collect()
     }
 
-    async fn run<T: Send + 'static>(
+    pub(crate) async fn run<T: Send + 'static>(
         &self,
         path: &Path,
         is_sync: bool,

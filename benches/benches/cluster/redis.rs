@@ -147,9 +147,9 @@ type Request = (Key, oneshot::Sender<Vec<u8>>);
 pub(crate) struct Shared(mpsc::UnboundedSender<Request>);
 
 impl Shared {
-    pub(crate) async fn get(&self, key: &Key) -> Result<Vec<u8>, Failure> {
+    pub(crate) fn ask(&self, key: &Key) -> Result<oneshot::Receiver<Vec<u8>>, Failure> {
         let (sender, reply) = oneshot::channel();
         self.0.send((*key, sender))?;
-        Ok(reply.await?)
+        Ok(reply)
     }
 }

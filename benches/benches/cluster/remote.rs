@@ -17,9 +17,13 @@ use crate::{
 };
 
 const TIME_LIMIT: Duration = Duration::from_secs(180);
+/// Keys in a call for many.
+const MANY: usize = 20;
 
 enum Caller {
     Septa(Cache),
+    SeptaMany(Cache),
+    PipelinedMany([redis::Shared; 2]),
     Redis(redis::Connection),
     /// Takes turns between two servers, as Septa does between two owners.
     Pipelined([redis::Shared; 2]),
@@ -31,10 +35,22 @@ impl Caller {
         let (mut times, mut last) = (Vec::new(), Instant::now());
         while last < end || times.is_empty() {
             let key = &keys[turn % keys.len()];
+            let many = (0..MANY).map(|index| &keys[(turn * MANY + index) % keys.len()]);
             let value: Vec<u8> = match &mut self {
                 Self::Septa(cache) => cache.get(key).await?.ok_or("Septa lost a key")?,
+                Self::SeptaMany(cache) => {
+                    let values = cache.get_many(many).await?.into_iter().collect::<Option<Vec<_>>>();
+                    values.and_then(|mut values| values.pop()).ok_or("Septa lost a key")?
+                }
+                Self::PipelinedMany(servers) => {
+                    let mut value = Vec::new();
+                    for reply in Vec::from_iter(many.zip(servers.iter().cycle()).map(|(key, server)| server.ask(key))) {
+                        value = reply?.await?;
+                    }
+                    value
+                }
                 Self::Redis(connection) => connection.get(key).await?,
-                Self::Pipelined(servers) => servers[turn % 2].get(key).await?,
+                Self::Pipelined(servers) => servers[turn % 2].ask(key)?.await?,
             };
             assert_eq!(value, VALUE);
             let now = Instant::now();
@@ -72,6 +88,26 @@ async fn race(keys: usize, rounds: usize, length: Duration) -> Result<(), Failur
         }
         table::rows(["median in µs", "99th percentile in µs", "thousand per second"], name, &results);
     }
+    table::header(&[
+        "remote gets of 50 callers",
+        "Septa, `get_many`",
+        "Redis, pipelined",
+        "Redis, pipelined, as many keys at once",
+    ]);
+    let mut results = Vec::new();
+    for _ in 0..rounds {
+        let rate = async |caller: &dyn Fn() -> Caller, per_call: usize| {
+            measure((0..50).map(|_| caller()).collect(), &keys, length)
+                .await
+                .map(|[.., calls]| [calls * per_call as f64])
+        };
+        results.push([
+            rate(&|| Caller::SeptaMany(members.cache.clone()), MANY).await?,
+            rate(&|| Caller::Pipelined(shared.clone()), 1).await?,
+            rate(&|| Caller::PipelinedMany(shared.clone()), MANY).await?,
+        ]);
+    }
+    table::rows(["thousand keys per second"], &format!("{MANY} keys a call"), &results);
     members.check_nothing_moved_here()
 }
 

@@ -1,6 +1,7 @@
 //! The application's handle to a cache.
 
 use std::{
+    collections::BTreeSet,
     fmt,
     sync::{
         Arc,
@@ -10,14 +11,14 @@ use std::{
 
 use septa_cluster::{
     Decode, Encode, Error, LoadError, Lookup, LookupStep,
-    cache::{Bucket, Command},
+    cache::{Bucket, Command, Outcome},
 };
 use septa_core::log;
 
-use super::{calls::Call, shared::Shared};
+use super::{batch, calls::Call, shared::Shared};
 use crate::time::{after, within};
 
-/// A named cache whose entries are spread over the members, two copies of each. Cheap to clone.
+/// A named cache whose entries are spread over the members, by default two copies of each. Cheap to clone.
 ///
 /// It may forget anything at any time. After a failure, an older or removed value may be seen until its time to live
 /// ends. Any future can be dropped; a write that has begun may still take effect.
@@ -51,6 +52,41 @@ impl Cache {
     pub async fn put<V: Encode + ?Sized>(&self, key: impl AsRef<[u8]>, value: &V) -> Result<(), Error> {
         let value = value.encode().map_err(Error::Encode)?;
         self.call().run(Command::Put { key: key.as_ref(), tag: V::tag().number(), value: &value }).await.map(drop)
+    }
+
+    /// Reads many keys, and returns their values in the same order.
+    ///
+    /// The keys of one owner share a message, up to 256 keys or 32 KiB. Each is read as by [`get`](Self::get), so they
+    /// are not read at one moment.
+    ///
+    /// # Errors
+    /// That of the first key that fails.
+    #[doc(alias("mget", "pipeline", "batch"))]
+    pub async fn get_many<V: Decode>(
+        &self,
+        keys: impl IntoIterator<Item: AsRef<[u8]>>,
+    ) -> Result<Vec<Option<V>>, Error> {
+        let (keys, tag) = (Vec::from_iter(keys), V::tag().number());
+        let commands = Vec::from_iter(keys.iter().map(|key| Command::Get { key: key.as_ref(), tag }));
+        batch::run(&self.0.shared, &self.0.bucket, &commands).await?.into_iter().map(Outcome::into_value).collect()
+    }
+
+    /// Writes many keys, in as few messages as [`get_many`](Self::get_many). Of two entries with one key, the last counts.
+    ///
+    /// # Errors
+    /// That of the first key that fails. Any of the others may have been written.
+    #[doc(alias = "mset")]
+    pub async fn put_many<'v, V: Encode + ?Sized + 'v>(
+        &self,
+        entries: impl IntoIterator<Item = (impl AsRef<[u8]>, &'v V)>,
+    ) -> Result<(), Error> {
+        let encoded = entries.into_iter().map(|(key, value)| Ok((key, value.encode().map_err(Error::Encode)?)));
+        let (entries, tag) = (encoded.collect::<Result<Vec<_>, Error>>()?, V::tag().number());
+        // Writes that run at once have no order.
+        let mut seen = BTreeSet::new();
+        let last = entries.iter().rev().filter(|(key, _)| seen.insert(key.as_ref()));
+        let commands = Vec::from_iter(last.map(|(key, value)| Command::Put { key: key.as_ref(), tag, value }));
+        batch::run(&self.0.shared, &self.0.bucket, &commands).await.map(drop)
     }
 
     /// Removes a key. A load that has already begun cannot bring it back.

@@ -1,6 +1,6 @@
 //! Requests to the cache as futures.
 
-use std::{future::poll_fn, sync::atomic::Ordering::Relaxed, task::Poll};
+use std::{future::poll_fn, task::Poll};
 
 use septa_cluster::{
     Error,
@@ -8,13 +8,7 @@ use septa_cluster::{
 };
 
 use super::shared::Shared;
-use crate::{
-    tasks::yield_now,
-    waiters::{Woken, set_waker},
-};
-
-/// Requests that end at once before a caller yields. A loop of them would keep the thread from sending heartbeats.
-const CALLS_PER_TURN: usize = 64;
+use crate::waiters::{Woken, set_waker};
 
 /// A caller's request. Dropping it cancels the request, and passes an unfinished load to the next caller.
 pub(super) struct Call<'a> {
@@ -33,8 +27,8 @@ impl<'a> Call<'a> {
     pub(super) async fn run(&mut self, command: Command<'_>) -> Result<Outcome, Error> {
         let (id, is_immediate) = self.submit(command)?;
         self.id = Some(id);
-        if is_immediate && self.shared.immediate_calls.fetch_add(1, Relaxed) % CALLS_PER_TURN == CALLS_PER_TURN - 1 {
-            yield_now().await;
+        if is_immediate {
+            self.shared.take_turn().await;
         }
         let outcome = self.wait(id).await?;
         if !matches!(outcome, Outcome::Load { .. }) {
@@ -97,8 +91,7 @@ impl<'a> Call<'a> {
 impl Drop for Call<'_> {
     fn drop(&mut self) {
         if let Some(id) = self.id {
-            self.shared.output.lock().slots.remove(&id);
-            let _ = self.shared.write(|cluster, _| cluster.instance_mut().cancel(id));
+            self.shared.cancel(id);
         }
     }
 }

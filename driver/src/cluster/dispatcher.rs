@@ -9,8 +9,9 @@ use std::{
 };
 
 use septa_cluster::{
-    Cluster, Event,
+    Cluster, Event, SubscriptionId,
     cache::{Outcome, RequestId},
+    snapshots::StoreCall,
 };
 use septa_core::{Instant, machine::Carrier};
 
@@ -30,6 +31,9 @@ pub(super) struct Output {
     /// One for each future that waits for the cache.
     pub(super) slots: BTreeMap<RequestId, Slot>,
     pub(super) events: EventLog,
+    pub(super) subscribers: BTreeMap<SubscriptionId, Waker>,
+    pub(super) store_call: Option<StoreCall>,
+    pub(super) saver: Option<Waker>,
     pub(super) is_closed: bool,
 }
 
@@ -84,6 +88,11 @@ impl Observer<Cluster> for Dispatcher {
                     output.events.push(event, woken);
                 }
                 septa_cluster::Output::Outcome(id, outcome) => output.deliver(id, outcome, woken),
+                septa_cluster::Output::Topic(id) => woken.extend(output.subscribers.remove(&id)),
+                septa_cluster::Output::Store(call) => {
+                    output.store_call = Some(call);
+                    woken.extend(output.saver.take());
+                }
                 // Callers that wait for a result ask the machine.
                 _ => {}
             }
@@ -99,6 +108,7 @@ impl Drop for Dispatcher {
         output.is_closed = true;
         output.events.close(&mut woken);
         woken.extend(output.slots.values_mut().filter_map(|slot| slot.waker.take()));
+        woken.extend(std::mem::take(&mut output.subscribers).into_values().chain(output.saver.take()));
         drop(output);
         woken.wake();
     }

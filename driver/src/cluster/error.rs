@@ -14,7 +14,8 @@ pub enum JoinError {
     /// The node is already in a cluster, or was shut down.
     #[error(transparent)]
     Node(#[from] AcceptError),
-    /// No seed answers, the others have another key or cluster name, this identity is in use, or the cluster is full.
+    /// No seed answers, the others have another key or cluster name, this identity is in use, the cluster is full,
+    /// or the snapshots cannot be loaded.
     #[error("cannot join the cluster: {}", .0.iter().map(Problem::to_string).collect::<Vec<_>>().join(". Also, "))]
     NotAdmitted(Vec<Problem>),
 }

@@ -4,13 +4,13 @@ use std::{fmt, sync::Arc};
 
 use septa_cluster::{CacheOptions, Closed, ClusterOptions, Error, Instance, LeaveError, Member, Problem, Stats};
 
-use super::{cache::Cache, error::JoinError, events::Events, shared::Shared, state::State};
+use super::{cache::Cache, error::JoinError, events::Events, shared::Shared, state::State, topic::Topic};
 use crate::node::{AcceptError, Node};
 
 /// This process's membership in a cluster. Cheap to clone.
 ///
-/// End it with [`leave`](Self::leave). It also stops when its node is shut down, or when all its clones, [`Cache`]s and
-/// [`State`]s are dropped; the other members see that as a crash.
+/// End it with [`leave`](Self::leave). It also stops when its node is shut down, or when all its clones, [`Cache`]s,
+/// [`State`]s, [`Topic`]s and subscriptions are dropped; the other members see that as a crash.
 #[derive(Clone)]
 #[must_use = "dropping the cluster stops it"]
 #[doc(alias("membership", "heartbeat", "failure detector"))]
@@ -44,7 +44,7 @@ impl Cluster {
     /// # Errors
     /// The options are invalid, or the node is already in a cluster or was shut down.
     pub fn start(node: &Node, options: ClusterOptions) -> Result<Self, JoinError> {
-        Ok(Self(Arc::new(Shared::start(node, options)?)))
+        Shared::start(node, options).map(Self)
     }
 
     /// Whether this instance holds the state and its share of the cache, and is not leaving. Suits a readiness probe.
@@ -98,6 +98,11 @@ impl Cluster {
         Ok(Cache::new(self.0.clone(), options.into_bucket(name)?))
     }
 
+    /// Returns a handle to the topic of this name. Nothing is sent; the other members need not open it.
+    pub fn topic(&self, name: &str) -> Topic {
+        Topic { shared: self.0.clone(), name: name.into() }
+    }
+
     /// Returns a reader of the events since this instance started. The latest 1,024 are kept.
     pub fn events(&self) -> Events {
         self.0.output.lock().events.reader()
@@ -130,7 +135,7 @@ impl Cluster {
     /// hand-off goes on without a timeout.
     ///
     /// The last member of a cluster can leave too, and the data ends with it. [`problems`](Self::problems) then has
-    /// [`Problem::LastMember`].
+    /// [`Problem::LastMember`]. With [snapshots](ClusterOptions::snapshots), the state is saved first.
     ///
     /// # Errors
     /// See [`LeaveError`].

@@ -25,25 +25,33 @@
 //! # Ok(()) }
 //! ```
 
+mod batch;
 mod cache;
 mod calls;
+mod directory;
 mod dispatcher;
 mod error;
 mod events;
 mod handle;
+mod saving;
 mod shared;
 mod state;
+mod topic;
 
 pub use bytes::Bytes;
 pub use cache::Cache;
+pub use directory::SnapshotDir;
 pub use error::JoinError;
 pub use events::Events;
 pub use handle::Cluster;
 pub use septa_cluster::{
     self, CacheOptions, Closed, ClusterOptions, Config, Decode, Encode, Error, Event, InvalidConfig, LeaveError,
-    LoadError, Member, MemberEvent, MemberStats, Problem, Stats, Status, Tag, Value,
-    cache::{Error as CacheError, Stats as CacheStats},
+    LoadError, Member, MemberEvent, MemberStats, Problem, Stats, Status, Tag, TopicError, TopicEvent, TopicMessage,
+    Value,
+    cache::{Error as CacheError, Stats as CacheStats, WriteLevel},
+    snapshots::{SnapshotStore, StoreFuture},
     state::{Error as StateError, Stats as StateStats},
 };
 pub use septa_core::group::{InvalidKey, Key, Refusal};
 pub use state::State;
+pub use topic::{Subscription, Topic};

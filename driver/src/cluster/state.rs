@@ -9,7 +9,7 @@ use super::shared::Shared;
 /// A small map of which every member holds a copy. Cheap to clone.
 ///
 /// A write takes effect here at once, and on the other members soon. Of two writes to one key, the later clock wins.
-/// The map is lost when the last member stops.
+/// The map is lost when the last member stops, unless there are [snapshots](super::ClusterOptions::snapshots).
 #[derive(Clone)]
 pub struct State(pub(super) Arc<Shared>);
 
@@ -35,6 +35,20 @@ impl State {
     /// See [`Error`]. Nothing has changed.
     pub fn remove(&self, key: &str) -> Result<(), Error> {
         self.0.write(|cluster, now| cluster.remove_state(now, key))?
+    }
+
+    /// Waits until a snapshot has all that this instance has written, so that it survives a crash of all members.
+    ///
+    /// # Errors
+    /// There is no store, it has failed, or the instance has stopped. The writes stay, and are saved once that works.
+    pub async fn flush(&self) -> Result<(), Error> {
+        let (flush, mut result) = (self.0.write(|cluster, now| cluster.instance_mut().flush(now))?, None);
+        let is_decided = |cluster: &septa_cluster::Cluster| {
+            result = cluster.instance().flushed(flush);
+            result.is_some()
+        };
+        self.0.machine.until(is_decided).await;
+        Ok(result.ok_or(Error::Closed)??)
     }
 
     /// Returns the keys that begin with `prefix`, in order. It visits all keys.

@@ -2,6 +2,8 @@
 
 mod lifecycle;
 mod loads;
+mod scale;
+mod snapshots;
 mod values;
 
 use std::time::Duration;

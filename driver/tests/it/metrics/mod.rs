@@ -90,6 +90,8 @@ moves! {
     using_two_relays: "symmetric_nat";
     changing_members: "cluster_ready cluster_problems members members_linked members_joined_total members_left_total
         members_lost_total cache_settled";
+    saving_and_publishing: "members_neighbours cache_owners cluster_topic_messages_total:published snapshots_saved_total
+        snapshots_failures_total";
     writing: "state_keys state_tombstones state_cleared state_bytes cache_hits_total cache_misses_total
         cache_evictions_total cache_entries cache_bytes cache_call_seconds:read cache_call_seconds:write
         cache_failures_total";

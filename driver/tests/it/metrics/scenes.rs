@@ -193,6 +193,19 @@ pub(super) fn changing_members() -> Vec<Snapshot> {
     stage.finish()
 }
 
+pub(super) fn saving_and_publishing() -> Vec<Snapshot> {
+    let (stage, options) = (Stage::new(|builder| builder), ClusterOptions::new("shop", Key::from_bytes([7; 32])));
+    let store = septa_driver::cluster::SnapshotDir::new(&stage.node, "state");
+    let cluster = Cluster::start(&stage.node, options.owners(1).snapshots(store)).unwrap();
+    stage.watch(&cluster);
+    let _other = member(&stage.peer(|builder| builder), Some(stage.addr(1)));
+    stage.wait(10);
+    stage.run(cluster.topic("news").publish("hello")).unwrap();
+    stage.run(septa_driver::Disk::new(stage.node.runtime().clone()).create_dir_all("state/folder.snapshot")).unwrap();
+    stage.run(cluster.state().flush()).unwrap_err();
+    stage.finish()
+}
+
 pub(super) fn writing() -> Vec<Snapshot> {
     let stage = Stage::new(|builder| builder);
     let cluster = member(&stage.node, None);

@@ -1,0 +1,138 @@
+//! A directory as the store of snapshots.
+
+use std::{
+    fs::{self, File},
+    io::{self, ErrorKind, Read, Write},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use septa_cluster::snapshots::{MAX_SNAPSHOT_LEN, SnapshotStore, StoreFuture};
+
+use crate::{Disk, Node, runtime::FileWrite};
+
+/// The end of the name of a file that is being written.
+const UNFINISHED: &str = ".snapshot-part";
+/// Age at which such a file counts as left by a crash.
+const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
+
+/// Keeps [snapshots](super::ClusterOptions::snapshots) as files that only their owner can read.
+///
+/// The directory is created, but not its parent: a volume that is not mounted must not look like an empty store.
+#[derive(Debug)]
+pub struct SnapshotDir {
+    disk: Disk,
+    path: PathBuf,
+}
+
+impl SnapshotDir {
+    /// Names a directory on the node's disk, which can be that of a simulated host.
+    pub fn new(node: &Node, path: impl Into<PathBuf>) -> Self {
+        Self { disk: Disk::new(node.runtime().clone()), path: path.into() }
+    }
+
+    fn explain<'s, T>(
+        &'s self,
+        name: &'s str,
+        work: impl Future<Output = io::Result<T>> + Send + 's,
+    ) -> StoreFuture<'s, T> {
+        let advice = |kind| match kind {
+            ErrorKind::NotFound => "create the directory, or mount its volume",
+            _ => "check the directory, its permissions and the free space",
+        };
+        Box::pin(async move {
+            work.await.map_err(|it| format!("{}: {it}; {}", self.path.join(name).display(), advice(it.kind())))
+        })
+    }
+}
+
+impl SnapshotStore for SnapshotDir {
+    fn list(&self) -> StoreFuture<'_, Vec<String>> {
+        self.explain("", async {
+            let names = self.disk.run(&self.path, false, |files, path| match files {
+                Some(files) => files.create_dir_all(path).and_then(|()| files.list(path)),
+                None => open_dir(path)?.map(|entry| Ok(sweep(entry?).file_name())).collect(),
+            });
+            let names = names.await?;
+            // A listed snapshot counts as saved, even if its writer has died before this step.
+            self.disk.sync(&self.path).await?;
+            Ok(names.into_iter().filter_map(|name| name.into_string().ok()).collect())
+        })
+    }
+
+    fn get<'s>(&'s self, name: &'s str) -> StoreFuture<'s, Option<Bytes>> {
+        self.explain(name, async move {
+            let path = self.path.join(name);
+            let content = self.disk.run(&path, false, |files, path| match files {
+                Some(files) => files.read(path, 0..MAX_SNAPSHOT_LEN),
+                None => read(path),
+            });
+            Ok(unless_missing(content.await)?.map(Bytes::from))
+        })
+    }
+
+    fn put<'s>(&'s self, name: &'s str, content: Bytes) -> StoreFuture<'s, ()> {
+        self.explain("", async move {
+            let part =
+                self.path.join(format!(".{:016x}{UNFINISHED}", self.disk.runtime.seed().public_stream().next_u64()));
+            let steps = async {
+                let written = self.disk.run(&part, false, move |files, path| match files {
+                    Some(files) => files.write(path, FileWrite::Replace(&content)),
+                    None => create_private(path)?.write_all(&content),
+                });
+                written.await?;
+                self.disk.sync(&part).await?;
+                self.disk.rename(&part, self.path.join(name)).await?;
+                self.disk.sync(&self.path).await
+            };
+            let result = steps.await;
+            if result.is_err() {
+                let _ = self.disk.remove(&part).await;
+            }
+            result
+        })
+    }
+
+    fn delete<'s>(&'s self, name: &'s str) -> StoreFuture<'s, ()> {
+        self.explain(name, async move { unless_missing(self.disk.remove(self.path.join(name)).await).map(drop) })
+    }
+}
+
+fn open_dir(path: &Path) -> io::Result<fs::ReadDir> {
+    match fs::create_dir(path) {
+        Ok(()) if cfg!(unix) => File::open(path.join(".."))?.sync_all()?,
+        Err(error) if !path.exists() => return Err(error),
+        _ => {}
+    }
+    fs::read_dir(path)
+}
+
+/// Deletes the file if a crash has left it.
+fn sweep(entry: fs::DirEntry) -> fs::DirEntry {
+    let age = || entry.metadata().ok()?.modified().ok()?.elapsed().ok();
+    if entry.file_name().to_string_lossy().ends_with(UNFINISHED) && age() > Some(ABANDONED_AFTER) {
+        let _ = fs::remove_file(entry.path());
+    }
+    entry
+}
+
+/// What is too long or no file reads as empty, and so as damaged. A pipe would block for ever.
+fn read(path: &Path) -> io::Result<Vec<u8>> {
+    let (metadata, mut content) = (fs::metadata(path)?, Vec::new());
+    if metadata.is_file() && metadata.len() <= MAX_SNAPSHOT_LEN {
+        File::open(path)?.take(MAX_SNAPSHOT_LEN).read_to_end(&mut content)?;
+    }
+    Ok(content)
+}
+
+fn create_private(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options.write(true).create_new(true).open(path)
+}
+
+fn unless_missing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    result.map(Some).or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(None) } else { Err(error) })
+}
