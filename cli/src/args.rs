@@ -28,7 +28,7 @@ use septa_core::connection::DialSecurity;
 use septa_core::{Multiaddr, ProtocolId};
 
 use crate::escape;
-pub(crate) use control::{CacheCommand, ControlArgs, ControlCommand, StateCommand};
+pub(crate) use control::{CacheCommand, ControlArgs, ControlCommand, StateCommand, TopicCommand, Writes};
 pub(crate) use dht::{DhtArgs, DhtCommand, DhtTarget};
 pub(crate) use monitor::MonitorArgs;
 pub(crate) use nick::nick;

@@ -2,8 +2,9 @@
 
 use std::{ffi::OsString, net::IpAddr, time::Duration};
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use septa_core::node::{BanSubject, InvalidPrefix, Prefix, leading_ip};
+use serde::{Deserialize, Serialize};
 
 use super::{NodeFlags, address, quantity};
 
@@ -28,6 +29,13 @@ pub(crate) enum ControlCommand {
         cache: String,
         #[command(subcommand)]
         command: CacheCommand,
+    },
+    /// Publish and follow messages among the members, through a running node.
+    Topic {
+        #[command(flatten)]
+        control: ControlArgs,
+        #[command(subcommand)]
+        command: TopicCommand,
     },
     /// Exit with 0 if a running node is ready, and with 1 if not.
     Ready {
@@ -151,6 +159,39 @@ pub(crate) enum StateCommand {
         /// Only keys that begin with this.
         prefix: Option<String>,
     },
+    /// Wait until the node has saved the state to its --snapshots.
+    Flush,
+}
+
+/// Commands for a topic.
+#[derive(Subcommand, Debug)]
+pub(crate) enum TopicCommand {
+    /// Send a message to those who follow the topic now, on any member.
+    #[command(alias = "pub")]
+    Publish {
+        /// The name of the topic.
+        topic: String,
+        /// Up to 64 KiB of text, or - for standard input.
+        #[arg(allow_negative_numbers = true)]
+        message: String,
+    },
+    /// Print each message on a line, until Ctrl-C. Warns of messages that were missed.
+    #[command(aliases = ["sub", "subscribe"])]
+    Follow {
+        /// The name of the topic.
+        topic: String,
+        /// End after this many messages.
+        #[arg(long)]
+        count: Option<u64>,
+    },
+}
+
+#[derive(ValueEnum, Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Writes {
+    Available,
+    Quorum,
+    All,
 }
 
 /// Commands for the cache.
@@ -171,11 +212,17 @@ pub(crate) enum CacheCommand {
         /// The time to live.
         #[arg(long, default_value = "1h", value_name = "TIME", value_parser = quantity::seconds)]
         ttl: Duration,
+        /// How many of the key's owners must store this.
+        #[arg(long, default_value = "available", value_name = "LEVEL", ignore_case = true)]
+        writes: Writes,
     },
     /// Delete a key.
     Del {
         /// The key.
         key: String,
+        /// How many of the key's owners must store this.
+        #[arg(long, default_value = "available", value_name = "LEVEL", ignore_case = true)]
+        writes: Writes,
     },
     /// Delete every key of this cache, on all members.
     Clear,

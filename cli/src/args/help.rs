@@ -25,7 +25,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "subscribe",
         ],
     ),
-    ("Run a cluster", &["key", "node", "members", "state", "cache", "ready", "leave"]),
+    ("Run a cluster", &["key", "node", "members", "state", "cache", "topic", "ready", "leave"]),
     ("Look into a running node", &["inspect", "ban", "unban"]),
     ("Set up the shell", &["completions"]),
 ];

@@ -1,24 +1,27 @@
-//! `septa members`, `state`, `cache`, `ready`, `leave`, `inspect`, `ban` and `unban`: the commands for a running node.
+//! `septa members`, `state`, `cache`, `topic` and the other commands for a running node.
 
 use std::{io, path::Path, time::Duration};
 
 use septa_driver::inspect::Call;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::inspect::{self, Screen};
 use crate::{
-    args::{CacheCommand, ControlArgs, ControlCommand, StateCommand},
-    control::{self, MAX_REQUEST_LEN, Request},
+    args::{CacheCommand, ControlArgs, ControlCommand, StateCommand, TopicCommand, Writes},
+    control::{self, MAX_REQUEST_LEN, Outcome, Request},
     escape,
     failure::Failure,
     output::{Output, warn},
+    packages::Event,
     settings, shell, small_file,
     table::{self, cell, items},
 };
 
 /// Time between two attempts of `ready --wait`.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// Least silence at which a follower gives up. The node shows a sign of life each second.
+const MIN_SILENCE: Duration = Duration::from_secs(3);
 
 /// The commands that failures recommend. The node does not know the path by which the user reaches it.
 const RECOMMENDED: [&str; 5] =
@@ -32,6 +35,12 @@ pub(crate) async fn run(command: ControlCommand, output: Output) -> Result<(), F
         ControlCommand::Members(control) => (control, Request::Members),
         ControlCommand::State { control, command } => (control, state_request(command)?),
         ControlCommand::Cache { control, cache, command } => (control, cache_request(cache, command)?),
+        ControlCommand::Topic { control, command: TopicCommand::Publish { topic, message } } => {
+            (control, Request::TopicPublish { topic, message: or_stdin(message)? })
+        }
+        ControlCommand::Topic { control, command: TopicCommand::Follow { topic, count } } => {
+            (control, Request::TopicFollow { topic, count })
+        }
         ControlCommand::Ready { control, .. } => (control, Request::Ready),
         ControlCommand::Leave(control) => (control, Request::Leave),
         ControlCommand::Inspect { control, watch, interval } => {
@@ -47,6 +56,9 @@ pub(crate) async fn run(command: ControlCommand, output: Output) -> Result<(), F
     let read = async || ask(&socket, &args, &request, retries).await;
     let outcome = match screen {
         Some(screen) => screen.show(read).await,
+        None if matches!(request, Request::TopicFollow { .. }) => {
+            follow(&socket, &args, &request, output.lossless()).await
+        }
         None => read().await.and_then(|response| print(&request, response, output)),
     };
     outcome.map_err(|failure| failure.with_options(&RECOMMENDED, &format!("--socket {}", shell::path(&socket))))
@@ -57,6 +69,7 @@ fn state_request(command: StateCommand) -> Result<Request, Failure> {
         StateCommand::Get { key } => Request::StateGet { key },
         StateCommand::Set { key, value } => Request::StateSet { key, value: or_stdin(value)? },
         StateCommand::Del { key } => Request::StateDel { key },
+        StateCommand::Flush => Request::StateFlush,
         StateCommand::List { prefix } => Request::StateList { prefix: prefix.unwrap_or_default() },
     })
 }
@@ -64,8 +77,14 @@ fn state_request(command: StateCommand) -> Result<Request, Failure> {
 fn cache_request(cache: String, command: CacheCommand) -> Result<Request, Failure> {
     Ok(match command {
         CacheCommand::Get { key } => Request::CacheGet { cache, key },
-        CacheCommand::Put { key, value, ttl } => Request::CachePut { cache, key, value: or_stdin(value)?, ttl },
-        CacheCommand::Del { key } => Request::CacheDel { cache, key },
+        CacheCommand::Put { key, value, ttl, writes: Writes::Available } => {
+            Request::CachePut { cache, key, value: or_stdin(value)?, ttl }
+        }
+        CacheCommand::Put { key, value, ttl, writes } => {
+            Request::CacheWrite { cache, key, value: Some((or_stdin(value)?, ttl)), writes }
+        }
+        CacheCommand::Del { key, writes: Writes::Available } => Request::CacheDel { cache, key },
+        CacheCommand::Del { key, writes } => Request::CacheWrite { cache, key, value: None, writes },
         CacheCommand::Clear => Request::CacheClear { cache },
         CacheCommand::Stats => Request::CacheStats,
     })
@@ -97,6 +116,28 @@ async fn ask(socket: &Path, args: &ControlArgs, request: &Request, retries: bool
         }
     };
     timeout(args.timeout, attempts).await.unwrap_or(Err(last))
+}
+
+async fn follow(socket: &Path, args: &ControlArgs, request: &Request, output: Output) -> Result<(), Failure> {
+    let show = |event| match event {
+        Event::Subscribed => output.json_only(|| json!({ "event": "following" })),
+        Event::Message { from, text: Ok(text) } => output.print(
+            text.strip_suffix('\n').unwrap_or(&text),
+            json!({ "event": "message", "from": from, "value": text }),
+        ),
+        Event::Message { from, text: Err(base64) } => {
+            output.print("(not text)", json!({ "event": "message", "from": from, "base64": base64 }))
+        }
+        Event::Missed(count) if output.is_json() => output.json_line(json!({ "event": "missed", "count": count })),
+        Event::Missed(count) => {
+            warn(format_args!("up to {count} messages were missed here; read faster, or check the network"))
+        }
+        _ => {}
+    };
+    match control::converse(socket, request, args.timeout.max(MIN_SILENCE), show).await? {
+        Outcome::Answer(_) => Ok(()),
+        Outcome::Gone(failure) => Err(failure),
+    }
 }
 
 fn print(request: &Request, response: Value, output: Output) -> Result<(), Failure> {

@@ -6,10 +6,11 @@ use futures_util::future::{OptionFuture, join_all};
 use septa_core::{
     Identity, Multiaddr,
     multiaddr::{Location, Protocol},
+    node,
 };
 use septa_driver::{
     Node,
-    cluster::{Cluster, ClusterOptions},
+    cluster::{Cluster, ClusterOptions, septa_cluster::MAX_MEMBERS},
     dht::Dht,
 };
 use serde_json::json;
@@ -73,8 +74,10 @@ async fn start(
 ) -> Result<(Target, Option<Dht>), Failure> {
     let output = context.output;
     let identity = settings.identity.unwrap_or_else(|| Identity::generate(context.seed()));
-    let node =
-        context.build_node(context.node(identity, None)?.announce(announced.to_vec()).websocket(settings.websocket))?;
+    let limits = limits_for(settings.cluster.as_ref().map_or(0, |cluster| cluster.max_members));
+    let node = context.build_node(
+        context.node(identity, None)?.config(limits).announce(announced.to_vec()).websocket(settings.websocket),
+    )?;
     let dht = settings.dht.map(|config| Dht::with_config(&node, config)).transpose().map_err(Failure::bug)?;
     for address in listen_addresses(settings.listen, true)? {
         print_listening(&listen(&node, &address, socket.filter(|_| settings.cluster.is_some())).await?, output);
@@ -82,6 +85,25 @@ async fn start(
     keep(&node, &settings.peers, output)?;
     let cluster = settings.cluster.map(|settings| join(&node, settings, announced)).transpose()?;
     Ok((Target { node, cluster, packages: None }, dht))
+}
+
+/// Makes room for the members of a large cluster, which can share an IP and can all dial at once.
+fn limits_for(max_members: usize) -> node::Config {
+    let mut config = node::Config::default();
+    if max_members > MAX_MEMBERS {
+        let node::Config { max_connections, max_inbound, high_watermark, low_watermark, .. } = &mut config;
+        [max_connections, max_inbound, high_watermark, low_watermark]
+            .into_iter()
+            .for_each(|limit| *limit += max_members);
+        config.max_per_prefix += max_members as u32;
+        config.max_dials += max_members / 2;
+        config.max_pending_per_prefix = config.max_pending_inbound / 2;
+        for rates in [&mut config.connect_rates, &mut config.handshake_rates] {
+            // Half, so that one host still cannot lock the others out.
+            (rates.prefix.burst, rates.prefix.interval) = (rates.overall.burst / 2, rates.overall.interval * 2);
+        }
+    }
+    config
 }
 
 /// Adds the IPs of the names among the addresses, because peers do not pass names on.
@@ -132,14 +154,20 @@ fn keep(node: &Node, peers: &[Multiaddr], output: Output) -> Result<(), Failure>
 }
 
 fn join(node: &Node, settings: ClusterSettings, announced: &[Multiaddr]) -> Result<Cluster, Failure> {
-    let ClusterSettings { name, key, second_key, leave_timeout, start_alone, config } = settings;
+    let ClusterSettings { name, key, second_key, leave_timeout, start_alone, snapshots, owners, max_members, config } =
+        settings;
     signals::extend_grace(leave_timeout);
     let mut options = ClusterOptions::new(&name, key)
         .config(config)
         .version(AGENT)
         .leave_timeout(leave_timeout)
         .own_addrs(announced.to_vec())
+        .max_members(max_members)
         .start_alone(start_alone);
+    options = owners.into_iter().fold(options, ClusterOptions::owners);
+    if let Some(store) = snapshots {
+        options = store.add_to(options, node);
+    }
     if let Some(key) = second_key {
         options = options.second_key(key);
     }

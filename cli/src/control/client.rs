@@ -107,7 +107,10 @@ pub(crate) async fn converse(
     drop(black_box(block));
     let response = serde_json::from_slice::<Value>(&line).ok().filter(|response| response["ok"].is_boolean());
     let response = response.ok_or_else(foreign)?;
-    let is_unknown = response["error"].as_str().is_some_and(|error| error.contains("unknown variant `inspect`"));
+    let is_unknown = response["error"].as_str().is_some_and(|error| {
+        let command = json!(request)["command"].as_str().unwrap_or_default().to_owned();
+        error.contains(&format!("unknown variant `{command}`"))
+    });
     if is_unknown {
         let what = format!("the node at {path} runs an older version of septa, which lacks this command");
         return Err(Failure::new(what, "update it and restart it").with_code(("unsupported", false)));

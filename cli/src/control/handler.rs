@@ -5,13 +5,14 @@ use std::sync::Arc;
 use base64ct::{Base64, Encoding};
 use septa_driver::{
     Node,
-    cluster::{self, CacheOptions, CacheStats, Cluster, LeaveError, Member, Problem, Status},
+    cluster::{self, CacheOptions, CacheStats, Cluster, LeaveError, Member, Problem, Status, WriteLevel},
     inspect::{self, Refusal},
 };
 use serde_json::{Value, json};
 
-use super::Request;
+use super::{Request, follow::follow};
 use crate::{
+    args::Writes,
     failure::Failure,
     packages::{Events, Service},
     settings::advice,
@@ -32,12 +33,16 @@ impl Target {
 
     /// Hands off the node's data and leaves its cluster. Can be repeated.
     ///
-    /// Returns [`Problem::LastMember`] if the data has ended with the cluster.
+    /// Returns a problem if data has ended with the cluster.
     pub(crate) async fn leave(&self) -> Result<Option<Problem>, Failure> {
         let Some(cluster) = &self.cluster else { return Ok(None) };
         match cluster.leave().await {
-            Ok(()) => Ok(cluster.problems().into_iter().find(|problem| *problem == Problem::LastMember)),
+            Ok(()) => Ok(cluster
+                .problems()
+                .into_iter()
+                .find(|problem| matches!(problem, Problem::LastMember | Problem::CacheLost))),
             Err(error @ LeaveError::CutOff) => Err(Failure::explain(error, "see the node's log")),
+            Err(LeaveError::NotSaved) => Err(not_saved(cluster, "its latest writes end with the last member")),
             Err(_) => Err(Failure::new(
                 "the other members did not confirm the hand-off in time, so they treat this node as crashed",
                 "check the network, or pass a longer --leave-timeout to septa node",
@@ -51,14 +56,23 @@ impl Target {
         if cluster.is_ready() && !cluster.problems().iter().any(|problem| matches!(problem, Problem::Split { .. })) {
             let stats = cluster.stats();
             let staying = cluster.members().iter().filter(|member| member.status != Status::Leaving).count();
-            if staying == 1 && (stats.state.keys > 0 || stats.cache.entries > 0) {
+            if staying == 1
+                && (stats.cache.entries > 0 || (stats.state.keys > 0 && cluster.state().flush().await.is_err()))
+            {
+                if cluster.problems().iter().any(|problem| matches!(problem, Problem::SnapshotStore { .. })) {
+                    return Err(not_saved(cluster, "this node keeps it and has not left"));
+                }
                 return Err(Failure::new(
                     "this is the last member, so it keeps the state and the cache and has not left",
                     "start another member and check its seeds, or stop the process to discard the data",
                 ));
             }
         }
-        if let Err(error @ (LeaveError::CutOff | LeaveError::TimedOut)) = cluster.hand_off().await {
+        let handed_off = cluster.hand_off().await;
+        if handed_off == Err(LeaveError::NotSaved) && !cluster.inspect(|instance| instance.has_left()) {
+            return Err(not_saved(cluster, "this node keeps it and goes on trying"));
+        }
+        if let Err(error @ (LeaveError::CutOff | LeaveError::TimedOut)) = handed_off {
             let cause = if error == LeaveError::CutOff { "could be reached" } else { "confirmed the hand-off in time" };
             return Err(Failure::new(
                 format_args!("no other member {cause}, so this node keeps its data and goes on trying"),
@@ -95,6 +109,15 @@ impl Target {
             }
             Request::CacheDel { cache, key } => open(&cache, CacheOptions::default())?.remove(key).await?,
             Request::CacheClear { cache } => open(&cache, CacheOptions::default())?.clear().await?,
+            Request::CacheWrite { cache, key, value: Some((value, ttl)), writes } => {
+                open(&cache, CacheOptions::ttl(ttl).writes(writes.into()))?.put(key, &value).await?
+            }
+            Request::CacheWrite { cache, key, value: None, writes } => {
+                open(&cache, CacheOptions::default().writes(writes.into()))?.remove(key).await?
+            }
+            Request::StateFlush => state()?.flush().await?,
+            Request::TopicPublish { topic, message } => self.ready_cluster()?.topic(&topic).publish(&message).await?,
+            Request::TopicFollow { topic, count } => follow(&self.cluster()?.topic(&topic), count, events).await?,
             Request::CacheStats => response = counters(self.cluster()?.stats().cache),
             Request::Packages { call } => response = self.packages()?.answer(&call, events).await?,
             Request::HandOver => self.packages()?.hand_over()?,
@@ -155,6 +178,26 @@ impl Target {
         };
         let members: Value = cluster.members().iter().map(describe).collect();
         Ok(json!({ "members": members, "problems": problems(cluster) }))
+    }
+}
+
+fn not_saved(cluster: &Cluster, result: &str) -> Failure {
+    let cause = cluster
+        .problems()
+        .into_iter()
+        .find_map(|it| if let Problem::SnapshotStore { cause } = it { Some(cause) } else { None });
+    let cause = cause.unwrap_or_else(|| "the store has not answered, or has an unusable snapshot".to_owned());
+    Failure::explain(format_args!("the state was not saved, so {result}: {cause}"), "see the node's log")
+        .with_code(("not_saved", true))
+}
+
+impl From<Writes> for WriteLevel {
+    fn from(writes: Writes) -> Self {
+        match writes {
+            Writes::Available => Self::Available,
+            Writes::Quorum => Self::Quorum,
+            Writes::All => Self::All,
+        }
     }
 }
 

@@ -1,10 +1,11 @@
 //! The control socket, over which other commands talk to a running `septa node`.
 //!
 //! A connection carries one [`Request`] and its response, each a line of JSON. The response is what `--json` prints.
-//! Lines with [events](crate::packages::Event) can precede the response to a call for packages.
+//! Lines with [events](crate::packages::Event) can precede the response to a call for packages, or to a follower.
 
 #[cfg(unix)]
 mod client;
+mod follow;
 mod handler;
 #[cfg(unix)]
 mod json_cost;

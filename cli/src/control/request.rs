@@ -6,7 +6,7 @@ use septa_driver::inspect;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{failure::Failure, packages::Call};
+use crate::{args::Writes, failure::Failure, packages::Call};
 
 /// Maximum length of a request with its line break, in bytes. Stops an endless line from filling the node's memory.
 ///
@@ -40,4 +40,9 @@ pub(crate) enum Request {
     Packages { call: Box<Call> },
     HandOver,
     Inspect { call: inspect::Call },
+    StateFlush,
+    // A request of its own, because an older node would ignore a new field and report success.
+    CacheWrite { cache: String, key: String, value: Option<(String, Duration)>, writes: Writes },
+    TopicPublish { topic: String, message: String },
+    TopicFollow { topic: String, count: Option<u64> },
 }

@@ -121,6 +121,12 @@ pub(crate) enum Event {
     Release(Box<Listed>),
     /// The releases before this event were known when the subscription began.
     Subscribed,
+    /// A message of a cluster's topic: its text, or else its base64.
+    Message {
+        from: String,
+        text: Result<String, String>,
+    },
+    Missed(u64),
 }
 
 /// The service's end of the events of a call.
@@ -136,7 +142,7 @@ impl Events {
         (Self(sender), receiver)
     }
 
-    pub(super) async fn send(&self, event: Event) {
+    pub(crate) async fn send(&self, event: Event) {
         // Without a receiver, the call is about to be dropped.
         let _ = self.0.send(event).await;
     }

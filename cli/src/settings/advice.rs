@@ -1,10 +1,12 @@
 //! Rewrites the advice of the libraries, which names their settings, for the users of the program.
 
 /// Each phrase of a library, with what the program offers instead.
-const PHRASES: [(&str, &str); 18] = [
+const PHRASES: [(&str, &str); 20] = [
     ("raise `max_bytes`", "raise --state-memory on all members"),
     ("raise `max_keys`", "raise --state-keys on all members"),
     ("raise max_bytes", "raise --cache-memory of septa node"),
+    ("raise `max_members`", "raise --max-members"),
+    ("start it with `snapshots`", "start septa node with --snapshots"),
     ("use `start_alone`", "start septa node with --join-timeout 10s"),
     (" and the addresses that the node listens on and announces", ", --listen and --announce"),
     ("try again, or raise max_requests", "try again"),
@@ -53,6 +55,7 @@ mod tests {
             (advice(StateError::TooManyKeys(1)), 1),
             (advice(Problem::StateFull(StateError::TooManyBytes(1))), 1),
             (advice(CacheError::TooLarge { max_bytes: 1 }), 1),
+            (advice(Problem::Full), 1),
             (advice(CacheError::Busy), 0),
             (advice(Problem::NoSeedAnswers { addr, cause: DialFailure::Refused }), 1),
             (advice(Problem::Undialable { peer }), 2),

@@ -112,6 +112,10 @@ impl Layers {
         self.list(name, parse).pop()
     }
 
+    pub(super) fn is_url(&self, name: &str) -> bool {
+        self.given.get(name).is_some_and(|given| given.values.iter().any(|it| it.to_string_lossy().contains("://")))
+    }
+
     /// Opens the path of a setting.
     pub(super) fn path<T>(&mut self, name: &str, open: impl Fn(&Path) -> Result<T, Failure>) -> Option<T> {
         let resolve = |path: &Path, base: &Path| match (path.strip_prefix("~"), env::home_dir()) {

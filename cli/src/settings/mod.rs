@@ -7,11 +7,15 @@ pub(crate) mod fuzz;
 mod layers;
 mod names;
 mod packages;
+mod snapshots;
 
 use std::{env, net::SocketAddr, path::PathBuf, time::Duration};
 
 use septa_core::{Identity, Multiaddr, group::Key, websocket};
-use septa_driver::{cluster::Config, dht};
+use septa_driver::{
+    cluster::{Config, septa_cluster::MAX_MEMBERS},
+    dht,
+};
 
 use crate::{
     args::{
@@ -26,12 +30,13 @@ use crate::{
 };
 pub(crate) use advice::advice;
 use layers::Layers;
+pub(crate) use snapshots::Snapshots;
 
 /// The default of `leave-timeout`. With the time to close connections, it fits the 30 s that Kubernetes allows.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// The settings that mean nothing to a plain node.
-const OF_CLUSTER: [&str; 9] = [
+const OF_CLUSTER: [&str; 12] = [
     "key-file",
     "second-key-file",
     "zone",
@@ -39,6 +44,9 @@ const OF_CLUSTER: [&str; 9] = [
     "cache-memory",
     "state-memory",
     "state-keys",
+    "snapshots",
+    "owners",
+    "max-members",
     "join-timeout",
     "leave-timeout",
 ];
@@ -60,7 +68,7 @@ pub(crate) enum Role {
     Stateless(Box<Stateless>),
 }
 
-/// The settings of a node that stores nothing: a member of a cluster, or a plain node.
+/// The settings of a node without a home folder: a member of a cluster, or a plain node.
 pub(crate) struct Stateless {
     pub(crate) cluster: Option<ClusterSettings>,
     /// The seeds of a plain node, to which it stays connected.
@@ -78,6 +86,9 @@ pub(crate) struct ClusterSettings {
     pub(crate) second_key: Option<Key>,
     pub(crate) leave_timeout: Duration,
     pub(crate) start_alone: bool,
+    pub(crate) snapshots: Option<Snapshots>,
+    pub(crate) owners: Option<usize>,
+    pub(crate) max_members: usize,
     pub(crate) config: Config,
 }
 
@@ -187,6 +198,8 @@ fn cluster(layers: &mut Layers) -> Option<ClusterSettings> {
     config.state.max_keys = layers.one("state-keys", count).unwrap_or(config.state.max_keys);
     config.join_timeout = layers.one("join-timeout", quantity::seconds).unwrap_or(config.join_timeout);
     let leave_timeout = layers.one("leave-timeout", quantity::seconds).unwrap_or(LEAVE_TIMEOUT);
+    let (snapshots, owners) = (snapshots::read(layers), layers.one("owners", |text| count_up_to(text, 5)));
+    let max_members = layers.one("max-members", |text| count_up_to(text, 1024)).unwrap_or(MAX_MEMBERS);
     if let Err(invalid) = config.validate() {
         layers.mistakes.extend(invalid.iter().map(str::to_owned));
     }
@@ -196,6 +209,9 @@ fn cluster(layers: &mut Layers) -> Option<ClusterSettings> {
         second_key,
         leave_timeout,
         start_alone: layers.has("join-timeout"),
+        snapshots,
+        owners,
+        max_members,
         config,
     })
 }
@@ -227,6 +243,10 @@ fn label(text: &str) -> Result<(String, String), String> {
 
 fn count(text: &str) -> Result<usize, String> {
     text.parse().ok().filter(|count| *count > 0).ok_or_else(|| "write a whole number above 0".to_owned())
+}
+
+fn count_up_to(text: &str, max: usize) -> Result<usize, String> {
+    count(text).ok().filter(|count| *count <= max).ok_or_else(|| format!("write a whole number from 1 to {max}"))
 }
 
 fn memory(text: &str) -> Result<usize, String> {

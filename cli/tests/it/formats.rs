@@ -35,6 +35,22 @@ fn a_cluster_key_of_version_1_is_read() {
     assert_eq!(*key.to_hex(), CLUSTER_KEY);
 }
 
+/// The sample has the value `checkout`, the deletion of `banner`, and a clear of the cache `prices`.
+#[cfg(unix)]
+#[test]
+fn a_snapshot_of_version_1_is_loaded_whole() {
+    let folder = Folder::for_sockets("snapshot-1");
+    let (store, key) = (folder.file("store"), folder.key("key"));
+    fs::create_dir(&store).unwrap();
+    fs::copy(sample("snapshot-1.bin"), format!("{store}/backup.snapshot")).unwrap();
+    let args = ["--cluster", "shop", "--key-file", &key, "--join-timeout", "1ms", "--snapshots", &store];
+    let node = crate::support::node::Node::start(&folder, "a", &args);
+    assert_eq!(node.ask(&["state", "list"])["entries"], serde_json::json!([{ "key": "checkout", "value": "on" }]));
+    node.ask(&["state", "flush"]);
+    // The name is the state's digest, which also covers the deletion and the clear.
+    assert!(fs::exists(format!("{store}/20ad796d9e3d0b40105aea2b2896145f.snapshot")).unwrap());
+}
+
 #[test]
 fn a_plan_of_version_1_is_read_whole_and_played() {
     let (file, millis) = (sample("plan-1.plan"), Duration::from_millis);

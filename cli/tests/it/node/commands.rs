@@ -50,6 +50,7 @@ fn state_is_set_listed_and_deleted() {
     node.ask(&["state", "del", "empty"]);
     assert_fails(node.run(&["state", "get", "empty"]), 3, "no text for empty");
     assert_fails(node.run(&["state", "set", "large", &"x".repeat(70_000)]), 1, "at most");
+    assert_fails(node.run(&["state", "flush"]), 1, "--snapshots");
 }
 
 #[test]

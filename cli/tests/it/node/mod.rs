@@ -8,7 +8,19 @@ mod commands;
 mod fleet;
 #[cfg(target_os = "linux")]
 mod joining;
+#[cfg(target_os = "linux")]
+mod large;
+#[cfg(target_os = "linux")]
+mod load;
+#[cfg(target_os = "linux")]
+mod owners;
+#[cfg(all(target_os = "linux", feature = "s3"))]
+mod s3;
 mod settings;
+#[cfg(target_os = "linux")]
+mod snapshots;
 mod socket;
 #[cfg(target_os = "linux")]
 mod ten_nodes;
+#[cfg(target_os = "linux")]
+mod topics;

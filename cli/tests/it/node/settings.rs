@@ -90,6 +90,20 @@ fn settings_that_need_each_other_say_so() {
 }
 
 #[test]
+fn bad_sizes_and_stores_are_refused() {
+    let folder = Folder::new("sizes");
+    let member = ["node", "--cluster", "shop", "--key-file", &folder.key("key")];
+    for (flag, values, words) in [
+        ("--owners", &["0", "6", "-1", "two"][..], "from 1 to 5"),
+        ("--max-members", &["0", "1025", "1.5"], "from 1 to 1024"),
+        ("--snapshots", &[""], "the value is empty"),
+    ] {
+        values.iter().for_each(|value| assert_fails(refused(command(&member).args([flag, value])), 2, words));
+        assert_fails(refused(&mut command(&["node", flag, "3"])), 2, "add --cluster");
+    }
+}
+
+#[test]
 fn a_key_in_the_wrong_place_is_never_printed() {
     let folder = Folder::new("secret");
     let file = folder.key("key");

@@ -27,12 +27,19 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 /// The variable that names the home folder of the user.
 pub(crate) const HOME: &str = if cfg!(windows) { "USERPROFILE" } else { "HOME" };
 
+pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_septa");
+
 pub(crate) fn command(args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_septa"));
+    command_of(PROGRAM, args)
+}
+
+/// Works like [`command`], for another program or version. It inherits none of the user's settings and cloud keys.
+pub(crate) fn command_of(program: &str, args: &[&str]) -> Command {
+    let mut command = Command::new(program);
     // No home folder can be created there, so a test cannot reach the user's by mistake.
     command.args(args).env(HOME, if cfg!(windows) { "NUL" } else { "/dev/null" });
     for (name, _) in std::env::vars_os()
-        .filter(|(name, _)| ["SEPTA_", "OTEL_"].iter().any(|start| name.to_string_lossy().starts_with(start)))
+        .filter(|(name, _)| ["SEPTA_", "OTEL_", "AWS_"].iter().any(|start| name.to_string_lossy().starts_with(start)))
     {
         command.env_remove(name);
     }

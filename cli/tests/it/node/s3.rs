@@ -1,0 +1,147 @@
+//! `--snapshots s3://`, with a SeaweedFS for each test. `SEPTA_WEED` names its program.
+
+use std::{
+    collections::BTreeMap,
+    env, fs,
+    process::{Command, Stdio},
+};
+
+use tokio::net::TcpSocket;
+
+use super::{
+    client::assert_fails,
+    fleet::{Fleet, reserve_port},
+    snapshots::{Store, assert_held_back, bad_store, full_stop},
+};
+use crate::support::{
+    Folder, PROGRAM, Running, command_of,
+    node::{eventually, refused},
+};
+
+const KEYS: [(&str, &str); 2] = [("AWS_ACCESS_KEY_ID", "tester"), ("AWS_SECRET_ACCESS_KEY", "right-secret")];
+const SERVICES: [&str; 4] = ["s3", "filer", "volume", "master"];
+
+struct Bucket {
+    server: Option<Running>,
+    folder: Folder,
+    /// For HTTP and gRPC, of each service.
+    ports: [[TcpSocket; 2]; 4],
+}
+
+impl Bucket {
+    fn without_server(name: &str) -> Self {
+        let ports = SERVICES.map(|_| [reserve_port(), reserve_port()]);
+        Self { server: None, folder: Folder::for_sockets(&format!("weed-{name}")), ports }
+    }
+
+    fn new(name: &str) -> Self {
+        let mut bucket = Self::without_server(name);
+        bucket.set_reachable(true);
+        bucket.request("bucket", &["--request", "PUT"]);
+        // The volumes are the last part to start.
+        bucket.request("bucket/other.snapshot", &["--request", "PUT", "--data", "outside of the prefix"]);
+        bucket
+    }
+
+    fn endpoint(&self) -> String {
+        format!("http://{}", self.ports[0][0].local_addr().unwrap())
+    }
+
+    /// Repeats a request until it succeeds, and returns the body.
+    fn request(&self, path: &str, args: &[&str]) -> Vec<u8> {
+        let mut curl = command_of("curl", &["--silent", "--show-error", "--fail-with-body", "--noproxy", "*"]);
+        curl.args(["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", &KEYS.map(|(_, key)| key).join(":")]);
+        curl.args(["--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--max-time", "30"]);
+        curl.args(args).arg(format!("{}/{path}", self.endpoint()));
+        eventually(path, || {
+            let output = curl.output().expect("curl is installed");
+            let log = || fs::read_to_string(self.folder.file("log"));
+            if output.status.success() { Ok(output.stdout) } else { Err((output, log())) }
+        })
+    }
+
+    fn serve(&self) -> Running {
+        let program = env::var("SEPTA_WEED").expect("the variable names SeaweedFS");
+        let mut weed = command_of(&program, &["-logtostderr", "server", "-dir=.", "-s3", "-s3.port.iceberg=0"]);
+        weed.args(["-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.peers=none"]);
+        weed.args(["-volume.max=100", "-volume.minFreeSpace=0", "-master.volumeSizeLimitMB=8"]);
+        weed.args(["s3", "filer"].map(|name| format!("-{name}.localSocket={name}.sock")));
+        for (name, ports) in SERVICES.iter().zip(&self.ports) {
+            let [http, grpc] = ports.each_ref().map(|port| port.local_addr().unwrap().port());
+            weed.args([format!("-{name}.port={http}"), format!("-{name}.port.grpc={grpc}")]);
+        }
+        let log = fs::File::create(self.folder.file("log")).unwrap();
+        Running::start(weed.envs(KEYS).current_dir(self.folder.file("")).stdout(Stdio::null()).stderr(log))
+    }
+}
+
+/// SeaweedFS has no flag that moves these sockets into the test's folder.
+impl Drop for Bucket {
+    fn drop(&mut self) {
+        for (name, [_, grpc]) in SERVICES.iter().zip(&self.ports) {
+            let _ = fs::remove_file(format!("/tmp/seaweedfs-{name}-grpc-{}.sock", grpc.local_addr().unwrap().port()));
+        }
+    }
+}
+
+impl Store for Bucket {
+    /// Without the endpoint a node would call AWS, and without the keys a cloud's metadata service.
+    fn configure<'c>(&self, node: &'c mut Command) -> &'c mut Command {
+        node.envs(KEYS).env("AWS_ENDPOINT_URL", self.endpoint());
+        node.envs([("SEPTA_SNAPSHOTS", "s3://bucket/shop"), ("NO_PROXY", "127.0.0.1")])
+    }
+
+    fn objects(&self) -> BTreeMap<String, Vec<u8>> {
+        let listing = String::from_utf8(self.request("bucket", &[])).unwrap();
+        let names = listing.split("<Key>shop/").skip(1).map(|rest| rest.split_once('<').unwrap().0);
+        names.map(|name| (name.to_owned(), self.request(&format!("bucket/shop/{name}"), &[]))).collect()
+    }
+
+    fn put(&self, name: &str, content: &[u8]) {
+        let file = self.folder.file("upload");
+        fs::write(&file, content).unwrap();
+        self.request(&format!("bucket/shop/{name}"), &["--upload-file", &file]);
+    }
+
+    fn set_reachable(&mut self, is_reachable: bool) {
+        self.server = is_reachable.then(|| self.serve());
+    }
+}
+
+#[test]
+#[ignore = "needs SeaweedFS: .ci/run s3"]
+fn a_full_stop_keeps_the_state() {
+    full_stop(&Fleet::new("s3-full-stop", 3), &Bucket::new("full-stop"));
+}
+
+#[test]
+#[ignore = "needs SeaweedFS: .ci/run s3"]
+fn a_bad_store_keeps_a_node_from_being_ready_and_is_not_changed() {
+    bad_store(&Fleet::new("s3-bad-store", 1), &mut Bucket::new("bad-store"));
+}
+
+#[test]
+#[ignore = "needs SeaweedFS: .ci/run s3"]
+fn wrong_keys_or_a_missing_bucket_keep_a_node_from_being_ready() {
+    let (fleet, bucket) = (Fleet::new("s3-wrong", 1), Bucket::new("wrong"));
+    for (variable, value, words) in [
+        ("AWS_ACCESS_KEY_ID", "stranger", "InvalidAccessKeyId"),
+        ("AWS_SECRET_ACCESS_KEY", "wrong-secret", "SignatureDoesNotMatch"),
+        ("SEPTA_SNAPSHOTS", "s3://missing/shop", "NoSuchBucket"),
+    ] {
+        let mut node = fleet.spawn(0, bucket.configure(&mut fleet.command(&[PROGRAM], 0, &[0])).env(variable, value));
+        assert_held_back(&node, words);
+        node.stop();
+        assert!(!node.log().contains("-secret"));
+    }
+    assert!(bucket.objects().is_empty());
+}
+
+#[test]
+fn a_url_that_names_no_bucket_is_refused() {
+    let (fleet, bucket) = (Fleet::new("s3-url", 1), Bucket::without_server("url"));
+    for url in ["s3://", "s3:///shop", &bucket.endpoint(), &bucket.endpoint().replace("http", "s3")] {
+        let output = refused(bucket.configure(&mut fleet.command(&[PROGRAM], 0, &[0])).args(["--snapshots", url]));
+        assert_fails(output, 2, "s3://BUCKET/PREFIX");
+    }
+}
