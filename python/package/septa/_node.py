@@ -263,11 +263,12 @@ class Node:
             raise RuntimeError("a node starts only once; create another with the same key")
         driver = self._driver = Driver(self._host, self._handle)
         try:
-            bound = []
+            bound: list[tuple[str, int, str]] = []
             for address, transports in self._listen:
                 server = await driver.loop.create_server(lambda: Socket(driver.sockets), *address)
                 self._servers.append(server)
-                bound += [(*socket.getsockname()[:2], it) for socket in server.sockets for it in transports]
+                ends = [socket.getsockname() for socket in server.sockets]
+                bound += [(end[0], end[1], it) for end in ends for it in transports]
                 self._host.websocket([multiaddr(*it) for it in bound], *self._websocket)
                 for socket in server.sockets if self._has_relays else ():
                     share_port(socket)
