@@ -121,6 +121,8 @@ async fn connect(context: &Context, args: &DialArgs, traffic: Traffic) -> Result
                 ReachError::Failed { attempts, .. } => dial_failure(&error, attempts, args),
                 ReachError::OnlyLimitedRelay { peer, .. } => relays::limited(&node, *peer),
                 ReachError::Lost { reason, .. } => Failure::new(&error, hints::of_close(reason, args)),
+                // A refusal can end the connection before this task has seen it.
+                ReachError::Ended { .. } => Failure::new(&error, "try again, or check its bans and limits"),
                 _ => Failure::new(&error, hints::OTHERWISE),
             }
             .with_code(error.classify())
