@@ -171,7 +171,8 @@ impl Node {
 
     /// Closes the connections to a peer that the application has not asked to stay connected to.
     pub(crate) fn close_unless_kept(&mut self, now: Instant, id: PeerId) {
-        if self.book.intent(&id).is_none_or(|intent| intent == Intent::Dormant) && !self.is_pinned(&id) {
+        let is_dormant = self.book.intent(&id).is_none_or(|intent| intent == Intent::Dormant);
+        if is_dormant && !self.is_pinned(&id) && !self.book.is_protected(&id) {
             self.command(now, id, Input::Disconnect);
         }
     }
