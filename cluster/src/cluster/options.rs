@@ -109,19 +109,19 @@ impl ClusterOptions {
         self
     }
 
-    /// Sets how many members hold each key of a cache, from 1 to 5. With one, a crash loses keys. Default: 2.
+    /// Sets how many members hold each key of a cache, from 1 to 5. With one, a crash loses keys.
     ///
-    /// The greatest value among the members applies, or 2 while one has a version without this setting.
+    /// The greatest value among the members applies, or 2 while one has a version without this setting. Default: 2.
     #[doc(alias("replicas", "replication factor"))]
     pub fn owners(mut self, owners: usize) -> Self {
         self.sizing.owners = owners;
         self
     }
 
-    /// Sets how many members the cluster admits, up to 1,024. The least value among them applies. Default: 64.
+    /// Sets how many members the cluster admits, up to 1,024. The least value among them applies.
     ///
     /// Above 64 members, each keeps links to only a few others. A busy one still connects to all, so its node's limits
-    /// must allow that.
+    /// must allow that. Default: 64.
     pub fn max_members(mut self, members: usize) -> Self {
         self.sizing.max_members = members;
         self

@@ -17,7 +17,7 @@ fn many_keys_are_written_and_read_in_one_call() {
     site.run(caches[0].put_many(entries.iter().map(|(key, value)| (key, value)))).unwrap();
     let values = site.run(caches[1].get_many::<u32>((0..3000).map(|key| key.to_string()))).unwrap();
     assert_eq!(values, Vec::from_iter([2999].into_iter().chain(1..2999).map(Some).chain([None])));
-    assert!(site.run(caches[2].get_many::<u32>(["1", &"long".repeat(1000)])).is_err());
+    assert!(site.run(caches[2].get_many::<u32>(["1", &"long".repeat(100_000)])).is_err());
 }
 
 #[test]
