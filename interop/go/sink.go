@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
@@ -16,8 +17,16 @@ import (
 // sunk passes the outcome of each stream of the protocol `sink` to the command `sunk`.
 var sunk = make(chan string, 1)
 
+// slowReader keeps data unread when the sender closes.
+type slowReader struct{ io.Reader }
+
+func (reader slowReader) Read(buffer []byte) (int, error) {
+	time.Sleep(time.Millisecond)
+	return reader.Reader.Read(buffer[:min(len(buffer), 32<<10)])
+}
+
 func sink(stream network.Stream) error {
-	received, err := io.ReadAll(stream)
+	received, err := io.ReadAll(slowReader{stream})
 	if err == nil && bytes.Equal(received, pattern(len(received))) {
 		sunk <- strconv.Itoa(len(received))
 	} else {

@@ -23,7 +23,7 @@ impl Connection {
     ///
     /// New streams are refused, then written data and ends of streams are sent, then the GoAway. After that the
     /// transport is half-closed, and input is discarded until the peer closes, too. Each of the two waits lasts at
-    /// most the drain timeout.
+    /// most the drain timeout. A peer other than Septa also gets the first one to read long streams to their end.
     ///
     /// Until the GoAway is sent, streams can still be accepted, read, written and finished, and data written by then
     /// is sent first. Streams that are not finished by then are cut off.
@@ -204,7 +204,9 @@ impl Connection {
         if let Phase::Open(streams) = &self.phase {
             // Without a code, our Reject was not sent in time.
             let code = streams.draining.unwrap_or(codes::connection::GATED);
-            self.send_go_away(code, CloseReason::DrainTimeout);
+            // A peer need not end the streams that it has read.
+            let is_sent = streams.is_flushed() && !streams.is_drained();
+            self.send_go_away(code, if is_sent { CloseReason::Local } else { CloseReason::DrainTimeout });
         }
     }
 

@@ -153,6 +153,12 @@ impl Streams {
         self.session.is_flushed() && !self.entries.values().any(|entry| entry.finish_when_agreed)
     }
 
+    /// Whether the GoAway can be sent. After it, a read of go-libp2p fails if it would grant credit, although the rest
+    /// of the data has arrived. Only Septa is known to read on.
+    pub(super) fn is_drained(&self) -> bool {
+        self.is_flushed() && (self.takes_early_end || !self.session.yamux().is_some_and(yamux::Session::awaits_reader))
+    }
+
     /// Opens a stream and queues its negotiation, which is sent with the first data.
     pub(super) fn open(
         &mut self,

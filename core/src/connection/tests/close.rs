@@ -34,6 +34,33 @@ fn a_close_flushes_what_was_written_and_then_says_goodbye() {
 }
 
 #[test]
+fn a_close_lets_other_implementations_read_a_long_stream_first() {
+    for (len, is_septa, ends, millis) in [
+        (140_000, false, true, 300),
+        (140_000, false, false, 1000),
+        (130_000, false, false, 0),
+        (140_000, true, false, 0),
+    ] {
+        let mut pair = open_pair();
+        if !is_septa {
+            pair.dialer.connection.any_streams().unwrap().forget_early_end();
+        }
+        let id = open_stream(&mut pair, End::Dialer);
+        assert_eq!(pair.dialer.connection.stream(id).write(&pseudo_random(len, 3)), Ok(len));
+        pair.dialer.connection.stream(id).finish().unwrap();
+        let began = pair.now;
+        pair.dialer.connection.close(began, 0);
+        if ends {
+            pair.run_for(Duration::from_millis(300));
+            pair.listener.connection.stream(id).finish().unwrap();
+        }
+        run_to_the_end(&mut pair);
+        assert_eq!(pair.now.saturating_duration_since(began).as_millis(), millis);
+        assert_eq!(pair.dialer.connection.close_reason(), Some(&CloseReason::Local));
+    }
+}
+
+#[test]
 fn sixteen_mebibytes_and_then_a_close_lose_nothing() {
     let mut pair = Pair::open(PairConfig { latency: Duration::from_millis(5), ..echo_pair() });
     let id = open_stream_with_latency(&mut pair);
