@@ -3,7 +3,10 @@
 use std::{
     collections::BTreeMap,
     env, fs,
+    io::{BufRead, BufReader, Read, Write},
+    net::TcpListener,
     process::{Command, Stdio},
+    thread,
 };
 
 use tokio::net::TcpSocket;
@@ -144,4 +147,21 @@ fn a_url_that_names_no_bucket_is_refused() {
         let output = refused(bucket.configure(&mut fleet.command(&[PROGRAM], 0, &[0])).args(["--snapshots", url]));
         assert_fails(output, 2, "s3://BUCKET/PREFIX");
     }
+}
+
+#[test]
+fn a_web_server_that_answers_everything_with_a_page_is_no_store() {
+    let (fleet, server) = (Fleet::new("s3-page", 1), TcpListener::bind("127.0.0.1:0").unwrap());
+    let mut command = fleet.command(&[PROGRAM], 0, &[0]);
+    let endpoint = format!("http://{}", server.local_addr().unwrap());
+    Bucket::without_server("page").configure(&mut command).env("AWS_ENDPOINT_URL", endpoint);
+    thread::spawn(move || {
+        for mut client in server.incoming().flatten().map(BufReader::new) {
+            client.by_ref().lines().map_while(Result::ok).find(String::is_empty);
+            let page = "HTTP/1.1 200 OK\r\nETag: \"1\"\r\nConnection: close\r\nContent-Length: 13\r\n\r\n<html></html>";
+            let _ = client.get_mut().write_all(page.as_bytes());
+            let _ = client.read_to_end(&mut Vec::new());
+        }
+    });
+    assert_held_back(&fleet.spawn(0, &mut command), "does not store objects");
 }
