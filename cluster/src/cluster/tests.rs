@@ -31,12 +31,16 @@ struct World {
 impl World {
     /// One host for each key, with this seed.
     fn new(keys: &[u8], seed: usize) -> Self {
+        Self::with_options(keys, seed, |options| options)
+    }
+
+    fn with_options(keys: &[u8], seed: usize, change: fn(ClusterOptions) -> ClusterOptions) -> Self {
         let mut net =
             Net::new(keys.len(), 1, &node::Config::default(), &connection::Config::default(), &providers()[0]);
         let clusters = Vec::from_iter(net.hosts.iter_mut().enumerate().map(|(index, host)| {
             host.announce(Info { listen_addrs: [addr(index)].into(), ..Info::default() }).unwrap();
             let options = ClusterOptions::new("shop", Key::from_bytes([keys[index]; 32])).seeds([addr(seed)]);
-            options.leave_timeout(SECOND).run_on(host, net.now, 1_000_000 * SECOND).unwrap()
+            change(options).leave_timeout(SECOND).run_on(host, net.now, 1_000_000 * SECOND).unwrap()
         }));
         net.wait(15 * SECOND);
         Self { net, clusters }
@@ -147,4 +151,19 @@ fn hosts_save_their_state_and_share_topics() {
     assert_eq!((store.objects().len(), world.results(1).pop()), (1, Some(Output::Topic(id))));
     let event = world.at(1).instance_mut().poll_topic(id);
     assert!(matches!(event, Some(crate::TopicEvent::Message(it)) if it.from == peer(0) && it.value() == Some(7_u64)));
+}
+
+#[test]
+fn hosts_of_a_large_cluster_dial_on_demand_and_close_idle_connections() {
+    // With one owner there are no partners.
+    let mut world = World::with_options(&[1; 66], 0, |options| options.max_members(100).owners(1));
+    world.net.wait(30 * SECOND);
+    let links = |world: &mut World| world.at(5).instance().stats().members.linked;
+    let (kept, now, prices) =
+        (links(&mut world), world.net.now, CacheOptions::default().into_bucket("prices").unwrap());
+    let clear = world.at(5).request(now, &prices, Command::Clear).unwrap();
+    assert_eq!((world.outcome(5, clear), links(&mut world)), (Outcome::Done, 65));
+    world.net.wait(75 * SECOND);
+    assert!(kept <= 9 && links(&mut world) <= 9, "{kept}, {}", links(&mut world));
+    assert_eq!(world.at(5).instance().members().len(), 66);
 }

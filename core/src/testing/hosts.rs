@@ -91,7 +91,7 @@ impl Net {
         provider: &Arc<dyn Provider>,
     ) -> Self {
         let make = |number: usize| {
-            let mut seed = Seed::from_bytes([seed.wrapping_add(number as u8 * 7); 32]);
+            let mut seed = Seed::from_bytes([seed.wrapping_add((number * 7) as u8); 32]);
             let node = Node::new(node.clone(), peer(number), Instant::EPOCH, seed.child("node")).unwrap();
             let credentials = testing::credentials_with(number as u8 + 1, provider.clone());
             Host::new(node, connection.clone(), credentials, Instant::EPOCH, seed.child("host")).unwrap()
