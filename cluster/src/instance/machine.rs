@@ -77,6 +77,7 @@ impl Protocol for Instance {
         let was_saver_due = saver.map(|saver| saver.handle_timeout(now)).is_some();
         if was_heartbeat_due {
             self.choose_links(now);
+            self.topics.handle_heartbeat(self.members.runs());
         }
         if was_heartbeat_due || was_saver_due {
             self.review_problems(now);
@@ -112,7 +113,7 @@ impl Machine for Instance {
                 self.state.handle_message(now, &mut self.clock, peer, &message)?;
             }
             (&CACHE, _) if is_linked => self.cache.handle_message(now, &mut self.clock, peer, message)?,
-            (&TOPICS, _) if is_linked => self.topics.handle_message(now, peer, &message)?,
+            (&TOPICS, _) if is_linked => self.topics.handle_message(peer, &message)?,
             _ => {}
         }
         self.settle(now);

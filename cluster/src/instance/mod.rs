@@ -88,12 +88,13 @@ impl Instance {
         let mut seed = seed.child(&format!("{local} {}", unix_time.as_nanos()));
         let (mut rng, mut hash_key) = (seed.public_stream(), [0; 16]);
         seed.secret_stream().fill(&mut hash_key);
+        let (clock, run) = (Clock::new(rng.next_u64(), now, unix_time), rng.next_u64());
         let mut instance = Self {
-            clock: Clock::new(rng.next_u64(), now, unix_time),
+            clock,
             state: State::new(config.state.clone(), now),
             cache: Cache::new(config.cache, local, Placement::new(name.as_bytes()), hash_key),
-            members: Members::new(local, config, rng.next_u64(), now, unix_time),
-            topics: Topics::new(local, rng.next_u64()),
+            members: Members::new(local, config, run, now, unix_time),
+            topics: Topics::new(local, run),
             name_hash: cluster_hash(name),
             saver: None,
             last_save: None,

@@ -66,6 +66,10 @@ impl Members {
         self.review_size(now);
         self.local.pulses = self.local.pulses.saturating_add(self.roster.is_sparse.into());
         self.is_search_due = true;
+        if self.next_revision.take_if(|due| *due <= now).is_some() {
+            self.announce();
+            self.publish(now, None);
+        }
         self.peers().into_iter().for_each(|peer| self.check_link(now, peer));
         if now >= self.detector_paused_until {
             self.remove_lost(now);

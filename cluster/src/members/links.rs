@@ -1,7 +1,7 @@
 //! The streams to peers that have proved the key, and the messages that are due on them.
 
 use alloc::{collections::BTreeSet, vec::Vec};
-use core::{mem, time::Duration};
+use core::{mem, net::IpAddr, time::Duration};
 
 use septa_core::{
     Instant, Multiaddr, PeerId, Role,
@@ -29,6 +29,7 @@ pub(super) enum Phase {
 pub(super) struct MemberLink {
     pub(super) id: PeerId,
     pub(super) phase: Phase,
+    local_ip: Option<IpAddr>,
     /// The address at which this end has reached the peer.
     pub(super) dialed: Option<Multiaddr>,
     pub(super) addrs: Vec<Multiaddr>,
@@ -81,7 +82,13 @@ impl Members {
             // A node keeps one connection for each identity, and the other instance needs it.
             return self.commands.push_back(Wish::Disconnect(connection_info.id));
         }
+        let local_ip = connection_info.local.as_ref().and_then(Multiaddr::socket).map(|(_, addr)| addr.ip());
+        if self.roster.is_sparse && self.links.values().all(|link| link.local_ip != local_ip) {
+            // Until the links to the old address have timed out, their members would pass that one on.
+            self.next_revision = Some(self.config.after_heartbeats(now.saturating_add(self.config.loss_timeout), 1));
+        }
         let mut link = MemberLink {
+            local_ip,
             id: connection_info.id,
             phase: Phase::Unlinked,
             dialed: (connection_info.role == Role::Dialer).then(|| connection_info.remote.clone()),

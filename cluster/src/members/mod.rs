@@ -89,6 +89,8 @@ pub(crate) struct Members {
     /// The number of members that are tried as neighbours, in each direction of each ring.
     reach: [[usize; 2]; neighbours::RINGS],
     is_search_due: bool,
+    /// When this instance revises its record, so that members without a link to it learn its new address.
+    next_revision: Option<Instant>,
     seeds: Seeds,
     /// One for each peer of the carrier.
     links: BTreeMap<Peer, MemberLink>,
@@ -144,6 +146,7 @@ impl Members {
             forwards_until: None,
             reach: Default::default(),
             is_search_due: false,
+            next_revision: None,
             roster: Roster::default(),
             seeds: Seeds::new(&config.seeds),
             links: BTreeMap::new(),
@@ -181,6 +184,11 @@ impl Members {
 
     pub(crate) fn view(&self) -> &View {
         &self.view
+    }
+
+    /// Returns the runs of the other members.
+    pub(crate) fn runs(&self) -> impl Iterator<Item = u64> {
+        self.roster.members().map(|entry| entry.record.run)
     }
 
     pub(crate) fn is_alone(&self) -> bool {

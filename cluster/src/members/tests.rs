@@ -355,12 +355,24 @@ fn the_record_of_an_earlier_run_does_not_end_the_link_of_a_later_one() {
     assert!(script.members.is_linked(&peer_id(2)));
 }
 
+const LARGE: crate::config::Sizing = crate::config::Sizing { max_members: 100, owners: 2 };
+
+fn large(node: usize, pulses: u32) -> Record {
+    Record { sizing: Some(LARGE), pulses, ..record(node) }
+}
+
+/// Node 1 has reported 65 members.
+fn sparse() -> Script {
+    let mut script = Script::new(&[], 0);
+    script.members.set_sizing(script.now, LARGE);
+    script.greet(1, large(1, 0));
+    script.receive(1, &pulse(Counts::None));
+    script
+}
+
 #[test]
 fn hearsay_keeps_a_member_only_with_a_higher_count_and_less_its_age() {
-    let (mut script, sizing) = (Script::new(&[], 0), crate::config::Sizing { max_members: 100, owners: 2 });
-    let large = |node, pulses| Record { sizing: Some(sizing), pulses, ..record(node) };
-    script.members.set_sizing(script.now, sizing);
-    script.greet(1, large(1, 0));
+    let mut script = sparse();
     script.receive(1, &update(large(2, 0)));
     script.run(20, |script, second| {
         let heard = LastHeard { run: record(2).run, revision: 0, silence: 3 * SECOND };
@@ -368,4 +380,37 @@ fn hearsay_keeps_a_member_only_with_a_higher_count_and_less_its_age() {
         script.receive(1, &update(large(2, 1)));
         assert_eq!(script.has(2), second < 12, "{second}");
     });
+}
+
+#[test]
+fn a_member_of_a_sparse_cluster_revises_its_record_once_after_its_ip_has_changed() {
+    let mut script = sparse();
+    script.run(40, |script, second| {
+        script.receive(1, &pulse(Counts::None));
+        if [5, 7].contains(&second) {
+            let node = second as usize;
+            let moved = arrival(node, Role::Dialer, 0);
+            let moved = moved.clone().with_path("/ip4/10.9.9.9/tcp/4001".parse().unwrap(), moved.path);
+            script.members.handle_peer(script.now, Peer::new(node), &moved);
+        }
+        assert_eq!(script.updates(1).len(), usize::from(second == 16), "{second}");
+    });
+}
+
+#[test]
+fn a_sparse_cluster_refuses_a_newcomer_whose_limit_it_exceeds() {
+    let mut script = sparse();
+    script.greet(2, record(2));
+    script.greet(3, large(3, 0));
+    assert_eq!([2, 3].map(|node| script.has(node)), [false, true]);
+}
+
+#[test]
+fn a_member_whose_neighbours_have_left_waits_only_for_members_that_stay() {
+    for status in [Status::Active, Status::Leaving] {
+        let mut script = sparse();
+        script.receive(1, &update(Record { member: Member::new(peer_id(2), 1, status), ..large(2, 0) }));
+        script.receive(1, &farewell(1));
+        assert_eq!(script.members.may_depart(), status == Status::Leaving);
+    }
 }

@@ -1,17 +1,23 @@
 //! Sends, forwards and numbers the messages of topics.
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    vec::Vec,
+};
 use core::mem;
 
 use bytes::Bytes;
 use septa_core::{
-    Instant, PeerId,
+    PeerId,
     machine::{Out, Peer, Violation},
     metrics::Metrics,
 };
 
 use super::subscribers::{OVERHEAD, Subscribers};
-use crate::wire::{Reader, TOPICS, Writer};
+use crate::{
+    view::MAX_VIEW,
+    wire::{Reader, TOPICS, Writer},
+};
 
 /// Maximum length of a topic's name, in bytes.
 pub(crate) const MAX_TOPIC_LEN: usize = 255;
@@ -21,10 +27,12 @@ pub(crate) const MAX_TOPIC_MESSAGE_LEN: usize = 64 * 1024 + 8;
 const MAX_QUEUED: usize = 1 << 20;
 /// Maximum number of senders that are remembered. The longest silent one goes, so that restarts do not fill memory.
 const MAX_SENDERS: usize = 4096;
+/// Heartbeats after which no member still forwards a message, so that its mark cannot overtake it.
+const FORWARDING_HEARTBEATS: u64 = 3;
 
 const MESSAGE: u8 = 0;
-/// The number of the sender's latest message. Reveals a loss that no further message follows.
-const MARK: u8 = 1;
+/// Runs, each with the number of its latest message. Reveals a loss that no message precedes or follows.
+const MARKS: u8 = 1;
 
 /// Why a command of a topic was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -47,20 +55,24 @@ struct Queue {
     bytes: usize,
     /// Whether it has dropped a message since it was last empty.
     has_dropped: bool,
+    /// The heartbeat at which the peer gets the marks of all members.
+    marks_due: Option<u64>,
 }
 
 #[derive(Debug)]
 pub(crate) struct Topics {
     local: PeerId,
-    /// Random for each start.
+    /// That of this instance's record.
     pub(crate) run: u64,
     published: u64,
     received: u64,
     missed: u64,
     /// Whether messages of others are passed on, because not all members are linked.
     pub(crate) forwards: bool,
-    /// For each run, its highest number and when that arrived.
-    senders: BTreeMap<u64, (u64, Instant)>,
+    /// For each run, its highest number and the heartbeat at which that arrived.
+    senders: BTreeMap<u64, (u64, u64)>,
+    heartbeats: u64,
+    published_at: u64,
     queues: BTreeMap<Peer, Queue>,
     ready: BTreeSet<Peer>,
     pub(crate) subscribers: Subscribers,
@@ -69,11 +81,24 @@ pub(crate) struct Topics {
 impl Topics {
     pub(crate) fn new(local: PeerId, run: u64) -> Self {
         let (published, received, missed, forwards, senders, queues, ready, subscribers) = Default::default();
-        Self { local, run, published, received, missed, forwards, senders, queues, ready, subscribers }
+        Self {
+            local,
+            run,
+            published,
+            received,
+            missed,
+            forwards,
+            senders,
+            queues,
+            ready,
+            subscribers,
+            heartbeats: 0,
+            published_at: 0,
+        }
     }
 
     pub(crate) fn publish(&mut self, topic: &str, data: &[u8]) {
-        self.published = self.published.saturating_add(1);
+        (self.published, self.published_at) = (self.published.saturating_add(1), self.heartbeats);
         let mut message = Writer::default();
         message.begin(TOPICS, MESSAGE).u64(self.run).u64(self.published).peer(&self.local).str(topic).bytes(data);
         self.send(message.as_bytes(), None);
@@ -97,18 +122,38 @@ impl Topics {
         }
     }
 
-    /// `None` where it could overtake messages that others still forward.
-    fn mark(&self) -> Option<Bytes> {
-        let mut mark = Writer::default();
-        mark.begin(TOPICS, MARK).u64(self.run).u64(self.published);
-        (!self.forwards).then(|| mark.into_bytes().into())
+    /// Returns this instance's mark for a peer that may have missed messages. Where members forward, it schedules all marks.
+    fn mark(&mut self, peer: Peer) -> Option<Bytes> {
+        if self.forwards {
+            self.queues.get_mut(&peer)?.marks_due = Some(self.heartbeats.saturating_add(FORWARDING_HEARTBEATS));
+        }
+        (!self.forwards).then(|| encode_marks(&[(self.run, self.published)]))
+    }
+
+    /// Sends the marks that are due. A sender that has published meanwhile needs none, since that has revealed any gap.
+    pub(crate) fn handle_heartbeat(&mut self, members: impl Iterator<Item = u64>) {
+        self.heartbeats = self.heartbeats.saturating_add(1);
+        let now = self.heartbeats;
+        let mut due = self.queues.iter_mut().filter(|(_, queue)| queue.marks_due == Some(now)).peekable();
+        if due.peek().is_none() {
+            return;
+        }
+        let others = members.filter_map(|run| Some((run, *self.senders.get(&run)?)));
+        let all = others.chain([(self.run, (self.published, self.published_at))]);
+        let quiet = all.filter(|(_, (_, at))| at.saturating_add(FORWARDING_HEARTBEATS) <= now);
+        let marks = encode_marks(&Vec::from_iter(quiet.map(|(run, (number, _))| (run, number))));
+        for (peer, queue) in due {
+            queue.push(marks.clone());
+            self.ready.insert(*peer);
+        }
     }
 
     pub(crate) fn handle_peer(&mut self, peer: Peer) {
-        let mut queue = Queue::default();
-        self.mark().into_iter().for_each(|mark| queue.push(mark));
-        self.queues.insert(peer, queue);
-        self.ready.insert(peer);
+        self.queues.insert(peer, Queue::default());
+        if let Some((mark, queue)) = self.mark(peer).zip(self.queues.get_mut(&peer)) {
+            queue.push(mark);
+            self.ready.insert(peer);
+        }
     }
 
     pub(crate) fn handle_gone(&mut self, peer: Peer) {
@@ -116,16 +161,15 @@ impl Topics {
         self.ready.remove(&peer);
     }
 
-    pub(crate) fn handle_message(&mut self, now: Instant, peer: Peer, message: &[u8]) -> Result<(), Violation> {
+    pub(crate) fn handle_message(&mut self, peer: Peer, message: &[u8]) -> Result<(), Violation> {
         let from = &mut Reader::new(message);
-        let [_, kind @ (MESSAGE | MARK)] = from.array()? else { return Ok(()) };
-        let (run, number) = (from.u64()?, from.u64()?);
-        if kind == MARK {
-            self.advance(now, run, number, number);
-            return Ok(());
+        let [_, kind @ (MESSAGE | MARKS)] = from.array()? else { return Ok(()) };
+        if kind == MARKS {
+            return self.handle_marks(peer, from);
         }
+        let (run, number) = (from.u64()?, from.u64()?);
         let (sender, topic, data) = (from.peer()?, from.str(MAX_TOPIC_LEN)?, from.bytes(MAX_TOPIC_MESSAGE_LEN)?);
-        if run != self.run && self.advance(now, run, number.saturating_sub(1), number) {
+        if run != self.run && self.advance(run, number.saturating_sub(1), number) {
             self.received = self.received.saturating_add(1);
             self.subscribers.deliver(topic, sender, data);
             if self.forwards {
@@ -135,21 +179,39 @@ impl Topics {
         Ok(())
     }
 
+    fn handle_marks(&mut self, peer: Peer, from: &mut Reader<'_>) -> Result<(), Violation> {
+        let mut news = Vec::new();
+        for _ in 0..from.count(MAX_VIEW)? {
+            let (run, number) = (from.u64()?, from.u64()?);
+            let is_unknown = !self.senders.contains_key(&run);
+            if run != self.run && (self.advance(run, number, number) || is_unknown) {
+                news.push((run, number));
+            }
+        }
+        if self.forwards && !news.is_empty() {
+            self.send(&encode_marks(&news), Some(peer));
+        }
+        Ok(())
+    }
+
     /// Raises a sender's number, and reports a gap unless it was `expected`. Returns false if it was as high already.
-    fn advance(&mut self, now: Instant, run: u64, expected: u64, number: u64) -> bool {
+    fn advance(&mut self, run: u64, expected: u64, number: u64) -> bool {
         if self.senders.len() >= MAX_SENDERS
             && !self.senders.contains_key(&run)
             && let Some((&oldest, _)) = self.senders.iter().min_by_key(|(_, (_, at))| *at)
         {
             self.senders.remove(&oldest);
         }
-        let (highest, at) = self.senders.entry(run).or_insert((expected, now));
+        let (highest, at) = self.senders.entry(run).or_insert((expected, self.heartbeats));
         if let missed @ 1.. = expected.saturating_sub(*highest) {
             self.missed = self.missed.saturating_add(missed);
             self.subscribers.report_gap(missed);
         }
-        *at = now;
-        mem::replace(highest, number.max(*highest)) < number
+        let is_higher = *highest < number;
+        if is_higher {
+            (*highest, *at) = (number, self.heartbeats);
+        }
+        is_higher
     }
 
     pub(crate) fn poll_peer(&mut self) -> Option<Peer> {
@@ -164,7 +226,7 @@ impl Topics {
                 queue.bytes = queue.bytes.saturating_sub(message.len()).saturating_sub(OVERHEAD);
                 Some(message)
             }
-            None => mem::take(&mut queue.has_dropped).then(|| self.mark()).flatten(),
+            None => mem::take(&mut queue.has_dropped).then(|| self.mark(peer)).flatten(),
         };
         message.map(|message| out.share(message)).is_some()
     }
@@ -176,6 +238,13 @@ impl Topics {
             metrics.add(name, help, &[("outcome", outcome)], count);
         }
     }
+}
+
+fn encode_marks(marks: &[(u64, u64)]) -> Bytes {
+    let mut message = Writer::default();
+    message.begin(TOPICS, MARKS).count(marks.len());
+    marks.iter().for_each(|&(run, number)| _ = message.u64(run).u64(number));
+    message.into_bytes().into()
 }
 
 impl Queue {
@@ -194,9 +263,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_new_neighbour_gets_no_mark_of_a_message_that_others_may_still_forward() {
+        let (mut topics, mut out) = (Topics::new(septa_core::testing::swarm::peer_id(0), 0), Out::unframed());
+        topics.forwards = true;
+        topics.advance(1, 7, 7);
+        topics.handle_peer(Peer::new(1));
+        for number in 1..=FORWARDING_HEARTBEATS {
+            topics.advance(2, number, number);
+            topics.handle_heartbeat([1, 2].into_iter());
+        }
+        while topics.poll_message(Peer::new(1), &mut out) {}
+        assert_eq!(Vec::from_iter(out.drain()), [encode_marks(&[(1, 7), (0, 0)])]);
+    }
+
+    #[test]
     fn senders_are_remembered_up_to_their_limit() {
         let mut topics = Topics::new(septa_core::testing::swarm::peer_id(0), 0);
-        assert!((0..=MAX_SENDERS as u64).all(|run| topics.advance(Instant::EPOCH, run, 0, 1)));
-        assert_eq!((topics.senders.len(), topics.advance(Instant::EPOCH, 1, 0, 1)), (MAX_SENDERS, false));
+        assert!((0..=MAX_SENDERS as u64).all(|run| topics.advance(run, 0, 1)));
+        assert_eq!((topics.senders.len(), topics.advance(1, 0, 1)), (MAX_SENDERS, false));
     }
 }

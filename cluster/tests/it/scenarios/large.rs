@@ -245,3 +245,15 @@ fn all_members_can_leave_at_once() {
         assert!(all.iter().all(|&node| !net[node].problems().contains(&Problem::NotHandedOff)));
     });
 }
+
+#[test]
+fn a_newcomer_that_has_its_share_is_not_held_up_by_further_ones() {
+    with_members(70, |net| {
+        let first = net.start();
+        net.run(1500 * MS);
+        while !net[first].is_ready() {
+            assert!(net.start() < first + 70, "{net}");
+            net.run(40 * MS);
+        }
+    });
+}

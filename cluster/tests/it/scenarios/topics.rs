@@ -42,27 +42,43 @@ fn assert_order_through_a_crash(net: &mut Network) {
     }
 }
 
+/// The sender has never published before, and does not afterwards. In a large cluster, it is no neighbour.
+fn assert_report_after_a_partition(net: &mut Network, sender: usize) {
+    let (id, rest) = (subscribe(net, 1), Vec::from_iter(net.running().into_iter().filter(|node| *node != 1)));
+    net.partition(&rest, &[1]);
+    net.run(15 * SECOND);
+    (0..3).for_each(|number| publish(net, sender, number, 1));
+    net.heal();
+    net.settle();
+    let newcomer = net.start();
+    let late = subscribe(net, newcomer);
+    net.run(5 * SECOND);
+    assert_eq!((read(net, 1, id), read(net, newcomer, late)), (vec![Err(3)], vec![]));
+}
+
+fn assert_bounds_in_a_burst(net: &mut Network, reader: usize) {
+    let [near, far] = [0, reader].map(|node| subscribe(net, node));
+    net.call(0, |instance, _| (0..100).for_each(|number| instance.publish("news", &[number; 1 << 16]).unwrap()));
+    net.run(5 * SECOND);
+    // 4 MiB wait for a reader, and 1 MiB for a link.
+    for (node, id, kept) in [(0, near, 63), (reader, far, 16)] {
+        assert_eq!(read(net, node, id), Vec::from_iter((0..kept).map(Ok).chain([Err(100 - u64::from(kept))])));
+    }
+}
+
 #[test]
 fn messages_arrive_once_and_in_the_order_of_their_sender() {
     scenario(|net| {
         net.form(3);
         assert_order_through_a_crash(net);
     });
-    large(assert_order_through_a_crash);
 }
 
 #[test]
 fn messages_that_a_partition_has_lost_are_reported() {
     scenario(|net| {
         net.form(3);
-        let id = subscribe(net, 1);
-        net.partition(&[0, 2], &[1]);
-        net.run(15 * SECOND);
-        (0..3).for_each(|number| publish(net, 0, number, 1));
-        net.heal();
-        net.settle();
-        net.run(SECOND);
-        assert_eq!(read(net, 1, id), [Err(3)]);
+        assert_report_after_a_partition(net, 0);
     });
 }
 
@@ -70,16 +86,17 @@ fn messages_that_a_partition_has_lost_are_reported() {
 fn a_slow_reader_or_link_holds_a_bounded_amount_and_learns_what_it_missed() {
     scenario(|net| {
         net.form(3);
-        let ids = [0, 1].map(|node| subscribe(net, node));
-        net.call(0, |instance, _| (0..100).for_each(|number| instance.publish("news", &[number; 1 << 16]).unwrap()));
-        net.run(SECOND);
-        // 4 MiB wait for a reader, and 1 MiB for a link.
-        for (node, kept) in [(0, 63), (1, 16)] {
-            assert_eq!(
-                read(net, node, ids[node]),
-                Vec::from_iter((0..kept).map(Ok).chain([Err(100 - u64::from(kept))]))
-            );
-        }
+        assert_bounds_in_a_burst(net, 1);
+    });
+}
+
+#[test]
+fn forwarded_messages_keep_their_order_and_losses_are_reported() {
+    large(|net| {
+        let far = (3..).find(|&node| !net.swarm.neighbours(node).any(|other| other < 2)).unwrap();
+        assert_bounds_in_a_burst(net, far);
+        assert_order_through_a_crash(net);
+        assert_report_after_a_partition(net, far);
     });
 }
 
