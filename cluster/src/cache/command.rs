@@ -89,7 +89,8 @@ pub enum Error {
     Clock(#[from] ClockSkew),
     /// Too few owners have stored a write for its [level](super::WriteLevel). It has taken effect on those.
     #[error(
-        "only {stored} of the {needed} owners that the write needs have stored it; try again, and check that enough members run and reach each other"
+        "only {stored} of the {needed} owners that the write needs have stored it; try again, and check that enough \
+         members run and reach each other. While one is too old to know `owners`, keys have only two"
     )]
     TooFewReplicas {
         /// The owners that have it.

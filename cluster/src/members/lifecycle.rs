@@ -117,6 +117,7 @@ impl Members {
             self.local.member.status = status;
             // It holds the data now, also if it has to rejoin after a pause.
             self.starts_alone = true;
+            self.incidents.retain(|(problem, _)| status != Status::Active || *problem != Problem::Full);
             self.status_since = now;
             self.publish_local(now);
         }

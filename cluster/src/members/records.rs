@@ -133,6 +133,14 @@ impl Members {
             self.note(now, Problem::DuplicateIdentity { peer: id });
         }
         if is_arriving && is_full {
+            septa_core::log!(
+                INFO,
+                "no room for an instance",
+                peer = id,
+                members = self.census.members,
+                limit_of_members = self.census.capacity,
+                limit_of_instance = record.max_members()
+            );
             self.note(now, Problem::Full);
         }
     }

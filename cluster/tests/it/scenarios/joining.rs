@@ -140,6 +140,23 @@ fn a_newcomer_to_a_full_cluster_reports_it_and_waits_for_room() {
 }
 
 #[test]
+fn a_newcomer_reports_the_limit_of_a_member_that_it_has_not_met_until_it_is_ready() {
+    scenario(|net| {
+        net.form(1);
+        net.spec.config.seeds = vec![addr_of(0)];
+        let small = net.start_with(|spec| spec.max_members = 2);
+        net.settle();
+        let extra = net.start();
+        net.run(30 * SECOND);
+        assert_eq!((net[extra].is_ready(), net[extra].problems()), (false, vec![Problem::Full]));
+        net.leave(small);
+        net.settle();
+        net.run(SECOND);
+        assert_eq!(net[extra].problems(), []);
+    });
+}
+
+#[test]
 fn a_newcomer_without_room_sees_no_split_and_can_leave_at_once() {
     scenario(|net| {
         net.spec.max_members = 2;
