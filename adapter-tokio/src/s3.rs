@@ -109,20 +109,7 @@ impl SnapshotStore for SnapshotBucket {
     }
 
     fn put<'s>(&'s self, name: &'s str, content: Bytes) -> StoreFuture<'s, ()> {
-        self.explain(async {
-            let (path, len) = (self.path(name)?, content.len() as u64);
-            self.client.put(&path, content.into()).await?;
-            // A web server can answer everything with a page, which passes for an empty listing and a finished put.
-            match self.client.head(&path).await {
-                Ok(stored) if stored.size != len => Err(object_store::Error::Generic {
-                    store: "S3",
-                    source: "the server does not store objects".into(),
-                }),
-                // Another member has replaced it already.
-                Err(object_store::Error::NotFound { .. }) => Ok(()),
-                result => result.map(drop),
-            }
-        })
+        self.explain(async { self.client.put(&self.path(name)?, content.into()).await.map(drop) })
     }
 
     fn delete<'s>(&'s self, name: &'s str) -> StoreFuture<'s, ()> {

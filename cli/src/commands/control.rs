@@ -103,7 +103,10 @@ fn or_stdin(value: String) -> Result<String, Failure> {
 async fn ask(socket: &Path, args: &ControlArgs, request: &Request, retries: bool) -> Result<Value, Failure> {
     let mut last = Failure::new(
         format_args!("the node at {} did not answer within {} s", socket.display(), args.timeout.as_secs_f64()),
-        "check that it is not paused, or pass a longer --timeout",
+        match request {
+            Request::StateFlush => "see its log for a store that does not respond, or pass a longer --timeout",
+            _ => "check that it is not paused, or pass a longer --timeout",
+        },
     )
     .with_code(("timed_out", true));
     let attempts = async {

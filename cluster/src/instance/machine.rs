@@ -78,6 +78,9 @@ impl Protocol for Instance {
         if was_heartbeat_due {
             self.choose_links(now);
             self.topics.handle_heartbeat(self.members.runs());
+            if let Some(saver) = &mut self.saver {
+                saver.handle_heartbeat(now, self.state.digest(), self.members.view().members().len());
+            }
         }
         if was_heartbeat_due || was_saver_due {
             self.review_problems(now);

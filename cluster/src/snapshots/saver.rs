@@ -6,7 +6,7 @@ use alloc::{
     string::{String, ToString},
     vec::Vec,
 };
-use core::time::Duration;
+use core::{mem, time::Duration};
 
 use septa_core::{Instant, metrics::Metrics};
 
@@ -24,6 +24,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// Further rounds after a failure of the last save.
 const LAST_RETRIES: u64 = 3;
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time after which a call that still runs is reported.
+const SLOW_CALL: Duration = Duration::from_secs(10);
 /// Maximum number of snapshots in a store: four for each possible member. Stops a wrong store from filling memory.
 const MAX_SNAPSHOTS: usize = 4096;
 /// Maximum number of listings in the first round. Stops a store that lists what it does not have from causing a loop.
@@ -52,6 +54,8 @@ pub(crate) struct Saver {
     error: Option<String>,
     round: Option<Round>,
     next_round: Instant,
+    /// The digest of the state at the latest heartbeat or save.
+    digest: u128,
     /// The numbers of the latest rounds that have begun, have saved and have failed.
     begun: u64,
     saved: u64,
@@ -64,14 +68,24 @@ pub(crate) struct Saver {
 
 #[derive(Debug)]
 struct Round {
-    /// The end of the wait for the current call.
-    deadline: Instant,
+    called_at: Instant,
     listing: Option<BTreeSet<String>>,
     listings: usize,
     /// Whether the latest listing equals the one before, and all of it could be read.
     is_stable: bool,
+    has_put: bool,
     unread: Vec<String>,
     replaced: Vec<String>,
+}
+
+impl Round {
+    fn deadline(&self) -> Instant {
+        self.called_at.saturating_add(CALL_TIMEOUT)
+    }
+
+    fn has_listed_nothing(&self) -> bool {
+        self.listing.as_ref().is_some_and(BTreeSet::is_empty)
+    }
 }
 
 impl Saver {
@@ -88,6 +102,7 @@ impl Saver {
             error,
             round,
             next_round,
+            digest: 0,
             begun,
             saved,
             failed,
@@ -104,6 +119,18 @@ impl Saver {
 
     pub(crate) fn handle_write(&mut self, now: Instant) {
         self.next_round = self.next_round.min(now.saturating_add(SAVE_DELAY));
+    }
+
+    /// Schedules a save of the writes of others, which can crash first or have another store, and reports a slow call.
+    pub(crate) fn handle_heartbeat(&mut self, now: Instant, digest: u128, members: usize) {
+        if mem::replace(&mut self.digest, digest) != digest {
+            // All members together then begin about one such round a second.
+            let delay = SAVE_DELAY.saturating_mul(members.saturating_add(1).try_into().unwrap_or(u32::MAX));
+            self.next_round = self.next_round.min(now.saturating_add(delay));
+        }
+        if self.round.as_ref().is_some_and(|round| round.called_at.saturating_add(SLOW_CALL) <= now) {
+            self.error = Some(no_response(SLOW_CALL));
+        }
     }
 
     /// A running round does not count, because it may have taken the state already.
@@ -137,19 +164,19 @@ impl Saver {
     }
 
     pub(crate) fn poll_timeout(&self) -> Instant {
-        self.round.as_ref().map_or(self.next_round, |round| round.deadline)
+        self.round.as_ref().map_or(self.next_round, Round::deadline)
     }
 
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
-        if self.round.as_ref().is_some_and(|round| round.deadline <= now) {
-            self.fail(now, Some(format!("no response within {} s", CALL_TIMEOUT.as_secs())));
+        if self.round.as_ref().is_some_and(|round| round.deadline() <= now) {
+            self.fail(now, Some(no_response(CALL_TIMEOUT)));
         }
         if self.round.is_none() && self.next_round <= now {
             (self.begun, self.next_round) = (self.begun.saturating_add(1), now.saturating_add(self.interval));
-            let (listing, listings, is_stable, unread, replaced) = Default::default();
+            let (listing, listings, is_stable, has_put, unread, replaced) = Default::default();
             self.begin_call(
                 now,
-                Round { deadline: now, listing, listings, is_stable, unread, replaced },
+                Round { called_at: now, listing, listings, is_stable, has_put, unread, replaced },
                 Operation::List,
             );
         }
@@ -190,7 +217,12 @@ impl Saver {
             Ok(Reply::Put(name)) => {
                 self.puts = self.puts.saturating_add(1);
                 self.merged.insert(name);
-                return self.delete_next(now, round);
+                if !round.has_listed_nothing() {
+                    return self.delete_next(now, round);
+                }
+                // A server that is no store, or that rewrites the prefix, looks empty and accepts every put.
+                (round.listing, round.has_put) = (Some(self.merged.clone()), true);
+                return self.begin_call(now, round, Operation::List);
             }
             Ok(Reply::Deleted) => return self.delete_next(now, round),
         }
@@ -201,14 +233,29 @@ impl Saver {
             // One listing can miss both a snapshot and its replacement. Busy members can keep any two from being equal.
             None if round.is_stable || has_cluster => self.save(now, round, state),
             None if round.listings < MAX_LISTINGS => self.begin_call(now, round, Operation::List),
-            None => self.fail(now, Some("its snapshots vanish before they can be read".into())),
+            None => {
+                let name = round.listing.iter().flatten().find(|name| !self.merged.contains(*name));
+                let cause =
+                    name.map(|name| format!("{name:?} is listed but not found; remove it if it is a dead link"));
+                self.fail(now, cause.or_else(|| Some("other instances keep replacing them".into())));
+            }
         }
     }
 
     fn save(&mut self, now: Instant, mut round: Round, state: &State) {
-        // An empty store has to prove that it is one, by taking a snapshot.
-        self.is_loaded |= !self.merged.is_empty();
-        let digest = format!("{:032x}", state.digest());
+        if round.has_put && round.has_listed_nothing() {
+            return self
+                .fail(now, Some("the store does not list what it has taken; check its server and its path".into()));
+        }
+        if !self.merged.is_empty() && !mem::replace(&mut self.is_loaded, true) {
+            if round.has_put {
+                septa_core::log!(INFO, "no snapshot to load: the store was empty");
+            } else {
+                septa_core::log!(INFO, "snapshots loaded", snapshots = self.merged.len(), keys = state.stats().keys);
+            }
+        }
+        self.digest = state.digest();
+        let digest = format!("{:032x}", self.digest);
         // A copy that a person has named otherwise stays.
         let is_ours = |name: &&String| digest_of(name).is_some_and(|other| other != digest);
         round.replaced = self.merged.iter().filter(is_ours).cloned().collect();
@@ -231,7 +278,7 @@ impl Saver {
     }
 
     fn begin_call(&mut self, now: Instant, round: Round, operation: Operation) {
-        self.round = Some(Round { deadline: now.saturating_add(CALL_TIMEOUT), ..round });
+        self.round = Some(Round { called_at: now, ..round });
         self.last_call = self.last_call.saturating_add(1);
         self.call = Some(StoreCall { id: self.last_call, cluster: self.cluster, operation });
     }
@@ -246,6 +293,10 @@ impl Saver {
         metrics.add("septa_snapshots_saved_total", "Snapshots that this instance has stored.", &[], self.puts);
         metrics.add("septa_snapshots_failures_total", "Loads and saves that have failed.", &[], self.failures);
     }
+}
+
+fn no_response(time: Duration) -> String {
+    format!("no response within {} s; check the server or the disk", time.as_secs())
 }
 
 /// The digest in the name of a snapshot that an instance has stored.

@@ -125,12 +125,14 @@ fn a_bad_store_keeps_a_node_from_being_ready_and_is_not_changed() {
 
 #[test]
 #[ignore = "needs SeaweedFS: .ci/run s3"]
-fn wrong_keys_or_a_missing_bucket_keep_a_node_from_being_ready() {
+fn wrong_keys_or_a_wrong_bucket_keep_a_node_from_being_ready() {
     let (fleet, bucket) = (Fleet::new("s3-wrong", 1), Bucket::new("wrong"));
     for (variable, value, words) in [
         ("AWS_ACCESS_KEY_ID", "stranger", "InvalidAccessKeyId"),
         ("AWS_SECRET_ACCESS_KEY", "wrong-secret", "SignatureDoesNotMatch"),
         ("SEPTA_SNAPSHOTS", "s3://missing/shop", "NoSuchBucket"),
+        // SeaweedFS turns the backslash of a put into a slash.
+        ("SEPTA_SNAPSHOTS", r"s3://bucket/two\parts", "does not list what it has taken"),
     ] {
         let mut node = fleet.spawn(0, bucket.configure(&mut fleet.command(&[PROGRAM], 0, &[0])).env(variable, value));
         assert_held_back(&node, words);
@@ -163,5 +165,5 @@ fn a_web_server_that_answers_everything_with_a_page_is_no_store() {
             let _ = client.read_to_end(&mut Vec::new());
         }
     });
-    assert_held_back(&fleet.spawn(0, &mut command), "does not store objects");
+    assert_held_back(&fleet.spawn(0, &mut command), "does not list what it has taken");
 }

@@ -54,6 +54,7 @@ pub(super) fn full_stop(fleet: &Fleet, store: &impl Store) {
 
     println!("all stop right after their writes, and an older snapshot revives no key");
     let nodes = start_with(&["deleted"]);
+    assert!(nodes[0].after("snapshots loaded").ends_with("keys=1"));
     nodes[1].ask(&["state", "del", "deleted"]);
     nodes.iter().zip(["a", "b", "c"]).for_each(|(node, key)| drop(node.ask(&["state", "set", key, "v"])));
     stop_all(nodes);

@@ -178,3 +178,47 @@ fn a_store_can_have_4096_snapshots() {
         assert_eq!(net[0].flushed(flush).unwrap().is_ok(), count == 4096);
     }
 }
+
+#[test]
+fn the_others_save_the_write_of_a_member_that_crashes_at_once() {
+    scenario(|net| {
+        form(net, 3);
+        net.run(100 * MS);
+        net.kill(0);
+        net.run(6 * SECOND);
+        [1, 2].into_iter().for_each(|node| net.kill(node));
+        net.form(1);
+        net.assert_state("flag", Some("on"));
+    });
+}
+
+#[test]
+fn a_store_that_keeps_nothing_fails_a_flush_and_a_start() {
+    scenario(|net| {
+        let store = form(net, 1);
+        let forget = |net: &mut Network| {
+            for _ in 0..1000 {
+                store.objects().clear();
+                net.run(10 * MS);
+            }
+        };
+        let flush = net.call(0, Instance::flush);
+        forget(net);
+        assert!(net[0].flushed(flush).unwrap().is_err());
+        net.kill(0);
+        let new = net.start();
+        forget(net);
+        assert!(!net[new].is_ready() && net[new].problems()[0].to_string().contains("does not list"), "{net}");
+    });
+}
+
+#[test]
+fn a_store_that_hangs_is_reported_until_it_responds() {
+    scenario(|net| {
+        let store = form(net, 1);
+        net.store = None;
+        net.wait("it is reported", 13 * SECOND, |net| matches!(net[0].problems()[..], [Problem::SnapshotStore { .. }]));
+        net.store = Some(store);
+        net.wait("the problem ends", 2 * SECOND, |net| net[0].problems().is_empty());
+    });
+}
