@@ -144,6 +144,17 @@ pub enum Problem {
 }
 
 impl Problem {
+    /// Whether its details tell an operator what to repair.
+    pub(crate) fn has_cause(&self) -> bool {
+        matches!(
+            self,
+            Self::SeedsUnreachable { .. }
+                | Self::NoSeedAnswers { .. }
+                | Self::SnapshotStore { .. }
+                | Self::UnusableSnapshot { .. }
+        )
+    }
+
     /// Whether both describe one condition, whose details may have changed.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         match self {

@@ -1,6 +1,7 @@
 //! Composes members, state, cache, topics and snapshots into one machine.
 
 mod caching;
+mod causes;
 mod event;
 mod machine;
 mod metrics;
@@ -22,6 +23,7 @@ pub use event::{Event, Stats};
 pub use machine::PROTOCOL;
 use septa_core::{Instant, Multiaddr, PeerId, Seed};
 
+use self::causes::Causes;
 use crate::{
     cache::Cache,
     clock::Clock,
@@ -67,6 +69,7 @@ pub struct Instance {
     was_state_full: bool,
     /// The problems that have been reported and not resolved.
     problems: Vec<Problem>,
+    causes: Causes,
     events: VecDeque<Event>,
 }
 
@@ -104,6 +107,7 @@ impl Instance {
             loss: None,
             was_state_full: false,
             problems: Vec::new(),
+            causes: Causes::default(),
             events: VecDeque::new(),
         };
         instance.apply(now, Change::View);
@@ -399,7 +403,7 @@ impl Instance {
         }
     }
 
-    /// Reports each problem once when it begins, and once when it ends.
+    /// Reports each problem once when it begins, and once when it ends. The log also has each new cause.
     fn review_problems(&mut self, now: Instant) {
         let mut current = self.members.problems(now);
         current.extend(self.clock.skew().map(Problem::Clock));
@@ -412,6 +416,9 @@ impl Instance {
         let ended = previous.iter().filter(|problem| lacks(&current, problem)).cloned().map(Event::Resolved);
         let begun = current.iter().filter(|problem| lacks(&previous, problem)).cloned().map(Event::Problem);
         ended.chain(begun).for_each(|event| self.emit(event));
+        for problem in self.causes.review(now, &current) {
+            septa_core::log!(WARN, "cluster problem has another cause", problem = problem);
+        }
         self.problems = current;
     }
 

@@ -4,6 +4,7 @@ use std::{
     collections::BTreeMap,
     env, fs,
     io::{BufRead, BufReader, Read, Write},
+    iter,
     net::TcpListener,
     process::{Command, Stdio},
     thread,
@@ -158,12 +159,16 @@ fn a_web_server_that_answers_everything_with_a_page_is_no_store() {
     let endpoint = format!("http://{}", server.local_addr().unwrap());
     Bucket::without_server("page").configure(&mut command).env("AWS_ENDPOINT_URL", endpoint);
     thread::spawn(move || {
-        for mut client in server.incoming().flatten().map(BufReader::new) {
+        // The log must follow when the cause changes.
+        let statuses = iter::once("403 Forbidden").chain(iter::repeat("200 OK"));
+        for (mut client, status) in server.incoming().flatten().map(BufReader::new).zip(statuses) {
             client.by_ref().lines().map_while(Result::ok).find(String::is_empty);
-            let page = "HTTP/1.1 200 OK\r\nETag: \"1\"\r\nConnection: close\r\nContent-Length: 13\r\n\r\n<html></html>";
-            let _ = client.get_mut().write_all(page.as_bytes());
+            let page = "ETag: \"1\"\r\nConnection: close\r\nContent-Length: 13\r\n\r\n<html></html>";
+            let _ = write!(client.get_mut(), "HTTP/1.1 {status}\r\n{page}");
             let _ = client.read_to_end(&mut Vec::new());
         }
     });
-    assert_held_back(&fleet.spawn(0, &mut command), "does not list what it has taken");
+    let node = fleet.spawn(0, &mut command);
+    node.after("403 Forbidden");
+    assert_held_back(&node, "does not list what it has taken");
 }
