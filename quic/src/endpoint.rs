@@ -61,8 +61,9 @@ impl Endpoint {
         let ((identity, provider), clock) = (parts(&tls), Arc::new(Clock::new()));
         let (mut secret, noise) = (seed.secret_stream(), seed.public_stream());
         let starter = Starter::new(tls.clone(), ExpectedPeer::Any, seed.child("unused"));
-        let server = config::server(starter, TokenKey(provider.clone(), secret.next_key()), clock.clone());
-        let config = config::endpoint(ResetKey::new(identity, &**provider, socket), seed.child("connection ids"));
+        let token_key = TokenKey { provider: provider.clone(), secret: secret.next_key().into() };
+        let server = config::server(starter, token_key, clock.clone());
+        let config = config::endpoint(ResetKey::new(identity, socket), seed.child("connection ids"));
         let quinn = quinn_proto::Endpoint::new(Arc::new(config), None, true, Some(secret.next_key()));
         let (routes, unproven, events) = Default::default();
         let state = Mutex::new(State { quinn, routes, unproven, events, noise });
@@ -98,7 +99,8 @@ impl Shared {
     }
 
     fn handle_first_packet(&self, state: &mut State, now: Instant, incoming: Incoming) {
-        if incoming.remote_address_validated() || state.unproven.admit(now, incoming.remote_address().ip()) {
+        let ip = incoming.remote_address().ip();
+        if incoming.remote_address_validated() || state.unproven.admit(now, ip, *incoming.orig_dst_cid()) {
             return state.events.push_back(Output::Incoming(Box::new(incoming)));
         }
         let mut reply = Vec::new();

@@ -3,6 +3,7 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use bytes::BytesMut;
+use hkdf::Hkdf;
 use hmac::{Hmac, KeyInit, Mac};
 use quinn_proto::crypto::{self, CryptoError, KeyPair};
 use septa_core::{
@@ -11,6 +12,7 @@ use septa_core::{
 };
 use septa_tls::quic as tls;
 use sha2::Sha256;
+use zeroize::Zeroizing;
 
 /// The fixed key and nonce of a Retry packet's tag (RFC 9001, section 5.8).
 const RETRY_KEY: u128 = 0xbe0c_690b_9f66_575a_1d76_6b54_e368_c84e;
@@ -93,15 +95,21 @@ impl crypto::PacketKey for PacketKey {
     }
 }
 
+/// Derives the key for `purpose` from `secret`, by HKDF-SHA-256 (RFC 5869).
+fn derive_key(secret: &[u8], purpose: &[u8]) -> Zeroizing<[u8; 32]> {
+    let mut key = Zeroizing::new([0; 32]);
+    Hkdf::<Sha256>::new(None, secret).expand(purpose, &mut *key).expect("the key is no longer than a hash");
+    key
+}
+
 /// Lets an endpoint tell a peer that it does not know a connection.
 pub(crate) struct ResetKey(Hmac<Sha256>);
 
 impl ResetKey {
     /// The same after a restart, so that peers learn of it at once. Different for each socket, or one would reveal the
     /// tokens of another's live connections (RFC 9000, section 21.11).
-    pub(crate) fn new(identity: &Identity, provider: &dyn Provider, socket: SocketAddr) -> Self {
-        // An Ed25519 signature is deterministic, and this one is never sent.
-        let secret = identity.sign(provider, format!("septa-quic-reset-key:{socket}").as_bytes());
+    pub(crate) fn new(identity: &Identity, socket: SocketAddr) -> Self {
+        let secret = derive_key(&identity.to_protobuf(), format!("septa-quic-reset-key:{socket}").as_bytes());
         Self(Hmac::new_from_slice(secret.as_ref()).expect("HMAC takes keys of any length"))
     }
 }
@@ -121,13 +129,15 @@ impl crypto::HmacKey for ResetKey {
 }
 
 /// Seals the tokens with which a peer proves its address.
-#[derive(Clone)]
-pub(crate) struct TokenKey(pub(crate) Arc<dyn Provider>, pub(crate) [u8; 32]);
+pub(crate) struct TokenKey {
+    pub(crate) provider: Arc<dyn Provider>,
+    pub(crate) secret: Zeroizing<[u8; 32]>,
+}
 
 impl crypto::HandshakeTokenKey for TokenKey {
-    fn aead_from_hkdf(&self, salt: &[u8]) -> Box<dyn crypto::AeadKey> {
-        let mac = Hmac::<Sha256>::new_from_slice(&self.1).expect("HMAC takes keys of any length");
-        Box::new(OneToken(self.0.chacha20_poly1305(&mac.chain_update(salt).finalize().into_bytes().into())))
+    fn aead_from_hkdf(&self, random_bytes: &[u8]) -> Box<dyn crypto::AeadKey> {
+        let key = derive_key(&*self.secret, random_bytes);
+        Box::new(OneToken(self.provider.chacha20_poly1305(&key)))
     }
 }
 
@@ -145,5 +155,28 @@ impl crypto::AeadKey for OneToken {
         let (data, tag) = data.split_last_chunk_mut().ok_or(CryptoError)?;
         self.0.open_in_place(&[0; 12], associated, data, tag).map_err(|_| CryptoError)?;
         Ok(data)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quinn_proto::crypto::HmacKey;
+    use septa_core::testing::identity;
+
+    use super::*;
+
+    fn reset_token(owner: u8, socket: &str) -> String {
+        let mut token = [0; 32];
+        ResetKey::new(&identity(owner), socket.parse().unwrap()).sign(b"connection id", &mut token);
+        hex::encode(token)
+    }
+
+    /// With another derivation, peers would not notice the restart into that version. Python's `hmac` gives this value.
+    #[test]
+    fn the_reset_key_is_the_hkdf_of_the_private_key_and_the_socket() {
+        let token = reset_token(1, "192.0.2.1:4001");
+        assert_eq!(token, "251249ae52473c3f0e9884ffa09574377a4ab79e3e66dae54ca30bc6401f2dda");
+        assert_ne!(token, reset_token(2, "192.0.2.1:4001"));
+        assert_ne!(token, reset_token(1, "192.0.2.1:4002"));
     }
 }

@@ -113,6 +113,18 @@ fn forged_first_packets_take_few_places_and_cost_others_one_round_trip() {
 }
 
 #[test]
+fn a_late_copy_of_a_packet_that_got_a_retry_starts_no_handshake() {
+    let packets = first_packets(MAX_UNPROVEN_PER_NETWORK as u8 + 1);
+    let mut net = Net::new(2, &Config::default(), &real());
+    net.in_flight.extend_from_slice(&packets);
+    net.run(MEMORY + SECOND, |_| false);
+
+    net.in_flight.extend(packets.last().cloned());
+    net.step();
+    assert_eq!(net.hosts[1].node().stats().pending_inbound, 0);
+}
+
+#[test]
 fn replies_that_wait_for_a_poll_are_limited() {
     let (mut net, packet) =
         (Net::new(2, &Config::default(), &real()), first_packets(MAX_UNPROVEN_PER_NETWORK as u8 + 1));

@@ -10,7 +10,7 @@ import { Requests } from './requests.js'
 import { Stream } from './stream.js'
 import { Topic } from './topic.js'
 import { Turns } from './turns.js'
-import { BLOCKED } from './wasm.js'
+import { BLOCKED, type Wasm } from './wasm.js'
 
 /** Takes over a stream that a peer has opened. An exception resets the stream. */
 export type StreamHandler = (stream: Stream) => unknown
@@ -62,9 +62,7 @@ export class Node {
 
     // Not through the driver, which would poll a host that has failed to start.
     const { wasm } = this.#driver
-    const seed = crypto.getRandomValues(new Uint8Array(32))
-    const key = identity === undefined || identity === null ? [] : [bytesOf(identity)]
-    this.#identity = wasm.data(wasm.call('create', [BigInt(Date.now()), seed, ...key])).slice()
+    this.#identity = createHost(wasm, identity)
     this.peerId = wasm.fields().join()
     for (const [name, value] of Object.entries(settings)) {
       if (!Number.isSafeInteger(+value) || +value < 0) throw new SeptaError('Invalid', `${name} must be a whole number`)
@@ -215,4 +213,18 @@ function once<T>(made: Map<string, T>, name: string, make: () => T): T {
   const value = made.get(name) ?? make()
   made.set(name, value)
   return value
+}
+
+/** Creates the module's host, and returns its private key. Wipes the buffers that have carried the secrets. */
+function createHost(wasm: Wasm, identity: NodeOptions['identity']): Bytes {
+  const stored = identity === undefined || identity === null ? [] : [bytesOf(identity)]
+  const seed = crypto.getRandomValues(new Uint8Array(32))
+  try {
+    const result = wasm.data(wasm.call('create', [BigInt(Date.now()), seed, ...stored]))
+    const key = result.slice()
+    result.fill(0)
+    return key
+  } finally {
+    seed.fill(0)
+  }
 }

@@ -1,8 +1,9 @@
 //! The exports. Each calls the method of [`Host`] that has its name.
 
-use std::time::Duration;
+use std::{mem, time::Duration};
 
 use septa_capi::{BUFFER, ErrorKind, Host, parse_peer};
+use zeroize::Zeroizing;
 
 use crate::{
     events,
@@ -23,12 +24,13 @@ macro_rules! exports {
     )*};
 }
 
-/// Takes a seed and optionally a key. Returns the peer id and the key.
+/// Takes a seed and optionally a key. Returns the peer id and the key, which the caller wipes.
 #[unsafe(no_mangle)]
 extern "C" fn create(_millis: f64, unix_millis: u64) -> f64 {
     call(&|host, io| {
-        let seed = io.arguments[0].as_slice().try_into().map_err(|_| ErrorKind::Invalid)?;
-        let key = io.arguments.get(1).map(Vec::as_slice);
+        let secrets = Zeroizing::new(mem::take(&mut io.arguments));
+        let seed = secrets[0].as_slice().try_into().map_err(|_| ErrorKind::Invalid)?;
+        let key = secrets.get(1).map(Vec::as_slice);
         let host = host.insert(Host::new(key, seed, Duration::from_millis(unix_millis))?);
         fields(&[&host.peer_id()]);
         Ok(io.put(&host.key()).number())

@@ -8,6 +8,13 @@ import { page } from './pages.js'
 
 const echoServer = async () => (await program('listen', '--echo', '/echo')).address
 
+/** @param {string} script */
+async function runInNode(script) {
+  const args = [...('WebSocket' in globalThis ? [] : ['--experimental-websocket']), '--input-type=module', '-e', script]
+  const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 60_000 })
+  return stdout
+}
+
 test('a Worker runs a node', async () => {
   const length = await page.evaluate(
     (address) => {
@@ -36,9 +43,7 @@ test('Node.js runs the README, a long echo and a failed dial, and then exits', a
     const second = await createNode()
     console.log(await echo(second, '${address}', 4e6), await failure(() => second.dial('127.0.0.1:4001')))
     await second.close()`
-  const args = [...('WebSocket' in globalThis ? [] : ['--experimental-websocket']), '--input-type=module', '-e', script]
-  const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 60_000 })
-  assert.match(stdout, /^[\d.]+ ms\nhello\n4000000 NotConnected: .*nothing listens/)
+  assert.match(await runInNode(script), /^[\d.]+ ms\nhello\n4000000 NotConnected: .*nothing listens/)
 })
 
 test('the small build has streams, and names what it lacks', async () => {
@@ -86,4 +91,19 @@ test('a panic fails the waiting and the later calls, and closes the sockets', as
   )
   for (const error of errors) assert.match(error, /^Broken: .*create a new one/)
   await closed
+})
+
+test('the buffers that carry the seed and the key are wiped', async () => {
+  const script = `
+    import { mock } from 'node:test'
+    import { createNode } from 'septa'
+    const first = await createNode()
+    const random = mock.method(crypto, 'getRandomValues')
+    const instantiate = mock.method(WebAssembly, 'instantiate')
+    const second = await createNode({ identity: first.identity })
+    const { memory } = (await instantiate.mock.calls[0].result).exports
+    console.log('seed', random.mock.calls[0].result.some((byte) => byte !== 0))
+    console.log('key', Buffer.from(memory.buffer).includes(second.identity))
+    await Promise.all([first.close(), second.close()])`
+  assert.equal(await runInNode(script), 'seed false\nkey false\n')
 })

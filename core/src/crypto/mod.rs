@@ -6,10 +6,7 @@
 
 #[cfg(feature = "aws-lc-rs")]
 mod aws_lc;
-mod chacha_poly;
 mod rust_crypto;
-#[cfg(target_arch = "x86_64")]
-mod scalar_poly1305;
 #[cfg(test)]
 mod tests;
 

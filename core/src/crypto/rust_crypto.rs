@@ -2,13 +2,17 @@
 
 use alloc::boxed::Box;
 
-use aes_gcm::{AeadInOut, Aes128Gcm, KeyInit};
+use aes_gcm::Aes128Gcm;
+use chacha20poly1305::{
+    AeadInOut, ChaCha20Poly1305, KeyInit,
+    consts::{U12, U16},
+};
 use ed25519_dalek::{Signer, SigningKey};
 use sha2::{Digest, Sha256};
 use x25519_dalek::{PublicKey, StaticSecret};
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
-use super::{AeadKey, OpenFailed, Provider, TAG_LEN, X25519Key, chacha_poly::ChaChaPoly};
+use super::{AeadKey, OpenFailed, Provider, TAG_LEN, X25519Key};
 
 /// RustCrypto's ciphers, SHA-256 and P-256, and dalek's X25519 and Ed25519.
 ///
@@ -18,7 +22,7 @@ pub struct RustCrypto;
 
 impl Provider for RustCrypto {
     fn chacha20_poly1305(&self, key: &[u8; 32]) -> Box<dyn AeadKey> {
-        Box::new(ChaChaPoly(*key))
+        Box::new(Cipher(ChaCha20Poly1305::new(key.into())))
     }
 
     fn x25519_key(&self, secret: &[u8; 32]) -> Box<dyn X25519Key> {
@@ -41,7 +45,7 @@ impl Provider for RustCrypto {
 }
 
 pub(super) fn aes_128_gcm(key: &[u8; 16]) -> Box<dyn AeadKey> {
-    Box::new(AesGcm(Aes128Gcm::new(key.into())))
+    Box::new(Cipher(Aes128Gcm::new(key.into())))
 }
 
 #[cfg(feature = "tls")]
@@ -53,16 +57,19 @@ pub(super) fn p256_verify(point: &[u8; 65], message: &[u8], signature: &[u8]) ->
     key.verify(message, &signature).is_ok()
 }
 
-struct AesGcm(Aes128Gcm);
+struct Cipher<A>(A);
 
 // The cipher wipes its own key; the wrapper has nothing else to wipe.
-impl ZeroizeOnDrop for AesGcm where Aes128Gcm: ZeroizeOnDrop {}
+impl<A: ZeroizeOnDrop> ZeroizeOnDrop for Cipher<A> {}
 
-impl AeadKey for AesGcm {
+impl<A> AeadKey for Cipher<A>
+where
+    A: AeadInOut<NonceSize = U12, TagSize = U16> + ZeroizeOnDrop + Send + Sync,
+{
     fn seal_in_place(&self, nonce: &[u8; 12], associated: &[u8], data: &mut [u8]) -> [u8; TAG_LEN] {
         match self.0.encrypt_inout_detached(nonce.into(), associated, (&mut *data).into()) {
             Ok(tag) => tag.into(),
-            // Only a message over 64 GiB fails. Wipe it so that no plaintext is sent.
+            // Only a message over 64 GiB can fail. Wipe it so that no plaintext is sent.
             Err(_) => {
                 data.zeroize();
                 [0; TAG_LEN]
