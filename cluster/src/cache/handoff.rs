@@ -91,13 +91,18 @@ impl Cache {
         }
         let held = Segment::all().filter(|segment| self.placement.is_holder(*segment, self.this));
         // When many start at once, each joiner holds most segments, so that links to them would be a full mesh.
-        let has_leavers = !self.leaving.is_empty();
-        let sources = |it| if has_leavers { self.holders(it) & !self.joining } else { self.placement.owners(it) };
+        let needs_leavers = !self.leaving.is_empty() && !self.leaving.contains(self.this);
+        let sources = |it| if needs_leavers { self.holders(it) & !self.joining } else { self.placement.owners(it) };
         self.set_partners(held.fold(MemberSet::NONE, |partners, segment| partners | sources(segment)));
     }
 
     pub(super) fn set_partners(&mut self, members: MemberSet) {
-        let partners = members & self.others();
+        let mut partners = members & self.others();
+        // Leavers send each other no copies. When most leave at once, each holds every segment, so that links between
+        // them would be a full mesh.
+        if self.is_sparse() && self.leaving.contains(self.this) {
+            partners = partners & !self.leaving;
+        }
         self.has_new_partners |= partners != self.partners;
         self.partners = partners;
     }

@@ -1,4 +1,4 @@
-//! Clusters above 64 members: 100 in the short run, 500 in the full one, or `SEPTA_MEMBERS`.
+//! Clusters above 64 members: about 100 in the short run, 500 in the full one, or `SEPTA_MEMBERS`.
 
 use std::env;
 
@@ -14,7 +14,11 @@ use crate::{
 };
 
 fn members() -> usize {
-    env::var("SEPTA_MEMBERS").map_or(size(100, 500), |count| count.parse().unwrap())
+    members_or(100)
+}
+
+fn members_or(short: usize) -> usize {
+    env::var("SEPTA_MEMBERS").map_or(size(short, 500), |count| count.parse().unwrap())
 }
 
 pub(super) fn large(body: impl Fn(&mut Network) + Sync) {
@@ -170,10 +174,11 @@ fn deaf_and_paused_members_remove_no_live_one_and_revive_no_dead_one() {
 
 #[test]
 fn a_rolling_update_of_a_large_cluster_loses_no_key() {
-    large(|net| {
+    let count = members_or(68);
+    with_members(count, |net| {
         let mut client = Client::new(net, 1000);
         net.set_state(0, "flag", "on");
-        for old in net.running().chunks(members() / 4) {
+        for old in net.running().chunks(count / 4) {
             for (old, new) in Vec::from_iter(old.iter().map(|&old| (old, net.start()))) {
                 client.wait(net, "a newcomer is ready", |net| net[new].is_ready());
                 net.leave(old);
@@ -240,6 +245,8 @@ fn all_members_can_leave_at_once() {
         // The last one has no links left when its time has come.
         all[1..].iter().for_each(|&node| net.leave(node));
         net.run(1900 * MS);
+        let links = net.swarm.neighbours(9).count();
+        assert!(links < 90, "a leaver has {links} links");
         net.leave(0);
         net.wait("all have left", 25 * SECOND, |net| net.running().is_empty());
         assert!(all.iter().all(|&node| !net[node].problems().contains(&Problem::NotHandedOff)));
