@@ -27,9 +27,16 @@ mod program {
     pub(crate) mod commands {
         pub(crate) mod chat {
             mod authorized_keys;
+            mod editor;
             pub(crate) mod fuzz;
+            mod input;
             mod wire;
         }
+    }
+
+    pub(crate) mod monitor {
+        mod accept;
+        pub(crate) mod fuzz;
     }
 
     pub(crate) mod packages {

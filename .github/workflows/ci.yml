@@ -52,7 +52,7 @@ jobs:
         with:
           go-version-file: interop/go/go.mod
           cache-dependency-path: interop/go/*.sum
-      - if: matrix.stage == 'interop' || matrix.stage == 'web'
+      - if: contains(fromJSON('["api", "interop", "semver", "web", "web-lint"]'), matrix.stage)
         uses: actions/setup-node@v4
         with:
           node-version: 22
@@ -72,6 +72,32 @@ jobs:
       - run: .ci/run "$STAGE"
         env:
           STAGE: ${{ matrix.stage }}
+
+  fuzz:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+      # A cache never changes, so each run saves a new one and restores the latest.
+      - id: corpus
+        uses: actions/cache/restore@v4
+        with:
+          path: fuzz/kept
+          key: fuzz-corpus-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: fuzz-corpus-
+      - run: fuzz/run --all 2h
+      - if: ${{ !cancelled() }}
+        uses: actions/cache/save@v4
+        with:
+          path: fuzz/kept
+          key: ${{ steps.corpus.outputs.cache-primary-key }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: fuzz-findings
+          path: fuzz/artifacts
 
   test:
     name: test on ${{ matrix.os }}

@@ -17,9 +17,17 @@ const MAX_BYTES: usize = 256 * 1024;
 
 /// The target whose body is written in C. `capi/sanitize` runs its corpus.
 const C_TARGET: &str = "c_calls";
-/// The targets for files. The tests of the program run their corpora.
-const FILE_TARGETS: [&str; 6] =
-    ["address_book", "authorized_keys", "chat_message", "crate_file", "lock_file", "settings_file"];
+/// The targets of the program. Its tests run their corpora.
+const PROGRAM_TARGETS: [&str; 8] = [
+    "accept_header",
+    "address_book",
+    "authorized_keys",
+    "chat_keys",
+    "chat_message",
+    "crate_file",
+    "lock_file",
+    "settings_file",
+];
 
 fn fuzz() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz")
@@ -46,7 +54,7 @@ fn targets() -> impl Iterator<Item = &'static Target> {
 fn target_names() -> Vec<String> {
     let mut names: Vec<_> = targets().map(|target| target.name.to_owned()).collect();
     names.push(C_TARGET.to_owned());
-    names.extend(FILE_TARGETS.map(str::to_owned));
+    names.extend(PROGRAM_TARGETS.map(str::to_owned));
     names.sort();
     names
 }

@@ -4,14 +4,16 @@ use std::fmt::Display;
 
 use septa_core::testing::fuzz::Target;
 
-use crate::{commands::chat, packages, settings};
+use crate::{commands::chat, monitor, packages, settings};
 
 const KIB: usize = 1024;
 
 /// Each limit is for an input of 4 KiB, which in a crate can inflate to the longest manifest.
 pub(crate) const TARGETS: &[Target] = &[
+    Target { name: "accept_header", run: monitor::fuzz::accept_header, max_heap: 256 * KIB },
     Target { name: "address_book", run: address_book, max_heap: 512 * KIB },
     Target { name: "authorized_keys", run: chat::fuzz::authorized_keys, max_heap: 512 * KIB },
+    Target { name: "chat_keys", run: chat::fuzz::chat_keys, max_heap: 512 * KIB },
     Target { name: "chat_message", run: chat::fuzz::chat_message, max_heap: 128 * KIB },
     Target { name: "crate_file", run: packages::fuzz::crate_file, max_heap: 64 * 1024 * KIB },
     Target { name: "lock_file", run: packages::fuzz::lock_file, max_heap: 4 * 1024 * KIB },

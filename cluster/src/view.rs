@@ -69,6 +69,7 @@ pub struct View {
     members: Arc<[Member]>,
     owners: usize,
     digest: u64,
+    is_sparse: bool,
 }
 
 impl View {
@@ -89,7 +90,17 @@ impl View {
             fields.count(owners);
         }
         hasher.write(fields.as_bytes());
-        Self { members: members.into(), owners, digest: hasher.finish() }
+        Self { is_sparse: members.len() > MAX_MEMBERS, members: members.into(), owners, digest: hasher.finish() }
+    }
+
+    /// Sets the size of the largest full mesh, which is otherwise [`MAX_MEMBERS`].
+    pub(crate) fn with_max_mesh(self, max_mesh: usize) -> Self {
+        Self { is_sparse: self.members.len() > max_mesh, ..self }
+    }
+
+    /// Whether there are too many members for a link to each.
+    pub(crate) fn is_sparse(&self) -> bool {
+        self.is_sparse
     }
 
     /// Returns the members, sorted by peer id.

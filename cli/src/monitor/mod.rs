@@ -1,6 +1,8 @@
 //! The pages `/metrics`, `/health` and `/ready` of a running node.
 
 mod accept;
+#[cfg(test)]
+pub(crate) mod fuzz;
 
 use std::{future::ready, io, net::SocketAddr, time::Duration};
 

@@ -28,7 +28,7 @@ use crate::{
     clock::{Clock, Stamp},
     placement::{MemberSet, Placement, Segment},
     store::Store,
-    view::{MAX_MEMBERS, View},
+    view::View,
     wire::Writer,
 };
 
@@ -231,7 +231,7 @@ impl Cache {
 
     /// Whether only some members are linked, and the others are dialed on demand.
     pub(super) fn is_sparse(&self) -> bool {
-        self.view.members().len() > MAX_MEMBERS
+        self.view.is_sparse()
     }
 
     /// Returns a member that a request waits for a link to.

@@ -127,6 +127,13 @@ impl Instance {
         Ok(())
     }
 
+    /// Lets a new instance treat a cluster of more than `max_mesh` members as a large one.
+    #[cfg(feature = "testing")]
+    pub(crate) fn with_max_mesh(mut self, max_mesh: usize) -> Self {
+        self.members.max_mesh = max_mesh;
+        self
+    }
+
     /// Lets the instance become ready after [`Config::join_timeout`] although none of its seeds answers.
     ///
     /// A rolling update with wrong seeds then loses the state and the cache.

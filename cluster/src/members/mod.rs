@@ -82,7 +82,9 @@ pub(crate) struct Members {
     /// When the view takes the changes of the roster, and their events.
     next_view: Option<Instant>,
     unpublished: Vec<MemberEvent>,
-    /// The size above [`MAX_MEMBERS`] that a peer has reported, and until when that counts.
+    /// The size of the largest full mesh: [`MAX_MEMBERS`], unless a fuzz target has lowered it.
+    pub(crate) max_mesh: usize,
+    /// The size above `max_mesh` that a peer has reported, and until when that counts.
     reported: Option<(usize, Instant)>,
     sparse_since: Instant,
     forwards_until: Option<Instant>,
@@ -141,6 +143,7 @@ impl Members {
             local,
             next_view: None,
             unpublished: Vec::new(),
+            max_mesh: MAX_MEMBERS,
             reported: None,
             sparse_since: now,
             forwards_until: None,
@@ -277,7 +280,8 @@ impl Members {
     fn rebuild_view(&mut self) {
         if self.next_view.take().is_some() {
             let others = self.roster.members().map(|entry| &entry.record.member);
-            self.view = View::with_owners(others.chain([&self.local.member]).cloned(), self.census.owners);
+            self.view = View::with_owners(others.chain([&self.local.member]).cloned(), self.census.owners)
+                .with_max_mesh(self.max_mesh);
             self.changes.push_back(Change::View);
             self.changes.extend(self.unpublished.drain(..).map(Change::Member));
         }

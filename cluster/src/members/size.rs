@@ -5,12 +5,7 @@ use alloc::vec::Vec;
 use septa_core::Instant;
 
 use super::{MemberEvent, Members, message::Record, neighbours::OVERLAP_HEARTBEATS};
-use crate::{
-    config::Sizing,
-    placement::split_mix,
-    problem::Problem,
-    view::{DEFAULT_OWNERS, MAX_MEMBERS},
-};
+use crate::{config::Sizing, placement::split_mix, problem::Problem, view::DEFAULT_OWNERS};
 
 /// Heartbeats for which news is still passed on after the cluster has shrunk, while the full mesh forms.
 const FORWARD_HEARTBEATS: u32 = 5;
@@ -60,7 +55,7 @@ impl Members {
             self.note(now, Problem::Full);
             return false;
         }
-        if members > MAX_MEMBERS {
+        if members > self.max_mesh {
             self.reported = Some((members, now.saturating_add(self.config.suspect_timeout())));
             self.review_size(now);
         }
@@ -83,7 +78,7 @@ impl Members {
     pub(super) fn review_size(&mut self, now: Instant) {
         self.reported.take_if(|(_, until)| *until <= now);
         self.forwards_until.take_if(|until| *until <= now);
-        let is_sparse = self.census.members > MAX_MEMBERS || self.reported.is_some();
+        let is_sparse = self.census.members > self.max_mesh || self.reported.is_some();
         if is_sparse == self.roster.is_sparse {
             return;
         }

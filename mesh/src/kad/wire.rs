@@ -13,7 +13,7 @@ use septa_core::{
 use super::{Contact, contact::reaches};
 
 /// Maximum number of bytes that are read of a message. Bounds the memory of a stream.
-pub(super) const MAX_RECEIVED_LEN: usize = 256 * 1024;
+pub(crate) const MAX_RECEIVED_LEN: usize = 256 * 1024;
 /// Maximum length of a sent message. rust-libp2p reads 16 KiB.
 pub(crate) const MAX_SENT_LEN: usize = 15 * 1024;
 /// Maximum number of closer peers read from a message. Bounds the work for a response with thousands.

@@ -109,20 +109,29 @@ struct Model {
 }
 
 impl Model {
-    fn byte(&self, from: usize, offset: usize) -> u8 {
-        (offset % 251) as u8 ^ (self.id.get() as u8).wrapping_mul(2).wrapping_add(from as u8)
+    /// Returns `len` bytes of what the end `from` writes, from `offset` on.
+    fn bytes(&self, from: usize, offset: usize, len: usize) -> Vec<u8> {
+        const PERIOD: usize = 251;
+        let mask = (self.id.get() as u8).wrapping_mul(2).wrapping_add(from as u8);
+        let period = Vec::from_iter((offset..offset + PERIOD).map(|at| (at % PERIOD) as u8 ^ mask));
+        let mut bytes = period.repeat(len.div_ceil(PERIOD));
+        bytes.truncate(len);
+        bytes
     }
 
     fn read(&mut self, net: &mut Net, side: usize, max: usize) {
-        let (mut out, connection) = (vec![0; max], net.connection(side, 1 - side).expect("the connection stays"));
-        let (own, other) = (self.halves[side], self.halves[1 - side]);
+        let connection = net.connection(side, 1 - side).expect("the connection stays");
+        let own = self.halves[side];
+        let other = self.halves[1 - side];
+        // There is room for one byte too many. Zeroing more would take most of the time.
+        let mut out = vec![0; max.min(other.written - own.read + 1)];
         match connection.stream(self.id).read(&mut out) {
             Ok(0) => {
                 assert!(other.is_finished && own.read == other.written, "an early end: {self:?}");
                 self.halves[side].has_read_all = true;
             }
             Ok(len) => {
-                assert!((0..len).all(|at| out[at] == self.byte(1 - side, own.read + at)), "wrong bytes: {self:?}");
+                assert!(out[..len] == self.bytes(1 - side, own.read, len), "wrong bytes: {self:?}");
                 assert!(own.read + len <= other.written);
                 self.halves[side].read += len;
             }
@@ -131,7 +140,7 @@ impl Model {
     }
 
     fn write(&mut self, net: &mut Net, side: usize, len: usize) {
-        let data = Vec::from_iter((0..len).map(|at| self.byte(side, self.halves[side].written + at)));
+        let data = self.bytes(side, self.halves[side].written, len);
         match net.connection(side, 1 - side).expect("the connection stays").stream(self.id).write(&data) {
             Ok(len) => self.halves[side].written += len,
             Err(error) => assert!(error == WriteError::Blocked || self.is_aborted || self.halves[side].is_finished),

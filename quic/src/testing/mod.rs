@@ -44,6 +44,8 @@ pub struct Net {
     pub events: Vec<Vec<Event>>,
     /// What the last step has sent, and the next one delivers. A test can change it in between.
     pub in_flight: Vec<Datagram>,
+    /// The ids of the hosts, because [`peer`] computes a public key in each call.
+    peers: Vec<PeerId>,
     buffer: Vec<u8>,
 }
 
@@ -78,6 +80,7 @@ impl Net {
             hosts: (0..hosts).map(|number| host(number, 0, config, provider)).collect(),
             events: (0..hosts).map(|_| Vec::new()).collect(),
             in_flight: Vec::new(),
+            peers: (0..hosts).map(peer).collect(),
             buffer: vec![0; TRANSMIT_BUFFER],
         }
     }
@@ -92,7 +95,8 @@ impl Net {
 
     /// The open connection of one host to another.
     pub fn connection(&mut self, from: usize, to: usize) -> Option<&mut Connection> {
-        let id = self.hosts[from].connection_to(&peer(to))?;
+        let peer = self.peers.get(to).copied().unwrap_or_else(|| peer(to));
+        let id = self.hosts[from].connection_to(&peer)?;
         self.hosts[from].connection(id)
     }
 

@@ -31,8 +31,18 @@ pub fn cluster_bytes(data: &[u8]) {
 
 /// After any faults, each request ends once. Unless a message was damaged, the cluster heals.
 pub fn cluster_faults(data: &[u8]) {
+    run_faults(data, MAX_MEMBERS);
+}
+
+/// Works like [`cluster_faults`], but three members already follow the rules for more than 64.
+pub(super) fn cluster_sparse(data: &[u8]) {
+    run_faults(data, 2);
+}
+
+fn run_faults(data: &[u8], max_mesh: usize) {
     let input = &mut Input::new(data);
-    let (mut net, damages) = (Instances::new(1 + input.below(NODES)), input.bool());
+    let mut net = Instances::new(1 + input.below(NODES), max_mesh);
+    let damages = input.bool();
     let mut callers: [Caller; NODES] = Default::default();
     for _ in 0..MAX_STEPS.min(data.len() / 4) {
         net.advance(Duration::from_micros(1));

@@ -47,11 +47,14 @@ pub(super) struct Instances {
     /// By sender and receiver.
     pub(super) pipes: BTreeMap<(usize, usize), Pipe>,
     pub(super) violations: usize,
+    max_mesh: usize,
 }
 
 impl Instances {
-    pub(super) fn new(size: usize) -> Self {
-        let mut net = Self { now: Instant::EPOCH, running: BTreeMap::new(), pipes: BTreeMap::new(), violations: 0 };
+    /// Starts `size` instances. More than `max_mesh` form a sparse cluster.
+    pub(super) fn new(size: usize, max_mesh: usize) -> Self {
+        let mut net =
+            Self { now: Instant::EPOCH, running: BTreeMap::new(), pipes: BTreeMap::new(), violations: 0, max_mesh };
         (0..size).for_each(|node| net.start(node));
         net.settle();
         net
@@ -60,7 +63,7 @@ impl Instances {
     /// Starts the node unless it is running, and connects it to all others.
     pub(super) fn start(&mut self, node: usize) {
         let has_seed = !self.running.is_empty();
-        self.running.entry(node).or_insert_with(|| instance(node, has_seed, self.now));
+        self.running.entry(node).or_insert_with(|| instance(node, has_seed, self.now).with_max_mesh(self.max_mesh));
         (0..NODES).for_each(|other| self.connect(node, other));
     }
 

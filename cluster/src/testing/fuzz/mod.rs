@@ -26,6 +26,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "cluster_faults", run: cluster_faults, max_heap: 16384 * KIB },
     Target { name: "cluster_handoff", run: cluster_handoff, max_heap: 2048 * KIB },
     Target { name: "cluster_snapshot", run: cluster_snapshot, max_heap: 2048 * KIB },
+    Target { name: "cluster_sparse", run: cluster_faults::cluster_sparse, max_heap: 16384 * KIB },
     Target { name: "cluster_state", run: cluster_state, max_heap: 1024 * KIB },
 ];
 

@@ -50,7 +50,7 @@ impl<'m> Encoded<'m> {
     }
 
     #[inline]
-    pub(super) fn payload(&self) -> Payload<'_> {
+    pub(crate) fn payload(&self) -> Payload<'_> {
         match &self.wire {
             Wire::Given(payload) => *payload,
             #[cfg(feature = "zstd")]

@@ -33,8 +33,8 @@ pub fn host_operations(data: &[u8]) {
     world.wind_up();
 }
 
-struct World {
-    net: Net,
+pub(super) struct World {
+    pub(super) net: Net,
     streams: Vec<(usize, StreamId)>,
     /// Open connections, as the hosts have reported them.
     open: Vec<(usize, ConnectionId)>,
@@ -42,7 +42,7 @@ struct World {
 }
 
 impl World {
-    fn new(input: &mut Input<'_>) -> Self {
+    pub(super) fn new(input: &mut Input<'_>) -> Self {
         let connection = connection::Config { protocols: [SERVED].into_iter().collect(), ..Default::default() };
         let backoff = Backoff { initial: Duration::from_millis(10), ..Backoff::default() };
         let max = 1 + input.below(8);
@@ -54,7 +54,7 @@ impl World {
         Self { net, streams: Vec::new(), open: Vec::new(), has_shut_down: [false; 2] }
     }
 
-    fn step(&mut self, input: &mut Input<'_>) {
+    pub(super) fn step(&mut self, input: &mut Input<'_>) {
         let (host, now) = (input.below(2), self.net.now);
         let other = peer(1 - host);
         match input.below(16) {
@@ -103,7 +103,7 @@ impl World {
         self.hear();
     }
 
-    fn pick(&self, input: &mut Input<'_>) -> Option<(usize, ConnectionId)> {
+    pub(super) fn pick(&self, input: &mut Input<'_>) -> Option<(usize, ConnectionId)> {
         self.net.sockets.get(input.below(self.net.sockets.len().min(256))).copied()
     }
 
@@ -171,7 +171,7 @@ impl World {
         }
     }
 
-    fn wind_up(&mut self) {
+    pub(super) fn wind_up(&mut self) {
         self.net.trouble = Trouble::default();
         for host in &mut self.net.hosts {
             host.shutdown(self.net.now);

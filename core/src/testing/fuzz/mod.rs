@@ -15,6 +15,8 @@
 
 mod any_machine;
 mod channel;
+#[cfg(feature = "zstd")]
+mod compression;
 mod connection_bytes;
 mod connection_pair;
 mod fast_crypto;
@@ -35,6 +37,7 @@ mod signed_record;
 #[cfg(feature = "tls")]
 mod tls;
 mod websocket;
+mod websocket_hosts;
 mod world;
 mod yamux_header;
 mod yamux_session;
@@ -88,7 +91,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "tls_certificate", run: tls_certificate, max_heap: 64 * KIB },
     #[cfg(feature = "tls")]
     Target { name: "tls_record", run: tls_record, max_heap: 128 * KIB },
-    Target { name: "websocket", run: websocket::websocket, max_heap: 128 * KIB },
+    Target { name: "websocket", run: websocket::websocket, max_heap: 256 * KIB },
+    Target { name: "websocket_hosts", run: websocket_hosts::websocket_hosts, max_heap: 16 * 1024 * KIB },
     Target { name: "yamux_header", run: yamux_header, max_heap: 256 * KIB },
     Target { name: "yamux_session", run: yamux_session, max_heap: 16 * 1024 * KIB },
     Target { name: "connection_bytes", run: connection_bytes, max_heap: 4 * 1024 * KIB },
@@ -101,6 +105,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "group_gate", run: group_gate, max_heap: 512 * KIB },
     Target { name: "channel_inbox", run: channel_inbox, max_heap: 1024 * KIB },
     Target { name: "channel_rpc", run: channel_rpc, max_heap: 512 * KIB },
+    #[cfg(feature = "zstd")]
+    Target { name: "channel_compression", run: compression::channel_compression, max_heap: 2 * 1024 * KIB },
 ];
 
 const KIB: usize = 1024;

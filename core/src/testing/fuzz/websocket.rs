@@ -1,6 +1,6 @@
 //! The HTTP upgrade and the frames of a WebSocket, in both roles.
 
-use alloc::{format, string::String, vec::Vec};
+use alloc::{format, string::String, vec, vec::Vec};
 
 use super::Input;
 use crate::{
@@ -10,11 +10,21 @@ use crate::{
     websocket::{Config, Framing, Setup},
 };
 
-/// The first byte chooses the role, and whether the rest follows a valid upgrade. The next 16 cut the rest.
+/// The first byte chooses the role, whether the rest follows a valid upgrade, and whether it is stretched. The next 16
+/// cut the rest.
 pub(super) fn websocket(data: &[u8]) {
     let mut input = Input::new(data);
-    let (mode, cuts, bytes) = (input.byte(), input.bytes(16), input.rest());
-    assert_eq!(outcome(mode, &[], bytes), outcome(mode, cuts, bytes), "the cuts matter");
+    let mode = input.byte();
+    let cuts = input.bytes(16);
+    let bytes = if mode & 4 == 0 { input.rest().to_vec() } else { stretched(&mut input) };
+    assert_eq!(outcome(mode, &[], &bytes), outcome(mode, cuts, &bytes), "the cuts matter");
+}
+
+/// Returns the rest of the input with a run of up to 16 KiB in it, so that an HTTP head can pass its limit.
+fn stretched(input: &mut Input<'_>) -> Vec<u8> {
+    let run_len = usize::from(input.u16()) % (16 * 1024);
+    let run_start = input.below(256);
+    [input.bytes(run_start), &vec![b'a'; run_len], input.rest()].concat()
 }
 
 fn outcome(mode: u8, cuts: &[u8], bytes: &[u8]) -> (Vec<u8>, Option<String>) {

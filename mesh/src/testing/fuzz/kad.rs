@@ -1,17 +1,22 @@
 //! Kademlia against hostile peers.
 
-use alloc::vec::Vec;
+use alloc::{vec, vec::Vec};
 
 use septa_core::{
     Multiaddr, Seed,
     node::Scope,
-    testing::{fuzz::any_machine, swarm::peer_id},
+    protobuf::Writer,
+    testing::{
+        fuzz::{MAX_INPUT, any_machine},
+        swarm::peer_id,
+    },
 };
 
 use crate::kad::{Config, Contact, K, Kademlia, Key, Target, wire};
 
 /// Decodes a message. Asserts that limits and scopes hold, and that its peers survive being passed on.
 pub fn kad_wire(data: &[u8]) {
+    decode_at_limit(data);
     for scope in [Scope::Machine, Scope::Global] {
         let Ok(message) = wire::decode(data, scope) else { return };
         assert!(message.closer.len() <= wire::MAX_CLOSER && message.providers.len() <= wire::MAX_PROVIDERS);
@@ -25,6 +30,25 @@ pub fn kad_wire(data: &[u8]) {
         for (sent, received) in [(closer, again.closer), (providers, again.providers)] {
             assert!(sent.iter().map(|contact| contact.id).eq(received.iter().map(|contact| contact.id)));
         }
+    }
+}
+
+/// Decodes `data` as the end of a message that is cut at the limit. Only there is an incomplete field no violation.
+fn decode_at_limit(data: &[u8]) {
+    const UNKNOWN_FIELD: u32 = 15;
+    /// The tag of that field, and a length of three bytes.
+    const HEAD_LEN: usize = 4;
+
+    let data = &data[..data.len().min(MAX_INPUT)];
+    let mut long = Vec::with_capacity(wire::MAX_RECEIVED_LEN);
+    Writer::new(&mut long).bytes(UNKNOWN_FIELD, &vec![0; wire::MAX_RECEIVED_LEN - HEAD_LEN - data.len()]);
+    long.extend_from_slice(data);
+
+    let cut = wire::decode(&long, Scope::Machine).expect("a message at the limit");
+    assert!(cut.closer.len() <= wire::MAX_CLOSER && cut.providers.len() <= wire::MAX_PROVIDERS);
+    match wire::decode(data, Scope::Machine) {
+        Ok(whole) => assert_eq!(cut, whole),
+        Err(_) => assert!(cut.is_truncated),
     }
 }
 

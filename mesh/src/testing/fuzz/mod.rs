@@ -12,6 +12,7 @@ mod discovery;
 mod folder;
 mod gossip_bytes;
 mod gossip_operations;
+mod gossip_parts;
 mod gossip_wire;
 mod hash;
 mod kad;
@@ -50,6 +51,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "gossip_id", run: gossip_id, max_heap: 4 * KIB },
     Target { name: "gossip_bytes", run: gossip_bytes, max_heap: 4 * 1024 * KIB },
     Target { name: "gossip_operations", run: gossip_operations, max_heap: 512 * KIB },
+    Target { name: "gossip_parts", run: gossip_parts::gossip_parts, max_heap: 256 * KIB },
     Target { name: "kad_operations", run: kad_operations, max_heap: 2048 * KIB },
     Target { name: "kad_wire", run: kad_wire, max_heap: 1024 * KIB },
     Target { name: "mdns", run: mdns, max_heap: 2048 * KIB },
